@@ -89,7 +89,7 @@ export class CommandAccess {
 
   /** Describes a command that only the servers know. Each key needs the access of all key specifications. */
   loadDiscovered(
-    { name, specs, categories }: DiscoveredCommandInfo,
+    { specs, categories }: DiscoveredCommandInfo,
     keys: KeyPositions | null,
     bytes: Uint8Array,
     frame: CommandFrame,
@@ -99,8 +99,7 @@ export class CommandAccess {
     else this.keys = keys;
     this.hasUnknownChannels = categories.includes('@pubsub');
     const count = specs?.length ?? 0;
-    // The flags of DELIFEQ do not say that its comparison reveals the value.
-    let need = count === 0 || name === 'delifeq' ? READ_WRITE : 0;
+    let need = count === 0 ? READ_WRITE : 0;
     for (let i = 0; i < count; i++) {
       const { flags, begin } = specs![i]!;
       need |= getNeed(flags);

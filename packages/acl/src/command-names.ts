@@ -1,18 +1,17 @@
 // The command and category names that rules may contain. The set is fixed, so that a definition is valid in every
 // process, whichever servers it can reach.
-import { ACL_CATEGORY_NAMES, COMMAND_NAMES, NEWER_KEY_COMMANDS } from '@undermoon/commands';
+import { ACL_CATEGORY_NAMES, COMMAND_NAMES } from '@undermoon/commands';
 
 const IDS: ReadonlyMap<string, number> = new Map(COMMAND_NAMES.map((name, id) => [name, id]));
 
-/** Commands of Redis 8.8 and Valkey 9.1 that the command table does not have. */
-const NEWER_COMMANDS: ReadonlySet<string> = new Set([
-  ...NEWER_KEY_COMMANDS,
-  ...'clusterscan commandlog hotkeys msetex trimslots'.split(' '),
-]);
+/** The commands of Redis 8.8 and Valkey 9.1 that have no keys, and are therefore not in the command table. */
+const SERVER_COMMANDS: ReadonlySet<string> = new Set(
+  'clusterscan commandlog hotkeys trimslots'.split(' '),
+);
 
-/** Categories that Redis 8 and its modules add. */
-const NEWER_CATEGORIES: ReadonlySet<string> = new Set(
-  'array bloom cms cuckoo json search tdigest timeseries topk'.split(' '),
+/** Categories that the modules of Redis 8 add. */
+const MODULE_CATEGORIES: ReadonlySet<string> = new Set(
+  'bloom cms cuckoo json search tdigest timeseries topk'.split(' '),
 );
 
 /** By convention, the name of a module command has a dot. */
@@ -25,10 +24,10 @@ export function findCommandId(name: string): number {
 
 /** Checks whether a lower-case name can belong to a command that only the servers know. */
 export function isDiscoverableCommand(name: string): boolean {
-  return NEWER_COMMANDS.has(name) || MODULE_COMMAND.test(name);
+  return SERVER_COMMANDS.has(name) || MODULE_COMMAND.test(name);
 }
 
 /** Checks whether a lower-case name, without the '@', is a category. */
 export function isCategory(name: string): boolean {
-  return ACL_CATEGORY_NAMES.includes(name) || NEWER_CATEGORIES.has(name);
+  return ACL_CATEGORY_NAMES.includes(name) || MODULE_CATEGORIES.has(name);
 }

@@ -97,6 +97,31 @@ it('stops each shard before its own copy of a flush, with the writes of a gap', 
   expect(await exportKeys({ before: later, touched: true })).toEqual(['0 a=x', '0 b=y', '1 k=y']);
 });
 
+it.each([
+  ['MSETEX 2 a bad {a}2 bad PXAT 9000000000000', 'msetex', ['0 a=x', '0 {a}2=y']],
+  ['DELEX a', 'del', ['0 a=x']],
+])('undoes %s', async (write, command, expected) => {
+  await runRound('MSET a x {a}2 y', 'SET 2 other');
+  await runRound(write);
+  expect(await undo({ command })).toEqual(expected);
+});
+
+it('refuses to undo a command whose keys are unknown, until they are named', async () => {
+  await runRound('SET a x', 'SET 2 other');
+  await runRound('MY.MSET 2 a bad {a}2 bad');
+  const [messages, positions]: [string[], string[]] = [[], []];
+  const options = { command: 'my.mset', onWarning: (text: string) => messages.push(text) };
+  for await (const { position } of searchLog({ ...archive.options, ...options }))
+    positions.push(position);
+  expect(messages).toEqual([expect.stringContaining('keys of MY.MSET are unknown')]);
+  const [before] = positions;
+  await expect(exportKeys({ before, touched: true })).rejects.toThrow(/cannot undo MY.MSET/);
+  expect(await exportKeys({ before, match: 'a' })).toEqual(['0 a=x']);
+  // The replay rejects the command, which may have changed the selected key.
+  await exportKeys({ match: 'a' });
+  expect(warnings).toEqual([expect.stringContaining('left out MY.MSET')]);
+});
+
 it('warns of vector updates that the log lacks', async () => {
   a.hasVectorWrites = true;
   await runRound('SET a x');

@@ -1,5 +1,5 @@
 import type { RespWriter } from '@undermoon/resp';
-import { commandName } from './command-lookup.ts';
+import { commandName, isOptional } from './command-lookup.ts';
 import {
   ACL_CATEGORY_NAMES,
   COMMAND_ACL,
@@ -37,9 +37,12 @@ const FIND_FIELDS: readonly (readonly string[])[] = [
 ];
 const SPEC_SIZE = 7;
 
-/** Checks whether COMMAND lists the command. It omits the commands that the proxy rejects. */
+/**
+ * Checks whether COMMAND describes the command from this table. It omits the commands that the proxy rejects, and
+ * leaves optional ones to the servers that have them.
+ */
 export function isListed(id: number): boolean {
-  return COMMAND_POLICY[id] !== POLICY.REJECT;
+  return COMMAND_POLICY[id] !== POLICY.REJECT && !isOptional(id);
 }
 
 /** The ids of all commands that COMMAND lists, without subcommands. */

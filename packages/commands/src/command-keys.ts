@@ -169,12 +169,14 @@ export function keyErrorText(id: number, code: number, isStandalone = false): st
     case BAD_ARITY:
       return `ERR wrong number of arguments for '${name}' command`;
     case NUMKEYS_NOT_INTEGER:
+      if (id === COMMAND_ID.MSETEX) return INVALID_NUMKEYS;
       if (id === COMMAND_ID.FCALL || id === COMMAND_ID.FCALL_RO)
         return 'ERR Bad number of keys provided';
       return requiresPositiveNumKeys(id)
         ? NOT_POSITIVE
         : 'ERR value is not an integer or out of range';
     case NUMKEYS_TOO_SMALL:
+      if (id === COMMAND_ID.MSETEX) return INVALID_NUMKEYS;
       if (hasOptionalKeys(id)) return "ERR Number of keys can't be negative";
       if (requiresPositiveNumKeys(id)) return NOT_POSITIVE;
       return `ERR at least 1 input key is needed for '${name}' command`;
@@ -198,6 +200,7 @@ export function keyErrorText(id: number, code: number, isStandalone = false): st
 const SYNTAX = 'ERR syntax error';
 const NO_SUCH_DATABASE_TEXT = 'ERR DB index is out of range';
 const NOT_POSITIVE = 'ERR numkeys should be greater than 0';
+const INVALID_NUMKEYS = 'ERR invalid numkeys value or out of range';
 const MORE_KEYS_THAN_ARGS = "ERR Number of keys can't be greater than number of args";
 
 function requiresPositiveNumKeys(id: number): boolean {
@@ -254,7 +257,8 @@ function findBySpecs(
     let code = 0;
     if (KEY_SPECS[at + 3] === FIND_KEYNUM) {
       const count = readNumKeys(id, first + KEY_SPECS[at + 4]!, bytes, frame);
-      code = count < 0 ? count : addCounted(first + KEY_SPECS[at + 5]!, count, frame.argc, out);
+      if (count < 0) return count;
+      code = addCounted(first + KEY_SPECS[at + 5]!, count, KEY_SPECS[at + 6]!, frame.argc, out);
     } else code = addRange(first, at, frame.argc, out);
     if (code < 0) return code;
   }
@@ -295,9 +299,15 @@ function readNumKeys(id: number, index: number, bytes: Uint8Array, frame: Comman
   return count < 0 || (count === 0 && !hasOptionalKeys(id)) ? NUMKEYS_TOO_SMALL : count;
 }
 
-function addCounted(first: number, count: number, argc: number, out: KeyPositions): number {
-  if (count > argc - first) return NUMKEYS_TOO_LARGE;
-  for (let i = 0; i < count; i++) out.add(first + i);
+function addCounted(
+  first: number,
+  count: number,
+  step: number,
+  argc: number,
+  out: KeyPositions,
+): number {
+  if (count * step > argc - first) return NUMKEYS_TOO_LARGE;
+  for (let i = 0; i < count; i++) out.add(first + i * step);
   return 0;
 }
 
@@ -331,7 +341,7 @@ function findSourceAndDestination(
 function findStreamKeys(bytes: Uint8Array, frame: CommandFrame, out: KeyPositions): number {
   for (let i = 1; i + 2 < frame.argc; i++) {
     if (argumentIs('STREAMS', bytes, frame, i)) {
-      addCounted(i + 1, Math.trunc((frame.argc - i - 1) / 2), frame.argc, out);
+      addCounted(i + 1, Math.trunc((frame.argc - i - 1) / 2), 1, frame.argc, out);
       return out.count;
     }
     i += Math.max(0, countOptionValues(bytes, frame, i));

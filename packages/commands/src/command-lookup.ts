@@ -93,6 +93,11 @@ export function isForwarded(id: number): boolean {
   return COMMAND_POLICY[id] === POLICY.FORWARD;
 }
 
+/** Checks for a data command that only some supported servers have, such as HEXPIRE. False for a negative id. */
+export function isOptional(id: number): boolean {
+  return id >= 0 && hasFlag(id, COMMAND_FLAG.OPTIONAL);
+}
+
 /** Checks whether the command needs a dedicated connection because it can block on the server. */
 export function isDedicated(id: number): boolean {
   return COMMAND_POLICY[id] === POLICY.DEDICATED;

@@ -42,6 +42,7 @@ export {
   isFannedOut,
   isForwarded,
   isFunctionCall,
+  isOptional,
   isScript,
   isScriptCall,
   isScriptText,
@@ -79,4 +80,3 @@ export {
   LAST_KEY,
   SUBCOMMAND_COUNT,
 } from './command-table.generated.ts';
-export { NEWER_KEY_COMMANDS } from './newer-commands.ts';

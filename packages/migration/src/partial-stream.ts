@@ -98,8 +98,11 @@ export class PartialStream implements PartialValue {
       case COMMAND_ID.XGROUP_CREATECONSUMER:
       case COMMAND_ID.XGROUP_DELCONSUMER:
         return 'forward';
-      default:
+      case COMMAND_ID.XACKDEL:
+      case COMMAND_ID.XDELEX:
         return this.#isReplayableDelete(frame) ? 'forward' : 'recopy';
+      default:
+        return 'recopy';
     }
   }
 
@@ -168,9 +171,8 @@ export class PartialStream implements PartialValue {
    * set last. After a deferred trim, the destination could delete an entry that the source no longer had.
    */
   #isReplayableDelete(frame: Buffer): boolean {
-    const [name = '', , ...args] = decodeArgs(frame).map((arg) => arg.toUpperCase());
-    const isDelete = name === 'XACKDEL' || name === 'XDELEX';
-    return isDelete && !args.includes('ACKED') && this.#lateClaims === null;
+    const args = decodeArgs(frame).slice(2);
+    return !args.some((arg) => arg.toUpperCase() === 'ACKED') && this.#lateClaims === null;
   }
 
   /** The source replicates every delivery and claim as an XCLAIM of a single entry. */

@@ -4,6 +4,7 @@ import {
   COMMAND_FLAGS,
   COMMAND_ID,
   type CommandFrame,
+  isOptional,
 } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 
@@ -18,10 +19,10 @@ import { encodeCommand } from '@undermoon/resp';
  * | `positional`   | removes elements by position or range, so it is exact only on an in-sync key    |
  * | `fields`       | depends on the expiry of the hash fields that it names, and changes only those  |
  * | `multi-key`    | derives a key from other keys, all of which must be in sync                     |
- * | `unreplayable` | depends on more than its keys and cannot be replayed                            |
+ * | `unreplayable` | depends on more than its keys, or is not known to be safe to replay             |
  * | `functions`    | changes function libraries                                                      |
  * | `keyspace`     | flushes or swaps the database                                                   |
- * | `unknown`      | is not in the command table, such as a module command or one of a newer version |
+ * | `unknown`      | is not in the command table, such as a module command                           |
  *
  * The source deletes an emptied key without replicating a DEL. If a command removes different elements on the
  * destination, a remnant of a deleted key can therefore survive. This cannot happen with `elementwise` commands: a
@@ -82,11 +83,24 @@ const FUNCTIONS: readonly Name[] = [
 
 const KEYSPACE: readonly Name[] = ['FLUSHALL', 'FLUSHDB', 'SWAPDB'];
 
+const FIELDS: readonly Name[] = ['HPEXPIREAT', 'HPERSIST', 'HSETEX', 'HGETEX', 'HGETDEL'];
+
+/** An optional command is replayed only if it is listed, which requires that its replicated forms have been tested. */
+const OPTIONAL_ELEMENTWISE: readonly Name[] = [
+  'XACKDEL',
+  'XDELEX',
+  'XNACK',
+  'XCFGSET',
+  'XIDMPRECORD',
+];
+
 const EFFECTS: ReadonlyMap<number, StreamEffect> = new Map([
   ...toEntries(POSITIONAL, 'positional'),
   ...toEntries(INDEPENDENT_KEYS, 'overwrite'),
   ...toEntries(['RESTORE'], 'overwrite'),
   ...toEntries([...UNREPLAYABLE, ...RELATIVE_EXPIRY], 'unreplayable'),
+  ...toEntries(FIELDS, 'fields'),
+  ...toEntries(OPTIONAL_ELEMENTWISE, 'elementwise'),
   ...toEntries(FUNCTIONS, 'functions'),
   ...toEntries(KEYSPACE, 'keyspace'),
 ]);
@@ -101,29 +115,6 @@ const EXPIRY_SETTERS: ReadonlySet<number> = new Set([
   COMMAND_ID.RESTORE,
 ]);
 
-/** Writes of Redis 7.4, Valkey 9 and later whose only key is their first argument. */
-const NEWER_EFFECTS: ReadonlyMap<string, StreamEffect> = new Map([
-  ...['HPEXPIREAT', 'HPERSIST', 'HSETEX', 'HGETEX', 'HGETDEL'].map(
-    (name) => [name, 'fields'] as const,
-  ),
-  ...['XACKDEL', 'XDELEX', 'XNACK', 'XCFGSET', 'XIDMPRECORD'].map(
-    (name) => [name, 'elementwise'] as const,
-  ),
-]);
-const NEWER_IDS: ReadonlySet<number> = new Set(
-  Object.entries(COMMAND_ID).flatMap(([name, id]) => (NEWER_EFFECTS.has(name) ? [id] : [])),
-);
-
-/** Classifies one of the newer single-key writes by name. Returns `null` for any other command. */
-export function classifyNewerCommand(
-  id: number,
-  bytes: Buffer,
-  { argc, argStart, argEnd }: CommandFrame,
-): StreamEffect | null {
-  if (argc < 2 || (id >= 0 && !NEWER_IDS.has(id))) return null;
-  return NEWER_EFFECTS.get(bytes.toString('latin1', argStart[0], argEnd[0]).toUpperCase()) ?? null;
-}
-
 /** Classifies a command. `SET` is reported as `elementwise`; the caller refines that from its options. */
 export function classifyCommand(id: number, keyCount: number): StreamEffect {
   if (id < 0) return 'unknown';
@@ -131,6 +122,7 @@ export function classifyCommand(id: number, keyCount: number): StreamEffect {
   if (effect === 'keyspace' || effect === 'functions') return effect;
   // The key argument of SPUBLISH is a channel.
   if (keyCount === 0 || (COMMAND_FLAGS[id] ?? 0) & COMMAND_FLAG.PUBSUB) return 'none';
+  if (isOptional(id)) return effect ?? 'unreplayable';
   return effect ?? (keyCount === 1 ? 'elementwise' : 'multi-key');
 }
 

@@ -17,7 +17,6 @@ import {
 } from './command-rewrites.ts';
 import {
   classifyCommand,
-  classifyNewerCommand,
   isNoopWrite,
   onlySetsExpiry,
   readsField,
@@ -208,9 +207,8 @@ export class WriteSequencer<Values> {
     this.receivedOffset = command.offset;
     const { bytes } = command;
     const id = resolveCommand(bytes, command);
-    const newerEffect = classifyNewerCommand(id, bytes, command);
-    const keys = this.#findMovingKeys(id, command, newerEffect !== null);
-    const effect = keys === null ? 'unknown' : this.#classifyCommand(id, command, newerEffect);
+    const keys = this.#findMovingKeys(id, command);
+    const effect = keys === null ? 'unknown' : this.#classifyCommand(id, command);
     if (effect === 'keyspace' && (id !== COMMAND_ID.FLUSHDB || this.#options.flush === undefined))
       this.#fail('KEYSPACE_REPLACED');
     else if (effect === 'unknown' || effect === 'functions' || effect === 'keyspace')
@@ -330,12 +328,8 @@ export class WriteSequencer<Values> {
     );
   }
 
-  #classifyCommand(
-    id: number,
-    command: StreamCommand,
-    newerEffect: StreamEffect | null,
-  ): StreamEffect {
-    const effect = newerEffect ?? classifyCommand(id, this.#positions.count);
+  #classifyCommand(id: number, command: StreamCommand): StreamEffect {
+    const effect = classifyCommand(id, this.#positions.count);
     const { bytes, start, end, argc, argStart, argEnd } = command;
     if (effect === 'keyspace' && isNoopWrite(bytes, start, end)) return 'none';
     if (effect === 'none' || effect === 'keyspace' || effect === 'functions') return effect;
@@ -353,12 +347,11 @@ export class WriteSequencer<Values> {
   }
 
   /** Returns the command's keys in the transferred slots, or `null` if its key positions are unknown. */
-  #findMovingKeys(id: number, command: StreamCommand, isFirstArgOnly: boolean): string[] | null {
+  #findMovingKeys(id: number, command: StreamCommand): string[] | null {
     const { bytes, argStart, argEnd } = command;
     const positions = this.#positions;
     positions.count = 0;
-    if (isFirstArgOnly) positions.indexes[positions.count++] = 1;
-    else if (id < 0 || locateKeys(id, bytes, command, positions) < 0) return null;
+    if (id < 0 || locateKeys(id, bytes, command, positions) < 0) return null;
     const keys: string[] = [];
     for (let i = 0; i < positions.count; i++) {
       const index = positions.indexes[i] ?? 0;

@@ -46,10 +46,11 @@ export class WriteTranslator {
   #translateCommand(bytes: Buffer, format: DumpFormat): Buffer | string | null {
     const scanner = this.#scanner;
     const getArg = (i: number): Buffer => bytes.subarray(scanner.argStart[i], scanner.argEnd[i]);
-    if (resolveCommand(bytes, scanner) !== COMMAND_ID.RESTORE) {
+    const id = resolveCommand(bytes, scanner);
+    if (id !== COMMAND_ID.RESTORE) {
       const { min, max } = STREAM_CONFIG_VERSIONS;
       const lacksConfig = format.rdbVersion < min || format.rdbVersion > max;
-      return lacksConfig && getArg(0).toString() === 'XCFGSET' ? PING : null;
+      return lacksConfig && id === COMMAND_ID.XCFGSET ? PING : null;
     }
     const payload = getArg(RESTORE_PAYLOAD_INDEX);
     const converted = convertDump(payload, format.rdbVersion, format.isListpackPadded);

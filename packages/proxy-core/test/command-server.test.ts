@@ -14,16 +14,17 @@ import {
   type CommandFrame,
   commandName,
   findKeys,
+  getUnsupportedError,
   hasFlag,
   isArityOk,
+  isOptional,
   KEY_FINDER,
+  KEY_SPEC_KEYWORDS,
   KEY_SPEC_OFFSET,
   KEY_SPECS,
-  KEY_SPEC_KEYWORDS,
   keyErrorText,
   KeyPositions,
   locateReportedKeys,
-  getUnsupportedError,
   resolveCommand,
 } from '@undermoon/commands';
 import {
@@ -59,6 +60,7 @@ const IDS = [...COMMAND_NAMES.keys()];
 const OWN = IDS.filter(
   (id) =>
     COMMAND_GROUPS[COMMAND_GROUP[id]!] === 'undermoon' ||
+    isOptional(id) ||
     /^([89]|\d\d)\./.test(COMMAND_TEXTS[id]![2]),
 );
 
@@ -201,7 +203,9 @@ describe('key extraction', () => {
   test(`matches COMMAND GETKEYS for ${LISTS_PER_COMMAND} argument lists per command (seed ${SEED})`, async () => {
     // These take shard channels, which have a slot but are not keys for COMMAND GETKEYS.
     const channels = ['spublish', 'ssubscribe', 'sunsubscribe'];
-    const ids = withKeys().filter((id) => !channels.includes(COMMAND_NAMES[id]!));
+    const ids = withKeys().filter(
+      (id) => !channels.includes(COMMAND_NAMES[id]!) && (!isOptional(id) || isKnownToServer(id)),
+    );
     expect(ids.filter((id) => !isKnownToServer(id))).toEqual([]);
     const lists = new ArgumentLists(SEED);
     let found = 0;
@@ -236,6 +240,8 @@ describe('key extraction', () => {
     if (id === COMMAND_ID.PFMERGE && args.length === 2) return true;
     // XREADGROUP rejects STREAMS in place of GROUP, regardless of what COMMAND GETKEYS returns.
     if (id === COMMAND_ID.XREADGROUP && args[1]?.toUpperCase() === 'STREAMS') return true;
+    // MSETEX rejects a last key without a value, although COMMAND GETKEYS finds it.
+    if (id === COMMAND_ID.MSETEX && args.length === 1 + 2 * Number(args[1])) return true;
     // ZRANK and ZREVRANK accept WITHSCORE since 7.2.
     return (
       CHANGES.change[COMMAND_NAMES[id]!]?.['arity'] !== undefined &&
@@ -329,7 +335,10 @@ describe('command table', () => {
     expect(cases.length).toBeGreaterThan(400);
     const replies = await sendPipeline(cases.map(({ args }) => args));
     expect(cases.filter(({ id, args }) => isArityOk(id, args.length))).toEqual([]);
-    expect(cases.map(({ id }) => keyErrorText(id, BAD_ARITY))).toEqual(replies.map(getErrorText));
+    expect(cases.map(({ id }) => keyErrorText(id, BAD_ARITY))).toEqual(
+      // Redis names the commands of vector sets in upper case.
+      replies.map((reply) => getErrorText(reply).replace(/'V\w+'/, (name) => name.toLowerCase())),
+    );
   });
 });
 
@@ -421,7 +430,9 @@ describe('COMMAND', () => {
     const decoder = new ValueDecoder();
     decoder.push(ours(2, ['COMMAND', 'LIST']));
     const names = toStrings(decoder.next() ?? { type: 'null' });
-    const listed = IDS.filter((id) => getUnsupportedError(id) === '').map(commandName);
+    const listed = IDS.filter((id) => getUnsupportedError(id) === '' && !isOptional(id)).map(
+      commandName,
+    );
     expect(names).toEqual(listed);
     expect(names).toContain('object|encoding');
     expect(names).toContain('subscribe');

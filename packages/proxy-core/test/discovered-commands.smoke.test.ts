@@ -192,6 +192,32 @@ describe('a server with renamed commands', () => {
     expect(await query('COMMAND LIST FILTERBY MODULE nosuch')).toBe('[]');
   });
 
+  test('shows discovered commands in MONITOR, except admin commands', async () => {
+    await using monitor = await RawClient.connect(proxy.address);
+    await monitor.command('MONITOR');
+    for (const line of ['my.config get save', 'my.nosuch', 'my.get', `my.get ${KEY}`])
+      await query(line);
+    expect((await monitor.replies(1)).map(formatReply).join()).toContain(`] "my.get" "${KEY}"`);
+  });
+
+  test('resends a discovered read after a lost connection, but no write', async () => {
+    await using redis = await startRedis({
+      args: ['get', 'set'].flatMap((name) => ['--rename-command', name, `my.${name}`]),
+    });
+    await using fresh = await startProxy();
+    await setCluster(fresh, [[redis.address, '0-16383']], { roles: false });
+    await using other = await RawClient.connect(fresh.address);
+    await using direct = await RawClient.connect(redis.address);
+    for (const line of ['my.set k 1', 'my.get k']) await query(line, other);
+    await query('CLIENT PAUSE 60000 WRITE', direct);
+    await other.send('my.set k 2\r\nmy.get k\r\n');
+    await expect.poll(() => query('CLIENT LIST', direct)).toMatch(/flags=b .* cmd=set /);
+    await query('CLIENT KILL TYPE normal', direct);
+    await query('CLIENT UNPAUSE', direct);
+    const [write, read] = await other.replies(2);
+    expect([write?.type, formatReply(read!)]).toEqual(['error', '1']);
+  });
+
   test('discovers commands again after the server restarts', async () => {
     const [first] = servers;
     await first!.restart();

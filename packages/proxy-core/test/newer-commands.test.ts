@@ -1,6 +1,16 @@
 // Compares the proxy with a single Redis 8 or Valkey server, for the commands and options that Redis 7.0 lacks.
 // They are generated from COMMAND DOCS, so a newer server adds its own.
-import { getUnsupportedError, NEWER_KEY_COMMANDS } from '@undermoon/commands';
+import {
+  ACL_CATEGORY_NAMES,
+  COMMAND_ARITY,
+  COMMAND_FLAG,
+  COMMAND_NAMES,
+  getKeyFlags,
+  getUnsupportedError,
+  hasFlag,
+  isInCategory,
+  isOptional,
+} from '@undermoon/commands';
 import { decodeReply } from '@undermoon/resp';
 import {
   findEngine,
@@ -14,6 +24,7 @@ import { findCommandId } from '../src/protocol/command-names.ts';
 import { expandArguments, getField, toText } from './command-forms.ts';
 import { connect, grantFromPassword, pipeline, send } from './security/tenant-fixture.ts';
 import { keysIn, Shards, type SlotAssignment } from './shards.ts';
+import { parseCommandInfo } from '../src/protocol/discovered-command.ts';
 
 const OWNERS: readonly SlotAssignment[] = [
   ['0-8191', 0, 0],
@@ -40,7 +51,7 @@ const VALUES: Readonly<Record<string, readonly string[]>> = {
 interface Form {
   readonly args: readonly string[];
   readonly group: string;
-  readonly isInTable: boolean;
+  readonly isNewCommand: boolean;
 }
 
 /** Returns the forms of a server's data commands, by name. */
@@ -58,7 +69,7 @@ async function readForms(address: string): Promise<ReadonlyMap<string, readonly 
       const group = toText(getField(doc, 'group'));
       const forms = expandArguments(getField(doc, 'arguments'), KEY)
         .filter((args) => args.includes(KEY) && (id < 0 || getUnsupportedError(id) === ''))
-        .map((args) => ({ args: [name, ...args], group, isInTable: id >= 0 }));
+        .map((args) => ({ args: [name, ...args], group, isNewCommand: id < 0 || isOptional(id) }));
       return [name, forms];
     }),
   );
@@ -66,7 +77,7 @@ async function readForms(address: string): Promise<ReadonlyMap<string, readonly 
 
 let cachedBaseline: ReadonlyMap<string, readonly Form[]> | undefined;
 
-/** Lists the forms of the commands that the command table lacks, and those with a keyword that the default server lacks. */
+/** Lists the forms of the commands that Redis 7.2 lacks, and those with a keyword that the default server lacks. */
 async function listNewerForms(address: string): Promise<readonly Form[]> {
   if (cachedBaseline === undefined) {
     // UNDERMOON_ENGINE may be the server under test.
@@ -79,7 +90,7 @@ async function listNewerForms(address: string): Promise<readonly Form[]> {
   return [...(await readForms(address))].flatMap(([name, forms]) => {
     const older = new Set(baseline.get(name)?.flatMap(({ args }) => args));
     const isNewer = (arg: string): boolean => /^[A-Z]/.test(arg) && !older.has(arg);
-    return forms.filter(({ args, isInTable }) => !isInTable || args.some(isNewer));
+    return forms.filter(({ args, isNewCommand }) => isNewCommand || args.some(isNewer));
   });
 }
 
@@ -188,11 +199,85 @@ describe.each([
       ).toEqual([]);
     });
 
-    test('rules and scripts know the names of all newer commands', async () => {
+    test('the command table has a matching row for every data command', async () => {
+      // To fix a failure, run tools/codegen/src/import-commands.mjs.
+      const commands = parseCommandInfo(await (await connect(redis.address)).command('COMMAND'))
+        .flatMap((command) => (command === null ? [] : [command, ...command.subcommands.values()]))
+        .filter(({ specs }) => specs?.some(({ flags }) => !flags.includes('not_key')) ?? true);
+      expect(commands.length).toBeGreaterThan(190);
+      expect(
+        commands.map(({ name }) => name).filter((name) => !COMMAND_NAMES.includes(name)),
+      ).toEqual([]);
+      const flagNames = ['WRITE', 'READONLY', 'DENYOOM', 'BLOCKING', 'NOSCRIPT', 'ADMIN'] as const;
+      for (const { name, arity, flags, categories, specs } of commands) {
+        const id = COMMAND_NAMES.indexOf(name);
+        if (!isOptional(id)) continue;
+        const row = {
+          arity: COMMAND_ARITY[id],
+          flags: flagNames.filter((flag) => hasFlag(id, COMMAND_FLAG[flag])),
+          categories: new Set(ACL_CATEGORY_NAMES.filter((each) => isInCategory(id, each))),
+        };
+        expect(row, name).toEqual({
+          arity,
+          flags: flagNames.filter((flag) => flags.has(flag.toLowerCase())),
+          categories: new Set(categories.map((category) => category.slice(1))),
+        });
+        expect(getKeyFlags(id, 1, 2), name).toEqual(expect.arrayContaining([...specs![0]!.flags]));
+      }
+    });
+
+    test('MONITOR and INFO commandstats show every newer command', async () => {
       forms ??= await listNewerForms(redis.address);
-      const names = forms.filter(({ isInTable }) => !isInTable).map(({ args }) => args[0] ?? '');
-      const unlisted = names.filter((name) => !NEWER_KEY_COMMANDS.includes(name));
-      expect(new Set(unlisted)).toEqual(new Set(['msetex']));
+      const byName = new Map(forms.map((form) => [form.args[0], prepare(form, [A])[1]]));
+      const grant = { rules: '~* &* +@all' };
+      const [monitor, client] = [
+        await connect(getAddress(), grant),
+        await connect(getAddress(), grant),
+      ];
+      await send(monitor, 'MONITOR');
+      await pipeline(client, ...byName.values(), 'ECHO last');
+      await expect.poll(() => String(monitor.receivedBytes)).toContain('"last"');
+      const stats = await send(client, 'INFO', 'commandstats');
+      for (const name of byName.keys()) {
+        expect(String(monitor.receivedBytes)).toContain(`] "${name}"`);
+        expect(stats).toContain(`cmdstat_${name}:`);
+      }
+    });
+
+    test('MSETEX with an invalid number of keys writes nothing', async () => {
+      const client = await connect(getAddress(), { keyPrefix: 'a:' });
+      const counts = ['x', '0', '-1', '3', '4'];
+      const lines = counts.map((count) => `MSETEX ${count} ${A} 1 ${C} 2 ${D}`);
+      for (const reply of await pipeline(client, ...lines)) expect(reply).toMatch(/^ERR /);
+      expect(await listStoredKeys(0)).toEqual([]);
+    });
+
+    test('a command that the servers lack is hidden, and aborts a transaction on every shard', async () => {
+      const name = engine === findValkey() ? 'delex' : 'delifeq';
+      const commands = [
+        `${name} ${A} v`,
+        `${name} ${C} v`,
+        `COMMAND INFO ${name}`,
+        `COMMAND DOCS ${name}`,
+        `COMMAND GETKEYS ${name} k v`,
+        `COMMAND LIST FILTERBY PATTERN ${name}`,
+        'COMMAND LIST FILTERBY PATTERN httl',
+        `ACL DRYRUN default ${name} k v`,
+        ...[A, C].flatMap((key) => [
+          'MULTI',
+          `${name} ${key} v`,
+          `SET ${B} 1`,
+          `SET ${D} 1`,
+          'EXEC',
+        ]),
+        `EXISTS ${B} ${D}`,
+      ];
+      const direct = await connect(redis.address);
+      await send(direct, 'FLUSHALL');
+      const client = await connect(getAddress(), { rules: '~* &* +@all' });
+      expect(await pipeline(client, ...commands)).toEqual(await pipeline(direct, ...commands));
+      expect(await send(client, name)).toMatch(/^ERR unknown command/);
+      expect((await send(client, 'ACL', 'CAT')).includes('array')).toBe(engine !== findValkey());
     });
 
     test.each([0, 3])('MSETEX works across servers in database %i', async (database) => {

@@ -11,7 +11,7 @@ export const SERVER_FLAGS = splitNames(
 );
 export const ACL_CATEGORIES = splitNames(
   'keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin',
-  'fast slow blocking dangerous connection transaction scripting',
+  'fast slow blocking dangerous connection transaction scripting array',
 );
 export const KEY_FLAGS = splitNames(
   'RO RW OW RM access update insert delete not_key incomplete variable_flags',
@@ -73,6 +73,7 @@ function createRow(name, info, policy) {
   row.isHelp = name.endsWith('|help');
   if (name in policy.containers) row.summary = policy.containers[name];
   else if (row.isHelp) row.summary = 'Lists the subcommands';
+  row.isOptional = info.optional === true;
   row.isOwn = name in policy.own;
   return row;
 }

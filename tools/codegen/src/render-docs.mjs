@@ -1,5 +1,6 @@
 // Renders the rows as docs/reference/commands.md.
 const TITLES = {
+  array: 'Arrays',
   bitmap: 'Bitmaps',
   cluster: 'Cluster',
   connection: 'Connection',
@@ -16,6 +17,7 @@ const TITLES = {
   stream: 'Streams',
   string: 'Strings',
   transactions: 'Transactions',
+  'vector-set': 'Vector sets',
   undermoon: 'undermoon',
 };
 const POLICY_LABELS = {
@@ -59,7 +61,7 @@ function header([forwarded, dedicated, fannedOut, local, rejected]) {
 
 # Commands
 
-The proxy handles each Redis 7.2 command in one of five ways:
+The proxy handles each command of Redis 7.2, and each data command of Redis 8.8 and Valkey 9.1, in one of five ways:
 
 - **forwarded** (${forwarded}): sent to the Redis server that owns the keys, which must all be in one slot.
 - **dedicated** (${dedicated}): forwarded over a connection that is reserved for the client.
@@ -70,7 +72,19 @@ The proxy handles each Redis 7.2 command in one of five ways:
 
 \`COMMAND\` lists all commands that are not rejected. In front of [one upstream server](../guides/upstream.md#one-server), fewer are rejected. See also [Proxy behavior](proxy-behavior.md).
 
-## Module commands and newer commands
+## Commands newer than Redis 7.2
+
+A command that is "forwarded if the server has it" works like any other: in every database, for tenants, in scripts and on replicas.
+
+- \`COMMAND\` lists it only if a server has it, with that server's description. If none has it, it fails as an unknown command, and
+  aborts a transaction on every shard. If the servers differ, only those that lack it abort their part.
+- Across slots, \`MSETEX\` is split like \`MSET\`. With \`NX\` or \`XX\` it is emulated like \`MSETNX\`: on the standalone port,
+  outside transactions, without compression, and not atomically.
+- Newer options of the other commands work too, such as \`SET IFEQ\`, \`XREADGROUP CLAIM\` and \`CLIENT KILL MAXAGE\`.
+  \`CLIENT LIST\` and \`CLIENT KILL\` accept Valkey's filters with any server.
+- The proxy lacks Valkey's \`CLUSTERSCAN\` and \`CLIENT IMPORT-SOURCE\`, and the newer \`CLUSTER\` subcommands that migrate slots.
+
+## Module commands
 
 The proxy discovers commands that are not on this page, and new subcommands of \`OBJECT\`, \`XINFO\`, \`XGROUP\` and \`MEMORY\`,
 by sending \`COMMAND INFO\` to its servers on first use. If that does not locate the keys, it sends \`COMMAND GETKEYS\` for each call.
@@ -78,14 +92,9 @@ While no server can reply to the first query, for example because a script block
 
 - Discovered commands are routed like any other, including \`MOVED\`, \`CROSSSLOT\` and \`MULTI\`. Blocking commands get a dedicated
   connection.
-- The data commands of Redis 8.8 and Valkey 9.1, such as \`HEXPIRE\`, \`DELEX\` and \`VADD\`, work in every database and for
-  tenants, also in scripts. The commands of modules other than vector sets do not work for tenants. A module
-  can treat any argument as a key, so none of their arguments can start with \`undermoon:\`.
-- Across slots, \`MSETEX\` is split like \`MSET\`. With \`NX\` or \`XX\` it is emulated like \`MSETNX\`: on the standalone port,
-  outside transactions, without compression, and not atomically.
-- Newer options of the listed commands work too, such as \`SET IFEQ\`, \`XREADGROUP CLAIM\` and \`CLIENT KILL MAXAGE\`.
-  \`CLIENT LIST\` and \`CLIENT KILL\` accept Valkey's filters with any server.
-- The proxy lacks Valkey's \`CLUSTERSCAN\` and \`CLIENT IMPORT-SOURCE\`, and the newer \`CLUSTER\` subcommands that migrate slots.
+- They appear in \`MONITOR\`, and read-only ones are resent after a lost connection. \`INFO commandstats\` omits them, and the
+  reader port sends them to masters.
+- Module commands do not work for tenants. A module can treat any argument as a key, so none of their arguments can start with \`undermoon:\`.
 - Admin commands, commands that change connection state, and writes without keys are rejected. Reads without keys go to the
   first server.
 - If the servers differ, a command is routed as long as one of them knows it. The server that owns the keys may still reject it.
@@ -109,7 +118,8 @@ function renderGroup(rows, reasons) {
 function findListLabel(row, reasons) {
   if (row.handling === 'reject') return `Rejected (${reasons.get(row.reason)})`;
   if (row.condition !== '' || row.dedicatedWhen !== '') return null;
-  if (row.handling === 'forward') return 'Forwarded';
+  if (row.handling === 'forward')
+    return row.isOptional ? 'Forwarded if the server has it' : 'Forwarded';
   if (row.handling === 'dedicated' && !row.name.startsWith('wait')) return 'Dedicated';
   const isPlain = row.handling === 'local' && AS_IN_REDIS.some((names) => names.test(row.name));
   return isPlain ? 'Local' : null;

@@ -6,7 +6,12 @@ const KEY_FINDER = { NONE: 0, FIXED: 1, RANGE: 2, SPECS: 3, SORT: 4, MIGRATE: 5,
 const BEGIN = { index: 0, keyword: 1, unknown: 2 };
 const FIND = { range: 0, keynum: 1, unknown: 2 };
 // Our own flags use bits above the 19 flags of Redis.
-const OWN_FLAGS = { HAS_SUBCOMMANDS: 2 ** 24, TRANSACTION: 2 ** 25, HAS_CONDITION: 2 ** 26 };
+const OWN_FLAGS = {
+  HAS_SUBCOMMANDS: 2 ** 24,
+  TRANSACTION: 2 ** 25,
+  HAS_CONDITION: 2 ** 26,
+  OPTIONAL: 2 ** 27,
+};
 
 /** Numeric columns with one entry per command: name, array type, and a function that computes the entry. */
 const NUMBER_COLUMNS = [
@@ -93,7 +98,8 @@ const HEADER = `// Generated from tools/codegen/data by \`pnpm codegen\`. Change
 
 const DOC_COMMENTS = {
   COMMAND_ID: 'Command ids by upper-case name. Subcommands are named CONTAINER_SUBCOMMAND.',
-  COMMAND_FLAG: 'Bit masks for `COMMAND_FLAGS`.',
+  COMMAND_FLAG:
+    'Bit masks for `COMMAND_FLAGS`. `OPTIONAL` marks the data commands that only some supported servers have.',
   FAMILY: 'Values of `COMMAND_FAMILY`. Commands of one family share a handler in the proxy.',
   KEY_FINDER: 'Values of `COMMAND_KEY_FINDER`.',
   ACL_CATEGORY_NAMES: 'ACL category names, in bit order.',
@@ -131,6 +137,7 @@ function flagBits(row) {
   if (row.subcommands.length > 0) value += OWN_FLAGS.HAS_SUBCOMMANDS;
   if (row.acl.includes('transaction')) value += OWN_FLAGS.TRANSACTION;
   if (row.condition !== '' || row.dedicatedWhen !== '') value += OWN_FLAGS.HAS_CONDITION;
+  if (row.isOptional) value += OWN_FLAGS.OPTIONAL;
   return value;
 }
 
@@ -208,6 +215,8 @@ function quoted(text) {
 }
 
 function numbers(name, type, list) {
+  if (globalThis[type].from(list).some((value, i) => value !== list[i]))
+    throw new Error(`${name} overflows ${type}: use a wider type`);
   let lines = '';
   let line = '';
   for (const value of list) {

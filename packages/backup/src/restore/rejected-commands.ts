@@ -20,6 +20,8 @@ export interface Rejections {
     command: string;
     serverDatabase: number;
     keys: readonly string[];
+    /** True if the command may have other keys than those. */
+    isGuess: boolean;
     error: string;
   }[];
   /** The number of further ones, which a limit kept from being identified. */
@@ -127,9 +129,9 @@ class RejectionFinder implements LogSender {
       sentTo = at;
       const error = await this.#fetchNewError(server);
       if (error === null) continue;
-      const indexes = findKeyIndexes(commands, scanner, this.#positions);
+      const { indexes, isGuess } = findKeyIndexes(commands, scanner, this.#positions);
       const keys = indexes.length > COMMAND_KEYS_MAX ? [] : indexes.map(readArg);
-      this.#named.push({ command, serverDatabase: this.#serverDatabase, keys, error });
+      this.#named.push({ command, serverDatabase: this.#serverDatabase, keys, isGuess, error });
     }
     await link.send(commands.subarray(sentTo));
     this.#offset += commands.length;
@@ -174,16 +176,18 @@ export function describeRejections(
   isSelected: (key: ClientKey) => boolean,
 ): LeftOut[] {
   const unknown = { database: null, key: null };
-  const leftOut = named.flatMap(({ command, serverDatabase, keys, error }): LeftOut[] => {
+  const leftOut = named.flatMap(({ command, serverDatabase, keys, isGuess, error }): LeftOut[] => {
     const reason = `the replay rejected it with ${error}. Either a replica did too, or the scratch server lacks a module`;
-    if (keys.length === 0)
-      return [{ ...unknown, command, message: `left out ${command}: ${reason}` }];
     const database = toClientDatabase(serverDatabase);
-    return keys.flatMap((key) =>
+    const selected = keys.flatMap((key) =>
       database !== null && !isInternalKey(key) && isSelected({ database, key })
         ? createLeftOut({ database, key }, reason, command)
         : [],
     );
+    const isUnknown = selected.length === 0 && (isGuess || keys.length === 0);
+    return isUnknown
+      ? [{ ...unknown, command, message: `left out ${command}: ${reason}` }]
+      : selected;
   });
   const message = `left out ${unnamedCount} more commands that the replay rejected, on unknown keys`;
   return unnamedCount > 0 ? [...leftOut, { ...unknown, command: null, message }] : leftOut;

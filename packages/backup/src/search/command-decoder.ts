@@ -29,6 +29,8 @@ export interface Write {
   readonly database: number | null;
   /** The keys that it changes. There are none for a flush or FUNCTION. */
   readonly keys: readonly Buffer[];
+  /** True if the command is not in the command table, so that its first argument stands in for its keys. */
+  readonly hasGuessedKeys?: boolean;
   readonly args: readonly Buffer[] | undefined;
   /** The prefix of the tenant whose flush it belongs to, or `null`. */
   readonly tenant: string | null;
@@ -111,7 +113,7 @@ export class CommandDecoder {
   #findKeys(name: string, database: number | null, slots: SlotRanges): Target | null {
     if (database === null || name === 'SPUBLISH') return null;
     const scanner = this.#scanner;
-    const indexes = findKeyIndexes(this.#bytes, scanner, this.#positions);
+    const { indexes, isGuess } = findKeyIndexes(this.#bytes, scanner, this.#positions);
     const id = indexes.length > 1 ? resolveCommand(this.#bytes, scanner) : -1;
     const keys: Buffer[] = [];
     for (const index of indexes) {
@@ -119,9 +121,10 @@ export class CommandDecoder {
       if (isInternalKey(text)) continue;
       if (id >= 0 && getKeyFlags(id, index, scanner.argc).includes('RO')) continue;
       const key = Buffer.from(text, 'latin1');
-      if (hasSlot(slots, databaseKeySlot(database, key))) keys.push(key);
+      // A wrong guess has an arbitrary slot, and slot migration never sends such a command.
+      if (isGuess || hasSlot(slots, databaseKeySlot(database, key))) keys.push(key);
     }
-    return keys.length === 0 ? null : { database, keys };
+    return keys.length === 0 ? null : { database, keys, hasGuessedKeys: isGuess };
   }
 
   /** A source's log does not show a handover, only the cleanup after it. In a slot that stays, a client sent the tag. */
@@ -148,7 +151,7 @@ export class CommandDecoder {
   }
 }
 
-type Target = Pick<Write, 'database' | 'keys'>;
+type Target = Pick<Write, 'database' | 'keys' | 'hasGuessedKeys'>;
 
 function findKeylessTarget(
   name: string,
@@ -178,13 +181,13 @@ export function findKeyIndexes(
   bytes: Buffer,
   scanner: RequestScanner,
   positions: KeyPositions,
-): number[] {
+): { readonly indexes: readonly number[]; readonly isGuess: boolean } {
   const id = resolveCommand(bytes, scanner);
-  // Writes of modules and newer servers nearly always start with their key.
-  if (id < 0) return scanner.argc > 1 ? [1] : [];
+  // Writes of modules nearly always start with their key.
+  if (id < 0) return { indexes: scanner.argc > 1 ? [1] : [], isGuess: true };
   positions.count = 0;
   locateKeys(id, bytes, scanner, positions);
-  return [...positions.indexes.subarray(0, positions.count)];
+  return { indexes: [...positions.indexes.subarray(0, positions.count)], isGuess: false };
 }
 
 /** The migration record is replicated too, so it shows exactly where the copying ends and clients take over. */

@@ -23,7 +23,7 @@ export interface SearchOptions extends ArchiveOptions, LogFilter {
   readonly values?: boolean | undefined;
   /** Called as the log is read. */
   readonly onProgress?: ((progress: Progress) => void) | undefined;
-  /** Called for each gap whose writes the archive lacks. */
+  /** Called for each gap whose writes the archive lacks, and once for each command whose keys are unknown. */
   readonly onWarning?: ((message: string) => void) | undefined;
 }
 
@@ -82,6 +82,7 @@ export async function* searchLog(options: SearchOptions): AsyncGenerator<LogEntr
   });
   const fanOuts = new FanOuts();
   const reported = new WeakSet<FanOut>();
+  const guessed = new Set<string>();
   let firstDamage: BackupError | undefined;
   for await (const { interval, writes, missingSlots, damage } of batches) {
     const { mark } = interval;
@@ -98,6 +99,12 @@ export async function* searchLog(options: SearchOptions): AsyncGenerator<LogEntr
     for (const write of writes) {
       const command = filter.getCommand(write);
       const fanOut = fanOuts.join(interval, write, command);
+      if (isInRange && write.hasGuessedKeys === true && !guessed.has(command)) {
+        guessed.add(command);
+        options.onWarning?.(
+          `the keys of ${command} are unknown, so the search uses its first argument. To undo it, name its keys`,
+        );
+      }
       const keys = isInRange ? filter.select(write, mark.shard) : null;
       if (keys === null || (fanOut !== null && reported.has(fanOut))) continue;
       if (fanOut !== null) reported.add(fanOut);

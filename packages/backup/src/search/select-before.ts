@@ -28,7 +28,7 @@ export interface PositionOptions {
    * script. For a flush, each shard stops before its own copy. Other shards are taken from their last mark before it.
    */
   readonly before?: string | undefined;
-  /** Selects only the keys that the write at `before` has changed. Default: false. */
+  /** Selects only the keys that the write at `before` has changed. Fails for a module command. Default: false. */
   readonly touched?: boolean | undefined;
   /** The `command` of the search. With `del`, a position stands for one part of a tenant's flush instead of all. */
   readonly command?: string | undefined;
@@ -41,7 +41,7 @@ interface BeforeOptions extends PositionOptions, KeyFilterOptions, PointOptions 
 
 export const POSITION_OPTIONS = ['before', 'touched', 'command'] as const;
 
-/** @throws BackupError INVALID_ARGUMENT, NOT_COVERED, STALE, or an error of `Archive.read` */
+/** @throws BackupError INVALID_ARGUMENT, NOT_COVERED, REFUSED, STALE, or an error of `Archive.read` */
 export async function selectBefore(
   archive: Archive,
   options: BeforeOptions,

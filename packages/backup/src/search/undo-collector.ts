@@ -10,6 +10,7 @@ import {
 import { SlotStops, type FoundWrite } from './slot-stops.ts';
 import { describeKeySet, KeySet, TouchedKeys } from './touched-keys.ts';
 import { isDeletion, type WriteFilter } from './write-filter.ts';
+import { BackupError } from '../errors.ts';
 
 /** Function libraries are restored with this slot. */
 const FUNCTION_SLOTS: SlotRanges = [[0, 0]];
@@ -29,10 +30,17 @@ export class UndoCollector {
     this.#filter = filter;
   }
 
-  /** Adds a write that is undone. */
+  /**
+   * Adds a write that is undone.
+   * @throws BackupError REFUSED if its keys are unknown, because a wrong guess would overwrite an unrelated key
+   */
   add(found: FoundWrite): void {
     const { write, interval } = found;
     const { command, database } = write;
+    if (write.hasGuessedKeys === true) {
+      const message = `cannot undo ${command}: the keys of that command are unknown. Name them with options.match instead of options.touched`;
+      throw new BackupError('REFUSED', message);
+    }
     const keys = this.#filter.selectKeys(write, interval.mark.shard);
     if (keys === null) return;
     if (command === 'FUNCTION') {

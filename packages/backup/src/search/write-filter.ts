@@ -6,13 +6,13 @@ import type { Write } from './command-decoder.ts';
 /** Selects writes. A flush of a whole database matches every pattern. */
 export interface LogFilter extends KeyFilterOptions {
   /**
-   * A command name in any case. `del` and `unlink` find both commands, as do `flushall` and `flushdb`. With `del`, a
+   * A command name in any case. `del`, `unlink` and `delex` find each other, as do `flushall` and `flushdb`. With `del`, a
    * tenant's flush appears as the UNLINK commands that it consists of.
    */
   readonly command?: string | undefined;
 }
 
-const DELETIONS = ['DEL', 'UNLINK'];
+const DELETIONS = ['DEL', 'UNLINK', 'DELEX'];
 const FLUSHES = ['FLUSHALL', 'FLUSHDB'];
 
 /** Checks whether a command does nothing but delete whole keys. */

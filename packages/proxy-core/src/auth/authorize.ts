@@ -8,7 +8,6 @@ import {
   hasFlag,
   KeyPositions,
   locateKeys,
-  NEWER_KEY_COMMANDS,
   readLowerCaseArg,
 } from '@undermoon/commands';
 import { errorReply } from '../protocol/replies.ts';
@@ -18,7 +17,6 @@ import {
   RESERVED_CHANNEL_PREFIX,
   RESERVED_KEY_PREFIX,
 } from '../protocol/reserved-names.ts';
-import { parseMsetex } from '../protocol/split-command.ts';
 import { CONTROL_USER, hasPermissions, PERMISSION, type Principal } from './principal.ts';
 import { getSubcommandPermission } from './umctl-table.ts';
 
@@ -45,7 +43,6 @@ const RESERVED_NAME = errorReply(
   `NOPERM keys that start with '${RESERVED_KEY_PREFIX}' and channels that start with '${RESERVED_CHANNEL_PREFIX}' are reserved`,
 );
 
-const NEWER_NAMES: ReadonlySet<string> = new Set(NEWER_KEY_COMMANDS);
 const keys = new KeyPositions();
 
 /**
@@ -100,18 +97,8 @@ function getChannelPermissions(bytes: Buffer, frame: CommandFrame, index: number
     : 0;
 }
 
-/** Returns the argument indexes of the keys of a known Redis 8 or Valkey command, or `null` for any other command. */
-function findNewerKeys(bytes: Buffer, frame: CommandFrame): readonly number[] | null {
-  const msetex = parseMsetex(bytes, frame);
-  if (msetex !== null) return Array.from({ length: msetex.optionsAt / 2 - 1 }, (_, i) => 2 + 2 * i);
-  return frame.argc > 1 && NEWER_NAMES.has(readLowerCaseArg(bytes, frame, 0)) ? [1] : null;
-}
-
 function usesReservedKey(id: number, bytes: Buffer, frame: CommandFrame): boolean {
   const { argc, argStart, argEnd } = frame;
-  const newerKeys = id < 0 ? findNewerKeys(bytes, frame) : null;
-  if (newerKeys !== null)
-    return newerKeys.some((i) => isReservedKey(bytes, argStart[i] ?? 0, argEnd[i] ?? 0));
   // Only a server knows for certain where the keys of a module command are.
   if (id < 0 || KEYWORD_COMMANDS.has(id)) {
     for (let i = 1; i < argc; i++)

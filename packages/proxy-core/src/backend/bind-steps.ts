@@ -1,12 +1,10 @@
 // The exchanges that give a connection its binding. They do no I/O, so the handshake and `rebind.ts` share them.
 import { hashPassword } from '@undermoon/acl/internal';
-import { NEWER_KEY_COMMANDS } from '@undermoon/commands';
 import { getReplyItems, getReplyText, omitEchoedArguments, type RespValue } from '@undermoon/resp';
 import { toServerDatabase } from '@undermoon/slots';
 import { limitToLogin } from '../lua/login-limits.ts';
 import { buildMirrorRules } from '../lua/mirror-rules.ts';
 import { type Binding, buildBindCommand, type Mirror } from '../protocol/binding.ts';
-import { type DiscoveredCommand, parseCommandInfo } from '../protocol/discovered-command.ts';
 import { NOT_BOUND } from '../protocol/failure-replies.ts';
 import { hideMirrorName } from '../protocol/script-user.ts';
 import type { BackendKind } from '../routing/backend-kind.ts';
@@ -26,7 +24,6 @@ export interface BindTarget {
 const PROXY_COMMANDS =
   '(~* resetchannels +eval +eval_ro +evalsha_ro +fcall +fcall_ro +multi +exec +asking +unwatch ' +
   '+script|load +script|exists +client|caching +client|tracking)';
-const NEWER_COMMANDS = [...NEWER_KEY_COMMANDS, 'msetex'];
 /** Errors that say nothing about the backend's support for a binding. */
 const TRANSIENT = /^(?:BUSY|LOADING|MASTERDOWN|NOAUTH|ERR max number of clients) /;
 
@@ -78,11 +75,7 @@ export function* createMirror(
 ): Steps {
   const limit = target.isExternal === true ? yield* readLoginLimits() : null;
   if (typeof limit === 'string') return limit;
-  const [info] =
-    user.rules === null && user.tenant === null
-      ? []
-      : yield [['COMMAND', 'INFO', ...NEWER_COMMANDS]];
-  const rules = [...buildMirrorRules(user, { database, newer: parseNewer(info) }), PROXY_COMMANDS];
+  const rules = [...buildMirrorRules(user, database), PROXY_COMMANDS];
   const selectors = [
     rules.filter((rule) => !rule.startsWith('(')),
     ...rules.filter((rule) => rule.startsWith('(')).map((rule) => rule.slice(1, -1).split(' ')),
@@ -144,13 +137,6 @@ function explain(error: string | null, reason: string): string | null {
 function findError([reply]: readonly RespValue[]): string | null {
   if (reply?.type === 'error') return hideMirrorName(omitEchoedArguments(reply.value));
   return reply?.type === 'simple' && reply.value === 'OK' ? null : 'unexpected reply';
-}
-
-/** After an error, a mirror that lists its commands is limited to the command table. */
-function parseNewer(info: RespValue | undefined): readonly DiscoveredCommand[] {
-  const commands = info === undefined ? [] : parseCommandInfo(info);
-  // A renamed command has its original name here.
-  return commands.flatMap((each) => (each && NEWER_COMMANDS.includes(each.name) ? each : []));
 }
 
 function getName(rule: string): string | null {

@@ -7,7 +7,13 @@ import {
   planResend,
 } from './resend-rules.ts';
 
-const RULES: ResendRules = { nowMs: 1000, waitMs: 500, canRepeatReads: true, isCut: false };
+const RULES: ResendRules = {
+  nowMs: 1000,
+  waitMs: 500,
+  canRepeatReads: true,
+  isCut: false,
+  discovered: new Map(),
+};
 const client = (name: string): OrderedSink & { name: string } => ({ name, owner: null });
 const [a, b] = [client('a'), client('b')];
 

@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer';
 import { COMMAND_FLAG, hasFlag, resolveCommand } from '@undermoon/commands';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { skipFence } from './script-fences.ts';
+import { type DiscoveredByName, resolveDiscovered } from '../protocol/discovered-command.ts';
 
 export interface OrderedSink {
   /** The sender whose command order must be preserved. If `null`, order matters only within this sink. */
@@ -44,6 +45,8 @@ export interface ResendRules {
   readonly canRepeatReads: boolean;
   /** True if the client has already received part of the first reply. */
   readonly isCut: boolean;
+  /** Describes the commands that are not in the command table. Any other counts as a write. */
+  readonly discovered: DiscoveredByName;
 }
 
 /** Commands that are resent together: a single command, or a transaction from MULTI to EXEC. */
@@ -117,7 +120,7 @@ function readUnits<Sink extends OrderedSink>(
   remains: RetainedCommands,
   rules: ResendRules,
 ): Unit<Sink>[] {
-  const reader = new FrameReader(remains);
+  const reader = new FrameReader(remains, rules.discovered);
   const units: Unit<Sink>[] = [];
   for (let i = 0; i < runs.length; i++) {
     const run = runs[i];
@@ -194,11 +197,13 @@ function addFailed<Sink>(
 class FrameReader {
   readonly #scanner = new RequestScanner(PASS_THROUGH_LIMITS);
   readonly #batches: readonly CommandBatch[];
+  readonly #discovered: DiscoveredByName;
   #index = 0;
   #pos = 0;
   #unknownCount: number;
 
-  constructor({ batches, repliedCount }: RetainedCommands) {
+  constructor({ batches, repliedCount }: RetainedCommands, discovered: DiscoveredByName) {
+    this.#discovered = discovered;
     this.#batches = batches;
     this.#unknownCount = Math.max(0, -repliedCount);
     for (let i = 0; i < repliedCount; i++) this.#next();
@@ -231,6 +236,10 @@ class FrameReader {
       this.#index++;
       this.#pos = 0;
     }
-    return { start, end, batch, isReadOnly: id >= 0 && hasFlag(id, COMMAND_FLAG.READONLY) };
+    const isReadOnly =
+      id >= 0
+        ? hasFlag(id, COMMAND_FLAG.READONLY)
+        : resolveDiscovered(this.#discovered, bytes, this.#scanner)?.flags.has('readonly') === true;
+    return { start, end, batch, isReadOnly };
   }
 }

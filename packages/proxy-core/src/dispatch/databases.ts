@@ -1,6 +1,5 @@
 import type { Buffer } from 'node:buffer';
 import {
-  argumentIs,
   COMMAND_ID,
   commandName,
   integerArgument,
@@ -10,10 +9,8 @@ import {
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { isScannedForTenant } from '../commands/fan-out/server-commands.ts';
-import { findDiscoveredCommand } from '../forwarding/discovered-lookup.ts';
 import { hasOnlyPlainKeys, prefixCommand, prefixKeys } from './prefix-command.ts';
 import {
-  type KeysInReply,
   locateKeysInReply,
   stripExecReplyPrefix,
   stripReplyPrefix,
@@ -72,24 +69,12 @@ export function getReplyTransform(
     const { repliesWithKeys: keyed } = transaction;
     return keyed.size === 0 ? null : (reply) => stripExecReplyPrefix(reply, keyed, prefix);
   }
-  if (prefix === '' && (id < 0 || seesInternalKeys(client))) return null;
-  const where =
-    id < 0 ? locateKeysInDiscoveredReply(client, scanner, bytes) : locateKeysInReply(id, prefix);
+  if (prefix === '' && seesInternalKeys(client)) return null;
+  const where = locateKeysInReply(id, prefix);
   if (where === null) return null;
   if (transaction === null) return (reply) => stripReplyPrefix(reply, where, prefix);
   transaction.repliesWithKeys.set(transaction.count, where);
   return null;
-}
-
-/** Of the commands that are newer than the command table, XNACK names its key in errors. */
-function locateKeysInDiscoveredReply(
-  { context }: Client,
-  scanner: RequestScanner,
-  bytes: Buffer,
-): KeysInReply | null {
-  if (!argumentIs('XNACK', bytes, scanner, 0)) return null;
-  // A command that has yet to be discovered is dispatched again. Waiting for a transform would take it past the gate.
-  return findDiscoveredCommand(context, 'xnack', scanner, bytes) ? 'error' : null;
 }
 
 const OTHER_SELECT =

@@ -1,8 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { lookupCommand } from '@undermoon/commands';
 import { encodeCommand, RespProtocolError, type RespValue } from '@undermoon/resp';
 import { err, type Logger } from '@undermoon/runtime';
-import { HIDDEN_WITH_UPSTREAM } from '../protocol/command-names.ts';
+import { HIDDEN_WITH_UPSTREAM, needsDiscovery } from '../protocol/command-names.ts';
 import { renderCommandList } from '../protocol/command-reply.ts';
 import {
   isCommandName,
@@ -27,7 +26,7 @@ const RETRY_MS = 100;
 const LIST = encodeCommand(['COMMAND', 'LIST']);
 
 /**
- * Caches commands that only the Redis servers know, such as those of modules and newer versions. A name is looked
+ * Caches what the servers say about module commands and the optional ones of the command table. A name is looked
  * up on first use, and all names when a client lists the commands. The cache is cleared when the connection is
  * lost, because the server may restart with another version.
  */
@@ -100,7 +99,7 @@ export class DiscoveredCommands implements ServerCommands {
       this.#isComplete = true;
       for (const item of reply.type === 'array' ? reply.items : []) {
         const name = item.type === 'bulk' ? item.value.toString('latin1').toLowerCase() : '';
-        const isKnown = name.includes('|') || lookupCommand(Buffer.from(name), 0, name.length) >= 0;
+        const isKnown = name.includes('|') || !needsDiscovery(Buffer.from(name));
         if (!isKnown && names.size < this.#max) names.add(name);
       }
     });

@@ -2,14 +2,16 @@
 // queued or put in an envelope. It only recognizes the ordinary case: whatever has to wait or fails is left to `runAtServer`.
 import {
   COMMAND_FLAG,
+  commandName,
   findKeys,
   hasFlag,
-  SLOT_NONE,
   isArityOk,
   isForwarded,
+  isOptional,
   isScript,
-  SLOTS_DIFFER,
   singleKeyIndex,
+  SLOT_NONE,
+  SLOTS_DIFFER,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { chooseScriptPath } from '../commands/scripts/script-calls.ts';
@@ -20,7 +22,7 @@ import { findRoutingSlot, getKeySlot, maySplitCommands } from '../forwarding/sha
 import { forwardScript } from '../peers/script-envelope.ts';
 import { locateKeysInReply } from '../protocol/namespaced-reply.ts';
 import { hasCursor } from '../protocol/server-cursor.ts';
-import { getSplitRule } from '../protocol/split-command.ts';
+import { getSplitRule, lacksLastValue } from '../protocol/split-command.ts';
 import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { SLOW_PATH } from '../session/session.ts';
@@ -90,8 +92,8 @@ export function forwardKeyCommand(
   if (session.transaction !== null) return queueInSlot(client, session.transaction, span, id, slot);
   if (!mayStayBound(session, id) || hasCursor(id)) return false;
   if (slot === SLOTS_DIFFER) {
-    const rule = maySplitCommands(client) ? getSplitRule(id) : null;
-    if (rule === null || (scanner.argc - 1) % rule.argumentsPerKey !== 0) return false;
+    const rule = maySplitCommands(client) ? getSplitRule(id, bytes, scanner) : null;
+    if (rule === null || lacksLastValue(id, scanner)) return false;
     forwardSplit(client, scanner, span, rule);
     return true;
   }
@@ -123,6 +125,7 @@ function queueInSlot(
     return false;
   if (transaction.serverError !== null || needsWriteProbe(client, id, groups[slots[slot]!]!))
     return false;
+  if (isOptional(id) && !client.context.discovered.byName.has(commandName(id))) return false;
   // Only READONLY clients can do without the master.
   transaction.needsMaster = true;
   if (usesStringValues(id)) transaction.noteValues(null, false);

@@ -9,7 +9,6 @@ import {
   isArityOk,
   type KeyPositions,
   locateKeys,
-  NEWER_KEY_COMMANDS,
 } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { SUBSCRIPTIONS } from '../commands/pubsub/pubsub-commands.ts';
@@ -81,10 +80,8 @@ export function prefixCommand(
  * Checks whether a discovered command uses only the keys that its key specifications find. A module can use any key,
  * and a keyword that precedes keys can also be the value of an option.
  */
-export function canPrefix({ name, flags, specs }: DiscoveredCommand): boolean {
-  // Vector sets ship with Redis, but as a module.
-  if (flags.has('module') && !NEWER_KEY_COMMANDS.includes(name)) return false;
-  if (specs === null || specs.length === 0) return false;
+export function canPrefix({ flags, specs }: DiscoveredCommand): boolean {
+  if (flags.has('module') || specs === null || specs.length === 0) return false;
   return specs.every((spec) => spec.begin.type === 'index' && !spec.flags.includes('not_key'));
 }
 

@@ -8,12 +8,11 @@ import {
   hasFlag,
   isArityOk,
   isScript,
-  lookupCommand,
   resolveCommand,
 } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { isServiceProbe } from '../auth/authorize.ts';
-import { findDiscoveredCommand, getDiscoveryName } from '../forwarding/discovered-lookup.ts';
+import { findCachedCommand } from '../forwarding/discovered-lookup.ts';
 import { WRITING_SCRIPT } from '../forwarding/record-writes.ts';
 import { isDiscoveredArityOk } from '../protocol/discovered-command.ts';
 import { errorReply, isError, REPLY_READONLY, splitElements } from '../protocol/replies.ts';
@@ -45,9 +44,7 @@ export function checkReaderCommand(
     return hasFlag(id, COMMAND_FLAG.WRITE) ? REPLY_READONLY : (REJECTED.get(id) ?? null);
   }
   // A new command passes the gate again once it has been looked up.
-  const container = lookupCommand(bytes, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
-  const name = getDiscoveryName(scanner, bytes, container);
-  const command = name === null ? null : findDiscoveredCommand(context, name, scanner, bytes);
+  const command = findCachedCommand(context, scanner, bytes);
   if (!command || !isDiscoveredArityOk(command, scanner.argc)) return null;
   // Under another name, a script does not get its `_RO` form.
   const isWrite = command.flags.has('write') || WRITING_SCRIPT.test(command.originalName ?? '');

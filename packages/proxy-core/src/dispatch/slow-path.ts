@@ -1,9 +1,10 @@
 import {
-  copyArgs,
   COMMAND_FAMILY,
   COMMAND_ID,
+  copyArgs,
   integerArgument,
   isFannedOut,
+  isOptional,
   lookupCommand,
   resolveCommand,
   resolveSubcommand,
@@ -15,7 +16,11 @@ import type { CommandRunner } from '../commands/transactions/peer-transaction.ts
 import type { RequestScanner } from '@undermoon/resp';
 import { SLOW_PATH } from '../session/session.ts';
 import { FLUSH_REQUESTS } from '../stats/loop-counters.ts';
-import { runDiscoveredCommand, lookupDiscoveredCommand } from './discovered-path.ts';
+import {
+  checkOptionalCommand,
+  lookupDiscoveredCommand,
+  runDiscoveredCommand,
+} from './discovered-path.ts';
 import { isUnservedName } from '../forwarding/discovered-lookup.ts';
 import { endSkipAfterReplies } from '../forwarding/paused-commands.ts';
 import { seesInternalKeys } from '../request/internal-keys.ts';
@@ -128,7 +133,9 @@ function run(client: Client, scanner: RequestScanner, span: Span): Progress {
     if (discovered !== null) return runDiscoveredCommand(client, scanner, span, discovered, rerun);
     if (isUnservedName(client, scanner, bytes, container) && waitsForTable(client)) return 'parked';
   } else if (client.session.wantsMigrationNotifications && isFannedOut(id)) stopForwarding(client);
-  const error = validateCommand(client, scanner, bytes, container, id);
+  const unavailable = isOptional(id) ? checkOptionalCommand(client, scanner, bytes, id) : null;
+  if (unavailable === 'waits') return 'parked';
+  const error = unavailable ?? validateCommand(client, scanner, bytes, container, id);
   if (error !== null) {
     // Redis reports this error at execution time, not when queueing.
     const isLate = error === NO_CLUSTER && client.session.transaction !== null;

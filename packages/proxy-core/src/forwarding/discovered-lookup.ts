@@ -1,4 +1,10 @@
-import { isForwarded, SLOT_NONE, findCommonSlot, readLowerCaseArg } from '@undermoon/commands';
+import {
+  findCommonSlot,
+  isForwarded,
+  lookupCommand,
+  readLowerCaseArg,
+  SLOT_NONE,
+} from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import {
   findDiscoveredKeys,
@@ -32,6 +38,17 @@ export function findDiscoveredCommand(
 ): DiscoveredCommand | null | undefined {
   const found = discovered.find(name, loop.nowMs);
   return found && findSubcommand(found, scanner, bytes);
+}
+
+/** Returns the description of a request that is not in the command table, or `null` if none is cached. */
+export function findCachedCommand(
+  context: ProxyContext,
+  scanner: RequestScanner,
+  bytes: Buffer,
+): DiscoveredCommand | null {
+  const container = lookupCommand(bytes, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
+  const name = getDiscoveryName(scanner, bytes, container);
+  return (name === null ? null : findDiscoveredCommand(context, name, scanner, bytes)) ?? null;
 }
 
 /** Checks whether the command is unknown only because the proxy belongs to no cluster and has no server to query. */

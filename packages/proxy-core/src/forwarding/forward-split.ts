@@ -66,7 +66,7 @@ export function forwardSplit(
   const by = context.splitBy ?? context;
   // CLIENT CACHING has to precede each part.
   const isBatched = sendPart === null && client.tracking === null && !readsBySlot(client);
-  const routes = new ClientRoutes(client, by, isBatched && id >= 0);
+  const routes = new ClientRoutes(client, by, isBatched);
   const merger = new ReplyMerger(rule, context.keys.count);
   const block = splitter.split(span.bytes, frame, context.keys, routes, merger, blocks);
   merger.timer = startCommandTimer(client, span, id);

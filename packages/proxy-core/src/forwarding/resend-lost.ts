@@ -10,7 +10,7 @@ import {
   REPLY_SLOT_DOWN,
   splitElements,
 } from '../protocol/replies.ts';
-import { findSplitRule, splitBySlot } from '../protocol/split-command.ts';
+import { splitBySlot } from '../protocol/split-command.ts';
 import { type Binding, usesDatabase } from '../protocol/binding.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
@@ -21,6 +21,7 @@ import { readsErrors } from './escaped-errors.ts';
 import { prepareScripts } from './prepare-scripts.ts';
 import { checkSlotServed } from './moved-reply.ts';
 import { findReadReplica } from './replica-reads.ts';
+import { findDiscoveredKeys, resolveDiscovered } from '../protocol/discovered-command.ts';
 
 /** The connection that will deliver a reply, or the reply itself if it is already known. */
 type ReplyTarget = BackendConnection | Buffer;
@@ -153,7 +154,7 @@ class Router {
       if (pos < 0) break;
       const id = resolveCommand(bytes, scanner);
       if (binding.slot !== null && usesDatabase(id)) slots.add(binding.slot);
-      else if (!this.#addKeySlots(id, bytes, slots)) continue;
+      else if (!this.#addKeySlots(context, id, bytes, slots)) continue;
       needsOwner ||= id < 0 || !hasFlag(id, COMMAND_FLAG.READONLY);
     }
     const hasSeveralSlots = slots.size > 1;
@@ -171,12 +172,12 @@ class Router {
   }
 
   /** Returns `false` if the command has no keys. */
-  #addKeySlots(id: number, bytes: Buffer, slots: Set<number>): boolean {
+  #addKeySlots({ loop }: ProxyContext, id: number, bytes: Buffer, slots: Set<number>): boolean {
     const scanner = this.#scanner;
-    const hasKeys =
-      id < 0
-        ? findSplitRule(bytes, scanner, this.#keys) !== null
-        : findKeys(id, bytes, scanner, this.#keys) > 0;
+    const discovered = id < 0 ? resolveDiscovered(loop.sentDiscovered, bytes, scanner) : undefined;
+    const hasKeys = discovered
+      ? findDiscoveredKeys(discovered, bytes, scanner, this.#keys) > 0
+      : id >= 0 && findKeys(id, bytes, scanner, this.#keys) > 0;
     if (!hasKeys) return false;
     const { argStart, argEnd } = scanner;
     for (let i = 0; i < this.#keys.count; i++) {

@@ -50,7 +50,7 @@ export function findRoutingSlot(
   if (session.database !== 0) return usesDatabase(id) ? session.databaseSlot : SLOT_NONE;
   let slot = toRoutingSlot(context, findCommonSlot(bytes, scanner, keys));
   if (slot !== SLOTS_DIFFER || !isPeerProxy(client)) return slot;
-  if (session.transaction !== null || getSplitRule(id) === null) return slot;
+  if (session.transaction !== null || getSplitRule(id, bytes, scanner) === null) return slot;
   for (let i = 0; i < keys.count; i++) {
     const index = keys.indexes[i] ?? 0;
     const next = uncheckedKeySlot(bytes, scanner.argStart[index] ?? 0, scanner.argEnd[index] ?? 0);
@@ -85,7 +85,7 @@ export function pickShardSlot(
   { context, session }: Client,
   id: number,
   slots: ReadonlySet<number>,
-  isSplittable: boolean = getSplitRule(id) !== null,
+  isSplittable: boolean,
 ): number {
   const [first = SLOT_NONE] = slots;
   // WATCH inside MULTI is rejected regardless of its keys.

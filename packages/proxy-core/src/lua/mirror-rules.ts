@@ -13,7 +13,6 @@ import {
 } from '@undermoon/commands';
 import { TENANT_SCRIPT_COMMANDS } from '../auth/tenant-commands.ts';
 import { type ScriptUser, usesDatabase } from '../protocol/binding.ts';
-import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
 import { compileNameCheck } from './allowed-commands.ts';
 import { RESERVED_CHANNEL_PREFIX } from '../protocol/reserved-names.ts';
 import type { Tenant } from '../protocol/tenant.ts';
@@ -34,7 +33,10 @@ export const GROUP = {
 
 const GROUP_MEMBERS: readonly (readonly [number, string])[] = [
   [GROUP.OTHER_DATABASES, 'copy cluster'],
-  [GROUP.HIDDEN_KEYS, 'sort sort_ro georadius georadiusbymember xreadgroup pfmerge delex delifeq'],
+  [
+    GROUP.HIDDEN_KEYS,
+    'sort sort_ro georadius georadiusbymember xreadgroup pfmerge delex delifeq hgetex',
+  ],
   [GROUP.COMPARISONS, 'set'],
   [GROUP.PUBLISH, 'publish spublish'],
 ];
@@ -123,18 +125,15 @@ export function isBeyondMirrors(id: number, tenant: Tenant | null): boolean {
 
 /**
  * Returns the ACL SETUSER rules of a user's mirror on one server.
- * @param server Its number for the database, and the commands beyond the command table that it has and scripts may call.
+ * @param database That server's number for the database.
  */
-export function buildMirrorRules(
-  user: ScriptUser,
-  server: { readonly database: number; readonly newer: readonly DiscoveredCommand[] },
-): readonly string[] {
+export function buildMirrorRules(user: ScriptUser, database: number): readonly string[] {
   const [root = [], ...others] = getPermissions(user).selectors.map((selector) => [
     ...listPatterns(selector, user),
-    ...listCommands(selector, user, server.newer),
+    ...listCommands(selector, user),
   ]);
   // The guard and the checks of the wrapper look up the keys of commands.
-  const shared = ['resetchannels', '+command|getkeys', `+select|${server.database}`];
+  const shared = ['resetchannels', '+command|getkeys', `+select|${database}`];
   return [...root, ...[...others, shared].map((rules) => `(${rules.join(' ')})`)];
 }
 
@@ -151,17 +150,13 @@ function listPatterns(selector: Selector, { kind, tenant }: ScriptUser): readonl
   ];
 }
 
-function listCommands(
-  selector: Selector,
-  user: ScriptUser,
-  newer: readonly DiscoveredCommand[],
-): readonly string[] {
+function listCommands(selector: Selector, user: ScriptUser): readonly string[] {
   const removed = user.kind === 'strict' ? getRemovedCommands(user, user.tenant) : 0;
   const { commands } = describeSelector(selector);
   const listed = (removed & GROUP.UNLISTED) === 0 ? null : LISTED_COMMANDS;
   const ids = user.tenant === null ? listed : TENANT_SCRIPT_COMMANDS;
   return [
-    ...(ids === null ? splitRules(commands) : listOneByOne(commands, ids, newer)),
+    ...(ids === null ? splitRules(commands) : listOneByOne(commands, ids)),
     ...DENIED,
     // The server denies it to scripts until a client sends DEBUG SET-DISABLE-DENY-SCRIPTS, as Redis' test suite does.
     ...(user.rules === null && user.tenant === null ? ['+debug'] : []),
@@ -171,16 +166,8 @@ function listCommands(
 }
 
 /** Allows those of the given commands that `rules` allow. A category could include commands that only the server knows. */
-function listOneByOne(
-  rules: string,
-  ids: readonly number[],
-  newer: readonly DiscoveredCommand[],
-): readonly string[] {
-  const isAllowed = compileNameCheck(rules);
-  return [
-    ...ids.filter(isAllowed).map((id) => commandName(id)),
-    ...newer.filter(isAllowed).map(({ name }) => name),
-  ].map((name) => `+${name}`);
+function listOneByOne(rules: string, ids: readonly number[]): readonly string[] {
+  return ids.filter(compileNameCheck(rules)).map((id) => `+${commandName(id)}`);
 }
 
 function getPermissions(user: AclUser | ScriptUser): Permissions {

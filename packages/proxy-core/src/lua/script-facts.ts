@@ -1,7 +1,7 @@
 // What the text of a script tells about it. Only the word check is a security boundary: a script that hides the name of a
 // command gets a mirror that denies it.
 import type { Buffer } from 'node:buffer';
-import { COMMAND_NAMES, NEWER_KEY_COMMANDS } from '@undermoon/commands';
+import { COMMAND_NAMES } from '@undermoon/commands';
 import { getCommandGroups, GROUP } from './mirror-rules.ts';
 import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from './script-guard.ts';
 import {
@@ -65,11 +65,7 @@ const ERROR_SOURCE = new RegExp(
 );
 const LUA_SHEBANG = /^#!lua\s/;
 
-const KNOWN_COMMANDS: ReadonlySet<string> = new Set([
-  ...COMMAND_NAMES,
-  ...NEWER_KEY_COMMANDS,
-  'msetex',
-]);
+const KNOWN_COMMANDS: ReadonlySet<string> = new Set(COMMAND_NAMES);
 
 /** Analyzes a script, or the code of a function library. */
 export function analyzeScript(body: Buffer): ScriptFacts {

@@ -66,9 +66,9 @@ elseif name == 'copy' then
   end
 elseif name == 'pfmerge' and #args == 1 then
   return probe(args[1], args[1])
-elseif (name == 'delex' or name == 'delifeq') and #args > 0 then
+elseif (name == 'delex' or name == 'delifeq' or name == 'hgetex') and #args > 0 then
   return isDenied(READ_WRITE_PROBE, '', 1, args[1])
-    and { err = 'NOPERM this user has no permissions to read and write the key, which a comparison needs' }
+    and { err = 'NOPERM this user has no permissions to read and write the key, which this command needs' }
 elseif name == 'publish' or name == 'spublish' then
   return string.find(args[1] or '', RESERVED_CHANNEL_PREFIX, 1, true) == 1 and { err = RESERVED_NAME }
 elseif not READS_ALL_KEYS then
@@ -449,11 +449,11 @@ return runScript, api, api
 `;
 
 export const KEY_SPECS_LUA: string = `local isOneOf, range, counted, after = ...
-return isOneOf(' msetex ') and counted(1, 2)
-  or isOneOf(' bitop ') and range(2, 2, 1) and range(3, -1, 1)
+return isOneOf(' bitop ') and range(2, 2, 1) and range(3, -1, 1)
   or isOneOf(' georadius ') and range(1, 1, 1) and after('store', 6, false) and after('storedist', 6, false)
   or isOneOf(' georadiusbymember ') and range(1, 1, 1) and after('store', 5, false) and after('storedist', 5, false)
   or isOneOf(' lcs ') and range(1, 2, 1)
+  or isOneOf(' msetex ') and counted(1, 2)
   or isOneOf(' xread ') and after('streams', 1, true)
   or isOneOf(' xreadgroup ') and after('streams', 4, true)
   or isOneOf(' blmpop bzmpop ') and counted(2, 1)
@@ -465,6 +465,5 @@ return isOneOf(' msetex ') and counted(1, 2)
   or isOneOf(' lmpop sintercard zdiff zinter zintercard zmpop zunion ') and counted(1, 1)
   or isOneOf(' del exists mget pfcount sdiff sinter sunion touch unlink ') and range(1, -1, 1)
   or isOneOf(' blmove brpoplpush copy geosearchstore lmove rename renamenx rpoplpush smove zrangestore ') and range(1, 1, 1) and range(2, 2, 1)
-  or isOneOf(' append bitcount bitfield bitfield_ro bitpos decr decrby dump expire expireat expiretime geoadd geodist geohash geopos georadius_ro georadiusbymember_ro geosearch get getbit getdel getex getrange getset hdel hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset hsetnx hstrlen hvals incr incrby incrbyfloat lindex linsert llen lpop lpos lpush lpushx lrange lrem lset ltrim persist pexpire pexpireat pexpiretime pfadd psetex pttl restore rpop rpush rpushx sadd scard set setbit setex setnx setrange sismember smembers smismember spop srandmember srem sscan strlen substr ttl type xack xadd xautoclaim xclaim xdel xlen xpending xrange xrevrange xsetid xtrim zadd zcard zcount zincrby zlexcount zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore ') and range(1, 1, 1)
-  or isOneOf(NEWER_KEY_COMMANDS) and range(1, 1, 1)
+  or isOneOf(' append arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring arscan arseek arset bitcount bitfield bitfield_ro bitpos decr decrby delex delifeq digest dump expire expireat expiretime geoadd geodist geohash geopos georadius_ro georadiusbymember_ro geosearch get getbit getdel getex getrange getset hdel hexists hexpire hexpireat hexpiretime hget hgetall hgetdel hgetex hincrby hincrbyfloat hkeys hlen hmget hmset hpersist hpexpire hpexpireat hpexpiretime hpttl hrandfield hscan hset hsetex hsetnx hstrlen httl hvals incr incrby incrbyfloat increx lindex linsert llen lpop lpos lpush lpushx lrange lrem lset ltrim persist pexpire pexpireat pexpiretime pfadd psetex pttl restore rpop rpush rpushx sadd scard set setbit setex setnx setrange sismember smembers smismember spop srandmember srem sscan strlen substr ttl type vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim xack xackdel xadd xautoclaim xcfgset xclaim xdel xdelex xidmprecord xlen xnack xpending xrange xrevrange xsetid xtrim zadd zcard zcount zincrby zlexcount zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore ') and range(1, 1, 1)
 `;

@@ -6,7 +6,6 @@ import {
   KEY_FINDER,
   KEY_STEP,
   LAST_KEY,
-  NEWER_KEY_COMMANDS,
 } from '@undermoon/commands';
 import { TAGGED_COMMANDS } from '@undermoon/migration/internal';
 import { SLOT_COUNT } from '@undermoon/slots';
@@ -36,7 +35,6 @@ const STRINGS: Readonly<Record<string, string>> = {
   FLUSH_ALL: TAGGED_COMMANDS.flushAll,
   KEYSPACE_COMMANDS: guard.KEYSPACE_COMMANDS,
   MIRROR_NAME_PATTERN: `${MIRROR_PREFIX.replace('-', '%-')}[%w-]+:`,
-  NEWER_KEY_COMMANDS: ` ${NEWER_KEY_COMMANDS.join(' ')} `,
   NON_LOCAL_HINT: `; ${guard.NON_LOCAL_HINT}`,
   NON_LOCAL_KEY: `ERR ${guard.NON_LOCAL_KEY}`,
   NOT_ALLOWED: 'ERR This Redis command is not allowed from script',
@@ -51,8 +49,8 @@ const STRINGS: Readonly<Record<string, string>> = {
 };
 
 /** For the commands whose leading arguments are all their keys, the number of those: 1, 2, or 0 for all arguments. */
-const KEY_COUNTS: ReadonlyMap<string, number> = new Map([
-  ...TENANT_SCRIPT_COMMANDS.flatMap((id) => {
+const KEY_COUNTS: ReadonlyMap<string, number> = new Map(
+  TENANT_SCRIPT_COMMANDS.flatMap((id) => {
     const finder = COMMAND_KEY_FINDER[id];
     const isListed = finder === KEY_FINDER.FIXED || finder === KEY_FINDER.RANGE;
     const last = LAST_KEY[id] ?? 0;
@@ -60,8 +58,7 @@ const KEY_COUNTS: ReadonlyMap<string, number> = new Map([
     const isLeading = FIRST_KEY[id] === 1 && KEY_STEP[id] === 1 && last >= -1 && last <= 2;
     return isListed && isLeading && name !== 'spublish' ? [[name, Math.max(0, last)] as const] : [];
   }),
-  ...NEWER_KEY_COMMANDS.map((name) => [name, 1] as const),
-]);
+);
 
 /** Returns the code of a script that runs the source in its arguments. See `runner.lua`. */
 export function buildRunner(parts: number): string {

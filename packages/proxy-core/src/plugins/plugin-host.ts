@@ -206,6 +206,8 @@ export class PluginHost {
 
   #createBuiltInType(id: number): CommandType {
     const names = ACL_CATEGORY_NAMES.filter((category) => isInCategory(id, category));
+    // Redis gives the commands of vector sets no categories.
+    if (names.length === 0) names.push(hasFlag(id, COMMAND_FLAG.READONLY) ? 'read' : 'write');
     const categories = Object.freeze(names.map((category) => `@${category}`));
     return this.#createType(COMMAND_NAMES[id] ?? '', id, null, categories);
   }

@@ -1,6 +1,7 @@
 import {
   COMMAND_ID,
   isListed,
+  isOptional,
   listedCommands,
   lookupCommand,
   lookupSubcommand,
@@ -38,6 +39,12 @@ export function findCommandId(name: Uint8Array): number {
   return container < 0 || bar < 0
     ? container
     : lookupSubcommand(container, name, bar + 1, name.length);
+}
+
+/** Checks whether only the servers can tell if a command exists: it is optional, or not in the command table. */
+export function needsDiscovery(name: Uint8Array): boolean {
+  const id = findCommandId(name);
+  return id < 0 || isOptional(id);
 }
 
 /** Like `findCommandId`, but returns -1 for commands that COMMAND does not list. */

@@ -1,14 +1,8 @@
 import { Buffer } from 'node:buffer';
 import type { CompressionStrategy } from '@undermoon/cluster-meta';
-import {
-  argumentIs,
-  COMMAND_ID,
-  COMMAND_NAMES,
-  type CommandFrame,
-  readLowerCaseArg,
-} from '@undermoon/commands';
+import { argumentIs, COMMAND_ID, COMMAND_NAMES, type CommandFrame } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
-import { parseMsetex } from './split-command.ts';
+import { findMsetexOptions } from './split-command.ts';
 import { errorReply, isError, splitElements } from './replies.ts';
 
 /** Compresses and decompresses values. */
@@ -60,6 +54,9 @@ const USES: ReadonlyMap<number, ValueUse> = new Map<number, ValueUse>([
   [COMMAND_ID.PSETEX, write(3)],
   [COMMAND_ID.MSET, write(2, 2)],
   [COMMAND_ID.MSETNX, write(2, 2)],
+  [COMMAND_ID.MSETEX, write(3, 2)],
+  [COMMAND_ID.DELEX, write(0)],
+  [COMMAND_ID.DELIFEQ, { ...write(0), compared: 2 }],
   ...[
     COMMAND_ID.APPEND,
     COMMAND_ID.BITCOUNT,
@@ -74,6 +71,7 @@ const USES: ReadonlyMap<number, ValueUse> = new Map<number, ValueUse>([
     COMMAND_ID.INCR,
     COMMAND_ID.INCRBY,
     COMMAND_ID.INCRBYFLOAT,
+    COMMAND_ID.INCREX,
     COMMAND_ID.LCS,
     COMMAND_ID.SETBIT,
     COMMAND_ID.SETRANGE,
@@ -106,29 +104,13 @@ export function usesStringValues(id: number): boolean {
   return HAS_USE[id] === 1;
 }
 
-/**
- * Returns how a command uses values, or `null` if compression does not affect it.
- * @param id Negative for a discovered command.
- */
+/** Returns how a command uses values, or `null` if compression does not affect it. */
 export function getValueUse(id: number, bytes: Buffer, frame: CommandFrame): ValueUse | null {
-  if (id < 0) return getNewerValueUse(bytes, frame);
-  if (id !== COMMAND_ID.SET || frame.argc <= 3) return USES.get(id) ?? null;
-  return { ...write(2), ...parseOptions(bytes, frame, 3) };
-}
-
-function getNewerValueUse(bytes: Buffer, frame: CommandFrame): ValueUse | null {
-  switch (readLowerCaseArg(bytes, frame, 0)) {
-    case 'msetex':
-      return { ...write(3, 2), end: parseMsetex(bytes, frame)?.optionsAt ?? 0 };
-    case 'delex':
-      return { ...write(0), ...parseOptions(bytes, frame, 2) };
-    case 'delifeq':
-      return { ...write(0), compared: 2 };
-    case 'increx':
-      return PARTIAL;
-    default:
-      return null;
-  }
+  const use = USES.get(id);
+  if (use === undefined || frame.argc <= 3) return use ?? null;
+  if (id === COMMAND_ID.SET) return { ...use, ...parseOptions(bytes, frame, 3) };
+  if (id === COMMAND_ID.DELEX) return { ...use, ...parseOptions(bytes, frame, 2) };
+  return id === COMMAND_ID.MSETEX ? { ...use, end: findMsetexOptions(bytes, frame) } : use;
 }
 
 /** Reads the options of SET or DELEX. */

@@ -3,6 +3,7 @@ import {
   type CommandFrame,
   integerArgument,
   type KeyPositions,
+  readLowerCaseArg,
 } from '@undermoon/commands';
 import { type RespValue, type RespWriter, getReplyText } from '@undermoon/resp';
 
@@ -58,6 +59,17 @@ export interface DiscoveredCommand {
 }
 
 export type DiscoveredByName = ReadonlyMap<string, DiscoveredCommand>;
+
+/** Finds the subcommand or command of a request in a map that has subcommands as entries of their own. */
+export function resolveDiscovered(
+  commands: DiscoveredByName,
+  bytes: Buffer,
+  frame: CommandFrame,
+): DiscoveredCommand | undefined {
+  const name = readLowerCaseArg(bytes, frame, 0);
+  const subcommand = frame.argc > 1 ? readLowerCaseArg(bytes, frame, 1) : '';
+  return commands.get(`${name}|${subcommand}`) ?? commands.get(name);
+}
 
 export function isCommandName(name: string): boolean {
   return NAME.test(name);

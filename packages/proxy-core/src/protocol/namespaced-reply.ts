@@ -33,7 +33,7 @@ const IN_REPLY: ReadonlyMap<number, KeysInReply> = new Map<number, KeysInReply>(
   [COMMAND_ID.FCALL, 'any'],
   [COMMAND_ID.FCALL_RO, 'any'],
   ...COMMAND_NAMES.flatMap((name, id): [number, KeysInReply][] =>
-    /^(?:xgroup|xinfo|xpending|xclaim|xautoclaim)(?:\||$)/.test(name) ? [[id, 'error']] : [],
+    /^(?:xgroup|xinfo|xpending|xclaim|xautoclaim|xnack)(?:\||$)/.test(name) ? [[id, 'error']] : [],
   ),
 ]);
 

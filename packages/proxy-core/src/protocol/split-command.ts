@@ -48,51 +48,48 @@ const EMPTY_ARRAY = Buffer.from('*0\r\n');
 const SPLIT: ReadonlyMap<number, SplitRule> = new Map<number, SplitRule>([
   [COMMAND_ID.MGET, { argumentsPerKey: 1, reply: 'elements' }],
   [COMMAND_ID.MSET, { argumentsPerKey: 2, reply: 'first' }],
+  [COMMAND_ID.MSETEX, { argumentsPerKey: 2, reply: 'first' }],
   [COMMAND_ID.DEL, { argumentsPerKey: 1, reply: 'sum' }],
   [COMMAND_ID.UNLINK, { argumentsPerKey: 1, reply: 'sum' }],
   [COMMAND_ID.EXISTS, { argumentsPerKey: 1, reply: 'sum' }],
   [COMMAND_ID.TOUCH, { argumentsPerKey: 1, reply: 'sum' }],
 ]);
 
-/** Returns the rule for splitting a command, or `null` if it cannot be split. */
-export function getSplitRule(id: number): SplitRule | null {
+/** Returns the rule for splitting a command whose keys have been found, or `null` if it cannot be split. */
+export function getSplitRule(id: number, bytes: Buffer, frame: CommandFrame): SplitRule | null {
+  if (id === COMMAND_ID.MSETEX && classifyMsetex(bytes, frame) !== 'unconditional') return null;
   return SPLIT.get(id) ?? null;
 }
 
-/** Like `getSplitRule`, for a complete command, whose keys it stores in `keys`. It also knows MSETEX. */
-export function findSplitRule(
-  bytes: Buffer,
-  frame: CommandFrame,
-  keys: KeyPositions,
-): SplitRule | null {
-  const id = resolveCommand(bytes, frame);
-  if (id >= 0) {
-    const rule = getSplitRule(id);
-    if (rule === null || findKeys(id, bytes, frame, keys) <= 0) return null;
-    return (frame.argc - 1) % rule.argumentsPerKey === 0 ? rule : null;
-  }
-  const msetex = parseMsetex(bytes, frame);
-  if (msetex?.condition !== null) return null;
-  keys.count = 0;
-  for (let i = 2; i < msetex.optionsAt; i += 2) keys.add(i);
-  return getSplitRule(COMMAND_ID.MSET);
+/** Returns the index of the first key of a command that can be split, or -1 for any other command. */
+export function getFirstSplitKey(id: number): number {
+  if (!SPLIT.has(id)) return -1;
+  return id === COMMAND_ID.MSETEX ? 2 : 1;
 }
 
-/** Parses `MSETEX numkeys key value … [option …]`. Returns `null` for another command or if it is certainly invalid. */
-export function parseMsetex(
+/** Checks for an MSET whose last key has no value. It passes the arity check, but must not run in part. */
+export function lacksLastValue(id: number, { argc }: CommandFrame): boolean {
+  return id === COMMAND_ID.MSET && argc % 2 === 0;
+}
+
+/** Returns the index at which the options of `MSETEX numkeys key value … [option …]` start. `numkeys` must be valid. */
+export function findMsetexOptions(bytes: Buffer, frame: CommandFrame): number {
+  return 2 + 2 * integerArgument(bytes, frame, 1);
+}
+
+/** Returns the condition of an MSETEX whose `numkeys` is valid. */
+export function classifyMsetex(
   bytes: Buffer,
   frame: CommandFrame,
-): { readonly optionsAt: number; readonly condition: 'NX' | 'XX' | null } | null {
-  if (frame.argc < 4 || !argumentIs('MSETEX', bytes, frame, 0)) return null;
-  const optionsAt = 2 + 2 * integerArgument(bytes, frame, 1);
-  if (!(optionsAt > 2 && optionsAt <= frame.argc)) return null;
+): 'NX' | 'XX' | 'unconditional' | 'invalid' {
+  const optionsAt = findMsetexOptions(bytes, frame);
   const optionsBytes = (frame.argEnd[frame.argc - 1] ?? 0) - (frame.argEnd[optionsAt - 1] ?? 0);
-  if (optionsBytes > MSETEX_OPTIONS_BYTES_MAX) return null;
+  if (optionsBytes > MSETEX_OPTIONS_BYTES_MAX) return 'invalid';
   for (let i = optionsAt; i < frame.argc; i++) {
-    if (argumentIs('NX', bytes, frame, i)) return { optionsAt, condition: 'NX' };
-    if (argumentIs('XX', bytes, frame, i)) return { optionsAt, condition: 'XX' };
+    if (argumentIs('NX', bytes, frame, i)) return 'NX';
+    if (argumentIs('XX', bytes, frame, i)) return 'XX';
   }
-  return { optionsAt, condition: null };
+  return 'unconditional';
 }
 
 /** Splits a complete command into parts that the caller may keep. Returns `null` if it cannot be split. */
@@ -100,8 +97,10 @@ export function planSplit(command: Buffer, routes: SplitRoutes): Plan | null {
   const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
   const keys = new KeyPositions();
   scanner.scan(command, 0, command.length);
-  const rule = findSplitRule(command, scanner, keys);
-  if (rule === null) return null;
+  const id = resolveCommand(command, scanner);
+  if (!SPLIT.has(id) || findKeys(id, command, scanner, keys) <= 0) return null;
+  const rule = getSplitRule(id, command, scanner);
+  if (rule === null || lacksLastValue(id, scanner)) return null;
   const merger = new ReplyMerger(rule, keys.count);
   const { bytes } = SPLITTER.split(command, scanner, keys, routes, merger, UNPOOLED);
   const parts: FanOutPart[] = [];

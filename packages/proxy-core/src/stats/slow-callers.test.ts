@@ -51,6 +51,12 @@ test('evicts old waits, but not long ones for short ones', () => {
   expect(find('DEL big', 490)).toEqual(['a: DEL x big']);
 });
 
+test('finds the caller of a part of MSETEX, which has another number of keys', () => {
+  const { wait, find } = setUp();
+  wait('a', 'MSETEX 2 x v big w', 10);
+  expect(find('MSETEX 1 big w', 10)).toEqual(['a: MSETEX 2 x v big w']);
+});
+
 test('reveals neither a password nor unknown keys through invented entries', () => {
   const { wait, find } = setUp();
   wait('a', 'AUTH hunter2; EVAL return 1 k; MSET private value', 10);

@@ -6,6 +6,8 @@ import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { getOrCreate } from '@undermoon/runtime';
 import { redactArguments, redactInput } from '../auth/redaction.ts';
 import { truncateArguments } from '../protocol/truncate-argument.ts';
+import { findCommandId } from '../protocol/command-names.ts';
+import { getFirstSplitKey } from '../protocol/split-command.ts';
 
 /** Waits of each order of magnitude have their own memory, so that many short ones cannot evict a long one. */
 const TIER_BYTES_MAX = 1024 * 1024;
@@ -25,7 +27,6 @@ const COMPARED_BYTES = 64;
 const SCRIPT = /^(?:eval|fcall)/;
 /** The start of a wrapped script, or a digest, which may stand for one. */
 const WRAPPER = /^(?:(?:#.*\n)?\s*local (?:_run,|source=table)|[\da-f]{40}$)/;
-const SPLIT_COMMAND = /^(?:del|unlink|exists|touch|mget|mset)$/;
 
 interface Caller {
   readonly peer: string;
@@ -131,7 +132,8 @@ function isRewritten(logged: readonly string[], sent: readonly string[], prefix:
   if (!logged.some((arg) => arg.includes(prefix))) return false;
   const own = sent.map((arg) => getHead(arg, ''));
   const theirs = logged.map((arg) => getHead(arg, prefix));
-  if (SPLIT_COMMAND.test(sentName)) return own.includes(theirs[1] ?? '', 1);
+  const firstKey = findSplitKey(sentName);
+  if (firstKey > 0) return own.includes(theirs[firstKey] ?? '', firstKey);
   // A wrapper changes the source or digest, and adds arguments.
   const isLonger = logged.length > Math.min(sent.length, COMPARED_ARGS);
   if (isScript && isLonger && WRAPPER.test(logged[1] ?? ''))
@@ -146,9 +148,14 @@ function mayHaveKey({ input, keyPrefix }: Wait, key: string): boolean {
   return line === '' || input.includes(`\n${line}${line.length < COMPARED_BYTES ? '\r' : ''}`);
 }
 
-function getFirstKey([name = '', first = '', keyCount, key = '']: readonly string[]): string {
-  if (!SCRIPT.test(name.toLowerCase())) return first;
+function getFirstKey(args: readonly string[]): string {
+  const [name = '', , keyCount, key = ''] = args;
+  if (!SCRIPT.test(name.toLowerCase())) return args[Math.max(1, findSplitKey(name))] ?? '';
   return keyCount === '0' ? '' : key;
+}
+
+function findSplitKey(name: string): number {
+  return getFirstSplitKey(findCommandId(Buffer.from(name)));
 }
 
 function getHead(arg: string, prefix: string): string {

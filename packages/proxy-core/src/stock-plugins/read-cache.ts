@@ -17,7 +17,8 @@ import { WRITING_SCRIPTS } from './writing-scripts.ts';
 /** Reads whose reply depends only on their arguments and the values of their keys. */
 const CACHEABLE: ReadonlySet<string> = new Set(
   [
-    'get mget strlen getrange getbit bitcount exists type',
+    'get mget strlen getrange getbit bitcount digest exists type',
+    'arget armget argetrange arlen arcount',
     'hget hmget hgetall hkeys hvals hlen hexists hstrlen lindex lrange llen',
     'smembers sismember smismember scard',
     'zrange zrevrange zrangebyscore zrevrangebyscore zscore zmscore zcard zcount zrank zrevrank',

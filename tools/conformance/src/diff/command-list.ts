@@ -24,7 +24,9 @@ export interface CommandList {
   readonly notInTransaction?: ReadonlySet<string>;
   /** Arity by command, including the command name. A negative value is a minimum. */
   readonly arities: ReadonlyMap<string, number>;
-  /** The forms of the commands that only the server knows. */
+  /** Commands that count as supported only if the reference has them. */
+  readonly optional: ReadonlySet<string>;
+  /** The forms of the optional commands and newer options that the reference has. */
   readonly serverForms: readonly Form[];
   /** True if the reference is Valkey. Some requests have another effect there than on Redis, and are left out. */
   readonly isValkey: boolean;
@@ -51,11 +53,12 @@ export function readCommandList(): CommandList {
   const changes = readObject('changes-7.2.json');
   const added = objectAt(changes, 'add');
   const changed = Object.entries(objectAt(changes, 'change'));
+  const optional = new Set(Object.keys(all).filter((name) => 'optional' in objectAt(all[name])));
   const supported: SupportedCommand[] = [];
   for (const [verdict, section] of Object.entries(policy)) {
     if (IGNORED_SECTIONS.has(verdict)) continue;
     for (const name of Object.keys(objectAt(section))) {
-      if (own[name] === undefined) supported.push({ name, verdict });
+      if (own[name] === undefined && !optional.has(name)) supported.push({ name, verdict });
     }
   }
   const containers = new Set(supported.map(({ name }) => name.split('|')[0]));
@@ -67,6 +70,7 @@ export function readCommandList(): CommandList {
   }
   return {
     supported,
+    optional,
     serverForms: [],
     isValkey: false,
     mayStall: false,

@@ -49,7 +49,7 @@ export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
   const excluded = [
     // These would leave the database.
     ...(database === 0 ? [] : ['select', 'reset']),
-    ...listExcludedCommands(user),
+    ...listExcludedCommands(user, all.isValkey),
     // They succeed with a broker, which stores users and settings. The reference has no files for them.
     ...(options.shape === undefined ? [] : ['acl|save', 'config|rewrite']),
   ];

@@ -10,6 +10,7 @@ export type Port = 'cluster' | 'standalone';
 export const SPLIT_COMMANDS: ReadonlySet<string> = new Set([
   'mget',
   'mset',
+  'msetex',
   'del',
   'unlink',
   'exists',
@@ -24,7 +25,7 @@ export const NOT_IN_STANDALONE_TRANSACTION: RegExp =
   /^(?:spublish|sunsubscribe|(?:script|function)\|.*)$/;
 
 /** Grammar placeholders that generate keys. */
-const KEYS: ReadonlySet<string> = new Set('s n l h t z x g p b k y single'.split(' '));
+const KEYS: ReadonlySet<string> = new Set('s n l h t z x g p b k y vec single'.split(' '));
 
 /** Returns `true` if a form can have several keys, which corruption could spread over different slots. */
 export function hasSeveralKeys({ parts }: Form): boolean {

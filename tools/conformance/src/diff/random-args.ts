@@ -160,6 +160,8 @@ const MAKERS: ReadonlyMap<string, ArgMaker> = new Map<string, ArgMaker>([
   ['k', ({ random, tag }) => `${tag}${random.pick(KEY_TYPES)}${random.int(4)}`],
   // All members of these sets have the same score, because lexicographic order is undefined otherwise.
   ['y', ({ random, tag }) => `${tag}y${random.int(2)}`],
+  // The DUMP of a vector set is random, so no other command gets these keys.
+  ['vec', ({ random, tag }) => `${tag}vec${random.int(4)}`],
   ['single', ({ tag }) => `${tag}single`],
   ['v', VALUE],
   ['large', LARGE],

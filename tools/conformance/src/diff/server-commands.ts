@@ -2,7 +2,7 @@
 import { decodeReply, encodeCommand } from '@undermoon/resp';
 import { getEngineKind } from '@undermoon/testkit';
 import type { CommandList } from './command-list.ts';
-import type { Form, Part } from './grammar-parser.ts';
+import { type Form, parseGrammar, type Part } from './grammar-parser.ts';
 import type { Port } from './port.ts';
 import { ReplyConnection } from './reply-connection.ts';
 
@@ -32,7 +32,37 @@ const WORDS: Readonly<Record<string, string>> = {
 const RELATIVE_TIME = /^(?:seconds|milliseconds)$|duration/;
 const COUNT = /^num(?:keys|fields|ids)$/;
 
-/** Adds the server's data commands that the command table lacks, with forms generated from COMMAND DOCS. */
+/** Forms that cannot be generated from COMMAND DOCS, because they take a relative time or have random replies. */
+const OPTIONAL_FORMS = `
+! hexpire <h> (0 | -1 | x) [(NX | XX)] FIELDS 1 <fld>
+! hpexpire <h> (0 | -1 | x) [(NX | XX)] FIELDS 1 <fld>
+! vadd <vec> VALUES 2 <cnt> 1 <m> NOQUANT
+! vcard <vec>
+! vdim <vec>
+! vemb <vec> <m>
+! vgetattr <vec> <m>
+! vinfo <vec> => type
+! vismember <vec> <m>
+! vlinks <vec> <m> => type
+! vrandmember <vec> => type
+! vrange <vec> - +
+! vrem <vec> <m>
+! vsetattr <vec> <m> {}
+! vsim <vec> VALUES 2 1 1 => type
+`;
+/** Newer options of older commands. A server that lacks one must reject it through the proxy too. */
+const OPTION_FORMS = `
+! set <s> <v> (IFEQ | IFNE) <v> [GET]
+! set <s> <v> (IFDEQ | IFDNE) 0123456789abcdef
+! bitop (DIFF | DIFF1 | ANDOR | ONE) <s> <s>+
+! xadd <x> (KEEPREF | DELREF | ACKED) MAXLEN <u> <newid> <fld> <v>
+! xtrim <x> MAXLEN <u> (KEEPREF | DELREF | ACKED)
+! xread STREAMS <x> +
+! xreadgroup GROUP <grp> <con> CLAIM 100000000 STREAMS <x> >
+! zunion 2 <z> <z> AGGREGATE COUNT WITHSCORES
+`;
+
+/** Adds the optional commands that the server has, with forms generated from its COMMAND DOCS, and newer options. */
 export async function addServerCommands(
   list: CommandList,
   address: string,
@@ -50,18 +80,20 @@ export async function addServerCommands(
     const command = toText(key).toLowerCase();
     // A Valkey 9.1 cluster accepts MSETEX with keys in several slots.
     if (isValkey && port === 'cluster' && command === 'msetex') return [];
-    return list.arities.has(command) ? [] : (createForm(command, doc) ?? []);
+    if (!list.optional.has(command)) return [];
+    const listed = parseGrammar(OPTIONAL_FORMS).find((form) => form.command === command);
+    return listed ?? createForm(command, doc) ?? [];
   });
   // Redis 8 leaves out the reply to a failed AUTH in a pipeline, so the last PING takes its place.
   const dropsAuthReply = replies.at(-1)?.includes('WRONGPASS') !== true;
   const supported = [
     ...list.supported.filter(({ name }) => name !== 'auth' || !dropsAuthReply),
-    ...forms.map(({ command }) => ({ name: command, verdict: 'discovered' })),
+    ...forms.map(({ command }) => ({ name: command, verdict: 'optional' })),
   ];
   return {
     ...list,
     supported,
-    serverForms: forms,
+    serverForms: [...forms, ...parseGrammar(OPTION_FORMS)],
     isValkey,
     mayStall: getEngineKind() !== 'redis7',
   };

@@ -36,10 +36,12 @@ export const TENANT_OPTIONS: ProxyServerOptions = {
 };
 
 /** Returns the commands that cannot be compared for a user. */
-export function listExcludedCommands(user: User): readonly string[] {
+export function listExcludedCommands(user: User, isValkey: boolean): readonly string[] {
   if (user === 'default') return [];
   // The first three can change the user. ACL LIST prints the rules in an order that depends on the server.
   const names = ['auth', 'hello', 'reset', 'acl|list'];
+  // Unlike the proxy, Valkey 9.1 lets HGETEX change a key that the user may only read.
+  if (isValkey) names.push('hgetex');
   // A tenant's DBSIZE omits expired keys.
   return user === 'tenant' ? [...names, 'dbsize'] : names;
 }

@@ -6,6 +6,7 @@ import type { AllLoops, Client, Monitoring, ProxyContext } from '../../request/c
 import type { TurnEnd, TurnFlush } from '../../event-loop/turn-flush.ts';
 import { ScriptMonitor } from './script-monitor.ts';
 import { DEFAULT_BINDING } from '../../protocol/binding.ts';
+import { findCachedCommand } from '../../forwarding/discovered-lookup.ts';
 
 /** Buffered lines are flushed before the end of the event loop turn once they reach this size. */
 const BATCH_BYTES_MAX = 262_144;
@@ -85,7 +86,8 @@ export class CommandMonitor implements Monitoring, TurnFlush {
   }
 
   formatLine(client: Client, scanner: RequestScanner, bytes: Buffer): Buffer | null {
-    if (!isMonitored(bytes, scanner, client.session.isAuthenticated)) return null;
+    const findDiscovered = () => findCachedCommand(client.context, scanner, bytes);
+    if (!isMonitored(bytes, scanner, client.session.isAuthenticated, findDiscovered)) return null;
     const atMs = client.context.clock.now();
     const database = client.session.commandDatabase;
     return formatMonitorLine(bytes, scanner, { atMs, peer: client.peer, database });

@@ -17,7 +17,7 @@ function isShown(line: string, isLoggedIn = true): boolean {
   const bytes = encodeCommand(line.split(' '));
   const scanner = new RequestScanner();
   scanner.scan(bytes, 0, bytes.length);
-  return isMonitored(bytes, scanner, isLoggedIn);
+  return isMonitored(bytes, scanner, isLoggedIn, () => null);
 }
 
 test('formats a command like Redis', () => {

@@ -2,23 +2,38 @@ import { Buffer } from 'node:buffer';
 import {
   COMMAND_FLAG,
   type CommandFrame,
+  getUnsupportedError,
   hasFlag,
   isArityOk,
-  lookupCommand,
-  getUnsupportedError,
-  resolveSubcommand,
+  resolveCommand,
 } from '@undermoon/commands';
 import { escapeByte } from '@undermoon/resp';
 import { redactArguments } from '../../auth/redaction.ts';
+import { type DiscoveredCommand, isDiscoveredArityOk } from '../../protocol/discovered-command.ts';
 
-/** Checks whether MONITOR reports a command. As in Redis, admin commands and rejected commands are omitted. */
-export function isMonitored(bytes: Uint8Array, frame: CommandFrame, isLoggedIn: boolean): boolean {
+/**
+ * Checks whether MONITOR reports a command. As in Redis, admin commands and rejected commands are omitted.
+ * @param findDiscovered Describes the command if it is not in the command table.
+ */
+export function isMonitored(
+  bytes: Uint8Array,
+  frame: CommandFrame,
+  isLoggedIn: boolean,
+  findDiscovered: () => DiscoveredCommand | null,
+): boolean {
   if (frame.argc === 0) return false;
-  const container = lookupCommand(bytes, frame.argStart[0] ?? 0, frame.argEnd[0] ?? 0);
-  const id = resolveSubcommand(container, bytes, frame);
-  if (id < 0 || !isArityOk(id, frame.argc) || getUnsupportedError(id) !== '') return false;
+  const id = resolveCommand(bytes, frame);
+  if (id < 0) return isLoggedIn && isDiscoveredMonitored(findDiscovered(), frame.argc);
+  if (!isArityOk(id, frame.argc) || getUnsupportedError(id) !== '') return false;
   if (!isLoggedIn && !hasFlag(id, COMMAND_FLAG.NO_AUTH)) return false;
   return !hasFlag(id, COMMAND_FLAG.ADMIN);
+}
+
+function isDiscoveredMonitored(command: DiscoveredCommand | null, argc: number): boolean {
+  if (command === null || !isDiscoveredArityOk(command, argc)) return false;
+  // Passwords are redacted by the name of their command, so those of a renamed one would show.
+  if (/^(?:auth|hello|migrate)$/.test(command.originalName ?? '')) return false;
+  return !command.flags.has('admin') && !command.flags.has('skip_monitor');
 }
 
 /** Formats a command as a MONITOR line, with passwords and user names redacted. */

@@ -25,6 +25,7 @@ function redact(args: readonly string[]): string {
 test.each([
   ['set k v EX 1', 'set k *'],
   ['MSET a 1 b 2', 'MSET a * b *'],
+  ['MSETEX 2 a 1 b 2 EX 1', 'MSETEX * a * b *'],
   ['HSET k field v', 'HSET k *'],
   ['EVAL source 2 a b v', 'EVAL * a b *'],
   ['EVAL source 3 a v', 'EVAL *'],

@@ -5,7 +5,6 @@ import {
   KeyPositions,
   locateKeys,
   lookupCommand,
-  NEWER_KEY_COMMANDS,
   resolveSubcommand,
   takesKeys,
 } from '@undermoon/commands';
@@ -50,7 +49,7 @@ function findNames(args: readonly string[], findDiscovered: FindDiscovered): num
   }
   const [name = '', second = ''] = args.slice(0, 2).map((arg) => arg.toLowerCase());
   const command = findDiscovered(name);
-  if (!command) return NEWER_KEY_COMMANDS.includes(name) ? [0, 1] : [];
+  if (!command) return [];
   const subcommand = command.subcommands.get(second);
   const count = findDiscoveredKeys(subcommand ?? command, bytes, scanner, keys);
   return [...(subcommand ? [0, 1] : [0]), ...listKeys(count)];

@@ -1,5 +1,11 @@
 import type { AclDenial } from '@undermoon/acl';
-import { commandName, isArityOk, lookupCommand, resolveCommand } from '@undermoon/commands';
+import {
+  commandName,
+  isArityOk,
+  isOptional,
+  lookupCommand,
+  resolveCommand,
+} from '@undermoon/commands';
 import { encodeCommand, RequestScanner } from '@undermoon/resp';
 import { findDenial, getRequiredPermissions } from '../../auth/authorize.ts';
 import { createPrincipal } from '../../auth/principal.ts';
@@ -19,7 +25,7 @@ interface DryRun {
   readonly bytes: Buffer;
   readonly frame: RequestScanner;
   readonly id: number;
-  /** The name under which the servers may know a command that is not in the command table. */
+  /** The name under which the servers may know a command that is optional or not in the command table. */
   readonly discoveryName: string | null;
 }
 
@@ -31,7 +37,8 @@ export function aclDryRun(client: LocalClient, userName: Buffer, args: readonly 
   frame.scan(bytes, 0, bytes.length);
   const id = resolveCommand(bytes, frame);
   const container = lookupCommand(bytes, frame.argStart[0] ?? 0, frame.argEnd[0] ?? 0);
-  const discoveryName = id < 0 ? getDiscoveryName(frame, bytes, container) : null;
+  const optionalName = isOptional(id) ? commandName(id) : null;
+  const discoveryName = id < 0 ? getDiscoveryName(frame, bytes, container) : optionalName;
   replyWhenDone(client, (done) => {
     const finish = (): void =>
       done(buildReply(client, { userName, args, bytes, frame, id, discoveryName }));
@@ -45,13 +52,15 @@ function buildReply(client: LocalClient, dryRun: DryRun): Buffer {
   const { userName, args, bytes, frame, id, discoveryName } = dryRun;
   const user = context.options.users.get(userName.toString());
   if (user === null) return createNotFoundError('User', userName);
+  const command =
+    discoveryName === null
+      ? undefined
+      : findDiscoveredCommand(context, discoveryName, frame, bytes);
   let denial: AclDenial | null;
-  if (id >= 0) {
+  if (id >= 0 && command !== null) {
     if (!isArityOk(id, frame.argc)) return arityReply(commandName(id));
     denial = checkUserRules(user.acl, id, bytes, frame);
   } else {
-    const command =
-      discoveryName === null ? null : findDiscoveredCommand(context, discoveryName, frame, bytes);
     if (command === null || command === undefined) return createNotFoundError('Command', args[0]);
     if (!isDiscoveredArityOk(command, frame.argc)) return arityReply(command.name);
     denial = checkDiscoveredRules(user.acl, command, bytes, frame);

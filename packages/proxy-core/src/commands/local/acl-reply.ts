@@ -45,7 +45,9 @@ export function writeAclCategories(
   catalog: CommandCatalog,
 ): void {
   const discovered = catalog.byName;
-  const categories = [...new Set([...ACL_CATEGORY_NAMES, ...listDiscoveredCategories(discovered)])];
+  const ids = listCommandIds(catalog).flatMap((id) => [id, ...listedSubcommands(id)]);
+  const builtIn = ACL_CATEGORY_NAMES.filter((name) => ids.some((id) => isInCategory(id, name)));
+  const categories = [...new Set([...builtIn, ...listDiscoveredCategories(discovered)])];
   const isKnown = category !== null && categories.includes(category.toLowerCase());
   if (category !== null && !isKnown) {
     writer.raw(byteErrorReply(`ERR Unknown category '${category}'`));
@@ -54,8 +56,7 @@ export function writeAclCategories(
   const names =
     category === null
       ? categories
-      : listCommandIds(catalog)
-          .flatMap((id) => [id, ...listedSubcommands(id)])
+      : ids
           .filter((id) => isInCategory(id, category))
           .map(commandName)
           .concat(listDiscoveredNames(discovered, category));

@@ -1,8 +1,9 @@
+import { resolveCommand } from '@undermoon/commands';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { uncheckedKeySlot } from '@undermoon/slots';
 import { groupBy } from '@undermoon/runtime';
-import { collectReplies, parseMsetex, splitBySlot } from '../../protocol/split-command.ts';
+import { collectReplies, getFirstSplitKey, splitBySlot } from '../../protocol/split-command.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
 import type { Routes } from '../../request/routes.ts';
 
@@ -21,7 +22,7 @@ export interface ShardCommand {
 /** Returns the slot of the first key of a command that can be split, such as MSET. */
 export function findFirstSlot(scanner: RequestScanner, command: Buffer): number {
   scanner.scan(command, 0, command.length);
-  const key = parseMsetex(command, scanner) === null ? 1 : 2;
+  const key = getFirstSplitKey(resolveCommand(command, scanner));
   return uncheckedKeySlot(command, scanner.argStart[key] ?? 0, scanner.argEnd[key] ?? 0);
 }
 

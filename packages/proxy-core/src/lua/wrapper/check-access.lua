@@ -46,9 +46,10 @@ elseif name == 'copy' then
 elseif name == 'pfmerge' and #args == 1 then
   -- Some servers find no key in PFMERGE without sources.
   return probe(args[1], args[1])
-elseif (name == 'delex' or name == 'delifeq') and #args > 0 then
+elseif (name == 'delex' or name == 'delifeq' or name == 'hgetex') and #args > 0 then
+  -- Servers do not count these comparisons as a read, and Valkey does not count HGETEX as a write.
   return isDenied(READ_WRITE_PROBE, '', 1, args[1])
-    and { err = 'NOPERM this user has no permissions to read and write the key, which a comparison needs' }
+    and { err = 'NOPERM this user has no permissions to read and write the key, which this command needs' }
 elseif name == 'publish' or name == 'spublish' then
   return string.find(args[1] or '', RESERVED_CHANNEL_PREFIX, 1, true) == 1 and { err = RESERVED_NAME }
 elseif not READS_ALL_KEYS then

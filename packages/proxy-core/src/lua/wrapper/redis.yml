@@ -22,7 +22,6 @@ globals:
   KEYSPACE_COMMANDS: { any: true }
   MATCH_KEY_SPECS: { any: true }
   MIRROR_NAME_PATTERN: { any: true }
-  NEWER_KEY_COMMANDS: { any: true }
   NON_LOCAL_HINT: { any: true }
   NON_LOCAL_KEY: { any: true }
   NOT_ALLOWED: { any: true }
