@@ -1,10 +1,11 @@
 import { parseSetRepl, type ReplEntry } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 import { describe, expect, test } from 'vitest';
+import { nextAction, type RoleCheck } from './next-action.ts';
 import {
   buildRoleCommand,
   getHealth,
-  nextAction,
+  getRoleChange,
   NOT_OBSERVED,
   parseRoleReply,
   type ObservedRole,
@@ -28,40 +29,101 @@ const down: ObservedRole = { kind: 'unreachable', reason: 'x' };
 function follows(host: string, port: number, link: 'connected' | 'connect' | 'sync'): ObservedRole {
   return { kind: 'replica', masterHost: host, masterPort: port, link, offset: 10 };
 }
-const NONE = { kind: 'none' };
 const PROMOTE = { kind: 'promote' };
 const FOLLOW = { kind: 'follow', host: '10.0.0.2', port: 7003 };
 
 describe('desired × observed role', () => {
   test.each([
-    ['master', MASTER, master, 'ok', NONE],
+    ['master', MASTER, master, 'ok', null],
     ['master', MASTER, follows('10.0.0.2', 7004, 'connected'), 'wrong-role', PROMOTE],
     ['master', MASTER, follows('10.0.0.2', 7004, 'sync'), 'wrong-role', PROMOTE],
     ['master', MASTER, NOT_OBSERVED, 'unknown', PROMOTE],
-    ['master', MASTER, down, 'unreachable', NONE],
+    ['master', MASTER, down, 'unreachable', null],
     ['replica', REPLICA, master, 'wrong-role', FOLLOW],
-    ['replica', REPLICA, follows('10.0.0.2', 7003, 'connected'), 'ok', NONE],
-    ['replica', REPLICA, follows('10.0.0.2', 7003, 'connect'), 'link-down', NONE],
-    ['replica', REPLICA, follows('10.0.0.2', 7003, 'sync'), 'link-down', NONE],
+    ['replica', REPLICA, follows('10.0.0.2', 7003, 'connected'), 'ok', null],
+    ['replica', REPLICA, follows('10.0.0.2', 7003, 'connect'), 'link-down', null],
+    ['replica', REPLICA, follows('10.0.0.2', 7003, 'sync'), 'link-down', null],
     ['replica', REPLICA, follows('10.0.0.2', 7004, 'connected'), 'wrong-master', FOLLOW],
     ['replica', REPLICA, follows('10.0.0.9', 7003, 'connected'), 'wrong-master', FOLLOW],
     ['replica', REPLICA, NOT_OBSERVED, 'unknown', FOLLOW],
-    ['replica', REPLICA, down, 'unreachable', NONE],
-    ['replica of IPv6', REPLICA_V6, follows('::2', 7003, 'connected'), 'ok', NONE],
+    ['replica', REPLICA, down, 'unreachable', null],
+    ['replica of IPv6', REPLICA_V6, follows('::2', 7003, 'connected'), 'ok', null],
     ['replica of IPv6', REPLICA_V6, master, 'wrong-role', { ...FOLLOW, host: '::2' }],
-    ['replica of nobody', ORPHAN, master, 'no-master-named', NONE],
+    ['replica of nobody', ORPHAN, master, 'no-master-named', null],
   ] as const)('%s %#', (_, entry, observed, health, action) => {
     expect(getHealth(entry, observed)).toBe(health);
-    expect(nextAction(entry, observed)).toEqual(action);
+    expect(getRoleChange(entry, observed)).toEqual(action);
   });
 
   test('no further action is needed after an action has been applied', () => {
     for (const entry of [MASTER, REPLICA]) {
-      const action = nextAction(entry, follows('elsewhere', 1, 'connected'));
+      const action = getRoleChange(entry, follows('elsewhere', 1, 'connected'));
       const after: ObservedRole =
-        action.kind === 'follow' ? follows(action.host, action.port, 'connect') : master;
-      expect(nextAction(entry, after)).toEqual(NONE);
+        action?.kind === 'follow' ? follows(action.host, action.port, 'connect') : master;
+      expect(getRoleChange(entry, after)).toBeNull();
     }
+  });
+});
+
+describe('the steps of a check', () => {
+  const MANAGED = { leaseMs: 1000, durability: 'replicated', maxLossMs: 0 } as const;
+  const DEMOTION: RoleCheck = {
+    desired: { ...REPLICA, ...MANAGED },
+    observed: master,
+    mustReset: false,
+    keepsData: false,
+    isStale: false,
+    mayPromote: true,
+    isQueued: false,
+    results: {},
+  };
+  const linked = follows('10.0.0.2', 7003, 'connected');
+  const PROMOTION = { desired: { ...MASTER, ...MANAGED }, observed: linked, keepsData: true };
+
+  test.each<[string, Partial<RoleCheck>, string]>([
+    ['a former master', {}, 'prove-ownership log-in check-successor check-replication follow'],
+    [
+      'a joining server',
+      { mustReset: true },
+      'prove-ownership log-in check-successor reset check-replication follow',
+    ],
+    [
+      'a replica of another master',
+      { observed: follows('10.0.0.9', 7003, 'connected') },
+      'prove-ownership log-in check-replication follow',
+    ],
+    [
+      'an unmanaged master',
+      { desired: { ...DEMOTION.desired, leaseMs: null } },
+      'prove-ownership log-in follow',
+    ],
+    ['a healthy replica', { observed: linked }, 'log-in wait'],
+    ['a successor', PROMOTION, 'log-in pause promote'],
+    ['a successor during its takeover', { ...PROMOTION, mayPromote: false }, 'await-takeover'],
+    ['a new master', { ...PROMOTION, keepsData: false }, 'prove-ownership log-in pause promote'],
+  ])('of %s end at a failure, or once the check is stale', (_, facts, steps) => {
+    let check = { ...DEMOTION, ...facts };
+    const kinds = steps.split(' ');
+    for (const kind of kinds) {
+      expect(nextAction(check).kind).toBe(kind);
+      expect(nextAction({ ...check, isStale: true }).kind).toBe('wait');
+      if (kind === kinds.at(-1)) return;
+      const failed = { ...check, results: { ...check.results, [kind]: false } };
+      expect(nextAction(failed).kind).toBe('wait');
+      check = { ...check, results: { ...check.results, [kind]: true } };
+    }
+  });
+
+  test('reset a server that is queued for its full sync, but do not let it follow', () => {
+    const results = { 'prove-ownership': true, 'log-in': false };
+    const getKind = (more: RoleCheck['results']): string =>
+      nextAction({ ...DEMOTION, mustReset: true, isQueued: true, results: { ...results, ...more } })
+        .kind;
+    expect(getKind({})).toBe('check-successor');
+    expect(getKind({ 'check-successor': true })).toBe('reset');
+    expect(getKind({ 'check-successor': true, reset: true, 'check-replication': true })).toBe(
+      'wait',
+    );
   });
 });
 

@@ -13,7 +13,6 @@ import {
   type SyncState,
 } from '@undermoon/cluster-meta';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
-import { unreachable } from '@undermoon/runtime';
 import type { ObservedRole, ReplicaLink, ObservedReplica } from '../../stats/observed-role.ts';
 
 export type { ObservedRole, ReplicaLink };
@@ -43,8 +42,7 @@ export interface ReplicationStatus extends BackendStatus, Pick<ServerHealth, 'pr
 }
 
 /** The command needed to bring a server into its desired role. */
-export type ReplicationAction =
-  | { readonly kind: 'none' }
+export type RoleChange =
   | { readonly kind: 'promote' }
   | { readonly kind: 'follow'; readonly host: string; readonly port: number };
 
@@ -139,33 +137,15 @@ export function getMaster(desired: ReplEntry): ReplPeer | null {
 }
 
 /**
- * Returns the action that brings a server into its desired role. If the server does not report its role, the
- * command is sent every time; it is idempotent.
+ * Returns the change that brings a server into its desired role, or `null` if it needs none. If the server does not
+ * report its role, the command is sent every time; it is idempotent.
  */
-export function nextAction(desired: ReplEntry, observed: ObservedRole): ReplicationAction {
+export function getRoleChange(desired: ReplEntry, observed: ObservedRole): RoleChange | null {
   const health = getHealth(desired, observed);
-  switch (health) {
-    case 'ok':
-    case 'link-down':
-    case 'data-loss':
-    case 'not-reset':
-    case 'unsafe-replication':
-    case 'unreachable':
-    case 'no-master-named':
-      return { kind: 'none' };
-    case 'unknown':
-    case 'wrong-role':
-    case 'wrong-master':
-      return getRoleAction(desired);
-    default:
-      return unreachable(health);
-  }
-}
-
-function getRoleAction(desired: ReplEntry): ReplicationAction {
+  if (health !== 'unknown' && health !== 'wrong-role' && health !== 'wrong-master') return null;
   if (desired.role === 'master') return { kind: 'promote' };
   const master = getMaster(desired);
-  if (master === null) return { kind: 'none' };
+  if (master === null) return null;
   return {
     kind: 'follow',
     host: getAddressHost(master.nodeAddress),
@@ -200,12 +180,12 @@ function isFollowing(
   );
 }
 
-/** Builds the command for an action. Servers without REPLICAOF get SLAVEOF. */
+/** Builds the command for a role change. Servers without REPLICAOF get SLAVEOF. */
 export function buildRoleCommand(
-  action: Exclude<ReplicationAction, { kind: 'none' }>,
+  change: RoleChange,
   command: 'REPLICAOF' | 'SLAVEOF',
 ): readonly string[] {
-  return action.kind === 'promote'
+  return change.kind === 'promote'
     ? [command, 'NO', 'ONE']
-    : [command, action.host, String(action.port)];
+    : [command, change.host, String(change.port)];
 }

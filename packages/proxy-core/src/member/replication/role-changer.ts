@@ -1,5 +1,5 @@
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
-import { buildRoleCommand, type ReplicationAction } from './replication.ts';
+import { buildRoleCommand, type RoleChange } from './replication.ts';
 
 /** Changes the role of a server with the command that it supports. */
 export class RoleChanger {
@@ -8,16 +8,13 @@ export class RoleChanger {
   #command: 'REPLICAOF' | 'SLAVEOF' = 'REPLICAOF';
 
   /** Never rejects. */
-  async change(
-    client: RedisControlClient,
-    action: Exclude<ReplicationAction, { kind: 'none' }>,
-  ): Promise<ControlResult> {
+  async change(client: RedisControlClient, change: RoleChange): Promise<ControlResult> {
     this.isChanging = true;
-    const reply = await client.request(buildRoleCommand(action, this.#command));
+    const reply = await client.request(buildRoleCommand(change, this.#command));
     this.isChanging = false;
     const isUnknown = !reply.ok && /^ERR unknown command/i.test(reply.message);
     if (!isUnknown || this.#command === 'SLAVEOF') return reply;
     this.#command = 'SLAVEOF';
-    return this.change(client, action);
+    return this.change(client, change);
   }
 }

@@ -1,6 +1,6 @@
 import type { ReplEntry } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
-import type { ObservedRole, ReplicationAction, ReplicationHealth } from './replication.ts';
+import type { ObservedRole, ReplicationHealth, RoleChange } from './replication.ts';
 
 /** Logs the health of one server, and why its role cannot be set, once per change rather than on every check. */
 export class RoleLog {
@@ -29,7 +29,7 @@ export class RoleLog {
     this.#logger.warn({ node, role, reason }, 'cannot set the role of a Redis server');
   }
 
-  onChange({ nodeAddress: node }: ReplEntry, from: ObservedRole, action: ReplicationAction): void {
+  onChange({ nodeAddress: node }: ReplEntry, from: ObservedRole, action: RoleChange): void {
     this.#logger.info({ node, from, action }, 'changed the role of a Redis server');
     this.onSuccess();
   }
