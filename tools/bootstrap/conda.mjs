@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import path from 'node:path';
-import { isExecutable, isInPath } from './apt.mjs';
+import { isInPath } from './apt.mjs';
 
 /**
  * Programs that some tests need, keyed by their folder in .tools. The environment variable `variable`, if any, overrides the
@@ -25,18 +25,6 @@ export const TOOLS = {
     variable: '',
   },
 };
-
-/**
- * Returns the path of the Redis 8 or Valkey server that `fetchFromConda` provides, or `null` if there is none.
- * @param {'redis8' | 'valkey'} name @param {string} root @param {NodeJS.ProcessEnv} env
- */
-export function findFetchedServer(name, root, env) {
-  const { program = null, variable = '' } = TOOLS[name] ?? {};
-  const fetched = path.join(root, '.tools', name, 'bin', program ?? 'redis-server');
-  const folders = program === null ? [] : (env.PATH ?? '').split(path.delimiter);
-  const installed = folders.map((folder) => path.join(folder, program ?? ''));
-  return env[variable] || ([...installed, fetched].find(isExecutable) ?? null);
-}
 
 /**
  * Installs a missing program from conda-forge into .tools. Its tests are skipped if that fails.

@@ -5,7 +5,7 @@ import { availableParallelism } from 'node:os';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { stripVTControlCharacters } from 'node:util';
-import { findFetchedServer } from './conda.mjs';
+import { findOtherServer } from './test-server.mjs';
 import { getResultFolder, SKIPPED_EXIT_CODE } from './tiers.mjs';
 
 /** @typedef {import('./tiers.mjs').Step} Step */
@@ -107,7 +107,7 @@ export function formatResults(results) {
 /** @param {Step} step @param {Runner} runner @param {'buffer' | 'stream'} mode @returns {Promise<StepResult>} */
 async function runStep({ title, args, tier, server }, { root, env, note }, mode) {
   note(title);
-  const engine = server === undefined ? undefined : findFetchedServer(server, root, env);
+  const engine = server === undefined ? undefined : findOtherServer(server, root, env);
   if (engine === null)
     return { title, outcome: 'skipped', seconds: 0, detail: `${server} is not installed` };
   const variables = {

@@ -9,12 +9,14 @@ import { installMissingPackages } from './debian-packages.mjs';
 import { fetchDebianRoot } from './debian-root.mjs';
 import { fetchDebianServer } from './debian-servers.mjs';
 import { ensureRedisServer } from './redis-server.mjs';
+import { selectTestServer } from './test-server.mjs';
 import { fetchTool } from './tools.mjs';
 
 /**
  * @typedef {object} Suite
  * @property {string} summary
  * @property {string} [file] The entry point in the tool's `src`. Default: `<name>/cli.ts`.
+ * @property {boolean} [needsRedis] Whether it runs on the server in PATH instead of the bundled Valkey.
  * @property {(setting: import('./apt.mjs').Setting) => unknown} [install]
  */
 
@@ -69,7 +71,7 @@ const SUITES = {
   },
   conformance: {
     diff: { summary: 'random commands, compared with Redis' },
-    'redis-suite': { summary: "Redis' own test suite" },
+    'redis-suite': { summary: "Redis' own test suite", needsRedis: true },
     frameworks: {
       summary: 'job queues, caches and other frameworks',
       install: (setting) => installMissingPackages(setting, FRAMEWORK_PACKAGES),
@@ -111,6 +113,7 @@ if (suite === undefined) {
   const isRoot = process.getuid?.() === 0;
   const setting = { root, env: process.env, note: console.error, isRoot };
   if (!isHelp && tool !== 'release') ensureRedisServer(setting);
+  if (!isHelp && !suite.needsRedis) selectTestServer(root, process.env);
   if (!isHelp) suite.install?.(setting);
   const file = path.join(root, 'tools', tool, 'src', suite.file ?? `${name}/cli.ts`);
   // The suite parses `argv`, and may run it again in a namespace.

@@ -15,12 +15,15 @@ import { listPublicFilters } from './public-packages.mjs';
 import { ensureRedisServer } from './redis-server.mjs';
 import { runInPlace } from './run-child.mjs';
 import { formatResults, runSteps, runTarget } from './run-steps.mjs';
+import { selectTestServer } from './test-server.mjs';
 import { listCoverageSteps, TIERS } from './tiers.mjs';
 import { fetchTool } from './tools.mjs';
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
 const manifest = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8'));
 const PNPM_VERSION = String(manifest.packageManager).replace(/^pnpm@/, '');
+/** The nx projects that build the commands and install the bundled Valkey. */
+const WITH_BUNDLED_SERVER = 'tag:type:app,@undermoon/release';
 const startedAt = Date.now();
 
 /** @param {string} text */
@@ -103,7 +106,7 @@ function prepareTier(tier) {
   if (tier === 'full') return hideExtraCertificates(prepareAllTests());
   if (tier === 'quick') {
     const env = hideExtraCertificates(prepare({ needsServer: true }));
-    buildCommands(env);
+    buildCommands(env, WITH_BUNDLED_SERVER);
     return env;
   }
   // The certificates stay, because several steps download their own tools.
@@ -126,6 +129,8 @@ async function runTier(tier, args) {
     ...(args.includes('--campaign') && { UNDERMOON_TEST_CAMPAIGN: '1' }),
     ...(args.includes('--no-cache') && { NX_SKIP_NX_CACHE: 'true' }),
   };
+  const server = selectTestServer(root, env);
+  note(`testing on ${server ?? 'the server in PATH, because the bundled Valkey is not installed'}`);
   const runs = [];
   for (const name of names.length === 0 ? known : names)
     runs.push(await runTarget(tier, name, { root, env, note }));
@@ -161,7 +166,7 @@ function execSource(env, argv) {
 function start(env, args) {
   // The fetched server is not in the user's PATH. With the bundled one, `undermoon up` also works without `npm start`.
   const isFetched = existsSync(path.join(root, '.tools/bin'));
-  buildCommands(env, isFetched ? 'tag:type:app,@undermoon/release' : undefined);
+  buildCommands(env, isFetched ? WITH_BUNDLED_SERVER : undefined);
   note(`undermoon up ${args.join(' ')}`.trimEnd());
   runInPlace('node', [path.join(root, 'apps/undermoon/dist/cli.js'), 'up', ...args], env);
 }

@@ -9,7 +9,7 @@ import { readdirSync } from 'node:fs';
  * @property {string[]} [size] Further arguments that keep a step of the long or release tier small.
  * @property {string[]} [campaign] Replaces `size` with `--campaign`.
  * @property {string} [tier] Value of UNDERMOON_TEST_TIERS.
- * @property {'redis8' | 'valkey'} [server] The server for UNDERMOON_ENGINE, instead of the installed one.
+ * @property {'redis7' | 'redis8'} [server] The server for UNDERMOON_ENGINE, instead of the bundled Valkey.
  */
 
 /**
@@ -93,12 +93,13 @@ const DATABASE_UNITS = [
   'unit/tracking',
 ];
 
-/** Runs the integration, backup and differential tests on a newer server. @param {'redis8' | 'valkey'} server @returns {Step[]} */
+/** Runs the smoke, integration, backup and differential tests on Redis. @param {'redis7' | 'redis8'} server @returns {Step[]} */
 const listServerSteps = (server) => [
+  { ...vitestStep('smoke', `smoke tests on ${server}`), server },
   {
     title: `integration tests on ${server}`,
     args: ['exec', 'vitest', 'run', ...SERVER_PACKAGES.map((name) => `packages/${name}/test/`)],
-    tier: 'smoke,full',
+    tier: 'full',
     server,
   },
   {
@@ -200,11 +201,12 @@ const RELEASE_SUITES = {
   packages: { title: 'package contents and types', args: ['run', 'check:packages'] },
   rehearsal: { title: 'release rehearsal', args: ['run', 'release', 'rehearse'] },
   docs: { title: 'documentation site', args: ['run', 'docs:build'] },
+  redis7: listServerSteps('redis7'),
   redis8: listServerSteps('redis8'),
-  valkey: listServerSteps('valkey'),
   'redis-suite': [
     {
       title: "Redis' test suite in database 1",
+      server: 'redis7',
       args: ['run', 'conformance', 'redis-suite', '--port', 'database1', '--jobs', '4'],
       // The limits are the known differences, which docs/reference/compatibility.md lists.
       size: [...DATABASE_UNITS.flatMap((unit) => ['--unit', unit]), '--failures-max', '29'],
@@ -212,6 +214,7 @@ const RELEASE_SUITES = {
     },
     {
       title: "Redis' test suite in front of one server",
+      server: 'redis7',
       args: [
         'run',
         'conformance',

@@ -2,13 +2,13 @@ import { Buffer } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 
-import { findEngine, findRedis8, findValkey } from '@undermoon/testkit';
+import { findRedis7, findRedis8, findValkey } from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
 
 import { exportBackup } from '../src/index.ts';
 import { loadExport, recordArchive, replaceTime } from './recorded-archive.ts';
 
-const ENGINES = { default: findEngine().path, redis8: findRedis8(), valkey: findValkey() };
+const ENGINES = { redis7: findRedis7(), redis8: findRedis8(), valkey: findValkey() };
 const LIBRARY = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)";
 const DAY_MS = 86_400_000;
 /** Recorded as a time in the future, and then moved into the past. */
@@ -82,7 +82,7 @@ describe.for(Object.entries(ENGINES))('on %s', { timeout: 120_000 }, ([name, fou
     ]);
   });
 
-  if (name === 'default') return;
+  if (name === 'redis7') return;
   it.skipIf(found === null).for([1, 100])(
     'keeps hash fields whose TTL was changed in time (values of %i bytes)',
     async (size) => {

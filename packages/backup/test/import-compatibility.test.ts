@@ -14,7 +14,7 @@ import {
   parseNodeAddress,
 } from '@undermoon/cluster-meta';
 import { stringKeySlot } from '@undermoon/slots';
-import { findEngine, findRedis8, findValkey, startRedis } from '@undermoon/testkit';
+import { findEngine, findRedis7, findRedis8, findValkey, startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
 
@@ -23,7 +23,7 @@ import { parseImportSource } from '../src/import/import-source.ts';
 import { checkSource, checkTargets } from '../src/import/preflight.ts';
 import { compareKeys, type VerifyImportReport } from '../src/import/verify-import.ts';
 
-const ENGINES = { default: findEngine().path, redis8: findRedis8(), valkey: findValkey() };
+const ENGINES = { redis7: findRedis7(), redis8: findRedis8(), valkey: findValkey() };
 const FUTURE = 4_000_000_000_000;
 const MEMBERS = ['', 'a', 5, -100, 4000, -30_000, 8e6, -2e9, 9e15, 'b'.repeat(64)];
 const FILL = `
@@ -45,7 +45,7 @@ interface Server {
   readonly client: Redis;
 }
 
-async function startServer(engine = ENGINES.default, ...args: string[]): Promise<Server> {
+async function startServer(engine = findEngine().path, ...args: string[]): Promise<Server> {
   const server = await startRedis({ engine, args: ['--repl-diskless-sync-delay', '0', ...args] });
   const client = new Redis({ host: server.host, port: server.port });
   onTestFinished(async () => {
@@ -111,13 +111,13 @@ async function readAll({ client }: Server): Promise<unknown> {
   ];
 }
 
-describe.skipIf(ENGINES.redis8 === null || ENGINES.valkey === null)('another product', () => {
+describe.skipIf(Object.values(ENGINES).includes(null))('another product', () => {
   it.each([
     ['redis8', 'valkey', true],
     ['valkey', 'redis8', true],
-    ['redis8', 'default', false],
-    ['valkey', 'default', false],
-    ['default', 'valkey', false],
+    ['redis8', 'redis7', false],
+    ['valkey', 'redis7', false],
+    ['redis7', 'valkey', false],
   ] as const)('imports every type from %s into %s', async (from, to, hasFieldExpiry) => {
     const [source, target] = [await startServer(ENGINES[from]!), await startServer(ENGINES[to]!)];
     await source.client.eval(FILL, 0, ...MEMBERS);
@@ -152,11 +152,11 @@ describe.skipIf(ENGINES.redis8 === null || ENGINES.valkey === null)('another pro
   });
 
   it.each([
-    ['redis8', 'default'],
-    ['default', 'valkey'],
+    ['redis8', 'redis7'],
+    ['redis7', 'valkey'],
     ['valkey', 'redis8'],
   ] as const)('converts listpack elements of any size from %s for %s', async (from, to) => {
-    const types = from === 'default' ? ['hash', 'zset'] : ['hash', 'zset', 'set'];
+    const types = from === 'redis7' ? ['hash', 'zset'] : ['hash', 'zset', 'set'];
     const limits = types.flatMap((type) => [`--${type}-max-listpack-value`, '3000000']);
     const [source, target] = [
       await startServer(ENGINES[from]!, ...limits),
@@ -196,7 +196,7 @@ describe.skipIf(ENGINES.redis8 === null || ENGINES.valkey === null)('another pro
 });
 
 it('imports changes to consumer groups from a source that rejects replicas', async () => {
-  const source = await startServer(ENGINES.default, '--rename-command', 'PSYNC', '');
+  const source = await startServer(findEngine().path, '--rename-command', 'PSYNC', '');
   const target = await startServer();
   await source.client.eval(FILL, 0, ...MEMBERS);
   await importAll(`redis://${source.address}`, await createTarget(target), async () => {
@@ -216,7 +216,7 @@ it('imports keys with the latest possible expiry', async () => {
 });
 
 it('compares expiry times on a source without PEXPIRETIME', async () => {
-  const source = await startServer(ENGINES.default, '--rename-command', 'PEXPIRETIME', '');
+  const source = await startServer(findEngine().path, '--rename-command', 'PEXPIRETIME', '');
   const copy = await startServer();
   await source.client
     .pipeline()

@@ -12,7 +12,7 @@ import {
 } from '@undermoon/resp';
 import {
   chooseSeed,
-  findEngine,
+  findRedis7,
   findRedis8,
   findValkey,
   isLongTier,
@@ -230,7 +230,7 @@ const fetchInfo = async (client: RawClient): Promise<Map<string, string>> =>
   new Map(parseInfo(getReplyText(await client.command('INFO', 'all')) ?? ''));
 
 describe.for([
-  ['the default server', findEngine().path],
+  ['Redis 7', findRedis7()],
   ['Redis 8', findRedis8()],
   ['Valkey', findValkey()],
 ] as const)('a late replay on %s', ([, found]) => {

@@ -1,8 +1,8 @@
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import {
   chooseSeed,
+  findRedis7,
   findValkey,
-  getEngineKind,
   type RawClient,
   type SeededRandom,
   seededRandom,
@@ -25,9 +25,9 @@ const WITH_CONSUMER = `redis.call('XGROUP', 'CREATECONSUMER', KEYS[1], ARGV[3], 
 redis.call(unpack(ARGV))`;
 const valkey = findValkey();
 
-for (const engine of [undefined, valkey]) {
+for (const engine of [findRedis7(), valkey]) {
   describe.skipIf(engine === null)(
-    `a large stream of ${engine === undefined ? 'Redis' : 'Valkey'}`,
+    `a large stream of ${engine === valkey ? 'Valkey' : 'Redis 7'}`,
     () => {
       const fixture = new TransferFixture({ engine: engine ?? undefined });
 
@@ -56,10 +56,7 @@ for (const engine of [undefined, valkey]) {
 
       it('is copied exactly, in one pass, while clients write and read', async () => {
         await prepare();
-        const next = streamWrites(
-          seededRandom(seed),
-          engine !== undefined || getEngineKind() !== 'redis7',
-        );
+        const next = streamWrites(seededRandom(seed), engine === valkey);
         await fill(fixture.source, 500, next);
         expect(await transferOnce(fixture, next)).toEqual([]);
         await expectSameStream(fixture);

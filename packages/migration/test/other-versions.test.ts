@@ -1,17 +1,17 @@
 import { stringKeySlot } from '@undermoon/slots';
-import { findEngine, findRedis8, findValkey, RawClient, startRedis } from '@undermoon/testkit';
+import { findRedis7, findRedis8, findValkey, RawClient, startRedis } from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
 import { startSlotTransfer } from '../src/slot-transfer.ts';
 
-const ENGINES = { default: findEngine().path, redis8: findRedis8(), valkey: findValkey() };
+const ENGINES = { redis7: findRedis7(), redis8: findRedis8(), valkey: findValkey() };
 const SLOT = stringKeySlot('list');
 /** Redis 7.0 and later servers encode an element of this size differently, and crash on the other form. */
 const AMBIGUOUS = 'v'.repeat(16_378);
 
-describe.skipIf(ENGINES.redis8 === null || ENGINES.valkey === null)('another version', () => {
+describe.skipIf(Object.values(ENGINES).includes(null))('another version', () => {
   it.each([
-    ['default', 'redis8'],
-    ['valkey', 'default'],
+    ['redis7', 'redis8'],
+    ['valkey', 'redis7'],
   ] as const)('gets values that it can read, from %s to %s', async (from, to) => {
     await using source = await startRedis({ engine: ENGINES[from]! });
     await using destination = await startRedis({ engine: ENGINES[to]! });

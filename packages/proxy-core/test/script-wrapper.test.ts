@@ -1,6 +1,12 @@
 // A wrapped script behaves like the client's own, whether it runs as an argument of the runner or has its own wrapper.
 import { hash } from 'node:crypto';
-import { findRedis8, findValkey, type RedisServer, startRedis } from '@undermoon/testkit';
+import {
+  findRedis7,
+  findRedis8,
+  findValkey,
+  type RedisServer,
+  startRedis,
+} from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Grant, ProxyServer } from '../src/index.ts';
 import { RELAXED_TIMEOUTS, setCluster } from './fixture.ts';
@@ -39,7 +45,7 @@ const CLIENTS: readonly { name: string; database: string; grant: Grant }[] = [
 const KEYS = ['{b}', '{a}'];
 
 describe.each([
-  { name: 'Redis', engine: undefined },
+  { name: 'Redis 7', engine: findRedis7() },
   { name: 'Redis 8', engine: findRedis8() },
   { name: 'Valkey', engine: findValkey() },
 ])('$name', ({ engine }) => {

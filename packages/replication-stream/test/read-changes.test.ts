@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import {
   createTestTls,
-  findEngine,
   findOpenssl,
+  findRedis7,
   findRedis8,
   findValkey,
   RawClient,
@@ -46,7 +46,7 @@ async function waitForInfo(client: RawClient, text: string): Promise<void> {
   await until(text, hasText, { timeoutMs: 20_000, intervalMs: 10 });
 }
 
-const engines = { Redis: findEngine().path, 'Redis 8': findRedis8(), 'Valkey 9': findValkey() };
+const engines = { 'Redis 7': findRedis7(), 'Redis 8': findRedis8(), 'Valkey 9': findValkey() };
 
 describe.each(Object.entries(engines))('%s', (_name, engine) => {
   const start = (...args: string[]): Promise<RedisServer> =>

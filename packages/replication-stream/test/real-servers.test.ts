@@ -1,8 +1,7 @@
 import {
-  findEngine,
+  findRedis7,
   findRedis8,
   findValkey,
-  getEngineKind,
   RawClient,
   type RedisServer,
   startRedis,
@@ -65,7 +64,7 @@ async function readSnapshot(port: number): Promise<Snapshot> {
   return { keys, libraries, fields, sizes };
 }
 
-const engines = { Redis: findEngine().path, 'Redis 8': findRedis8(), 'Valkey 9': findValkey() };
+const engines = { 'Redis 7': findRedis7(), 'Redis 8': findRedis8(), 'Valkey 9': findValkey() };
 const cases = Object.entries(engines).flatMap(([name, engine]) => [
   { name, engine, isDiskless: true },
   { name, engine, isDiskless: false },
@@ -141,12 +140,11 @@ describe.each(cases)('$name, diskless: $isDiskless', ({ engine, isDiskless }) =>
   );
 });
 
-// The target is the default server, which must be older than the source.
-it.skipIf(engines['Valkey 9'] === null || getEngineKind() === 'valkey')(
+it.skipIf(engines['Valkey 9'] === null || engines['Redis 7'] === null)(
   'builds payloads that an older server accepts',
   async () => {
     await using source = await startRedis({ engine: engines['Valkey 9'] ?? '' });
-    await using target = await startRedis();
+    await using target = await startRedis({ engine: engines['Redis 7'] ?? '' });
     await using from = await RawClient.connect(source);
     await using to = await RawClient.connect(target);
     await fillServer(from);

@@ -17,6 +17,7 @@ import { installNetworkTools } from '../apt.mjs';
 import { fetchFromConda } from '../conda.mjs';
 import { fetchDebianServer } from '../debian-servers.mjs';
 import { ensureRedisServer } from '../redis-server.mjs';
+import { findOtherServer, selectTestServer } from '../test-server.mjs';
 import { fetchTool } from '../tools.mjs';
 
 let root: string;
@@ -41,6 +42,36 @@ function addCommand(name: string, script: string): void {
 }
 
 const environment = (more: NodeJS.ProcessEnv = {}): NodeJS.ProcessEnv => ({ PATH: bin, ...more });
+
+describe('the server of the tests', () => {
+  function addValkey(folder: string, script = 'echo Valkey server v=9.1.0'): string {
+    mkdirSync(path.join(root, folder, 'bin'), { recursive: true });
+    addCommand(`../${folder}/bin/valkey-server`, script);
+    return path.join(root, folder, 'bin/valkey-server');
+  }
+
+  it('is the bundled Valkey if that runs, unless UNDERMOON_ENGINE names another', () => {
+    const select = (env = environment()): string | undefined => {
+      selectTestServer(root, env);
+      return env['UNDERMOON_ENGINE'];
+    };
+    const folder = `node_modules/@undermoon/valkey-${process.platform}-${process.arch}`;
+    addValkey(folder, 'exit 127');
+    expect(select()).toBeUndefined();
+    const fetched = addValkey('.tools/valkey');
+    expect(select()).toBe(fetched);
+    const bundled = addValkey(folder);
+    expect(select()).toBe(bundled);
+    expect(select(environment({ UNDERMOON_ENGINE: '/opt/redis' }))).toBe('/opt/redis');
+  });
+
+  it('is Redis 7 in a step for that version only if PATH has it', () => {
+    addCommand('redis-server', 'echo Redis server v=8.8.0');
+    expect(findOtherServer('redis7', root, environment())).toBeNull();
+    addCommand('redis-check-rdb', 'echo Redis server v=7.0.15');
+    expect(findOtherServer('redis7', root, environment())).toBe(path.join(bin, 'redis-check-rdb'));
+  });
+});
 
 describe('fetchTool', () => {
   const npm = `

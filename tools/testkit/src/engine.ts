@@ -14,18 +14,23 @@ export interface Engine {
 /** Finds the server to test with: $UNDERMOON_ENGINE, or the first known binary in $PATH. Throws if there is none. */
 export function findEngine(env: NodeJS.ProcessEnv = process.env): Engine {
   if (env['UNDERMOON_ENGINE']) return engineAt(env['UNDERMOON_ENGINE']);
-  const directories = (env['PATH'] ?? '')
-    .split(path.delimiter)
-    .filter((directory) => directory !== '');
-  for (const name of ENGINE_NAMES) {
-    for (const directory of directories) {
-      const candidate = path.join(directory, name);
-      if (isExecutable(candidate)) return engineAt(candidate);
-    }
-  }
+  const [engine] = listInstalled(env);
+  if (engine !== undefined) return engine;
   throw new Error(
     `no Redis server found: set UNDERMOON_ENGINE to one, or put one of ${ENGINE_NAMES.join(', ')} in PATH`,
   );
+}
+
+/** Finds Redis 7 in $PATH, for tests that need an older server than the default. Returns `null` if there is none. */
+export function findRedis7(): string | null {
+  return listInstalled(process.env).find((each) => detectKind(each) === 'redis7')?.path ?? null;
+}
+
+function listInstalled(env: NodeJS.ProcessEnv): Engine[] {
+  const directories = (env['PATH'] ?? '').split(path.delimiter).filter(Boolean);
+  return ENGINE_NAMES.flatMap((name) => directories.map((each) => path.join(each, name)))
+    .filter(isExecutable)
+    .map(engineAt);
 }
 
 /** The servers that tests tell apart. */

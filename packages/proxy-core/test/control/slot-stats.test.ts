@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { parseSlotMemoryStep, parseSlotTraffic } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import { stringKeySlot } from '@undermoon/slots';
-import { findEngine, findRedis8, findValkey, RawClient, startRedis } from '@undermoon/testkit';
+import { findRedis7, findRedis8, findValkey, RawClient, startRedis } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
 import { ALL_SLOTS, RELAXED_TIMEOUTS, setCluster } from '../fixture.ts';
@@ -56,7 +56,7 @@ test.each([false, true])(
 );
 
 for (const [name, engine] of Object.entries({
-  default: findEngine().path,
+  'Redis 7': findRedis7(),
   'Redis 8': findRedis8(),
   Valkey: findValkey(),
 })) {

@@ -1,5 +1,5 @@
 // Commands that a server's own check would let a script run. `script-gate.test.ts` searches for more in the long tier.
-import { findRedis8, findValkey, startRedis } from '@undermoon/testkit';
+import { findRedis7, findRedis8, findValkey, startRedis } from '@undermoon/testkit';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { createProxyServer } from '../../src/index.ts';
 import { connect, pipeline, send } from './tenant-fixture.ts';
@@ -9,7 +9,7 @@ const DENIAL = /can't access|no permissions|^NOPERM/i;
 const COMMON = ['PFMERGE @', 'SORT @ LIMIT\0 0 1'];
 
 describe.each([
-  { name: 'Redis', engine: undefined, commands: COMMON },
+  { name: 'Redis 7', engine: findRedis7(), commands: COMMON },
   { name: 'Redis 8', engine: findRedis8(), commands: ['SET @ 1 IFNE 2 XX', 'DELEX @ IFEQ 1'] },
   { name: 'Valkey', engine: findValkey(), commands: [...COMMON, 'SET @ 1 IFEQ 1', 'DELIFEQ @ 1'] },
 ])('$name', ({ engine, commands }) => {

@@ -5,6 +5,7 @@ import { hash } from 'node:crypto';
 import { ACL_CATEGORY_NAMES } from '@undermoon/commands';
 import { decodeReply, encodeCommand } from '@undermoon/resp';
 import {
+  findRedis7,
   findRedis8,
   findValkey,
   type RawClient,
@@ -110,11 +111,11 @@ async function compare(
 const KEYS_AND_CHANNELS = { kind: 'keys and channels', ruleSets: KEY_RULES, isMutated: true };
 const CATEGORIES = { kind: 'categories', ruleSets: CATEGORY_RULES, isMutated: false };
 
-// The rules for keys take ten times as long. The long tier checks them with each server as UNDERMOON_ENGINE.
+// The rules for keys take ten times as long. The release tier checks them with each server as UNDERMOON_ENGINE.
 describe.each([
   { name: 'the default server', engine: undefined, cases: [KEYS_AND_CHANNELS, CATEGORIES] },
   { name: 'Redis 8', engine: findRedis8(), cases: [CATEGORIES] },
-  { name: 'Valkey', engine: findValkey(), cases: [CATEGORIES] },
+  { name: 'Redis 7', engine: findRedis7(), cases: [CATEGORIES] },
 ])('$name', ({ engine, cases }) => {
   test.skipIf(engine === null).each(cases)(
     'a script cannot do what rules for $kind deny',
@@ -158,7 +159,7 @@ const ADMIN: Grant = { user: 'default' };
 const DENIAL: unknown = expect.stringMatching(/^(?:ERR|NOPERM) /);
 
 describe.each([
-  { name: 'the default server', engine: undefined },
+  { name: 'Redis 7', engine: findRedis7() },
   { name: 'Redis 8', engine: findRedis8() },
   { name: 'Valkey', engine: findValkey() },
 ])('known escapes on $name', ({ engine }) => {

@@ -2,6 +2,7 @@
 import { hash } from 'node:crypto';
 import { encodeCommand } from '@undermoon/resp';
 import {
+  findRedis7,
   findRedis8,
   findValkey,
   RawClient,
@@ -87,7 +88,7 @@ async function listMirrors(server: RawClient): Promise<string[]> {
 }
 
 describe.each([
-  { name: 'Redis', engine: undefined },
+  { name: 'Redis 7', engine: findRedis7() },
   { name: 'Redis 8', engine: findRedis8() },
   { name: 'Valkey', engine: findValkey() },
 ])('$name', ({ engine }) => {

@@ -35,6 +35,8 @@ export interface TestbedOptions {
   /** Proxies forward commands instead of redirecting clients. */
   readonly isForwarding?: boolean;
   readonly hasStandalonePorts?: boolean;
+  /** The threads of each proxy. Default: 1. */
+  readonly threads?: number;
 }
 
 /** A proxy and its Redis server, each behind a fault relay. */
@@ -79,6 +81,7 @@ export class MigrationTestbed {
   #backgroundClients: BackgroundClients | null = null;
   readonly #isDirect: boolean;
   readonly #isForwarding: boolean;
+  readonly #threads: number;
   readonly #parts: readonly (readonly string[])[];
 
   static async start(options: TestbedOptions): Promise<MigrationTestbed> {
@@ -103,6 +106,7 @@ export class MigrationTestbed {
     const { replicaOf = {}, parts = QUARTERS, isDirect = false, isForwarding = false } = options;
     this.#isDirect = isDirect;
     this.#isForwarding = isForwarding;
+    this.#threads = options.threads ?? 1;
     this.replicaOf = replicaOf;
     this.#parts = parts;
     this.owners = parts.map(() => 0);
@@ -313,6 +317,7 @@ export class MigrationTestbed {
   ): Promise<RunningProgram> {
     const argv = ['--address', `127.0.0.1:${port}`, '--announce-address', announced];
     if (standalone !== null) argv.push('--standalone-address', standalone);
+    argv.push('--thread-number', `${this.#threads}`);
     if (this.#isForwarding) argv.push('--active-redirection');
     const program = startProgram(programFile('undermoon-proxy'), [...argv, '--exit-with-parent']);
     await until(

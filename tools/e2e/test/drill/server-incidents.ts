@@ -1,6 +1,6 @@
 import { mkdirSync, readdirSync, rmSync, statSync, truncateSync } from 'node:fs';
 import path from 'node:path';
-import { findEngine, findValkey, getEngineKind, type RedisServer, until } from '@undermoon/testkit';
+import { findRedis7, findValkey, type RedisServer, until } from '@undermoon/testkit';
 import { expect } from 'vitest';
 import { clusterDocument, requestBroker } from '../../src/broker-http.ts';
 import { queryFields, queryText } from '../../src/query-node.ts';
@@ -14,10 +14,10 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
   {
     name: 'old-spares',
     title: 'the spares run an older Redis than the cluster, and a host fails',
-    isSkipped: findValkey() === null || getEngineKind() !== 'redis7',
+    isSkipped: findValkey() === null || findRedis7() === null,
     async run({ site, onCall, host, spares }) {
       const [upgraded, removed] = [spares[0]!, spares[1]!];
-      for (const spare of spares) await spare.installServers(findEngine().path);
+      for (const spare of spares) await spare.installServers(findRedis7()!);
       const { fix } = await onCall.findRecorded('SPARE_UNUSABLE', upgraded.proxy.address);
       const problem = await onCall.findRecorded('SPARE_UNUSABLE', removed.proxy.address);
       await host.kill();

@@ -54,6 +54,7 @@ export const CRASHES: readonly Schedule[] = [
   {
     name: 'destination-proxy-restart',
     title: 'the destination proxy restarts during the transfer',
+    testbed: { threads: 3 },
     run: async (testbed) => {
       const writers = await underLoad(testbed, async () => {
         const { resume } = await startPausedMigration(testbed);
@@ -70,6 +71,7 @@ export const CRASHES: readonly Schedule[] = [
   {
     name: 'kill-before-commit',
     title: 'the destination proxy is killed between the handover and the commit',
+    testbed: { threads: 3 },
     run: async (testbed) => {
       await underLoad(testbed, async () => {
         const migration = await testbed.plan(LAST_QUARTER, 1);
@@ -86,7 +88,7 @@ export const CRASHES: readonly Schedule[] = [
   {
     name: 'source-proxy-freeze',
     title: 'the source proxy freezes, and resumes after its partner has finished the migration',
-    testbed: { proxies: 3, replicaOf: { 2: 0 } },
+    testbed: { threads: 3, proxies: 3, replicaOf: { 2: 0 } },
     run: async (testbed) => {
       await untilReplicated(testbed, 0);
       const { resume, digests } = await startPausedMigration(testbed);
@@ -190,7 +192,7 @@ export const CRASHES: readonly Schedule[] = [
   {
     name: 'restart-with-redirection',
     title: 'the destination proxy restarts with active redirection enabled',
-    testbed: { isForwarding: true },
+    testbed: { threads: 3, isForwarding: true },
     run: async (testbed) => {
       const writers = await underLoad(testbed, async () => {
         const { resume } = await startPausedMigration(testbed);
@@ -207,6 +209,7 @@ export const CRASHES: readonly Schedule[] = [
   {
     name: 'role-flap',
     title: 'a server changes from replica to master and back within a second',
+    testbed: { threads: 3 },
     run: async (testbed) => {
       for (const replicaOf of [{ 1: 0 }, {}, { 1: 0 }]) {
         testbed.replicaOf = replicaOf;

@@ -116,6 +116,7 @@ export const DELETION_SCHEDULES: readonly Schedule[] = [
   {
     name: 'multi-key-commands',
     title: 'multi-key commands have the same effect as on a standalone server',
+    testbed: { threads: 3 },
     run: async (testbed) => {
       const client = new RetryingClient(testbed.addresses);
       const tags = movingKeys(REPEATS).map((key) => `{${key}}`);
@@ -169,6 +170,7 @@ export const DELETION_SCHEDULES: readonly Schedule[] = [
   {
     name: 'list-pops',
     title: '50 clients pop from one list while it migrates',
+    testbed: { threads: 3 },
     run: async (testbed, scale) => {
       const [key = ''] = movingKeys(1);
       const count = 2000 * scale;

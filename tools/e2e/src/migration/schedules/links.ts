@@ -28,6 +28,7 @@ export const LINKS: readonly Schedule[] = [
   {
     name: 'unreachable-at-handover',
     title: 'the destination proxy is unreachable at the handover',
+    testbed: { threads: 3 },
     run: async (testbed) => {
       await underLoad(testbed, async () => {
         const { resume } = await startPausedMigration(testbed);

@@ -43,6 +43,7 @@ export const ORDINARY: readonly Schedule[] = [
   {
     name: 'back-and-forth',
     title: 'the same slots migrate back and forth',
+    testbed: { threads: 3 },
     run: async (testbed, scale) => {
       await underLoad(testbed, async () => {
         for (let turn = 0; turn < 2 * scale; turn++) {
@@ -125,6 +126,7 @@ export const ORDINARY: readonly Schedule[] = [
   {
     name: 'pipelined-writes',
     title: 'a client pipelines writes to one key',
+    testbed: { threads: 3 },
     run: async (testbed) => {
       const client = await RawClient.connect(testbed.node(0).relay.address);
       const name = newName();
@@ -160,7 +162,7 @@ export const ORDINARY: readonly Schedule[] = [
   {
     name: 'two-migrations',
     title: 'of two migrations from one server, one finishes and the other restarts',
-    testbed: { proxies: 3 },
+    testbed: { threads: 3, proxies: 3 },
     run: async (testbed) => {
       await underLoad(testbed, async () => {
         const { resume, digests, migration } = await startPausedMigration(testbed);
@@ -213,6 +215,7 @@ export const ORDINARY: readonly Schedule[] = [
   {
     name: 'uneven-commit',
     title: 'source and destination learn of the commit at different times',
+    testbed: { threads: 3 },
     run: async (testbed) => {
       await underLoad(testbed, async () => {
         for (const [to, order] of [
