@@ -48,6 +48,15 @@ describe('a transfer with concurrent writes', () => {
     expect(transfer.findDifferences()).toEqual([]);
   });
 
+  it('starts a copy in parts again after a conditional SET', () => {
+    const transfer = createTransfer('SET s{in} a');
+    const { recopies } = transfer.sequencer;
+    recopies.startPartialCopy('s{in}', null);
+    write(transfer, 'SET s{in} b IFEQ a');
+    while (transfer.stepStream());
+    expect(recopies.getPartialCopy('s{in}')?.isInvalidated).toBe(true);
+  });
+
   it('replays a multi-key write once all of its keys are in sync', () => {
     const transfer = createTransfer('SADD e1{in} a');
     transfer.finish();

@@ -525,7 +525,8 @@ export class WriteSequencer<Values> {
     if (partialCopy === null || effect === 'unreplayable') return false;
     // The last part sets the expiry, and an invalidated value will be overwritten.
     if (onlySetsExpiry(id) || partialCopy.isInvalidated) return true;
-    const otherwise = effect === 'elementwise' ? 'forward' : 'recopy';
+    // The condition of a SET, such as IFEQ, would be evaluated on an incomplete value.
+    const otherwise = effect === 'elementwise' && id !== COMMAND_ID.SET ? 'forward' : 'recopy';
     const action = partialCopy.tracker?.classifyWrite(id, frame) ?? otherwise;
     if (action === 'recopy') this.#mark(key);
     else if (action !== 'skip') {
