@@ -47,13 +47,16 @@ test.skipIf(engine === null)(
 async function compareChecks(client: RawClient, user: AclUser): Promise<readonly string[]> {
   const commands = Array.from({ length: COMMANDS_PER_ROUND }, () => createCommand(random))
     .map((args) => ({ args, ...createRequest(args) }))
-    .filter(({ id, args }) => id >= 0 && isArityOk(id, args.length));
+    .filter(({ id, args }) => id >= 0 && isArityOk(id, args.length) && isComparable(args));
   const requests = commands.map(({ args }) => encodeCommand(['ACL', 'DRYRUN', 'u', ...args]));
   await client.send(Buffer.concat(requests));
   const replies = await client.replies(commands.length);
   const kinds: string[] = [];
   const differences = commands.flatMap(({ args, id, bytes, frame }, i) => {
-    const expected = getText(replies[i]).replace(/^.*? the /, '');
+    // Redis names the commands of vector sets in upper case.
+    const expected = getText(replies[i])
+      .replace(/^.*? the /, '')
+      .replace(/^'V\w+' command/, (text) => text.toLowerCase());
     const denial = user.check(id, bytes, frame);
     const object = denial?.reason === 'command' ? denial.command : args[denial?.index ?? 0];
     const actual = denial === null ? 'OK' : `'${object}' ${denial.reason}`;
@@ -67,6 +70,11 @@ async function compareChecks(client: RawClient, user: AclUser): Promise<readonly
   });
   expect(differences).toEqual([]);
   return kinds;
+}
+
+/** DELEX needs more access than in Redis, and an MSETEX without its last value never runs. */
+function isComparable([name = '', ...args]: readonly string[]): boolean {
+  return !/^delex$/i.test(name) && !(/^msetex$/i.test(name) && args.length === 2 * Number(args[0]));
 }
 
 function getText(reply: RespValue | undefined): string {

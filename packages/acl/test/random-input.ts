@@ -3,7 +3,8 @@ import { chooseSeed, type SeededRandom, seededRandom } from '@undermoon/testkit'
 
 /** The commands of the proxy itself, and the two whose categories changed after Redis 7.2. */
 const EXCLUDED = /^(um.*|client\|(capa|maint_notifications)|script\|show|wait|waitaof)$/;
-const COMMANDS = COMMAND_NAMES.filter((name) => !EXCLUDED.test(name));
+// Only Valkey has DELIFEQ.
+const COMMANDS = COMMAND_NAMES.filter((name) => !EXCLUDED.test(name) && name !== 'delifeq');
 const KEY_COMMANDS = COMMANDS.filter((name) => takesKeys(COMMAND_NAMES.indexOf(name)));
 const SPECIAL_COMMANDS = split(
   'set bitfield sort sort_ro georadius georadiusbymember xread xreadgroup migrate eval fcall_ro zunionstore copy',

@@ -1,5 +1,5 @@
 import { encodeCommand, getReplyText } from '@undermoon/resp';
-import { findRedis8, RawClient, startFaultRelay, type RedisServer } from '@undermoon/testkit';
+import { RawClient, startFaultRelay, type RedisServer } from '@undermoon/testkit';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { SlotTransfer } from '../src/slot-transfer.ts';
 import { CLOCK_WITHOUT_WATCHDOG, TransferFixture, fill, getAddress } from './transfer-fixture.ts';
@@ -8,7 +8,6 @@ import { CLOCK_WITHOUT_WATCHDOG, TransferFixture, fill, getAddress } from './tra
 const KEY = '{b}key';
 const DONE = { ok: true, value: undefined };
 const FINISH_OPTIONS = { timeoutMs: 50_000 };
-const redis8 = findRedis8();
 
 describe('a permanent error', () => {
   const fixture = new TransferFixture();
@@ -163,10 +162,9 @@ describe('function libraries', () => {
   });
 });
 
-describe.skipIf(redis8 === null)('a command that is not in the command table', () => {
-  const fixture = new TransferFixture({ engine: redis8 ?? undefined });
-  // A command of the built-in module for vector sets.
-  const write = ['VADD', KEY, 'VALUES', '2', '1', '1', 'element'];
+describe('a command that is not in the command table', () => {
+  const fixture = new TransferFixture({ sourceArgs: ['--rename-command', 'sadd', 'my.sadd'] });
+  const write = ['MY.SADD', KEY, 'element'];
 
   it('fails the transfer if COMMAND GETKEYS is denied', async () => {
     await deny(fixture.source, '-command');
@@ -192,7 +190,7 @@ describe.skipIf(redis8 === null)('a command that is not in the command table', (
     await untilBusy();
     await endScript();
     expect(await transfer.finish(FINISH_OPTIONS)).toEqual(DONE);
-    expect(await fixture.destination.command('VCARD', KEY)).toMatchObject({ value: 1 });
+    expect(await fixture.destination.command('SCARD', KEY)).toMatchObject({ value: 1 });
   });
 });
 

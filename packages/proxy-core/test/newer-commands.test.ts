@@ -228,7 +228,11 @@ describe.each([
 
     test('MONITOR and INFO commandstats show every newer command', async () => {
       forms ??= await listNewerForms(redis.address);
-      const byName = new Map(forms.map((form) => [form.args[0], prepare(form, [A])[1]]));
+      const byName = new Map(
+        forms
+          .filter((form) => form.isNewCommand)
+          .map((form) => [form.args[0], prepare(form, [A])[1]]),
+      );
       const grant = { rules: '~* &* +@all' };
       const [monitor, client] = [
         await connect(getAddress(), grant),
