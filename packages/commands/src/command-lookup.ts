@@ -174,8 +174,11 @@ function packNames(): Uint8Array {
   return new TextEncoder().encode(text);
 }
 
+// Cold path: runs once, when the module loads.
 function fillIds(): void {
-  for (let id = 0; id < COMMAND_NAMES.length; id++) {
+  // Subcommands and optional commands come last, so that they do not lengthen the lookup of GET, for instance.
+  const ranks = COMMAND_PARENT.map((parent, id) => Number(parent >= 0 || isOptional(id)));
+  for (const id of [...ranks.keys()].toSorted((a, b) => ranks[a]! - ranks[b]!)) {
     let hash = COMMAND_PARENT[id]!;
     const end = NAME_START[id]! + NAME_LENGTH[id]!;
     for (let i = NAME_START[id]!; i < end; i++) {

@@ -139,7 +139,8 @@ describe.each([
       }).listen();
       const admin = await connect(proxy.address);
       const escapes: Record<string, string> = {};
-      for (const rules of ruleSets) {
+      const hasArrays = commands.some(([name]) => name === 'arget');
+      for (const rules of ruleSets.filter((each) => hasArrays || !each.includes('-@array'))) {
         const words = rules.match(/\(.*?\)|\S+/g) ?? [];
         expect(await send(admin, 'ACL', 'SETUSER', 'u', 'reset', 'on', '>pw', ...words)).toBe('OK');
         const user = await connect(proxy.address);
