@@ -33,6 +33,17 @@ const NOSCRIPT_WORDING: KnownDifference = {
   example: [LOGIN, ['EVALSHA', '0'.repeat(40), '1', 'b']],
 };
 
+const SCRIPT_DIGEST: KnownDifference = {
+  name: 'the digest in the error of a guarded script',
+  reason: LIKE_REDIS_7,
+  servers: ['valkey'],
+  request: /eval/i,
+  ours: / script: [\da-f]{40}, on @user_script/,
+  theirs: / script: on @user_script/,
+  ignored: /(?<= script: )[\da-f]{40}, /g,
+  example: [['EVAL', "return redis.call('NOSUCHCOMMAND', KEYS[1])", '1', 'a']],
+};
+
 /** Differences that apply to both ports. */
 const COMMON_DIFFERENCES: readonly KnownDifference[] = [
   {
@@ -231,16 +242,7 @@ const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
     name: 'an unknown script',
     example: [['EVALSHA', '0'.repeat(40), '1', 'b']],
   },
-  {
-    name: 'the digest in the error of a guarded script',
-    reason: LIKE_REDIS_7,
-    servers: ['valkey'],
-    request: /eval/i,
-    ours: / script: [\da-f]{40}, on @user_script/,
-    theirs: / script: on @user_script/,
-    ignored: /(?<= script: )[\da-f]{40}, /g,
-    example: [['EVAL', "return redis.call('NOSUCHCOMMAND', KEYS[1])", '1', 'a']],
-  },
+  SCRIPT_DIGEST,
 ];
 
 const DENIAL_WORDING: KnownDifference = {
@@ -268,7 +270,15 @@ const COMPILE_ERROR: KnownDifference = {
 
 const USER_DIFFERENCES: Readonly<Record<User, readonly KnownDifference[]>> = {
   default: [],
-  acl: [DENIAL_WORDING, NOSCRIPT_WORDING],
+  acl: [
+    DENIAL_WORDING,
+    NOSCRIPT_WORDING,
+    {
+      ...SCRIPT_DIGEST,
+      name: "the digest in the error of a restricted user's script",
+      example: [LOGIN, ...SCRIPT_DIGEST.example],
+    },
+  ],
   tenant: [
     DENIAL_WORDING,
     NOSCRIPT_WORDING,
