@@ -56,6 +56,15 @@ const COMMON_DIFFERENCES: readonly KnownDifference[] = [
     example: [['nosuch']],
   },
   {
+    name: 'the name of a vector set command in an arity error',
+    reason: 'The proxy names every command in lower case.',
+    servers: ['redis8'],
+    request: /./,
+    ours: /^-ERR wrong number of arguments for 'v[a-z]+'/,
+    theirs: /^-ERR wrong number of arguments for 'V[A-Z]+'/,
+    example: [['VCARD']],
+  },
+  {
     name: 'the flags of a user',
     reason: 'The users of a proxy have no payload or database rules.',
     servers: ['redis8', 'valkey'],
