@@ -21,7 +21,14 @@ import { type Copies, type Interventions, recover } from './recover.ts';
 
 const SETTLE_MS = 60_000;
 const READ_MS = 20_000;
-const LIGHT_PACE = { writePauseMs: 300, readPauseMs: 1500, retryPauseMs: 1000 };
+/** Few connections and a long timeout, because TLS handshakes after a timeout would cause the next one. */
+const LIGHT_PACE = {
+  slots: [2048, 6144, 10_240, 14_336] as const,
+  timeoutMs: 10_000,
+  writePauseMs: 300,
+  readPauseMs: 1500,
+  retryPauseMs: 1000,
+};
 
 /** A broken guarantee: a `Violation` of the history, a failed recovery, or an unmet expectation of a scenario. */
 export interface Failure {
@@ -80,7 +87,7 @@ export interface RoundOptions {
   readonly clients?: Omit<ClientsOptions, 'nodes'> | undefined;
   /** Whether the cluster promises to recover from the faults without an operator. Default: `false`. */
   readonly isTolerated?: boolean;
-  /** Runs the clients at about a fifth of their pace, which leaves CPU time for others. Default: `false`. */
+  /** Runs fewer and slower clients, which leaves CPU time for others. Default: `false`. */
   readonly isLight?: boolean;
   /** How the clients connect. Default: `cluster.dial`. */
   readonly dial?: Dial;
@@ -198,7 +205,7 @@ function startOtherClients(cluster: ChaosCluster, dial: Dial, isLight: boolean) 
       dial,
       isLight ? LIGHT_PACE.retryPauseMs : 0,
     ),
-    background: cluster.startBackgroundClients(isLight ? 5 : 1),
+    background: cluster.startBackgroundClients(isLight ? 15 : 1),
   };
 }
 

@@ -6,8 +6,8 @@ import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';
 import type { SentinelChange } from './judges.ts';
 
-const PAUSE_MS = 250;
-const TIMEOUT_MS = 3000;
+const PAUSE_MS = 500;
+const TIMEOUT_MS = 7000;
 
 /** Close enough together that every shard has some. */
 export const MARKED_SLOTS: readonly number[] = Array.from(
@@ -133,7 +133,11 @@ function openIoredis(
     hosts.map((host) => ({ host, port: HOST_PORTS[port] }));
   // Without these, a client waits for the TCP timeout of a host that has lost power.
   const redisOptions = { ...login, socketTimeout: TIMEOUT_MS, connectTimeout: TIMEOUT_MS };
-  const clusterOptions = { redisOptions, slotsRefreshInterval: 2000 };
+  const clusterOptions = {
+    redisOptions,
+    slotsRefreshInterval: TIMEOUT_MS,
+    slotsRefreshTimeout: TIMEOUT_MS,
+  };
   const sentinelOptions = {
     name: cluster,
     sentinels: listAddresses('sentinel'),
@@ -195,7 +199,7 @@ function openNodeRedis(hosts: readonly string[], login: Login | undefined): Conn
     rootNodes: hosts.map((host) => ({ socket: { host, port: HOST_PORTS.proxy } })),
     defaults: {
       ...(login && { username: login.username, password: login.password }),
-      pingInterval: 1000,
+      pingInterval: 2000,
       socket: login ? { ...socket, tls: true, ...login.tls } : socket,
     },
   });

@@ -19,7 +19,7 @@ import {
 } from './judges.ts';
 import type { LifeCyclePlan } from './plan.ts';
 
-const TIMEOUT_MS = 3000;
+const TIMEOUT_MS = 10_000;
 
 /** The hosts of both clusters, and the observations that the judges need. */
 export class Pool {

@@ -41,7 +41,7 @@ import {
 import { Pool } from './pool.ts';
 
 /** Generous, because this checks that the pool settles, and not how fast. */
-const SETTLE = { timeoutMs: 45_000, intervalMs: 250 };
+const SETTLE = { timeoutMs: 90_000, intervalMs: 400 };
 const PRELOADED_KEYS = 1000;
 
 /** Runs a plan and prints the results. Must be called inside the lab. Returns whether it passed. */
@@ -245,6 +245,11 @@ class LifeCycle {
 
   async #checkTruth(absent: string | null): Promise<void> {
     for (const client of this.#applications.flatMap(({ clients }) => clients)) client.successes = 0;
+    // An observation opens dozens of connections, so it is not repeated just to wait for the clients.
+    await settle('truth', async () => {
+      await this.#pool.fetchLayout();
+      return this.#listFailingClients(absent);
+    });
     await settle('truth', async () => {
       const observation = await this.#pool.observe(absent);
       const violations = judgeTruth({
