@@ -2,7 +2,8 @@
 #
 #   export REDISCLI_AUTH=$(docker compose exec -T control-c cat /credentials/password)
 #                                                  read the client password, which the first start generates
-#   redis-cli -c -p 7001 set a 1                   connect any cluster client to port 7001, 7002 or 7003
+#   redis-cli -c -p 7001 set a 1                   connect any cluster client to port 7001, 7002 or 7003;
+#                                                  it finds the replicas at 7101 to 7103
 #   redis-cli -p 7004 get a                        other clients use 7004, 7005 or 7006, and 7007 to 7009 to read from replicas;
 #                                                  26379 to 26381 are Sentinels of the master "demo", without a password
 #   docker compose exec control-c undermoon status
@@ -124,7 +125,7 @@ x-proxy: &proxy
       - bash
       - -c
       - |
-        : < /dev/tcp/127.0.0.1/7000 && exit
+        : < /dev/tcp/127.0.0.1/6006 && exit
         exec 3<> /dev/tcp/127.0.0.1/9299 && printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3 && read -rt 10 -d '' metrics <&3
         epoch='proxy_epoch[^ ]* [1-9]' in_use='role="replica"|server_slots[^ ]* [1-9]'
         [[ $$metrics =~ $$epoch && ! $$metrics =~ $$in_use ]]
@@ -134,20 +135,20 @@ x-proxy: &proxy
     UNDERMOON_BROKER_TOKEN_FILE: ''
     UNDERMOON_PASSWORD_FILE: /credentials/password
     UNDERMOON_METRICS_ADDRESS: 0.0.0.0:9299
-    UNDERMOON_READY_ADDRESS: 127.0.0.1:7000
+    UNDERMOON_READY_ADDRESS: 127.0.0.1:6006
     # Clients on this machine reach all proxies through published ports. For clients inside the Compose network, set
     # UNDERMOON_CLIENT_HOST to an empty value, so that proxies announce service names such as proxy-a:7001.
     UNDERMOON_CLIENT_HOST: ${UNDERMOON_CLIENT_HOST-127.0.0.1}
 
-# Two Redis-compatible servers, without cluster or replication settings. They are reachable only within the Compose network.
+# Two Redis-compatible servers, with the settings of `undermoon machine settings`. They are reachable only within the Compose network.
 x-redis: &redis
-  image: ${REDIS_IMAGE:-valkey/valkey:8}
+  image: ${REDIS_IMAGE:-docker.io/valkey/valkey:9.1}
   # The owner of /data in the official Valkey and Redis images.
   user: '999'
   entrypoint: *supervisor
   command:
-    - bash /credentials/redis-wrapper.sh /data/6379 /data/6379.sock valkey-server valkey-server /credentials/redis.conf --port 6379 --databases 17 --appendonly yes
-    - bash /credentials/redis-wrapper.sh /data/6380 /data/6380.sock valkey-server valkey-server /credentials/redis.conf --port 6380 --databases 17 --appendonly yes
+    - bash /credentials/redis-wrapper.sh /data/6379 /data/6379.sock valkey-server valkey-server /credentials/redis.conf --port 6379
+    - bash /credentials/redis-wrapper.sh /data/6380 /data/6380.sock valkey-server valkey-server /credentials/redis.conf --port 6380
   # The wrapper records a clean shutdown, for which a replica saves a snapshot.
   stop_grace_period: 5m
   cap_drop: [ALL]
@@ -208,7 +209,7 @@ services:
         mv /redis-credentials/redis-wrapper.sh.new /redis-credentials/redis-wrapper.sh
 
   # Runs at every `up`: registers new hosts, creates the cluster if it does not exist, and waits until it is healthy.
-  # Writes are acknowledged once two hosts have them.
+  # A proxy's replica port is 100 above its cluster port.
   setup:
     <<: *undermoon
     restart: 'no'
@@ -225,10 +226,11 @@ services:
           for proxy in $$PROXIES; do
             name=$${proxy#proxy-} name=$${name%:*}
             [[ $$registered == *\"$$proxy\"* ]] ||
-              undermoon proxy add $$proxy --host host-$$name --redis redis-$$name:6379,redis-$$name:6380 || return
+              undermoon proxy add $$proxy --host host-$$name --redis redis-$$name:6379,redis-$$name:6380 \
+                --replica-address proxy-$$name:$$(($${proxy#*:} + 100)) || return
           done
           [[ $$registered == *'"cluster":"demo"'* ]] ||
-            undermoon cluster create demo --shards 3 --replicas 1 --durability replicated
+            undermoon cluster create demo --shards 3
         }
         is_healthy() { [[ $$(undermoon status --json) == *'"isHealthy":true'* ]]; }
         retry() { ((SECONDS < 180)) && sleep 1; }
@@ -247,8 +249,15 @@ services:
 
   proxy-a:
     <<: *proxy
-    command: undermoon-proxy --address 0.0.0.0:7001 --announce-address proxy-a:7001 --standalone-address 0.0.0.0:7004 --reader-address 0.0.0.0:7007 --sentinel-address 0.0.0.0:26379
-    ports: [127.0.0.1:7001:7001, 127.0.0.1:7004:7004, 127.0.0.1:7007:7007, 127.0.0.1:26379:26379]
+    command: undermoon-proxy --address 0.0.0.0:7001 --announce-address proxy-a:7001 --standalone-address 0.0.0.0:7004 --reader-address 0.0.0.0:7007 --sentinel-address 0.0.0.0:26379 --replica-address 0.0.0.0:7101 --announce-replica-address proxy-a:7101
+    ports:
+      [
+        127.0.0.1:7001:7001,
+        127.0.0.1:7004:7004,
+        127.0.0.1:7007:7007,
+        127.0.0.1:26379:26379,
+        127.0.0.1:7101:7101,
+      ]
   redis-a:
     <<: *redis
     volumes: [redis-a:/data, redis-credentials:/credentials:ro]
@@ -264,8 +273,15 @@ services:
 
   proxy-b:
     <<: *proxy
-    command: undermoon-proxy --address 0.0.0.0:7002 --announce-address proxy-b:7002 --standalone-address 0.0.0.0:7005 --reader-address 0.0.0.0:7008 --sentinel-address 0.0.0.0:26380
-    ports: [127.0.0.1:7002:7002, 127.0.0.1:7005:7005, 127.0.0.1:7008:7008, 127.0.0.1:26380:26380]
+    command: undermoon-proxy --address 0.0.0.0:7002 --announce-address proxy-b:7002 --standalone-address 0.0.0.0:7005 --reader-address 0.0.0.0:7008 --sentinel-address 0.0.0.0:26380 --replica-address 0.0.0.0:7102 --announce-replica-address proxy-b:7102
+    ports:
+      [
+        127.0.0.1:7002:7002,
+        127.0.0.1:7005:7005,
+        127.0.0.1:7008:7008,
+        127.0.0.1:26380:26380,
+        127.0.0.1:7102:7102,
+      ]
   redis-b:
     <<: *redis
     volumes: [redis-b:/data, redis-credentials:/credentials:ro]
@@ -281,8 +297,15 @@ services:
 
   proxy-c:
     <<: *proxy
-    command: undermoon-proxy --address 0.0.0.0:7003 --announce-address proxy-c:7003 --standalone-address 0.0.0.0:7006 --reader-address 0.0.0.0:7009 --sentinel-address 0.0.0.0:26381
-    ports: [127.0.0.1:7003:7003, 127.0.0.1:7006:7006, 127.0.0.1:7009:7009, 127.0.0.1:26381:26381]
+    command: undermoon-proxy --address 0.0.0.0:7003 --announce-address proxy-c:7003 --standalone-address 0.0.0.0:7006 --reader-address 0.0.0.0:7009 --sentinel-address 0.0.0.0:26381 --replica-address 0.0.0.0:7103 --announce-replica-address proxy-c:7103
+    ports:
+      [
+        127.0.0.1:7003:7003,
+        127.0.0.1:7006:7006,
+        127.0.0.1:7009:7009,
+        127.0.0.1:26381:26381,
+        127.0.0.1:7103:7103,
+      ]
   redis-c:
     <<: *redis
     volumes: [redis-c:/data, redis-credentials:/credentials:ro]
@@ -351,7 +374,7 @@ services:
     volumes: [credentials:/credentials:ro, backup:/var/lib/undermoon:ro, scratch:/tmp]
     entrypoint: [undermoon, backup, restore, *location, demo, --scratch, /tmp]
   scratch:
-    image: ${REDIS_IMAGE:-valkey/valkey:8}
+    image: ${REDIS_IMAGE:-docker.io/valkey/valkey:9.1}
     profiles: [restore]
     # The user of the undermoon image, which must be able to open the socket and the files.
     user: '1000:1000'

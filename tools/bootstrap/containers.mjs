@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { isInPath } from './apt.mjs';
-import { fetchFromConda } from './conda.mjs';
+import { fetchFromConda, installFromConda } from './conda.mjs';
 import { installMissingPackages } from './debian-packages.mjs';
 import { fetchDebianRoot } from './debian-root.mjs';
 
@@ -22,12 +22,15 @@ export function installContainerLab(setting) {
   installMissingPackages(setting, [...engines, ...PACKAGES]);
   fetchFromConda('kubernetes', setting);
   fetchFromConda('compose', setting);
+  installFromConda('valkey', setting);
   fetchDebianRoot(setting, 'stand-in');
 }
 
 /** Checks whether the machine's own Docker has Compose and can pull images. */
 export function hasUsableDocker() {
-  return [['compose', 'version'], ['info'], ['pull', '--quiet', 'valkey/valkey:8']].every(
-    (args) => spawnSync('docker', args).status === 0,
-  );
+  return [
+    ['compose', 'version'],
+    ['info'],
+    ['pull', '--quiet', 'docker.io/valkey/valkey:9.1'],
+  ].every((args) => spawnSync('docker', args).status === 0);
 }

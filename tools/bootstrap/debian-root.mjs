@@ -7,7 +7,7 @@ import { installMissingPackages } from './debian-packages.mjs';
 /** The packages of each root, keyed by its folder in .tools. */
 const PACKAGES = {
   debian: 'systemd,dbus,redis-server,etcd-server,etcd-client,openssl,procps,iproute2',
-  'stand-in': 'libstdc++6,libatomic1,valkey-server,etcd-server,etcd-client',
+  'stand-in': 'libstdc++6,libatomic1,etcd-server,etcd-client',
 };
 
 /**

@@ -67,6 +67,7 @@ it.each([
   ['cluster scale demo --replicas 0', 'keeps a single copy'],
   ['cluster delete demo', 'Clients lose access to all keys'],
 ])('states the risk of "%s", and needs a confirmation', async (line, risk) => {
+  await broker.client.changeClusterConfig('demo', [['durability', 'async']]);
   await expectDryRun(line, risk);
   const before = await broker.client.metadata();
   const { code, stderr } = await run(`${line} --json`);
@@ -95,7 +96,6 @@ it('states the loss of every master, even if only one is blocked', async () => {
 });
 
 it('does not ask before a failover that keeps all acknowledged writes', async () => {
-  await broker.client.changeClusterConfig('demo', [['durability', 'replicated']]);
   expect((await run(`proxy failover ${PROXY}`)).stderr).toContain('FAILOVER_BLOCKED');
 });
 

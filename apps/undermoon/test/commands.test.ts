@@ -130,7 +130,7 @@ describe('a running cluster', () => {
     // Through the proxy, which accepts the write only after it has emptied the joining server.
     await eventually(() => writeTo(at(2)));
     await cli('cluster', 'delete', 'two', '--yes');
-    const safe = ['--durability', 'replicated'];
+    const safe = ['--durability', 'replicated_strict'];
     expect(await cli('cluster', 'create', 'two', '--shards', '2', ...safe)).toMatchObject({
       code: 0,
       stdout: expect.stringContaining('Existing keys on its Redis servers: 1.') as string,
@@ -146,7 +146,7 @@ describe('a running cluster', () => {
     });
     const shown = await cli('cluster', 'info', 'two');
     expect(shown.stdout).toMatch(
-      /^two: 2 shards with 1 replica each, epoch \d+, durability replicated\n\nPROXY +REDIS +SHARD +ROLE +SLOTS\n/,
+      /^two: 2 shards with 1 replica each, epoch \d+, durability replicated_strict\n\nPROXY +REDIS +SHARD +ROLE +SLOTS\n/,
     );
     const parsed: unknown = JSON.parse((await cli('cluster', 'info', 'two', '--json')).stdout);
     expect(parsed).toMatchObject({ name: 'two', nodeNumber: 4 });

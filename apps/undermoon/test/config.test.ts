@@ -36,13 +36,15 @@ it('changes all settings or none, and keeps them in a dump', async () => {
   }
   await run('cluster create demo --shards 2');
 
-  const output = await run('cluster config set demo durability replicated hz 20', 1);
-  expect(output).toContain('from async to replicated, and hz from unset to 20.');
+  const output = await run('cluster config set demo durability replicated_strict hz 20', 1);
+  expect(output).toContain('from replicated to replicated_strict, and hz from unset to 20.');
   expect(output).toContain('hz is stored, but no server could check');
   expect(await run('cluster config set demo hz 30 split_commands on', 2)).toContain('true, false');
-  expect(await run('cluster config unset demo hz durability', 2)).toMatch(/no replica.*--yes/s);
+  expect(await run('cluster config unset demo hz durability', 2)).toMatch(
+    /With replicated, .*no replica.*--yes/s,
+  );
   const audit = await run('audit --cluster demo --command change-config --since 1h --json');
-  expect(JSON.parse(audit)).toMatchObject({ detail: 'durability=replicated redis.hz=20' });
+  expect(JSON.parse(audit)).toMatchObject({ detail: 'durability=replicated_strict redis.hz=20' });
 
   await run(`metadata dump ${backup}`);
   expect(statSync(backup).mode & 0o777).toBe(0o600);
@@ -50,6 +52,6 @@ it('changes all settings or none, and keeps them in a dump', async () => {
   expect(await run(`metadata dump ${backup}`, 1)).toContain('already exists');
   await run(`metadata restore ${backup} --yes`);
   expect(JSON.parse(await run('cluster config get demo --json'))).toMatchObject({
-    settings: { durability: 'replicated', split_commands: 'false', hz: '20' },
+    settings: { durability: 'replicated_strict', split_commands: 'false', hz: '20' },
   });
 });

@@ -21,8 +21,8 @@ it('uses the only cluster, but never in place of a name or for a destructive com
 
   await client.createCluster(parseClusterName('demo')!, { shards: 2 });
   expect(await run('cluster info')).toMatch(/^demo: /);
-  await run('cluster config set durability replicated');
-  expect(await run('cluster config get durability')).toMatch(/durability +replicated/);
+  await run('cluster config set durability replicated_strict');
+  expect(await run('cluster config get durability')).toMatch(/durability +replicated_strict/);
   await run('user set app on +@all -@admin');
   expect(await run('user get app')).toContain('+@all -@admin');
   expect(await run('import a.rdb redis://127.0.0.1:1', 2)).toContain('files and running servers');

@@ -15,7 +15,9 @@ import { compareKeys } from '../src/import/verify-import.ts';
 
 type Server = Awaited<ReturnType<typeof start>>;
 
-const SMALL_BUFFER = { args: ['--client-output-buffer-limit', 'replica 1mb 0 0'] };
+const SMALL_BUFFER = {
+  args: ['--client-output-buffer-limit', 'replica 1mb 0 0', '--repl-backlog-size', '1mb'],
+};
 const POLL = { timeout: 30_000 };
 
 async function start(options: RedisServerOptions = {}) {

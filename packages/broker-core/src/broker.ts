@@ -36,7 +36,7 @@ import { MemberWatch, toOwnMember } from './surveys/member-watch.ts';
 import { ReporterRegistry } from './surveys/reporter-registry.ts';
 import { createRevisionCounter } from './http/revision-counter.ts';
 import { RoleRecovery } from './jobs/role-recovery.ts';
-import { checkMigrationSupport } from './surveys/migration-support.ts';
+import { checkSupport } from './surveys/server-support.ts';
 import { ReconcileLoop } from './jobs/reconcile-loop.ts';
 import { ScaleJobs } from './jobs/scale-jobs.ts';
 import { SpareSurvey } from './surveys/spare-survey.ts';
@@ -354,7 +354,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       now: () => clock.now(),
       findBlocker: (command) => recovery.findBlocker(command),
       prepare: (state, command) => spares.prepare(state, command, applyContext()),
-      checkStep: (before, step) => checkMigrationSupport(before, step, options.proxyGateway),
+      checkStep: (before, step) => checkSupport(before, step, options.proxyGateway),
       onCommitted: (before, after) => {
         hub.publish(before, after);
         reconciler.wake();

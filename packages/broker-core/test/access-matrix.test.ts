@@ -165,8 +165,8 @@ async function createCallers(
   anonymous: Routes,
 ): Promise<Caller[]> {
   await addProxies(client, 4);
-  await client.createCluster(DEMO, 4);
-  await client.createCluster(OTHER, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
+  await client.createCluster(OTHER, { nodeNumber: 4 });
   await client.changeClusterConfig(DEMO, [['backup_archive_id', 'a1']]);
   await ask('PUT', '/api/v3/clusters/users/demo/app', { rules: ['>app secret'] }, bearer(TOKEN));
   expect(JSON.stringify(await client.metadata())).toContain(PASSWORD_HASH);

@@ -15,7 +15,7 @@ async function setUp(options?: BrokerOptions) {
   const { client } = running;
   const setArchive = (id: string) => client.changeClusterConfig(DEMO, [['backup_archive_id', id]]);
   await addProxies(client, 2);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   await setArchive('a1');
   /** Reports at `sentAt` on the archiver's clock, and returns the status. */
   const report = async (

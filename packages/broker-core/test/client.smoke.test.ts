@@ -61,7 +61,7 @@ describe('client requests', () => {
     expect(await client.health()).toBe(true);
     await addProxies(client, 3);
     expect(await client.proxyAddresses()).toEqual([proxyAt(1), proxyAt(2), proxyAt(3)]);
-    await client.createCluster(DEMO, 4);
+    await client.createCluster(DEMO, { nodeNumber: 4 });
     expect(await client.clusterNames()).toEqual([DEMO]);
     expect(await client.clusterInfo(DEMO)).toMatchObject({ nodeNumber: 4, isMigrating: false });
     expect(await client.cluster(clusterName('nope'))).toBeNull();

@@ -58,7 +58,7 @@ async function setUp() {
   });
   const { client } = running;
   await addProxies(client, 2);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   const body = { rules: ['>secret-password'] };
   await client.call('setUser', { params: { name: DEMO, user: 'app' }, body });
   await client.changeClusterConfig(DEMO, [['backup_archive_id', 'a1']]);

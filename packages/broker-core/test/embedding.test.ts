@@ -56,7 +56,7 @@ test('waitUntilReady names what is missing until the cluster is served and in sy
   const check = () => broker.waitUntilReady('demo', { timeoutMs: 0 });
   await expect(check()).rejects.toMatchObject({ code: 'CLUSTER_NOT_FOUND' });
   await addProxies(broker.client, 2);
-  await broker.client.createCluster('demo', 4);
+  await broker.client.createCluster('demo', { nodeNumber: 4 });
   await expect(check()).rejects.toThrow('is unreachable');
   observed.hasMetadata = true;
   await expect(check()).rejects.toThrow('is not serving');
@@ -76,7 +76,7 @@ describe('events', () => {
   test('describe a failover of each shard, and the replacement of the proxy', async () => {
     const { broker, client } = await startBroker();
     await addProxies(client, 2);
-    await client.createCluster('demo', 4);
+    await client.createCluster('demo', { nodeNumber: 4 });
     await client.addProxy({ proxyAddress: 'spare:1', nodes: ['spare:2', 'spare:3'] });
     const events = record(broker, 'failover', 'proxy-replaced');
     await client.failover('10.0.0.1:6001');
@@ -101,7 +101,7 @@ describe('events', () => {
   test('report a blocked failover once, however often it is retried', async () => {
     const broker = await start({ proxyGateway: { fetchStatus: async () => null } });
     await addProxies(broker.client, 2);
-    await broker.client.createCluster('demo', 4);
+    await broker.client.createCluster('demo', { nodeNumber: 4 });
     await broker.client.reportFailure('10.0.0.1:6001', 'coordinator');
     const events = record(broker, 'failover', 'failover-blocked');
     for (let attempt = 0; attempt < 2; attempt++) {
@@ -117,7 +117,7 @@ describe('events', () => {
     const { client } = broker;
     await addProxies(client, 4);
     const events = record(broker, ...TIMELINE_EVENT_KINDS);
-    await client.createCluster('demo', 4);
+    await client.createCluster('demo', { nodeNumber: 4 });
     await client.addNodes('demo', 4);
     await client.expandCluster('demo');
     for (let task = 0; task < 2; task++) {

@@ -70,7 +70,7 @@ describe.skipIf(findEtcd() === null)(
         await add(all[n % 3]!.client, n);
         for (const { client } of all) expect(await client.proxyAddresses()).toHaveLength(n);
       }
-      await all[1]!.client.createCluster(DEMO, 8);
+      await all[1]!.client.createCluster(DEMO, { nodeNumber: 8 });
       const dumps = await Promise.all(all.map(({ client }) => client.metadata()));
       expect(dumps[1]).toEqual(dumps[0]);
       expect(dumps[2]).toEqual(dumps[0]);
@@ -82,7 +82,7 @@ describe.skipIf(findEtcd() === null)(
       );
       expect(scrapes.filter((text) => /^undermoon_broker_clusters /m.test(text))).toHaveLength(1);
       // Errors from the leader are forwarded with their codes.
-      await expect(all[2]!.client.createCluster(DEMO, 8)).rejects.toMatchObject({
+      await expect(all[2]!.client.createCluster(DEMO, { nodeNumber: 8 })).rejects.toMatchObject({
         code: 'ALREADY_EXISTED',
       });
     });

@@ -94,6 +94,7 @@ async function openBroker(options: BrokerOptions): Promise<RunningBroker> {
         return Promise.resolve(status?.servers ?? null);
       },
       fetchServers: () => Promise.resolve([]),
+      checkAcks: () => Promise.resolve(null),
       fetchExistingData: () => Promise.resolve([]),
       relayStatus: () => Promise.resolve(null),
       relayKeys: () => Promise.resolve({ reply: '{}', failure: null }),

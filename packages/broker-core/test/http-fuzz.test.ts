@@ -149,7 +149,7 @@ async function start(): Promise<RunningBroker & { readonly errors: readonly unkn
     },
   });
   await addProxies(running.client, 6);
-  await running.client.createCluster(DEMO, 4);
+  await running.client.createCluster(DEMO, { nodeNumber: 4 });
   return { ...running, errors };
 }
 

@@ -148,7 +148,9 @@ describe('faults', () => {
     expect(conflicts).toBe(3);
     store.fault = (method) => (method === 'PUT' ? 409 : null);
     await expect(addProxies(client, 2)).rejects.toMatchObject({ code: 'ALREADY_EXISTED' });
-    await expect(client.createCluster(DEMO, 4)).rejects.toMatchObject({ status: 409 });
+    await expect(client.createCluster(DEMO, { nodeNumber: 4 })).rejects.toMatchObject({
+      status: 409,
+    });
     await expect(client.removeProxy(address('10.0.0.1:6001'))).rejects.toMatchObject({
       code: 'RETRY',
       status: 409,

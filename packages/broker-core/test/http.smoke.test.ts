@@ -31,7 +31,7 @@ const TASK = {
 /** Adds proxies 1 to 3 and the cluster `demo` on the first two. */
 async function addCluster(client: BrokerClient): Promise<void> {
   await addProxies(client, 3);
-  await client.createCluster('demo', 4);
+  await client.createCluster('demo', { nodeNumber: 4 });
 }
 
 async function startWithCluster(): Promise<RunningBroker> {
@@ -177,7 +177,7 @@ describe('balancing', () => {
       },
     });
     await addProxies(client, 3);
-    await client.createCluster('demo', 4);
+    await client.createCluster('demo', { nodeNumber: 4 });
     await client.failover('10.0.0.1:6001');
     asked.length = 0;
     const path = '/api/v3/clusters/balance/demo';
@@ -610,7 +610,7 @@ describe('concurrent mutations', () => {
     await addProxies(client, 40);
     const names = Array.from({ length: 10 }, (_, i) => `c${i}`);
     const results = await Promise.allSettled(
-      [...names, ...names].map((name) => client.createCluster(name, 4)),
+      [...names, ...names].map((name) => client.createCluster(name, { nodeNumber: 4 })),
     );
     const failed = results.filter((result) => result.status === 'rejected');
     expect(failed.length).toBe(10);

@@ -110,6 +110,6 @@ test('a broker avoids the servers whose proxy has found a full disk', async () =
   await addProxies(client, 3);
   const { controlPlane } = await client.call('members', { query: { checkLinks: true } });
   expect(controlPlane?.links?.fullDisks).toEqual(listServers(1));
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   expect(broker.state().clusters.get(DEMO)?.proxies.toSorted()).toEqual([proxyAt(2), proxyAt(3)]);
 });

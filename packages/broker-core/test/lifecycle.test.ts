@@ -51,7 +51,7 @@ describe('options', () => {
   test('default to the configuration that proxies assume', async () => {
     const { client } = await startBroker();
     await addProxies(client, 2);
-    await client.createCluster(DEMO, 4);
+    await client.createCluster(DEMO, { nodeNumber: 4 });
     expect((await client.cluster(DEMO))?.config).toEqual(DEFAULT_CLUSTER_CONFIG);
   });
 
@@ -64,7 +64,7 @@ describe('options', () => {
       migrationScanCount: 4,
     });
     await addProxies(client, 2);
-    await client.createCluster(DEMO, 4);
+    await client.createCluster(DEMO, { nodeNumber: 4 });
     expect((await client.cluster(DEMO))?.config).toEqual({
       compressionStrategy: 'set_get_only',
       migration: { maxMigrationTime: 1, maxBlockingTime: 2, scanInterval: 3, scanCount: 4 },
@@ -117,7 +117,7 @@ describe('a broker', () => {
     const storage = { kind: 'file', path: join(directory, 'metadata') } as const;
     const first = await startBroker({ storage });
     await addProxies(first.client, 2);
-    await first.client.createCluster(DEMO, 4);
+    await first.client.createCluster(DEMO, { nodeNumber: 4 });
     const dump = await first.client.metadata();
     await expect(createBroker({ address: EPHEMERAL, storage }).listen()).rejects.toMatchObject({
       code: 'STORE_LOCKED',

@@ -99,7 +99,7 @@ describe.each(Object.entries(HOSTS))('in %s', (_name, createHost) => {
     await expect(client.epoch()).rejects.toMatchObject({ code: 'NOT_RUNNING', status: 503 });
     await broker.start();
     await addProxies(client, 2);
-    await client.createCluster('demo', 4);
+    await client.createCluster('demo', { nodeNumber: 4 });
     expect(broker.state().clusters.get('demo')?.shards).toHaveLength(2);
     await expect(connect(url, {}).epoch()).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
     await broker.close();
@@ -210,7 +210,7 @@ describe('authorize', () => {
     const ann = connect(url, { headers: { Cookie: 'ann' } });
     const bob = connect(url, { headers: async () => ({ cookie: 'bob' }) });
     await addProxies(ann, 2);
-    await connect(url).createCluster('demo', 4);
+    await connect(url).createCluster('demo', { nodeNumber: 4 });
     expect(await bob.clusterNames()).toEqual([]);
     await expect(bob.deleteCluster('other')).rejects.toMatchObject({ code: 'FORBIDDEN' });
     await expect(connect(url, {}).epoch()).rejects.toMatchObject({ code: 'UNAUTHORIZED' });

@@ -222,7 +222,7 @@ describe('the audit log', () => {
     });
     const { client, clock } = running;
     await addProxies(client, 3);
-    await client.createCluster(DEMO, 4);
+    await client.createCluster(DEMO, { nodeNumber: 4 });
     const retryFor = async (seconds: number): Promise<void> => {
       for (let n = 0; n < seconds; n++) {
         const asked = client.failover(proxyAt(1));
@@ -245,7 +245,7 @@ describe('the audit log', () => {
     const running = await startBroker();
     const { ask, client } = running;
     await addProxies(client, 2);
-    await client.createCluster(DEMO, 4);
+    await client.createCluster(DEMO, { nodeNumber: 4 });
     const changes = { migration_scan_count: '32', migration_scan_interval: '9' };
     await ask('PATCH', '/api/v3/clusters/config/demo', changes, CALLER);
     await ask('PATCH', '/api/v3/clusters/config/demo', { migration_scan_count: 'many' }, CALLER);
@@ -293,7 +293,7 @@ describe('the audit log', () => {
     await addProxies(client, 3);
     await expect(addProxies(client, 1)).rejects.toMatchObject({ code: 'ALREADY_EXISTED' });
     clock.pass(10);
-    await client.createCluster(DEMO, 4);
+    await client.createCluster(DEMO, { nodeNumber: 4 });
     await client.deleteCluster(DEMO);
     expect((await audit(running, query)).map(({ id }) => id)).toEqual(ids);
     // The first entry has been evicted.

@@ -22,7 +22,7 @@ async function startWith(fetchSlotStats: FetchSlotStats) {
     const nodes = [`10.0.0.${n}:7001`, `10.0.0.${n}:7002`] as const;
     await client.addProxy({ proxyAddress: `10.0.0.${n}:6001`, nodes });
   }
-  await client.createCluster('demo', 4);
+  await client.createCluster('demo', { nodeNumber: 4 });
   return client;
 }
 

@@ -138,7 +138,9 @@ test('a broker that lost its file rebuilds the cluster as its proxies register',
     await client.addProxy(createRegistration(n));
   }
   expect(await client.proxy(proxyAt(1))).toBeNull();
-  await expect(client.createCluster(DEMO, 4)).rejects.toMatchObject({ code: 'ROLES_DIFFER' });
+  await expect(client.createCluster(DEMO, { nodeNumber: 4 })).rejects.toMatchObject({
+    code: 'ROLES_DIFFER',
+  });
   await client.addProxy(createRegistration(2));
   expect(broker.state().clusters.get(DEMO)?.shards).toEqual(now.clusters.get(DEMO)?.shards);
   expect((await client.proxy(proxyAt(1)))?.clusterName).toBe(DEMO);
@@ -154,7 +156,9 @@ test('recovery resumes after a broker restart', async () => {
   for (const n of [3, 4, 1]) await first.client.addProxy(createRegistration(n));
   await first.broker.close({ drainTimeoutMs: 0 });
   const { client, broker } = await startBroker({ storage, ...proxiesWith(now) });
-  await expect(client.createCluster(DEMO, 4)).rejects.toMatchObject({ code: 'ROLES_DIFFER' });
+  await expect(client.createCluster(DEMO, { nodeNumber: 4 })).rejects.toMatchObject({
+    code: 'ROLES_DIFFER',
+  });
   expect((await client.failovers()).differences[0]).toContain(
     `"undermoon proxy add ${proxyAt(2)} --redis`,
   );
@@ -172,7 +176,7 @@ test('a recovery lists unreachable proxies and keeps the epoch if no other proxy
     },
   });
   await addProxies(client, 3);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   expect(await client.recoverEpochs()).toEqual({ failedAddresses: [proxyAt(3)] });
   expect(await client.epoch()).toBe(4);
 });

@@ -20,7 +20,7 @@ test('metadata lists replicas for proxies with a replica address and follows re-
   const { ask, client } = running;
   expect(await register(running, 1, '10.0.0.1:6002')).toBeNull();
   expect(await register(running, 2, null)).toBeNull();
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   const replicas = [{ master: '10.0.0.2:6001', address: '10.0.0.1:6002' }];
   const documentOf = async (path: string): Promise<object> =>
     Object.values((await ask('GET', `/api/v3/${path}`)).json as Record<string, object>)[0] ?? {};

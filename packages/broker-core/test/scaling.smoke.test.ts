@@ -9,7 +9,7 @@ import { buildStatuses, clusterName, DEMO, epoch, proxyAt } from './store-fixtur
 /** Adds 8 proxies and the cluster `demo` on two of them. */
 async function addSmallCluster(client: BrokerClient): Promise<void> {
   await addProxies(client, 8);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
 }
 
 async function startSmall(): Promise<RunningBroker> {
@@ -45,7 +45,7 @@ describe('nodes and migrations', () => {
     });
     const { ask, client, broker } = running;
     await addProxies(client, 8);
-    await client.createCluster(DEMO, 8);
+    await client.createCluster(DEMO, { nodeNumber: 8 });
     const expectRejected = async (change: Promise<unknown>): Promise<void> => {
       const before = broker.state();
       await expect(change).rejects.toMatchObject({
@@ -189,7 +189,7 @@ async function startWithProxies(
     proxyGateway: { fetchEpoch, ...options.proxyGateway },
   });
   await addProxies(running.client, 8);
-  await running.client.createCluster(DEMO, 4);
+  await running.client.createCluster(DEMO, { nodeNumber: 4 });
   return { ...running, proxies };
 }
 
@@ -212,7 +212,7 @@ describe('auto', () => {
       const answer = await ask(method, path, body);
       expect([answer.status, answer.json]).toMatchObject([409, { error: 'NODE_NUMBER_CHANGING' }]);
     }
-    await client.createCluster(clusterName('other'), 4);
+    await client.createCluster(clusterName('other'), { nodeNumber: 4 });
     await expect(client.expandCluster(clusterName('other'))).rejects.toMatchObject({
       code: 'SLOTS_ALREADY_EVEN',
     });
@@ -362,7 +362,7 @@ test('POST /resources/failures/check', async () => {
 test('every source runs one migration at a time by default', async () => {
   const { client } = await startBroker();
   await addProxies(client, 8);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   await client.addNodes(DEMO, 8);
   await client.expandCluster(DEMO);
   const sources = (await client.migrations(DEMO)).migrations.flatMap(
@@ -375,7 +375,7 @@ test('every source runs one migration at a time by default', async () => {
 test('migrations are listed, paused, resumed and cancelled', async () => {
   const { ask, client } = await startBroker({ migrationLimit: 1 });
   await addProxies(client, 8);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   await client.addNodes(DEMO, 8);
   await client.expandCluster(DEMO);
   const listed = await client.migrations(DEMO);
@@ -419,7 +419,7 @@ test('running migrations are cancelled only after asking their sources', async (
     },
   });
   await addProxies(client, 8);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   await client.addNodes(DEMO, 4);
   await client.expandCluster(DEMO);
   const cancel = async () => ask('POST', '/api/v3/clusters/migrations/cancel/demo');

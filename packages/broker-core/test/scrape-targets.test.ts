@@ -14,7 +14,7 @@ test('lists the metrics ports of the proxies for Prometheus', async () => {
     (await ask('GET', `/api/v3/prometheus/targets${query}`)).json;
   await register(1, { metrics_address: '10.1.0.1:9299', host: 'h1', zone: 'a' });
   await register(2, { zone: 'b' });
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   await register(3, { metrics_address: '10.0.0.3:9299' });
 
   const first = {

@@ -84,7 +84,7 @@ test('the broker cancels the migrations to a lost new shard of a cache', async (
     },
   });
   await addProxies(client, 3);
-  await client.createCluster('demo', { shards: 2, replicas: 0 }, { recreateLostShards: true });
+  await client.createCluster('demo', { shards: 2, replicas: 0, recreateLostShards: true });
   const started = new Promise((resolve) => broker.once('migration-started', resolve));
   const cancelled = new Promise((resolve) => broker.once('migration-cancelled', resolve));
   await client.changeShape('demo', { shards: 3 });

@@ -19,7 +19,7 @@ function getShard({ broker }: RunningBroker) {
 async function startInSync(options?: BrokerOptions): Promise<RunningBroker> {
   const running = await startBroker(options);
   await addProxies(running.client, 3);
-  await running.client.createCluster(DEMO, 4);
+  await running.client.createCluster(DEMO, { nodeNumber: 4 });
   await running.client.syncShards([buildSyncRequest(getShard(running), 'mark-in-sync')]);
   return running;
 }

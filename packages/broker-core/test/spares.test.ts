@@ -68,7 +68,7 @@ test('a failover passes over a spare that cannot load the data', async () => {
   const running = await start(['valkey 9.1.0', 'valkey 9.1.0', 'redis 7.0.15', 'valkey 9.1.0']);
   const { client } = running;
   await addProxies(client, 4);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   await client.failover(proxyAt(1), { isForced: true });
   expect(listMembers(running)).toEqual([[proxyAt(2), proxyAt(4)]]);
 });
@@ -78,7 +78,7 @@ test('a pending replacement waits until a spare is known to fit', async () => {
   const running = await start(releases);
   const { client } = running;
   await addProxies(client, 3);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   await expect(client.failover(proxyAt(1), { isForced: true })).rejects.toThrow(
     'redis 7.0.15 cannot load the data of redis 8.8.0',
   );
@@ -124,7 +124,7 @@ test('new chunks pair only equal releases', async () => {
   ]);
   const { client } = running;
   await addProxies(client, 5);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   expect(listMembers(running)).toEqual([[proxyAt(1), proxyAt(4)]]);
   await expect(client.addNodes(DEMO, 4)).rejects.toThrow('same product and minor version');
 });
@@ -133,7 +133,7 @@ test('a failover prefers a spare with an equal release', async () => {
   const running = await start(['redis 7.0.1', 'redis 7.0.1', 'redis 8.8.0', 'redis 7.0.2']);
   const { client } = running;
   await addProxies(client, 4);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   await client.failover(proxyAt(1), { isForced: true });
   expect(listMembers(running)).toEqual([[proxyAt(2), proxyAt(4)]]);
 });
@@ -143,7 +143,7 @@ test('masters are not balanced onto a release that their replicas cannot follow'
   const { client, broker } = await start(releases);
   const getPosition = () => new CheckedStore(broker.state()).chunk().rolePosition;
   await addProxies(client, 2);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   await client.drainProxy(proxyAt(1));
   await client.undrainProxy(proxyAt(1));
   releases[0] = 'redis 8.8.0';

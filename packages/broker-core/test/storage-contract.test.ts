@@ -120,8 +120,8 @@ test.for([
     };
     expect(broker.state().globalEpoch).toBe(0);
     await addProxies(client, 2);
-    await fail(() => client.createCluster(DEMO, 4));
-    await client.createCluster(DEMO, 4);
+    await fail(() => client.createCluster(DEMO, { nodeNumber: 4 }));
+    await client.createCluster(DEMO, { nodeNumber: 4 });
     await fail(() => client.deleteCluster(DEMO));
     const saved = metaStoreToJson(broker.state());
     await broker.destroy();

@@ -50,7 +50,7 @@ async function startSyncedCluster(size: {
 }): Promise<RunningBroker> {
   const running = await startBroker();
   await addProxies(running.client, size.proxies);
-  await running.client.createCluster(DEMO, size.nodes);
+  await running.client.createCluster(DEMO, { nodeNumber: size.nodes });
   await syncShards(running, 'mark-in-sync');
   return running;
 }
@@ -68,7 +68,7 @@ test('records a blocked failover once, and then its end', async () => {
   const { client } = running;
   const coordinator = connect(running, { reporterId: () => 'c1' });
   await addProxies(client, 2);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   const next = await follow(client);
   await syncShards(running, 'mark-in-sync');
   expect(await next()).toEqual([]);
@@ -228,8 +228,8 @@ test('names the actor, contains no secrets, and shows a limited token only its c
   const running = await startBroker({ token: 'bootstrap secret' });
   const { client, ask } = running;
   await addProxies(client, 4);
-  await client.createCluster(DEMO, 4);
-  await client.createCluster('other', 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
+  await client.createCluster('other', { nodeNumber: 4 });
   const token = await client.createToken('team', { role: 'admin', clusters: [DEMO] });
   // Claiming to be a coordinator does not hide the caller.
   const team = connect(running, { token, reporterId: () => 'c1' });
@@ -256,7 +256,7 @@ test('a new cluster does not inherit the events of a former one with its name', 
   const running = await startBroker({ token: 'bootstrap secret' });
   const { client } = running;
   await addProxies(client, 2);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   await client.setUser(DEMO, 'former', { rules: ['on'] });
   await client.deleteCluster(DEMO);
   const token = await client.createToken('next', { role: 'admin', clusters: [DEMO] });
@@ -264,7 +264,7 @@ test('a new cluster does not inherit the events of a former one with its name', 
   expect((await client.events({ cluster: DEMO })).events).toHaveLength(3);
   expect((await next.events()).events).toMatchObject([{ kind: 'cluster-deleted' }]);
 
-  await next.createCluster(DEMO, 4);
+  await next.createCluster(DEMO, { nodeNumber: 4 });
   expect((await next.events()).events).toMatchObject([{ actor: 'token:next' }]);
   expect((await client.events({ cluster: DEMO })).events).toHaveLength(1);
   expect((await client.events()).events).toContainEqual(
@@ -286,7 +286,7 @@ test('a long poll ends with a matching event, a revoked token or a shutdown', as
   await isWaiting();
   await expect(client.events(first)).rejects.toMatchObject({ code: 'OVERLOADED' });
   await addProxies(client, 2);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   expect((await created).events).toMatchObject([{ kind: 'cluster-created' }]);
 
   const idle = { ...first, cluster: 'other' };

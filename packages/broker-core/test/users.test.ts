@@ -38,7 +38,7 @@ async function startWithCluster(options: BrokerOptions = {}): Promise<RunningBro
   onTestFinished(() => client.close());
   const own = options.token === undefined ? running.client : client;
   await addProxies(own, 6);
-  await own.createCluster(DEMO, 4);
+  await own.createCluster(DEMO, { nodeNumber: 4 });
   return { ...running, client: own };
 }
 
@@ -66,7 +66,7 @@ test('applies rules on top of the current ones, also during a migration', async 
   expect(await client.epoch()).toBe(before);
 
   await client.deleteCluster(DEMO);
-  await client.createCluster(DEMO, 4);
+  await client.createCluster(DEMO, { nodeNumber: 4 });
   expect(await client.users(DEMO)).toEqual({ version: 0, users: [] });
 });
 
@@ -170,7 +170,7 @@ test("applies a proxy's request once, in time, and only to its own cluster", asy
   const relay = (proxy: number, changes: Partial<UserRequest> = {}) =>
     client.relayUserRequest(proxyAt(proxy), { ...request, ...changes });
   await expect(relay(3)).rejects.toMatchObject({ code: 'PROXY_NOT_FOUND' });
-  await client.createCluster(clusterName('other'), 4);
+  await client.createCluster(clusterName('other'), { nodeNumber: 4 });
   await expect(relay(1, { cluster: clusterName('other') })).rejects.toMatchObject({
     code: 'PROXY_NOT_FOUND',
   });

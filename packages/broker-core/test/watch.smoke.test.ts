@@ -79,7 +79,7 @@ describe('a long poll', () => {
     expect(start).toMatchObject({ epoch: 4, isResync: true, clusters: [], proxies: [] });
 
     const waiting = client.watch(start);
-    await client.createCluster(DEMO, 4);
+    await client.createCluster(DEMO, { nodeNumber: 4 });
     const created = await waiting;
     expect(created).toMatchObject({
       stream: start.stream,
@@ -131,7 +131,7 @@ describe('a long poll', () => {
     );
     const start = await client.watch(null);
     const waiting = client.watch(start);
-    await client.createCluster(DEMO, 4);
+    await client.createCluster(DEMO, { nodeNumber: 4 });
     expect(await waiting).toMatchObject({ epoch: 5, isResync: true });
     await ask('PUT', '/api/v3/metadata', { ...EXPANDING_DUMP, global_epoch: 20 });
     const now = await client.watch({ ...start, epoch: 5 as never });
@@ -171,7 +171,7 @@ describe('an event stream', () => {
     expect(listener.head).toMatch(/content-type: text\/event-stream/i);
     expect(listener.head).not.toMatch(/content-encoding/i);
     expect(first).toMatchObject({ event: 'resync', data: { epoch: 4, resync: true } });
-    await client.createCluster(DEMO, 4);
+    await client.createCluster(DEMO, { nodeNumber: 4 });
     const change = await listener.next();
     expect(change).toMatchObject({ event: 'change', data: { epoch: 5, clusters: ['demo'] } });
     listener.socket.destroy();

@@ -60,7 +60,7 @@ export interface MigrationConfig {
   readonly scanCount: number;
 }
 
-/** The default cluster configuration. */
+/** The values of the fields that metadata omits, as undermoon 0.6.2 does. A new cluster gets `CLUSTER_DEFAULTS` on top. */
 export const DEFAULT_CLUSTER_CONFIG: ClusterConfig = {
   compressionStrategy: 'disabled',
   migration: {

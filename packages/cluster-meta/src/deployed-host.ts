@@ -32,9 +32,10 @@ export const CLUSTER_DEFAULTS = { replicas: 1, durability: 'replicated' } as con
  * The ports of a host. Further Redis servers follow `firstRedis`, and `getControlPort` derives the control port.
  *
  * - Kubernetes has `KUBERNETES_PROXY_PORT`. All its pods serve metrics on `proxyMetrics`, so that one rule scrapes them.
- * - In `up`, `startCluster` and Compose, the hosts share an IP address, so each has its own client port numbers, from
- *   7001. Their Redis servers have other numbers for that reason.
+ * - In `up`, `startCluster` and Compose, the hosts share an IP address, so each has its own client ports, from
+ *   7001. Their Redis servers then start at 8001, or 6379 in Compose, so that a number has only one meaning.
  * - `up` and `startCluster` open ready and metrics ports only on request, because nothing probes or scrapes them.
+ * - Tests and, by default, `startCluster` use free ports, so that several clusters can run at once.
  */
 export const HOST_PORTS = {
   proxy: 6001,

@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 
 import { expect, it } from 'vitest';
 
-import { CLUSTER_SETTINGS, DEFAULT_CLUSTER_CONFIG } from '../src/index.ts';
+import { CLUSTER_DEFAULTS, CLUSTER_SETTINGS, DEFAULT_CLUSTER_CONFIG } from '../src/index.ts';
 
 const PAGE = new URL('../../../docs/reference/configuration.md', import.meta.url);
 const SECTION = /(?<=<!-- settings:cluster -->).*(?=<!-- end of settings:cluster -->)/s;
@@ -10,7 +10,7 @@ const SECTION = /(?<=<!-- settings:cluster -->).*(?=<!-- end of settings:cluster
 it('docs/reference/configuration.md lists the cluster settings (UPDATE_DOCS=1 writes them)', () => {
   const items = CLUSTER_SETTINGS.filter(({ managedBy }) => !managedBy).map((setting) => {
     const doc = setting.doc.replaceAll(/\w+_\w+/g, '`$&`');
-    const initial = setting.getValue(DEFAULT_CLUSTER_CONFIG);
+    const initial = setting.getValue({ ...DEFAULT_CLUSTER_CONFIG, ...CLUSTER_DEFAULTS });
     const values = setting.choices?.map((choice) => `\`${choice}\``).join(', ') ?? 'integer';
     const note = setting.canChangeDuringMigration ? ' Can change during a migration.' : '';
     const details = initial === '' ? 'unset by default' : `${values}; default \`${initial}\``;

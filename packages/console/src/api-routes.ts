@@ -15,7 +15,7 @@ import {
   REPLICAS_MAX,
   TIMELINE_EVENTS_MAX,
 } from '@undermoon/broker-api/internal';
-import { parseClusterName, parseNodeAddress } from '@undermoon/cluster-meta';
+import { DURABILITIES, parseClusterName, parseNodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
 import * as z from 'zod';
 
@@ -61,13 +61,18 @@ const cluster = z.string().refine((name) => parseClusterName(name) !== null, {
 });
 const address = z.string().refine((text) => parseNodeAddress(text) !== null, 'expected host:port');
 const setting = z.string().max(256);
+const size = {
+  shards: z.int().positive().max(SLOT_COUNT),
+  replicas: z.int().min(0).max(REPLICAS_MAX),
+};
 const actionSchema = z.discriminatedUnion('kind', [
   z.object({
-    kind: z.enum(['create', 'scale']),
+    kind: z.literal('create'),
     cluster,
-    shards: z.int().positive().max(SLOT_COUNT),
-    replicas: z.int().min(0).max(REPLICAS_MAX),
+    ...size,
+    durability: z.enum(DURABILITIES).optional(),
   }),
+  z.object({ kind: z.literal('scale'), cluster, ...size }),
   z.object({ kind: z.literal('rebalance'), cluster, by: z.enum(['slots', 'memory', 'traffic']) }),
   z.object({ kind: z.literal('configure'), cluster, name: setting, value: setting.nullable() }),
   z.object({ kind: z.enum(['drain', 'undrain']), proxy: address }),

@@ -9,6 +9,7 @@
 // - Key names, prefixes, user names and slow log arguments come from clients. Render them as text.
 
 import type { Incident } from '@undermoon/admin';
+import type { Durability } from '@undermoon/cluster-meta';
 
 /** The routes of the console's API. `:name` is a cluster. A failure has the body `ApiError`. */
 export interface ConsoleRoutes {
@@ -486,7 +487,12 @@ export interface Size {
 
 /** A change to preview and then carry out. */
 export type Action =
-  | ({ readonly kind: 'create' | 'scale'; readonly cluster: string } & Size)
+  | ({
+      readonly kind: 'create';
+      readonly cluster: string;
+      readonly durability?: Durability | undefined;
+    } & Size)
+  | ({ readonly kind: 'scale'; readonly cluster: string } & Size)
   | {
       readonly kind: 'rebalance';
       readonly cluster: string;

@@ -42,7 +42,7 @@ export interface LocalCluster extends AsyncDisposable {
   /**
    * The URL of one member's standalone port, for clients without cluster support. It includes the password, if any.
    * If that host is killed or removed, the old URL stops working and this property returns that of another member.
-   * @throws LocalClusterError INVALID_OPTION with `shards: 0` or `standalonePorts: false`
+   * @throws LocalClusterError INVALID_OPTION with `shards: 0`
    */
   readonly url: string;
   /** The IP address that all processes listen on. */

@@ -60,12 +60,12 @@ export interface LocalProxy extends LocalProcess {
   readonly host: string;
   /** The address under which cluster clients see this proxy as a replica. */
   readonly replicaAddress: string;
-  /** The address for clients without cluster support, or `null` with `standalonePorts: false`. */
-  readonly standaloneAddress: string | null;
-  /** The Sentinel port, which does not take the data's password, or `null` with `standalonePorts: false`. */
-  readonly sentinelAddress: string | null;
-  /** The read-only address that reads from replicas, or `null` without the `readerPorts` option. */
-  readonly readerAddress: string | null;
+  /** The address for clients without cluster support. */
+  readonly standaloneAddress: string;
+  /** The Sentinel port, which does not take the data's password. */
+  readonly sentinelAddress: string;
+  /** The read-only address that reads from replicas. */
+  readonly readerAddress: string;
   /** `null` without the `readyPorts` option. */
   readonly readyAddress: string | null;
   readonly redis: readonly [LocalProcess, ...LocalProcess[]];

@@ -135,9 +135,9 @@ export class ManagedProcess implements LocalProcess {
 export class ManagedProxy extends ManagedProcess implements LocalProxy {
   readonly host: string;
   readonly replicaAddress: string;
-  readonly standaloneAddress: string | null;
-  readonly sentinelAddress: string | null;
-  readonly readerAddress: string | null;
+  readonly standaloneAddress: string;
+  readonly sentinelAddress: string;
+  readonly readerAddress: string;
   readonly readyAddress: string | null;
   readonly redis: readonly [ManagedProcess, ...ManagedProcess[]];
 

@@ -1,7 +1,13 @@
 import { isIPv4 } from 'node:net';
 import { PROXY_SERVERS_MAX } from '@undermoon/broker-api/internal';
 
-import { parseClusterName, type ClusterName } from '@undermoon/cluster-meta';
+import {
+  CLUSTER_DEFAULTS,
+  DURABILITIES,
+  parseClusterName,
+  type ClusterName,
+  type Durability,
+} from '@undermoon/cluster-meta';
 import { findUnknownOption } from '@undermoon/runtime';
 
 import type { ProcessExit } from './child.ts';
@@ -32,6 +38,8 @@ export interface LocalClusterOptions {
    * servers, a multiple of 4.
    */
   readonly nodes?: number | undefined;
+  /** When a write is acknowledged. Default: `replicated`, or `async` with `nodes`. */
+  readonly durability?: Durability | undefined;
   /** The setting `recreate_lost_shards`, which needs `replicas: 0` and free servers. Default: false. */
   readonly recreateLostShards?: boolean | undefined;
   /** Additional proxies with their Redis servers, which are registered but unused. Default: 0. */
@@ -58,10 +66,6 @@ export interface LocalClusterOptions {
   readonly port?: number | undefined;
   /** Port of the broker. The coordinators use the next ports. Default: free ports. */
   readonly brokerPort?: number | undefined;
-  /** Opens a standalone port and a Sentinel port on every proxy, for clients without cluster support. Default: true. */
-  readonly standalonePorts?: boolean | undefined;
-  /** Opens a reader port on every proxy, for replica reads without a cluster client. Needs `standalonePorts`. Default: false. */
-  readonly readerPorts?: boolean | undefined;
   /** Opens a readiness port on every proxy. Default: false. */
   readonly readyPorts?: boolean | undefined;
   /** Serves Prometheus metrics on a free port of every proxy and the broker, as coordinators always do. Default: false. */
@@ -118,8 +122,6 @@ export interface Topology {
   readonly host: string;
   readonly port: number | null;
   readonly brokerPort: number | null;
-  readonly standalonePorts: boolean;
-  readonly readerPorts: boolean;
   readonly readyPorts: boolean;
   readonly metricsPorts: boolean;
 }
@@ -130,6 +132,7 @@ const OPTION_NAMES: Readonly<Record<keyof LocalClusterOptions, true>> = {
   replicas: true,
   serversPerProxy: true,
   nodes: true,
+  durability: true,
   recreateLostShards: true,
   spareProxies: true,
   preset: true,
@@ -138,8 +141,6 @@ const OPTION_NAMES: Readonly<Record<keyof LocalClusterOptions, true>> = {
   secure: true,
   port: true,
   brokerPort: true,
-  standalonePorts: true,
-  readerPorts: true,
   readyPorts: true,
   metricsPorts: true,
   settings: true,
@@ -180,7 +181,11 @@ export function parseTopology(options: LocalClusterOptions): Topology {
   const shape = parseShape(options);
   const { recreateLostShards = false } = options;
   if (recreateLostShards && options.replicas !== 0)
-    throw invalid('replicas', '0 with options.recreateLostShards', options.replicas ?? 1);
+    throw invalid(
+      'replicas',
+      '0 with options.recreateLostShards',
+      options.replicas ?? CLUSTER_DEFAULTS.replicas,
+    );
   const { serversPerProxy = chooseServersPerProxy(shape) } = options;
   checkIntegers({ serversPerProxy }, 1);
   if (serversPerProxy > PROXY_SERVERS_MAX) {
@@ -211,15 +216,15 @@ export function parseTopology(options: LocalClusterOptions): Topology {
     host,
     port: port ?? null,
     brokerPort: brokerPort ?? null,
-    standalonePorts: options.standalonePorts ?? true,
-    readerPorts: options.readerPorts === true && options.standalonePorts !== false,
     readyPorts: options.readyPorts ?? false,
     metricsPorts: options.metricsPorts ?? false,
   };
 }
 
 function parseShape(options: LocalClusterOptions): Shape {
-  const { nodes, shards = 2, replicas = 1 } = options;
+  const { durability, nodes, shards = 2, replicas = CLUSTER_DEFAULTS.replicas } = options;
+  if (durability !== undefined && !DURABILITIES.includes(durability))
+    throw invalid('durability', DURABILITIES.join(', '), durability);
   const other = (['shards', 'replicas', 'serversPerProxy'] as const).find(
     (name) => options[name] !== undefined,
   );

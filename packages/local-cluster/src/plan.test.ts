@@ -8,7 +8,6 @@ import { planCluster, type ClusterPlan } from './plan.ts';
 const FIXED: LocalClusterOptions = {
   preset: 'production',
   spareProxies: 2,
-  readerPorts: true,
   port: 7001,
   brokerPort: 7799,
 };

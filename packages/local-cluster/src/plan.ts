@@ -19,9 +19,9 @@ export interface PlannedProcess {
 /** A proxy and its Redis servers. */
 export interface PlannedProxy extends PlannedProcess {
   readonly replicaAddress: NodeAddress;
-  readonly standaloneAddress: NodeAddress | null;
-  readonly sentinelAddress: NodeAddress | null;
-  readonly readerAddress: NodeAddress | null;
+  readonly standaloneAddress: NodeAddress;
+  readonly sentinelAddress: NodeAddress;
+  readonly readerAddress: NodeAddress;
   readonly readyAddress: NodeAddress | null;
   /** The failure domain that is registered with the broker. Every proxy has its own. */
   readonly host: string;
@@ -122,9 +122,9 @@ export async function planProxy(
   return {
     ...(await assignNamed('proxy', proxy)),
     replicaAddress: await assign(replica),
-    standaloneAddress: topology.standalonePorts ? await assign(standalone) : null,
-    sentinelAddress: topology.standalonePorts ? await assign(sentinel) : null,
-    readerAddress: topology.readerPorts ? await assign(reader) : null,
+    standaloneAddress: await assign(standalone),
+    sentinelAddress: await assign(sentinel),
+    readerAddress: await assign(reader),
     readyAddress: topology.readyPorts ? await assign() : null,
     ...(await planMetrics(topology, assign)),
     host: `host-${index + 1}`,
@@ -141,7 +141,7 @@ async function planMetrics(
 
 /** Lists the ports of a proxy, its Redis servers, its replica address, its standalone, Sentinel and reader ports and its control port, in that order. */
 function listProxyPorts(
-  { port: firstPort, standalonePorts, readerPorts, serversPerProxy }: Topology,
+  { port: firstPort, serversPerProxy }: Topology,
   index: number,
 ): FixedPort[] {
   if (firstPort === null) return [];
@@ -151,13 +151,11 @@ function listProxyPorts(
     const redisPort = firstPort + REDIS_PORT_OFFSET + serversPerProxy * index + number;
     return { port: redisPort, owner: `redis-${redisPort}`, option };
   });
-  const standalone = Object.entries(STANDALONE_PORT_OFFSETS)
-    .filter(([name]) => (name === 'reader' ? readerPorts : standalonePorts))
-    .map(([name, offset]): FixedPort => ({
-      port: port + offset,
-      owner: `the ${name} port of proxy-${port}`,
-      option,
-    }));
+  const standalone = Object.entries(STANDALONE_PORT_OFFSETS).map(([name, offset]): FixedPort => ({
+    port: port + offset,
+    owner: `the ${name} port of proxy-${port}`,
+    option,
+  }));
   return [
     { port, owner: `proxy-${port}`, option },
     ...servers,

@@ -1,9 +1,10 @@
 import path from 'node:path';
 
 import {
-  deriveSyncSettings,
+  CLIENT_PORTS,
+  deriveRedisSettings,
+  formatRedisFlags,
   getAddressPort,
-  OUTPUT_LIMIT_SETTING,
   parseMemorySize,
 } from '@undermoon/cluster-meta';
 
@@ -36,15 +37,6 @@ export interface SpecContext {
   readonly credentialFiles: CredentialFiles | null;
   readonly env: Readonly<Record<string, string | undefined>>;
 }
-
-// No persistence.
-const REDIS_DEFAULTS: ProgramSettings = {
-  save: '',
-  appendonly: 'no',
-  // 16 for clients, and one for the proxies.
-  databases: 17,
-  loglevel: 'notice',
-};
 
 /** @throws LocalClusterError PROGRAM_MISSING */
 export function createSpecFactory(context: SpecContext): SpecFactory {
@@ -96,12 +88,9 @@ export function createSpecFactory(context: SpecContext): SpecFactory {
     proxy: (planned) =>
       program('proxy', planned, {
         announce_address: planned.address,
-        replica_address: planned.replicaAddress,
-        ...(planned.standaloneAddress === null
-          ? {}
-          : { standalone_address: planned.standaloneAddress }),
-        ...(planned.sentinelAddress === null ? {} : { sentinel_address: planned.sentinelAddress }),
-        ...(planned.readerAddress === null ? {} : { reader_address: planned.readerAddress }),
+        ...Object.fromEntries(
+          CLIENT_PORTS.map((name) => [`${name}_address`, planned[`${name}Address`]]),
+        ),
         ...(planned.readyAddress === null ? {} : { ready_address: planned.readyAddress }),
       }),
     redis: (planned) => (overrides) => {
@@ -148,21 +137,14 @@ function formatRedisArgs(
   overrides: ProgramSettings,
 ): string[] {
   const ports = toRedisPortSettings(getAddressPort(address), credentialFiles);
-  const own = { ...ports, bind: plan.host, dir, ...REDIS_DEFAULTS };
+  const own = { ...ports, bind: plan.host, dir };
   const given = { ...settings.redis, ...overrides };
   const release = Number(/\d+\.\d+/.exec(engine.version)?.[0] ?? Infinity);
-  const derived = deriveSyncSettings(parseMemorySize(String(given['maxmemory'])) ?? 0, release);
+  const maxMemoryBytes = parseMemorySize(String(given['maxmemory'])) ?? 0;
+  const derived = deriveRedisSettings({ isPersistent: false, maxMemoryBytes, release });
   // The last flag wins, and an output limit for another class of clients leaves that for replicas in place.
   const flags = [...formatRedisFlags(derived), ...formatRedisFlags({ ...own, ...given })];
   return credentialFiles === null ? flags : [credentialFiles.redisConfig, ...flags];
-}
-
-function formatRedisFlags(settings: ProgramSettings): string[] {
-  return Object.entries(settings).flatMap(([name, value]) => {
-    const text = typeof value === 'boolean' ? (value ? 'yes' : 'no') : String(value);
-    // Servers before Redis 7 do not split an argument themselves.
-    return [`--${name}`, ...(name === OUTPUT_LIMIT_SETTING ? text.split(' ') : [text])];
-  });
 }
 
 // Variables meant for the caller's own proxies and brokers must not configure this cluster.

@@ -128,8 +128,7 @@ export class RunningCluster implements LocalCluster {
   get url(): string {
     const address = (this.#members.find(isRunning) ?? this.#members[0])?.standaloneAddress ?? null;
     if (address === null) {
-      const message =
-        'the cluster has no URL: it was started with shards: 0 or standalonePorts: false';
+      const message = 'the cluster has no URL: it was started with shards: 0';
       throw new LocalClusterError('INVALID_OPTION', message);
     }
     const { password, tls } = this.clientOptions;

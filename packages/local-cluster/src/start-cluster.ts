@@ -203,11 +203,11 @@ async function formCluster(
   cluster: RunningCluster,
   plan: ClusterPlan,
   coordinators: readonly ManagedProcess[],
-  { onProgress, smokeTest = false }: LocalClusterOptions,
+  { onProgress, durability, smokeTest = false }: LocalClusterOptions,
   deadline: number,
 ): Promise<void> {
   onProgress?.('registering the proxies and creating the cluster');
-  await register(cluster, plan, deadline);
+  await register(cluster, plan, durability, deadline);
   await Promise.all(coordinators.map((each) => each.waitUntilListening()));
   if (plan.memberCount === 0) return;
   onProgress?.('waiting until every slot is served and every replica is in sync');
@@ -224,15 +224,20 @@ function toWaitOptions(deadline: number): WaitOptions {
 async function register(
   cluster: RunningCluster,
   plan: ClusterPlan,
+  durability: LocalClusterOptions['durability'],
   deadline: number,
 ): Promise<void> {
   try {
     // The spares come afterwards, so that the broker builds the cluster from the first proxies.
     await cluster.register(cluster.proxies.slice(0, plan.memberCount), toWaitOptions(deadline));
-    const size = 'nodes' in plan.shape ? plan.shape.nodes : plan.shape;
+    const size = 'nodes' in plan.shape ? { nodeNumber: plan.shape.nodes } : plan.shape;
     const { recreateLostShards } = plan;
     if (plan.memberCount > 0)
-      await cluster.brokerClient.createCluster(plan.cluster, size, { recreateLostShards });
+      await cluster.brokerClient.createCluster(plan.cluster, {
+        ...size,
+        durability,
+        recreateLostShards,
+      });
     await cluster.register(cluster.proxies.slice(plan.memberCount), toWaitOptions(deadline));
   } catch (error) {
     if (!(error instanceof BrokerClientError || error instanceof AdminError)) throw error;

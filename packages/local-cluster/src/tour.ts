@@ -16,7 +16,7 @@ const STEP_TIMEOUT_MS = 180_000;
 
 /**
  * Adds two shards to a cluster, kills one host and removes two shards, while a cluster client writes and reads.
- * The cluster must be healthy and have replicas. Its durability is set to `replicated`.
+ * The cluster must be healthy and have replicas. With `async` durability, the report can show lost writes.
  * @returns What the client observed.
  * @throws LocalClusterError INVALID_ARGUMENT for a cluster of chunks, NOT_READY if a step does not finish, or INTERRUPTED
  */
@@ -26,8 +26,6 @@ export async function runTour(
 ): Promise<WorkloadReport> {
   const { name, brokerClient: broker } = cluster;
   const { shards } = resolveTarget({}, await broker.clusterInfo(name));
-  // With asynchronous replication, killing a host could lose acknowledged writes.
-  await broker.changeClusterConfig(name, [['durability', 'replicated']]);
   const wait = { signal, timeoutMs: STEP_TIMEOUT_MS };
   const workload = await TourWorkload.start(cluster);
   const stop = (): void => workload.stop();

@@ -44,7 +44,7 @@ describe('a cluster with passwords', () => {
   it('applies the settings and serves clients', async () => {
     expect(cluster.processes).toHaveLength(11);
     expect(await cluster.getMembers()).toEqual(cluster.proxies.slice(0, 2));
-    expect(await send(cluster.proxies[0]!.standaloneAddress!, 'SET', 'a', '1')).toMatchObject({
+    expect(await send(cluster.proxies[0]!.standaloneAddress, 'SET', 'a', '1')).toMatchObject({
       type: 'simple',
     });
     expect(cluster.url).toBe(

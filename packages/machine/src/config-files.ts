@@ -1,5 +1,12 @@
 // The configuration and the credentials of a machine, as pure functions of its state.
-import { deriveSyncSettings, OUTPUT_LIMIT_SETTING, REDIS_WRAPPER } from '@undermoon/cluster-meta';
+import {
+  CLIENT_PORTS,
+  deriveRedisSettings,
+  deriveSyncSettings,
+  formatRedisConfig,
+  OUTPUT_LIMIT_SETTING,
+  REDIS_WRAPPER,
+} from '@undermoon/cluster-meta';
 
 import type { ManagedFile } from './host.ts';
 import { getRedisSocketPath, PATHS, PORTS } from './layout.ts';
@@ -45,13 +52,6 @@ export function getMemorySettings(maxMemoryBytes: number): Record<string, string
   return { maxmemory: String(maxMemoryBytes), ...Object.fromEntries(sized) };
 }
 
-/** Formats `deriveSyncSettings` as lines of redis.conf. */
-export function renderSyncSettings(maxMemoryBytes: number): string {
-  return Object.entries(deriveSyncSettings(maxMemoryBytes))
-    .map((entry) => entry.join(' '))
-    .join('\n');
-}
-
 export function getPeerUrl(address: string): string {
   return `https://${address}:${PORTS.etcdPeer}`;
 }
@@ -95,9 +95,8 @@ export function renderConfigs(state: MachineState): ManagedFile[] {
     { path: PATHS.redisWrapper, text: REDIS_WRAPPER },
     toConfigFile('redis', renderRedis(state)),
     renderProgram('proxy', {
-      standalone_address: at(PORTS.standalone),
-      sentinel_address: at(PORTS.sentinel),
-      reader_address: at(PORTS.reader),
+      ...Object.fromEntries(CLIENT_PORTS.map((name) => [`${name}_address`, at(PORTS[name])])),
+      ready_address: at(PORTS.ready),
       thread_number: state.size.threads,
       password_file: PATHS.password,
       backend_password_file: PATHS.redisPassword,
@@ -137,12 +136,8 @@ tls-auth-clients no
 tls-ca-cert-file ${PATHS.ca}
 tls-cert-file ${PATHS.certificate}
 tls-key-file ${PATHS.certificate}
-databases 17
-appendonly yes
-appendfsync everysec
-save ""
 maxmemory ${size.maxMemoryBytes}
-${renderSyncSettings(size.maxMemoryBytes)}
+${formatRedisConfig(deriveRedisSettings({ maxMemoryBytes: size.maxMemoryBytes }))}
 include ${PATHS.redisLogin}
 # A pattern, because Redis then accepts that the file does not exist.
 include ${PATHS.config}/redis.local.con[f]

@@ -1,3 +1,2 @@
 // For undermoon's own packages. These exports can change in any release.
 export { runRebootStep } from './reboot.ts';
-export { renderSyncSettings } from './config-files.ts';

@@ -3,6 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { getStatus, listProxies, registerProxy } from '@undermoon/admin';
 import { DURABILITIES, getProxyHealth, toClusterName } from '@undermoon/admin/internal';
 import { REPLICAS_MAX } from '@undermoon/broker-api/internal';
+import { CLUSTER_DEFAULTS } from '@undermoon/cluster-meta';
 import { getErrorMessage } from '@undermoon/runtime';
 
 import { listBrokers } from './config-files.ts';
@@ -13,7 +14,7 @@ import { checkServing, createFirstCluster, growCluster, lowerMaxMemory } from '.
 import { LONG_WAIT_MS, succeeds, type Host, type MachineOptions } from './host.ts';
 import { sizeJoiningMachine } from './join-size.ts';
 import { createJoinToken, getBearer, namesAuthority, type JoinPayload } from './join-token.ts';
-import { listDataUnits, SERVERS_MAX } from './layout.ts';
+import { listDataUnits, PORTS, SERVERS_MAX } from './layout.ts';
 import {
   getAdminOptions,
   Machine,
@@ -92,7 +93,8 @@ export function initMachine(options: InitOptions): Promise<void> {
     const cluster = toClusterName(options.cluster);
     checkOptions(options);
     if (await resume(host, options, ({ bundle }) => bundle.cluster === cluster)) return;
-    const { replicas = 1, durability = 'replicated' } = options;
+    const { replicas = CLUSTER_DEFAULTS.replicas, durability = CLUSTER_DEFAULTS.durability } =
+      options;
     const resources = await readResources(host);
     const size = sizeFirstMachine(resources, replicas, options);
     checkOptions(size);
@@ -184,7 +186,7 @@ export function joinMachine(options: JoinOptions = {}): Promise<void> {
 }
 
 function checkOptions(options: Partial<InitOptions>): void {
-  const { servers = 1, threads = 1, replicas = 1, durability = 'replicated' } = options;
+  const { servers = 1, threads = 1, replicas = CLUSTER_DEFAULTS.replicas, durability } = options;
   const { maxMemoryBytes = MAX_MEMORY_BYTES_MIN } = options;
   const isInRange = (value: number, min: number, max = Infinity): boolean =>
     Number.isSafeInteger(value) && value >= min && value <= max;
@@ -196,7 +198,10 @@ function checkOptions(options: Partial<InitOptions>): void {
       isInRange(maxMemoryBytes, MAX_MEMORY_BYTES_MIN),
       'maxmemory must be a size of at least 16mb, such as 512mb or 4gb',
     ],
-    [DURABILITIES.includes(durability), `durability must be one of ${DURABILITIES.join(', ')}`],
+    [
+      durability === undefined || DURABILITIES.includes(durability),
+      `durability must be one of ${DURABILITIES.join(', ')}`,
+    ],
     [
       durability !== 'replicated_strict' || replicas > 0,
       'the durability replicated_strict needs at least one replica',
@@ -331,7 +336,8 @@ export async function register(machine: Machine, checksLinks: boolean): Promise<
   if (problem !== null) return problem;
   await deleteProgress(machine);
   await cancelRemoval(machine, state.address);
-  await registerProxy({ ...admin, address, redis, skipCheck: !checksLinks });
+  const replicaAddress = `${state.address}:${PORTS.replica}`;
+  await registerProxy({ ...admin, address, redis, replicaAddress, skipCheck: !checksLinks });
   if (state.joining?.inheritsDrain === true) {
     await discardDrain(machine, address);
     await machine.save({ joining: { ...state.joining, inheritsDrain: false } });

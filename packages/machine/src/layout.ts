@@ -1,18 +1,10 @@
+import { getControlPort, HOST_PORTS } from '@undermoon/cluster-meta';
+
 /** The ports that the services listen on, at the machine's address. Further Redis servers follow `firstRedis`. */
-export const PORTS = {
-  proxy: 6001,
-  standalone: 6002,
-  sentinel: 6003,
-  reader: 6004,
-  proxyControl: 16_001,
-  firstRedis: 7001,
-  broker: 7799,
-  etcd: 2379,
-  etcdPeer: 2380,
-  proxyMetrics: 9299,
-  coordinatorMetrics: 9699,
-  brokerMetrics: 9799,
-} as const;
+export const PORTS: Readonly<Record<keyof typeof HOST_PORTS | 'proxyControl', number>> = {
+  ...HOST_PORTS,
+  proxyControl: getControlPort(HOST_PORTS.proxy),
+};
 
 /** Where a machine keeps its configuration, credentials and programs. */
 export const PATHS = {

@@ -81,7 +81,7 @@ function listTargets(
   isControl: (host: string) => boolean,
 ): LinkTarget[] {
   const name = `${host}:${PORTS.proxy}`;
-  const others = [PORTS.standalone, ...(isControl(host) ? CONTROL_PORTS : [])];
+  const others = [PORTS.standalone, PORTS.replica, ...(isControl(host) ? CONTROL_PORTS : [])];
   return [
     toLinkTarget('control', name),
     toLinkTarget('cluster', name),

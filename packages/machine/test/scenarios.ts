@@ -67,6 +67,12 @@ export async function interruptSetup(only?: readonly string[]): Promise<void> {
     redis: { maxmemory: String(2 * 2 ** 30), 'maxmemory-policy': 'noeviction' },
   });
   for (const machine of site.machines.values()) {
+    const replicaAddress = `${machine.address}:6005`;
+    const registered = await site.cluster.broker.client.proxy(`${machine.address}:6001`);
+    expect(registered).toMatchObject({ replicaAddress });
+    expect(machine.files.get(`${PATHS.config}/proxy.conf`)).toContain(
+      `REPLICA_ADDRESS='${replicaAddress}'`,
+    );
     const services = machine === last ? DATA : CONTROL;
     expect([...machine.services.keys()].toSorted()).toEqual(services);
     expect(machine.enabled).toEqual(new Set([...services, 'sync']));

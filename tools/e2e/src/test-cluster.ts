@@ -15,7 +15,7 @@ const KEEP_DATA = { keepData: true };
 
 /** Starts a cluster as `startIdleCluster` does, and runs `BackgroundClients` on it. `stop` rejects if a proxy froze. */
 export async function startTestCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
-  const cluster = await startIdleCluster({ standalonePorts: true, ...options });
+  const cluster = await startIdleCluster(options);
   const clients = new BackgroundClients(() => cluster.proxies);
   const stop = cluster.stop.bind(cluster);
   cluster.stop = async () => {
@@ -42,7 +42,6 @@ export async function startIdleCluster(options: LocalClusterOptions = {}): Promi
   const cluster = await startCluster({
     preset: 'test',
     spareProxies: 2,
-    standalonePorts: false,
     engine: findEngine().path,
     ...options,
     settings: {

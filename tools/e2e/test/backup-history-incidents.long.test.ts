@@ -33,7 +33,7 @@ local start = now() repeat until now() - start > 0.7 return "done"`;
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
 const random = seededRandom(printedSeed('backup incidents'));
-const running = useCluster(() => startIdleCluster({ spareProxies: 0, standalonePorts: true }));
+const running = useCluster(() => startIdleCluster({ spareProxies: 0 }));
 let archivers: Archivers;
 let ledger: Ledger;
 

@@ -127,12 +127,12 @@ async function recordHistory({ database, shape }: (typeof VARIANTS)[number]): Pr
   const settings = { redis: { 'repl-backlog-size': '1mb' } };
   const cluster = await startIdleCluster({
     ...shape,
+    // The history includes a failover that loses writes.
+    durability: 'async',
     spareProxies: 0,
-    standalonePorts: true,
     settings,
   });
   cleanups.push(() => cluster.stop());
-  await cluster.brokerClient.changeClusterConfig(cluster.name, [['durability', 'async']]);
   testbed = await startTestbed(cluster, database, random);
   const { archivers, writes } = testbed;
   cleanups.push(

@@ -10,7 +10,7 @@ const WAIT_MS = 60_000;
 const SLOW = { timeout: 240_000 };
 const KEYS = Array.from({ length: 200 }, (_, index) => `key:${index}`);
 
-const running = useCluster(() => startIdleCluster({ nodes: 4, standalonePorts: true }));
+const running = useCluster(() => startIdleCluster({ nodes: 4 }));
 /** The keys that exist. */
 let expected: string[] = [];
 

@@ -3,32 +3,15 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { deriveRedisSettings, formatRedisConfig } from '@undermoon/cluster-meta';
 import { findOpenssl, startProgram } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';
-import { parse } from 'yaml';
+import { readComposeFile } from '../src/compose/compose-file.ts';
 import { programFile } from '../src/programs.ts';
 import { runTool } from '../src/run-tool.ts';
 
-/** The fields of a Compose file that these tests read. */
-interface ComposeFile {
-  readonly services: Readonly<Record<string, Service>>;
-  readonly volumes: Readonly<Record<string, object | null>>;
-}
-
-interface Service {
-  readonly entrypoint?: readonly string[];
-  readonly command: string | readonly string[];
-  readonly environment?: Readonly<Record<string, string>>;
-  readonly ports?: readonly string[];
-  readonly volumes?: readonly string[];
-}
-
 const FILE = fileURLToPath(new URL('../../../compose.yaml', import.meta.url));
-// Substitute the default value of each variable.
-const TEXT = readFileSync(FILE, 'utf8')
-  .replaceAll(/\$\{\w+:?-([^}]*)\}/g, '$1')
-  .replaceAll('$$', '$');
-const { services, volumes } = parse(TEXT, { merge: true }) as ComposeFile;
+const { services, volumes } = readComposeFile('compose.yaml');
 
 const CREDENTIAL_VOLUMES = ['', 'etcd-', 'proxy-', 'redis-'].map((kind) => `${kind}credentials`);
 const hasOpenssl = findOpenssl() !== null;
@@ -111,7 +94,9 @@ it.skipIf(!hasOpenssl)(
     const password = files['credentials/redis-password'];
     expect(password).toMatch(/^[0-9a-f]{48}\n$/);
     expect(files['redis-credentials/redis.conf']).toMatch(
-      new RegExp(`^requirepass ${password}masterauth ${password}repl-backlog-size 32mb\n`),
+      new RegExp(
+        `^requirepass ${password}masterauth ${password}${formatRedisConfig(deriveRedisSettings())}\n`,
+      ),
     );
     expect(new Set(Object.values(files)).size).toBe(8);
 
@@ -147,15 +132,11 @@ it.skipIf(!hasOpenssl)(
   },
 );
 
-it('each proxy publishes the ports it announces and is registered with its servers', () => {
+it('each proxy is registered with its servers', () => {
   const proxies = Object.entries(services).filter(([name]) => name.startsWith('proxy-'));
   expect(proxies).toHaveLength(3);
-  for (const [name, { command, ports }] of proxies) {
+  for (const [name, { command }] of proxies) {
     const port = new RegExp(`--announce-address ${name}:(\\d+) `).exec(String(command))?.[1];
-    const others = ['standalone', 'reader', 'sentinel'].map(
-      (kind) => new RegExp(`--${kind}-address \\S+:(\\d+)`).exec(String(command))?.[1],
-    );
-    expect(ports).toEqual([port, ...others].map((one) => `127.0.0.1:${one}:${one}`));
     const service = name.replace('proxy', 'redis');
     const serverPorts = String(services[service]?.command).match(/(?<=--port )\d+/g) ?? [];
     expect(serverPorts).toEqual(['6379', '6380']);

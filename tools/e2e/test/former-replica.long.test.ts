@@ -33,9 +33,8 @@ it(
     const listMembers = async () => memberAddresses(await clusterDocument(broker, name));
     const members = await listMembers();
     const [former, lost] = [getProxy(cluster, members[0]), getProxy(cluster, members[1])];
-    await brokerClient.changeClusterConfig(name, [['durability', 'replicated']]);
     await untilHealthy(cluster, PATIENT.timeoutMs);
-    await send(lost.standaloneAddress!, 'MSET', ...KEYS.flatMap((key) => [key, key]));
+    await send(lost.standaloneAddress, 'MSET', ...KEYS.flatMap((key) => [key, key]));
 
     // A full sync now takes minutes, as with a large data set.
     for (const { address } of lost.redis)
@@ -67,7 +66,7 @@ it(
     }
     await failOverProxy({ broker, address: lost.address, force: true });
     await untilHealthy(cluster, PATIENT.timeoutMs);
-    const countKeys = () => send(former.standaloneAddress!, 'EXISTS', ...KEYS);
+    const countKeys = () => send(former.standaloneAddress, 'EXISTS', ...KEYS);
     expect(await countKeys()).toMatchObject({ value: 0 });
     await importRdbFile({ broker, cluster: name, path: folder, onConflict: 'skip' });
     expect(await countKeys()).toMatchObject({ value: KEYS.length });

@@ -36,10 +36,10 @@ describe.skipIf(kvrocks === null)('a cluster of Kvrocks', { timeout: 120_000 }, 
     const settings = { broker: { replacement_delay_ms: 0 }, coordinator: { balance_roles: false } };
     return startCluster({
       engine,
+      durability: 'async',
       settings,
       preset: 'production',
       spareProxies: 2,
-      standalonePorts: true,
     });
   });
 
@@ -75,6 +75,11 @@ describe.skipIf(kvrocks === null)('a cluster of Kvrocks', { timeout: 120_000 }, 
     onTestFinished(() => cluster.disconnect());
     await Promise.all(KEYS.map((key) => cluster.set(key, key)));
     expect(await standalone.mget(KEYS)).toEqual(KEYS);
+  });
+
+  it('refuses the default durability, and names the option', async () => {
+    const creation = running().brokerClient.createCluster('other', { shards: 1 });
+    await expect(creation).rejects.toThrow(/SWAPDB.*"durability" to "async"/);
   });
 
   it('returns every key with SCAN', async () => {

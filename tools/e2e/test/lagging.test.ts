@@ -12,7 +12,7 @@ const WAIT = { timeoutMs: 60_000 };
 /** It is in the first shard. */
 const KEY = '{b}';
 
-const running = useCluster(() => startTestCluster({ spareProxies: 0 }));
+const running = useCluster(() => startTestCluster({ spareProxies: 0, durability: 'async' }));
 
 /** Runs the CLI, and returns its output on one line. */
 async function undermoon(...argv: readonly string[]): Promise<string> {

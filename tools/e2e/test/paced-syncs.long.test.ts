@@ -16,7 +16,6 @@ const running = useCluster(() =>
     shards: SHARDS,
     serversPerProxy: SHARDS,
     spareProxies: 1,
-    standalonePorts: true,
     settings: { redis },
   }),
 );
@@ -39,7 +38,7 @@ it.each([
     const cluster = running();
     const [survivor] = cluster.proxies;
     const lost = (await cluster.getMembers()).find((member) => member !== survivor);
-    await using client = await RawClient.connect(survivor!.standaloneAddress!);
+    await using client = await RawClient.connect(survivor!.standaloneAddress);
     for (let i = 0; i < 200 * SHARDS; i++)
       await client.command('SETRANGE', `key:${i}`, '100000', 'x');
     await cluster.waitUntilHealthy();

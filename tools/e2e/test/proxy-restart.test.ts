@@ -10,9 +10,7 @@ const REPLY_MS = 60_000;
 
 // Commands that cannot be forwarded wait until the proxy is back, and no failover races with its restart.
 const settings = { coordinator: { disable_failover: true } };
-const running = useCluster(() =>
-  startTestCluster({ spareProxies: 0, standalonePorts: true, settings }),
-);
+const running = useCluster(() => startTestCluster({ spareProxies: 0, settings }));
 
 // Database 1 is first, so that no other has data.
 it.for([1, 0])(
@@ -26,7 +24,7 @@ it.for([1, 0])(
     const other = servingAddresses(document).find((address) => address !== victim);
     const proxy = getProxy(cluster, victim);
     const connect = connectToDatabase(database, REPLY_MS);
-    await using client = await connect(getProxy(cluster, other).standaloneAddress!);
+    await using client = await connect(getProxy(cluster, other).standaloneAddress);
     const ask = async (name: string): Promise<string> => {
       const reply = await within('a reply', client.command(name, key), REPLY_MS);
       return 'value' in reply ? String(reply.value) : reply.type;

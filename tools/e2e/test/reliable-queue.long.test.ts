@@ -8,7 +8,7 @@ import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { crashHost, getProxy, startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startTestCluster({ standalonePorts: true }));
+const running = useCluster(() => startTestCluster());
 
 const LISTS = ['{b}waiting', '{a}active'] as const;
 const JOBS = Array.from({ length: 200 }, (_, i) => `job ${i}`).toSorted();
@@ -30,7 +30,7 @@ async function runWorkers(
   const stop = new AbortController();
   let movedCount = 0;
   const work = async (proxy: LocalProxy, index: number): Promise<void> => {
-    await using client = await RawClient.connect(proxy.standaloneAddress!);
+    await using client = await RawClient.connect(proxy.standaloneAddress);
     const lists = index % 2 === 0 ? LISTS : LISTS.toReversed();
     while (!stop.signal.aborted) {
       const reply = await client.command('BRPOPLPUSH', ...lists, '1');
@@ -64,9 +64,8 @@ it(
   { timeout: 300_000 },
   async () => {
     const cluster = running();
-    await cluster.brokerClient.changeClusterConfig(cluster.name, [['durability', 'replicated']]);
     const proxies = await findServingProxies();
-    await using client = await RawClient.connect(proxies[1]!.standaloneAddress!);
+    await using client = await RawClient.connect(proxies[1]!.standaloneAddress);
     await client.command('RPUSH', LISTS[0], ...JOBS);
 
     expect(await runWorkers(proxies, () => cluster.scale({ shards: 4 }))).toEqual([]);

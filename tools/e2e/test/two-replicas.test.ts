@@ -1,8 +1,8 @@
 // Three hosts hold two shards with two replicas each, and two of them fail in turn.
 import { CheckedWriter, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
-import { clusterDocument, requestBroker } from '../src/broker-http.ts';
-import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
+import { clusterDocument } from '../src/broker-http.ts';
+import { servingAddresses } from '../src/cluster-state.ts';
 import { queryFields } from '../src/query-node.ts';
 import { crashHost, getProxy, startIdleCluster } from '../src/test-cluster.ts';
 import { startNodes, useCluster } from './use-cluster.ts';
@@ -14,10 +14,6 @@ const running = useCluster(() => startIdleCluster({ shards: 2, replicas: 2, spar
 it('loses no `replicated` write when two hosts fail in turn', { timeout: 240_000 }, async () => {
   const cluster = running();
   const { brokerUrl, name } = cluster;
-  const config = { durability: 'replicated' };
-  const { status } = await requestBroker(brokerUrl, 'PATCH', `/clusters/config/${name}`, config);
-  expect(status).toBe(200);
-  await untilHealthy(cluster, WAIT_MS);
   await using writer = new CheckedWriter({
     clients: { seeds: startNodes(cluster), timeoutMs: 5000 },
     prefix: 'two-replicas',

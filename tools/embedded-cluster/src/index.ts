@@ -8,7 +8,12 @@ import {
 } from '@undermoon/admin';
 import { type BrokerClient, createBrokerClient } from '@undermoon/broker-api/client';
 import { createBroker } from '@undermoon/broker-core';
-import { getReplicaState, type NodeMeta } from '@undermoon/cluster-meta';
+import {
+  CLIENT_PORTS,
+  getReplicaState,
+  type ClientPort,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 import { createCoordinator } from '@undermoon/failover';
 import {
   createProxyServer,
@@ -26,7 +31,6 @@ export interface EmbeddedClusterOptions {
   readonly serversPerProxy?: number;
   /** Default: 0. */
   readonly spareProxies?: number;
-  readonly durability?: 'replicated';
   /** Port of the first proxy, which the others follow. Default: free ports. */
   readonly port?: number;
   readonly brokerPort?: number;
@@ -36,11 +40,9 @@ export interface EmbeddedClusterOptions {
 }
 
 /** A host with a proxy and its Redis servers. */
-export interface EmbeddedProxy {
+export interface EmbeddedProxy extends Readonly<Record<`${ClientPort}Address`, string>> {
   readonly port: number;
   readonly address: string;
-  readonly standaloneAddress: string;
-  readonly replicaAddress: string;
   readonly redis: readonly RedisServer[];
 }
 
@@ -152,11 +154,11 @@ export class EmbeddedCluster implements AsyncDisposable {
   /** Starts a proxy without any state. If it is running, it is killed first. */
   async startProxy(proxy: EmbeddedProxy): Promise<void> {
     this.#running.get(proxy)?.destroy();
-    const { address, standaloneAddress, replicaAddress } = proxy;
     const server = createProxyServer({
-      address,
-      standaloneAddress,
-      replicaAddress,
+      address: proxy.address,
+      ...Object.fromEntries(
+        CLIENT_PORTS.map((name) => [`${name}Address`, proxy[`${name}Address`]]),
+      ),
       controlPassword: this.#options.controlPassword,
       ...this.#options.proxy,
     });
@@ -177,12 +179,11 @@ export class EmbeddedCluster implements AsyncDisposable {
   }
 
   async #start(): Promise<void> {
-    const { shards = 2, spareProxies = 0, durability } = this.#options;
+    const { shards = 2, spareProxies = 0 } = this.#options;
     await this.#broker.listen();
     while (this.proxies.length < shards) await this.#addHost();
     await this.#startCoordinator({ disableFailover: true });
-    const shape = { shards, replicas: 1, durability };
-    await createCluster({ ...this.adminOptions, cluster: this.name, ...shape });
+    await createCluster({ ...this.adminOptions, cluster: this.name, shards });
     while (this.proxies.length < shards + spareProxies) await this.#addHost();
     await this.waitUntilHealthy();
   }
@@ -195,6 +196,8 @@ export class EmbeddedCluster implements AsyncDisposable {
       port,
       address: `127.0.0.1:${port}`,
       standaloneAddress: `127.0.0.1:${await freePort()}`,
+      sentinelAddress: `127.0.0.1:${await freePort()}`,
+      readerAddress: `127.0.0.1:${await freePort()}`,
       replicaAddress: `127.0.0.1:${await freePort()}`,
       redis: await Promise.all(Array.from({ length: serversPerProxy }, () => startRedis())),
     };

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { deriveRedisSettings, formatRedisFlags } from '@undermoon/cluster-meta';
 import type { TlsFiles } from './certificates.ts';
 import { engineAt, findEngine, type Engine } from './engine.ts';
 import { onProcessExit } from './exit-cleanup.ts';
@@ -169,9 +170,7 @@ class RedisProcess implements RedisServer {
   #args(): string[] {
     const { requirepass, replicaOf, masterauth, tls, args = [] } = this.#options;
     const settings = ['--port', `${this.port}`, '--bind', '127.0.0.1', '--dir', this.dataDir];
-    settings.push('--databases', '17');
-    settings.push('--save', '', '--appendonly', 'no', '--daemonize', 'no', '--loglevel', 'notice');
-    settings.push('--repl-diskless-sync', 'yes', '--repl-diskless-sync-delay', '0');
+    settings.push(...formatRedisFlags(deriveRedisSettings({ isPersistent: false })));
     if (this.unixSocketPath !== null) settings.push('--unixsocket', this.unixSocketPath);
     if (tls !== undefined) {
       settings.push('--port', '0', '--tls-port', `${this.port}`, '--tls-replication', 'yes');

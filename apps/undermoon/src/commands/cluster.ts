@@ -50,7 +50,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
       {
         name: 'durability',
         value: 'mode',
-        doc: 'async (default), replicated or replicated_strict. The replicated modes acknowledge a write once the replicas have it',
+        doc: 'replicated (default), replicated_strict or async (default with --nodes). The replicated modes acknowledge a write once the replicas have it',
       },
       RECREATE_FLAG,
       NODES_FLAG,

@@ -209,7 +209,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
   {
     name: 'machine settings',
     args: [],
-    summary: 'Print the replication settings for a Redis server.',
+    summary: 'Print the settings that undermoon gives a Redis server.',
     details: 'They suit a server without maxmemory. compose.yaml adds them to redis.conf.',
     flags: [],
     examples: ['undermoon machine settings'],

@@ -2,6 +2,7 @@ import path from 'node:path';
 
 import { askLauncher, type LauncherRequest } from '@undermoon/admin/internal';
 
+import { HOST_PORTS } from '@undermoon/cluster-meta';
 import {
   getOwnCommand,
   readInteger,
@@ -19,7 +20,7 @@ const DEFAULTS = {
   failureTimeout: 5,
   replacementDelay: 60,
   port: 7001,
-  brokerPort: 7799,
+  brokerPort: HOST_PORTS.broker,
   dir: './.undermoon',
 } as const;
 /** The tour needs two hosts to scale out, and one to replace the killed host. */
@@ -184,7 +185,6 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
     settings: readSettings(invocation, isTour),
     host: invocation.text('host') ?? undefined,
     secure: invocation.has('secure'),
-    readerPorts: true,
     port: port('port', DEFAULTS.port),
     brokerPort: port('broker-port', DEFAULTS.brokerPort),
     directory: invocation.text('dir') ?? DEFAULTS.dir,

@@ -1,10 +1,15 @@
 import path from 'node:path';
 import { text as readAll } from 'node:stream/consumers';
-import { parseMemorySize, REDIS_WRAPPER } from '@undermoon/cluster-meta';
+import {
+  deriveRedisSettings,
+  formatRedisConfig,
+  parseMemorySize,
+  REDIS_WRAPPER,
+} from '@undermoon/cluster-meta';
 
 import * as machine from '@undermoon/machine';
 import { MachineError, PATHS, type MachineOptions } from '@undermoon/machine';
-import { renderSyncSettings, runRebootStep } from '@undermoon/machine/internal';
+import { runRebootStep } from '@undermoon/machine/internal';
 import { formatTime } from '@undermoon/runtime';
 
 import type { Invocation } from '../command-line.ts';
@@ -204,7 +209,7 @@ export const hook: Action = async (invocation, options) => {
 
 export const wrapper: Action = () => Promise.resolve(REDIS_WRAPPER.trimEnd());
 
-export const settings: Action = () => Promise.resolve(renderSyncSettings(0));
+export const settings: Action = () => Promise.resolve(formatRedisConfig(deriveRedisSettings()));
 
 function askToContinue(invocation: Invocation): (...warnings: string[]) => Promise<void> {
   return (...warnings) => requireConfirmation(invocation, [...warnings, 'Continue?'].join(' '));

@@ -56,7 +56,7 @@ ${formatSummary(result)}
   CA               ${PATHS.ca}
   password         ${PATHS.password}
   console          https://${machines.find(({ isControl }) => isControl)?.address}:${PORTS.broker}/ (log in with "undermoon token create <you> --role operate")
-  firewall         ${PORTS.proxy}-${PORTS.reader} for clients; between machines ${PORTS.proxy}, ${PORTS.standalone}, ${internal.join(', ')} and ${PORTS.proxyControl}`;
+  firewall         ${PORTS.proxy}-${PORTS.replica} for clients; between machines ${PORTS.proxy}, ${PORTS.standalone}, ${PORTS.replica}, ${internal.join(', ')} and ${PORTS.proxyControl}`;
 }
 
 /** Says how large the cluster is, what may fail, and what to do next. */

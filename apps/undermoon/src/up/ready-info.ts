@@ -112,7 +112,7 @@ export function formatReadyMessage(
   // Not the seed's, so that its clients stay connected during the suggested failover.
   const survivor = info.proxies.find(({ address }) => address === (members[1] ?? seed));
   const sentinels = info.proxies.flatMap(({ address, sentinelAddress }) =>
-    members.includes(address) ? (sentinelAddress ?? []) : [],
+    members.includes(address) ? sentinelAddress : [],
   );
   const tokenFile = info.connect?.brokerTokenFile;
   const login =

@@ -1,6 +1,7 @@
 import type { Server } from 'node:net';
 
 import { watchCluster } from '@undermoon/admin';
+import { CLUSTER_DEFAULTS } from '@undermoon/cluster-meta';
 import {
   LocalClusterError,
   runTour,
@@ -74,7 +75,7 @@ export async function runUp(request: UpRequest, reporter: Reporter): Promise<num
       const members = (await cluster.getMembers()).map(({ address }) => address);
       const files = cluster.credentialFiles;
       const connect = files === null ? null : prepareConnectInfo(cluster, files, self);
-      const { nodes = 0, shards = nodes / 2, replicas = 1 } = options;
+      const { nodes = 0, shards = nodes / 2, replicas = CLUSTER_DEFAULTS.replicas } = options;
       const elapsedMs = Date.now() - startedAt;
       const shape = { layout: nodes === 0 ? 'shards' : 'chunks', shards, replicas } as const;
       const info = createReadyInfo(cluster, shape, connect, backup?.info ?? null, elapsedMs);

@@ -1,6 +1,7 @@
 // The plans for creating, scaling, configuring and deleting a cluster.
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { formatShape } from '@undermoon/broker-api/internal';
+import { CLUSTER_DEFAULTS } from '@undermoon/cluster-meta';
 import { quoteForShell } from '@undermoon/runtime';
 
 import { createCluster, previewCreation } from '../clusters/create-cluster.ts';
@@ -21,7 +22,7 @@ export async function planCreate(
 ): Promise<ActionPlan> {
   const { kind: _, ...options } = action;
   const { cluster, ...flags } = options;
-  const { nodes, shards, replicas = 1 } = flags;
+  const { nodes, shards, replicas = CLUSTER_DEFAULTS.replicas } = flags;
   const serverCount = nodes ?? (shards ?? 0) * (replicas + 1);
   // A broker of undermoon 0.6 can create chunks, but cannot preview that.
   const { plan, startHosts } = await previewShape(broker, serverCount, (admin) =>

@@ -1,5 +1,5 @@
-import type { ClusterPlan, ClusterShape, InitialSettings } from '@undermoon/broker-api/client';
-import { DURABILITIES as MODES } from '@undermoon/cluster-meta';
+import type { ClusterPlan, NewCluster } from '@undermoon/broker-api/client';
+import { CLUSTER_DEFAULTS, DURABILITIES as MODES } from '@undermoon/cluster-meta';
 import {
   checkPositiveInteger,
   invalidArgument,
@@ -27,7 +27,7 @@ const OPTION_NAMES = [
 export interface CreateClusterOptions extends ClusterOptions, ShapeOptions {
   /** Instead of `shards` and `replicas`: creates chunks, as undermoon 0.6 did, with this many Redis servers, a multiple of 4. */
   readonly nodes?: number | undefined;
-  /** One of `DURABILITIES`. Default: the broker's. */
+  /** One of `DURABILITIES`. Default: `replicated`, or `async` with `nodes`. */
   readonly durability?: string | undefined;
   /** The setting `recreate_lost_shards`, which needs `replicas: 0`. Default: false. */
   readonly recreateLostShards?: boolean | undefined;
@@ -46,12 +46,11 @@ export interface CreatedCluster {
  */
 export function createCluster(options: CreateClusterOptions): Promise<CreatedCluster> {
   return runOperation(options, OPTION_NAMES, async ({ broker, access }) => {
-    const size = readSize(options);
+    const request = readRequest(options);
     const name = toClusterName(options.cluster);
-    const settings = readSettings(options);
-    const { durability } = settings;
-    const creation = broker.createCluster(name, size, settings);
-    await (typeof size === 'number' ? creation : creation.catch(rethrowShapeError));
+    const { durability } = request;
+    const creation = broker.createCluster(name, request);
+    await ('nodeNumber' in request ? creation : creation.catch(rethrowShapeError));
     const meta = await broker.cluster(name);
     if (meta === null) throw new AdminError('REFUSED', `cluster ${name} was deleted concurrently`);
     if (durability !== undefined && meta.config.durability !== durability) {
@@ -71,30 +70,33 @@ export function createCluster(options: CreateClusterOptions): Promise<CreatedClu
  */
 export function previewCreation(options: CreateClusterOptions): Promise<ClusterPlan> {
   return runOperation(options, OPTION_NAMES, async ({ broker }) => {
-    const size = readSize(options);
+    const request = readRequest(options);
     const name = toClusterName(options.cluster);
-    const change = { kind: 'createCluster', name, ...readSettings(options) } as const;
-    if (typeof size === 'number') return broker.previewChange({ ...change, nodeNumber: size });
-    return broker.previewChange({ ...change, ...size }).catch(rethrowShapeError);
+    const plan = broker.previewChange({ kind: 'createCluster', name, ...request });
+    return 'nodeNumber' in request ? plan : plan.catch(rethrowShapeError);
   });
 }
 
-function readSettings(options: CreateClusterOptions): InitialSettings {
+function readRequest(options: CreateClusterOptions): NewCluster {
   const durability = MODES.find((mode) => mode === options.durability);
   if (durability !== options.durability) {
     throw invalidArgument('durability', DURABILITIES.join(', '), options.durability);
   }
-  return { durability, recreateLostShards: options.recreateLostShards };
+  return { ...readSize(options), durability, recreateLostShards: options.recreateLostShards };
 }
 
-function readSize(options: CreateClusterOptions): ClusterShape | number {
+function readSize(options: CreateClusterOptions): NewCluster {
   checkShapeOptions(options);
   const { shards, replicas, nodes } = options;
   if (options.recreateLostShards && replicas !== 0)
-    throw invalidArgument('replicas', '0 in a cluster that recreates lost shards', replicas ?? 1);
+    throw invalidArgument(
+      'replicas',
+      '0 in a cluster that recreates lost shards',
+      replicas ?? CLUSTER_DEFAULTS.replicas,
+    );
   if (nodes !== undefined) {
     checkPositiveInteger('nodes', nodes);
-    if ((shards ?? replicas) === undefined) return nodes;
+    if ((shards ?? replicas) === undefined) return { nodeNumber: nodes };
     throw new AdminError('INVALID_ARGUMENT', 'nodes: cannot be combined with shards or replicas');
   }
   if (shards !== undefined) return { shards, replicas };

@@ -20,7 +20,8 @@ it('lists settings that can be set to their own values', () => {
 it.each([
   [{ durability: 'replicated_strict' }, 0],
   [{ durability: 'ASYNC' }, 1],
-  [{ durability: null }, 1],
+  [{ durability: null }, 0],
+  [{ durability: 'async' }, 1],
   [{ compression_strategy: null }, 1],
   [{ failover_max_loss: '60' }, 0],
   [{ failover_max_loss: '60', durability: 'async' }, 2],

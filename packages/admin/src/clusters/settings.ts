@@ -1,5 +1,6 @@
 import {
   applyConfigField,
+  CLUSTER_DEFAULTS,
   CLUSTER_SETTINGS,
   DEFAULT_CLUSTER_CONFIG,
   findConfigField,
@@ -29,6 +30,8 @@ import { findSettingWarnings } from '../status/judge/setting-warnings.ts';
 import type { ProxyStatus } from '../status/snapshot.ts';
 
 const DEFAULT_TIMEOUT_MS = 10_000;
+/** What a new cluster has, and what a setting is reset to. */
+const DEFAULTS = { ...DEFAULT_CLUSTER_CONFIG, durability: CLUSTER_DEFAULTS.durability };
 const POLL_INTERVAL_MS = 100;
 const SCOPE_NAMES = { servers: 'Redis server', proxies: 'proxy', both: 'proxy and Redis server' };
 const USER_SETTINGS = CLUSTER_SETTINGS.filter(({ managedBy }) => managedBy === undefined).toSorted(
@@ -90,7 +93,7 @@ export function listSettings(
   return (names.length === 0 ? all : names.map(parseName)).map((name) => ({
     name,
     value: getValue(config, name),
-    default: getValue(DEFAULT_CLUSTER_CONFIG, name),
+    default: getValue(DEFAULTS, name),
     description:
       findConfigField(name)?.doc ??
       `Applied to every ${SCOPE_NAMES[findRedisSettingScope(name) ?? 'servers']} of the cluster.`,
@@ -194,7 +197,7 @@ function toFields(settings: ReadonlyMap<string, string | null>): [string, string
   const fields: [string, string][] = [];
   const removed: string[] = [];
   for (const [name, given] of settings) {
-    const value = given === null ? getValue(DEFAULT_CLUSTER_CONFIG, name) : given;
+    const value = given === null ? getValue(DEFAULTS, name) : given;
     if (value === null) removed.push(name);
     else if (typeof value !== 'string') throw invalidArgument(name, 'a string or null', value);
     else fields.push([findConfigField(name) ? name : REDIS_FIELD_PREFIX + name, value]);

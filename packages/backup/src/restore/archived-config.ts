@@ -53,9 +53,10 @@ export function findSettingChanges(
   warn: Warn,
 ): SettingsPlan {
   const wanted: Record<string, string | null> = {};
-  for (const { name } of listSettings(DEFAULT_CLUSTER_CONFIG)) {
+  // An archive omits these values, which are not all the defaults of a new cluster.
+  for (const { name, value } of listSettings(DEFAULT_CLUSTER_CONFIG)) {
     // Two clusters must never write to one archive.
-    if (name !== 'backup_archive_id') wanted[name] = settings[name] ?? null;
+    if (name !== 'backup_archive_id') wanted[name] = settings[name] ?? value;
   }
   for (const [field, value] of Object.entries(settings)) {
     if (!field.startsWith(REDIS_FIELD_PREFIX)) continue;

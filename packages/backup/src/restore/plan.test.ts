@@ -1,7 +1,8 @@
+import { DEFAULT_CLUSTER_CONFIG } from '@undermoon/cluster-meta';
 import { expect, it } from 'vitest';
 
 import { KeyList } from '../import/planned-import.ts';
-import { findUserChanges } from './archived-config.ts';
+import { findSettingChanges, findUserChanges } from './archived-config.ts';
 import { findDifferences, type RestorePlan } from './plan.ts';
 
 it('accounts for keys that expire after the plan', () => {
@@ -52,4 +53,10 @@ it("warns that a stored default user replaces the proxies' password", () => {
   expect(findUserChanges([createUser('default', 'on #a ~* &* +@all')], [])).toEqual([
     { name: 'default', isNew: false, replaced: ['passwords'], endsLogins: true },
   ]);
+});
+
+it('restores async durability, which an archive omits', () => {
+  const target = { ...DEFAULT_CLUSTER_CONFIG, durability: 'replicated' } as const;
+  const { changes } = findSettingChanges({ settings: {}, users: [] }, target, () => undefined);
+  expect(changes).toEqual([{ name: 'durability', from: 'replicated', to: 'async' }]);
 });

@@ -135,15 +135,10 @@ export interface ClusterCalls {
   /** Returns the memory usage of the cluster's masters, or `null` if any of them does not report it. */
   clusterMemory(name: string): Promise<ClusterMemory | null>;
   /**
-   * Creates a cluster from free proxies. `size` is its shape, or for a cluster of chunks the number of masters and
-   * replicas, which is a multiple of 4. The cluster has the given `durability` from the start; a broker of undermoon 0.6
-   * ignores it. Rejects with NO_AVAILABLE_RESOURCE, saying what is missing.
+   * Creates a cluster from free proxies. Rejects with INVALID_OPTION for an unknown option, with NO_AVAILABLE_RESOURCE,
+   * saying what is missing, or with DURABILITY_UNSUPPORTED if a server or proxy supports only `async`.
    */
-  createCluster(
-    name: string,
-    size: ClusterShape | number,
-    options?: InitialSettings,
-  ): Promise<void>;
+  createCluster(name: string, options: NewCluster): Promise<void>;
   /**
    * Starts a change of shape, which the broker completes by itself; `clusterInfo` shows its progress. It replaces a change
    * in progress, and repeating it changes nothing. Rejects with NO_AVAILABLE_RESOURCE, INSUFFICIENT_MEMORY,
@@ -302,8 +297,7 @@ export interface ProxyCalls {
 
 /** A change to a cluster's nodes or slots, for `BrokerClient.previewChange`. */
 export type ClusterChange =
-  | ({ readonly kind: 'createCluster'; readonly name: string } & InitialSettings &
-      (ClusterShape | { readonly nodeNumber: number }))
+  | ({ readonly kind: 'createCluster'; readonly name: string } & NewCluster)
   | ({ readonly kind: 'changeShape'; readonly name: string } & ShapeRequest)
   | {
       readonly kind: 'addNodes' | 'addNodesUpTo' | 'shrinkCluster' | 'scaleCluster';
@@ -315,11 +309,16 @@ export type ClusterChange =
       readonly name: string;
     };
 
-/** The settings that a cluster has from its creation. The defaults are the broker's. */
-export interface InitialSettings {
+/**
+ * The size and the settings of a new cluster. `nodeNumber` creates chunks, as undermoon 0.6 does: it is the number of
+ * masters and replicas, a multiple of 4.
+ */
+export type NewCluster = (ClusterShape | { readonly nodeNumber: number }) & {
+  /** Default: `replicated`, or `async` with `nodeNumber`. A broker of undermoon 0.6 ignores it. */
   readonly durability?: Durability | undefined;
+  /** Replaces a lost master by an empty server. Needs `replicas: 0`. Default: false. */
   readonly recreateLostShards?: boolean | undefined;
-}
+};
 
 /** Set `isForced` to skip the safety checks and accept possible data loss. */
 export interface ForceOptions {

@@ -100,7 +100,9 @@ describe('malformed responses', () => {
   test('does not mistake the web page of another application for success', async () => {
     const application = await startScriptedBroker(http(200, '<html>'));
     const client = createClient([application.at]);
-    await expect(client.createCluster('demo', 4)).rejects.toMatchObject({ code: 'BAD_RESPONSE' });
+    await expect(client.createCluster('demo', { nodeNumber: 4 })).rejects.toMatchObject({
+      code: 'BAD_RESPONSE',
+    });
     expect(await client.health()).toBe(false);
   });
 

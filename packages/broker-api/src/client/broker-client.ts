@@ -1,3 +1,4 @@
+import { findUnknownOption } from '@undermoon/runtime';
 import { truncateCheck, truncateReport } from '../contract/backups.ts';
 import { metaStoreSchema, type MetaStore } from '../contract/meta-store.ts';
 import { dryRunResponseSchema } from '../contract/migrations.ts';
@@ -136,6 +137,16 @@ function tokenCalls({ call }: RouteCalls): TokenCalls {
   };
 }
 
+/** An option that was dropped silently could leave the cluster with a weaker durability than was asked for. */
+function checkNewCluster(options: unknown, extra: readonly unknown[] = []): void {
+  const known = ['shards', 'replicas', 'nodeNumber', 'durability', 'recreateLostShards'];
+  const message =
+    extra.length > 0
+      ? 'createCluster takes a name and one options object'
+      : findUnknownOption(options, known);
+  if (message !== null) throw new BrokerClientError('INVALID_OPTION', message);
+}
+
 function clusterCalls(api: RouteCalls): ClusterCalls {
   const { call } = api;
   return {
@@ -144,12 +155,9 @@ function clusterCalls(api: RouteCalls): ClusterCalls {
     cluster: async (name) => (await call('cluster', { params: { name } })).cluster,
     clusterInfo: (name) => call('clusterInfo', { params: { name } }),
     clusterMemory: async (name) => (await call('clusterMemory', { params: { name } })).memory,
-    createCluster: (name, size, { durability, recreateLostShards } = {}) => {
-      const fields = typeof size === 'number' ? { nodeNumber: size } : size;
-      return call('createCluster', {
-        params: { name },
-        body: { ...fields, durability, recreateLostShards },
-      });
+    createCluster: async (name, body, ...extra: unknown[]) => {
+      checkNewCluster(body, extra);
+      await call('createCluster', { params: { name }, body });
     },
     changeShape: (name, body) => call('changeShape', { params: { name }, body }),
     deleteCluster: (name) => call('deleteCluster', { params: { name } }),
@@ -185,6 +193,7 @@ function clusterCalls(api: RouteCalls): ClusterCalls {
       await call('health');
       // Each route takes the fields that it needs, from either its path or its body.
       const { kind, name, ...body } = change;
+      if (kind === 'createCluster') checkNewCluster(body);
       const params = { name, ...('nodeNumber' in body && { nodeNumber: body.nodeNumber }) };
       const input = { params, body, query: { isDryRun: true } };
       return (await api.read(kind, dryRunResponseSchema, input)).plan;

@@ -5,7 +5,7 @@ export type {
   ClusterChange,
   EventsOptions,
   ForceOptions,
-  InitialSettings,
+  NewCluster,
   ProxyCalls,
   TokenCalls,
   UserCalls,

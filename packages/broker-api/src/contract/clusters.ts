@@ -89,6 +89,7 @@ export interface SlowCommand extends z.output<typeof slowCommandSchema> {}
 export const CLUSTER_CODES = ['INVALID_CLUSTER_NAME', 'CLUSTER_NOT_FOUND'] as const;
 
 export const ALLOCATION_CODES = [
+  'DURABILITY_UNSUPPORTED',
   'INVALID_NODE_NUMBER',
   'LAYOUT_MISMATCH',
   'NO_AVAILABLE_RESOURCE',
@@ -134,7 +135,7 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
         /** Creates a cluster of chunks, as in undermoon 0.6.2. It excludes `shards` and `replicas`. */
         nodeNumber: countSchema.optional(),
         ...SHAPE_FIELDS,
-        /** `null` for the broker's default. */
+        /** Default, also for `null`: `replicated` with `shards`, and `async` with `node_number`. */
         durability: omitNull(z.enum(DURABILITIES).nullable()),
         recreateLostShards: z.boolean().optional(),
       },
@@ -164,6 +165,7 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
       'INVALID_SHAPE',
       'LAYOUT_MISMATCH',
       'INSUFFICIENT_MEMORY',
+      'DURABILITY_UNSUPPORTED',
       'NO_AVAILABLE_RESOURCE',
       'SERVER_NOT_EMPTY',
       'PROXY_NOT_FOUND',
@@ -232,7 +234,13 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
     scope: 'cluster',
     summary: 'Changes the configuration of a cluster.',
     body: entriesOf((key) => key, 'a field name', z.string()),
-    codes: [...CLUSTER_CODES, 'MIGRATION_RUNNING', 'INVALID_CONFIG', 'INVALID_SHAPE'],
+    codes: [
+      ...CLUSTER_CODES,
+      'MIGRATION_RUNNING',
+      'INVALID_CONFIG',
+      'INVALID_SHAPE',
+      'DURABILITY_UNSUPPORTED',
+    ],
   },
   balanceCluster: {
     method: 'PUT',

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { StoredCluster } from '@undermoon/broker-api';
 import { fitsInMemory, isIdle } from '@undermoon/broker-api/internal';
-import { parseClusterName } from '@undermoon/cluster-meta';
+import { CLUSTER_DEFAULTS, parseClusterName } from '@undermoon/cluster-meta';
 import { omitEchoedArguments } from '@undermoon/resp';
 import { formatBytes, ok } from '@undermoon/runtime';
 import { listBackups } from '../core/operations/backup-ops.ts';
@@ -44,7 +44,7 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
     const size =
       shards === undefined
         ? nodeNumber !== undefined && { nodeNumber }
-        : { shards, replicas: replicas ?? 1 };
+        : { shards, replicas: replicas ?? CLUSTER_DEFAULTS.replicas };
     if (size === false) {
       const message = 'node_number: required, unless shards is given';
       return { ok: false, code: 'INVALID_BODY', message, field: 'node_number' };

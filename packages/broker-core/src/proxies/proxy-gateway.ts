@@ -1,5 +1,6 @@
 import type { LinkTarget, MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
+import { checkAcks } from './check-acks.ts';
 import { checkLinks } from './check-links.ts';
 import { eraseServer, fetchExistingData } from './existing-data.ts';
 import { fetchProxyEpoch } from './fetch-epoch.ts';
@@ -28,6 +29,10 @@ export interface ProxyGateway {
     proxy: NodeAddress,
     servers: readonly NodeAddress[],
   ) => ReturnType<typeof fetchExistingData>;
+  readonly checkAcks: (
+    proxy: NodeAddress,
+    servers: readonly NodeAddress[],
+  ) => ReturnType<typeof checkAcks>;
   readonly eraseServer: (proxy: NodeAddress, server: NodeAddress) => ReturnType<typeof eraseServer>;
   readonly fetchSlotStats: FetchSlotStats;
   readonly relayStatus: (proxy: NodeAddress) => ReturnType<typeof relayStatus>;
@@ -54,6 +59,7 @@ export function createProxyGateway(access: ProxyAccess): ProxyGateway {
     fetchMemory: (proxy) => fetchMemory(proxy, access),
     fetchServers: (proxy, nodes) => fetchServers(proxy, nodes, access),
     fetchExistingData: (proxy, servers) => fetchExistingData(proxy, servers, access),
+    checkAcks: (proxy, servers) => checkAcks(proxy, servers, access),
     eraseServer: (proxy, server) => eraseServer(proxy, server, access),
     fetchSlotStats: (proxy, args) => fetchSlotStats(proxy, args, access),
     relayStatus: (proxy) => relayStatus(proxy, access),

@@ -133,18 +133,15 @@ export class StoreRunner {
 
   /** Runs only `prepare` and `checkStep` for a command, and changes nothing. */
   check(command: StoreCommand): Promise<StoreError | null> | null {
-    const { state } = this;
     const options = this.#options;
+    // This follows `prepare`, whose findings decide which servers the command uses.
+    const checkStep = (): Promise<StoreError | null> | null => {
+      if (!('name' in command)) return null;
+      return options.checkStep?.(this.state, apply(this.state, command, options.context())) ?? null;
+    };
     try {
-      const prepared = options.prepare?.(state, command) ?? null;
-      const step =
-        'name' in command
-          ? apply(state, command, { ...options.context(), servers: undefined, legacyProxies: [] })
-          : null;
-      const checked = step && (options.checkStep?.(state, step) ?? null);
-      return prepared === null
-        ? checked
-        : Promise.all([checked, prepared]).then(([error]) => error);
+      const prepared = options.prepare?.(this.state, command) ?? null;
+      return prepared === null ? checkStep() : prepared.then(checkStep);
     } catch {
       // The error is reported when the queued command is applied.
       return null;

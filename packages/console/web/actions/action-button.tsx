@@ -1,9 +1,13 @@
 import { signal } from '@preact/signals';
+import type { CLUSTER_DEFAULTS } from '@undermoon/cluster-meta';
 import type { ComponentChildren } from 'preact';
 import { useContext } from 'preact/hooks';
 
 import type { Action, ActionKind, ClusterSummary, SettingView } from '../../src/api-types.ts';
 import { SessionContext } from '../api.ts';
+
+/** The browser cannot load that package, so the type keeps these values equal to the broker's. */
+export const NEW_CLUSTER: typeof CLUSTER_DEFAULTS = { replicas: 1, durability: 'replicated' };
 
 const VERBS: Record<ActionKind, string> = {
   create: 'Create cluster',
@@ -58,7 +62,7 @@ export function ActionButton({ action, look = '' }: { action: Draft; look?: stri
 
 export function CreateButton({ look = '' }: { look?: string }) {
   return (
-    <ActionButton look={look} action={{ kind: 'create', cluster: '', shards: 2, replicas: 1 }} />
+    <ActionButton look={look} action={{ kind: 'create', cluster: '', shards: 2, ...NEW_CLUSTER }} />
   );
 }
 

@@ -1,4 +1,5 @@
 import { useSignal } from '@preact/signals';
+import type { Durability } from '@undermoon/cluster-meta';
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 import { getErrorMessage } from '@undermoon/runtime';
 
@@ -7,7 +8,7 @@ import { post } from '../api.ts';
 import { Command, Notice, Segmented } from '../components/basics.tsx';
 import { Message, Notices } from '../components/shared.tsx';
 import { pluralize } from '../lib/format.ts';
-import { describeAction, getVerb, openAction, type Draft } from './action-button.tsx';
+import { describeAction, getVerb, NEW_CLUSTER, openAction, type Draft } from './action-button.tsx';
 
 const REBALANCE_OPTIONS = [
   ['memory', 'Memory'],
@@ -20,6 +21,16 @@ const REPLICA_OPTIONS = [
   ['1', '1'],
   ['2', '2'],
 ] as const;
+
+const DURABILITY_OPTIONS = (['async', 'replicated', 'replicated_strict'] as const).map(
+  (mode) => [mode, mode] as const,
+);
+
+const DURABILITY_HINTS: Readonly<Record<Durability, string>> = {
+  async: 'Writes do not wait for replicas, so a failover can lose the latest ones.',
+  replicated: 'Writes wait for every in-sync replica, and continue if there is none.',
+  replicated_strict: 'Writes wait for every in-sync replica, and fail if there is none.',
+};
 
 /** Takes an action through its parameters, its preview and its confirmation. */
 export function ActionDialog() {
@@ -162,7 +173,23 @@ function Fields({ action, onChange }: { action: Draft; onChange: (action: Draft)
         />
       )}
       <SizeFields size={action} onChange={(size) => onChange({ ...action, ...size })} />
+      {action.kind === 'create' && (
+        <DurabilityField
+          value={action.durability ?? NEW_CLUSTER.durability}
+          onChange={(durability) => onChange({ ...action, durability })}
+        />
+      )}
     </>
+  );
+}
+
+function DurabilityField(props: { value: Durability; onChange: (value: Durability) => void }) {
+  return (
+    <div class="field">
+      Durability
+      <Segmented label="Durability" options={DURABILITY_OPTIONS} {...props} />
+      <p class="muted">{DURABILITY_HINTS[props.value]}</p>
+    </div>
   );
 }
 

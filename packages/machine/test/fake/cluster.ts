@@ -85,6 +85,7 @@ export class FakeCluster {
         fetchEpoch: async (proxy) => (this.#isUp(proxy) ? this.broker.state().globalEpoch : null),
         fetchStatus: async (proxy) => this.#getStatus(proxy),
         checkLinks: async (proxy, targets) => this.#checkLinks(proxy, targets),
+        checkAcks: () => Promise.resolve(null),
         fetchExistingData: async () => [],
         fetchRoles: async (proxy) => (this.#isUp(proxy) ? roles : null),
       },

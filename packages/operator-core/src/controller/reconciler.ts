@@ -5,7 +5,12 @@ import {
   BrokerClientError,
   createBrokerClient,
 } from '@undermoon/broker-api/client';
-import { parseClusterName, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
+import {
+  HOST_PORTS,
+  parseClusterName,
+  parseNodeAddress,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
 import {
   KINDS,
   type KubernetesClient,
@@ -13,7 +18,7 @@ import {
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
 import { formatTime, unreachable, type Logger, type TlsOptions } from '@undermoon/runtime';
-import { ARCHIVER_TOKEN, getComponent, getObjectNames, PORTS, serviceHost } from '../core/names.ts';
+import { ARCHIVER_TOKEN, getComponent, getObjectNames, serviceHost } from '../core/names.ts';
 import {
   buildPasswordSecret,
   findSecretProblem,
@@ -234,7 +239,7 @@ export class Reconciler {
           component === 'broker' && isReady && deletionDeadline === null,
       )
       .flatMap(({ ip }) =>
-        ip === null ? [] : [`${ip.includes(':') ? `[${ip}]` : ip}:${PORTS.broker}`],
+        ip === null ? [] : [`${ip.includes(':') ? `[${ip}]` : ip}:${HOST_PORTS.broker}`],
       );
     if (token === undefined || tls === null) return;
     const settings = JSON.stringify([token, tls]);
@@ -357,7 +362,7 @@ async function executeBrokerStep(
     case 'undrain':
       return broker.undrainProxy(step.address);
     case 'create-cluster':
-      return broker.createCluster(name, step.size, { durability: resource.spec.durability });
+      return broker.createCluster(name, { ...step.size, durability: resource.spec.durability });
     case 'set-failover-max-loss':
       return broker.changeClusterConfig(name, [['failover_max_loss', `${step.seconds}`]]);
     case 'set-durability':
@@ -385,9 +390,10 @@ async function register(
   address: NodeAddress,
   index: number,
 ): Promise<void> {
-  const nodes = getLayout(resource).redisPorts.map((port) => getBackendAddress(address, port));
+  const nodes = getLayout(resource).redisPorts.map((port) => withPort(address, port));
+  const replicaAddress = withPort(address, HOST_PORTS.replica);
   try {
-    await broker.addProxy({ proxyAddress: address, nodes, index });
+    await broker.addProxy({ proxyAddress: address, replicaAddress, nodes, index });
   } catch (error) {
     // Registering a known proxy again clears its failure reports, which is the intent here.
     const isRegistered = error instanceof BrokerClientError && error.code === 'ALREADY_EXISTED';
@@ -395,7 +401,7 @@ async function register(
   }
 }
 
-function getBackendAddress(proxy: NodeAddress, port: number): NodeAddress {
+function withPort(proxy: NodeAddress, port: number): NodeAddress {
   const host = proxy.slice(0, proxy.lastIndexOf(':'));
   const address = parseNodeAddress(`${host}:${port}`);
   if (address === null) throw new Error(`invalid host name: ${host}`);

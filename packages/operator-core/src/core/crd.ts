@@ -1,5 +1,13 @@
+import { REDIS_PORTS } from './shape.ts';
 import { REPLICAS_MAX } from '@undermoon/broker-api/internal';
-import { DURABILITIES } from '@undermoon/cluster-meta';
+import {
+  CLIENT_PORTS,
+  CLUSTER_DEFAULTS,
+  DURABILITIES,
+  HOST_PORTS,
+  KUBERNETES_PROXY_PORT,
+  VALKEY_IMAGE,
+} from '@undermoon/cluster-meta';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import { MIXED_LAYOUTS, UNDERMOON } from './resource.ts';
 
@@ -93,6 +101,13 @@ function specSchema(more: Schema = {}): Schema {
 const GENERAL_POLICIES = ['noeviction', 'allkeys-lru', 'allkeys-lfu', 'allkeys-random'];
 const VOLATILE_POLICIES = ['volatile-lru', 'volatile-lfu', 'volatile-random', 'volatile-ttl'];
 
+const RESERVED_PORTS = [
+  ...CLIENT_PORTS.map((name) => HOST_PORTS[name]),
+  HOST_PORTS.ready,
+  ...REDIS_PORTS,
+  HOST_PORTS.proxyMetrics,
+].join(', ');
+
 const clusterSchemas = (): Schema => ({
   clusterName: stringField('Name of the Redis cluster.', {
     minLength: 1,
@@ -113,7 +128,7 @@ const clusterSchemas = (): Schema => ({
   ),
   durability: stringField(
     'Write acknowledgement mode. async acknowledges once the master has the write, as Redis does; replicated also waits for the replica while one is available; replicated_strict always requires the replica.',
-    { enum: DURABILITIES, default: 'replicated' },
+    { enum: DURABILITIES, default: CLUSTER_DEFAULTS.durability },
   ),
   failoverMaxLoss: integerField(
     'Seconds that a replica may fall behind and still be promoted automatically. With async, a failover can lose this much plus 3 seconds of writes; replicated_strict loses none, and replicated ignores the setting. With 0, the replica must be in sync.',
@@ -122,12 +137,12 @@ const clusterSchemas = (): Schema => ({
   port: integerField('Port that clients connect to.', {
     minimum: 1,
     maximum: 65_535,
-    default: 5299,
+    default: KUBERNETES_PROXY_PORT,
     'x-kubernetes-validations': [
       immutableRule('port'),
       {
-        rule: '!(self in [7001, 7002, 7003, 7004, 7005, 7006, 7007])',
-        message: 'ports 7001 to 7007 are reserved for internal use',
+        rule: `!(self in [${RESERVED_PORTS}])`,
+        message: `ports ${RESERVED_PORTS} are used by the pods themselves`,
       },
     ],
   }),
@@ -308,7 +323,7 @@ const imageSchemas = (): Schema => ({
     'Container image for Redis (6.2 or later) or Valkey. Before Redis 7 or without bash, every restart needs a full sync.',
     {
       minLength: 1,
-      default: 'docker.io/valkey/valkey:8',
+      default: VALKEY_IMAGE,
     },
   ),
   imagePullPolicy: stringField('Pull policy for all images.', {
@@ -386,12 +401,15 @@ const externalAccessSchema = (): Schema => ({
 });
 
 const metricsSchema = (): Schema =>
-  objectField('Proxies, brokers and coordinators serve Prometheus metrics on port 7005.', {
-    allowFrom: arrayField(
-      'NetworkPolicy peers that may connect to the metrics port. If unset, pods with the label app.kubernetes.io/name=prometheus in any namespace may. An empty list admits none.',
-      opaqueField('A NetworkPolicy peer.'),
-    ),
-  });
+  objectField(
+    `Proxies, brokers and coordinators serve Prometheus metrics on port ${HOST_PORTS.proxyMetrics}.`,
+    {
+      allowFrom: arrayField(
+        'NetworkPolicy peers that may connect to the metrics port. If unset, pods with the label app.kubernetes.io/name=prometheus in any namespace may. An empty list admits none.',
+        opaqueField('A NetworkPolicy peer.'),
+      ),
+    },
+  );
 
 const STATUS: Schema = {
   type: 'object',

@@ -10,17 +10,6 @@ export const SIDES: readonly Side[] = ['a', 'b', 'c'];
 /** Value of a pod's `app.kubernetes.io/component` label. */
 export type Component = 'storage' | 'broker' | 'coordinator' | 'backup' | 'restore';
 
-/** Fixed ports, identical in every cluster. */
-export const PORTS = {
-  broker: 7799,
-  redis: [7001, 7002],
-  ready: 7003,
-  standalone: 7004,
-  metrics: 7005,
-  sentinel: 7006,
-  reader: 7007,
-} as const;
-
 /** Value of the `app.kubernetes.io/managed-by` label of every object that the operator creates. */
 const MANAGER = 'undermoon-operator';
 

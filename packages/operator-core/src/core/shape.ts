@@ -1,7 +1,8 @@
 // In both layouts, the storage pods with the same ordinal replicate each other: they are a chunk, or a shard.
 
 import type { StoredCluster } from '@undermoon/broker-api';
-import { PORTS, type Side, SIDES, storageSetName } from './names.ts';
+import { CLUSTER_DEFAULTS, HOST_PORTS } from '@undermoon/cluster-meta';
+import { SIDES, storageSetName, type Side } from './names.ts';
 import type { Undermoon } from './resource.ts';
 
 /** How the pods of a cluster are arranged. */
@@ -15,9 +16,12 @@ export interface Layout {
   readonly redisPorts: readonly number[];
 }
 
+/** The ports of the Redis servers in a pod of a chunk. */
+export const REDIS_PORTS: readonly number[] = [HOST_PORTS.firstRedis, HOST_PORTS.firstRedis + 1];
+
 const LAYOUTS: Readonly<Record<Layout['name'], Layout>> = {
-  chunks: { name: 'chunks', field: 'chunkNumber', sides: ['a', 'b'], redisPorts: PORTS.redis },
-  shards: { name: 'shards', field: 'shards', sides: SIDES, redisPorts: [PORTS.redis[0]] },
+  chunks: { name: 'chunks', field: 'chunkNumber', sides: ['a', 'b'], redisPorts: REDIS_PORTS },
+  shards: { name: 'shards', field: 'shards', sides: SIDES, redisPorts: [HOST_PORTS.firstRedis] },
 };
 
 /** The size of a cluster. */
@@ -38,7 +42,7 @@ export const getLayout = ({ spec }: Undermoon): Layout =>
 /** Returns the shape that a resource asks for. */
 export const getShape = ({ spec }: Undermoon): Shape => ({
   size: spec.shards ?? spec.chunkNumber ?? 1,
-  replicas: spec.replicasPerShard ?? 1,
+  replicas: spec.replicasPerShard ?? CLUSTER_DEFAULTS.replicas,
 });
 
 /** Returns the number of pods that the shape of a resource needs in each StatefulSet. */

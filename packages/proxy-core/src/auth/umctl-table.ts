@@ -22,6 +22,7 @@ const SUBCOMMANDS = {
   ATTACH: { permission: 'CONTROL', runsOn: 'control' },
   CANCELMGR: { permission: 'CONTROL', runsOn: 'control' },
   CHARTS: { permission: 'CONTROL', runsOn: 'control' },
+  CHECKACKS: { permission: 'CONTROL', runsOn: 'control' },
   CHECKDATA: { permission: 'CONTROL', runsOn: 'control' },
   CHECKLINKS: { permission: 'CONTROL', runsOn: 'control' },
   CLOSING: { permission: 'CONTROL', runsOn: 'control' },

@@ -20,26 +20,59 @@ import { emptyServer } from './replication/server-reset.ts';
 const CHECK_TIMEOUT_MS = 400;
 const ERASE_TIMEOUT_MS = 4000;
 
+/** The commands with which replica-acks.ts waits for replicas. */
+const ACK_COMMANDS = [['SWAPDB', '0', '0'], ['WAIT', '1', '1'], ['ROLE']] as const;
+
+/** Handles UMCTL CHECKACKS: says why one of the given servers supports only `async` durability, or returns an empty string. */
+export function handleCheckAcks(state: ControlState, call: ControlCall): Promise<Buffer> | void {
+  return checkServers(state, call, findMissingCommand, ([reason = '']) => reason);
+}
+
+async function findMissingCommand(
+  server: NodeAddress,
+  client: RedisControlClient,
+): Promise<string | undefined> {
+  // The commands are only queued, so the server checks their names and permissions without running them.
+  if (!(await client.request(['MULTI'])).ok) return undefined;
+  const replies = await Promise.all(ACK_COMMANDS.map((command) => client.request(command)));
+  const index = replies.findIndex(
+    (reply) => !reply.ok && /^(?:ERR unknown command|NOPERM)/.test(reply.message),
+  );
+  const name = ACK_COMMANDS[index]?.[0];
+  return name && `server ${server} lacks or denies the command ${name}`;
+}
+
 /** Handles UMCTL CHECKDATA: lists those of the given servers that may have data to keep. */
-export function handleCheckData(
+export function handleCheckData(state: ControlState, call: ControlCall): Promise<Buffer> | void {
+  const check = async (server: NodeAddress, client: RedisControlClient) => {
+    const data = await inspect(state, server, client);
+    const { reportedServers } = state.replication;
+    const ownership = state.replication.getOwnership(server);
+    const found = data?.kind === 'unknown' ? (ownership?.existingData ?? data) : data;
+    if (found?.kind === 'unreleased' && !ownership?.isRefused) reportedServers.add(server);
+    else reportedServers.delete(server);
+    return found;
+  };
+  return checkServers(state, call, check, encodeExistingData);
+}
+
+/** Runs `check` on a new connection to each server that a command names, and replies with the findings. */
+function checkServers<Finding>(
   state: ControlState,
   { args, writer }: ControlCall,
+  check: (server: NodeAddress, client: RedisControlClient) => Promise<Finding | undefined>,
+  encode: (findings: readonly Finding[]) => string,
 ): Promise<Buffer> | void {
   const servers = args.slice(2).map((arg) => parseNodeAddress(arg.toString()));
   if (servers.length > state.localNodesMax || !servers.every((server) => server !== null))
     return writeError(writer, `ERR expected at most ${state.localNodesMax} addresses`);
   const checks = servers.map(async (server) => {
     const client = await connect(state, server, CHECK_TIMEOUT_MS);
-    const data = await inspect(state, server, client);
-    client.destroy();
-    const { reportedServers } = state.replication;
-    const ownership = state.replication.getOwnership(server);
-    const found = data?.kind === 'unknown' ? (ownership?.existingData ?? data) : data;
-    if (found?.kind === 'unreleased' && !ownership?.isRefused) reportedServers.add(server);
-    else reportedServers.delete(server);
-    return found ?? [];
+    return check(server, client).finally(() => client.destroy());
   });
-  return Promise.all(checks).then((found) => writer.bulk(encodeExistingData(found.flat())).take());
+  return Promise.all(checks).then((found) =>
+    writer.bulk(encode(found.filter((each) => each !== undefined))).take(),
+  );
 }
 
 /** Handles UMCTL ERASE: deletes the data that CHECKDATA reports. It never touches a server that works in a shard. */

@@ -20,7 +20,6 @@ export async function startHosts(secure: boolean, threads: number): Promise<Loca
     preset: 'production',
     coordinators: 1,
     secure,
-    readerPorts: true,
     engine: findEngine().path,
     settings: {
       proxy: { thread_number: threads, ...(secure && { sentinel_password: SENTINEL_PASSWORD }) },

@@ -125,7 +125,7 @@ export async function startTestbed(
     throw error;
   }
   const seeds = cluster.proxies.flatMap(({ address, standaloneAddress }) =>
-    database === 0 ? address : (standaloneAddress ?? []),
+    database === 0 ? address : standaloneAddress,
   );
   return { cluster, database, archivers, writes: new RecordedWrites(seeds, database, random) };
 }

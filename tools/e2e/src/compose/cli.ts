@@ -2,9 +2,9 @@
 // machine's engine, or else starts one in a lab.
 import { spawnSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
+import { VALKEY_IMAGE } from '@undermoon/cluster-meta';
 import { parseToolArguments, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
 import { buildImage } from '@undermoon/release/image/build-image';
-import { VALKEY_IMAGE } from '../containers/images.ts';
 import { findContainerBlocker, LAB_DIRECTORY, rerunInLab, startDocker } from '../containers/lab.ts';
 import { hasCompose } from './compose-project.ts';
 import { testCompose } from './compose-test.ts';

@@ -88,12 +88,13 @@ async function changeSettings({ cluster, view }: Testbed): Promise<void> {
   assert.equal(await view.page.getByText('migration_scan_count').count(), 0);
   const dialog = await view.openAction('Change durability');
   const preview = () => dialog.getByRole('button', { name: 'Preview' }).click();
-  await dialog.getByRole('button', { name: 'replicated', exact: true }).click();
+  await dialog.getByRole('button', { name: 'async', exact: true }).click();
   await view.assertAccessible();
   await preview();
-  await view.confirm('Change');
+  await dialog.getByText('that no replica has').waitFor();
+  await view.confirm('Change', cluster.name);
   await view.waitForSuccess('Change durability');
-  assert.equal((await fetchConfig())?.durability, 'replicated');
+  assert.equal((await fetchConfig())?.durability, 'async');
 
   await view.openAction('Add Redis setting');
   await dialog.getByLabel('Parameter').fill('maxmemory-sample');
@@ -107,10 +108,9 @@ async function changeSettings({ cluster, view }: Testbed): Promise<void> {
   assert.equal((await fetchConfig())?.redis?.['maxmemory-samples'], '7');
 
   await view.openAction('Reset durability');
-  await dialog.getByText('that no replica has').waitFor();
-  await view.confirm('Reset', cluster.name);
+  await view.confirm('Reset');
   await view.waitForSuccess('Reset durability');
-  assert.equal((await fetchConfig())?.durability, 'async');
+  assert.equal((await fetchConfig())?.durability, 'replicated');
 }
 
 async function showBackup({ cluster, view }: Testbed): Promise<void> {
@@ -250,7 +250,7 @@ async function maintain({ cluster, view }: Testbed): Promise<void> {
   await cluster.waitUntilHealthy();
   const [master] = await findMasters();
   assert.ok(master);
-  await view.perform('Fail over', master.address, master.address);
+  await view.perform('Fail over', master.address);
   assert.ok((await findMasters()).every(({ address }) => address !== master.address));
 
   await cluster.waitUntilHealthy();
@@ -269,9 +269,8 @@ async function maintain({ cluster, view }: Testbed): Promise<void> {
 async function checkViews({ cluster, view }: Testbed): Promise<void> {
   await cluster.waitUntilHealthy();
   await waitUntilAllRight(view);
-  // Only the note about the failover stays.
   const notes = view.page.getByRole('region', { name: 'Notes' }).getByRole('listitem');
-  await notes.filter({ hasNotText: 'may have lost' }).first().waitFor({ state: 'detached' });
+  await notes.first().waitFor({ state: 'detached' });
   for (const name of VIEWS) {
     await view.show(name);
     if (['Overview', 'Traffic', 'Keys'].includes(name)) await view.capture(name.toLowerCase());
@@ -353,10 +352,13 @@ async function recreate({ cluster, view }: Testbed): Promise<void> {
 
   const creation = await view.openAction('Create cluster');
   await creation.getByLabel('Name').fill('sessions');
+  await creation.getByRole('button', { name: 'replicated', exact: true, pressed: true }).waitFor();
+  await creation.getByRole('button', { name: 'async' }).click();
   await creation.getByRole('button', { name: 'Preview' }).click();
   await view.confirm('Create cluster');
   await view.waitForSuccess('Create cluster');
   assert.deepEqual(await cluster.brokerClient.clusterNames(), ['sessions']);
+  assert.equal((await cluster.brokerClient.cluster('sessions'))?.config.durability, 'async');
 }
 
 async function waitUntilAllRight(view: ConsolePage): Promise<void> {

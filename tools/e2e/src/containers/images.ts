@@ -3,6 +3,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { VALKEY_IMAGE, VALKEY_VERSION } from '@undermoon/cluster-meta';
 import { fetchNode } from '@undermoon/release/archives/node-runtime';
 import { buildImage } from '@undermoon/release/image/build-image';
 
@@ -13,10 +14,16 @@ const STORE = path.join(TOOLS, 'podman');
 export const IMAGE_ARCHIVE: string = path.join(STORE, 'images.tar');
 /** Another name of the undermoon image, for upgrades. */
 export const NEXT_IMAGE = 'localhost/undermoon:next';
-export const VALKEY_IMAGE: string = `docker.io/${readDefault('compose.yaml', /REDIS_IMAGE:-([^}]+)/)}`;
 const PAUSE_IMAGE = 'localhost/pause';
 const DEBIAN_IMAGE = 'localhost/debian';
 const STAND_IN_LABEL = 'io.undermoon.stand-in';
+/** Debian has another release of Valkey, so this copies the one that the tests use. The build fails if that is outdated. */
+const VALKEY_STAND_IN = `COPY bin /opt/valkey/bin
+COPY lib /opt/valkey/lib
+RUN ln -s /opt/valkey/bin/valkey-* /usr/local/bin/ && valkey-server --version | grep -F v=${VALKEY_VERSION}.
+RUN install -d -o 999 -g 999 /data
+WORKDIR /data
+VOLUME /data`;
 
 /** Builds the undermoon image, writes `IMAGE_ARCHIVE` and returns the image's name. Prints which base images are stand-ins. */
 export function saveImages(): string {
@@ -24,7 +31,7 @@ export function saveImages(): string {
   const node = readDefault('Dockerfile', /NODE_IMAGE=(\S+)/);
   const etcd = readDefault('compose.yaml', /ETCD_IMAGE:-([^}]+)/);
   provide(node, 'COPY bin/node /usr/local/bin/\nRUN useradd --uid 1000 --create-home node');
-  provide(VALKEY_IMAGE, 'RUN install -d -o 999 -g 999 /data\nWORKDIR /data\nVOLUME /data');
+  provide(VALKEY_IMAGE, VALKEY_STAND_IN, path.join(TOOLS, 'valkey'));
   provide(etcd, '');
   const image = buildImage('podman');
   podman('tag', image, NEXT_IMAGE);
@@ -62,14 +69,18 @@ function readDefault(file: string, pattern: RegExp): string {
   return name;
 }
 
-/** Pulls a base image, or else builds a stand-in from Debian with these Dockerfile instructions. */
-function provide(image: string, instructions: string): void {
+/** Pulls a base image, or else builds a stand-in from Debian with these Dockerfile instructions. `context` defaults to Node.js. */
+function provide(image: string, instructions: string, context?: string): void {
   if (!exists(image) && spawnSync('podman', ['pull', image]).status !== 0) {
     if (!exists(DEBIAN_IMAGE)) {
       const base = 'FROM scratch\nCOPY . /\nENV PATH=/usr/local/bin:/usr/sbin:/usr/bin';
       build(DEBIAN_IMAGE, `${base}\nLABEL ${STAND_IN_LABEL}=true`, path.join(TOOLS, 'stand-in'));
     }
-    build(image, `FROM ${DEBIAN_IMAGE}\n${instructions}`, fetchNode(process.arch, TOOLS));
+    build(
+      image,
+      `FROM ${DEBIAN_IMAGE}\n${instructions}`,
+      context ?? fetchNode(process.arch, TOOLS),
+    );
   }
   const isStandIn = podman('image', 'inspect', image).includes(STAND_IN_LABEL);
   console.info(`${image}: ${isStandIn ? 'a stand-in, because it cannot be pulled' : 'official'}`);

@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
 import { setTimeout as wait } from 'node:timers/promises';
+import { HOST_PORTS } from '@undermoon/cluster-meta';
 import { getErrorMessage } from '@undermoon/runtime';
 import { until } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
 import type { TestedCluster } from './cluster.ts';
 
-const STANDALONE_PORT = 7004;
-const SENTINEL_PORT = 7006;
 const PACE_MS = 20;
 const BATCH_SIZE = 500;
 /** Enough consecutive writes to have reached every shard. */
@@ -40,7 +39,7 @@ export class Applications {
       Sentinel: new Redis({
         ...options,
         name: cluster.name,
-        sentinels: [{ host, port: SENTINEL_PORT }],
+        sentinels: [{ host, port: HOST_PORTS.sentinel }],
         sentinelTLS: { ca },
         enableTLSForSentinelMode: true,
         failoverDetector: true,
@@ -74,7 +73,7 @@ export class Applications {
   async verify(cluster: TestedCluster, ca?: string): Promise<number> {
     const password = await cluster.readCredential('password');
     const tls = ca === undefined ? {} : { tls: { ca } };
-    const client = new Redis({ host: cluster.host, port: STANDALONE_PORT, password, ...tls });
+    const client = new Redis({ host: cluster.host, port: HOST_PORTS.standalone, password, ...tls });
     try {
       for (let start = 0; start < this.#keys.length; start += BATCH_SIZE) {
         const keys = this.#keys.slice(start, start + BATCH_SIZE);

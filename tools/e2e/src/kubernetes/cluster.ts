@@ -1,4 +1,5 @@
 import { type BrokerClient, createBrokerClient } from '@undermoon/broker-api/client';
+import { KUBERNETES_PROXY_PORT } from '@undermoon/cluster-meta';
 import { KINDS, type KubernetesObject } from '@undermoon/kubernetes-client';
 import { createAuthority, issueCertificate } from '@undermoon/machine/certificates';
 import { UNDERMOON, type UndermoonStatus } from '@undermoon/operator-core';
@@ -76,7 +77,7 @@ export class TestedCluster {
   }
 
   /** The client port of the proxies. */
-  readonly port = 5299;
+  readonly port: number = KUBERNETES_PROXY_PORT;
 
   /** Updates the spec, like `kubectl apply`. */
   async apply(changes: Readonly<Record<string, unknown>> = {}): Promise<void> {

@@ -24,7 +24,7 @@ export class MaintenanceTestbed implements AsyncDisposable {
     isBalanced: boolean;
   }): Promise<MaintenanceTestbed> {
     const settings = { proxy: { thread_number: options.threads } };
-    const layout = { shards: 0, spareProxies: 4, standalonePorts: false };
+    const layout = { shards: 0, spareProxies: 4 };
     const cluster = await startCluster({ ...layout, settings, ...WAIT });
     const testbed = new MaintenanceTestbed(cluster, await freePort());
     if (options.isBalanced) testbed.#balancerAddress = await testbed.#balancer.listen();

@@ -58,8 +58,6 @@ const ROUNDS: readonly (Victim | null)[] = [
 export async function runManyLists(): Promise<string> {
   const cluster = await startTestCluster({ preset: 'production', spareProxies: 4 });
   try {
-    // Otherwise a killed server would lose its last writes regardless of the migration.
-    await requestCluster(cluster, 'PATCH', `config/${cluster.name}`, { durability: 'replicated' });
     await untilRecovered(cluster);
     return await pushWhileScaling(cluster);
   } catch (error) {

@@ -15,7 +15,6 @@ export function startFuzzCluster(threads: number): Promise<EmbeddedCluster> {
   return EmbeddedCluster.start({
     shards: SHARD_COUNTS.length,
     serversPerProxy: SHARD_COUNTS.length,
-    durability: 'replicated',
     controlPassword: 'control-secret',
     proxy: {
       threads,

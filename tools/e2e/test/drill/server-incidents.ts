@@ -77,7 +77,6 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
     name: 'both-restart',
     title: 'both servers restart, the master above maxmemory, which heals itself',
     async run({ site, onCall, master, replica }) {
-      await setDurability(site, 'replicated');
       const truncate = await markAof(replica);
       await writeToBoth(site, replica, 'both-restart');
       // Redis checks maxmemory before a command, so this write takes it above the limit.
@@ -91,7 +90,6 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
       const { fix } = await onCall.find('MEMORY_FULL', master.address);
       expect(fix).toMatch(/^Delete keys/);
       await send(site, 'DEL', `${KEY}large`);
-      await setDurability(site, 'async');
     },
   },
   ...['async', 'replicated_strict'].map((durability): Incident => ({
@@ -119,7 +117,7 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
       await onCall.expectResolved();
       await host.start();
       await site.register(host);
-      await setDurability(site, 'async');
+      await setDurability(site, 'replicated');
     },
   })),
   {

@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { balanceMasters, createCluster, listProxies, registerProxy } from '@undermoon/admin';
+import { CLIENT_PORTS } from '@undermoon/cluster-meta';
 import {
   createTestTls,
   type EtcdCluster,
@@ -79,12 +80,17 @@ export class Service {
 class Host {
   readonly proxy: Service;
   readonly standaloneAddress: string;
+  readonly replicaAddress: string;
   servers: readonly RedisServer[] = [];
 
-  constructor([address = '', standaloneAddress = '']: readonly string[]) {
-    this.standaloneAddress = standaloneAddress;
+  constructor([address = '', ...others]: readonly string[]) {
+    const ports = Object.fromEntries(
+      CLIENT_PORTS.map((name, index) => [`${name}_address`, others[index]!]),
+    );
+    this.standaloneAddress = ports['standalone_address']!;
+    this.replicaAddress = ports['replica_address']!;
     this.proxy = new Service('undermoon-proxy', address, {
-      standalone_address: standaloneAddress,
+      ...ports,
       clients_max: CLIENTS_MAX,
     });
   }
@@ -168,7 +174,8 @@ export class Site {
       (address) =>
         new Service('undermoon-coordinator', address, { ...COORDINATOR_SETTINGS, ...access }),
     );
-    while (this.hosts.length < HOST_COUNT) this.hosts.push(new Host(await reserveAddresses(2)));
+    while (this.hosts.length < HOST_COUNT)
+      this.hosts.push(new Host(await reserveAddresses(1 + CLIENT_PORTS.length)));
     for (const host of this.hosts) await host.installServers();
     for (const service of this.services) await service.start();
     for (const host of this.hosts) await this.register(host);
@@ -191,6 +198,7 @@ export class Site {
     await registerProxy({
       ...this.admin,
       address: host.proxy.address,
+      replicaAddress: host.replicaAddress,
       redis: host.servers.map(({ address }) => address),
       host: `host-${this.hosts.indexOf(host) + 1}`,
       skipCheck: true,

@@ -149,8 +149,8 @@
                         "message": "port cannot be changed: create a new cluster and import the data"
                       },
                       {
-                        "rule": "!(self in [7001, 7002, 7003, 7004, 7005, 7006, 7007])",
-                        "message": "ports 7001 to 7007 are reserved for internal use"
+                        "rule": "!(self in [6002, 6003, 6004, 6005, 6006, 7001, 7002, 9299])",
+                        "message": "ports 6002, 6003, 6004, 6005, 6006, 7001, 7002, 9299 are used by the pods themselves"
                       }
                     ]
                   },
@@ -395,7 +395,7 @@
                     "type": "string",
                     "description": "Container image for Redis (6.2 or later) or Valkey. Before Redis 7 or without bash, every restart needs a full sync.",
                     "minLength": 1,
-                    "default": "docker.io/valkey/valkey:8"
+                    "default": "docker.io/valkey/valkey:9.1"
                   },
                   "imagePullPolicy": {
                     "type": "string",
@@ -621,7 +621,7 @@
                   },
                   "metrics": {
                     "type": "object",
-                    "description": "Proxies, brokers and coordinators serve Prometheus metrics on port 7005.",
+                    "description": "Proxies, brokers and coordinators serve Prometheus metrics on port 9299.",
                     "properties": {
                       "allowFrom": {
                         "type": "array",

@@ -36,14 +36,14 @@ spec:
           command: [undermoon-operator]
           env:
             - { name: UNDERMOON_ADDRESS, value: '0.0.0.0:8080' }
-            - { name: UNDERMOON_METRICS_ADDRESS, value: '0.0.0.0:7005' }
+            - { name: UNDERMOON_METRICS_ADDRESS, value: '0.0.0.0:9299' }
             - { name: UNDERMOON_NAMESPACE, value: {{ join "," .Values.watchNamespaces | quote }} }
             - { name: UNDERMOON_IMAGE, value: {{ include "operator.image" . | quote }} }
             - { name: UNDERMOON_LEASE_NAMESPACE, value: {{ .Release.Namespace | quote }} }
             - { name: UNDERMOON_LOG_LEVEL, value: {{ .Values.logLevel }} }
           ports:
             - { name: health, containerPort: 8080 }
-            - { name: metrics, containerPort: 7005 }
+            - { name: metrics, containerPort: 9299 }
           startupProbe: { httpGet: { path: /healthz, port: health }, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 150 }
           readinessProbe: { httpGet: { path: /readyz, port: health }, periodSeconds: 5, timeoutSeconds: 5 }
           livenessProbe: { httpGet: { path: /healthz, port: health }, periodSeconds: 20, timeoutSeconds: 10 }

@@ -1,6 +1,7 @@
 import type { ConfigChanges, StoredCluster } from '@undermoon/broker-api';
 import {
   applyConfigField,
+  CLUSTER_DEFAULTS,
   clusterConfigFields,
   findConfigField,
   nextEpoch,
@@ -52,7 +53,8 @@ export function createCluster(
   const defaults = context.defaultClusterConfig;
   const config = {
     ...defaults,
-    durability: durability ?? defaults.durability,
+    // A request by node count may come from the tools of undermoon 0.6.2, and be for its proxies.
+    durability: durability ?? ('shards' in command ? CLUSTER_DEFAULTS.durability : 'async'),
     recreateLostShards: command.recreateLostShards ?? defaults.recreateLostShards,
   };
   const empty = createEmptyCluster(name, config);

@@ -1,4 +1,4 @@
-import { PORTS } from '../names.ts';
+import { HOST_PORTS } from '@undermoon/cluster-meta';
 import type { ContainerType, Undermoon } from '../resource.ts';
 import { buildTlsVariables } from './secrets.ts';
 
@@ -23,7 +23,7 @@ const DEFAULT_REQUESTS: Readonly<Record<ContainerType, Json>> = {
 const USER = 1000;
 
 /** The container port of `/metrics`. The chart's PodMonitor selects it by name. */
-export const METRICS_PORT: Json = { name: 'metrics', containerPort: PORTS.metrics };
+export const METRICS_PORT: Json = { name: 'metrics', containerPort: HOST_PORTS.proxyMetrics };
 
 /** Builds the pod spec fields shared by all components. */
 export function buildPodDefaults({ spec }: Undermoon): Json {
@@ -95,7 +95,7 @@ export function buildEnv(
   const all: Record<string, string | Json> = {
     ...variables,
     UNDERMOON_INSTALLATION: `kubernetes/${resource.namespace}/${resource.name}`,
-    UNDERMOON_METRICS_ADDRESS: wildcardAddress(PORTS.metrics),
+    UNDERMOON_METRICS_ADDRESS: wildcardAddress(HOST_PORTS.proxyMetrics),
     ...buildTlsVariables(resource),
   };
   for (const [key, value] of Object.entries(resource.spec.settings[part] ?? {})) {

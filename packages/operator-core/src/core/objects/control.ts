@@ -1,10 +1,10 @@
+import { HOST_PORTS } from '@undermoon/cluster-meta';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import {
-  getObjectNames,
   buildObject,
-  ownedMeta,
-  PORTS,
+  getObjectNames,
   getSelector,
+  ownedMeta,
   serviceHost,
   ZONE_LABEL,
 } from '../names.ts';
@@ -41,7 +41,7 @@ export function brokerAddresses(resource: Undermoon): readonly string[] {
   const { broker } = getObjectNames(resource);
   const host = serviceHost(resource, broker);
   const { brokers } = resource.spec;
-  return Array.from({ length: brokers }, (_, n) => `${broker}-${n}.${host}:${PORTS.broker}`);
+  return Array.from({ length: brokers }, (_, n) => `${broker}-${n}.${host}:${HOST_PORTS.broker}`);
 }
 
 /** Builds the control plane: the brokers with their RBAC objects, and the coordinators. */
@@ -52,7 +52,7 @@ export function buildControlObjects(resource: Undermoon): KubernetesObject[] {
       spec: {
         clusterIP: 'None',
         selector: getSelector(resource, 'broker'),
-        ports: [{ name: 'http', port: PORTS.broker, targetPort: PORTS.broker }],
+        ports: [{ name: 'http', port: HOST_PORTS.broker, targetPort: HOST_PORTS.broker }],
       },
     }),
     buildBrokerSet(resource),
@@ -87,7 +87,7 @@ function buildBrokerSet(resource: Undermoon): KubernetesObject {
   const { broker, metadata } = getObjectNames(resource);
   const labels = getSelector(resource, 'broker');
   const endpoint = {
-    port: PORTS.broker,
+    port: HOST_PORTS.broker,
     scheme: resource.spec.tls === undefined ? 'HTTP' : 'HTTPS',
   };
   const container = {
@@ -95,7 +95,7 @@ function buildBrokerSet(resource: Undermoon): KubernetesObject {
     ...buildContainerDefaults(resource, 'broker'),
     command: ['undermoon-broker'],
     env: buildEnv(resource, 'broker', {
-      UNDERMOON_ADDRESS: wildcardAddress(PORTS.broker),
+      UNDERMOON_ADDRESS: wildcardAddress(HOST_PORTS.broker),
       UNDERMOON_STORAGE_TYPE: 'kubernetes',
       UNDERMOON_KUBERNETES_CONFIG_MAP: metadata,
       UNDERMOON_KUBERNETES_NAMESPACE: resource.namespace,
@@ -103,7 +103,7 @@ function buildBrokerSet(resource: Undermoon): KubernetesObject {
       UNDERMOON_TOKEN_FILE: getSecretPath('broker-token'),
       UNDERMOON_CONTROL_PASSWORD_FILE: getSecretPath('control-password'),
     }),
-    ports: [{ name: 'http', containerPort: PORTS.broker }, METRICS_PORT],
+    ports: [{ name: 'http', containerPort: HOST_PORTS.broker }, METRICS_PORT],
     readinessProbe: {
       httpGet: { path: '/readyz', ...endpoint },
       periodSeconds: 2,
@@ -154,7 +154,7 @@ function buildCoordinatorDeployment(resource: Undermoon): KubernetesObject {
     }),
     ports: [METRICS_PORT],
     readinessProbe: {
-      httpGet: { path: '/health', port: PORTS.metrics },
+      httpGet: { path: '/health', port: HOST_PORTS.proxyMetrics },
       periodSeconds: 5,
       timeoutSeconds: 5,
     },

@@ -76,7 +76,7 @@ test("adds pod settings to the operator's own", () => {
 test('opens the standalone port, and exposes it only with external access', () => {
   const objects = build({});
   expect(objects['Service um']).toMatchObject({
-    ports: [{ port: 5299 }, { port: 7004 }, { port: 7006 }, { port: 7007 }],
+    ports: [{ port: 5299 }, { port: 6002 }, { port: 6003 }, { port: 6004 }, { port: 6005 }],
   });
   expect(objects['Service um-external']).toBeUndefined();
   expect(build({ externalAccess: { type: 'NodePort' } })['Service um-external']).toMatchObject({
@@ -84,22 +84,22 @@ test('opens the standalone port, and exposes it only with external access', () =
     ports: [{ targetPort: 'standalone' }],
   });
   expect(JSON.stringify(objects['StatefulSet um-a'])).toMatch(
-    /0\.0\.0\.0:7004.*"standalone","containerPort":7004/,
+    /0\.0\.0\.0:6002.*"standalone","containerPort":6002/,
   );
   expect(JSON.stringify(objects['StatefulSet um-a'])).toMatch(
-    /SENTINEL_ADDRESS[^}]*:7006.*READER_ADDRESS[^}]*:7007.*"sentinel","containerPort":7006.*"reader","containerPort":7007/,
+    /SENTINEL_ADDRESS[^}]*:6003.*READER_ADDRESS[^}]*:6004.*"sentinel","containerPort":6003.*"reader","containerPort":6004/,
   );
-  expect(JSON.stringify(objects['NetworkPolicy um-storage'])).toMatch(/7004.*7006.*7007/);
+  expect(JSON.stringify(objects['NetworkPolicy um-storage'])).toMatch(/6002.*6003.*6004.*6005/);
 });
 
 test('opens the metrics port of every pod, and only that port, to Prometheus', () => {
   const objects = build({});
   for (const name of ['StatefulSet um-a', 'StatefulSet um-broker', 'Deployment um-coordinator']) {
     expect(JSON.stringify(objects[name])).toMatch(
-      /METRICS_ADDRESS","value":"0\.0\.0\.0:7005".*"metrics","containerPort":7005/,
+      /METRICS_ADDRESS","value":"0\.0\.0\.0:9299".*"metrics","containerPort":9299/,
     );
   }
-  const ports = [{ protocol: 'TCP', port: 7005 }];
+  const ports = [{ protocol: 'TCP', port: 9299 }];
   const prometheus = {
     namespaceSelector: {},
     podSelector: { matchLabels: { 'app.kubernetes.io/name': 'prometheus' } },

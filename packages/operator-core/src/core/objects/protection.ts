@@ -1,13 +1,6 @@
-import { getControlPort } from '@undermoon/cluster-meta';
+import { CLIENT_PORTS, getControlPort, HOST_PORTS } from '@undermoon/cluster-meta';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
-import {
-  type Component,
-  getObjectNames,
-  buildObject,
-  ownedMeta,
-  PORTS,
-  getSelector,
-} from '../names.ts';
+import { buildObject, getObjectNames, getSelector, ownedMeta, type Component } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 import { getLayout, type SetSizes } from '../shape.ts';
 
@@ -26,12 +19,12 @@ export function buildProtectionObjects(resource: Undermoon, sizes: SetSizes): Ku
   ];
   return [
     buildNetworkPolicy(resource, 'storage', [
-      { ports: [port, PORTS.standalone, PORTS.sentinel, PORTS.reader].map(tcp) },
+      { ports: [port, ...CLIENT_PORTS.map((name) => HOST_PORTS[name])].map(tcp) },
       { from: controlPlane, ports: [tcp(getControlPort(port))] },
       { from: REDIS_CLIENTS.map((one) => selectPods(resource, one)), ports: redisPorts.map(tcp) },
     ]),
     buildNetworkPolicy(resource, 'broker', [
-      { from: [...controlPlane, selectPods(resource, 'backup')], ports: [tcp(PORTS.broker)] },
+      { from: [...controlPlane, selectPods(resource, 'backup')], ports: [tcp(HOST_PORTS.broker)] },
     ]),
     buildNetworkPolicy(resource, 'coordinator', []),
     buildDisruptionBudget(resource, 'broker'),
@@ -89,7 +82,8 @@ function buildNetworkPolicy(
   const podSelector = { matchLabels: getSelector(resource, component) };
   const { allowFrom = [PROMETHEUS] } = resource.spec.metrics;
   // A rule with an empty `from` would admit everyone.
-  const scrapes = allowFrom.length === 0 ? [] : [{ from: allowFrom, ports: [tcp(PORTS.metrics)] }];
+  const scrapes =
+    allowFrom.length === 0 ? [] : [{ from: allowFrom, ports: [tcp(HOST_PORTS.proxyMetrics)] }];
   return buildObject('networking.k8s.io/v1', 'NetworkPolicy', meta, {
     spec: { podSelector, policyTypes: ['Ingress'], ingress: [...ingress, ...scrapes] },
   });

@@ -1,17 +1,22 @@
-import { deriveSyncSettings, getControlPort } from '@undermoon/cluster-meta';
+import {
+  CLIENT_PORTS,
+  deriveRedisSettings,
+  formatRedisFlags,
+  getControlPort,
+  HOST_PORTS,
+} from '@undermoon/cluster-meta';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import {
-  getObjectNames,
   buildObject,
   DATA_VOLUME,
-  ownedMeta,
-  PORTS,
-  proxyHost,
+  getObjectNames,
   getSelector,
+  ownedMeta,
+  proxyHost,
   serviceHost,
-  type Side,
   storageSetName,
   ZONE_LABEL,
+  type Side,
 } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 import { getLayout, type SetSizes } from '../shape.ts';
@@ -61,9 +66,7 @@ function buildProxyService(resource: Undermoon, name: string, fields: Json): Kub
   const ports = [
     { name: 'redis', port: resource.spec.port, targetPort: resource.spec.port },
     // With a named target port, pods of 0.6.2 get no traffic.
-    { name: 'standalone', port: PORTS.standalone, targetPort: 'standalone' },
-    { name: 'sentinel', port: PORTS.sentinel, targetPort: 'sentinel' },
-    { name: 'reader', port: PORTS.reader, targetPort: 'reader' },
+    ...CLIENT_PORTS.map((kind) => ({ name: kind, port: HOST_PORTS[kind], targetPort: kind })),
   ];
   return buildObject('v1', 'Service', ownedMeta(resource, name, 'storage'), {
     spec: { ...fields, selector: getSelector(resource, 'storage'), ports },
@@ -182,8 +185,8 @@ function buildAffinity(resource: Undermoon): Json {
 
 function proxyContainer(resource: Undermoon): Json {
   const { port, tls } = resource.spec;
-  const broker = `${serviceHost(resource, getObjectNames(resource).broker)}:${PORTS.broker}`;
-  const address = `${proxyHost(resource, '$(POD_NAME)')}:${port}`;
+  const broker = `${serviceHost(resource, getObjectNames(resource).broker)}:${HOST_PORTS.broker}`;
+  const host = proxyHost(resource, '$(POD_NAME)');
   const first = proxyHost(resource, `${storageSetName(resource, 'a')}-0`);
   return {
     name: 'proxy',
@@ -192,11 +195,15 @@ function proxyContainer(resource: Undermoon): Json {
     env: buildEnv(resource, 'proxy', {
       POD_NAME: fieldRef('metadata.name'),
       UNDERMOON_ADDRESS: wildcardAddress(port),
-      UNDERMOON_READY_ADDRESS: wildcardAddress(PORTS.ready),
-      UNDERMOON_STANDALONE_ADDRESS: wildcardAddress(PORTS.standalone),
-      UNDERMOON_SENTINEL_ADDRESS: wildcardAddress(PORTS.sentinel),
-      UNDERMOON_READER_ADDRESS: wildcardAddress(PORTS.reader),
-      UNDERMOON_ANNOUNCE_ADDRESS: address,
+      UNDERMOON_READY_ADDRESS: wildcardAddress(HOST_PORTS.ready),
+      ...Object.fromEntries(
+        CLIENT_PORTS.map((name) => [
+          `UNDERMOON_${name.toUpperCase()}_ADDRESS`,
+          wildcardAddress(HOST_PORTS[name]),
+        ]),
+      ),
+      UNDERMOON_ANNOUNCE_ADDRESS: `${host}:${port}`,
+      UNDERMOON_ANNOUNCE_REPLICA_ADDRESS: `${host}:${HOST_PORTS.replica}`,
       UNDERMOON_DEFAULT_REDIRECTION_ADDRESS: `${first}:${port}`,
       UNDERMOON_PASSWORD_FILE: getSecretPath('password'),
       UNDERMOON_CONTROL_PASSWORD_FILE: getSecretPath('control-password'),
@@ -219,9 +226,7 @@ function proxyContainer(resource: Undermoon): Json {
       { name: 'redis', containerPort: port },
       { name: 'control', containerPort: getControlPort(port) },
       METRICS_PORT,
-      { name: 'standalone', containerPort: PORTS.standalone },
-      { name: 'sentinel', containerPort: PORTS.sentinel },
-      { name: 'reader', containerPort: PORTS.reader },
+      ...CLIENT_PORTS.map((name) => ({ name, containerPort: HOST_PORTS[name] })),
     ],
     // The operator registers a proxy only once it listens. Otherwise the coordinators would report it as down.
     startupProbe: {
@@ -233,7 +238,7 @@ function proxyContainer(resource: Undermoon): Json {
     // Use a TCP probe: an exec probe costs the node more CPU than the proxy needs to serve its clients.
     // Four failures span more than the failure timeout, so a stall does not take the pod out of its Service.
     readinessProbe: {
-      tcpSocket: { port: PORTS.ready },
+      tcpSocket: { port: HOST_PORTS.ready },
       periodSeconds: 2,
       timeoutSeconds: 5,
       failureThreshold: 4,
@@ -252,35 +257,26 @@ export function readMaxMemory({ metadata }: KubernetesObject): number | null {
   return text === undefined ? null : Number(text);
 }
 
-const buildDataFlags = ({ spec }: Undermoon): Readonly<Record<string, string>> => ({
-  appendonly: spec.persistence.enabled ? 'yes' : 'no',
-  save: '',
-});
-
 /** Lists the Redis parameters that the resource puts on the command line, and that clients therefore must not change. */
 export const listRedisParameters = (resource: Undermoon): readonly string[] => [
-  ...Object.keys(buildDataFlags(resource)),
+  'appendonly',
+  'save',
   ...resource.spec.redisArgs.flatMap((arg) => /^--([\w.-]+)/.exec(arg)?.[1] ?? []),
 ];
 
 function redisContainer(resource: Undermoon, port: number, number: number): Json {
-  const { redisArgs, tls } = resource.spec;
+  const { persistence, redisArgs, tls } = resource.spec;
   const name = `redis-${number}`;
   const flags = {
     ...(tls === undefined ? { port: String(port) } : buildRedisTlsFlags(port)),
-    // 16 for clients, and one for the proxies. `redisArgs` can raise it.
-    databases: '17',
-    // The cluster stores what depends on `maxMemory`, so that a change replaces no pod.
-    ...deriveSyncSettings(0, OLDEST_RELEASE),
-    ...buildDataFlags(resource),
+    ...deriveRedisSettings({ isPersistent: persistence.enabled, release: OLDEST_RELEASE }),
   };
-  const argv = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, ...value.split(' ')]);
   return {
     name,
     ...buildContainerDefaults(resource, 'redis'),
     restartPolicy: 'Always',
     command: buildRedisCommand(name, port, tls !== undefined),
-    args: [...argv, ...redisArgs],
+    args: [...formatRedisFlags(flags), ...redisArgs],
     ports: [{ name, containerPort: port }],
     volumeMounts: [
       { name: DATA_VOLUME, mountPath: '/data' },

@@ -33,7 +33,7 @@ describe('cluster creation', () => {
     ]);
     const second = createStore({ chunks: 0, known: TWO });
     expect(planSteps(createState({ store: second }))).toEqual([
-      { kind: 'create-cluster', size: 4 },
+      { kind: 'create-cluster', size: { nodeNumber: 4 } },
     ]);
     expect(planSteps(createState({}))).toEqual([]);
   });

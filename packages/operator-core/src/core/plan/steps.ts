@@ -31,7 +31,10 @@ import { planRelocation } from './separation.ts';
 export type ReconcileStep =
   | { readonly kind: 'register'; readonly address: NodeAddress; readonly index: number }
   | { readonly kind: 'unregister' | 'drain' | 'undrain'; readonly address: NodeAddress }
-  | { readonly kind: 'create-cluster'; readonly size: number | ClusterShape }
+  | {
+      readonly kind: 'create-cluster';
+      readonly size: { readonly nodeNumber: number } | ClusterShape;
+    }
   | { readonly kind: 'change-shape'; readonly shape: ClusterShape }
   | { readonly kind: 'scale'; readonly nodes: number }
   | { readonly kind: 'set-durability'; readonly durability: Durability }
@@ -198,7 +201,7 @@ function planScaling(state: ObservedState, members: readonly Member[]): readonly
   if (cluster === null) {
     // Never recreate a cluster: the broker rebuilds lost metadata from the proxies once they are registered.
     if (!isComplete || wasCreated(state)) return [];
-    return [{ kind: 'create-cluster', size: isChunked ? nodes : shape }];
+    return [{ kind: 'create-cluster', size: isChunked ? { nodeNumber: nodes } : shape }];
   }
   const fields = planRedisSettings(state);
   if (fields.length > 0) return [{ kind: 'lock-redis-settings', fields }];

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
+import { HOST_PORTS } from '@undermoon/cluster-meta';
 import {
   type Kind,
   KINDS,
@@ -448,10 +449,13 @@ export async function untilObjectsMatch(
   const count = async (kind: Kind): Promise<number> =>
     (await target.kubernetes.list(kind, { namespace, labelSelector })).items.length;
   const matches = async (): Promise<boolean> => {
+    const { proxies } = await broker.store();
+    for (const [address, { replicaAddress }] of proxies)
+      assert.equal(replicaAddress, address.replace(/\d+$/, `${HOST_PORTS.replica}`));
     const found = {
       pods: await count(KINDS.pod),
       claims: await count(KINDS.persistentVolumeClaim),
-      proxies: (await broker.store()).proxies.size,
+      proxies: proxies.size,
       budgets: await count(KINDS.podDisruptionBudget),
     };
     assert.deepEqual(found, {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { VALKEY_IMAGE } from '@undermoon/cluster-meta';
 import { UNDERMOON } from '@undermoon/operator-core';
 import { RawClient, until } from '@undermoon/testkit';
 import { z } from 'zod';
@@ -168,7 +169,7 @@ export const PLANNED: readonly Scenario[] = [
     run: async (scene) => {
       const sidecar = {
         name: 'exporter',
-        image: 'docker.io/valkey/valkey:8',
+        image: VALKEY_IMAGE,
         command: ['sh', '-c', 'trap exit TERM; sleep infinity & wait'],
         readinessProbe: { tcpSocket: { port: 1 } },
       };

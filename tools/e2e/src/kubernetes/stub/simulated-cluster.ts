@@ -39,6 +39,7 @@ export class SimulatedCluster {
         fetchEpoch: async () => this.#broker.state().globalEpoch,
         fetchStatus: async (proxy) => getBackendStatuses(this.#broker, proxy),
         fetchRoles: async () => null,
+        checkAcks: () => Promise.resolve(null),
         fetchExistingData: async () => [],
         fetchServers: async () => [],
         fetchMemory: async () => ({ usedBytes: DATA_BYTES, maxBytes: null, isEvicting: false }),

@@ -20,7 +20,7 @@ import { PATIENTLY, type Site } from '../site.ts';
 import { describeMachine, waitForBackup } from './operations.ts';
 
 const PORTS_BY_CERTIFICATE = new Map([
-  [MACHINE_PEM, [6001, 6002, 6003, 6004, 16_001, 7799, 7001, 7002]],
+  [MACHINE_PEM, [6001, 6002, 6003, 6004, 6005, 16_001, 7799, 7001, 7002]],
   [ETCD_PEM, [2379, 2380]],
 ]);
 const ETCD_CA = '/etc/undermoon/control/etcd-ca.crt';

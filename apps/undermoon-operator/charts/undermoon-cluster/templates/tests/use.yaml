@@ -16,7 +16,7 @@ spec:
   {{- end }}
   containers:
     - name: use
-      image: {{ .Values.cluster.redisImage | default "docker.io/valkey/valkey:8" }}
+      image: {{ .Values.cluster.redisImage | default "docker.io/valkey/valkey:9.1" }}
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true

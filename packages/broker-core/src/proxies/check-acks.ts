@@ -1,0 +1,14 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getReplyText } from '@undermoon/resp';
+import { type ProxyAccess, sendProxyCommand } from './proxy-command.ts';
+
+/** Asks a proxy why it could not wait for the replicas of these servers. Resolves to `null` if no reason is known. */
+export async function checkAcks(
+  proxy: NodeAddress,
+  servers: readonly NodeAddress[],
+  access: ProxyAccess,
+): Promise<string | null> {
+  const reply = await sendProxyCommand(proxy, ['UMCTL', 'CHECKACKS', ...servers], access);
+  if (reply.ok) return getReplyText(reply.value) || null;
+  return reply.message === 'Invalid sub command' ? `proxy ${proxy} runs undermoon 0.6` : null;
+}

@@ -1,0 +1,55 @@
+import type { StoredCluster } from '@undermoon/broker-api';
+import { listPlacedServers } from '../core/placement/occupied-servers.ts';
+import type { StoreError, StoreStep } from '../core/state/command.ts';
+import type { StoreState } from '../core/state/model.ts';
+import { mapInBatches } from '../proxies/proxy-command.ts';
+import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
+import { checkMigrationSupport } from './migration-support.ts';
+
+const REQUESTS = new Set(['cluster-created', 'config-changed', 'shape-requested', 'nodes-added']);
+
+/** Rejects a step that the cluster's proxies or servers do not support. Returns `null` at once if it needs no check. */
+export function checkSupport(
+  before: StoreState,
+  step: StoreStep,
+  gateway: ProxyGateway,
+): Promise<StoreError | null> | null {
+  const migration = checkMigrationSupport(before, step, gateway);
+  const durability = checkDurabilitySupport(before, step, gateway);
+  if (migration === null) return durability;
+  return migration.then((error) => error ?? durability);
+}
+
+/**
+ * Rejects a request after which writes would wait for replicas on a server that cannot do that. A proxy or server that
+ * does not reply is no reason to reject it, because a cluster may be created before its hosts have started.
+ * @returns `null` at once if the step adds no such wait.
+ */
+function checkDurabilitySupport(
+  before: StoreState,
+  { state, events }: StoreStep,
+  { checkAcks }: ProxyGateway,
+): Promise<StoreError | null> | null {
+  const event = events.find(({ kind }) => REQUESTS.has(kind));
+  const cluster = event && 'name' in event ? state.clusters.get(event.name) : undefined;
+  if (cluster === undefined) return null;
+  const added = new Set(listWaitingServers(cluster));
+  for (const server of listWaitingServers(before.clusters.get(cluster.name))) added.delete(server);
+  if (added.size === 0) return null;
+  const hosts = [...state.proxies.values()].flatMap(({ proxyAddress: proxy, nodeAddresses }) => {
+    const servers = nodeAddresses.filter((server) => added.has(server));
+    return servers.length === 0 || state.failedProxies.has(proxy) ? [] : { proxy, servers };
+  });
+  return mapInBatches(hosts, ({ proxy, servers }) => checkAcks(proxy, servers)).then((reasons) => {
+    const reason = reasons.find((each) => each !== null);
+    if (reason === undefined) return null;
+    const message = `cluster ${cluster.name} cannot have the durability ${cluster.config.durability}: ${reason}. Upgrade or reconfigure it, or set the option "durability" to "async"`;
+    return { ok: false, code: 'DURABILITY_UNSUPPORTED', message, field: 'durability' };
+  });
+}
+
+/** Lists the servers that wait for replicas whenever they are masters. */
+function listWaitingServers(cluster: StoredCluster | undefined): string[] {
+  const waits = cluster && cluster.replicas > 0 && cluster.config.durability !== 'async';
+  return waits ? listPlacedServers(cluster) : [];
+}

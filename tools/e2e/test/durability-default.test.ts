@@ -1,0 +1,70 @@
+import { planSettings } from '@undermoon/admin';
+import { createBroker } from '@undermoon/broker-core';
+import { createProxyServer } from '@undermoon/proxy-core';
+import { startRedis } from '@undermoon/testkit';
+import { expect, onTestFinished, test } from 'vitest';
+
+/** Starts a broker, and two hosts with two servers each. No coordinator has told the proxies about their servers. */
+async function startSite(args: readonly string[] = []) {
+  const address = '127.0.0.1:0';
+  const broker = await createBroker({ address }).listen();
+  onTestFinished(() => broker.close({ drainTimeoutMs: 0 }));
+  for (const host of ['a', 'b']) {
+    const servers = await Promise.all([startRedis({ args }), startRedis({ args })]);
+    const proxy = await createProxyServer({ address }).listen();
+    onTestFinished(async () => {
+      proxy.destroy();
+      await Promise.all(servers.map((server) => server.stop()));
+    });
+    const nodes = servers.map((server) => server.address);
+    await broker.client.addProxy({ host, proxyAddress: proxy.address, nodes });
+  }
+  return broker;
+}
+
+test('only a request by node count is async by default, and a reset gives replicated', async () => {
+  const { client } = await startSite();
+  const fetchDurability = async () => (await client.cluster('demo'))?.config.durability;
+  for (const [options, durability] of [
+    [{ shards: 1 }, 'replicated'],
+    [{ shards: 1, replicas: 0 }, 'replicated'],
+    [{ shards: 1, durability: 'async' }, 'async'],
+    [{ nodeNumber: 4, durability: 'replicated' }, 'replicated'],
+  ] as const) {
+    await client.createCluster('demo', options);
+    expect(await fetchDurability()).toBe(durability);
+    await client.deleteCluster('demo');
+  }
+  const misspelled = { shards: 1, durabilty: 'replicated_strict' };
+  await expect(client.createCluster('demo', misspelled)).rejects.toThrow('mean "durability"');
+  // @ts-expect-error -- JavaScript allows a third argument.
+  await expect(client.createCluster('demo', { shards: 1 }, {})).rejects.toThrow('one options');
+
+  await client.createCluster('demo', { nodeNumber: 4 });
+  await client.changeShape('demo', { layout: 'shards' });
+  expect(await fetchDurability()).toBe('async');
+  const { config } = (await client.cluster('demo'))!;
+  expect(planSettings(config, { durability: null }).changes).toMatchObject([{ to: 'replicated' }]);
+});
+
+test.each([
+  ['SWAPDB', ['--rename-command', 'SWAPDB', 'other']],
+  ['WAIT', ['--user', 'default', 'on', 'nopass', '~*', '&*', '+@all', '-wait']],
+])('no request makes a server without %s wait for replicas', async (command, args) => {
+  const { client } = await startSite(args);
+  const error = {
+    code: 'DURABILITY_UNSUPPORTED',
+    field: 'durability',
+    explanation: expect.stringMatching(`${command}.*"durability" to "async"`) as string,
+  };
+  const preview = client.previewChange({ kind: 'createCluster', name: 'demo', shards: 1 });
+  await expect(preview).rejects.toMatchObject(error);
+  await expect(client.createCluster('demo', { shards: 1 })).rejects.toMatchObject(error);
+
+  await client.createCluster('demo', { shards: 1, replicas: 0 });
+  await expect(client.changeShape('demo', { replicas: 1 })).rejects.toMatchObject(error);
+  await client.changeClusterConfig('demo', [['durability', 'async']]);
+  await client.changeShape('demo', { replicas: 1 });
+  const raise = client.changeClusterConfig('demo', [['durability', 'replicated']]);
+  await expect(raise).rejects.toMatchObject(error);
+});
