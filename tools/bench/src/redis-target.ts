@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { deriveRedisSettings, formatRedisFlags } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
 import { findEngine, freePort, startRedisCluster } from '@undermoon/testkit';
 import { pinProcess } from './machine.ts';
@@ -26,7 +27,13 @@ export interface RedisPlan {
   readonly args?: readonly string[];
 }
 
-const SETTINGS = ['--maxclients', '20000', '--tcp-backlog', '1024', '--save', ''];
+const SETTINGS = [
+  '--maxclients',
+  '20000',
+  '--tcp-backlog',
+  '1024',
+  ...formatRedisFlags(deriveRedisSettings({ isPersistent: false })),
+];
 
 export async function startRedisInstance(plan: RedisPlan): Promise<RedisInstance> {
   const port = await freePort();
@@ -67,10 +74,9 @@ export async function startClusterInstances(
 ): Promise<RedisInstance[]> {
   const getFirstSlot = (index: number): number => Math.round((index * SLOT_COUNT) / count);
   const slots = Array.from({ length: count }, (_, i) => [getFirstSlot(i), getFirstSlot(i + 1) - 1]);
-  const args = [...SETTINGS, '--repl-diskless-sync-delay', '0'];
   const { nodes } = await startRedisCluster({
     slots,
-    args,
+    args: SETTINGS,
     hasReplicas: plan.hasReplicas ?? false,
   });
   for (const { pid, port } of nodes) {

@@ -108,7 +108,7 @@ async function* measure({ only, rounds, megabytes }: BackupCommand): AsyncGenera
 function startCluster(): Promise<LocalCluster> {
   // The backlog holds the writes of a sample without an archiver, so the next archiver needs no snapshot.
   const settings = { redis: { 'repl-backlog-size': '128mb' } };
-  return startIdleCluster({ preset: 'test', spareProxies: 0, standalonePorts: true, settings });
+  return startIdleCluster({ preset: 'test', spareProxies: 0, settings });
 }
 
 async function measureSnapshot({ cli, cluster }: Testbed): Promise<Figure[]> {

@@ -49,7 +49,6 @@ export async function measureFault(
   kind: FaultKind,
   slot: number,
 ): Promise<Sample> {
-  await subject.setDurability(kind === 'replica-lost' ? 'replicated' : 'async');
   const clients = new Clients({
     nodes: subject.nodes,
     slots: [slot],
@@ -77,7 +76,6 @@ export async function measureFault(
 
 /** Measures what ioredis experiences during a planned switchover. */
 export async function measurePlanned(subject: FailoverSubject, slot: number): Promise<Sample> {
-  await subject.setDurability('async');
   const client = await openIoredis({ nodes: subject.nodes, protocol: 2 });
   const since = performance.now();
   const probe = startWriteProbe(client, 'planned', WRITE_PAUSE_MS);
@@ -88,13 +86,12 @@ export async function measurePlanned(subject: FailoverSubject, slot: number): Pr
   return { ms: probe.getMaxLatencyMs(since), errors: probe.getErrors(since).length };
 }
 
-/** Writes with `replicated` durability while a disturbance lasts, and checks the data afterwards. */
+/** Writes while a disturbance lasts, and checks the data afterwards. */
 export async function measureEndurance(
   subject: FailoverSubject,
   minutes: number,
   disturb: () => Promise<Heal>,
 ): Promise<Endurance> {
-  await subject.setDurability('replicated');
   const clients = new Clients({
     nodes: subject.nodes,
     writePauseMs: 200,

@@ -58,7 +58,6 @@ export async function startRedisSubject(
     members: shards.flatMap(({ nodes }) => nodes),
     locate: (key) => locate(shards, key),
     untilHealthy,
-    setDurability: () => Promise.resolve(),
     async prepareFault(kind, key) {
       const [master, replica] = await locate(shards, key);
       if (kind === 'host-frozen') return () => master.server.freeze();

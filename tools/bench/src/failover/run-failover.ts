@@ -42,27 +42,35 @@ interface Candidate {
   readonly start: (network: Network, prefix: string) => Promise<FailoverSubject>;
 }
 
+const LIMITS_MS = {
+  'host-killed': 1500,
+  'host-frozen': 7000,
+  'host-partitioned': 7000,
+  'redis-killed': 1500,
+  planned: Infinity,
+};
+
 const CANDIDATES: readonly Candidate[] = [
   {
     name: 'undermoon',
     title: 'undermoon',
     clusters: 1,
-    limitsMs: {
-      'host-killed': 1500,
-      'host-frozen': 7000,
-      'host-partitioned': 7000,
-      'redis-killed': 1500,
-      'replica-lost': 7000,
-      planned: Infinity,
-    },
+    limitsMs: { ...LIMITS_MS, 'replica-lost': 7000 },
     start: startUndermoon,
+  },
+  {
+    name: 'undermoon-async',
+    title: 'undermoon with `async`',
+    clusters: 1,
+    limitsMs: LIMITS_MS,
+    start: (network, prefix) => startUndermoon(network, prefix, { durability: 'async' }),
   },
   {
     name: 'undermoon-leader',
     title: 'undermoon, host of the leading broker',
     clusters: 1,
     limitsMs: { 'host-killed': 4000, 'host-frozen': 10_000, 'host-partitioned': 10_000 },
-    start: (network, prefix) => startUndermoon(network, prefix, true),
+    start: (network, prefix) => startUndermoon(network, prefix, { hasEtcd: true }),
   },
   // The first equals `failure_timeout_ms`, and the second is the default of Redis.
   ...[5000, 15_000].map((timeoutMs): Candidate => ({
@@ -77,14 +85,14 @@ const CANDIDATES: readonly Candidate[] = [
   })),
 ];
 
-const DEFAULT_SUBJECTS = new Set(['undermoon', 'redis-5000']);
+const DEFAULT_SUBJECTS = new Set(['undermoon', 'undermoon-async', 'redis-5000']);
 
 const TITLES: Readonly<Record<Row, string>> = {
   'host-killed': 'host killed',
   'host-frozen': 'host frozen',
   'host-partitioned': 'host partitioned',
   'redis-killed': 'Redis killed',
-  'replica-lost': "replica's host lost, with `replicated`",
+  'replica-lost': "replica's host lost",
   planned: 'planned switchover, slowest write',
 };
 
@@ -212,7 +220,8 @@ function findMissedGoals({ name, samples, overload, controlPlaneDown }: SubjectR
     return ms > limitMs ? [`${name}, ${row}: ${formatMs(ms)}, goal ${formatMs(limitMs)}`] : [];
   });
   if (countErrors(samples.planned ?? []) > 0) missed.push('planned: commands failed');
-  if (overload !== null && overload.lost > 0) missed.push('overload: writes were lost');
+  if (overload !== null && overload.lost > 0 && name !== 'undermoon-async')
+    missed.push('overload: writes were lost');
   if (controlPlaneDown !== null && controlPlaneDown.lost + controlPlaneDown.errors > 0) {
     missed.push('control-plane-down: writes failed or were lost');
   }

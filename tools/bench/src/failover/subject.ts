@@ -18,8 +18,6 @@ export type Inject = () => Heal | Promise<Heal>;
 export interface FailoverSubject {
   /** The addresses that clients connect to. */
   readonly nodes: readonly string[];
-  /** Selects whether writes wait for the replica. Redis Cluster has no such mode and ignores it. */
-  setDurability(durability: 'async' | 'replicated'): Promise<void>;
   /** Looks up the master and the replica of a key, so that the lookup is not part of a measurement. */
   prepareFault(kind: FaultKind, key: string): Promise<Inject>;
   /** Waits until every master is ready to fail over again. */

@@ -1,4 +1,5 @@
 import { balanceMasters, drainProxy, undrainProxy } from '@undermoon/admin';
+import { CLUSTER_DEFAULTS, type Durability } from '@undermoon/cluster-meta';
 import { ChaosCluster } from '@undermoon/e2e/chaos/chaos-cluster';
 import { crashAll, freezeAll } from '@undermoon/e2e/chaos/data-host';
 import type { Network } from '@undermoon/e2e/chaos/network';
@@ -15,13 +16,15 @@ const READY_MS = 120_000;
 export async function startUndermoon(
   network: Network,
   prefix: string,
-  hasEtcd = false,
+  {
+    hasEtcd = false,
+    durability = CLUSTER_DEFAULTS.durability,
+  }: { hasEtcd?: boolean; durability?: Durability } = {},
 ): Promise<FailoverSubject> {
-  let currentDurability = 'async';
   const cluster = new ChaosCluster(network, {
     ...(hasEtcd ? createShards(3, 0) : createShards(2, 1)),
     hasEtcd,
-    durability: currentDurability,
+    durability,
     prefix,
   });
   await cluster.start();
@@ -36,12 +39,6 @@ export async function startUndermoon(
   return {
     nodes: cluster.proxyAddresses,
     untilHealthy,
-    async setDurability(durability) {
-      if (durability === currentDurability) return;
-      await cluster.configure({ durability });
-      currentDurability = durability;
-      await cluster.repair(READY_MS);
-    },
     async prepareFault(kind, key) {
       const {
         master,

@@ -187,7 +187,6 @@ async function startValkeyCluster(): Promise<Installation> {
       [0, 8191],
       [8192, 16_383],
     ],
-    args: ['--repl-diskless-sync-delay', '0'],
     hasReplicas: true,
   });
   return {

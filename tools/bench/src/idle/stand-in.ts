@@ -137,6 +137,8 @@ export class StandIn {
         this.#slots = routing.value.local;
         return writer.simple('OK');
       }
+      case 'CHECKACKS':
+        return writer.bulk('');
       default:
         return writer.error('Invalid sub command');
     }

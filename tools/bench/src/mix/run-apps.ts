@@ -26,10 +26,15 @@ export async function runApps(command: MixCommand): Promise<number> {
   const selected = selectByName(APPLICATIONS, command.only);
   await using testbed = new Testbed(command);
   const server = await testbed.startServer(testbed.cores.proxy);
-  const cluster = await testbed.startUndermoonCluster(testbed.cores.proxy);
+  const clusters = [
+    await testbed.startUndermoonCluster(testbed.cores.proxy),
+    await testbed.startUndermoonCluster(testbed.cores.proxy, 'async'),
+  ];
   const subjects = [
     testbed.createSubject(server.port, [server.process.pid]),
-    testbed.createSubject(cluster.standalonePort, [...cluster.proxyPids, ...cluster.serverPids]),
+    ...clusters.map(({ standalonePort, proxyPids, serverPids }) =>
+      testbed.createSubject(standalonePort, [...proxyPids, ...serverPids]),
+    ),
   ];
   pinProcess(process.pid, testbed.cores.rest);
   const rows: string[][] = [];
@@ -37,13 +42,24 @@ export async function runApps(command: MixCommand): Promise<number> {
     process.stderr.write(`${app.name}\n`);
     const series = await measureApp(app, subjects, command);
     for (const { key, title, digits } of FIGURES) {
-      const [plain = [], undermoon = []] = selectFigure(series, key);
-      const medians = [plain, undermoon].map((values) => median(values).toFixed(digits));
-      rows.push([app.title, title, ...medians, computeRatio(undermoon, plain).toFixed(2)]);
+      const [plain = [], ...modes] = selectFigure(series, key);
+      const cells = modes.flatMap((own) => [
+        median(own).toFixed(digits),
+        computeRatio(own, plain).toFixed(2),
+      ]);
+      rows.push([app.title, title, median(plain).toFixed(digits), ...cells]);
     }
   }
   const title = 'Applications on one server, and on a cluster of four masters and four replicas';
-  const head = ['operation', 'figure', 'one server', 'standalone port', 'ratio'];
+  const head = [
+    'operation',
+    'figure',
+    'one server',
+    'standalone port',
+    'ratio',
+    'with `async`',
+    'ratio',
+  ];
   testbed.print([{ title, head, rows }], ['bullmq', 'ioredis'].map(describePackage));
   return 0;
 }

@@ -17,14 +17,17 @@ export async function runMix(command: MixCommand): Promise<number> {
   const note = (text: string): void => void process.stderr.write(`${text}\n`);
   const program = ensureProgram(NUTCRACKER, path.join(REPOSITORY, '.tools'), note);
   await using testbed = new Testbed(command);
-  const cluster = await testbed.startUndermoonCluster(testbed.cores.rest);
+  const clusters = [
+    await testbed.startUndermoonCluster(testbed.cores.rest),
+    await testbed.startUndermoonCluster(testbed.cores.rest, 'async'),
+  ];
   const own = [
     await startUpstream(testbed),
-    testbed.createSubject(cluster.standalonePort, cluster.proxyPids),
+    ...clusters.map((cluster) => testbed.createSubject(cluster.standalonePort, cluster.proxyPids)),
   ];
   const all = [...own, await startPeer(testbed, program)];
   for (const subject of all) await sendAll(subject, listFillCommands());
-  note('upstream mode, standalone port, nutcracker');
+  note('upstream mode, standalone port, the same with async, nutcracker');
   const goals = new GoalChecker();
   const rows: string[][] = [];
   for (const row of selected) {
@@ -32,10 +35,10 @@ export async function runMix(command: MixCommand): Promise<number> {
     const subjects = row.part.command[0] === 'MULTI' ? own : all;
     await checkRow(row, subjects);
     const { cpuUs } = await measureRow(row, subjects, command);
-    const [upstream = [], standalone = [], nutcracker = []] = cpuUs;
+    const [upstream = [], standalone = [], withAsync = [], nutcracker = []] = cpuUs;
     rows.push([
       row.title,
-      ...[nutcracker, upstream, standalone].map(formatMedian),
+      ...[nutcracker, upstream, standalone, withAsync].map(formatMedian),
       goals.check(computeRatio(upstream, nutcracker), row.upstreamGoal),
       row.upstreamGoal?.toFixed(2) ?? '',
       goals.check(computeRatio(standalone, upstream), row.standaloneGoal),
@@ -43,7 +46,7 @@ export async function runMix(command: MixCommand): Promise<number> {
     ]);
   }
   const title = 'Proxy CPU time per request in µs, with four shards and 50 clients';
-  const costs = ['nutcracker', 'upstream mode', 'standalone port, all proxies'];
+  const costs = ['nutcracker', 'upstream mode', 'standalone port, all proxies', 'with `async`'];
   const head = [
     'workload',
     ...costs,

@@ -32,10 +32,15 @@ export async function runTotal(command: MixCommand): Promise<number> {
   const cores = testbed.cores.proxy;
   const nodes = await testbed.startValkeyCluster({ cores, hasReplicas: true });
   const nodePids = nodes.map((node) => node.process.pid);
-  const { clusterPort, proxyPids, serverPids } = await testbed.startUndermoonCluster(cores);
+  const clusters = [
+    await testbed.startUndermoonCluster(cores),
+    await testbed.startUndermoonCluster(cores, 'async'),
+  ];
   const subjects = [
     testbed.createSubject(nodes[0]?.port ?? 0, nodePids),
-    testbed.createSubject(clusterPort, [...proxyPids, ...serverPids]),
+    ...clusters.map(({ clusterPort, proxyPids, serverPids }) =>
+      testbed.createSubject(clusterPort, [...proxyPids, ...serverPids]),
+    ),
   ].map((subject) => ({ ...subject, isCluster: true }));
   const pairs = Array.from({ length: KEYS_PER_SLOT }, (_, i) => [
     PREFIX + formatKeyIndex(i),
@@ -45,15 +50,22 @@ export async function runTotal(command: MixCommand): Promise<number> {
   for (const subject of subjects) await flood([fill], FILL_REQUESTS, subject);
   const rows: string[][] = [];
   for (const row of selected) {
-    const [valkey = [], undermoon = []] = (await measureRow(row, subjects, command)).cpuUs;
-    const ratio = computeRatio(undermoon, valkey).toFixed(2);
-    rows.push([row.title, formatMedian(valkey), formatMedian(undermoon), ratio]);
+    const [valkey = [], ...modes] = (await measureRow(row, subjects, command)).cpuUs;
+    const cells = modes.flatMap((own) => [formatMedian(own), computeRatio(own, valkey).toFixed(2)]);
+    rows.push([row.title, formatMedian(valkey), ...cells]);
   }
   testbed.print([
     {
       title:
         'Server-side CPU time per request in µs, with four masters, four replicas and 50 clients',
-      head: ['workload', 'Valkey Cluster', 'undermoon, proxies and servers', 'ratio'],
+      head: [
+        'workload',
+        'Valkey Cluster',
+        'undermoon, proxies and servers',
+        'ratio',
+        'with `async`',
+        'ratio',
+      ],
       rows,
     },
   ]);

@@ -68,8 +68,8 @@ export class Testbed implements AsyncDisposable {
     return nodes.map((node) => this.track(node));
   }
 
-  /** Starts an undermoon cluster with one proxy and one replica per shard. */
-  async startUndermoonCluster(serverCores: string): Promise<Cluster> {
+  /** Starts an undermoon cluster with one proxy and one replica per shard, by default `replicated`. */
+  async startUndermoonCluster(serverCores: string, durability?: 'async'): Promise<Cluster> {
     if (this.#command.isBuilt) {
       for (const app of ['undermoon-broker', 'undermoon-coordinator']) buildApp(REPOSITORY, app);
     }
@@ -77,8 +77,8 @@ export class Testbed implements AsyncDisposable {
       await startIdleCluster({
         preset: 'production',
         shards: MIX_SHARDS,
+        durability,
         spareProxies: 0,
-        standalonePorts: true,
       }),
     );
     const proxyPids = proxies.map(({ pid }) => pid);

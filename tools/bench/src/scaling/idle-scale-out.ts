@@ -38,6 +38,7 @@ interface ScaleOut {
 /** The same scale-out without clients, by undermoon and by Valkey's atomic slot migration. */
 export interface IdleRound {
   readonly undermoon: ScaleOut;
+  readonly undermoonAsync: ScaleOut;
   readonly valkey: ScaleOut;
 }
 
@@ -47,16 +48,21 @@ const READY_MS = 120_000;
 const SETTLE_MS = 3000;
 const HALF = 8192;
 
-/** Runs both scale-outs on the Valkey binary `engine`. */
+/** Runs the scale-outs on the Valkey binary `engine`. */
 export async function measureIdleRound(engine: string, keysPerSlot: number): Promise<IdleRound> {
   return {
     undermoon: await measureUndermoon(engine, keysPerSlot),
+    undermoonAsync: await measureUndermoon(engine, keysPerSlot, 'async'),
     valkey: await measureValkey(engine, keysPerSlot),
   };
 }
 
-async function measureUndermoon(engine: string, keysPerSlot: number): Promise<ScaleOut> {
-  await using cluster = await startIdleCluster({ preset: 'production', engine });
+async function measureUndermoon(
+  engine: string,
+  keysPerSlot: number,
+  durability?: 'async',
+): Promise<ScaleOut> {
+  await using cluster = await startIdleCluster({ preset: 'production', engine, durability });
   const { brokerUrl, name, proxies } = cluster;
   const cli = appFile(REPOSITORY, 'undermoon');
   const run = (...args: string[]): Promise<unknown> =>
@@ -181,14 +187,14 @@ export function findMissedIdleGoals(rounds: readonly IdleRound[]): string[] {
 export function buildIdleSection(rounds: readonly IdleRound[]): Section {
   const buildRow = (title: string, pick: (run: ScaleOut) => number | undefined): string[] => [
     title,
-    ...(['undermoon', 'valkey'] as const).map((subject) => {
+    ...(['undermoon', 'undermoonAsync', 'valkey'] as const).map((subject) => {
       const values = rounds.flatMap((round) => pick(round[subject]) ?? []);
       return values.length === 0 ? '' : median(values).toFixed(2);
     }),
   ];
   return {
     title: 'CPU seconds per process while an idle cluster doubles in size',
-    head: ['', 'undermoon', "Valkey's atomic slot migration"],
+    head: ['', 'undermoon', 'with `async`', "Valkey's atomic slot migration"],
     rows: [
       ...ROLES.map((role) => buildRow(role, ({ cpuSeconds }) => cpuSeconds[role])),
       buildRow('all processes together', ({ totalCpuSeconds }) => totalCpuSeconds),

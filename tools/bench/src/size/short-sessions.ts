@@ -61,7 +61,7 @@ export async function runShortSessions(minutes: number): Promise<TrialResult> {
 async function runSession({ proxies }: LocalCluster, id: number): Promise<void> {
   const { address, standaloneAddress } = requireDefined(proxies[id % proxies.length]);
   const isClusterPort = id % 3 === 0;
-  await using client = await RawClient.connect(isClusterPort ? address : (standaloneAddress ?? ''));
+  await using client = await RawClient.connect(isClusterPort ? address : standaloneAddress);
   const key = `prefix${id}:key`;
   const commands = [
     ['HELLO', '3', 'SETNAME', `client${id}`],

@@ -173,6 +173,7 @@ export async function startValkey(
   const servers = cluster.members.map(({ server }) => server);
   return {
     ...cluster,
+    setDurability: () => Promise.resolve(),
     name,
     standaloneNodes: [],
     async stall(stall) {
