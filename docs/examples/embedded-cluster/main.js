@@ -16,7 +16,7 @@ for (const host of ['a', 'b', 'c']) {
   await broker.client.addProxy({ host, proxyAddress: proxy.address, nodes: [redis.address] });
   hosts.push({ redis, proxy, client: new RedisControlClient({ address: proxy.address }) });
 }
-await broker.client.createCluster('demo', { shards: 1, replicas: 1 }, { durability: 'replicated' });
+await broker.client.createCluster('demo', { shards: 1, replicas: 1 });
 await broker.waitUntilReady('demo');
 
 function findHost(key) {

@@ -37,7 +37,7 @@ test('calls the webhook on a failover, and keeps the new roles across a restart'
   const { app, client } = await start();
   await client.addProxy({ proxyAddress: '127.0.0.1:1', nodes: ['a:7001', 'a:7002'], host: 'a' });
   await client.addProxy({ proxyAddress: '127.0.0.1:2', nodes: ['b:7001', 'b:7002'], host: 'b' });
-  await client.createCluster('demo', 4);
+  await client.createCluster('demo', { nodeNumber: 4 });
 
   // The broker cannot check the replica, so it promotes it only when forced.
   const node = 'a:7001';
