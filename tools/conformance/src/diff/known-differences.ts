@@ -33,6 +33,17 @@ const NOSCRIPT_WORDING: KnownDifference = {
   example: [LOGIN, ['EVALSHA', '0'.repeat(40), '1', 'b']],
 };
 
+const SCRIPT_DIGEST: KnownDifference = {
+  name: 'the digest in the error of a guarded script',
+  reason: LIKE_REDIS_7,
+  servers: ['valkey'],
+  request: /eval/i,
+  ours: / script: [\da-f]{40}, on @user_script/,
+  theirs: / script: on @user_script/,
+  ignored: /(?<= script: )[\da-f]{40}, /g,
+  example: [['EVAL', "return redis.call('NOSUCHCOMMAND', KEYS[1])", '1', 'a']],
+};
+
 /** Differences that apply to both ports. */
 const COMMON_DIFFERENCES: readonly KnownDifference[] = [
   {
@@ -43,6 +54,15 @@ const COMMON_DIFFERENCES: readonly KnownDifference[] = [
     ours: /^-ERR unknown command '.*', with args beginning with: \r\n$/,
     theirs: /^-ERR unknown command '.*'\r\n$/,
     example: [['nosuch']],
+  },
+  {
+    name: 'the name of a vector set command in an arity error',
+    reason: 'The proxy names every command in lower case.',
+    servers: ['redis8'],
+    request: /./,
+    ours: /^-ERR wrong number of arguments for 'v[a-z]+'/,
+    theirs: /^-ERR wrong number of arguments for 'V[A-Z]+'/,
+    example: [['VCARD']],
   },
   {
     name: 'the flags of a user',
@@ -231,16 +251,7 @@ const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
     name: 'an unknown script',
     example: [['EVALSHA', '0'.repeat(40), '1', 'b']],
   },
-  {
-    name: 'the digest in the error of a guarded script',
-    reason: LIKE_REDIS_7,
-    servers: ['valkey'],
-    request: /eval/i,
-    ours: / script: [\da-f]{40}, on @user_script/,
-    theirs: / script: on @user_script/,
-    ignored: /(?<= script: )[\da-f]{40}, /g,
-    example: [['EVAL', "return redis.call('NOSUCHCOMMAND', KEYS[1])", '1', 'a']],
-  },
+  SCRIPT_DIGEST,
 ];
 
 const DENIAL_WORDING: KnownDifference = {
@@ -268,7 +279,15 @@ const COMPILE_ERROR: KnownDifference = {
 
 const USER_DIFFERENCES: Readonly<Record<User, readonly KnownDifference[]>> = {
   default: [],
-  acl: [DENIAL_WORDING, NOSCRIPT_WORDING],
+  acl: [
+    DENIAL_WORDING,
+    NOSCRIPT_WORDING,
+    {
+      ...SCRIPT_DIGEST,
+      name: "the digest in the error of a restricted user's script",
+      example: [LOGIN, ...SCRIPT_DIGEST.example],
+    },
+  ],
   tenant: [
     DENIAL_WORDING,
     NOSCRIPT_WORDING,
