@@ -205,6 +205,8 @@ it('reports evictions when importing into a smaller cache', async () => {
   try {
     await cluster.ping();
     await onAllMasters((node) => node.config('SET', 'maxmemory-policy', 'allkeys-lru'));
+    // The backlog counts towards maxmemory.
+    await onAllMasters((node) => node.config('SET', 'repl-backlog-size', '1mb'));
     await onAllMasters((node) => node.config('SET', 'maxmemory', '6mb'));
     await source.eval(FILL.replace("i, 'PX'", "string.rep('v', 20000), 'PX'"), 0);
     const { code, stdout } = await runImport(`redis://${server.address}`, '--cut-over');
