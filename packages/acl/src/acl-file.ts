@@ -42,11 +42,9 @@ function parseRules(
   const kept: string[] = [];
   for (const text of rules) {
     const rule = text.replaceAll(/^\(|\)$/g, '');
-    if (/^(?:db=|resetdbs$)/i.test(rule))
-      return err('ERR', `database permissions ('${rule}') are not supported; remove this user`);
     const isSkipped = isSafeToSkip(rule) && !applyRules(null, [rule]).ok;
     if (isSkipped) onSkipped(rule);
-    kept.push(isSkipped || /^alldbs$/i.test(rule) ? text.replace(rule, '') : text);
+    kept.push(isSkipped ? text.replace(rule, '') : text);
   }
   return applyRules(null, kept);
 }

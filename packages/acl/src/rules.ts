@@ -201,7 +201,11 @@ function applySelectorRule(selector: Selector, rule: string): string | null {
       selector.allCommands = keyword === 'allcommands' || keyword === '+@all';
       selector.commandRules = [];
       return null;
+    // Valkey lists this for every user, and its lines must be accepted as they are.
+    case 'alldbs':
+      return null;
     default:
+      if (/^(?:db=|resetdbs$)/.test(keyword)) return 'Database permissions are not supported';
       if (/^[~%]/.test(rule)) return addKeyPattern(selector, rule);
       if (rule.startsWith('&')) return addChannelPattern(selector, rule.slice(1));
       if (!/^[+-]/.test(rule)) return SYNTAX;
