@@ -18,17 +18,17 @@ const START_MS = 180_000;
 export interface Shape {
   readonly shards: number;
   readonly replicas: number;
-  readonly durability: string;
+  readonly durability: string | undefined;
 }
 
-/** Returns `undefined` if no flag is given. The others default to one shard, no replica and `async`. */
+/** Returns `undefined` if no flag is given. The others default to one shard, no replica and the default durability. */
 export function parseShape(
   usage: string,
   flags: { readonly [Name in keyof typeof SHAPE_FLAGS]?: string | undefined },
 ): Shape | undefined {
   if ((flags.shards ?? flags.replicas ?? flags.durability) === undefined) return undefined;
-  const { shards = '1', replicas = '0', durability = 'async' } = flags;
-  if (!DURABILITIES.includes(durability))
+  const { shards = '1', replicas = '0', durability } = flags;
+  if (durability !== undefined && !DURABILITIES.includes(durability))
     exitWithUsage(usage, `--durability must be one of ${DURABILITIES.join(', ')}`);
   return {
     shards: numberArgument(usage, 'shards', shards, { isInteger: true, min: 1 }),
@@ -56,7 +56,8 @@ export async function startShapedCluster(
     },
   });
   try {
-    await cluster.brokerClient.changeClusterConfig(cluster.name, [['durability', durability]]);
+    if (durability !== undefined)
+      await cluster.brokerClient.changeClusterConfig(cluster.name, [['durability', durability]]);
     await cluster.waitUntilHealthy({ timeoutMs: START_MS });
     const nodes = (await cluster.brokerClient.cluster(cluster.name))?.nodes ?? [];
     const masters = nodes.filter(({ slots }) => slots.length > 0);

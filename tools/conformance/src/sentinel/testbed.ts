@@ -27,7 +27,6 @@ export async function startHosts(secure: boolean, threads: number): Promise<Loca
     ...WAIT,
   });
   try {
-    await cluster.brokerClient.changeClusterConfig(cluster.name, [['durability', 'replicated']]);
     await cluster.waitUntilHealthy(WAIT);
     return cluster;
   } catch (error) {
