@@ -20,7 +20,6 @@ export async function startHosts(secure: boolean, threads: number): Promise<Loca
     preset: 'production',
     coordinators: 1,
     secure,
-    readerPorts: true,
     engine: findEngine().path,
     settings: {
       proxy: { thread_number: threads, ...(secure && { sentinel_password: SENTINEL_PASSWORD }) },
@@ -28,7 +27,6 @@ export async function startHosts(secure: boolean, threads: number): Promise<Loca
     ...WAIT,
   });
   try {
-    await cluster.brokerClient.changeClusterConfig(cluster.name, [['durability', 'replicated']]);
     await cluster.waitUntilHealthy(WAIT);
     return cluster;
   } catch (error) {
