@@ -73,6 +73,8 @@ it('names the keys that a master has not replicated, and no others, while it is 
     for (let i = 0; !stop.signal.aborted; i++) {
       const [hot, next] = [`hot${i % 50}`, `hot${(i + 1) % 50}`];
       await client.pipeline().del(hot).rpush(next, 'x'.repeat(500)).incr('count').exec();
+      // A proxy sends this whenever it waits for replicas.
+      await client.call('SWAPDB', 0, 0);
     }
   })();
   try {

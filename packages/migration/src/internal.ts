@@ -18,5 +18,5 @@ export { hasSameElements, INTERNAL_KEYS_MAX, JOURNAL_BYTES_MAX } from './move-re
 export { buildRestorePayload, isPortableValue, readRdbFile } from './rdb-file.ts';
 export type { RdbFileItem } from './rdb-file.ts';
 export { MARK_CHANNEL_PREFIX } from './source-tail.ts';
-export { NOOP_WRITE } from './stream-effect.ts';
+export { isNoopWrite, NOOP_WRITE } from './stream-effect.ts';
 export { TAGGED_COMMANDS } from './tagged-commands.ts';

@@ -1,3 +1,4 @@
+import { isNoopWrite } from '@undermoon/migration/internal';
 import type { ReplicatedCommand } from '@undermoon/replication-stream';
 
 const BITS = 2 ** 25;
@@ -14,8 +15,8 @@ export class WrittenKeys {
   isEverything = false;
   readonly #bits = new Uint8Array(BITS / 8);
 
-  add({ kind, bytes, argc, argStart, argEnd }: ReplicatedCommand): void {
-    if (kind !== 'write') return;
+  add({ kind, bytes, start, end, argc, argStart, argEnd }: ReplicatedCommand): void {
+    if (kind !== 'write' || isNoopWrite(bytes, start, end)) return;
     if (argc <= 3 && REPLACES_DATABASE.test(bytes.toString('latin1', argStart[0], argEnd[0])))
       this.isEverything = true;
     for (let i = 1; i < argc; i++) {
