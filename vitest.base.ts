@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { build } from 'esbuild';
 import { defineConfig, type Plugin, type ViteUserConfig } from 'vitest/config';
-import { selectTestServer } from './tools/bootstrap/test-server.mjs';
+import { selectServer } from './tools/bootstrap/select-server.mjs';
 import { isCoverageRun } from './tools/testkit/src/tier-size.ts';
 import { listTestPatterns } from './vitest.tiers.ts';
 
@@ -14,7 +14,7 @@ const conditions = ['@undermoon/source', 'module', 'node', 'development|producti
 const FETCHED_PROGRAMS = path.join(import.meta.dirname, '.tools/bin');
 if (!process.env['PATH']?.includes(FETCHED_PROGRAMS))
   process.env['PATH'] += path.delimiter + FETCHED_PROGRAMS;
-selectTestServer(import.meta.dirname, process.env);
+selectServer(import.meta.dirname, process.env);
 
 const SEED_PROPERTIES = path.join(import.meta.dirname, 'tools/testkit/src/seed-properties.ts');
 

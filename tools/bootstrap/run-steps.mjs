@@ -5,7 +5,7 @@ import { availableParallelism } from 'node:os';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { stripVTControlCharacters } from 'node:util';
-import { findOtherServer } from './test-server.mjs';
+import { findOtherServer } from './select-server.mjs';
 import { getResultFolder, SKIPPED_EXIT_CODE } from './tiers.mjs';
 
 /** @typedef {import('./tiers.mjs').Step} Step */

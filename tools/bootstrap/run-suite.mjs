@@ -9,7 +9,7 @@ import { installMissingPackages } from './debian-packages.mjs';
 import { fetchDebianRoot } from './debian-root.mjs';
 import { fetchDebianServer } from './debian-servers.mjs';
 import { ensureRedisServer } from './redis-server.mjs';
-import { selectTestServer } from './test-server.mjs';
+import { selectServer } from './select-server.mjs';
 import { fetchTool } from './tools.mjs';
 
 /**
@@ -113,7 +113,7 @@ if (suite === undefined) {
   const isRoot = process.getuid?.() === 0;
   const setting = { root, env: process.env, note: console.error, isRoot };
   if (!isHelp && tool !== 'release') ensureRedisServer(setting);
-  if (!isHelp && !suite.needsRedis) selectTestServer(root, process.env);
+  if (!isHelp && !suite.needsRedis) selectServer(root, process.env);
   if (!isHelp) suite.install?.(setting);
   const file = path.join(root, 'tools', tool, 'src', suite.file ?? `${name}/cli.ts`);
   // The suite parses `argv`, and may run it again in a namespace.

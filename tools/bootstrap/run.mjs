@@ -15,7 +15,7 @@ import { listPublicFilters } from './public-packages.mjs';
 import { ensureRedisServer } from './redis-server.mjs';
 import { runInPlace } from './run-child.mjs';
 import { formatResults, runSteps, runTarget } from './run-steps.mjs';
-import { selectTestServer } from './test-server.mjs';
+import { selectServer } from './select-server.mjs';
 import { listCoverageSteps, TIERS } from './tiers.mjs';
 import { fetchTool } from './tools.mjs';
 
@@ -129,7 +129,7 @@ async function runTier(tier, args) {
     ...(args.includes('--campaign') && { UNDERMOON_TEST_CAMPAIGN: '1' }),
     ...(args.includes('--no-cache') && { NX_SKIP_NX_CACHE: 'true' }),
   };
-  const server = selectTestServer(root, env);
+  const server = selectServer(root, env);
   note(`testing on ${server ?? 'the server in PATH, because the bundled Valkey is not installed'}`);
   const runs = [];
   for (const name of names.length === 0 ? known : names)
@@ -164,9 +164,10 @@ function execSource(env, argv) {
 
 /** @param {NodeJS.ProcessEnv} env @param {string[]} args */
 function start(env, args) {
-  // The fetched server is not in the user's PATH. With the bundled one, `undermoon up` also works without `npm start`.
-  const isFetched = existsSync(path.join(root, '.tools/bin'));
+  // Without a server of their own, users get the bundled one, as from npm. The fetched Redis is only the fallback.
+  const isFetched = env.PATH?.includes(path.join(root, '.tools/bin'));
   buildCommands(env, isFetched ? WITH_BUNDLED_SERVER : undefined);
+  if (isFetched) selectServer(root, env);
   note(`undermoon up ${args.join(' ')}`.trimEnd());
   runInPlace('node', [path.join(root, 'apps/undermoon/dist/cli.js'), 'up', ...args], env);
 }

@@ -17,7 +17,7 @@ import { installNetworkTools } from '../apt.mjs';
 import { fetchFromConda } from '../conda.mjs';
 import { fetchDebianServer } from '../debian-servers.mjs';
 import { ensureRedisServer } from '../redis-server.mjs';
-import { findOtherServer, selectTestServer } from '../test-server.mjs';
+import { findOtherServer, selectServer } from '../select-server.mjs';
 import { fetchTool } from '../tools.mjs';
 
 let root: string;
@@ -52,7 +52,7 @@ describe('the server of the tests', () => {
 
   it('is the bundled Valkey if that runs, unless UNDERMOON_ENGINE names another', () => {
     const select = (env = environment()): string | undefined => {
-      selectTestServer(root, env);
+      selectServer(root, env);
       return env['UNDERMOON_ENGINE'];
     };
     const folder = `node_modules/@undermoon/valkey-${process.platform}-${process.arch}`;

@@ -1,4 +1,4 @@
-// Chooses the Redis or Valkey server that the tests run on.
+// Chooses the Redis or Valkey server for the tests and for `npm start`.
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { isExecutable } from './apt.mjs';
@@ -9,9 +9,9 @@ import { SERVER_NAMES } from './redis-server.mjs';
  * server if it can, and the tiers beyond `npm test` also fetch the same version from conda-forge.
  *
  * @param {string} root @param {NodeJS.ProcessEnv} env Modified in place.
- * @returns {string | undefined} The server, or `undefined` if the tests will use the first one in PATH.
+ * @returns {string | undefined} The server, or `undefined` if the first one in PATH will be used.
  */
-export function selectTestServer(root, env) {
+export function selectServer(root, env) {
   const bundled = `node_modules/@undermoon/valkey-${process.platform}-${process.arch}`;
   const server =
     env.UNDERMOON_ENGINE ||
