@@ -1,6 +1,5 @@
 import type { NodeMigration } from '@undermoon/admin';
 import {
-  DURABILITIES,
   fetchCluster,
   formatSlots,
   formatSlotsWithMigrations,
@@ -18,7 +17,14 @@ import { runWithBroker, readClusterName, type Call } from './broker-call.ts';
 import { YES_FLAG } from './confirm.ts';
 import { NO_CLUSTERS, printJson, printText } from '../output/print.ts';
 import { DRY_RUN, runAction } from './run-action.ts';
-import { NODES_FLAG, readRecreateFlag, readShapeFlags, RECREATE_FLAG } from './shape-flags.ts';
+import {
+  DURABILITY_FLAG,
+  NODES_FLAG,
+  readDurability,
+  readRecreateFlag,
+  readShapeFlags,
+  RECREATE_FLAG,
+} from './shape-flags.ts';
 
 const KEYS_NOTE = 'and reappear in any new cluster created on the same proxies';
 
@@ -47,11 +53,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     flags: [
       { name: 'shards', value: 'number', doc: 'Number of shards (required)' },
       { name: 'replicas', value: 'number', doc: 'Replicas per shard: 0, 1 or 2 (default: 1)' },
-      {
-        name: 'durability',
-        value: 'mode',
-        doc: 'replicated (default), replicated_strict or async (default with --nodes). The replicated modes acknowledge a write once the replicas have it',
-      },
+      DURABILITY_FLAG,
       RECREATE_FLAG,
       NODES_FLAG,
       DRY_RUN,
@@ -140,12 +142,6 @@ function create(call: Call): Promise<number> {
   const durability = readDurability(invocation);
   const recreateLostShards = readRecreateFlag(invocation, size.replicas);
   return runAction(call, { kind: 'create', cluster, ...size, durability, recreateLostShards });
-}
-
-function readDurability(invocation: Invocation): string | undefined {
-  const value = invocation.text('durability') ?? undefined;
-  if (value === undefined || DURABILITIES.includes(value)) return value;
-  throw usage(`--durability: expected ${DURABILITIES.join(', ')}, got ${JSON.stringify(value)}`);
 }
 
 function deleteCluster(call: Call): Promise<number> {

@@ -1,4 +1,6 @@
 import { REPLICAS_MAX } from '@undermoon/broker-api/internal';
+import { DURABILITIES, type Durability } from '@undermoon/cluster-meta';
+
 import { readInteger, usage, type Flag, type Invocation } from '../command-line.ts';
 
 /** The highest values of the flags. A cluster cannot have more shards than slots. */
@@ -17,6 +19,20 @@ export const RECREATE_FLAG: Flag = {
   name: 'recreate-lost-shards',
   doc: 'For a cache with --replicas 0: recreate the shards of a lost host on free servers, without their data',
 };
+
+export const DURABILITY_FLAG: Flag = {
+  name: 'durability',
+  value: 'mode',
+  doc: 'replicated (default), replicated_strict or async (default with --nodes). The replicated modes acknowledge a write once the replicas have it',
+};
+
+/** Reads `--durability`. */
+export function readDurability(invocation: Invocation): Durability | undefined {
+  const value = invocation.text(DURABILITY_FLAG.name);
+  const mode = DURABILITIES.find((each) => each === value);
+  if (value === null || mode !== undefined) return mode;
+  throw usage(`--durability: expected ${DURABILITIES.join(', ')}, got ${JSON.stringify(value)}`);
+}
 
 /** Reads `--recreate-lost-shards`. */
 export function readRecreateFlag(

@@ -12,7 +12,14 @@ import {
 } from '../command-line.ts';
 import { hasColor, printText } from '../output/print.ts';
 import type { UpRequest } from '../up/run-up.ts';
-import { NODES_FLAG, readRecreateFlag, readShapeFlags, RECREATE_FLAG } from './shape-flags.ts';
+import {
+  DURABILITY_FLAG,
+  NODES_FLAG,
+  readDurability,
+  readRecreateFlag,
+  readShapeFlags,
+  RECREATE_FLAG,
+} from './shape-flags.ts';
 
 const DEFAULTS = {
   shards: 3,
@@ -54,6 +61,7 @@ const UP_COMMAND: Command = {
       value: 'seconds',
       doc: `Time for which a failed server keeps its place before a spare replaces it (default: ${DEFAULTS.replacementDelay}; 0 with --tour)`,
     },
+    { ...DURABILITY_FLAG, isAdvanced: true },
     RECREATE_FLAG,
     NODES_FLAG,
     { name: 'cluster', value: 'name', doc: 'Cluster name (default: demo)' },
@@ -180,6 +188,7 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
   const options = {
     name: invocation.text('cluster') ?? undefined,
     ...(nodes === undefined ? { shards, replicas } : { nodes }),
+    durability: readDurability(invocation),
     recreateLostShards: readRecreateFlag(invocation, replicas),
     spareProxies: hostsPerSpare * spares,
     settings: readSettings(invocation, isTour),
