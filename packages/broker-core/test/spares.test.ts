@@ -73,6 +73,26 @@ test('a failover passes over a spare that cannot load the data', async () => {
   expect(listMembers(running)).toEqual([[proxyAt(2), proxyAt(4)]]);
 });
 
+test.each([
+  ['replicated', 4],
+  ['async', 3],
+] as const)(
+  'with %s, a failover takes spare %i if spare 3 lacks WAIT',
+  async (durability, spare) => {
+    const running = await startBroker({
+      proxyGateway: {
+        fetchServers: async () => createServers('valkey 9.1.0'),
+        checkAcks: async (proxy) => (proxy === proxyAt(3) ? 'it lacks WAIT' : null),
+      },
+    });
+    const { client } = running;
+    await addProxies(client, 4);
+    await client.createCluster(DEMO, { nodeNumber: 4, durability });
+    await client.failover(proxyAt(1), { isForced: true });
+    expect(listMembers(running)).toEqual([[proxyAt(2), proxyAt(spare)]]);
+  },
+);
+
 test('a pending replacement waits until a spare is known to fit', async () => {
   const releases = ['redis 8.8.0', 'redis 8.8.0', 'redis 7.0.15', null];
   const running = await start(releases);
@@ -104,6 +124,7 @@ test('a running proxy is replaced if its promotion ends while the failover is qu
   store.must({ ...failover, statuses: buildStatuses(store.state) });
   const queued = { ...failover, statuses: buildStatuses(store.state) };
   const proxyGateway = {
+    checkAcks: async () => null,
     fetchExistingData: async () => [],
     fetchServers: async () => createServers('redis 7.0.1'),
   };

@@ -1,5 +1,6 @@
 import type { StoredCluster } from '@undermoon/broker-api';
 import { listPlacedServers } from '../core/placement/occupied-servers.ts';
+import { waitsForReplicas } from '../core/placement/proxy-pool.ts';
 import type { StoreError, StoreStep } from '../core/state/command.ts';
 import type { StoreState } from '../core/state/model.ts';
 import { mapInBatches } from '../proxies/proxy-command.ts';
@@ -50,6 +51,5 @@ function checkDurabilitySupport(
 
 /** Lists the servers that wait for replicas whenever they are masters. */
 function listWaitingServers(cluster: StoredCluster | undefined): string[] {
-  const waits = cluster && cluster.replicas > 0 && cluster.config.durability !== 'async';
-  return waits ? listPlacedServers(cluster) : [];
+  return cluster && waitsForReplicas(cluster) ? listPlacedServers(cluster) : [];
 }

@@ -4,7 +4,7 @@ import type { Clock } from '@undermoon/runtime';
 import { apply } from '../core/operations/apply.ts';
 import { listReturns } from '../core/operations/drain-ops.ts';
 import { listPlacedServers } from '../core/placement/occupied-servers.ts';
-import { isSpare } from '../core/placement/proxy-pool.ts';
+import { isSpare, waitsForReplicas } from '../core/placement/proxy-pool.ts';
 import type { ServerProfiles } from '../core/state/proxy-status.ts';
 import type { ApplyContext, StoreCommand, StoreStep } from '../core/state/command.ts';
 import { isDown } from '../core/state/failure-reports.ts';
@@ -44,7 +44,7 @@ const NO_SURVEY: Survey = {
 
 interface SurveyOptions {
   readonly clock: Clock;
-  readonly proxyGateway: Pick<ProxyGateway, 'fetchServers' | 'fetchExistingData'>;
+  readonly proxyGateway: Pick<ProxyGateway, 'fetchServers' | 'fetchExistingData' | 'checkAcks'>;
   readonly listImpairedServers?: () => readonly NodeAddress[];
 }
 
@@ -124,6 +124,23 @@ export class SpareSurvey {
     this.#cancelRetry = null;
   }
 
+  async #fetchProfiles(
+    { proxyAddress, nodeAddresses }: StoredProxy,
+    needsAckCheck: (server: NodeAddress) => boolean,
+  ): ReturnType<ProxyGateway['fetchServers']> {
+    const { fetchServers, checkAcks } = this.#options.proxyGateway;
+    const [profiles, ...reasons] = await Promise.all([
+      fetchServers(proxyAddress, nodeAddresses),
+      ...nodeAddresses.map(async (server) =>
+        needsAckCheck(server) ? checkAcks(proxyAddress, [server]) : null,
+      ),
+    ]);
+    if (profiles === null || profiles === 'legacy') return profiles;
+    return profiles.map(
+      (each, index) => each && { ...each, asyncOnlyReason: reasons[index] ?? undefined },
+    );
+  }
+
   async #fetch(
     state: StoreState,
     proxies: readonly StoredProxy[],
@@ -131,9 +148,10 @@ export class SpareSurvey {
   ): Promise<void> {
     const { clock, proxyGateway } = this.#options;
     const placed = new Set([...state.clusters.values()].flatMap(listPlacedServers));
+    const needsAcks = [...state.clusters.values()].some(waitsForReplicas);
     const [results, found] = await Promise.all([
       mapInBatches(proxies, (proxy) =>
-        proxyGateway.fetchServers(proxy.proxyAddress, proxy.nodeAddresses),
+        this.#fetchProfiles(proxy, (server) => needsAcks && !placed.has(server)),
       ),
       mapInBatches(proxies, ({ proxyAddress, nodeAddresses }) => {
         const free = nodeAddresses.filter((server) => !placed.has(server));

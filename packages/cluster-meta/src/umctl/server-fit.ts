@@ -7,7 +7,10 @@ import type { ServerUsage } from './proxy-report.ts';
 export type ServerProfile = Pick<
   ServerUsage,
   'engine' | 'version' | 'usedBytes' | 'maxBytes' | 'systemBytes'
->;
+> & {
+  /** Why a free server supports only `async` durability. Absent if no reason is known. */
+  readonly asyncOnlyReason?: string | undefined;
+};
 
 /** Valkey was forked from this release of Redis, and cannot load the snapshots of later ones. */
 const FORK_RELEASE = 7002;

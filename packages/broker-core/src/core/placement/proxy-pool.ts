@@ -90,13 +90,18 @@ export function listOtherShards(
     .map(({ servers }) => servers.map(({ host }) => host));
 }
 
+/** Checks whether the masters of a cluster acknowledge a write only once their replicas have it. */
+export function waitsForReplicas({ replicas, config }: StoredCluster): boolean {
+  return replicas > 0 && config.durability !== 'async';
+}
+
 /** The reason that `findPairMisfit` gives while one of the proxies has not reported its servers. */
 export const NOT_CHECKED = 'not checked yet';
 
 /** Says why a server cannot replicate a master, or returns `null` if it can or the proxies are too old to tell. */
 export function findPairMisfit(
   state: StoreState,
-  { config }: StoredCluster,
+  cluster: StoredCluster,
   [replica, master]: readonly [replica: ShardServer, master: ShardServer],
   profiles: ServerProfiles | undefined,
 ): string | null {
@@ -104,8 +109,10 @@ export function findPairMisfit(
   if (!profiles[replica.proxy] || !profiles[master.proxy]) return NOT_CHECKED;
   const [own, other] = [replica, master].map((each) => findProfile(state, each, profiles));
   if (own === null) return 'it is down';
+  if (own?.asyncOnlyReason !== undefined && waitsForReplicas(cluster))
+    return `${own.asyncOnlyReason}, so it needs the durability async`;
   if (!own || !other) return null;
-  return findServerMisfit(own, other, config.redis?.['maxmemory'] !== undefined);
+  return findServerMisfit(own, other, cluster.config.redis?.['maxmemory'] !== undefined);
 }
 
 /** Returns the profile of a server, `null` if it is down, or `undefined` if it is unknown. */
