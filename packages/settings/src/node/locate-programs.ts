@@ -30,7 +30,12 @@ export function locatePrograms(text: string, entryFile: string, env: NodeJS.Proc
 /** Finds the Valkey of a local or global installation, or the server that a clone has fetched. */
 function findIncludedServer(packages: string): string | undefined {
   const bundled = `@undermoon/valkey-${process.platform}-${process.arch}/bin/valkey-server`;
-  const file = [bundled, `undermoon/node_modules/${bundled}`, '../.tools/bin/redis-server']
+  const file = [
+    bundled,
+    `undermoon/node_modules/${bundled}`,
+    `../node_modules/${bundled}`,
+    '../.tools/bin/redis-server',
+  ]
     .map((each) => path.join(packages, each))
     .find((each) => existsSync(each));
   return file && quoteForShell(file);
