@@ -140,7 +140,8 @@ describe('exportBackup', { timeout: 120_000 }, () => {
       4,
     ]);
     expect(await exportBackup({ ...options, force: true, match: 'list' })).toMatchObject({
-      leftOut: [],
+      // An unknown command may have written any key.
+      leftOut: [{ key: null, command: 'NOPE' }],
     });
     const { location, key, engine } = options;
     expect(await verifyBackup({ location, key, engine, replay: true })).toMatchObject({ leftOut });

@@ -109,7 +109,7 @@ test('reports the limits in INFO and CONFIG', async () => {
   const args =
     reply.type === 'array' ? reply.items.map((item) => 'value' in item && String(item.value)) : [];
   expect(args[1]).toBe(
-    'normal 9000000 2000000 2 slave 268435456 67108864 60 pubsub 9000000 2000000 2',
+    'normal 9000000 2000000 2 slave 2147483648 0 0 pubsub 9000000 2000000 2',
   );
   expect(await client.command('CONFIG', 'GET', 'dedicated_connections_max')).toMatchObject({
     items: [{}, { value: Buffer.from('7') }],

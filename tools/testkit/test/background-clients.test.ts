@@ -20,11 +20,12 @@ async function start(
     await clients.stop().catch(() => undefined);
     log.mockRestore();
   });
-  const readStats = async (): Promise<string> => {
-    await admin.command('INFO', 'commandstats');
+  const listClients = async (): Promise<string> => {
+    admin.forgetReceived();
+    await admin.command('CLIENT', 'LIST');
     return admin.receivedBytes.toString();
   };
-  await expect.poll(readStats).toContain('cmdstat_blpop');
+  await expect.poll(listClients).toContain('cmd=blpop');
   return { server, admin, clients };
 }
 
