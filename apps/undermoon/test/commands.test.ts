@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 
 import { startCluster } from '@undermoon/local-cluster';
-import { findEngine, freeClusterPort, RawClient } from '@undermoon/testkit';
+import { buildSlowScript, findEngine, freeClusterPort, RawClient } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 
@@ -50,9 +50,7 @@ describe('a running cluster', () => {
     // Samples expire, so the traffic lasts until the commands have ended.
     await cluster.set(key, 'x'.repeat(100_000));
     const timer = setInterval(() => void cluster.strlen(key).catch(() => 0), 20);
-    const busy = `local start = redis.call('TIME')
-      repeat local now = redis.call('TIME') until (now[1] - start[1]) * 1e6 + now[2] - start[2] > 11000`;
-    await cluster.eval(busy, 1, key);
+    await cluster.eval(buildSlowScript(15), 1, key);
     const [hot, big, slow] = await Promise.all([
       cli('hotkeys', 'demo', '--count', '100'),
       cli('bigkeys', 'demo', '--sample', '60'),

@@ -1,13 +1,10 @@
 import { encodeCommand } from '@undermoon/resp';
-import { RawClient, startRedis, startScriptedPeer } from '@undermoon/testkit';
+import { buildSlowScript, RawClient, startRedis, startScriptedPeer } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { RELAXED_TIMEOUTS, setCluster, SHORT_HOLD, startFixture } from './fixture.ts';
 import { TextClient } from './shards.ts';
 import { HALVES, replyToStrings } from './standalone-fixture.ts';
-
-const SLEEP_SCRIPT =
-  "local t=redis.call('TIME'); local e=t[1]*1000+t[2]/1000+tonumber(ARGV[1]); repeat t=redis.call('TIME') until t[1]*1000+t[2]/1000>e return 'woke'";
 
 test('fails in-flight commands when a server is killed and recovers after its restart', async () => {
   const fixture = await startFixture(['0-16383'], { ...SHORT_HOLD, backendRetryDelayMs: 10 });
@@ -226,10 +223,10 @@ test('pauses the clients of a saturated backend and eventually serves all of the
 test('delays only the commands for the same server while a slow script runs', async () => {
   const fixture = await startFixture(['0-8191', '8192-16383']);
   const client = await fixture.connect();
-  const slow = client.command('EVAL', SLEEP_SCRIPT, '1', 'b', '300');
+  const slow = client.command('EVAL', buildSlowScript(300), '1', 'b');
   const other = await fixture.connect();
   expect(await other.command('SET', 'foo', '1')).toMatchObject({ value: 'OK' });
-  expect(await slow).toMatchObject({ value: Buffer.from('woke') });
+  expect(await slow).toMatchObject({ value: Buffer.from('done') });
   await Promise.all([client.close(), other.close()]);
   await fixture.stop();
 });

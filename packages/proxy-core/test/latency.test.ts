@@ -2,7 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import { systemClock } from '@undermoon/runtime/node';
-import { getEngineKind, RawClient } from '@undermoon/testkit';
+import { buildSlowScript, getEngineKind, RawClient } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
@@ -13,9 +13,7 @@ const ALL_TIMED = { slowerThanUs: 1_000_000_000, sampleRate: 1 };
 const THRESHOLD_MS = 100;
 // Leaves a wide margin on both sides, because a loaded machine stalls occasionally.
 const FAR_THRESHOLD_MS = 300;
-const SLOW_SCRIPT =
-  "local function us() local t = redis.call('TIME') return t[1] * 1000000 + t[2] end " +
-  'local start = us() while us() - start < 500000 do end';
+const SLOW_SCRIPT = buildSlowScript(500);
 
 /** Returns the entries of LATENCY LATEST, keyed by event. */
 async function fetchLatest(client: RawClient): Promise<ReadonlyMap<string, readonly RespValue[]>> {

@@ -1,6 +1,6 @@
 // Minor Redis behaviours that clients and users rely on.
 import { encodeCommand, type RespValue } from '@undermoon/resp';
-import { RawClient } from '@undermoon/testkit';
+import { buildSlowScript, RawClient } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ALL_SLOTS, type Fixture, startFixture } from './fixture.ts';
 import { replyToString, replyToStrings } from './standalone-fixture.ts';
@@ -101,8 +101,7 @@ test('runs read-only functions during CLIENT PAUSE WRITE', async () => {
 test("lists each entry of the servers' slow logs once", async () => {
   const before: RespValue = await client.command('SLOWLOG', 'RESET');
   expect(before).toMatchObject({ value: 'OK' });
-  const script = `local t = redis.call('TIME'); local e = t[1] * 1000 + t[2] / 1000 + 60
-    repeat t = redis.call('TIME') until t[1] * 1000 + t[2] / 1000 > e`;
+  const script = buildSlowScript(60);
   for (const key of ['a', 'b']) await client.command('EVAL', script, '1', key);
   // A loaded machine may add other entries.
   const reply = await client.command('SLOWLOG', 'GET', '-1');

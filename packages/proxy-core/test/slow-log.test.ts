@@ -1,7 +1,7 @@
 // The proxy's slow log and its CONFIG parameters.
 import { encodeCommand } from '@undermoon/resp';
 import type { RespValue } from '@undermoon/resp';
-import { RawClient } from '@undermoon/testkit';
+import { buildSlowScript, RawClient } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
@@ -275,9 +275,7 @@ test.each([
   await using client = await fixture.connect();
   // The first command is always timed.
   await client.command('GET', 'a');
-  const script =
-    "local function now() local t = redis.call('time') return t[1] * 1e6 + t[2] end " +
-    'local from = now() while now() - from < 40000 do end';
+  const script = buildSlowScript(40);
   const slow = (key: string) => ['EVAL', script, '1', key];
   const commands = [['CLIENT', 'SETNAME', 'first'], slow('a'), line.split(' '), slow('b')];
   await client.send(Buffer.concat(commands.map((args) => encodeCommand(args))));

@@ -3,7 +3,7 @@
 import path from 'node:path';
 import { exportBackup } from '@undermoon/backup';
 import { createProxyServer } from '@undermoon/proxy-core';
-import { freePorts, seededRandom, startRedis, until } from '@undermoon/testkit';
+import { buildSlowScript, freePorts, seededRandom, startRedis, until } from '@undermoon/testkit';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { BackupShell, findOffer, type Outcome } from '../src/backup/backup-shell.ts';
 import { Archivers, WAIT } from '../src/backup/backup-testbed.ts';
@@ -26,10 +26,7 @@ import { printedSeed, useCluster } from './use-cluster.ts';
 const AT_FLAG = /--at \S+Z/;
 /** Longer than the five seconds that make a gap. */
 const GAP_MS = 5500;
-/** In the scripts of newer servers, `TIME` stands still until clients get `BUSY`. They have `os.clock` instead. */
-const SLOW_SCRIPT = `local function now() local t = redis.call('TIME') return t[1] + t[2] / 1e6 end
-if rawget(_G, 'os') then now = os.clock end
-local start = now() repeat until now() - start > 0.7 return "done"`;
+const SLOW_SCRIPT = buildSlowScript(700);
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 300_000 });
 const random = seededRandom(printedSeed('backup incidents'));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as wait } from 'node:timers/promises';
 import type { LocalCluster } from '@undermoon/local-cluster';
-import { seededRandom } from '@undermoon/testkit';
+import { buildSlowScript, seededRandom } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 
 /** Gets a fifth of all commands. */
@@ -16,9 +16,7 @@ const KEYS_PER_PREFIX = 10_000;
 const VALUE = 'v'.repeat(600);
 const BATCH_SIZE = 60;
 const BATCH_INTERVAL_MS = 15;
-const SLOW_SCRIPT =
-  "local function now() local t = redis.call('TIME') return t[1] * 1e6 + t[2] end " +
-  'local stop = now() + 80000 while now() < stop do end';
+const SLOW_SCRIPT = buildSlowScript(80);
 
 /** The skewed traffic of an online shop, a few thousand commands per second, until disposed. */
 export class ShopTraffic {
