@@ -108,9 +108,7 @@ test('reports the limits in INFO and CONFIG', async () => {
   const reply = await client.command('CONFIG', 'GET', 'client-output-buffer-limit');
   const args =
     reply.type === 'array' ? reply.items.map((item) => 'value' in item && String(item.value)) : [];
-  expect(args[1]).toBe(
-    'normal 9000000 2000000 2 slave 2147483648 0 0 pubsub 9000000 2000000 2',
-  );
+  expect(args[1]).toBe('normal 9000000 2000000 2 slave 2147483648 0 0 pubsub 9000000 2000000 2');
   expect(await client.command('CONFIG', 'GET', 'dedicated_connections_max')).toMatchObject({
     items: [{}, { value: Buffer.from('7') }],
   });

@@ -10,7 +10,7 @@ import type { ClusterInfo } from '@undermoon/broker-api/client';
 import { formatShape } from '@undermoon/broker-api/internal';
 import { clusterConfigFields, isShardMaster, type NodeMeta } from '@undermoon/cluster-meta';
 
-import { usage, type Command, type Invocation } from '../command-line.ts';
+import { usage, type Command } from '../command-line.ts';
 import { formatTable } from '../output/status-table.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 import { runWithBroker, readClusterName, type Call } from './broker-call.ts';
