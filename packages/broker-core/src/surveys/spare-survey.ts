@@ -129,15 +129,16 @@ export class SpareSurvey {
     needsAckCheck: (server: NodeAddress) => boolean,
   ): ReturnType<ProxyGateway['fetchServers']> {
     const { fetchServers, checkAcks } = this.#options.proxyGateway;
-    const [profiles, ...reasons] = await Promise.all([
+    const checked = nodeAddresses.filter(needsAckCheck);
+    // Each request costs a connection, so one answer stands for all free servers of the proxy.
+    const [profiles, asyncOnlyReason] = await Promise.all([
       fetchServers(proxyAddress, nodeAddresses),
-      ...nodeAddresses.map(async (server) =>
-        needsAckCheck(server) ? checkAcks(proxyAddress, [server]) : null,
-      ),
+      checked.length === 0 ? null : checkAcks(proxyAddress, checked),
     ]);
-    if (profiles === null || profiles === 'legacy') return profiles;
-    return profiles.map(
-      (each, index) => each && { ...each, asyncOnlyReason: reasons[index] ?? undefined },
+    if (profiles === null || profiles === 'legacy' || asyncOnlyReason === null) return profiles;
+    const isChecked = nodeAddresses.map(needsAckCheck);
+    return profiles.map((each, index) =>
+      each && isChecked[index] ? { ...each, asyncOnlyReason } : each,
     );
   }
 
