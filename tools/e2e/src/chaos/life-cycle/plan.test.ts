@@ -1,10 +1,8 @@
 import { expect, it } from 'vitest';
-import { TIERS } from '../../../../bootstrap/tiers.mjs';
 import { type LifeCyclePlan, planLifeCycle } from './plan.ts';
 
-const plans = (TIERS['long']?.['life-cycle']?.steps ?? []).map(({ args }) =>
-  planLifeCycle(Number(args[args.indexOf('--seed') + 1])),
-);
+/** The seeds of the target `life-cycle` in tools/bootstrap/tiers.mjs. */
+const plans = [5, 7, 8, 14, 21].map((seed) => planLifeCycle(seed));
 
 function describeServers({ clusters }: LifeCyclePlan): number | string | undefined {
   const [servers, other] = new Set(clusters.flatMap(({ hosts }) => hosts));
