@@ -143,7 +143,6 @@ const LONG_SUITES = {
     args: ['run', 'e2e', 'chaos'],
     size: ['--faults', '40'],
   },
-  // A unit test of the plan checks that these seeds cover every kind of host and event.
   // life-cycle/plan.test.ts lists these too, and checks that they cover every value. None has TLS with both three
   // threads and four servers per host, which overloads two cores.
   'life-cycle': [5, 7, 8, 14, 21].map((seed) => ({

@@ -6,6 +6,7 @@ import {
   type ClientPort,
   deriveRedisSettings,
   formatRedisFlags,
+  getControlPort,
   HOST_PORTS,
 } from '@undermoon/cluster-meta';
 import { findEngine } from '@undermoon/testkit';
@@ -18,7 +19,7 @@ import { HostProcess } from './host-process.ts';
 import type { Heal, Host, Network } from './network.ts';
 import type { LabSecurity } from './security.ts';
 
-const CONTROL_PORT = HOST_PORTS.proxy + 10_000;
+const CONTROL_PORT = getControlPort(HOST_PORTS.proxy);
 
 export const CONTROL_PASSWORD = 'test-control-password';
 
