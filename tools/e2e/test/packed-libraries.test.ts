@@ -1,46 +1,21 @@
 import { execFile } from 'node:child_process';
-import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
 import {
   compileExamples,
   type InstalledFolder,
   installTarballs,
-  installWithNpm,
   readExamples,
   runExamples,
   startRedis,
 } from '@undermoon/testkit';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { EXAMPLES, folders, names, PACKAGES } from './published-packages.ts';
 
 const run = promisify(execFile);
-const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
-const PACKAGES = path.join(ROOT, 'packages');
-const EXAMPLES = path.join(ROOT, 'docs/examples');
-
-interface Manifest {
-  readonly name: string;
-  readonly version: string;
-  readonly private?: boolean;
-  readonly dependencies?: Record<string, string>;
-  readonly devDependencies?: Record<string, string>;
-}
-
-const names: string[] = [];
-for (const name of await readdir(PACKAGES))
-  if (!(await readManifest(path.join(PACKAGES, name))).private) names.push(name);
-const folders = [
-  ...names.map((name) => path.join(PACKAGES, name)),
-  // @undermoon/local-cluster depends on the server commands.
-  ...['broker', 'coordinator', 'proxy'].map((name) => path.join(ROOT, `apps/undermoon-${name}`)),
-];
-const projects = (await readdir(EXAMPLES, { withFileTypes: true }))
-  .filter((entry) => entry.isDirectory() && entry.name !== 'plugins')
-  .map((entry) => entry.name);
 let installed: InstalledFolder;
 
 beforeAll(async () => {
@@ -103,28 +78,6 @@ it('the broker loads its HTTP libraries when it starts', async () => {
   expect(afterwards).toMatch(/^(\/undici\/lib\/llhttp\/[^,]*,?)*$/);
 });
 
-it.each(projects)(
-  'the example project %s installs and passes its test',
-  async (name) => {
-    // Outside the shared installation, so that an undeclared dependency is not found there.
-    const cwd = await mkdtemp(path.join(tmpdir(), 'undermoon-example-'));
-    onTestFinished(() => rm(cwd, { recursive: true, force: true }));
-    await cp(path.join(EXAMPLES, name), cwd, { recursive: true });
-    await useTarballs(cwd);
-    await installWithNpm(cwd);
-
-    await using redis = await startRedis();
-    const inherited = Object.entries(process.env).filter(([key]) => !key.startsWith('VITEST'));
-    const env = { ...Object.fromEntries(inherited), REDIS_URL: `redis://${redis.address}` };
-    const result = await run('npm', ['test'], { cwd, env }).then(
-      () => 'passed',
-      (error: { stdout: string; stderr: string }) => error.stdout + error.stderr,
-    );
-    expect(result).toBe('passed');
-  },
-  240_000,
-);
-
 // The shared installation already has its dependencies.
 it('the example plugins have at most 30 lines and pass their test', async () => {
   const cwd = path.join(installed.directory, 'plugins');
@@ -142,21 +95,3 @@ it('the example plugins have at most 30 lines and pass their test', async () => 
   );
   expect(result).toBe('passed');
 }, 240_000);
-
-async function readManifest(folder: string): Promise<Manifest> {
-  return JSON.parse(await readFile(path.join(folder, 'package.json'), 'utf8')) as Manifest;
-}
-
-/** Points a project's direct and transitive dependencies on undermoon packages at the tarballs. */
-async function useTarballs(project: string): Promise<void> {
-  const manifest = await readManifest(project);
-  const dependencies = { ...manifest.dependencies, ...manifest.devDependencies };
-  const overrides: Record<string, string> = {};
-  for (const { name, version } of await Promise.all(folders.map(readManifest))) {
-    const file = `${name.replace('@', '').replace('/', '-')}-${version}.tgz`;
-    overrides[name] = `file:${path.join(installed.directory, file)}`;
-    if (name in dependencies) dependencies[name] = overrides[name];
-  }
-  const changed = { ...manifest, dependencies, devDependencies: {}, overrides };
-  await writeFile(path.join(project, 'package.json'), JSON.stringify(changed));
-}
