@@ -226,7 +226,7 @@ services:
           for proxy in $$PROXIES; do
             name=$${proxy#proxy-} name=$${name%:*}
             [[ $$registered == *\"$$proxy\"* ]] ||
-              undermoon proxy add $$proxy --host host-$$name --redis redis-$$name:6379,redis-$$name:6380 \
+              undermoon proxy add $$proxy --cluster demo --host host-$$name --redis redis-$$name:6379,redis-$$name:6380 \
                 --replica-address proxy-$$name:$$(($${proxy#*:} + 100)) || return
           done
           [[ $$registered == *'"cluster":"demo"'* ]] ||

@@ -117,6 +117,12 @@ describe('a running cluster', () => {
 
   it('creates and deletes a second cluster', async () => {
     const proxies = [at(2), at(3)];
+    const refused = await cli('cluster', 'create', 'two', '--shards', '2');
+    expect(refused.stderr).toContain('undermoon proxy assign');
+    expect((await cli('proxy', 'release', at(0))).stderr).toContain('in use by cluster demo');
+    await cli('proxy', 'release', at(2));
+    await cli('proxy', 'assign', at(3), 'two');
+    expect((await cli('proxy', 'list')).stdout).toMatch(/\(spare\).*\n.*\(spare of two\)/);
     const first = await cli('cluster', 'create', 'two', '--shards', '2', '--json');
     expect(JSON.parse(first.stdout)).toEqual({
       created: 'two',

@@ -57,7 +57,7 @@ export type { MonitorOptions } from './monitor/cluster-monitor.ts';
 export type { Credentials, NodeAccess } from './node-probe.ts';
 export { listProxies, warnOfLastSpare } from './proxies/list-proxies.ts';
 export type { ProxyInfo, ProxyState } from './proxies/list-proxies.ts';
-export { registerProxy, removeProxy } from './proxies/register-proxy.ts';
+export { assignProxy, registerProxy, removeProxy } from './proxies/register-proxy.ts';
 export type { RegisteredProxy, RegisterProxyOptions } from './proxies/register-proxy.ts';
 export {
   balanceMasters,

@@ -33,6 +33,7 @@ export {
 export { getProblemKey, TIMELINE_EVENTS_MAX } from './contract/timeline.ts';
 export { parseTokenName, TOKEN_NAME_RULE, tokenGrantSchema } from './contract/tokens.ts';
 export { CHUNK_PROXY_SERVERS, listIrreplaceableHosts } from './irreplaceable-hosts.ts';
+export { getOwner, mayServe } from './proxy-owner.ts';
 export { BROKER_ADDRESS_FORMS, parseBrokerAddress } from './payloads/broker-address.ts';
 export { errorBodySchema } from './payloads/error-body.ts';
 export { parsePayloadText } from './payloads/parse-payload.ts';

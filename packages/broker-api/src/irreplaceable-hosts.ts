@@ -7,6 +7,7 @@
 
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { findMatching, groupBy } from '@undermoon/runtime';
+import { mayServe, type ProxyOwnership } from './proxy-owner.ts';
 
 /** A shard that has replicas, or should have them. */
 export interface ReplicatedShard {
@@ -17,11 +18,9 @@ export interface ReplicatedShard {
 }
 
 /** A working server that is in no shard. */
-export interface UnusedServer {
+export interface UnusedServer extends ProxyOwnership {
   readonly proxy: string;
   readonly host: string;
-  /** The cluster of its proxy, or `null` for a spare proxy. */
-  readonly cluster: ClusterName | null;
 }
 
 /** The number of Redis servers behind each proxy of a chunk. */
@@ -44,7 +43,7 @@ export function listIrreplaceableHosts<Shard extends ReplicatedShard, Server ext
   );
   return [...groupBy(members, ({ host }) => host)].flatMap(([host, own]) => {
     const fits = (shard: Shard, server: Server): boolean => {
-      if ((server.cluster ?? shard.cluster) !== shard.cluster) return false;
+      if (!mayServe(server, shard.cluster)) return false;
       if (shard.servers.some((each) => each.host === server.host)) return false;
       const survivor = shard.servers.find((each) => each.host !== host);
       return survivor !== undefined && isSuitable(server, survivor, shard);

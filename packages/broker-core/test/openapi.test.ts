@@ -257,6 +257,8 @@ const CALLS: readonly Call[] = [
   ['backups', 200],
   ['readdressProxy', 404, { address: '10.0.0.9:6001' }, { proxy_address: '10.0.1.9:6001' }],
   ['readdressProxy', 200, { address: '10.0.0.7:6001' }, { proxy_address: '10.0.1.7:6001' }],
+  ['assignProxy', 404, { address: '10.0.0.9:6001' }, { cluster: null }],
+  ['assignProxy', 200, { address: '10.0.1.7:6001' }, { cluster: 'other' }],
   ['deleteCluster', 200, DEMO],
   ['deleteCluster', 404, DEMO],
   ['config', 200],

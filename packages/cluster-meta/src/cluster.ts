@@ -52,6 +52,8 @@ export interface ProxyMeta {
   readonly address: NodeAddress;
   /** `null` if the proxy was registered without a replica address. */
   readonly replicaAddress: NodeAddress | null;
+  /** The cluster that a spare serves. Absent for a member or an unassigned spare. */
+  readonly assignedTo?: ClusterName | undefined;
   readonly clusterName: ClusterName | null;
   readonly epoch: Epoch;
   readonly nodes: readonly NodeMeta[];

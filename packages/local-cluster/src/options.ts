@@ -42,7 +42,7 @@ export interface LocalClusterOptions {
   readonly durability?: Durability | undefined;
   /** The setting `recreate_lost_shards`, which needs `replicas: 0` and free servers. Default: false. */
   readonly recreateLostShards?: boolean | undefined;
-  /** Additional proxies with their Redis servers, which are registered but unused. Default: 0. */
+  /** Additional proxies with their Redis servers, which are assigned to the cluster as spares. Default: 0. */
   readonly spareProxies?: number | undefined;
   /**
    * `test` polls the broker more often, replaces failed servers at once, and does not move masters back after a failover.

@@ -307,8 +307,11 @@ export class RunningCluster implements LocalCluster {
   async #tryRegister(proxy: LocalProxy): Promise<string[]> {
     const { address, replicaAddress, metricsAddress, host, redis } = proxy;
     try {
+      // If the cluster does not exist, the hosts are for those that the user creates.
+      const cluster = (await this.brokerClient.clusterNames()).find((name) => name === this.name);
       await registerProxy({
         ...this.adminOptions,
+        cluster,
         address,
         replicaAddress,
         metricsAddress: metricsAddress ?? undefined,

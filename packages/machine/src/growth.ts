@@ -16,6 +16,7 @@ import {
   toClusterName,
 } from '@undermoon/admin/internal';
 import { BrokerClientError, type ShapeStatus } from '@undermoon/broker-api/client';
+import { mayServe } from '@undermoon/broker-api/internal';
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { formatBytes } from '@undermoon/runtime';
 
@@ -57,11 +58,12 @@ export async function readCluster(
   const members = proxies.filter(({ cluster }) => cluster === name);
   const masters = members.flatMap(({ nodes }) => nodes).filter(({ slotCount }) => slotCount > 0);
   const limit = Math.min(...masters.map(({ maxMemoryBytes }) => maxMemoryBytes ?? Infinity));
-  const working = [...members.filter((each) => !isLost(each)), ...proxies.filter(isSpare)];
+  const free = proxies.filter((each) => each.cluster === null && mayServe(each, name));
+  const working = [...members.filter((each) => !isLost(each)), ...free.filter(isSpare)];
   return {
     status,
     members,
-    unready: proxies.filter((each) => each.cluster === null && !each.isDrained && !isSpare(each)),
+    unready: free.filter((each) => !each.isDrained && !isSpare(each)),
     shards: status.desiredShards,
     replicas: status.desiredReplicas,
     maxMemoryBytes: Number.isFinite(limit) ? limit : bundle.reference.maxMemoryBytes,

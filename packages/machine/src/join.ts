@@ -337,7 +337,15 @@ export async function register(machine: Machine, checksLinks: boolean): Promise<
   await deleteProgress(machine);
   await cancelRemoval(machine, state.address);
   const replicaAddress = `${state.address}:${PORTS.replica}`;
-  await registerProxy({ ...admin, address, redis, replicaAddress, skipCheck: !checksLinks });
+  const { cluster } = state.bundle;
+  await registerProxy({
+    ...admin,
+    address,
+    cluster,
+    redis,
+    replicaAddress,
+    skipCheck: !checksLinks,
+  });
   if (state.joining?.inheritsDrain === true) {
     await discardDrain(machine, address);
     await machine.save({ joining: { ...state.joining, inheritsDrain: false } });

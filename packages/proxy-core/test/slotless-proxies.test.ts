@@ -34,7 +34,7 @@ async function connect(address: string | null): Promise<TextClient> {
 }
 
 async function control(proxy: ProxyServer, ...args: readonly string[]): Promise<void> {
-  await using client = await RawClient.connect(proxy.address);
+  await using client = await RawClient.connect(proxy.controlAddress ?? '');
   expect((await client.command('UMCTL', ...args)).type).not.toBe('error');
 }
 
@@ -70,7 +70,7 @@ async function startCluster() {
   await control(owner, 'HEARTBEAT');
   await setUsers(1, ['app']);
   await control(spare, 'SETCLUSTER', 'v2', '1', 'NOFLAG', '');
-  await control(spare, 'HEARTBEAT', 'SEED', 'demo', owner.address);
+  await control(spare, 'HEARTBEAT', 'SPARE', '1', 'demo', owner.address);
   const client = await connect(spare.standaloneAddress);
   await expect.poll(() => client.query('SET app:1 one'), SOON).toEqual(['OK']);
   const setConfig = (...config: string[]): Promise<void> =>
@@ -105,12 +105,19 @@ test('a spare serves stock clients on both ports, with the users of the cluster'
   await setUsers(2, []);
   await expect.poll(() => logIn(spare), SOON).toEqual([expect.stringMatching(/^WRONGPASS/)]);
 
-  // Coordinators suggest nothing once there is a second cluster.
-  await control(spare, 'HEARTBEAT');
+  await control(spare, 'HEARTBEAT', 'SPARE', '2');
   const later = await connect(spare.standaloneAddress);
   expect(await later.query('GET app:1')).toEqual([
-    expect.stringMatching(/^CLUSTERDOWN this proxy is a spare.* exactly one cluster/),
+    expect.stringMatching(/^CLUSTERDOWN this proxy is a spare.* assigned to a cluster/),
   ]);
+});
+
+test('a spare ignores a coordinator that is behind, or has not read its assignment yet', async () => {
+  const { spare } = await startCluster();
+  const client = await connect(spare.standaloneAddress);
+  await control(spare, 'HEARTBEAT');
+  await control(spare, 'HEARTBEAT', 'SPARE', '0');
+  expect(await client.query('GET app:1')).toEqual(['one']);
 });
 
 test('a member finds and flushes the scripts that were loaded on a spare', async () => {
@@ -130,7 +137,7 @@ test('a spare leaves a member that gets no more metadata for the one that coordi
   const member = await startProxy();
   const peers = ['PEER', owner.address, '1', '0-16383', ...encodeUsers(['app'], 'new')];
   await control(member, 'SETCLUSTER', 'v2', '2', 'NOFLAG', 'demo', ...peers);
-  await control(spare, 'HEARTBEAT', 'SEED', 'demo', member.address);
+  await control(spare, 'HEARTBEAT', 'SPARE', '1', 'demo', member.address);
   await expect.poll(() => logIn(spare), SOON).toEqual([expect.stringMatching(/^WRONGPASS/)]);
   const client = await connect(spare.standaloneAddress);
   expect(await client.query('AUTH app new', 'GET app:1')).toEqual(['OK', 'one']);
@@ -138,11 +145,11 @@ test('a spare leaves a member that gets no more metadata for the one that coordi
 
 test('a spare ends a login with a password that was revoked while it did not follow the cluster', async () => {
   const { owner, spare, setUsers } = await startCluster();
-  await control(spare, 'HEARTBEAT');
+  await control(spare, 'HEARTBEAT', 'SPARE', '1', 'demo');
   await setUsers(2, ['app'], 'new');
   const client = await connect(spare.standaloneAddress);
   expect(await client.query('AUTH app secret')).toEqual(['OK']);
-  await control(spare, 'HEARTBEAT', 'SEED', 'demo', owner.address);
+  await control(spare, 'HEARTBEAT', 'SPARE', '1', 'demo', owner.address);
   await expect.poll(() => logIn(spare, 'new'), SOON).toEqual(['OK']);
   await client.client.closed;
 });
@@ -226,7 +233,7 @@ test('a spare keeps serving during a stall of its links', async () => {
   const metadata = `SETCLUSTER v2 1 NOFLAG demo ${redis.address} 1 0-16383`.split(' ');
   await control(owner, ...metadata, ...encodeUsers(['app']));
   await control(spare, 'SETCLUSTER', 'v2', '1', 'NOFLAG', '');
-  await control(spare, 'HEARTBEAT', 'SEED', 'demo', relay.address);
+  await control(spare, 'HEARTBEAT', 'SPARE', '1', 'demo', relay.address);
   const [client, seeded] = [await connect(spare.standaloneAddress), await connect(spare.address)];
   await expect.poll(() => client.query('SET a 1'), SOON).toEqual(['OK']);
   relay.delay(2500, ['up']);

@@ -79,6 +79,8 @@ export type FaultDetails =
   /** Actions of an operator. `drain` is undone when it ends. `scale` migrates slots to or from the last chunk. */
   | { readonly kind: 'drain'; readonly target: Target }
   | { readonly kind: 'balance' | 'scale' }
+  /** An operator releases all spares. */
+  | { readonly kind: 'release' }
   /** Requests another shape, which converts a cluster of chunks. The broker may reject it. */
   | { readonly kind: 'reshape'; readonly shape: Partial<ShardShape> }
   /** Moves all servers off the target's proxy. */

@@ -504,6 +504,23 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [{ file: 'model/reset.ts', from: 'server.flush();', to: '' }],
     violates: 'isolation',
     setup: createPool(2),
+    faults: [
+      REPLACEMENT,
+      { kind: 'release', at: 24_000, forMs: 0 },
+      { kind: 'reshape', shape: { shards: 3 }, at: 25_000, forMs: 0 },
+    ],
+  },
+  {
+    name: 'a replaced proxy becomes a spare of any cluster',
+    patches: [
+      {
+        file: 'core/state/model.ts',
+        from: 'toSpare(proxy, getOwner(proxy))',
+        to: 'toSpare(proxy, null)',
+      },
+    ],
+    violates: 'isolation',
+    setup: createPool(2),
     faults: [REPLACEMENT, { kind: 'reshape', shape: { shards: 3 }, at: 25_000, forMs: 0 }],
   },
 ];

@@ -130,9 +130,10 @@ describe('undermoon commands against a running cluster', { timeout: 180_000 }, (
   it('creates, uses and deletes a second cluster on the spare proxies', async () => {
     const waitForClusters = await startIdleMonitor();
     await waitForClusters('demo');
+    const spares = up.ready.proxies.slice(2).map(({ address }) => address);
+    await Promise.all(spares.map((address) => json('proxy', 'release', address)));
     const created = await json('cluster', 'create', 'second', '--shards', '2');
     await waitForClusters('demo,second');
-    const spares = up.ready.proxies.slice(2).map(({ address }) => address);
     expect(created).toEqual({
       created: 'second',
       shards: 2,

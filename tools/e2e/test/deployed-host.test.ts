@@ -77,6 +77,8 @@ it('Compose opens, publishes and registers every client port, and keeps the clus
     expect(new Set(ports)).toEqual(new Set(open.map((port) => `127.0.0.1:${port}:${port}`)));
     const replica = `replica-address ${name}:${readPort('replica-address')}`;
     expect(command).toContain(`--announce-${replica}`);
-    expect(calls).toMatch(new RegExp(`proxy add ${name}:${open[0]} .* --${replica}\n`));
+    expect(calls).toMatch(
+      new RegExp(`proxy add ${name}:${open[0]} --cluster demo .* --${replica}\n`),
+    );
   }
 });

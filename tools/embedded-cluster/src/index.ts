@@ -205,6 +205,7 @@ export class EmbeddedCluster implements AsyncDisposable {
     await this.startProxy(proxy);
     await registerProxy({
       ...this.adminOptions,
+      cluster: this.name,
       address: proxy.address,
       replicaAddress: proxy.replicaAddress,
       redis: proxy.redis.map(({ address }) => address),

@@ -1,11 +1,12 @@
 import {
   AdminError,
+  assignProxy,
   listProxies,
   registerProxy,
   removeProxy,
   type RegisterProxyOptions,
 } from '@undermoon/admin';
-import { toAddress } from '@undermoon/admin/internal';
+import { toAddress, toClusterName } from '@undermoon/admin/internal';
 import type { StoredProxy } from '@undermoon/broker-api/client';
 import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 import { quoteForShell } from '@undermoon/runtime';
@@ -42,6 +43,11 @@ export const PROXY_COMMANDS: readonly Command[] = [
         value: 'addresses',
         doc: 'Comma-separated addresses of its 1 to 64 Redis servers (required for a new proxy)',
       },
+      {
+        name: 'cluster',
+        value: 'name',
+        doc: 'Assign it to this cluster (default: any cluster may take it)',
+      },
       { name: 'host', value: 'name', doc: 'Failure domain (default: the host of the address)' },
       { name: 'zone', value: 'name', doc: 'Rack or availability zone' },
       { name: 'weight', value: 'number', doc: 'Relative share of slots, 1 to 1000 (default: 100)' },
@@ -72,6 +78,26 @@ export const PROXY_COMMANDS: readonly Command[] = [
     run: (invocation) => runWithBroker(invocation, add),
   },
   {
+    name: 'proxy assign',
+    args: ['address', 'name'],
+    summary: 'Reserve a spare proxy for one cluster.',
+    details:
+      "The spare serves that cluster's clients, and repairs no other cluster. The cluster need not exist yet. If the spare belongs to another cluster, first remove its address from that cluster's clients: it disconnects them, and those that reconnect reach the new cluster.",
+    flags: BROKER_FLAGS,
+    examples: ['undermoon proxy assign 10.0.1.1:6001 shop'],
+    run: (invocation) => runWithBroker(invocation, assign),
+  },
+  {
+    name: 'proxy release',
+    args: ['address'],
+    summary: 'Let any cluster use a spare proxy.',
+    details:
+      'The spare disconnects its clients, and serves none until a cluster takes it. First remove its address from all clients, or they may reach another cluster later.',
+    flags: BROKER_FLAGS,
+    examples: ['undermoon proxy release 10.0.1.1:6001'],
+    run: (invocation) => runWithBroker(invocation, assign),
+  },
+  {
     name: 'proxy remove',
     args: ['address'],
     summary: 'Unregister a proxy whose servers are in no shard.',
@@ -88,12 +114,12 @@ async function list({ admin, invocation }: Call): Promise<void> {
   else if (proxies.length === 0) printText(NO_PROXIES);
   else {
     const rows = proxies.map(
-      ({ address, host, zone, weight, cluster, state, redis, freeServers }) => [
+      ({ address, host, zone, weight, cluster, assignedTo, state, redis, freeServers }) => [
         address,
         host,
         zone ?? '-',
         String(weight),
-        cluster ?? (state === 'failed' ? '-' : '(spare)'),
+        cluster ?? (assignedTo ? `(spare of ${assignedTo})` : state === 'failed' ? '-' : '(spare)'),
         state,
         redis.map((each) => (freeServers.includes(each) ? `${each} (free)` : each)).join(' '),
       ],
@@ -113,6 +139,11 @@ async function add({ admin, invocation }: Call): Promise<void> {
   });
   const { proxy, wasKnown, wasFailed, isReachable } = result;
   const { proxyAddress: address, nodeAddresses: redis, host } = proxy;
+  const owner = proxy.cluster ?? proxy.assignedTo;
+  if (options.cluster !== undefined && owner !== undefined && owner !== options.cluster) {
+    const message = `proxy ${address} is registered, but belongs to cluster ${owner}. To change this, run "undermoon proxy assign ${address} ${options.cluster}"`;
+    throw new AdminError('REFUSED', message);
+  }
   if (invocation.has('json')) {
     printJson({ added: address, redis, host, wasKnown, wasFailed, isReachable });
     return;
@@ -142,8 +173,10 @@ function readRegistration(invocation: Invocation): Omit<RegisterProxyOptions, 'b
     const text = invocation.text(flag);
     return text === null ? undefined : toAddress(text, `--${flag}`);
   };
+  const cluster = invocation.text('cluster');
   return {
     address: readProxyAddress(invocation),
+    cluster: cluster === null ? undefined : toClusterName(cluster, '--cluster'),
     redis: invocation
       .text('redis')
       ?.split(',')
@@ -157,6 +190,17 @@ function readRegistration(invocation: Invocation): Omit<RegisterProxyOptions, 'b
     skipCheck: invocation.has('skip-check'),
     erase: invocation.has('erase'),
   };
+}
+
+async function assign({ admin, invocation }: Call): Promise<void> {
+  const address = readProxyAddress(invocation);
+  const cluster = invocation.args[1] ?? null;
+  await assignProxy({ ...admin, address, cluster });
+  if (invocation.has('json')) printJson({ address, assignedTo: cluster });
+  else
+    printText(
+      `proxy ${address} is ${cluster === null ? 'released' : `assigned to cluster ${cluster}`}`,
+    );
 }
 
 async function remove({ admin, invocation }: Call): Promise<void> {
@@ -175,6 +219,7 @@ function formatAddCommand(proxy: StoredProxy): string {
   const flags: [string, string | null][] = [
     ['redis', nodeAddresses.join(',')],
     ['host', host === getAddressHost(proxyAddress) ? null : host],
+    ['cluster', proxy.cluster ?? proxy.assignedTo ?? null],
     ['zone', zone],
     ['weight', weight === WEIGHT_DEFAULT ? null : String(weight)],
     ['index', index === 0 ? null : String(index)],

@@ -1,3 +1,5 @@
+import { getOwner, mayServe } from '@undermoon/broker-api/internal';
+
 import { runAbortable, type AdminOptions } from '../context.ts';
 
 /**
@@ -19,6 +21,8 @@ export interface ProxyInfo {
   readonly index: number;
   /** `null` for a spare proxy. */
   readonly cluster: string | null;
+  /** The cluster that a spare serves and is reserved for. Absent for a member or an unassigned spare. */
+  readonly assignedTo?: string | undefined;
   readonly state: ProxyState;
 }
 
@@ -48,6 +52,7 @@ export function listProxies(options: AdminOptions): Promise<ProxyInfo[]> {
           weight,
           index,
           cluster,
+          assignedTo: proxy.assignedTo,
           state,
         };
       });
@@ -67,8 +72,12 @@ export function warnOfLastSpare(
       ({ proxyAddress: address, cluster, isDrained }) =>
         cluster !== null || !(isDrained || failedProxies.has(address) || failures.has(address)),
     );
-    const spares = usable.filter(({ cluster }) => cluster === null);
     const taken = usable.filter(({ proxyAddress }) => options.proxies.includes(proxyAddress));
+    const owners = taken.map(getOwner);
+    const spares = usable.filter(
+      (proxy) =>
+        proxy.cluster === null && owners.some((name) => name === null || mayServe(proxy, name)),
+    );
     if (enableOrderedProxy || spares.length === 0 || taken.length < spares.length) return [];
     return [
       'This takes the last spare. Until you add one, a host failure leaves shards with fewer replicas.',

@@ -2,7 +2,13 @@ import { BrokerClientError, type StoredProxy } from '@undermoon/broker-api/clien
 import { PROXY_SERVERS_MAX } from '@undermoon/broker-api/internal';
 import { getAddressHost, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 
-import { invalidArgument, runOperation, toAddress, type ProxyOptions } from '../context.ts';
+import {
+  invalidArgument,
+  runOperation,
+  toAddress,
+  toClusterName,
+  type ProxyOptions,
+} from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { type NodeProbe, withProbe } from '../node-probe.ts';
 import { findConnectivityProblems } from './check-connectivity.ts';
@@ -11,6 +17,8 @@ import { findConnectivityProblems } from './check-connectivity.ts';
 export interface RegisterProxyOptions extends ProxyOptions {
   /** The addresses of its 1 to 64 Redis servers. Required for a new proxy. Those that are in shards must stay. */
   readonly redis?: readonly string[] | undefined;
+  /** Assigns it to this cluster, unless it already belongs to one. Default: any cluster may take it, and until then it serves no clients. */
+  readonly cluster?: string | undefined;
   /** Its failure domain. Default: the host of `address`. */
   readonly host?: string | undefined;
   readonly zone?: string | undefined;
@@ -31,6 +39,7 @@ export interface RegisterProxyOptions extends ProxyOptions {
 const REGISTER_OPTIONS = [
   'address',
   'redis',
+  'cluster',
   'host',
   'zone',
   'weight',
@@ -104,6 +113,7 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
         weight: options.weight ?? existing?.weight,
         replicaAddress: replica ?? existing?.replicaAddress ?? undefined,
         metricsAddress,
+        cluster: options.cluster === undefined ? undefined : toClusterName(options.cluster),
         erase: options.erase,
       })
       .catch(ignoreAlreadyExists);
@@ -123,6 +133,24 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
 }
 
 /**
+ * Makes a proxy a spare of `cluster`, which need not exist yet, or with `null`, releases it for any cluster. It
+ * disconnects the clients of its former cluster, so remove its address from their configuration first.
+ * @throws AdminError REFUSED if one of its servers is in a shard of another cluster
+ */
+export function assignProxy(
+  options: ProxyOptions & { readonly cluster: string | null },
+): Promise<void> {
+  return runOperation(options, ['address', 'cluster'], async ({ broker }) => {
+    const address = toAddress(options.address);
+    const cluster = options.cluster === null ? null : toClusterName(options.cluster);
+    const proxy = (await broker.topology()).proxies.get(address) ?? null;
+    await broker
+      .call('assignProxy', { params: { address }, body: { cluster } })
+      .catch((error: unknown) => explainInUse(error, address, proxy));
+  });
+}
+
+/**
  * Unregisters a proxy whose servers are in no shard. The proxy and its Redis servers keep running.
  * @returns The registration that was removed, or `null` if it was not visible beforehand.
  * @throws AdminError REFUSED if one of its servers is in a shard
@@ -131,17 +159,21 @@ export function removeProxy(options: ProxyOptions): Promise<StoredProxy | null> 
   return runOperation(options, ['address'], async ({ broker }) => {
     const address = toAddress(options.address);
     const proxy = (await broker.topology()).proxies.get(address) ?? null;
-    await broker.removeProxy(address).catch((error: unknown) => {
-      if (!(error instanceof BrokerClientError && error.code === 'IN_USE')) throw error;
-      throw new AdminError(
-        'REFUSED',
-        `proxy ${address} is in use by cluster ${proxy?.cluster}. Release it with "undermoon cluster scale" or "delete", ` +
-          `or replace it with a spare using "undermoon proxy failover ${address}"`,
-        { cause: error },
-      );
-    });
+    await broker
+      .removeProxy(address)
+      .catch((error: unknown) => explainInUse(error, address, proxy));
     return proxy;
   });
+}
+
+function explainInUse(error: unknown, address: NodeAddress, proxy: StoredProxy | null): never {
+  if (!(error instanceof BrokerClientError && error.code === 'IN_USE')) throw error;
+  throw new AdminError(
+    'REFUSED',
+    `proxy ${address} is in use by cluster ${proxy?.cluster}. Free it with "undermoon cluster scale" or "delete", ` +
+      `or replace it with a spare using "undermoon proxy failover ${address}"`,
+    { cause: error },
+  );
 }
 
 /** Returns `null` if the proxy serves no metrics, and `undefined` if it does not say. */

@@ -285,6 +285,11 @@ const GROUPS = {
       downComponent: 'spare',
       text: 'A spare or a free server does not reply, and has not been marked as failed.',
     },
+    SPARES_RESERVED: {
+      severities: ['warning'],
+      check: 'capacity',
+      text: 'A cluster has lost a server, and only spares that are assigned to other clusters could replace it.',
+    },
     SPARE_UNUSABLE: {
       severities: ['warning'],
       check: 'capacity',

@@ -130,6 +130,8 @@ export interface ProxyStatus {
   readonly drainedUntil?: number;
   /** Present while it gets no masters because the coordinators cannot use it as clients, or recently could not. */
   readonly clientOutage?: ClientOutage;
+  /** The cluster that a spare serves and is reserved for. */
+  readonly assignedTo?: ClusterName;
   readonly nodes: readonly NodeStatus[];
   /** The progress of its slot migrations. */
   readonly progress: readonly MigrationProgress[];

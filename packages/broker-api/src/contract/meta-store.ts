@@ -67,6 +67,8 @@ const storedProxySchema = wireObject(
     host: z.string(),
     index: countSchema,
     cluster: orNull(clusterNameSchema.nullable()),
+    /** The only cluster that this spare serves and may join. It need not exist yet. Not in the 0.6.2 dump; written only if set. */
+    assignedTo: clusterNameSchema.optional(),
     /** The servers of a shard are placed in different zones. Not in the 0.6.2 dump; written only if set. */
     zone: omitNull(zoneSchema.nullable()),
     /** Relative share of the slots. Not in the 0.6.2 dump; written only if it differs from `DEFAULT_WEIGHT`. */

@@ -3,6 +3,7 @@ import * as z from 'zod';
 import { convert, fromJsonCodec, listOf, omitNull, orNull, typed } from '../payloads/codecs.ts';
 import {
   addressesSchema,
+  clusterNameSchema,
   countSchema,
   limitUpTo,
   nodeAddressSchema,
@@ -66,6 +67,8 @@ const addProxySchema = wireObject({
    * removes it if `null`. Older brokers ignore it.
    */
   metricsAddress: nodeAddressSchema.nullish(),
+  /** Assigns the proxy to this cluster, which need not exist yet, unless it already belongs to one. Older brokers ignore it. */
+  cluster: clusterNameSchema.optional(),
   /**
    * Deletes the data that keeps any of these servers from being used, once and immediately. Servers that work in a shard
    * are never erased. Older brokers ignore it.
@@ -184,6 +187,15 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     path: '/api/v3/proxies/meta/:address',
     role: 'admin',
     summary: 'Unregisters a proxy whose servers are in no shard.',
+    codes: ['PROXY_NOT_FOUND', 'IN_USE'],
+  },
+  assignProxy: {
+    method: 'PUT',
+    path: '/api/v3/proxies/assignment/:address',
+    role: 'admin',
+    summary:
+      'Makes a proxy whose servers are in no shard a spare of one cluster, or with null, releases it for any cluster. It closes the connections of its former clients.',
+    body: wireObject({ cluster: clusterNameSchema.nullable() }),
     codes: ['PROXY_NOT_FOUND', 'IN_USE'],
   },
   locateProxy: {

@@ -60,7 +60,7 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
       replicaAddress,
       ...(metricsAddress === undefined ? {} : { metricsAddress }),
     } as const;
-    const [needsRecovery, refusal] = await Promise.all([
+    const [{ needsRecovery, assignedTo }, refusal] = await Promise.all([
       context.recovery.beforeRegistration(address),
       body.erase ? null : checkNewServers(context, command),
     ]);
@@ -73,12 +73,20 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
     }
     const error = body.erase ? await eraseServers(context, command) : refusal;
     if (error !== null && !isRecovering) return error;
-    const reply = await mutate(context, { ...command, ...(needsRecovery && { needsRecovery }) });
+    const cluster = body.cluster ?? assignedTo;
+    const reply = await mutate(context, {
+      ...command,
+      ...(cluster && { cluster }),
+      ...(needsRecovery && { needsRecovery }),
+    });
     await context.recovery.afterRegistration(address);
     return reply;
   },
 
   removeProxy: (context, { params }) => mutate(context, { kind: 'remove-proxy', ...params }),
+
+  assignProxy: (context, { params, body }) =>
+    mutate(context, { kind: 'assign-proxy', ...params, ...body }),
 
   locateProxy: (context, { params, body }) =>
     mutate(context, { kind: 'locate-proxy', ...params, ...body }),

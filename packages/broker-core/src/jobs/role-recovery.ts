@@ -1,3 +1,4 @@
+import type { StoredProxy } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
 import { isAllowedWhileBehind, isInconclusive } from '../core/operations/adopt-roles.ts';
@@ -71,10 +72,13 @@ export class RoleRecovery {
   /**
    * Checks whether a new proxy belongs to a cluster that this broker has lost. If so, the caller must flag the
    * proxy: every registration raises the epoch, so epochs would no longer reveal the loss after a broker restart.
+   * Also returns the cluster that it still serves as a spare, because it was removed or the broker has lost it.
    */
-  async beforeRegistration(proxy: NodeAddress): Promise<boolean> {
+  async beforeRegistration(
+    proxy: NodeAddress,
+  ): Promise<Partial<Pick<StoredProxy, 'needsRecovery' | 'assignedTo'>>> {
     const { runner } = this.#options;
-    if (runner.state.proxies.has(proxy)) return false;
+    if (runner.state.proxies.has(proxy)) return {};
     const [report] = await this.#fetchRoles([proxy], QUERY_TIMEOUT_MS);
     const cluster = report?.metadata?.cluster ?? null;
     if (
@@ -82,9 +86,9 @@ export class RoleRecovery {
       cluster === null ||
       !isAhead(runner.state, { ...report, isNew: true })
     )
-      return false;
+      return { assignedTo: report?.metadata?.assignedTo };
     this.#blockMutations([`${proxy} is in cluster ${cluster}`]);
-    return true;
+    return { needsRecovery: true };
   }
 
   /** Retries the recovery, since the new proxy may have been the last one missing. */

@@ -246,6 +246,14 @@ function describeProxyEvent(
       return { kind, message: `${proxy} was registered.` };
     case 'proxy-removed':
       return { kind, message: `${proxy} was unregistered.` };
+    case 'proxy-assigned': {
+      const change = event.cluster === null ? 'released' : 'assigned as a spare';
+      return {
+        kind: 'proxy-updated',
+        cluster: event.cluster,
+        message: `Proxy ${address} was ${change}.`,
+      };
+    }
     case 'proxy-labelled':
       return {
         kind: 'proxy-updated',

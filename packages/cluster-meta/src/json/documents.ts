@@ -167,6 +167,10 @@ export const CLUSTER_CODEC: JsonCodec<ClusterMeta> = {
 export const PROXY_CODEC: JsonCodec<ProxyMeta> = namedObject<ProxyMeta>('Proxy', {
   clusterName: ['cluster_name', CLUSTER_OR_NONE],
   address: ['address', ADDRESS],
+  assignedTo: [
+    'assigned_to',
+    described('The cluster that a spare serves, if any.', omissible(CLUSTER_NAME)),
+  ],
   replicaAddress: [
     'replica_address',
     described('Omitted if the proxy was registered without one.', optional(ADDRESS)),

@@ -1,7 +1,8 @@
 // The reply to UMCTL NODESLOTS: the epoch, the address and slots of each local server, the migrations from or to those
-// servers in INFOMGR format, and the cluster configuration as alternating names and values.
+// servers in INFOMGR format, and the cluster configuration as alternating names and values. A spare adds the cluster that it serves.
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import { parseRanges, type SlotRanges } from '@undermoon/slots';
+import { type ClusterName, parseClusterName } from '../cluster-name.ts';
 import { type Epoch, parseEpoch } from '../epoch.ts';
 import type { MigrationTask } from '../migration.ts';
 import { type NodeAddress, parseNodeAddress } from '../node-address.ts';
@@ -16,6 +17,7 @@ export interface NodeSlotsReply {
   readonly moves: readonly MigrationTask[];
   /** The names and values of the cluster's settings, or `null` if the reply lacks them. */
   readonly config: readonly (readonly [string, string])[] | null;
+  readonly assignedTo?: ClusterName;
 }
 
 /** Parses the reply to `UMCTL NODESLOTS`. Returns `null` if it is malformed or an error, as from undermoon 0.6. */
@@ -37,7 +39,14 @@ export function parseNodeSlots(reply: RespValue): NodeSlotsReply | null {
   const config = getTexts(settings).flatMap((name, index, texts) =>
     index % 2 === 0 ? [[name, texts[index + 1] ?? ''] as const] : [],
   );
-  return { epoch, nodes, moves, config: settings === undefined ? null : config };
+  const assignedTo = parseClusterName(getTexts(reply)[4]);
+  return {
+    epoch,
+    nodes,
+    moves,
+    config: settings === undefined ? null : config,
+    ...(assignedTo && { assignedTo }),
+  };
 }
 
 function getTexts(list: RespValue | undefined): readonly string[] {

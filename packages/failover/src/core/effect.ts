@@ -11,10 +11,14 @@ import type { Variants } from '@undermoon/runtime';
 import type { BrokerCursor } from './broker-cursor.ts';
 import type { CoordinatorNotice } from './notice.ts';
 
-/** Where a spare redirects clients: the broker's only cluster, and one of its live members. */
-export interface SeedTarget {
-  readonly clusterName: ClusterName;
-  readonly member: NodeAddress;
+/** The cluster that a spare serves. */
+export interface SpareAssignment {
+  /** The epoch of the spare's metadata, by which it ignores a coordinator that is behind. */
+  readonly epoch: Epoch;
+  /** `null` if the spare is unassigned. */
+  readonly clusterName: ClusterName | null;
+  /** A member of that cluster that responds, or `null` if there is none. */
+  readonly member: NodeAddress | null;
 }
 
 /** Which of the two metadata commands to send. At least one is true. */
@@ -38,7 +42,7 @@ interface Effects {
     address: NodeAddress;
     /** The number of unserved slots on other proxies of the cluster, as seen by this coordinator. */
     downSlots: number;
-    seed?: SeedTarget;
+    spare?: SpareAssignment;
     /** Set while this coordinator blames the proxy for a broken client port. */
     isUnusable?: boolean;
   };

@@ -1,12 +1,12 @@
 // Plans the due work of each state slice, and provides helpers to compose their steps.
 
-import { EPOCH_ZERO, type NodeAddress } from '@undermoon/cluster-meta';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import * as view from './broker-view.ts';
 import * as watching from './broker-watch.ts';
 import { isProxyBlamed, planChecks } from './client-ports.ts';
 import * as detector from './detector.ts';
-import type { CoordinatorEffect, SeedTarget } from './effect.ts';
+import type { CoordinatorEffect, SpareAssignment } from './effect.ts';
 import * as epochs from './epoch-recovery.ts';
 import type { CoordinatorEvent } from './event.ts';
 import * as failures from './failure-handler.ts';
@@ -120,8 +120,8 @@ export function planProbes(state: CoordinatorState, event: CoordinatorEvent): Co
   );
   const effects = planned.effects.map((effect) => {
     if (effect.kind !== 'probe') return effect;
-    const seed = findSeedTarget(state, effect.address);
-    const probe = seed === null ? effect : Object.assign({ seed }, effect);
+    const spare = findAssignment(state, effect.address);
+    const probe = spare === null ? effect : Object.assign({ spare }, effect);
     return isProxyBlamed(state.clientPorts, effect.address)
       ? Object.assign({ isUnusable: true }, probe)
       : probe;
@@ -129,20 +129,16 @@ export function planProbes(state: CoordinatorState, event: CoordinatorEvent): Co
   return lift(state, 'detector', { ...planned, effects });
 }
 
-/** Returns where a spare should redirect clients. With several clusters, it cannot know which one they want. */
-function findSeedTarget(state: CoordinatorState, address: NodeAddress): SeedTarget | null {
-  const { members, clusterByProxy } = state.broker;
-  const heartbeat = state.detector.targets.get(address)?.heartbeat;
-  // A spare that has been added would disconnect its clients if the suggestion ended before its metadata arrives.
-  const isJoining = heartbeat?.usersEpoch === EPOCH_ZERO && heartbeat.leaseEpoch > EPOCH_ZERO;
-  if (members.size !== 1 || (clusterByProxy.has(address) && !isJoining)) return null;
-  for (const [clusterName, proxies] of members) {
-    const member = proxies.find(
-      (proxy) => proxy !== address && detector.isResponding(state.detector, proxy),
-    );
-    if (member !== undefined) return { clusterName, member };
-  }
-  return null;
+/** Returns `null` unless the proxy is known to be a spare. A broker of undermoon 0.6.2 stores no assignments. */
+function findAssignment(state: CoordinatorState, address: NodeAddress): SpareAssignment | null {
+  const { desired } = state.sync.entries.get(address) ?? {};
+  if (desired?.clusterName !== null || state.broker.isLegacy !== false) return null;
+  const { epoch, assignedTo: clusterName = null } = desired;
+  const members = clusterName === null ? [] : state.broker.members.get(clusterName);
+  const member = members?.find(
+    (proxy) => proxy !== address && detector.isResponding(state.detector, proxy),
+  );
+  return { epoch, clusterName, member: member ?? null };
 }
 
 /** Starts the reports, failovers and withdrawals that are due. */

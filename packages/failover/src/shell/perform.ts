@@ -32,7 +32,7 @@ async function callProxy(effect: ProxyEffect, proxies: ProxyGateway): Promise<Co
   switch (effect.kind) {
     case 'probe': {
       const { id, address } = effect;
-      const reply = await proxies.probe(address, effect.downSlots, effect.seed, effect.isUnusable);
+      const reply = await proxies.probe(address, effect.downSlots, effect.spare, effect.isUnusable);
       return reply.ok
         ? { kind: 'probe-succeeded', id, address, heartbeat: reply.value }
         : { kind: 'probe-rejected', id, address, message: reply.message };

@@ -15,7 +15,7 @@ import { getReplyText } from '@undermoon/resp';
 import type { ControlResult } from '@undermoon/resp/node';
 import { err, getOrCreate, type Clock, type Outcome } from '@undermoon/runtime';
 import type { Secret } from '@undermoon/runtime/node';
-import type { PushLease, PushParts, SeedTarget } from '../core/effect.ts';
+import type { PushLease, PushParts, SpareAssignment } from '../core/effect.ts';
 import type { Fetched, PushReply } from '../core/event.ts';
 import type { PortFailure } from '../core/port-failure.ts';
 import {
@@ -90,7 +90,7 @@ export class ProxyGateway {
   async probe(
     address: NodeAddress,
     downSlots: number,
-    seed?: SeedTarget,
+    spare?: SpareAssignment,
     isUnusable = false,
   ): Promise<Outcome<Heartbeat | null, string>> {
     const channels = this.#getChannels(address);
@@ -98,7 +98,12 @@ export class ProxyGateway {
     const args = ['UMCTL', 'HEARTBEAT', 'TIMEOUT', String(failureTimeoutMs)];
     if (downSlots > 0) args.push('DOWN', String(downSlots));
     if (isUnusable) args.push('UNUSABLE');
-    if (seed !== undefined) args.push('SEED', seed.clusterName, seed.member);
+    if (spare !== undefined)
+      args.push(
+        'SPARE',
+        String(spare.epoch),
+        ...[spare.clusterName, spare.member].filter((each) => each !== null),
+      );
     const startedAt = this.#options.clock.monotonicMs();
     try {
       const reply = await channels.probe.callHedged(args, failureTimeoutMs);

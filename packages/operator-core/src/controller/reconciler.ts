@@ -393,7 +393,13 @@ async function register(
   const nodes = getLayout(resource).redisPorts.map((port) => withPort(address, port));
   const replicaAddress = withPort(address, HOST_PORTS.replica);
   try {
-    await broker.addProxy({ proxyAddress: address, replicaAddress, nodes, index });
+    await broker.addProxy({
+      proxyAddress: address,
+      replicaAddress,
+      nodes,
+      index,
+      cluster: resource.spec.clusterName,
+    });
   } catch (error) {
     // Registering a known proxy again clears its failure reports, which is the intent here.
     const isRegistered = error instanceof BrokerClientError && error.code === 'ALREADY_EXISTED';

@@ -15,7 +15,7 @@ import { isForShard, checkSameShard } from './shard-slots.ts';
 import { checkStickyRedirect } from './sticky-redirects.ts';
 
 const REPLY_SPARE = errorReply(
-  'CLUSTERDOWN this proxy is a spare, which serves clients only while the broker has exactly one cluster and a member is up; connect to a member (see "undermoon proxy list")',
+  'CLUSTERDOWN this proxy is a spare, which serves clients only while it is assigned to a cluster and a member is up; connect to a member, or see "undermoon proxy assign --help"',
 );
 
 /**

@@ -119,11 +119,18 @@ export function buildReplicaPortTable(table: RoutingTable, self: NodeAddress): R
 }
 
 /** Writes the reply to UMCTL NODESLOTS, which `parseNodeSlots` reads. */
-export function writeNodeSlots(writer: RespWriter, table: RoutingTable): void {
+export function writeNodeSlots(
+  writer: RespWriter,
+  table: RoutingTable,
+  assignedTo: string | null = null,
+): void {
   const ranges = table.localNodes
     .map((address) => [address, findLocalRanges(table, [address])] as const)
     .filter(([, list]) => list.length > 0);
-  writer.array(4).integer(table.epoch).array(ranges.length);
+  writer
+    .array(assignedTo === null ? 4 : 5)
+    .integer(table.epoch)
+    .array(ranges.length);
   for (const [address, list] of ranges) {
     writer.array(2).bulk(address).bulk(formatRanges(list));
   }
@@ -133,4 +140,5 @@ export function writeNodeSlots(writer: RespWriter, table: RoutingTable): void {
   const config = clusterConfigFields(table.config).flat();
   writer.array(config.length);
   for (const token of config) writer.bulk(token);
+  if (assignedTo !== null) writer.bulk(assignedTo);
 }

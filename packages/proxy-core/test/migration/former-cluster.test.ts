@@ -100,7 +100,7 @@ it('redirects only to proxies that are still in the former cluster', async () =>
   await expect.poll(() => Promise.all([0, second].map(fetchReply)), SOON).toEqual([DOWN, DOWN]);
 });
 
-it('does not send the clients of its former cluster to another one that a coordinator suggests', async () => {
+it('does not send the clients of its former cluster to one that it was assigned to earlier', async () => {
   await fixture.query(1, ...buildArgs('other'));
   await fixture.query(0, ...buildArgs(''));
   const moved = `MOVED 3300 ${getAddress(2)}`;
@@ -110,7 +110,7 @@ it('does not send the clients of its former cluster to another one that a coordi
   await using spare = await createProxyServer({ address: '127.0.0.1:0' }).listen();
   await using control = await RawClient.connect(spare.address);
   await control.command(...buildArgs(''));
-  const suggestion = ['UMCTL', 'HEARTBEAT', 'SEED', 'other', getAddress(1)];
+  const suggestion = ['UMCTL', 'HEARTBEAT', 'SPARE', '0', 'other', getAddress(1)];
   await fixture.query(0, ...suggestion);
   // A new spare gets the same suggestion later, and follows it.
   await control.command(...suggestion);
@@ -119,13 +119,13 @@ it('does not send the clients of its former cluster to another one that a coordi
   expect(await fetchReply(0)).toBe(DOWN);
 });
 
-it('works as a seed node while a coordinator suggests a cluster', async () => {
+it('works as a seed node while it is assigned to a cluster', async () => {
   await using spare = await createProxyServer({ address: '127.0.0.1:0' }).listen();
   await using client = await RawClient.connect(spare.address);
   await using member = await fixture.connect(0);
   await client.command(...buildArgs(''));
   const [name = ''] = replyToStrings(await member.command('UMCTL', 'LISTCLUSTER'));
-  await client.command('UMCTL', 'HEARTBEAT', 'SEED', name, getAddress(0));
+  await client.command('UMCTL', 'HEARTBEAT', 'SPARE', `${fixture.epoch}`, name, getAddress(0));
   const get = async (): Promise<unknown> => getReplyValue(await client.command('GET', KEY));
   await expect.poll(get, SOON).toBe(`MOVED 3300 ${getAddress(0)}`);
   for (const protocol of ['2', '3']) {
@@ -138,6 +138,6 @@ it('works as a seed node while a coordinator suggests a cluster', async () => {
   const nodes = String(getReplyValue(await client.command('CLUSTER', 'NODES')));
   expect(nodes.match(/ connected \d+-\d+$/gm)).toHaveLength(3);
   expect(nodes.match(/\S+(?=@\d+ myself)/g)).toEqual([spare.address]);
-  await client.command('UMCTL', 'HEARTBEAT');
+  await client.command('UMCTL', 'HEARTBEAT', 'SPARE', `${fixture.epoch}`, name);
   expect(await get()).toBe(DOWN);
 });

@@ -52,7 +52,7 @@ function findClusterProblem(world: World, cluster: ClusterMeta): string | null {
 }
 
 /** Returns the first reason why a server is neither a member nor a usable spare, or `null` if there is none. */
-export function findUnusableServer({ broker: { state }, proxies }: World): string | null {
+export function findUnusableServer({ broker: { state, knownTo }, proxies }: World): string | null {
   for (const { address, servers, meta } of proxies) {
     const stored = state.proxies.get(address);
     if (stored === undefined) return `${address} is not registered`;
@@ -61,7 +61,11 @@ export function findUnusableServer({ broker: { state }, proxies }: World): strin
     if (!isInService(state, stored)) return `${address} is not in service`;
     if (stored.cluster === null && !isAllocatable(state, stored))
       return `${address} is still reserved`;
-    if (meta?.clusterName !== stored.cluster) return `${address} has stale metadata`;
+    const owner = knownTo.get(address);
+    if (owner !== undefined && (stored.cluster ?? stored.assignedTo) !== owner)
+      return `${address} no longer belongs to ${owner}`;
+    if (meta?.clusterName !== stored.cluster || meta.assignedTo !== stored.assignedTo)
+      return `${address} has stale metadata`;
   }
   return null;
 }

@@ -15,9 +15,9 @@ export type Rule =
   | 'tolerance'
   /** Once all faults have ended, the cluster becomes healthy and reaches its desired shape without an operator. */
   | 'self-healing'
-  /** At the end, every server of every host is registered, and is a member of a cluster or a usable spare. */
+  /** At the end, every server of every host is registered, and is a member of a cluster or a usable spare of the one that it left. */
   | 'convergence'
-  /** A server that serves one cluster has no key of another. */
+  /** A server that serves one cluster has no key of another, and a proxy changes its cluster only if an operator asks. */
   | 'isolation'
   /** Epochs and record versions only increase, and epochs increase whenever a document changes. */
   | 'epochs';

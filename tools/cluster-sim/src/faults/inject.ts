@@ -69,6 +69,9 @@ export function inject(world: World, fault: FaultDetails): Revert {
     case 'scale':
       if (broker.isListening) broker.scale();
       return NOTHING;
+    case 'release':
+      if (broker.isListening) broker.releaseSpares();
+      return NOTHING;
     case 'reshape':
       if (broker.isListening) broker.changeShape(fault.shape);
       return NOTHING;

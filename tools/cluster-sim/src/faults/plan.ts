@@ -129,6 +129,7 @@ function planShape(random: SeededRandom, durability: Durability): ShardShape {
 
 /** Plans an operator's change of the shape. A cluster of chunks is mostly scaled as such. */
 function planChange(random: SeededRandom, setup: Setup, target: Target): FaultDetails {
+  if (setup.second && random.chance(0.2)) return { kind: 'release' };
   if ('chunks' in setup.shape && random.chance(0.7)) return { kind: 'scale' };
   const { shards, replicas } = planShape(random, setup.durability);
   if (random.chance(0.2)) return { kind: 'vacate', target };

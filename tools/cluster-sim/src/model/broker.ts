@@ -84,6 +84,8 @@ export class BrokerModel {
   isBehind = false;
   /** The last shape that the broker has accepted for each cluster that does not consist of chunks. */
   readonly desiredShapes: Map<ClusterName, ShardShape> = new Map();
+  /** The cluster whose clients know each proxy's address. The checks track this apart from the broker's assignments. */
+  readonly knownTo: Map<NodeAddress, ClusterName> = new Map();
   readonly #world: World;
   /** Time of each coordinator's last request. */
   readonly #lastSeenAt = new Map<string, number>();
@@ -115,6 +117,11 @@ export class BrokerModel {
   /** Starts with the persisted state, or with a backup. */
   start(stored: StoreState = this.state): void {
     if (!this.process.start()) return;
+    // An assignment that is newer than a backup survives only if its proxy responds during the recovery.
+    for (const [address, name] of stored === this.state ? [] : this.knownTo) {
+      const { cluster, assignedTo } = stored.proxies.get(address) ?? {};
+      if ((cluster ?? assignedTo) !== name) this.knownTo.delete(address);
+    }
     this.#setState(stored);
     this.#lastSeenAt.clear();
     this.#linkReports.clear();
@@ -159,9 +166,30 @@ export class BrokerModel {
     );
     if (hasOlderRecord) violations.push('the version of a shard decreased');
     for (const violation of violations) this.#world.fail('epochs', `${command.kind}: ${violation}`);
+    this.#checkAddresses(command);
     this.#world.checkReplicas();
     this.#publish(before, state);
     return outcome;
+  }
+
+  releaseSpares(): void {
+    for (const [address, { cluster }] of this.state.proxies)
+      if (cluster === null) this.run({ kind: 'assign-proxy', address, cluster });
+  }
+
+  #checkAddresses(command: StoreCommand): void {
+    if (command.kind === 'assign-proxy') this.knownTo.delete(command.address);
+    for (const [address, { cluster }] of this.state.proxies) {
+      if (cluster === null) continue;
+      const former = this.knownTo.get(address) ?? cluster;
+      // A request by node count may take any spare, as in undermoon 0.6.2.
+      if (former !== cluster && command.kind !== 'add-nodes')
+        this.#world.fail(
+          'isolation',
+          `${address} joined ${cluster}, but clients of ${former} know it`,
+        );
+      this.knownTo.set(address, cluster);
+    }
   }
 
   findProxy(address: NodeAddress): ProxyMeta | null {

@@ -26,6 +26,7 @@ export interface Assignment extends Pick<
   | 'zone'
   | 'replicaAddress'
   | 'cluster'
+  | 'assignedTo'
   | 'desiredEpoch'
   | 'isDrained'
   | 'drainedUntil'
@@ -99,6 +100,7 @@ export async function fetchLayout(
       ...(proxy.drainedUntil !== undefined && { drainedUntil: proxy.drainedUntil }),
       ...(clientOutage && clientOutage.phase !== 'over' && { clientOutage }),
       cluster: member?.cluster.name ?? null,
+      ...(proxy.assignedTo && !member && { assignedTo: proxy.assignedTo }),
       desiredEpoch: member?.cluster.epoch ?? store.globalEpoch,
       nodes: member?.nodes ?? proxy.nodeAddresses.map((node) => toFreeNode(node, address)),
     };

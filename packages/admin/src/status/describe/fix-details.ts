@@ -83,6 +83,7 @@ export interface FixDetails {
   SHAPE_UNFINISHED: { shardCount: number; replicas: number };
   PROXY_DRAINED: { purpose: 'maintenance' | 'reboot' | 'recovery' };
   /** The cluster of chunks that the spare has the wrong number of servers for, or `null`. */
+  SPARES_RESERVED: { neededBy: string };
   SPARE_UNUSABLE: { chunkCluster: string | null };
   ETCD_MEMBER_DOWN: { host: string };
   BROKER_DOWN: { host: string };

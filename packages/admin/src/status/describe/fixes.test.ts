@@ -67,6 +67,7 @@ const VARIANTS: Record<string, readonly object[]> = {
   MIGRATION_UNSUPPORTED: [{ legacyProxy: 'node1:6001', upgradedProxy: 'node2:6001' }],
   PROXY_DRAINED: [{}, { purpose: 'reboot' }],
   SPARE_UNREACHABLE: [{}, { cluster: null }],
+  SPARES_RESERVED: [{ neededBy: 'demo' }],
   SPARE_UNUSABLE: [{ chunkCluster: null }, { chunkCluster: 'demo' }],
   SHARD_IN_ONE_ZONE: [{ replicaProxy: 'node2:6001' }],
   LINK_DOWN: [PATH],

@@ -1,3 +1,4 @@
+import { mayServe } from '@undermoon/broker-api/internal';
 import type { AwaitedServer, BlockedFailover } from '@undermoon/broker-api/client';
 import { type ClusterName, getControlAddress } from '@undermoon/cluster-meta';
 import { formatTime } from '@undermoon/runtime';
@@ -61,11 +62,13 @@ export function findAvailabilityProblems(
   const unwritable = findServers((node) => node.hasSaveError);
   const shape = getShape(snapshot, cluster);
   const shards = listShards(proxies);
+  const spares = conditions.spares.filter((spare) => mayServe(spare, cluster));
   const known = {
     ...conditions,
+    spares,
     layout: shape.layout,
     awaited: snapshot.awaited ?? [],
-    freeServers: listFreeServers([...proxies, ...conditions.spares]),
+    freeServers: listFreeServers([...proxies, ...spares]),
     shards: new Map(
       shards.flatMap((shard) => listServers(shard).map(({ address }) => [address, shard])),
     ),

@@ -1,5 +1,6 @@
 // What broken links, wrong clocks and full disks mean for the failure of a host. Which replica would be promoted and
 // which broker would lead is not known, so any of them that could not do its part is a risk.
+import { mayServe } from '@undermoon/broker-api/internal';
 import { describeLink, findLinkFaults } from '@undermoon/cluster-meta';
 import { formatDuration, groupBy } from '@undermoon/runtime';
 
@@ -132,7 +133,7 @@ function findRepairRisks(
   const link = links.find((each) => isClientPort(each) && each.to.proxy && free.has(each.to.proxy));
   if (link === undefined) return [];
   return shards
-    .filter(({ cluster }) => (link.to.proxy?.cluster ?? cluster) === cluster)
+    .filter(({ cluster }) => link.to.proxy && mayServe(link.to.proxy, cluster))
     .flatMap(listServers)
     .flatMap(({ host }) => (host === link.to.host ? [] : toRisk(host, 'replica', link)));
 }

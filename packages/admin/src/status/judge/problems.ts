@@ -36,7 +36,7 @@ import {
   type Snapshot,
 } from '../snapshot.ts';
 import { findExistingDataProblem } from './existing-data.ts';
-import { findUnusableSpares } from './spares.ts';
+import { findReservedSpares, findUnusableSpares } from './spares.ts';
 import { findUserWarnings } from './user-warnings.ts';
 import { findDownSlots } from './down-slots.ts';
 import { markProgress } from './planned-work.ts';
@@ -79,6 +79,7 @@ export function findProblems(snapshot: Snapshot, brokerError: string | null = nu
     ...findDataLossProblems(snapshot),
     ...findMemberWarnings(snapshot),
     ...findUnusableSpares(snapshot),
+    ...findReservedSpares(snapshot),
     ...proxies.flatMap((proxy) =>
       proxy.nodes.filter(isUnused).flatMap((node) => findExistingDataProblem(proxy, node) ?? []),
     ),

@@ -7,6 +7,7 @@ import { runChecks } from '../../doctor/diagnose.ts';
 import { findMargin } from './margin.ts';
 import { findProblems, needsAttention } from './problems.ts';
 import { formatReplicaSync } from '../describe/shard-texts.ts';
+import { toClusterName } from '../../context.ts';
 import { listShards } from './shards.ts';
 import { toShapeInfo } from '../collect/metadata.ts';
 import { getProxyHealth } from './conditions.ts';
@@ -55,6 +56,19 @@ it.each([RING, TRIPLE, BARE])('finds nothing wrong with %j', (spec) => {
   );
   const placement = runChecks(snapshot).checks.find(({ name }) => name === 'placement');
   expect(placement?.status).toBe('ok');
+});
+
+it('names the command if only a spare of another cluster could repair a shard', () => {
+  const blog = { cluster: null, assignedTo: toClusterName('blog') };
+  const findFix = (servers: number[], first: Partial<ProxyStatus>) =>
+    findProblems(observe({ ...RING, servers }, { 1: first, 4: blog })).find(
+      ({ code }) => code === 'SPARES_RESERVED',
+    )?.fix;
+  const failed = { ...DEAD, isFailed: true };
+  expect(findFix([2, 2, 2, 2], failed)).toMatch(/"undermoon proxy assign \S+ demo"/);
+  expect(findFix([2, 2, 2, 2], {})).toBeUndefined();
+  expect(findFix([2, 2, 2, 2, 2], failed)).toBeUndefined();
+  expect(listExposed(observe({ ...RING, servers: [2, 2, 2, 2] }, { 4: blog }))).toHaveLength(3);
 });
 
 it('claims two hosts only while three copies are in sync and the control plane survives', () => {

@@ -1,4 +1,8 @@
-import { CHUNK_PROXY_SERVERS, listIrreplaceableHosts } from '@undermoon/broker-api/internal';
+import {
+  CHUNK_PROXY_SERVERS,
+  listIrreplaceableHosts,
+  mayServe,
+} from '@undermoon/broker-api/internal';
 import {
   findMisfit,
   findServerMisfit,
@@ -57,8 +61,8 @@ export function listIrreplaceable(snapshot: Snapshot): ClusterHost[] {
     return replicas === 0 ? [] : { cluster, layout, servers: listServers(shard) };
   });
   const free = listFreeServers(snapshot.proxies).map(({ proxy, node }) => {
-    const { address, host, cluster } = proxy;
-    return { proxy: address, host, cluster, usage: findUsage(proxy, node) };
+    const { address, host, cluster, assignedTo } = proxy;
+    return { proxy: address, host, cluster, assignedTo, usage: findUsage(proxy, node) };
   });
   return listIrreplaceableHosts(
     shards,
@@ -73,18 +77,53 @@ export function listIrreplaceable(snapshot: Snapshot): ClusterHost[] {
   );
 }
 
-/** Warns about running spare proxies that could not replicate any server of any cluster. */
+/** Warns about each cluster with a shard that has lost a server, and that only a spare of another cluster could repair. */
+export function findReservedSpares(snapshot: Snapshot): Finding[] {
+  if (!snapshot.proxies.some(({ assignedTo }) => assignedTo !== undefined)) return [];
+  const proxies = new Map(snapshot.proxies.map((proxy) => [proxy.address, proxy]));
+  const free = listFreeServers(snapshot.proxies);
+  const reserved = new Map<ClusterName, ProxyStatus>();
+  for (const shard of listShards(snapshot.proxies)) {
+    const { cluster, master } = shard;
+    const { layout, replicas, witnesses } = getShape(snapshot, cluster);
+    const working = listServers(shard).filter((server) => {
+      const { isFailed, isReported, isDrained } = proxies.get(server.proxy) ?? {};
+      return !isFailed && !(isReported && !isDrained && isUnresponsive(server));
+    });
+    // Only a cache can be repaired without a copy of its data.
+    if (working.length > replicas || (working.length === 0 && !witnesses)) continue;
+    const usage = findUsage(proxies.get(master.proxy), master);
+    const fitting = free.filter(
+      ({ proxy, node }) =>
+        (layout === 'shards' || isChunkSpare(proxy)) &&
+        working.every(({ host }) => host !== proxy.host) &&
+        !findReplicaMisfit(snapshot, cluster, findUsage(proxy, node), usage),
+    );
+    const spare = fitting.find(({ proxy }) => proxy.cluster === null)?.proxy;
+    if (spare && !fitting.some(({ proxy }) => mayServe(proxy, cluster)))
+      reserved.set(cluster, spare);
+  }
+  return Array.from(reserved, ([cluster, { address, assignedTo }]) =>
+    createFinding('SPARES_RESERVED', 'warning', address, {
+      message: `only spares of other clusters could repair ${cluster}, such as ${address}, which is assigned to ${assignedTo}`,
+      neededBy: cluster,
+    }),
+  );
+}
+
+/** Warns about running spare proxies that could not replicate any server of the clusters that they may join. */
 export function findUnusableSpares(snapshot: Snapshot): Finding[] {
   const members = snapshot.proxies.filter(
     (proxy) => proxy.cluster !== null && listUsages(proxy, isUsed).length > 0,
   );
   return snapshot.proxies.filter(isSpare).flatMap((spare) => {
     const explain = (member: ProxyStatus) => findProxyMisfit(snapshot, spare, member);
-    if (members[0] === undefined || !members.every(explain)) return [];
-    const { cluster } = members[0];
+    const own = members.filter(({ cluster }) => cluster !== null && mayServe(spare, cluster));
+    if (own[0] === undefined || !own.every(explain)) return [];
+    const { cluster } = own[0];
     const isChunks = cluster !== null && getShape(snapshot, cluster).layout === 'chunks';
     return createFinding('SPARE_UNUSABLE', 'warning', spare.address, {
-      message: `spare proxy ${spare.address} cannot replace any proxy: ${explain(members[0])}`,
+      message: `spare proxy ${spare.address} cannot replace any proxy: ${explain(own[0])}`,
       chunkCluster: isChunks && !isChunkSpare(spare) ? cluster : null,
     });
   });

@@ -37,8 +37,10 @@ import { inferFormerReplicas } from '../state/former-replica.ts';
 import { storeViolations } from '../state/invariants.ts';
 import {
   createEmptyCluster,
+  withAssignment,
   withCluster,
   withMembership,
+  withoutCluster,
   type StoreState,
 } from '../state/model.ts';
 import { createOutOfSync } from '../state/shard-record.ts';
@@ -86,7 +88,7 @@ export function adoptRoles(
     next = replaceCluster(next, name, cluster && withUsers(withoutPlan(cluster), adopted));
     events.push({ kind: 'roles-adopted', name });
   }
-  next = clearRecoveryFlags(updateFailedMarks(state, next, reports));
+  next = clearRecoveryFlags(updateFailedMarks(state, adoptAssignments(next, reports), reports));
   const isUnknown = [...names].some(
     (name) => !state.clusters.has(name) && !next.clusters.has(name),
   );
@@ -225,11 +227,23 @@ function replaceCluster(
   name: ClusterName,
   cluster: StoredCluster | null,
 ): StoreState {
+  if (cluster === null) return withoutCluster(state, name);
   const left = [...state.proxies.values()]
     .filter((proxy) => proxy.cluster === name)
     .map(({ proxyAddress }) => proxyAddress);
-  const freed = withMembership(state, left, null);
-  return withCluster(withMembership(freed, cluster?.proxies ?? [], name), name, cluster);
+  const freed = withAssignment(state, [...left, ...cluster.proxies], name);
+  return withCluster(withMembership(freed, cluster.proxies, name), name, cluster);
+}
+
+/** Assigns each spare that has newer metadata to the cluster that it serves. */
+function adoptAssignments(state: StoreState, reports: readonly RoleReport[]): StoreState {
+  let next = state;
+  for (const { proxy, metadata } of reports) {
+    if (metadata?.assignedTo === undefined || metadata.epoch <= state.globalEpoch) continue;
+    if (state.proxies.get(proxy)?.cluster === null)
+      next = withAssignment(next, [proxy], metadata.assignedTo);
+  }
+  return next;
 }
 
 /**

@@ -26,9 +26,9 @@ import { countServers, getShardWeight } from '../state/shard.ts';
 import {
   createEmptyCluster,
   isMigrating,
+  withAssignment,
   withBackup,
-  withCluster,
-  withMembership,
+  withoutCluster,
   type StoreState,
 } from '../state/model.ts';
 import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/chunks.ts';
@@ -67,7 +67,8 @@ export function createCluster(
     cluster = findSettingConflict(state, empty) ?? addChunks(state, empty, chunkCount, context);
   }
   if ('code' in cluster) return failed(state, cluster);
-  const next = storeShards(state, { ...assignSlots(state, cluster), proxies: [] });
+  const assigned = 'shards' in command ? state : withAssignment(state, cluster.proxies, name);
+  const next = storeShards(assigned, { ...assignSlots(state, cluster), proxies: [] });
   return done(next, [{ kind: 'cluster-created', name, nodeNumber: countServers(cluster.shards) }]);
 }
 
@@ -83,12 +84,10 @@ function addShards(
   return { ...cluster, shards: planned.map(createShard), nextShardId: shards + 1 };
 }
 
-/** Deletes a cluster and frees its proxies. */
+/** Deletes a cluster and releases its members and spares. */
 export function deleteCluster(state: StoreState, name: ClusterName): StoreStep {
-  const cluster = state.clusters.get(name);
-  if (cluster === undefined) return clusterNotFound(state, name);
-  const freed = withMembership(state, cluster.proxies, null);
-  const next = bumpGlobal(withCluster(withBackup(freed, name, null), name, null));
+  if (!state.clusters.has(name)) return clusterNotFound(state, name);
+  const next = bumpGlobal(withoutCluster(withBackup(state, name, null), name));
   return done(next, [{ kind: 'cluster-deleted', name }]);
 }
 

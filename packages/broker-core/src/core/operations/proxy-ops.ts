@@ -1,5 +1,5 @@
 import type { ShardServer, StoredProxy } from '@undermoon/broker-api';
-import { DEFAULT_WEIGHT } from '@undermoon/broker-api/internal';
+import { DEFAULT_WEIGHT, getOwner } from '@undermoon/broker-api/internal';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import {
   done,
@@ -11,7 +11,13 @@ import {
 } from '../state/command.ts';
 import { bumpCluster, bumpGlobal } from '../state/epoch.ts';
 import { dropReports, markFailed } from '../state/failure-reports.ts';
-import { findProxyCluster, withCluster, withKey, type StoreState } from '../state/model.ts';
+import {
+  findProxyCluster,
+  withAssignment,
+  withCluster,
+  withKey,
+  type StoreState,
+} from '../state/model.ts';
 import { listUsedProxies, storeShards } from '../state/shape.ts';
 
 type AddProxy = Extract<StoreCommand, { kind: 'add-proxy' }>;
@@ -51,6 +57,7 @@ export function addProxy(state: StoreState, command: AddProxy): StoreStep {
     host: command.host,
     index: state.enableOrderedProxy ? (command.index ?? 0) : 0,
     cluster: null,
+    ...(command.cluster && { assignedTo: command.cluster }),
     zone: command.zone,
     weight: command.weight ?? DEFAULT_WEIGHT,
     replicaAddress: command.replicaAddress,
@@ -62,8 +69,30 @@ export function addProxy(state: StoreState, command: AddProxy): StoreStep {
   return done(bumpGlobal(added), [{ kind: 'proxy-added', address }]);
 }
 
+/** Makes a proxy whose servers are in no shard a spare of one cluster, or releases it. */
+export function assignProxy(
+  state: StoreState,
+  { address, cluster }: StoreCommands['assign-proxy'],
+): StoreStep {
+  const proxy = state.proxies.get(address);
+  if (proxy !== undefined && getOwner(proxy) === cluster) return done(state, []);
+  const freed = freeProxy(state, address);
+  if (!freed.outcome.ok) return freed;
+  const next = bumpGlobal(withAssignment(freed.state, [address], cluster));
+  return done(next, [{ kind: 'proxy-assigned', address, cluster }]);
+}
+
 /** Unregisters a proxy whose servers are in no shard, and clears its failure state. */
 export function removeProxy(state: StoreState, address: NodeAddress): StoreStep {
+  const freed = freeProxy(state, address);
+  if (!freed.outcome.ok) return freed;
+  const cleared = markFailed(dropReports(freed.state, address), address, false);
+  const removed = { ...cleared, proxies: withKey(cleared.proxies, address, null) };
+  return done(bumpGlobal(removed), [{ kind: 'proxy-removed', address }]);
+}
+
+/** Ends the membership of a proxy, unless one of its servers is in a shard. */
+function freeProxy(state: StoreState, address: NodeAddress): StoreStep {
   const proxy = state.proxies.get(address);
   if (proxy === undefined) {
     return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
@@ -72,10 +101,7 @@ export function removeProxy(state: StoreState, address: NodeAddress): StoreStep 
   if (cluster !== null && listUsedProxies(cluster).has(address)) {
     return rejected(state, 'IN_USE', `proxy ${address} belongs to cluster ${proxy.cluster}`);
   }
-  const freed = cluster === null ? state : storeShards(state, cluster, [address]);
-  const cleared = markFailed(dropReports(freed, address), address, false);
-  const removed = { ...cleared, proxies: withKey(cleared.proxies, address, null) };
-  return done(bumpGlobal(removed), [{ kind: 'proxy-removed', address }]);
+  return done(cluster === null ? state : storeShards(state, cluster, [address]), []);
 }
 
 /** Changes the host and the zone of a proxy. Unlike a new registration, it leaves the failure state alone. */
@@ -150,6 +176,10 @@ function registerAgain({ state, cleared, known }: Reregistration, command: AddPr
   if (hasOtherServers) {
     next = cluster === null ? bumpGlobal(next) : bumpCluster(next, cluster);
     events.push({ kind: 'proxy-servers-changed', address });
+  }
+  if (command.cluster !== undefined && getOwner(known) === null) {
+    next = bumpGlobal(withAssignment(next, [address], command.cluster));
+    events.push({ kind: 'proxy-assigned', address, cluster: command.cluster });
   }
   if (isLabelled) events.push({ kind: 'proxy-labelled', address });
   return rejected(next, 'ALREADY_EXISTED', `proxy ${address} is already registered`, events);

@@ -24,7 +24,7 @@ import {
   toChunkCount,
 } from '../state/chunks.ts';
 import { addMigrations } from '../state/migrations.ts';
-import { isMigrating, withMembership, type StoreState } from '../state/model.ts';
+import { isMigrating, withAssignment, withMembership, type StoreState } from '../state/model.ts';
 import { endLagging } from '../state/shard-record.ts';
 import { countServers, getShardWeight } from '../state/shard.ts';
 import {
@@ -54,7 +54,8 @@ export function addNodes(
     return rejected(state, 'INVALID_NODE_NUMBER', `cluster ${name} has used up its shard IDs`);
   }
   const event: StoreEvent = { kind: 'nodes-added', name, nodeNumber };
-  return done(joinCluster(state, grown, grown.proxies.slice(cluster.proxies.length)), [event]);
+  const added = grown.proxies.slice(cluster.proxies.length);
+  return done(joinCluster(withAssignment(state, added, name), grown, added), [event]);
 }
 
 /** Adds nodes until the cluster has `nodeNumber` of them. */

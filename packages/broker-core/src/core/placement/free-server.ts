@@ -32,7 +32,8 @@ interface Rank {
 }
 
 const CLAIM_PENALTY = 1;
-const FAILED_HOST_PENALTY = 2;
+const FALLBACK_PENALTY = 2;
+const FAILED_HOST_PENALTY = 4;
 
 /** Chooses the best free server for a shard that loses the server `without`, or returns `null` if there is none. */
 export function chooseFreeServer(
@@ -78,6 +79,7 @@ export function chooseFreeServer(
     if (server === null) continue;
     const policy = isClaimed(server.proxy) ? 'allow' : getClaimPolicy(host);
     if (policy === 'avoid') rank.penalty += CLAIM_PENALTY;
+    if (server.proxy.isFallback && !isClaimed(server.proxy)) rank.penalty += FALLBACK_PENALTY;
     rank.weightGap = getWeightGap(server.proxy, weight);
     if (policy === 'forbid' || (best !== null && compareRanks(rank, best) >= 0)) continue;
     best = { ...rank };
@@ -129,6 +131,7 @@ function chooseOnHost(
 function compareProxies(left: Proxy, right: Proxy, weight: number | null): number {
   return (
     Number(isClaimed(right)) - Number(isClaimed(left)) ||
+    Number(left.isFallback) - Number(right.isFallback) ||
     getWeightGap(left, weight) - getWeightGap(right, weight) ||
     right.weight - left.weight ||
     right.used - left.used ||

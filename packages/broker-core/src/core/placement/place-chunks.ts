@@ -24,29 +24,36 @@ import {
   findOrderedProxies,
   findPairMisfit,
   isAllocatable,
-  isSpare,
   listMembers,
   listOtherShards,
+  listSpares,
   noResource,
   toHosts,
   toShardServer,
 } from './proxy-pool.ts';
 
-/** Appends chunks without slots to a cluster, or says what is missing. Their shards get the next IDs. */
+/**
+ * Appends chunks without slots to a cluster, or says what is missing. Their shards get the next IDs. As in undermoon 0.6.2,
+ * whose tools cannot release a proxy, this takes spares of other clusters if it must. The caller reassigns those.
+ */
 export function addChunks(
   state: StoreState,
   cluster: StoredCluster,
   count: number,
   context: ApplyContext,
 ): StoredCluster | StoreError {
-  const proxies = state.enableOrderedProxy
-    ? chooseOrdered(state, cluster, count * PROXIES_PER_CHUNK)
-    : avoidImpaired(
-        listFree(state).filter(({ nodeAddresses }) => !isAnyOccupied(nodeAddresses, context)),
-        context,
-        (free) => choosePairs(state, cluster, { count, free }, context.servers),
-        (result) => 'code' in result,
-      );
+  const choose = (candidates: readonly StoredProxy[]): StoredProxy[] | StoreError => {
+    const free = candidates.filter((proxy) => isAllocatable(state, proxy) && fitsChunk(proxy));
+    if (state.enableOrderedProxy) return chooseOrdered(free, cluster, count * PROXIES_PER_CHUNK);
+    return avoidImpaired(
+      free.filter(({ nodeAddresses }) => !isAnyOccupied(nodeAddresses, context)),
+      context,
+      (usable) => choosePairs(state, cluster, { count, free: usable }, context.servers),
+      (result) => 'code' in result,
+    );
+  };
+  const preferred = choose(listSpares(state, cluster));
+  const proxies = 'code' in preferred ? choose([...state.proxies.values()]) : preferred;
   if ('code' in proxies) return proxies;
   const added = toPairs(proxies)
     .flatMap(listChunkServers)
@@ -84,14 +91,14 @@ export function chooseReplacement(
       if (misfit !== null) misfits.add(`${spare.proxyAddress} (${misfit})`);
       return misfit === null;
     });
-  const spares = [...state.proxies.values()].filter(
-    (proxy) => isSpare(state, proxy) && fitsChunk(proxy) && proxy.host !== survivor.host,
+  const spares = listSpares(state, cluster).filter(
+    (proxy) => fitsChunk(proxy) && proxy.host !== survivor.host,
   );
   const choose = (candidates: readonly StoredProxy[]): StoredProxy | undefined => {
     if (candidates.length === 0) return undefined;
     const result = place({
       layout: 'chunks',
-      hosts: toHosts([...pair, ...candidates], listItself, profiles),
+      hosts: toHosts([...pair, ...candidates], listItself, cluster, profiles),
       shards: [{ id: 0, servers: [survivor.proxy, address], master: survivor.proxy }],
       shardCount: 1,
       replicas: 1,
@@ -145,7 +152,7 @@ function choosePairs(
   if (free.length < needed) return shortage;
   const result = place({
     layout: 'chunks',
-    hosts: toHosts([...members, ...free], listItself, profiles),
+    hosts: toHosts([...members, ...free], listItself, cluster, profiles),
     shards: toPairs(members).map((pair, id) => ({
       id,
       servers: pair.map(({ proxyAddress }) => proxyAddress),
@@ -170,23 +177,16 @@ function choosePairs(
 
 /** Takes the proxies with the next indexes. Hosts are ignored. */
 function chooseOrdered(
-  state: StoreState,
+  free: readonly StoredProxy[],
   { proxies }: StoredCluster,
   length: number,
 ): StoredProxy[] | StoreError {
-  const free = listFree(state);
   if (free.length < length) {
     return noResource(`need ${length} proxies; ${free.length} are available`);
   }
   return findOrderedProxies(
     free,
     Array.from({ length }, (_, index) => proxies.length + index),
-  );
-}
-
-function listFree(state: StoreState): StoredProxy[] {
-  return [...state.proxies.values()].filter(
-    (proxy) => isAllocatable(state, proxy) && fitsChunk(proxy),
   );
 }
 

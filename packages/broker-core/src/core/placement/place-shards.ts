@@ -21,9 +21,9 @@ import {
   isAllocatable,
   isInService,
   isReservedForOthers,
-  isSpare,
   listMembers,
   listOtherShards,
+  listSpares,
   noResource,
   NOT_CHECKED,
   toHosts,
@@ -146,11 +146,10 @@ export function listUsableProxies(
   { legacyProxies = [] }: ApplyContext,
 ): StoredProxy[] {
   const isUsable = (proxy: StoredProxy): boolean =>
-    isSpare(state, proxy) &&
     !legacyProxies.includes(proxy.proxyAddress) &&
     // Skip a proxy with another cluster's former replica, because joining may empty all of its servers.
     !isReservedForOthers(state, proxy, cluster);
-  return [...listMembers(state, cluster), ...[...state.proxies.values()].filter(isUsable)];
+  return [...listMembers(state, cluster), ...listSpares(state, cluster).filter(isUsable)];
 }
 
 /**
@@ -192,9 +191,10 @@ function placeOrdered(
     (_, at) => INDEXES_PER_SHARD * Math.floor(at / copies) + (at % copies),
   );
   const proxies = findOrderedProxies(
-    [...state.proxies.values()].filter(
-      (proxy) => proxy.cluster === cluster.name || isAllocatable(state, proxy),
-    ),
+    [
+      ...listMembers(state, cluster),
+      ...listSpares(state, cluster).filter((proxy) => isAllocatable(state, proxy)),
+    ],
     indexes,
   );
   if ('code' in proxies) return proxies;
@@ -315,7 +315,7 @@ class ClusterPool {
       nodeAddresses.filter((address) => this.servers.get(address)?.proxy === proxyAddress);
     const result = place({
       layout: 'shards',
-      hosts: toHosts(this.#proxies, listServers, this.#context.servers),
+      hosts: toHosts(this.#proxies, listServers, this.#cluster, this.#context.servers),
       nextShardId: this.#cluster.nextShardId,
       restrictions: new Map([
         ...this.#avoided.map((each) => [each, 'unavailable'] as const),

@@ -15,6 +15,8 @@ export interface PlacementProxy {
   readonly servers: readonly string[];
   /** True if it belongs to the cluster. That is implied if one of its servers is in a shard. */
   readonly isMember: boolean;
+  /** True for a spare that should be claimed only if no other fits. */
+  readonly isFallback?: boolean;
   /** The servers of a shard get proxies of similar weight, because the lowest one limits its share of the slots. */
   readonly weight: number;
   /** The product and minor version of its servers. The empty string means unknown, and matches any. */

@@ -1,6 +1,7 @@
 // Describes the registered proxies to `place`, and its shortages to the user.
 
 import type { ShardServer, StoredCluster, StoredProxy } from '@undermoon/broker-api';
+import { getOwner, mayServe } from '@undermoon/broker-api/internal';
 import {
   findServerMisfit,
   getReleaseKey,
@@ -27,7 +28,17 @@ export function isInService(state: StoreState, proxy: StoredProxy): boolean {
   return !state.failedProxies.has(proxyAddress) && !state.failures.has(proxyAddress);
 }
 
-/** Checks whether a proxy can join any cluster: it must be a spare whose servers are safe to empty. */
+/** Lists the spares from which placement may choose for these clusters: their own, and the unassigned ones. */
+export function listSpares(
+  state: StoreState,
+  ...clusters: readonly StoredCluster[]
+): StoredProxy[] {
+  return [...state.proxies.values()].filter(
+    (proxy) => isSpare(state, proxy) && clusters.some(({ name }) => mayServe(proxy, name)),
+  );
+}
+
+/** Checks whether a proxy is a spare whose servers are safe to empty. */
 export function isAllocatable(state: StoreState, proxy: StoredProxy): boolean {
   return isSpare(state, proxy) && listFormerShards(state, proxy).length === 0;
 }
@@ -47,7 +58,7 @@ export function listFreeServers(
   ]);
   const used = new Set(placed.flatMap(({ servers }) => servers.map(({ address }) => address)));
   const vacatedProxies = clusters.flatMap((cluster) => cluster.vacatedProxies ?? []);
-  const spares = [...state.proxies.values()].filter((proxy) => isAllocatable(state, proxy));
+  const spares = listSpares(state, ...clusters).filter((proxy) => isAllocatable(state, proxy));
   return [...clusters.flatMap((cluster) => listMembers(state, cluster)), ...spares]
     .filter((proxy) => !proxy.isDrained && !isUnusable(proxy))
     .filter(({ proxyAddress }) => !state.failedProxies.has(proxyAddress))
@@ -63,9 +74,14 @@ export function toShardServer(proxy: StoredProxy, address: NodeAddress): ShardSe
 export function toHosts(
   proxies: readonly StoredProxy[],
   listServers: (proxy: StoredProxy) => readonly string[],
+  { name: cluster }: StoredCluster,
   profiles: ServerProfiles = {},
 ): PlacementHost[] {
   const sorted = proxies.toSorted((a, b) => compareText(a.proxyAddress, b.proxyAddress));
+  // A cluster uses its own spares first, then unassigned ones. Only `addChunks` offers those of other clusters.
+  const hasOwnSpares = proxies.some(({ assignedTo }) => assignedTo === cluster);
+  const isFallback = (proxy: StoredProxy): boolean =>
+    getOwner(proxy) === null ? hasOwnSpares : !mayServe(proxy, cluster);
   return [...groupBy(sorted, ({ host }) => host)].map(([name, own]) => ({
     name,
     zone: own.find(({ zone }) => zone !== null)?.zone ?? null,
@@ -73,6 +89,7 @@ export function toHosts(
       address: proxy.proxyAddress,
       servers: listServers(proxy),
       isMember: proxy.cluster !== null,
+      isFallback: isFallback(proxy),
       weight: proxy.weight,
       release: getReleaseKey(profiles[proxy.proxyAddress]?.filter((each) => each !== null) ?? []),
     })),
@@ -158,16 +175,22 @@ export function describeShortage(shortage: ServerShortage | ReleaseShortage): st
   return outside.length === 0 ? needed : `${needed} outside ${nameSome(outside)}`;
 }
 
-/** Explains why spares with a former replica are not used. It does not name those of other clusters, which the caller may not see. */
+/** Explains why spares are not used. It does not name those of other clusters, which the caller may not see. */
 export function describeReserved(state: StoreState, cluster: StoredCluster): string {
   const reserved = [...state.proxies.values()].filter(
-    (proxy) => isSpare(state, proxy) && !isAllocatable(state, proxy),
+    (proxy) =>
+      isSpare(state, proxy) && !(isAllocatable(state, proxy) && mayServe(proxy, cluster.name)),
   );
-  const own = reserved.filter((proxy) => !isReservedForOthers(state, proxy, cluster));
+  const own = reserved.filter(
+    (proxy) => mayServe(proxy, cluster.name) && !isReservedForOthers(state, proxy, cluster),
+  );
   const named = own
     .slice(0, 3)
     .map(({ proxyAddress }) => `; ${proxyAddress} is reserved until its replacement is in sync`);
-  const others = own.length < reserved.length ? '; spares are reserved for other clusters' : '';
+  const others =
+    own.length < reserved.length
+      ? '; spares are reserved for other clusters (see "undermoon proxy assign --help")'
+      : '';
   return named.join('') + others;
 }
 

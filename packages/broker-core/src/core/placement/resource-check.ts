@@ -39,6 +39,7 @@ function predictRepairs(state: StoreState): ReturnType<typeof listIrreplaceableH
       proxy,
       host,
       cluster: state.proxies.get(proxy)?.cluster ?? null,
+      assignedTo: state.proxies.get(proxy)?.assignedTo,
     }));
   // As in 0.6.2, the answer depends only on the metadata, which has neither versions nor memory sizes.
   return listIrreplaceableHosts(replicated, free, () => true);

@@ -39,6 +39,7 @@ export interface Proxy {
   readonly weight: number;
   readonly release: string;
   readonly servers: Server[];
+  readonly isFallback: boolean;
   isMember: boolean;
   used: number;
   free: number;
@@ -190,7 +191,7 @@ export class ServerPool {
   }
 
   #addProxy(host: Host, input: PlacementProxy): void {
-    const { address, weight, release, isMember } = input;
+    const { address, weight, release, isMember, isFallback = false } = input;
     const proxy: Proxy = {
       address,
       host,
@@ -198,6 +199,7 @@ export class ServerPool {
       release,
       servers: [],
       isMember,
+      isFallback,
       used: 0,
       free: 0,
     };

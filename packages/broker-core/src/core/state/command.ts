@@ -45,9 +45,12 @@ export interface StoreCommands {
     replicaAddress: NodeAddress | null;
     /** If it is omitted, a registered proxy keeps its current value. `null` removes it. */
     metricsAddress?: NodeAddress | null | undefined;
+    /** Assigns the proxy, unless it already belongs to a cluster. */
+    cluster?: ClusterName | undefined;
     /** See `StoredProxy`. */
     needsRecovery?: boolean | undefined;
   };
+  'assign-proxy': { address: NodeAddress; cluster: ClusterName | null };
   'locate-proxy': { address: NodeAddress; host: string; zone: string | null };
   'readdress-proxy': { address: NodeAddress; proxyAddress: NodeAddress };
   'remove-proxy': { address: NodeAddress };
@@ -191,6 +194,7 @@ export type StoreEvent = Variants<StoreEvents>;
 /** The fields of each `StoreEvent`, by its kind. */
 export interface StoreEvents {
   'proxy-added': { address: NodeAddress };
+  'proxy-assigned': { address: NodeAddress; cluster: ClusterName | null };
   'proxy-labelled': { address: NodeAddress };
   'proxy-readdressed': { address: NodeAddress; proxyAddress: NodeAddress };
   'proxy-servers-changed': { address: NodeAddress };

@@ -1,4 +1,6 @@
-import type { MetaStore, StoredBackup, StoredCluster } from '@undermoon/broker-api';
+import assert from 'node:assert/strict';
+import type { MetaStore, StoredBackup, StoredCluster, StoredProxy } from '@undermoon/broker-api';
+import { getOwner, mayServe } from '@undermoon/broker-api/internal';
 import {
   EPOCH_ZERO,
   type ClusterConfig,
@@ -70,15 +72,54 @@ export function withBackup(
   return { ...state, backups: backups.size === 0 ? undefined : backups };
 }
 
-/** Returns a state in which the proxies belong to `cluster`, or are free if it is `null`. */
+/**
+ * Returns a state in which the proxies are members of `cluster`, or with `null`, spares of the cluster that they leave.
+ * Every change of membership passes here, so no placement can take a proxy of another cluster.
+ */
 export function withMembership(
   state: StoreState,
   addresses: Iterable<NodeAddress>,
   cluster: ClusterName | null,
 ): StoreState {
+  return mapProxies(state, addresses, (proxy) => {
+    if (cluster === null) return toSpare(proxy, getOwner(proxy));
+    assert(mayServe(proxy, cluster), `${proxy.proxyAddress} belongs to another cluster`);
+    return { ...toSpare(proxy, null), cluster };
+  });
+}
+
+/** Returns a state in which the proxies are spares of `cluster`, or unassigned if it is `null`. */
+export function withAssignment(
+  state: StoreState,
+  addresses: Iterable<NodeAddress>,
+  cluster: ClusterName | null,
+): StoreState {
+  return mapProxies(state, addresses, (proxy) => toSpare(proxy, cluster));
+}
+
+/** Returns a state without the cluster, in which its members and spares are unassigned. */
+export function withoutCluster(state: StoreState, name: ClusterName): StoreState {
+  const own = [...state.proxies].flatMap(([address, proxy]) =>
+    getOwner(proxy) === name ? address : [],
+  );
+  return withCluster(withAssignment(state, own, null), name, null);
+}
+
+function toSpare(
+  { assignedTo: _previous, ...proxy }: StoredProxy,
+  assignedTo: ClusterName | null,
+): StoredProxy {
+  return { ...proxy, cluster: null, ...(assignedTo !== null && { assignedTo }) };
+}
+
+function mapProxies(
+  state: StoreState,
+  addresses: Iterable<NodeAddress>,
+  change: (proxy: StoredProxy) => StoredProxy,
+): StoreState {
   const changed = [...addresses].flatMap((address) => {
     const proxy = state.proxies.get(address);
-    return proxy === undefined ? [] : [[address, { ...proxy, cluster }] as const];
+    return proxy === undefined ? [] : [[address, change(proxy)] as const];
   });
   return { ...state, proxies: withKeys(state.proxies, changed) };
 }

@@ -120,6 +120,7 @@ export function freeProxyView(state: StoreState, address: NodeAddress): ProxyMet
     address,
     replicaAddress: proxy.replicaAddress,
     clusterName: null,
+    ...(proxy.assignedTo && { assignedTo: proxy.assignedTo }),
     epoch: state.globalEpoch,
     nodes,
     peers: [],

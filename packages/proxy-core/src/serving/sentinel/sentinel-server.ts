@@ -61,6 +61,12 @@ export class SentinelServer {
       },
       forget: (connection) => this.#forget(connection),
     };
+    let former: string | null = null;
+    control.onTableChange(({ assignedTo }) => {
+      const isReleased = former !== null && former !== assignedTo;
+      former = assignedTo;
+      if (isReleased) for (const connection of this.#connections) connection.destroy();
+    });
   }
 
   accept(accepted: AcceptedConnection): void {

@@ -73,23 +73,12 @@ describe('convergence', () => {
 });
 
 describe('isolation', () => {
-  it.each([
-    [false, false, 1],
-    [true, true, 1],
-    [false, true, 0],
-  ])(
-    'judges a stray client (own user: %s, reassigned host: %s)',
-    (hasOwnUser, hasReassignedHost, count) => {
-      const client = {
-        name: 'client',
-        cluster: 'shop',
-        reached: ['shop', 'blog'],
-        hasOwnUser,
-        hasReassignedHost,
-      };
-      expect(judgeIsolation(LAYOUT, [client], new Map())).toHaveLength(count);
-    },
-  );
+  it('reports a client that has reached another cluster', () => {
+    const client = { name: 'client', cluster: 'shop', reached: ['shop', 'blog'] };
+    expect(judgeIsolation(LAYOUT, [client], new Map())).toEqual([
+      'client of shop has data of blog',
+    ]);
+  });
 
   it('allows the keys of another cluster only on a free server', () => {
     const stored = new Map(['a:1', 'd:1', 'spare:1'].map((server) => [server, ['shop']]));

@@ -7,6 +7,8 @@ export interface Layout {
   readonly hosts: readonly {
     readonly host: string;
     readonly cluster: string | null;
+    /** The first cluster that the test has seen it in. */
+    readonly firstCluster?: string | undefined;
     readonly servers: readonly string[];
     readonly hasReplicaPort: boolean;
     readonly state: 'ok' | 'failed' | 'reported' | 'drained';
@@ -64,19 +66,10 @@ export interface ClientReport {
   readonly cluster: string;
   /** The clusters whose data it has reached. */
   readonly reached: readonly string[];
-  /** It logs in as a user that only its cluster has. */
-  readonly hasOwnUser: boolean;
-  /** The broker has given another cluster a host that this client was configured with, or may have discovered. */
-  readonly hasReassignedHost: boolean;
-}
-
-/** Checks whether a client must stay in its cluster. A host that joins another cluster serves it to everyone who can log in. */
-export function isConfined({ hasOwnUser, hasReassignedHost }: ClientReport): boolean {
-  return hasOwnUser || !hasReassignedHost;
 }
 
 /**
- * Isolation: no confined client reaches another cluster's data, and no server of a shard has any.
+ * Isolation: no client reaches another cluster's data, and no server of a shard has any.
  * @param stored The clusters whose keys each server has.
  */
 export function judgeIsolation(
@@ -87,7 +80,7 @@ export function judgeIsolation(
   const servers = shards.flatMap(({ cluster, servers: members }) =>
     members.map((name) => ({ name, cluster, reached: stored.get(name) ?? [] })),
   );
-  return [...clients.filter(isConfined), ...servers].flatMap(({ name, cluster, reached }) =>
+  return [...clients, ...servers].flatMap(({ name, cluster, reached }) =>
     reached
       .filter((other) => other !== cluster)
       .map((other) => `${name} of ${cluster} has data of ${other}`),
@@ -255,14 +248,16 @@ export function judgeTruth(observation: Observation): string[] {
 
 function judgeHost({ layout, hosts }: Observation, report: HostReport): string[] {
   const { host, isReady, serves, table, sentinelAnswer } = report;
-  const cluster = layout.shards.find(({ servers }) =>
-    servers.some((each) => getHost(each) === host),
-  )?.cluster;
-  if (cluster === undefined)
-    return isReady && serves === null ? ['it is ready, but serves no clients'] : [];
+  const own = layout.shards.find(({ servers }) => servers.some((each) => getHost(each) === host));
+  // A host that has left its cluster must still work as a seed.
+  const cluster = own?.cluster ?? layout.hosts.find((each) => each.host === host)?.firstCluster;
+  if (cluster === undefined) {
+    if (serves !== null) return [`it is unassigned, but serves ${serves}`];
+    return isReady ? ['it is ready, but serves no clients'] : [];
+  }
   const problems: string[] = [];
   if (serves !== cluster) problems.push(`its standalone port does not serve ${cluster}`);
-  if (!isReady) problems.push('its ready port is closed');
+  if (own && !isReady) problems.push('its ready port is closed');
   if (hosts.find((each) => each.host === sentinelAnswer)?.serves !== cluster)
     problems.push(`its Sentinel port names ${sentinelAnswer}, which does not serve ${cluster}`);
   const slots = table.reduce((sum, range) => sum + range.slots, 0);

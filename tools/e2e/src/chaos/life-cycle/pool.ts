@@ -27,8 +27,8 @@ export class Pool {
   /** The result of the last `fetchLayout`. */
   layout: Layout = { hosts: [], shards: [] };
   readonly #plan: LifeCyclePlan;
-  /** The clusters that each host has been in, with one entry for each change. */
-  readonly #memberships = new Map<string, string[]>();
+  /** The first cluster that each proxy has been in. */
+  readonly #firstClusters = new Map<string, string>();
   readonly #connections = new Map<RawClient, { readonly host: string; readonly cluster: string }>();
   /** How much of each server's log has been counted. */
   readonly #logOffsets = new Map<string, number>();
@@ -85,13 +85,6 @@ export class Pool {
     return this.layout.hosts.flatMap(({ host, cluster }) => (cluster === name ? host : []));
   }
 
-  /** Lists the hosts that have joined another cluster after they were in this one. */
-  listReassignedHosts(cluster: string): string[] {
-    return [...this.#memberships].flatMap(([host, names]) =>
-      names.slice(0, -1).includes(cluster) ? host : [],
-    );
-  }
-
   /** For the clients that try every host: connects only to members of a cluster, and disconnects from those that leave. */
   dialMembers(cluster: string): Dial {
     return async (address, timeoutMs) => {
@@ -113,9 +106,11 @@ export class Pool {
           let state: Layout['hosts'][number]['state'] = isDrained ? 'drained' : 'ok';
           if (failures.has(address)) state = 'reported';
           if (failedProxies.has(address)) state = 'failed';
+          if (cluster !== null) getOrCreate(this.#firstClusters, address, () => cluster);
           return {
             host: getHost(address),
             cluster,
+            firstCluster: this.#firstClusters.get(address),
             servers: nodeAddresses,
             hasReplicaPort: replicaAddress !== null,
             state,
@@ -135,10 +130,6 @@ export class Pool {
         })),
       ),
     };
-    for (const { host, cluster } of this.layout.hosts) {
-      const names = getOrCreate(this.#memberships, host, () => []);
-      if (cluster !== null && names.at(-1) !== cluster) names.push(cluster);
-    }
     for (const [client, { host, cluster }] of this.#connections)
       if (!this.listMembers(cluster).includes(host)) await client.close();
     return this.layout;
@@ -179,7 +170,7 @@ export class Pool {
       layout,
       absent,
       hosts: await Promise.all(
-        running.map(({ host, cluster }) => this.#inspect(host, cluster, reads)),
+        running.map(({ host, firstCluster = null }) => this.#inspect(host, firstCluster, reads)),
       ),
       problems: status.problems
         .filter(({ severity }) => severity !== 'info')

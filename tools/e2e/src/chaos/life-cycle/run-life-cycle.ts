@@ -10,18 +10,10 @@ import { CheckError, describeRound, runRound } from '../round.ts';
 import { formatSeconds } from '../run-chaos.ts';
 import { LabSecurity } from '../security.ts';
 import type { Counts } from '../shapes.ts';
+import { Application, getListKey, getNameKey, MARKED_SLOTS } from './application.ts';
 import {
-  Application,
-  getListKey,
-  getNameKey,
-  MARKED_SLOTS,
-  type RunningClient,
-} from './application.ts';
-import {
-  type ClientReport,
   getHost,
   type HostReport,
-  isConfined,
   judgeCalm,
   judgeConvergence,
   judgeIsolation,
@@ -160,7 +152,11 @@ class LifeCycle {
     await this.#restoreMasters(event);
     await this.#checkTruth(null);
     const clients = this.#applications.flatMap((each) =>
-      each.clients.map((client) => this.#describe(each, client)),
+      each.clients.map(({ name, reached }) => ({
+        name,
+        cluster: each.cluster,
+        reached: [...reached],
+      })),
     );
     assertNone('isolation', judgeIsolation(pool.layout, clients, await pool.fetchStoredClusters()));
     const sentinelChanges = [
@@ -188,7 +184,7 @@ class LifeCycle {
       await scaleCluster({ ...this.#pool.lab.admin(), cluster, [kind]: count, detach: true });
       this.#desired.set(cluster, { ...current, [kind]: count });
     } catch (error) {
-      // The other cluster may have taken the hosts that this one gave up.
+      // The other cluster may have taken the spare.
       const isShortage = error instanceof AdminError && error.code === 'INSUFFICIENT_SERVERS';
       if (!isShortage || count < current[kind]) throw error;
       console.info(`    refused: ${error.message}`);
@@ -276,33 +272,14 @@ class LifeCycle {
   #listFailingClients(absent: string | null): string[] {
     return this.#applications.flatMap((application) => {
       const { cluster, firstHosts, clients } = application;
-      const usable = this.#pool
-        .listMembers(cluster)
-        .filter((host) => host !== absent && firstHosts.includes(host));
+      const usable = firstHosts.filter((host) => host !== absent);
       return clients
         .filter(({ host }) => (host === undefined ? usable.length > 0 : usable.includes(host)))
-        .filter(
-          (client) =>
-            client.successes < MARKED_SLOTS.length &&
-            isConfined(this.#describe(application, client)),
-        )
+        .filter((client) => client.successes < MARKED_SLOTS.length)
         .map(
           ({ name, lastError }) => `${name} of ${cluster} is not served; last error: ${lastError}`,
         );
     });
-  }
-
-  #describe({ cluster }: Application, { name, host, reached }: RunningClient): ClientReport {
-    const hasReassignedHost = this.#pool
-      .listReassignedHosts(cluster)
-      .some((each) => each === (host ?? each));
-    return {
-      name,
-      cluster,
-      reached: [...reached],
-      hasOwnUser: this.#plan.isSecure,
-      hasReassignedHost,
-    };
   }
 
   async #checkWrites({ cluster, written, clients }: Application): Promise<void> {
@@ -315,10 +292,8 @@ class LifeCycle {
         );
       }
     });
-    const strays = clients.filter(({ reached }) => reached.size > 1);
     console.info(
-      `${cluster}: all ${[...written.values()].flat().length} writes of ${clients.length} stock clients are present. ` +
-        `${this.#pool.listReassignedHosts(cluster).length} of its hosts joined the other cluster, and ${strays.length} clients followed`,
+      `${cluster}: all ${[...written.values()].flat().length} writes of ${clients.length} stock clients are present`,
     );
   }
 
