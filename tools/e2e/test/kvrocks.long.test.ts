@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { scaleCluster } from '@undermoon/admin';
+import { assignProxy, scaleCluster } from '@undermoon/admin';
 import { startCluster } from '@undermoon/local-cluster';
 import { findKvrocks, until } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
@@ -78,6 +78,8 @@ describe.skipIf(kvrocks === null)('a cluster of Kvrocks', { timeout: 120_000 }, 
   });
 
   it('refuses the default durability, and names the option', async () => {
+    for (const { address } of running().proxies.slice(-2))
+      await assignProxy({ ...running().adminOptions, address, cluster: null });
     const creation = running().brokerClient.createCluster('other', { shards: 1 });
     await expect(creation).rejects.toThrow(/SWAPDB.*"durability" to "async"/);
   });

@@ -1,3 +1,4 @@
+import { mayServe } from '@undermoon/broker-api/internal';
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
@@ -148,7 +149,7 @@ function selectProxies(
   if (only === undefined && !snapshot.clusters.includes(cluster)) {
     throw new AdminError('REFUSED', `cluster ${cluster} not found`);
   }
-  const all = snapshot.proxies.filter((proxy) => (proxy.cluster ?? cluster) === cluster);
+  const all = snapshot.proxies.filter((proxy) => mayServe(proxy, cluster));
   const rank = (proxy: ProxyStatus): number =>
     proxy.cluster === null ? 2 : Number(!proxy.isDrained);
   return (only?.map((address) => requireProxy(all, address)) ?? all)

@@ -138,6 +138,8 @@ it('works as a seed node while it is assigned to a cluster', async () => {
   const nodes = String(getReplyValue(await client.command('CLUSTER', 'NODES')));
   expect(nodes.match(/ connected \d+-\d+$/gm)).toHaveLength(3);
   expect(nodes.match(/\S+(?=@\d+ myself)/g)).toEqual([spare.address]);
-  await client.command('UMCTL', 'HEARTBEAT', 'SPARE', `${fixture.epoch}`, name);
-  expect(await get()).toBe(DOWN);
+  await client.send(`UMCTL HEARTBEAT SPARE ${fixture.epoch}\r\n`);
+  await client.closed;
+  await using later = await RawClient.connect(spare.address);
+  expect(getReplyValue(await later.command('GET', KEY))).toBe(DOWN);
 });

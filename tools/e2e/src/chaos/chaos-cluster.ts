@@ -180,7 +180,7 @@ export class ChaosCluster {
   }
 
   /** Registers hosts as soon as they respond. */
-  async register(hosts: readonly DataHost[]): Promise<void> {
+  async register(hosts: readonly DataHost[], cluster?: string): Promise<void> {
     for (const { proxyAddress: address, replicaAddress, servers } of hosts) {
       const redis = servers.map((server) => server.address);
       for (const node of [address, ...redis]) {
@@ -190,14 +190,14 @@ export class ChaosCluster {
         };
         await until(`${node} responds`, responds, START);
       }
-      await registerProxy({ ...this.admin(START.timeoutMs), address, redis, replicaAddress });
+      await registerProxy({ ...this.admin(START.timeoutMs), address, redis, replicaAddress, cluster });
     }
   }
 
   /** Starts an empty cluster, and waits until it is healthy. */
   async start(): Promise<void> {
     await this.startProcesses();
-    await this.register(this.dataHosts);
+    await this.register(this.dataHosts, this.name);
     const { layout, shards, replicas, durability, failoverMaxLoss } = this.options;
     await createCluster({
       ...this.admin(START.timeoutMs),

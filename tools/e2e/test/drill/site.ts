@@ -197,6 +197,7 @@ export class Site {
   async register(host: Host): Promise<void> {
     await registerProxy({
       ...this.admin,
+      cluster: CLUSTER,
       address: host.proxy.address,
       replicaAddress: host.replicaAddress,
       redis: host.servers.map(({ address }) => address),
