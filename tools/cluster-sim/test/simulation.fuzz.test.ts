@@ -125,10 +125,11 @@ describe('the simulated cluster', () => {
   });
 
   it.each([1, 2, 3, 4])(
-    'repairs a cluster with a host of %i servers that the other has replaced',
+    'repairs a cluster with a host of %i servers that the other has replaced, once it is released',
     (servers) => {
+      const release = { kind: 'release', at: 21_000, forMs: 0 } as const;
       const incidents = [
-        { idleMs: 0, faults: [REPLACEMENT, { ...REPLACEMENT, target: MASTER, at: 22_000 }] },
+        { idleMs: 0, faults: [REPLACEMENT, release, { ...REPLACEMENT, target: MASTER, at: 22_000 }] },
       ];
       const { violation, counts } = runOriginal({ ...SETUP, ...createPool(servers), incidents });
       expect(violation).toBeNull();
