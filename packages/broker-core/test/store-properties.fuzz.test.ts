@@ -116,6 +116,7 @@ function checkPendingReplacements(store: CheckedStore): void {
     const fitting = [...state.proxies.values()].filter(
       (proxy) =>
         proxy.cluster === null &&
+        (proxy.assignedTo ?? place.cluster.name) === place.cluster.name &&
         !proxy.isDrained &&
         !proxy.nodeAddresses.some((node) => reserved.includes(node)) &&
         proxy.host !== survivorHost &&
