@@ -129,7 +129,10 @@ describe('the simulated cluster', () => {
     (servers) => {
       const release = { kind: 'release', at: 21_000, forMs: 0 } as const;
       const incidents = [
-        { idleMs: 0, faults: [REPLACEMENT, release, { ...REPLACEMENT, target: MASTER, at: 22_000 }] },
+        {
+          idleMs: 0,
+          faults: [REPLACEMENT, release, { ...REPLACEMENT, target: MASTER, at: 22_000 }],
+        },
       ];
       const { violation, counts } = runOriginal({ ...SETUP, ...createPool(servers), incidents });
       expect(violation).toBeNull();

@@ -13,7 +13,7 @@ import { quoteForShell } from '@undermoon/runtime';
 
 import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';
 import { NO_PROXIES, printJson, printText } from '../output/print.ts';
-import { formatTable } from '../output/status-table.ts';
+import { formatOwner, formatTable } from '../output/status-table.ts';
 import { runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 
@@ -119,7 +119,7 @@ async function list({ admin, invocation }: Call): Promise<void> {
         host,
         zone ?? '-',
         String(weight),
-        cluster ?? (assignedTo ? `(spare of ${assignedTo})` : state === 'failed' ? '-' : '(spare)'),
+        formatOwner({ cluster, assignedTo, isFailed: state === 'failed' }),
         state,
         redis.map((each) => (freeServers.includes(each) ? `${each} (free)` : each)).join(' '),
       ],

@@ -9,7 +9,7 @@ import { formatShape } from '@undermoon/broker-api/internal';
 import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
 import { formatBytes, formatDuration } from '@undermoon/runtime';
 
-import { formatTable, paint, paintHealth, type TableStyle } from './status-table.ts';
+import { formatOwner, formatTable, paint, paintHealth, type TableStyle } from './status-table.ts';
 import { formatAmount, formatCount } from './units.ts';
 
 interface Column<Row> {
@@ -45,7 +45,7 @@ const PROXY_COLUMNS = {
   REDIS: { format: formatServers },
   HOST: { format: ({ host }) => host },
   ZONE: { format: ({ zone }) => zone ?? '-' },
-  CLUSTER: { format: ({ cluster, isFailed }) => cluster ?? (isFailed ? '-' : '(spare)') },
+  CLUSTER: { format: formatOwner },
   CONNS: { isNumeric: true, format: ({ clientCount }) => formatCount(clientCount) },
   HEALTH: { format: (proxy, style) => paintHealth(getProxyHealth(proxy), style) },
 } satisfies Record<string, Column<ProxyStatus>>;

@@ -72,11 +72,25 @@ const NO_LINES = {
   middle: '',
 } as const;
 
+/** Formats the CLUSTER column of a proxy. */
+export function formatOwner({
+  cluster,
+  assignedTo,
+  isFailed,
+}: {
+  cluster: string | null;
+  assignedTo?: string | undefined;
+  isFailed: boolean;
+}): string {
+  if (assignedTo !== undefined) return `(spare of ${assignedTo})`;
+  return cluster ?? (isFailed ? '-' : '(spare)');
+}
+
 function formatProxyRows(proxy: ProxyStatus, hasReplicas: boolean, style: TableStyle): string[][] {
   const head = [
     proxy.address,
     ...(hasReplicas ? [proxy.replicaAddress ?? '-'] : []),
-    proxy.cluster ?? (proxy.isFailed ? '-' : '(spare)'),
+    formatOwner(proxy),
     proxy.epoch === null ? '-' : String(proxy.epoch),
     paintHealth(getProxyHealth(proxy), style),
   ];

@@ -57,7 +57,7 @@ export async function describeChange(
       ...tasks.map(
         ({ from, to, slots, count }) => `Migrate ${count} slots (${slots}) from ${from} to ${to}`,
       ),
-      ...removedProxies.map((proxy) => `Release proxy ${proxy}`),
+      ...removedProxies.map((proxy) => `Keep proxy ${proxy} as a spare`),
     ],
     tolerance: (shape ? describeFaultTolerance(shape.faultTolerance) : []).map(
       (text) => `${text}.`,

@@ -190,7 +190,13 @@ export class ChaosCluster {
         };
         await until(`${node} responds`, responds, START);
       }
-      await registerProxy({ ...this.admin(START.timeoutMs), address, redis, replicaAddress, cluster });
+      await registerProxy({
+        ...this.admin(START.timeoutMs),
+        address,
+        redis,
+        replicaAddress,
+        cluster,
+      });
     }
   }
 

@@ -86,7 +86,9 @@ export class DrillSite {
       for (const node of [address, ...redis])
         await until(`${node} responds`, () => queryText(node, 'PING'), START);
       const register = () =>
-        registerProxy({ ...this.#admin(), address, redis, replicaAddress, cluster: 'demo' }).then(() => true);
+        registerProxy({ ...this.#admin(), address, redis, replicaAddress, cluster: 'demo' }).then(
+          () => true,
+        );
       await until(`${address} is registered`, register, START);
     }
     await this.refreshLayout();
