@@ -120,7 +120,9 @@ it(
       code: 0,
       stdout: expect.stringContaining('Proxy 127.1.0.1:6001 is out of service.') as unknown,
     });
-    expect((await run('proxy', 'list')).stdout).toMatch(/127\.1\.0\.1:6001 .* - +failed /);
+    expect((await run('proxy', 'list')).stdout).toMatch(
+      /127\.1\.0\.1:6001 .* \(spare of demo\) +failed /,
+    );
     const back = await run('proxy', 'add', '127.1.0.1:6001');
     expect(back.stdout).toBe(
       'proxy 127.1.0.1:6001 is no longer marked as failed and is available as a spare\n' +
