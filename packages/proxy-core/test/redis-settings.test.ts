@@ -22,7 +22,7 @@ async function start(options: ProxyServerOptions = {}) {
   const proxy = createProxyServer({ ...RELAXED_TIMEOUTS, address: '127.0.0.1:0', ...options });
   await proxy.listen();
   onTestFinished(() => proxy.destroy());
-  const coordinator = await connect(proxy.address);
+  const coordinator = await connect(proxy.controlAddress ?? '');
   const heartbeat = async (): Promise<string> => String(await coordinator.query('UMCTL HEARTBEAT'));
   await heartbeat();
   let epoch = 0;
