@@ -14,6 +14,7 @@ async function start(options: BrokerOptions = {}): Promise<Broker> {
   const broker = createBroker({
     ...options,
     proxyGateway: {
+      fetchRunIds: async () => [],
       fetchExistingData: async () => [],
       fetchRoles: async () => null,
       ...options.proxyGateway,

@@ -29,7 +29,11 @@ async function serve(server: Server): Promise<string> {
 function create(options: BrokerOptions): Broker {
   const broker = createBroker({
     basePath: '/redis',
-    proxyGateway: { fetchExistingData: async () => [], fetchRoles: async () => null },
+    proxyGateway: {
+      fetchRunIds: async () => [],
+      fetchExistingData: async () => [],
+      fetchRoles: async () => null,
+    },
     ...options,
   });
   onTestFinished(() => broker.close({ drainTimeoutMs: 0 }));

@@ -11,6 +11,7 @@ async function startWith(fetchSlotStats: FetchSlotStats) {
   const broker = createBroker({
     proxyGateway: {
       fetchSlotStats,
+      fetchRunIds: async () => [],
       fetchExistingData: async () => [],
       fetchRoles: async () => null,
       fetchStatus: async () => null,

@@ -125,6 +125,7 @@ test('a running proxy is replaced if its promotion ends while the failover is qu
   const queued = { ...failover, statuses: buildStatuses(store.state) };
   const proxyGateway = {
     checkAcks: async () => null,
+    fetchRunIds: async () => [],
     fetchExistingData: async () => [],
     fetchServers: async () => createServers('redis 7.0.1'),
   };

@@ -10,6 +10,8 @@ import type { DocumentUsers } from './users.ts';
 /** The metadata of a cluster. It lists all servers of its proxies, proxy by proxy, including those in no shard. */
 export interface ClusterMeta {
   readonly name: ClusterName;
+  /** Distinguishes it from other clusters of that name. Absent if it was created by node count, as in undermoon 0.6.2. */
+  readonly id?: string | undefined;
   readonly epoch: Epoch;
   /** Absent for a cluster of chunks, whose proxies are replaced as a whole. */
   readonly layout?: 'shards' | undefined;
@@ -53,6 +55,8 @@ export interface ProxyMeta {
   /** `null` if the proxy was registered without a replica address. */
   readonly replicaAddress: NodeAddress | null;
   readonly clusterName: ClusterName | null;
+  /** See `ClusterMeta.id`. */
+  readonly clusterId?: string | undefined;
   readonly epoch: Epoch;
   readonly nodes: readonly NodeMeta[];
   readonly peers: readonly PeerMeta[];

@@ -58,6 +58,8 @@ export interface ShardSync extends SyncProposal {
   readonly term: Epoch;
   /** The ID of the master's last request that took effect, or `null` if there has been none in this term. */
   readonly requestId: string | null;
+  /** The servers outside `inSync` that have had the shard's data, and have not left it since. They need no owner mark. */
+  readonly formerlyInSync?: readonly NodeAddress[] | undefined;
   /** The witness that the broker has appointed. It counts once the master has confirmed it with `isWitnessed`. */
   readonly witness?: Witness | undefined;
   /** True from the recreation of the shard until its new master has reported. That master must be emptied first. */

@@ -198,11 +198,9 @@ test('empties only the servers of its cluster before a restore', async () => {
   const { command } = (job['spec'] as StatefulSetSpec).template.spec.initContainers[0]!;
   const script = command[2]!.replace('7001', `${server.port}`).replace(/^export .*/m, '');
   await client.command('SET', 'order', 'kept');
-  for (const mark of [null, 'blog member', 'shop member']) {
-    await client.command('SELECT', '15');
-    if (mark !== null) await client.command('SET', 'undermoon:owner', mark);
-    await client.command('SELECT', '0');
+  for (const cluster of [null, 'shop2', 'shop']) {
+    if (cluster) await client.command('CLIENT', 'SETNAME', `undermoon-shard/${cluster}/a:1/a:2`);
     execFileSync('sh', ['-euc', script, 'flush', server.host]);
-    expect((await client.command('GET', 'order')).type === 'null').toBe(mark === 'shop member');
+    expect((await client.command('GET', 'order')).type === 'null').toBe(cluster === 'shop');
   }
 });

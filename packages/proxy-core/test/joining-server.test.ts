@@ -2,6 +2,7 @@
 import {
   getControlAddress,
   parseEpoch,
+  parseNodeAddress,
   SHARD_SYNC_CODEC,
   UNTRACKED,
 } from '@undermoon/cluster-meta';
@@ -273,6 +274,34 @@ test.each([false, true])(
   },
 );
 
+test.each([false, true])(
+  'does not serve a refused replica that is promoted (proxy restarted: %s)',
+  async (isRestarted) => {
+    await using spare = await startRedis();
+    await using server = await RawClient.connect(spare.address);
+    await query(server, 'SET a foreign');
+    let proxy = await startProxy();
+    const replica = { proxy: proxy.address, server: spare.address };
+    const shard = assignOutOfSync(await makeSpare(await startProxy(), servers[0]!), replica);
+    await expect.poll(() => shard.fetchStatus(replica), POLL).toMatchObject({ state: 'not-reset' });
+    const masterRunId = await readRunId(spare.address);
+    if (isRestarted) proxy.destroy();
+    shard.promote();
+    shard.sync = { ...shard.sync, masterRunId };
+    if (isRestarted) proxy = await startProxy({ address: proxy.address });
+    await query(server, 'CONFIG RESETSTAT');
+    await expect
+      .poll(() => query(server, 'INFO commandstats'), POLL)
+      .toMatch(/role:calls=([5-9]|\d\d)/);
+    await expect
+      .poll(() => shard.fetchStatus(replica), POLL)
+      .toMatchObject({ state: 'not-reset', mode: 'waiting' });
+    expect(await query(server, 'DEL a')).toBe('1');
+    await shard.waitFor('in-sync');
+    expect(await firstReply(proxy)).toBe('null');
+  },
+);
+
 test('resets a replica that is moved while it loads a snapshot only afterwards', async () => {
   await using former = await startRedis({ args: ['--rdbcompression', 'no'] });
   await using moved = await startRedis({
@@ -316,7 +345,8 @@ test('demotes a former master without a mark if its successor has the same histo
   const master = { proxy: (await startProxy()).address, server: successor.address };
   const replica = { proxy: (await startProxy()).address, server: former.address };
   const shard = assignOutOfSync(master, replica);
-  shard.sync = { ...shard.sync, masterRunId: await readRunId(master.server) };
+  const formerlyInSync = [parseNodeAddress(master.server)!];
+  shard.sync = { ...shard.sync, formerlyInSync, masterRunId: await readRunId(master.server) };
   await shard.waitFor('in-sync');
   expect(await query(first, 'GET a')).toBe('old');
 });

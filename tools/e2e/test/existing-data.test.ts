@@ -387,6 +387,9 @@ test("takes another cluster's server only if the broker has checked it", SLOW, a
 
   await site.add(other);
   await site.create('lost');
+  await waitForMark(other.server, 'lost');
+  const mark = String(await runIn(other.server, 15, 'GET', 'undermoon:owner'));
+  await runIn(host.server, 15, 'SET', 'undermoon:owner', mark);
   await site.call('DELETE', '/clusters/meta/shop');
   await expect.poll(readReport, POLL).not.toContain('"shard":1');
   await site.create('blog');
@@ -441,4 +444,114 @@ test('serves unmarked chunks from their AOFs, and erases only the replicas', SLO
     await site.add(host, true);
   }
   for (const server of servers) await expect.poll(() => isKept(server), POLL).toBe(true);
+});
+
+const toAlias = ({ port }: RedisServer) => `localhost:${port}`;
+
+test('refuses a server under a second name, whenever it finds that out', SLOW, async () => {
+  const [site, host, second] = await Promise.all([startSite(), startHost(), startHost(0)]);
+  const alias = toAlias(host.server);
+  const register = (nodes: string[], erase = false) =>
+    site.call('POST', '/proxies/meta', { proxy_address: second.address, nodes, erase });
+  expect(await register([alias, host.server.address])).toMatchObject({ status: 409 });
+  await site.add(host);
+  for (const erase of [false, true])
+    expect(JSON.stringify(await register([alias], erase))).toContain('already registered as');
+
+  second.stopProxy();
+  expect(await register([alias])).toMatchObject({ status: 200 });
+  await second.restartProxy();
+  await Promise.all([host, second].map(waitUntilFree));
+  await expect(site.create('shop')).rejects.toThrow('already registered as');
+
+  await site.call('DELETE', `/proxies/meta/${second.address}`);
+  second.stopProxy();
+  await site.create('shop');
+  await waitForMark(host.server, 'shop');
+  await write(host.server);
+  await site.pause();
+  await register([alias]);
+  await site.create('blog');
+  await second.restartProxy();
+  await site.resume();
+  await expect
+    .poll(() => queryText(second.address, 'UMCTL', 'REPORT'), POLL)
+    .toMatch(/"shard":1.*"kind":"duplicate"/);
+  expect(await register([alias], true)).toMatchObject({ status: 409 });
+  expect(await queryText(host.address, 'GET', 'order')).toBe('kept');
+});
+
+async function startPair() {
+  const [site, ...hosts] = await Promise.all([startSite(), startHost(), startHost()]);
+  for (const host of hosts) await site.add(host);
+  await site.create('shop', 1);
+  await site.waitForSync();
+  const nodes = await site.listShardServers();
+  const { address } = nodes.find(({ repl }) => repl.role === 'master')!;
+  const [master, replica] = hosts[0].server.address === address ? hosts : [hosts[1], hosts[0]];
+  await write(master.server);
+  await expect.poll(() => isKept(replica.server), POLL).toBe(true);
+  return { site, master, replica };
+}
+
+test('leaves a replica alone that gets a second name while its proxy is down', SLOW, async () => {
+  const [{ site, replica }, second] = await Promise.all([startPair(), startHost(0)]);
+  replica.stopProxy();
+  const nodes = [toAlias(replica.server)];
+  await site.call('POST', '/proxies/meta', { proxy_address: second.address, nodes });
+  await expect
+    .poll(() => queryText(second.address, 'UMCTL', 'REPORT'), POLL)
+    .toContain('not-reset');
+  await expect(site.create('blog')).rejects.toThrow('still replicating');
+  expect(await queryText(replica.server.address, 'INFO')).toContain('master_link_status:up');
+});
+
+test('resyncs a rebooted replica whose mark was evicted', SLOW, async () => {
+  const { site, master, replica } = await startPair();
+  const run = (...command: string[]) => queryText(replica.server.address, ...command);
+  replica.stopProxy();
+  // Two new replication IDs leave no history in common with the master, as after loading an AOF.
+  for (const target of ['NO ONE', '127.0.0.1 1', 'NO ONE'])
+    await run('REPLICAOF', ...target.split(' '));
+  await run('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random', 'maxmemory', '1');
+  await expect.poll(() => run('INFO', 'keyspace'), POLL).not.toContain('db');
+  await run('CONFIG', 'SET', 'maxmemory', '0');
+  await run('SET', 'cached', 'old');
+  await expect
+    .poll(async () => (await site.listShardServers())[0]?.repl.sync?.state, POLL)
+    .toBe('out-of-sync');
+  await reboot(replica);
+  await site.waitForSync();
+  expect([await isKept(master.server), await isKept(replica.server)]).toEqual([true, true]);
+});
+
+test('tells clusters of one name apart, and recovers the ID from the proxies', SLOW, async () => {
+  const [lost, site, host, other] = await Promise.all([
+    startSite(),
+    startSite(),
+    startHost(),
+    startHost(),
+  ]);
+  await lost.add(host);
+  await lost.create('shop');
+  await waitForMark(host.server, 'shop');
+  await write(host.server);
+  await lost.pause();
+  const recovered = await startSite();
+  await recovered.pause();
+  await recovered.add(host);
+  const readId = async ({ client }: typeof site) =>
+    /"id":"([\w-]{36})"/.exec(JSON.stringify(await client.metadata()))?.[1];
+  await waitForMark(host.server, `shop/${await readId(lost)} member`);
+  await expect.poll(() => readId(recovered), POLL).toBe(await readId(lost));
+
+  await site.add(other);
+  await site.create('shop');
+  await reboot(host);
+  await site.add(host);
+  await site.waitForRefusal(host.server);
+  await expect(
+    scaleCluster({ broker: site.broker, cluster: 'shop', replicas: 1 }),
+  ).rejects.toMatchObject(NOT_EMPTY);
+  expect(await isKept(host.server)).toBe(true);
 });

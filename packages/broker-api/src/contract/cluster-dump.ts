@@ -54,6 +54,11 @@ const dumpedClusterSchema = wireObject(
   {
     epoch: epochSchema,
     name: clusterNameSchema,
+    /** Not in the 0.6.2 dump. */
+    id: z
+      .string()
+      .regex(/^[\w-]{1,128}$/)
+      .optional(),
     chunks: z.array(chunkSchema).max(SLOT_COUNT).optional(),
     replicas: z.int().min(0).max(REPLICAS_MAX).optional(),
     proxies: z.array(nodeAddressSchema).optional(),
@@ -81,7 +86,11 @@ export const storedClusterSchema: z.ZodType<StoredCluster> = convert(
     const shape = decodeShape(dumped, payload);
     if (payload.issues.length > 0) return z.NEVER;
     const { epoch, name, nextShardId = getIdAfter(shape), config, isPaused, users } = dumped;
-    const optional = { ...pickPlan(dumped), ...(users && { users }) };
+    const optional = {
+      ...(dumped.id && { id: dumped.id }),
+      ...pickPlan(dumped),
+      ...(users && { users }),
+    };
     return { epoch, name, ...shape, nextShardId, config, isPaused, ...optional };
   },
   (cluster) => {

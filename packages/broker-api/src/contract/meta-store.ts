@@ -217,10 +217,10 @@ export function redactMetaStore(store: MetaStore): MetaStore {
   const { globalEpoch, proxies, failedProxies, failures, enableOrderedProxy } = store;
   const clusters = mapValues(store.clusters, (cluster): StoredCluster => {
     const { epoch, name, layout, replicas, shards, nextShardId, migrations } = cluster;
-    const { config, isPaused, users } = cluster;
+    const { id, config, isPaused, users } = cluster;
     const shape = { layout, replicas, proxies: cluster.proxies, shards, nextShardId, migrations };
     const plan = pickPlan(cluster);
-    return { epoch, name, ...shape, ...plan, config, isPaused, users: users && 'redacted' };
+    return { epoch, name, id, ...shape, ...plan, config, isPaused, users: users && 'redacted' };
   });
   const tokens = new Map<string, StoredToken>();
   return { globalEpoch, clusters, proxies, failedProxies, failures, enableOrderedProxy, tokens };

@@ -76,6 +76,8 @@ export interface StoredMigration {
 export interface StoredCluster {
   readonly epoch: Epoch;
   readonly name: ClusterName;
+  /** See `ClusterMeta.id`. */
+  readonly id?: string | undefined;
   /**
    * With `chunks`, the cluster is placed, scaled and repaired as in undermoon 0.6.2: in pairs of proxies with two servers
    * each, which hold two shards. With `shards`, it can have any shape.

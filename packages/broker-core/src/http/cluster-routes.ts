@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
 import type { StoredCluster } from '@undermoon/broker-api';
 import { fitsInMemory, isIdle } from '@undermoon/broker-api/internal';
 import { CLUSTER_DEFAULTS, parseClusterName } from '@undermoon/cluster-meta';
@@ -44,7 +45,7 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
     const size =
       shards === undefined
         ? nodeNumber !== undefined && { nodeNumber }
-        : { shards, replicas: replicas ?? CLUSTER_DEFAULTS.replicas };
+        : { shards, replicas: replicas ?? CLUSTER_DEFAULTS.replicas, id: randomUUID() };
     if (size === false) {
       const message = 'node_number: required, unless shards is given';
       return { ok: false, code: 'INVALID_BODY', message, field: 'node_number' };

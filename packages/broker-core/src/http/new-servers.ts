@@ -3,9 +3,30 @@ import { addProxy } from '../core/operations/proxy-ops.ts';
 import { listPlacedServers, refuseServers } from '../core/placement/occupied-servers.ts';
 import type { StoreCommand, StoreError } from '../core/state/command.ts';
 import { findProxyCluster, type StoreState } from '../core/state/model.ts';
+import { identifyServers, listDuplicates } from '../surveys/duplicate-servers.ts';
 import type { RouteContext } from './route-definition.ts';
 
 type AddProxy = Extract<StoreCommand, { kind: 'add-proxy' }>;
+
+/** Refuses a change that gives a proxy a server whose run ID is already registered. `next` is the state after it. */
+export async function checkIdentities(
+  { runner: { state }, options: { proxyGateway } }: RouteContext,
+  next: StoreState,
+  address: NodeAddress,
+): Promise<StoreError | null> {
+  const proxy = next.proxies.get(address);
+  const known = state.proxies.get(address)?.nodeAddresses ?? [];
+  const added = proxy?.nodeAddresses.filter((server) => !known.includes(server)) ?? [];
+  const own = proxy && added.length > 0 ? await identifyServers(proxyGateway, [proxy]) : [];
+  if (own.length === 0) return null;
+  const others = [...next.proxies.values()].filter((each) => each !== proxy);
+  const duplicates = listDuplicates([...own, ...(await identifyServers(proxyGateway, others))]);
+  const refusal = refuseServers(
+    duplicates.filter(({ server }) => added.includes(server)),
+    address,
+  );
+  return refusal && { ok: false, code: 'IN_USE', message: refusal.message };
+}
 
 /**
  * Refuses a registration that adds a server with foreign data. One with the data of a cluster is accepted, because a
@@ -18,7 +39,7 @@ export async function checkNewServers(
   const known = state.proxies.get(command.address)?.nodeAddresses ?? [];
   const added = listAccepted(state, command).filter((server) => !known.includes(server));
   const found = (await options.proxyGateway.fetchExistingData(command.address, added)) ?? [];
-  const refused = found.filter(({ kind }) => kind === 'foreign' || kind === 'loading');
+  const refused = found.filter(({ kind }) => ['foreign', 'duplicate', 'loading'].includes(kind));
   return refuseServers(refused, `${command.address} --redis ${command.nodeAddresses.join()}`);
 }
 
@@ -48,13 +69,14 @@ export async function eraseServers(
   if (unready.length > 0) return refuseServers(unready, address);
   // Do not erase a former replica, which may be the only copy of its shard. Once it is not, it can be reused without
   // this.
-  const clusters = [...state.clusters.keys()];
+  let error: StoreError | null = null;
   for (const data of found) {
-    if (!placed.includes(data.server) && !isOccupied(data, clusters)) continue;
+    if (!placed.includes(data.server) && !isOccupied(data, state.clusters)) continue;
     const problem = await proxyGateway.eraseServer(address, data.server);
-    if (problem !== null) return cannotErase(data.server, problem);
+    // A master can be erased only after its replicas, and two hosts may have each other's.
+    if (problem !== null) error ??= cannotErase(data.server, problem);
   }
-  return null;
+  return error;
 }
 
 /** Lists the servers that the registration names and would keep. There are none if it would fail. */

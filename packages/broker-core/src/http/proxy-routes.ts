@@ -1,11 +1,13 @@
 import { getAddressHost, parseNodeAddress } from '@undermoon/cluster-meta';
 import { ok } from '@undermoon/runtime';
 import { drainedProxies, listProxiesToCheckForDrain } from '../core/operations/drain-ops.ts';
+import { addProxy } from '../core/operations/proxy-ops.ts';
+import { readdressProxy } from '../core/operations/readdress-proxy.ts';
 import { findProxyCluster } from '../core/state/model.ts';
 import { paginate } from '../core/state/query.ts';
 import { listScrapeTargets } from '../core/state/scrape-targets.ts';
 import { canSeeProxy, getVisibleState } from './access-policy.ts';
-import { checkNewServers, eraseServers } from './new-servers.ts';
+import { checkIdentities, checkNewServers, eraseServers } from './new-servers.ts';
 import { mutate, type RouteHandlers } from './route-definition.ts';
 import { switchOver, takeTurn } from './switch-over.ts';
 
@@ -60,10 +62,12 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
       replicaAddress,
       ...(metricsAddress === undefined ? {} : { metricsAddress }),
     } as const;
-    const [needsRecovery, refusal] = await Promise.all([
+    const [needsRecovery, refusal, duplicate] = await Promise.all([
       context.recovery.beforeRegistration(address),
       body.erase ? null : checkNewServers(context, command),
+      checkIdentities(context, addProxy(context.runner.state, command).state, address),
     ]);
+    if (duplicate !== null) return duplicate;
     // A broker that is behind its proxies does not know whose data is needed, and has to learn about all of them.
     const isRecovering = context.recovery.differences !== null;
     if (body.erase && isRecovering) {
@@ -83,8 +87,11 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
   locateProxy: (context, { params, body }) =>
     mutate(context, { kind: 'locate-proxy', ...params, ...body }),
 
-  readdressProxy: (context, { params, body }) =>
-    mutate(context, { kind: 'readdress-proxy', ...params, ...body }),
+  async readdressProxy(context, { params, body }) {
+    const command = { kind: 'readdress-proxy', ...params, ...body } as const;
+    const { state } = readdressProxy(context.runner.state, command);
+    return (await checkIdentities(context, state, body.proxyAddress)) ?? mutate(context, command);
+  },
 
   drainProxy: (context, { params: { address }, query }) =>
     switchOver(context, {

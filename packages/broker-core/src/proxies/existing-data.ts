@@ -16,6 +16,16 @@ export async function fetchExistingData(
   return parsed.ok ? parsed.value.filter(({ server }) => servers.includes(server)) : null;
 }
 
+/** Asks a proxy for the run IDs of these servers, in their order. One that is unknown is empty or missing. */
+export async function fetchRunIds(
+  proxy: NodeAddress,
+  servers: readonly NodeAddress[],
+  access: ProxyAccess,
+): Promise<readonly string[]> {
+  const reply = await sendProxyCommand(proxy, ['UMCTL', 'RUNIDS', ...servers], access);
+  return (reply.ok && getReplyText(reply.value)?.split(',')) || [];
+}
+
 /** Has a proxy erase that data. Resolves to the reason if that fails, and otherwise to `null`. */
 export async function eraseServer(
   proxy: NodeAddress,

@@ -32,6 +32,7 @@ export async function fetchRoles(
   return {
     epoch,
     cluster: backends.find(({ clusterName }) => clusterName !== null)?.clusterName ?? null,
+    clusterId: backends.find(({ clusterId }) => clusterId)?.clusterId,
     moves: served?.moves ?? [],
     servers: backends.map((backend) => toReportedServer(backend, served?.nodes ?? null)),
     config: served?.config ?? null,

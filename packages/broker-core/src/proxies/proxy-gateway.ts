@@ -2,7 +2,7 @@ import type { LinkTarget, MigrationTask, NodeAddress } from '@undermoon/cluster-
 import type { Clock } from '@undermoon/runtime';
 import { checkAcks } from './check-acks.ts';
 import { checkLinks } from './check-links.ts';
-import { eraseServer, fetchExistingData } from './existing-data.ts';
+import { eraseServer, fetchExistingData, fetchRunIds } from './existing-data.ts';
 import { fetchProxyEpoch } from './fetch-epoch.ts';
 import { fetchMemory } from './fetch-memory.ts';
 import { fetchRoles } from './fetch-roles.ts';
@@ -29,6 +29,10 @@ export interface ProxyGateway {
     proxy: NodeAddress,
     servers: readonly NodeAddress[],
   ) => ReturnType<typeof fetchExistingData>;
+  readonly fetchRunIds: (
+    proxy: NodeAddress,
+    servers: readonly NodeAddress[],
+  ) => ReturnType<typeof fetchRunIds>;
   readonly checkAcks: (
     proxy: NodeAddress,
     servers: readonly NodeAddress[],
@@ -59,6 +63,7 @@ export function createProxyGateway(access: ProxyAccess): ProxyGateway {
     fetchMemory: (proxy) => fetchMemory(proxy, access),
     fetchServers: (proxy, nodes) => fetchServers(proxy, nodes, access),
     fetchExistingData: (proxy, servers) => fetchExistingData(proxy, servers, access),
+    fetchRunIds: (proxy, servers) => fetchRunIds(proxy, servers, access),
     checkAcks: (proxy, servers) => checkAcks(proxy, servers, access),
     eraseServer: (proxy, server) => eraseServer(proxy, server, access),
     fetchSlotStats: (proxy, args) => fetchSlotStats(proxy, args, access),

@@ -12,6 +12,7 @@ import type { StoreState } from '../core/state/model.ts';
 import { findMember, hostsMaster, listPeerProxies } from '../core/state/shard.ts';
 import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import { mapInBatches } from '../proxies/proxy-command.ts';
+import { identifyServers, listDuplicates } from './duplicate-servers.ts';
 
 /** How long a survey is used. It only has to last until its command is applied. */
 const VALID_MS = 10_000;
@@ -44,7 +45,10 @@ const NO_SURVEY: Survey = {
 
 interface SurveyOptions {
   readonly clock: Clock;
-  readonly proxyGateway: Pick<ProxyGateway, 'fetchServers' | 'fetchExistingData' | 'checkAcks'>;
+  readonly proxyGateway: Pick<
+    ProxyGateway,
+    'fetchServers' | 'fetchExistingData' | 'fetchRunIds' | 'checkAcks'
+  >;
   readonly listImpairedServers?: () => readonly NodeAddress[];
 }
 
@@ -150,7 +154,7 @@ export class SpareSurvey {
     const { clock, proxyGateway } = this.#options;
     const placed = new Set([...state.clusters.values()].flatMap(listPlacedServers));
     const needsAcks = [...state.clusters.values()].some(waitsForReplicas);
-    const [results, found] = await Promise.all([
+    const [results, found, identities] = await Promise.all([
       mapInBatches(proxies, (proxy) =>
         this.#fetchProfiles(proxy, (server) => needsAcks && !placed.has(server)),
       ),
@@ -158,11 +162,12 @@ export class SpareSurvey {
         const free = nodeAddresses.filter((server) => !placed.has(server));
         return proxyGateway.fetchExistingData(proxyAddress, free);
       }),
+      identifyServers(proxyGateway, proxies),
     ]);
-    const clusters = [...state.clusters.keys()];
     const occupiedServers = found
       .flatMap((list) => list ?? [])
-      .filter((data) => isOccupied(data, clusters));
+      .filter((data) => isOccupied(data, state.clusters))
+      .concat(listDuplicates(identities).filter(({ server }) => !placed.has(server)));
     const profiles: Record<string, ServerProfiles[string]> = {};
     const legacyProxies: NodeAddress[] = [];
     for (const [index, { proxyAddress }] of proxies.entries()) {

@@ -17,6 +17,7 @@ import {
   CLUSTER_NAME,
   described,
   EPOCH,
+  ID,
   JsonFieldError,
   named,
   namedObject,
@@ -127,6 +128,7 @@ const REPLICA_ADDRESS = objectOf<ReplicaAddress>({
 
 const CLUSTER_MEMBERS = namedObject<ClusterMeta>('Cluster', {
   name: ['name', CLUSTER_NAME],
+  id: ['id', described('Omitted for a cluster that was created by node count.', omissible(ID))],
   epoch: ['epoch', EPOCH],
   layout: ['layout', described('Omitted for a cluster of chunks.', omissible(oneOf(['shards'])))],
   nodes: ['nodes', described('All servers of its proxies, proxy by proxy.', arrayOf(NODE_CODEC))],
@@ -166,6 +168,7 @@ export const CLUSTER_CODEC: JsonCodec<ClusterMeta> = {
 /** A proxy's metadata. */
 export const PROXY_CODEC: JsonCodec<ProxyMeta> = namedObject<ProxyMeta>('Proxy', {
   clusterName: ['cluster_name', CLUSTER_OR_NONE],
+  clusterId: ['cluster_id', omissible(ID)],
   address: ['address', ADDRESS],
   replicaAddress: [
     'replica_address',

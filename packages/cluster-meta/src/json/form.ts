@@ -236,7 +236,7 @@ export const CLUSTER_NAME: JsonCodec<ClusterName> = scalar(
   JSON_SCHEMAS.clusterName,
 );
 
-const ID_PATTERN = /^[\w-]{1,128}$/;
+export const ID_PATTERN: RegExp = /^[\w-]{1,128}$/;
 
 /** A run ID, boot ID or request ID. */
 export const ID: JsonCodec<string> = scalar(

@@ -55,6 +55,7 @@ const RECORD = namedObject<Omit<ShardSync, 'isTracked'> & { state: SyncState }>(
   masterRunId: ['master_run_id', nullable(ID)],
   inSync: ['in_sync', IN_SYNC],
   brokerLeaseMs: ['broker_lease_ms', BROKER_LEASE_MS],
+  formerlyInSync: ['formerly_in_sync', omissible(arrayOf(ADDRESS, IN_SYNC_MAX + 1))],
   witness: ['witness', omissible(WITNESS)],
   isWitnessed: ['witnessed', omissible(BOOLEAN)],
   isRecreated: ['recreated', omissible(BOOLEAN)],

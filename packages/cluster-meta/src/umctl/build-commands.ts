@@ -43,7 +43,7 @@ export function buildSetCluster(meta: ProxyMeta, options: CommandOptions = {}): 
 
 /** Builds the roles to push to a proxy, masters first. Servers that are in no shard become free standalone masters. */
 export function buildSetRepl(meta: ProxyMeta, options: CommandOptions = {}): SetRepl {
-  const { clusterName } = meta;
+  const { clusterName, clusterId } = meta;
   const { bootId, leaseMs } = options;
   const isExtended = bootId !== undefined || leaseMs !== undefined;
   const entry = (node: NodeMeta): ReplEntry => {
@@ -57,6 +57,7 @@ export function buildSetRepl(meta: ProxyMeta, options: CommandOptions = {}): Set
       clusterName,
       nodeAddress,
       peers,
+      ...(leaseMs !== undefined && clusterId && { clusterId }),
       ...(isExtended && shard !== undefined && { shard }),
     };
   };

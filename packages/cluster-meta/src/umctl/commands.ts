@@ -46,6 +46,8 @@ export interface ReplEntry {
   readonly role: Role;
   /** `null` for a server that is in no shard, which is a standalone master. Its proxy may still be in a cluster. */
   readonly clusterName: ClusterName | null;
+  /** See `ClusterMeta.id`. It is the same for all servers in shards, and is sent only with `leaseMs`. */
+  readonly clusterId?: string | undefined;
   readonly nodeAddress: NodeAddress;
   readonly peers: readonly ReplPeer[];
   /** The permanent ID of the server's shard. Absent if it is in none, or if the sender did not say. */

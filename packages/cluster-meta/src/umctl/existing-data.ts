@@ -1,9 +1,12 @@
 import type { ClusterName } from '../cluster-name.ts';
+import type { ClusterMeta } from '../cluster.ts';
 import {
   ADDRESS,
   AMOUNT,
   arrayOf,
+  BOOLEAN,
   CLUSTER_NAME,
+  ID,
   type JsonCodec,
   type JsonOutcome,
   objectOf,
@@ -19,23 +22,38 @@ export interface ExistingData {
   /**
    * - `foreign`: nothing proves that a cluster wrote all of it.
    * - `unreleased`: it is from `cluster`, and no proxy has seen the server leave that.
+   * - `duplicate`: the same process is registered or in use as `alias`.
    * - `loading`: the server is reading it from disk.
    * - `unknown`: the server did not reply.
    */
-  readonly kind: 'foreign' | 'unreleased' | 'loading' | 'unknown';
+  readonly kind: 'foreign' | 'unreleased' | 'duplicate' | 'loading' | 'unknown';
   /** The keys in all databases. */
   readonly keyCount: number;
   /** The function libraries. */
   readonly libraryCount: number;
   readonly cluster?: ClusterName | undefined;
+  /** See `ClusterMeta.id`. */
+  readonly clusterId?: string | undefined;
+  /** With `unreleased`, true if it is connected to a master or a replica, so it may still be in a shard. */
+  readonly isReplicating?: boolean | undefined;
+  /** With `duplicate`, the server's other registration. */
+  readonly alias?: { readonly server: NodeAddress; readonly proxy: NodeAddress } | undefined;
 }
+
+const ALIAS = objectOf<NonNullable<ExistingData['alias']>>({
+  server: ['server', ADDRESS],
+  proxy: ['proxy_address', ADDRESS],
+});
 
 export const EXISTING_DATA: JsonCodec<ExistingData> = objectOf<ExistingData>({
   server: ['server', ADDRESS],
-  kind: ['kind', oneOf(['foreign', 'unreleased', 'loading', 'unknown'])],
+  kind: ['kind', oneOf(['foreign', 'unreleased', 'duplicate', 'loading', 'unknown'])],
   keyCount: ['keys', AMOUNT],
   libraryCount: ['libraries', AMOUNT],
   cluster: ['cluster', omissible(CLUSTER_NAME)],
+  clusterId: ['cluster_id', omissible(ID)],
+  isReplicating: ['replicating', omissible(BOOLEAN)],
+  alias: ['alias', omissible(ALIAS)],
 });
 
 const LIST = arrayOf(EXISTING_DATA);
@@ -55,21 +73,25 @@ export function parseExistingData(text: string): JsonOutcome<readonly ExistingDa
  * outdated copy. But if its cluster is not among the broker's `clusters`, the metadata may have been lost.
  */
 export function isOccupied(
-  { kind, cluster }: ExistingData,
-  clusters: readonly ClusterName[],
+  { kind, cluster, clusterId, isReplicating = false }: ExistingData,
+  clusters: ReadonlyMap<ClusterName, Pick<ClusterMeta, 'id'>>,
 ): boolean {
-  return kind !== 'unknown' && (cluster === undefined || !clusters.includes(cluster));
+  const owner = cluster && clusters.get(cluster);
+  return kind !== 'unknown' && (!owner || owner.id !== clusterId || isReplicating);
 }
 
 /** Says what a server holds, as in `Redis server h:7001 has 3 keys of unknown origin`. */
 export function describeExistingData(data: ExistingData): string {
-  const { server, kind, keyCount, libraryCount, cluster } = data;
+  const { server, kind, keyCount, libraryCount, cluster, alias } = data;
+  if (alias)
+    return `Redis server ${server} is already registered as ${alias.server} of proxy ${alias.proxy}`;
   if (kind === 'unknown') return `Redis server ${server} does not reply to its proxy`;
   if (kind === 'loading') return `Redis server ${server} is still loading its data`;
   const keys = `${keyCount} ${keyCount === 1 ? 'key' : 'keys'}`;
   const libraries = ` and ${libraryCount} function ${libraryCount === 1 ? 'library' : 'libraries'}`;
   const origin = cluster === undefined ? 'unknown origin' : `an earlier cluster ${cluster}`;
-  return `Redis server ${server} has ${keys}${libraryCount === 0 ? '' : libraries} of ${origin}`;
+  const verb = data.isReplicating ? 'is still replicating, and has' : 'has';
+  return `Redis server ${server} ${verb} ${keys}${libraryCount === 0 ? '' : libraries} of ${origin}`;
 }
 
 /** Says how to keep or to erase the data. `registration` has the arguments of `undermoon proxy add`. */
@@ -82,6 +104,8 @@ export function adviseOnExistingData(
   erase: string = `run "${cli} proxy add ${registration} --erase"`,
 ): string {
   if (kind === 'unknown' || kind === 'loading') return 'Try again once it is ready';
+  if (kind === 'duplicate')
+    return `Register each server only once: correct the addresses with "${cli} proxy add", or run "${cli} proxy remove" for the wrong proxy`;
   const recover =
     kind === 'unreleased'
       ? `If the broker has lost that cluster, start one without metadata, restart the proxies of such servers, and run "${cli} metadata restore <file>" and "${cli} recover". `

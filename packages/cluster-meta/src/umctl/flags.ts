@@ -11,11 +11,13 @@ export interface CommandFlags {
   readonly leaseMs?: number | undefined;
   /** For SETREPL, the shard ID of each entry, separated by colons. It is empty for a server that is in no shard. */
   readonly shards?: string | undefined;
+  /** For SETREPL. See `ReplEntry`. */
+  readonly clusterId?: string | undefined;
   /** For SETREPL, items of the form `<witness>/<master>/<term>`, separated by semicolons. */
   readonly witnesses?: string | undefined;
 }
 
-/** `NOFLAG`, or a list of `FORCE`, `COMPRESS`, `TO=<address>`, `BOOT=<id>`, `LEASE=<ms>`, `SHARDS=<ids>` and `WITNESSES=<items>`. */
+/** `NOFLAG`, or a list of `FORCE`, `COMPRESS`, `TO=<address>`, `BOOT=<id>`, `LEASE=<ms>`, `SHARDS=<ids>`, `CLUSTERID=<id>` and `WITNESSES=<items>`. */
 export function encodeFlags(command: CommandFlags): string {
   const { force, compress, recipient, bootId, leaseMs, shards, witnesses } = command;
   const flags = [
@@ -25,6 +27,7 @@ export function encodeFlags(command: CommandFlags): string {
     ...(bootId === undefined ? [] : [`BOOT=${bootId}`]),
     ...(leaseMs === undefined ? [] : [`LEASE=${leaseMs}`]),
     ...(shards === undefined ? [] : [`SHARDS=${shards}`]),
+    ...(command.clusterId === undefined ? [] : [`CLUSTERID=${command.clusterId}`]),
     ...(witnesses === undefined ? [] : [`WITNESSES=${witnesses}`]),
   ];
   return flags.length === 0 ? 'NOFLAG' : flags.join(',');
@@ -42,6 +45,7 @@ export function parseFlags(arg: string): CommandFlags {
     bootId: /(?:^|,)boot=([^,]+)/i.exec(arg)?.[1],
     leaseMs: leaseMs === undefined ? undefined : Number(leaseMs),
     shards: /(?:^|,)shards=([^,]+)/i.exec(arg)?.[1],
+    clusterId: /(?:^|,)clusterid=([\w-]{1,128})(?:,|$)/i.exec(arg)?.[1],
     witnesses: /(?:^|,)witnesses=([^,]+)/i.exec(arg)?.[1],
   };
 }

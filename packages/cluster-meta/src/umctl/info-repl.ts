@@ -1,6 +1,7 @@
 import { getReplyText, type RespValue, type RespWriter } from '@undermoon/resp';
 import { ok, err, type Outcome } from '@undermoon/runtime';
 import { parseClusterName } from '../cluster-name.ts';
+import { ID_PATTERN } from '../json/form.ts';
 import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
 import { parseShardId, type ReplPeer } from '../node.ts';
 import { quote } from '../quote.ts';
@@ -108,7 +109,7 @@ const MARKER = /^(\d{1,15})-(\d{1,15}):(\d{1,15})@(.+)$/;
 /** Writes the reply to `UMCTL INFOREPL`. The lines of undermoon 0.6.2 come first, unchanged. */
 export function writeInfoRepl(writer: RespWriter, backends: readonly BackendInfo[]): RespWriter {
   writer.array(backends.length);
-  for (const { clusterName, role, nodeAddress, peers, shard, status } of backends) {
+  for (const { clusterName, clusterId, role, nodeAddress, peers, shard, status } of backends) {
     const lines = [
       `cluster:${clusterName ?? ''}`,
       `role:${role}`,
@@ -116,6 +117,7 @@ export function writeInfoRepl(writer: RespWriter, backends: readonly BackendInfo
       ...peers.map((peer) => `${PEER_FIELD[role]}:${peer.nodeAddress}@${peer.proxyAddress}`),
       ...(status === null ? [] : formatStatus(status)),
       ...(shard === undefined ? [] : [`shard:${shard}`]),
+      ...(clusterId === undefined ? [] : [`cluster_id:${clusterId}`]),
     ];
     writer.array(lines.length);
     for (const line of lines) writer.bulk(`${line}\n`);
@@ -183,8 +185,10 @@ function parseBackend(value: RespValue): BackendInfo {
   const role = get('role');
   if (role !== 'master' && role !== 'replica') return invalid('role', role);
   const [address, shard] = [get('node_address'), get('shard')];
+  const clusterId = get('cluster_id')?.match(ID_PATTERN)?.[0];
   return {
     clusterName: parseClusterName(get('cluster')),
+    ...(clusterId && { clusterId }),
     role,
     nodeAddress: parseNodeAddress(address) ?? invalid('node_address', address),
     peers: getAll(PEER_FIELD[role]).map(

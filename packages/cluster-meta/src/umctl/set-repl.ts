@@ -19,7 +19,8 @@ export function encodeSetRepl(command: SetRepl): string[] {
     witnessed.map(({ master, term }) => `${nodeAddress}/${master}/${term}`),
   );
   const witnesses = items.length > 0 ? items.join(';') : undefined;
-  const flags = encodeFlags({ ...command, compress: false, shards, witnesses });
+  const clusterId = command.entries.find((entry) => entry.clusterId)?.clusterId;
+  const flags = encodeFlags({ ...command, compress: false, shards, clusterId, witnesses });
   const args = [String(command.epoch), flags];
   for (const { role, clusterName, nodeAddress, peers, sync = UNTRACKED } of command.entries) {
     args.push(role, clusterName ?? '', nodeAddress, String(peers.length));
@@ -42,8 +43,10 @@ export function parseSetRepl(
     const cursor = new ArgCursor(args, argsMax);
     const epoch = cursor.epoch();
     const flags = parseFlags(cursor.required('flags'));
-    const { force, recipient, bootId, leaseMs, shards, witnesses } = flags;
-    const roles = readEntries(cursor, nodesMax, leaseMs !== undefined);
+    const { force, recipient, bootId, leaseMs, shards, clusterId, witnesses } = flags;
+    const roles = readEntries(cursor, nodesMax, leaseMs !== undefined).map((entry) =>
+      clusterId && entry.clusterName ? { ...entry, clusterId } : entry,
+    );
     const numbered = shards === undefined ? roles : withShardIds(roles, shards);
     const entries =
       witnesses === undefined ? numbered : withWitnessed(numbered, witnesses, nodesMax);

@@ -48,6 +48,7 @@ export function buildDocuments(
         address,
         replicaAddress,
         clusterName: cluster.name,
+        ...(cluster.id && { clusterId: cluster.id }),
         epoch: cluster.epoch,
         nodes,
         peers: peers.filter((peer) => peer.proxyAddress !== address),

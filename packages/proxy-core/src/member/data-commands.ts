@@ -14,6 +14,7 @@ import type { ControlCall } from '../control/control-state.ts';
 import type { ControlState } from './member-state.ts';
 import { readInventory } from './replication/owner-mark.ts';
 import { toExistingData } from './replication/ownership.ts';
+import { readServerRun } from './replication/server-queries.ts';
 import { emptyServer } from './replication/server-reset.ts';
 
 /** A broker waits for a second, and one silent server must not hide the results of the others. */
@@ -40,6 +41,16 @@ async function findMissingCommand(
   );
   const name = ACK_COMMANDS[index]?.[0];
   return name && `server ${server} lacks or denies the command ${name}`;
+}
+
+/** Handles UMCTL RUNIDS: returns the run IDs of the given servers, separated by commas. One that is unknown is empty. */
+export function handleRunIds(state: ControlState, call: ControlCall): Promise<Buffer> | void {
+  return checkServers(state, call, readRunId, (runIds) => runIds.join());
+}
+
+async function readRunId(_server: NodeAddress, client: RedisControlClient): Promise<string> {
+  const run = await readServerRun(client);
+  return run === 'busy' ? '' : (run?.id ?? '');
 }
 
 /** Handles UMCTL CHECKDATA: lists those of the given servers that may have data to keep. */
@@ -99,7 +110,7 @@ async function erase(
 ): Promise<string | null> {
   const data = await inspect(state, server, client);
   if (data === undefined) return null;
-  if (data.kind === 'loading' || data.kind === 'unknown') return describeExistingData(data);
+  if (data.kind !== 'foreign' && data.kind !== 'unreleased') return describeExistingData(data);
   const info = await client.request(['INFO', 'replication']);
   if (!info.ok) return `cannot check whether it has replicas: ${info.message}`;
   if (/^connected_slaves:[1-9]/m.test(getReplyText(info.value) ?? ''))
@@ -117,14 +128,17 @@ async function erase(
 }
 
 async function inspect(
-  { replication }: ControlState,
+  { replication, options }: ControlState,
   server: NodeAddress,
   client: RedisControlClient,
 ): Promise<ExistingData | undefined> {
   const ownership = replication.getOwnership(server);
   return ownership
     ? ownership.inspect(client)
-    : toExistingData(server, await readInventory(client));
+    : toExistingData(
+        server,
+        await readInventory(client, { server, proxy: options.announceAddress }),
+      );
 }
 
 /** If the connection fails, so does every request. */

@@ -123,7 +123,7 @@ function buildNode(
   const existingData = own?.existingData;
   const isRefused =
     existingData &&
-    (own.state === 'not-reset' || isOccupied(existingData, [...sources.layout.clusters.keys()]));
+    (own.state === 'not-reset' || isOccupied(existingData, sources.layout.clusters));
   const mode = isUnmanaged(own) ? 'unmanaged' : (own?.mode ?? null);
   return {
     address,

@@ -78,7 +78,10 @@ export function adoptRoles(
     const found = rebuildCluster(state, claim, { ...context, isForced });
     const hasConflicts = found.differences.length > 0;
     differences.push(...found.differences.map((text) => `cluster ${name}: ${text}`));
-    const cluster = hasConflicts ? withReportedRoles(state, claim) : found.cluster;
+    const rebuilt = hasConflicts ? withReportedRoles(state, claim) : found.cluster;
+    // The servers' data is marked with the ID that their proxies have.
+    const id = listNewestFirst(name, reports).find(({ clusterId }) => clusterId)?.clusterId;
+    const cluster = rebuilt && { ...rebuilt, ...(id && { id }) };
     const users = findNewestUsers(state, claim, cluster?.proxies ?? []);
     if (users === 'redacted') differences.push(`cluster ${name}: ${UNREADABLE_USERS}`);
     const adopted = users === 'redacted' ? state.clusters.get(name)?.users : users;
@@ -167,15 +170,18 @@ function rebuildCluster(
   return { cluster: { ...cluster, config, replicas }, differences };
 }
 
+function listNewestFirst(name: ClusterName, reports: readonly RoleReport[]): ReportedRoles[] {
+  return reports
+    .flatMap(({ metadata }) => (metadata?.cluster === name ? [metadata] : []))
+    .toSorted((one, other) => other.epoch - one.epoch);
+}
+
 /** Returns the configuration from the proxy with the highest epoch, or `null` if it reports none. */
 function getReportedConfig(
   name: ClusterName,
   reports: readonly RoleReport[],
 ): ClusterConfig | null {
-  const metadata = reports.flatMap((each) =>
-    each.metadata?.cluster === name ? [each.metadata] : [],
-  );
-  const [newest] = metadata.toSorted((one, other) => other.epoch - one.epoch);
+  const [newest] = listNewestFirst(name, reports);
   if (newest === undefined || newest.config === null) return null;
   const config = newest.config.reduce((all, [field, value]) => {
     const changed = applyConfigField(all, field, value);

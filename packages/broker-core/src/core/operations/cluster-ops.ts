@@ -57,7 +57,7 @@ export function createCluster(
     durability: durability ?? ('shards' in command ? CLUSTER_DEFAULTS.durability : 'async'),
     recreateLostShards: command.recreateLostShards ?? defaults.recreateLostShards,
   };
-  const empty = createEmptyCluster(name, config);
+  const empty = { ...createEmptyCluster(name, config), ...('id' in command && { id: command.id }) };
   let cluster: StoredCluster | StoreError;
   if ('shards' in command) cluster = addShards(state, empty, command, context);
   else {

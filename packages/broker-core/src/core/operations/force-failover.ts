@@ -18,7 +18,7 @@ import {
 import { isDown, markBlocked, markFailed } from '../state/failure-reports.ts';
 import type { StoreState } from '../state/model.ts';
 import { findBackendStatus, isReachable } from '../state/proxy-status.ts';
-import { createOutOfSync, withRecord } from '../state/shard-record.ts';
+import { createOutOfSync, trackFormerlyInSync, withRecord } from '../state/shard-record.ts';
 import { withShards, type Member, type Shard } from '../state/shard.ts';
 import { block, formatForceCommand } from './blocked-failover.ts';
 import { renewMigrations, storeRoleChange } from './migration-ops.ts';
@@ -75,7 +75,8 @@ export function forceFailover(
     } else if (status?.restart !== undefined) {
       // Naming the process makes its proxy serve it. It may have lost slots that it was importing.
       const { brokerLeaseMs } = shard.sync;
-      const sync = { ...createOutOfSync(version, status.runId).sync, brokerLeaseMs };
+      const forced = { ...createOutOfSync(version, status.runId).sync, brokerLeaseMs };
+      const sync = trackFormerlyInSync(shard, forced, master);
       const accepted = withRecord(shard, { ...shard, sync, leftSyncAt: null });
       const imports = changed.migrations.filter(({ to }) => to === id);
       changed = renewMigrations(withShards(changed, [accepted]), imports, version);

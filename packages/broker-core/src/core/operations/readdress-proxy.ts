@@ -100,6 +100,7 @@ function renameInCluster(
         // A new version rejects the masters' requests that are in flight, which name the old addresses.
         ...(isInvolved && sync.isTracked && { version }),
         inSync: sync.inSync.map(({ node, runId }) => ({ node: rename(node), runId })),
+        ...(sync.formerlyInSync && { formerlyInSync: sync.formerlyInSync.map(rename) }),
         ...(witness && { witness: { node: rename(witness.node), proxy: rename(witness.proxy) } }),
       },
     };

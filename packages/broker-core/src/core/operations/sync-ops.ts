@@ -15,7 +15,7 @@ import { done, type ApplyContext, type StoreEvent, type StoreStep } from '../sta
 import { bumpCluster } from '../state/epoch.ts';
 import { isDown, markBlocked } from '../state/failure-reports.ts';
 import { withCluster, type StoreState } from '../state/model.ts';
-import { withRecord } from '../state/shard-record.ts';
+import { trackFormerlyInSync, withRecord } from '../state/shard-record.ts';
 import { findMember, listMasterShards, withShards, type Shard } from '../state/shard.ts';
 import { renewMigrations, storeRoleChange } from './migration-ops.ts';
 import { toPromotionEvent } from './promotion-ops.ts';
@@ -118,16 +118,17 @@ function decideInSync(
 }
 
 function createRecord(
-  { sync: before, leftSyncAt, formerReplica }: Shard,
+  shard: Shard,
   request: SyncRequest,
   version: Epoch,
   nowSeconds: number,
 ): ShardRecord {
+  const { sync: before, leftSyncAt, formerReplica } = shard;
   const { id: requestId, masterRunId, inSync } = request;
   // The master holds the previous lease until it learns of this one, which may be shorter.
   const brokerLeaseMs =
     request.brokerLeaseMs && Math.max(request.brokerLeaseMs, before.brokerLeaseMs);
-  const sync = {
+  const sync = trackFormerlyInSync(shard, {
     isTracked: true,
     version,
     term: before.term,
@@ -137,7 +138,7 @@ function createRecord(
     brokerLeaseMs,
     ...(before.witness && { witness: before.witness }),
     ...(before.witness && request.isWitnessed && { isWitnessed: true }),
-  };
+  });
   if (getSyncState(sync) === 'in-sync') return { sync, leftSyncAt: null };
   const wasInSync = ['in-sync', 'promoting'].includes(getSyncState(before));
   return { sync, leftSyncAt: wasInSync ? nowSeconds : leftSyncAt, formerReplica };

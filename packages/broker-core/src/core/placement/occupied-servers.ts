@@ -38,6 +38,6 @@ export function refuseServers(
   registration: string,
 ): StoreError | null {
   if (found[0] === undefined) return null;
-  const message = `${nameSome(found.map(describeExistingData))}, so nothing was changed. ${adviseOnExistingData(found[0], registration)}`;
+  const message = `${nameSome([...new Set(found.map(describeExistingData))])}, so nothing was changed. ${adviseOnExistingData(found[0], registration)}`;
   return { ok: false, code: 'SERVER_NOT_EMPTY', message };
 }

@@ -28,7 +28,12 @@ import {
   type BackendStatus,
   type ProxyStatus,
 } from '../state/proxy-status.ts';
-import { createOutOfSync, isTracked, withRecord } from '../state/shard-record.ts';
+import {
+  createOutOfSync,
+  isTracked,
+  trackFormerlyInSync,
+  withRecord,
+} from '../state/shard-record.ts';
 import { withShards, type Shard } from '../state/shard.ts';
 
 /** A replica that is to become the master of its shard. */
@@ -199,7 +204,9 @@ function createPromotedRecord(
   if (findPromotionBlocker({ shard: { ...shard, hasSlots: true }, replica }, statuses) !== null) {
     // Naming the process makes its proxy serve it, instead of waiting to compare it with the old master.
     const { sync } = createOutOfSync(version, status?.runId ?? null);
-    return { sync: { ...sync, brokerLeaseMs: shard.sync.brokerLeaseMs }, leftSyncAt: null };
+    const forced = { ...sync, brokerLeaseMs: shard.sync.brokerLeaseMs };
+    const reported = shard.sync.requestId === null ? undefined : shard.master;
+    return { sync: trackFormerlyInSync(shard, forced, reported), leftSyncAt: null };
   }
   return createSuccessorRecord({ shard, replica }, version);
 }

@@ -55,7 +55,7 @@ export interface StoreCommands {
     name: ClusterName;
     durability?: Durability | null | undefined;
     recreateLostShards?: boolean | null | undefined;
-  } & ({ nodeNumber: number } | { shards: number; replicas: number });
+  } & ({ nodeNumber: number } | { shards: number; replicas: number; id?: string });
   /** See `ShapeRequest`. */
   'change-shape': {
     name: ClusterName;

@@ -55,6 +55,7 @@ export function clusterView(
   const replicas = listedReplicas(state, cluster);
   return {
     name,
+    ...(cluster.id && { id: cluster.id }),
     epoch,
     ...(cluster.layout === 'shards' && { layout: cluster.layout }),
     nodes,
@@ -101,6 +102,7 @@ export function memberView(cluster: ClusterMeta, address: NodeAddress): ProxyMet
     address,
     replicaAddress,
     clusterName: cluster.name,
+    ...(cluster.id && { clusterId: cluster.id }),
     epoch: cluster.epoch,
     nodes: cluster.nodes.filter((node) => node.proxyAddress === address).map(markIfNew),
     peers: [...peers].map(([proxyAddress, slots]): PeerMeta => ({ proxyAddress, slots })),

@@ -28,6 +28,8 @@ export interface ReportedRoles {
   /** 0 if the proxy has no metadata, for example after a restart. */
   readonly epoch: Epoch;
   readonly cluster: ClusterName | null;
+  /** See `ClusterMeta.id`. Only a proxy with a server in a shard reports it. */
+  readonly clusterId?: string | undefined;
   /** Migrations from or to the proxy's servers. */
   readonly moves: readonly MigrationTask[];
   readonly servers: readonly ReportedServer[];

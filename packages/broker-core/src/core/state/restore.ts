@@ -80,11 +80,12 @@ export function restore(state: StoreState, dump: StoreState, withTokens = false)
 export function withoutInSyncReplicas(state: StoreState): StoreState {
   const clusters = [...state.clusters].map(([name, cluster]) => {
     const reset = mapTrackedShards(cluster, (shard) => {
-      const { sync } = shard;
+      // A server may have left its shard since, and have other data by now.
+      const { formerlyInSync: _outdated, ...sync } = shard.sync;
       // A recreated master may have served since, and only a cache would rather be emptied again.
       if (sync.witness || (sync.isRecreated && !cluster.config.recreateLostShards))
         return createOutOfSync(sync.version);
-      return sync.inSync.length === 0 ? shard : createOutOfSync(sync.version);
+      return sync.inSync.length === 0 ? { ...shard, sync } : createOutOfSync(sync.version);
     });
     return [name, reset] as const;
   });

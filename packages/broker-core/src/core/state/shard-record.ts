@@ -8,6 +8,7 @@ import {
   UNTRACKED,
   type Epoch,
   type NodeAddress,
+  type ShardSync,
 } from '@undermoon/cluster-meta';
 import { listShards, withShards, type Shard } from './shard.ts';
 
@@ -33,6 +34,21 @@ export function createOutOfSync(version: Epoch, masterRunId: string | null = nul
 /** Creates the record of a shard that starts again without data. It starts a new term. */
 export function createRecreated(version: Epoch): ShardRecord {
   return { sync: { ...createOutOfSync(version).sync, isRecreated: true }, leftSyncAt: null };
+}
+
+/** Completes a shard's next record with `formerlyInSync`. `master` is one that has had the data, although `next` does not show that. */
+export function trackFormerlyInSync(
+  { servers, sync }: StoredShard,
+  { formerlyInSync: _outdated, ...next }: ShardSync,
+  master?: NodeAddress,
+): ShardSync {
+  const known = [master, ...(sync.formerlyInSync ?? []), ...sync.inSync.map(({ node }) => node)];
+  const formerlyInSync = servers
+    .map(({ address }) => address)
+    .filter(
+      (address) => known.includes(address) && !next.inSync.some(({ node }) => node === address),
+    );
+  return formerlyInSync.length === 0 ? next : { ...next, formerlyInSync };
 }
 
 /** Returns the shard with its entire record replaced. */
@@ -63,7 +79,10 @@ export function endLagging(
 ): StoredCluster {
   const ended = cluster.shards
     .filter(({ id, sync }) => getSyncState(sync) === 'lagging' && id === (shardId ?? id))
-    .map((shard) => ({ ...shard, sync: { ...shard.sync, version, inSync: [] } }));
+    .map((shard) => ({
+      ...shard,
+      sync: trackFormerlyInSync(shard, { ...shard.sync, version, inSync: [] }),
+    }));
   return withShards(cluster, ended);
 }
 
@@ -90,7 +109,8 @@ export function removeServer(shard: Shard, address: NodeAddress, version: Epoch)
   // The version changes even if the replica is out of sync, because a request to add it may be in flight. The broker
   // lease stays, because only the master knows when it has given that up.
   const inSync = shard.sync.inSync.filter(({ node }) => node !== address);
-  return withRecord(removed, { ...shard, sync: { ...shard.sync, version, inSync } });
+  const sync = trackFormerlyInSync(removed, { ...shard.sync, version, inSync });
+  return withRecord(removed, { ...shard, sync });
 }
 
 /** Puts an empty server in the place of a replica. `version` is the epoch with which the shard will be stored. */

@@ -140,8 +140,9 @@ function buildFlushContainer(resource: Undermoon): Json {
   const script = String.raw`cli=$(command -v valkey-cli || command -v redis-cli)
 export REDISCLI_AUTH="$(tr -d '\r' <${getSecretPath('redis-password')} | grep -m 1 .)"
 for host; do for port in ${getLayout(resource).redisPorts.join(' ')}; do
-  # Database 15 has the records of the proxies. Without their mark, the keys are not those of this cluster.
-  [ "$("$cli" -h "$host" -p $port${flags} -n 15 GET undermoon:owner </dev/null)" = '${clusterName} member' ] || continue
+  # A proxy names its connection only once it has accepted the server's keys as those of this cluster.
+  "$cli" -h "$host" -p $port${flags} CLIENT LIST </dev/null | grep -qF ' name=undermoon-shard/${clusterName}/' || continue
+  # Database 15 has the records of the proxies.
   for db in 0 $("$cli" -h "$host" -p $port${flags} INFO keyspace </dev/null | sed -n '/^db15:/d; s/^db\([1-9][0-9]*\):.*/\1/p'); do
     printf 'SELECT %s\nFLUSHDB ASYNC\nFUNCTION FLUSH\n' $db | "$cli" -h "$host" -p $port${flags}
   done

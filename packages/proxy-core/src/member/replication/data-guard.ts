@@ -50,6 +50,7 @@ export class DataGuard {
   readonly #options: DataGuardOptions;
   readonly #client: RedisControlClient;
   readonly #masterGuard: MasterGuard;
+  readonly #ownership: Ownership;
   readonly #login: ReplicaLogin;
   readonly #restart = new CleanRestart();
   readonly #onChange: () => void;
@@ -76,13 +77,14 @@ export class DataGuard {
   constructor(
     desired: NodeAssignment,
     client: RedisControlClient,
-    options: DataGuardOptions,
+    options: DataGuardOptions & { readonly ownership: Ownership },
     onChange: () => void,
   ) {
     this.#onChange = onChange;
     this.#desired = desired;
     this.#client = client;
     this.#options = options;
+    this.#ownership = options.ownership;
     this.#masterGuard = new MasterGuard(options);
     this.#login = new ReplicaLogin(options);
     this.#epoch = options.getEpoch();
@@ -117,7 +119,13 @@ export class DataGuard {
   /** True for a master of a cluster that is served with the data that it has. */
   get keepsData(): boolean {
     const { role, clusterName } = this.#desired;
-    return role === 'master' && clusterName !== null && !this.mustReset && !this.#isUnchecked;
+    return (
+      role === 'master' &&
+      clusterName !== null &&
+      !this.mustReset &&
+      !this.#isUnchecked &&
+      !this.#ownership.isUnproven
+    );
   }
 
   /** True for a server of a new shard whose data this proxy has not looked at yet. */
@@ -146,6 +154,7 @@ export class DataGuard {
   get servableRunId(): string | null | undefined {
     const { role, peers } = this.#desired;
     if (role !== 'master') return undefined;
+    if (this.#ownership.isUnproven) return null;
     const { mustEmpty, freeUntil } = this.#resolveOrigin();
     if (mustEmpty || freeUntil !== null || this.#resetRunId !== null || this.#isUnchecked)
       return null;
@@ -217,7 +226,7 @@ export class DataGuard {
   }
 
   /** Finds out whether the server has joined its shard without a reset. It must precede `reset` and `check`. */
-  async readResetMark(ownership: Ownership): Promise<void> {
+  async readResetMark(): Promise<void> {
     if (this.#process === 'busy') this.#process = await readServerRun(this.#client);
     const [run, desired] = [this.#process, this.#desired];
     if (this.#hasReadResetMark || run === 'busy') return;
@@ -232,7 +241,7 @@ export class DataGuard {
       const joining = { runId: this.runId, clusterName: desired.clusterName };
       const isMarked = await hasResetMark(this.#client, joining);
       const isDue =
-        isMarked === false && this.#isUnchecked ? await ownership.hasOtherData() : isMarked;
+        isMarked === false && this.#isUnchecked ? await this.#ownership.hasOtherData() : isMarked;
       if (isDue === null || this.#desired !== desired) return;
       this.#mayHaveSavedMark = isMarked === true;
       if (isDue) this.#origin = { cluster: null, mustEmpty: true, freeUntil: null };
@@ -245,24 +254,20 @@ export class DataGuard {
    * replica must have its credentials or be queued for them, which shows that it is not the only copy. Resolves to false if it must be tried
    * again.
    */
-  async reset(
-    ownership: Ownership,
-    settings: ServerSettings,
-    { keyCount }: ServerContents,
-  ): Promise<boolean> {
+  async reset(settings: ServerSettings, { keyCount }: ServerContents): Promise<boolean> {
     const [client, run, desired] = [this.#client, this.#process, this.#desired];
     if (run === 'busy' || !this.#hasReadResetMark) return !this.mustReset;
     this.#origin = { ...this.#resolveOrigin(), mayBeOwn: false };
     if (!this.#origin.mustEmpty) return true;
     const joining = { runId: this.runId, clusterName: desired.clusterName };
-    if (!(await ownership.mayErase())) {
+    if (!(await this.#ownership.mayErase())) {
       // A restarted proxy would take this master for one of undermoon 0.6, and serve its keys.
-      if (ownership.existingData?.kind === 'foreign') await createResetUser(client, joining);
+      if (this.#ownership.existingData?.kind === 'foreign') await createResetUser(client, joining);
       return false;
     }
     if (this.#desired !== desired) return false;
     // A reset that fails halfway may have deleted the proof.
-    ownership.admit(this.runId);
+    this.#ownership.admit(this.runId);
     // The former cluster's settings go first, because they can make the server reject writes.
     const isFromOtherCluster = ![null, desired.clusterName].includes(this.#origin.cluster);
     const restoreProblem = isFromOtherCluster ? await settings.restore() : null;
@@ -318,6 +323,7 @@ export class DataGuard {
     }
     if (this.#origin.freeUntil !== null || this.#origin.mustEmpty || !this.#hasReadResetMark)
       return;
+    if (this.#ownership.isUnproven) return;
     if (this.#resetRunId !== null) this.#masterGuard.trust(this.#resetRunId);
     this.#resetRunId = null;
     await this.#masterGuard.check(desired, { ...input, client, run, observed });

@@ -1,4 +1,4 @@
-// The owner mark is a key that names the cluster whose data a server has. It is ordinary data, so it reaches every
+// The owner mark is a key that identifies the cluster whose data a server has. It is ordinary data, so it reaches every
 // replica, snapshot and AOF together with the keys that it vouches for, and FLUSHALL deletes it with them.
 
 import {
@@ -13,6 +13,7 @@ import { parseKeyCounts } from '@undermoon/slots';
 import { COMMIT_KEY, INTERNAL_DATABASE } from '../../protocol/commit-marker.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
 import { parseHistory } from './history.ts';
+import { findOtherClaim, type Registration } from './server-claim.ts';
 import { requestInternal } from './server-queries.ts';
 
 export const OWNER_KEY = 'undermoon:owner';
@@ -21,12 +22,15 @@ export const RESET_KEY = 'undermoon:reset';
 const OWN_KEYS = [OWNER_KEY, RESET_KEY, COMMIT_KEY, RECORD_KEY];
 /** Kvrocks accepts any index in SELECT. */
 const DATABASES_MAX = 1024;
+/** Slot transfers and backups replicate too, but report no port. */
+const REPLICATING = /^(?:master_link_status:up|slave\d+:.*\bport=[1-9])/m;
 
 /** Counts that never increase on a server without clients. */
 type Counts = readonly [keys: number, libraries: number, flushCalls: number];
 
 export interface OwnerMark {
   readonly cluster: ClusterName;
+  readonly clusterId?: string | undefined;
   /** True if a proxy has seen the server leave the cluster. */
   readonly isReleased: boolean;
   /** The lowest `Counts` since the server became free. Empty while it is in a shard. */
@@ -41,11 +45,16 @@ export interface Inventory {
   readonly history: ReplicationHistory | null;
   readonly counts: Counts;
   readonly mark: OwnerMark | null;
+  /** True if it is connected to a master or a replica. */
+  readonly isReplicating?: boolean;
+  /** Another registration under which it works in a shard. */
+  readonly alias?: Registration | undefined;
 }
 
 /** Reads a server's inventory, or says why that is not possible now. It changes nothing. */
 export async function readInventory(
   client: RedisControlClient,
+  registration: Registration,
 ): Promise<Inventory | 'loading' | 'unknown'> {
   const reply = await client.request(['INFO', 'all']);
   if (!reply.ok) return isRejected(reply) ? countWithoutInfo(client) : 'unknown';
@@ -69,10 +78,20 @@ export async function readInventory(
     keyCount = Math.max(0, keyCount - Number(toText(own)));
     mark = parseMark(toText(value), runId);
   }
+  const clients = await client.request(['CLIENT', 'LIST']);
+  if (!isConclusive(clients)) return 'unknown';
+  const alias = findOtherClaim(toText(clients), registration);
   const readNumber = (field: string): number => Number(/\d+/.exec(info.get(field) ?? '')?.[0] ?? 0);
   const flushCalls = readNumber('cmdstat_flushall') + readNumber('cmdstat_flushdb');
   const counts = [keyCount, readNumber('number_of_libraries'), flushCalls] as const;
-  return { runId, history: parseHistory(text), counts, mark };
+  return {
+    runId,
+    history: parseHistory(text),
+    counts,
+    mark,
+    alias,
+    isReplicating: REPLICATING.test(text),
+  };
 }
 
 async function countWithoutInfo(client: RedisControlClient): ReturnType<typeof readInventory> {
@@ -116,18 +135,26 @@ export async function hasMark(client: RedisControlClient, mark: OwnerMark): Prom
   return toText(value) === formatMark(mark);
 }
 
-function formatMark({ cluster, isReleased, limits, runId }: OwnerMark): string {
-  return [cluster, isReleased ? 'released' : 'member', ...limits, runId].join(' ').trimEnd();
+function formatMark({ cluster, clusterId, isReleased, limits, runId }: OwnerMark): string {
+  const owner = clusterId === undefined ? cluster : `${cluster}/${clusterId}`;
+  return [owner, isReleased ? 'released' : 'member', ...limits, runId].join(' ').trimEnd();
 }
 
 function parseMark(text: string, runId: string): OwnerMark | null {
-  const [name = '', state, keys, libraries, flushCalls, countedRunId] = text.split(' ');
+  const [owner = '', state, keys, libraries, flushCalls, countedRunId] = text.split(' ');
+  const [, name, clusterId] = /^([^/]+)(?:\/([\w-]{1,128}))?$/.exec(owner) ?? [];
   // A new process counts its calls from zero.
   const limits =
     keys === undefined ? [] : [keys, libraries, countedRunId === runId ? flushCalls : 0];
   const cluster = state === 'released' || state === 'member' ? parseClusterName(name) : null;
   return (
-    cluster && { cluster, isReleased: state === 'released', limits: limits.map(Number), runId }
+    cluster && {
+      cluster,
+      clusterId,
+      isReleased: state === 'released',
+      limits: limits.map(Number),
+      runId,
+    }
   );
 }
 

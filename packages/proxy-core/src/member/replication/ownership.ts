@@ -2,10 +2,12 @@
 // keys asks here first. Data belongs to undermoon if
 //
 // - this proxy has seen the server at work in a shard, or
+// - the broker has recorded it as in sync, and it has not left that shard since, or
 // - it has the owner mark (owner-mark.ts), which outlasts restarts, or
 // - it shares a replication history with the master that is about to replace it, as data from undermoon 0.6 does.
 //
 // The proof ends when a free server gains keys or is flushed, because another application is then using it.
+// No proof counts for a server that works in a shard under another registration (server-claim.ts).
 
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -16,11 +18,13 @@ import {
   type ExistingData,
   type NodeAddress,
   type ReplicationHistory,
+  UNTRACKED,
 } from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
 import { INTERNAL_DATABASE } from '../../protocol/commit-marker.ts';
 import { findInfoField } from '../../protocol/info-field.ts';
+import { isRejected } from '../../sockets/is-rejected.ts';
 import type { MasterUse } from './key-origin.ts';
 import { hasMark, type Inventory, type OwnerMark, readInventory, writeMark } from './owner-mark.ts';
 import type { PartnerLinks } from './partner-link.ts';
@@ -31,9 +35,11 @@ import {
   type NodeAssignment,
   type ObservedRole,
 } from './replication.ts';
+import { formatClaim, type Registration } from './server-claim.ts';
 
 export interface OwnershipOptions {
   readonly logger: Logger;
+  readonly announceAddress: NodeAddress;
   /** False while a write would block the connection. */
   readonly mayWrite: () => boolean;
   readonly getMasterUse: (master: NodeAddress, freeUntil: Epoch) => MasterUse;
@@ -63,6 +69,11 @@ export class Ownership {
   /** True from when the server was accepted into its cluster until it leaves, even if it restarts. */
   #isAdmitted: boolean;
   #hasBeenFree: boolean;
+  /** True if the server may have been promoted without ever having had its shard's data. */
+  #needsProof: boolean;
+  /** The name of the current connection. */
+  #claim = '';
+  readonly #registration: Registration;
   #remembered: RememberedMark | null = null;
   /** The state of a master when its mark was last known to exist. */
   #marked = { stamp: '', internalKeyCount: 0 };
@@ -75,19 +86,43 @@ export class Ownership {
     // Under a coordinator of undermoon 0.6.2, there are neither records nor marks.
     const isRecorded = ['in-sync', 'lagging'].includes(getServerState(first));
     this.#isAdmitted = !this.#hasBeenFree && (first.leaseMs === null || isRecorded);
+    const { requestId, masterRunId, formerlyInSync } = first.sync ?? UNTRACKED;
+    // A recovery leaves a similar record, but it names no process and no server.
+    const isForced =
+      getServerState(first) === 'out-of-sync' &&
+      requestId === null &&
+      (masterRunId !== null || formerlyInSync !== undefined);
+    this.#needsProof = isForced && first.role === 'master';
+    this.#registration = { server: first.nodeAddress, proxy: options.announceAddress };
   }
 
   /** True if the server is left alone because of `existingData`. */
   get isRefused(): boolean {
-    const kind = this.existingData?.kind;
-    return kind === 'foreign' || (kind === 'unreleased' && this.#desired.clusterName !== null);
+    const { kind, isReplicating = false } = this.existingData ?? {};
+    if (kind === 'unreleased') return isReplicating || this.#desired.clusterName !== null;
+    return kind === 'foreign' || kind === 'duplicate';
+  }
+
+  /** True for a master that must not serve until `checkPromoted` has accepted its data. */
+  get isUnproven(): boolean {
+    return this.#needsProof && !this.#isAdmitted && this.#desired.role === 'master';
+  }
+
+  /** Called for a new connection. */
+  forget(): void {
+    this.#claim = '';
   }
 
   setDesired(entry: NodeAssignment): void {
     const { clusterName } = entry;
     if (clusterName !== this.#desired.clusterName) this.existingData = undefined;
+    const isPromoted = this.#desired.role === 'replica' && entry.role === 'master';
+    // A replica of undermoon 0.6 has no mark, and may be promoted before its first check.
+    const mayBeLegacy = !this.#hasBeenFree && getServerState(entry) === 'untracked';
+    if (isPromoted) this.#needsProof = this.isRefused || !mayBeLegacy;
     this.#desired = entry;
     if (clusterName !== null) return;
+    this.#needsProof = false;
     this.#hasBeenFree = true;
     this.#isAdmitted = false;
     this.#marked.stamp = '';
@@ -95,12 +130,12 @@ export class Ownership {
 
   /** Records that the data of this process belongs to its cluster from now on. */
   admit(runId: string | null): void {
-    const { clusterName: cluster } = this.#desired;
+    const { clusterName: cluster, clusterId } = this.#desired;
     if (cluster === null) return;
     this.#isAdmitted = true;
     this.existingData = undefined;
     // This is only read once the server has left.
-    this.#remembered = { runId, mark: { cluster, isReleased: true, limits: [] } };
+    this.#remembered = { runId, mark: { cluster, clusterId, isReleased: true, limits: [] } };
   }
 
   /** Checks the server's current data. Resolves to false if that must be kept, or cannot be read. */
@@ -110,11 +145,11 @@ export class Ownership {
     const inventory = await this.#read(this.#client);
     if (typeof inventory === 'string') return false;
     const data = toExistingData(desired.nodeAddress, inventory);
-    const use = data?.cluster === desired.clusterName ? this.#getUse() : 'new';
+    const use = data && this.#isOwn(data) ? this.#getUse() : 'new';
     const isRefused =
       data?.kind === 'foreign'
         ? !(await this.#isUnmarkedCopy(inventory))
-        : use === 'owner' || (data !== undefined && this.#mayBeFromLostCluster(data));
+        : use === 'owner' || (data !== undefined && this.#mayBeNeeded(data));
     if (this.#desired !== desired || use === 'unknown') return false;
     this.#report(isRefused || desired.clusterName === null ? data : undefined);
     return !isRefused;
@@ -125,7 +160,18 @@ export class Ownership {
     const inventory = await this.#read(this.#client);
     if (typeof inventory === 'string') return null;
     const data = toExistingData(this.#desired.nodeAddress, inventory);
-    return data !== undefined && data.cluster !== this.#desired.clusterName;
+    return data !== undefined && !this.#isOwn(data);
+  }
+
+  /** Accepts a promoted server if it is empty or has its cluster's data, and otherwise reports it as refused. */
+  async checkPromoted(): Promise<void> {
+    const desired = this.#desired;
+    const inventory = await this.#read(this.#client);
+    if (typeof inventory === 'string' || this.#desired !== desired) return;
+    const data = toExistingData(desired.nodeAddress, inventory);
+    const isCopy = data?.kind === 'foreign' && wasInSync(desired);
+    this.#needsProof = data !== undefined && !isCopy && !this.#isOwn(data);
+    this.#report(this.#needsProof ? data : undefined);
   }
 
   /** Returns an up-to-date `existingData`. It uses the given connection, and changes nothing. */
@@ -138,22 +184,34 @@ export class Ownership {
   /** Keeps the proof up to date after a check of the server. `info` is the text of its INFO. */
   async observe(observed: ObservedRole, info: string, guard: GuardState): Promise<void> {
     const { clusterName, role, leaseMs } = this.#desired;
-    if (clusterName === null) return observed.kind === 'master' ? this.#watchFree(info) : undefined;
     const { runId, servableRunId = runId, mustReset } = guard;
     const hasRole = ['ok', 'link-down'].includes(getHealth(this.#desired, observed));
-    const isWorking = hasRole && !mustReset && servableRunId === runId;
+    const isWorking = hasRole && !mustReset && !this.isUnproven && servableRunId === runId;
     if (isWorking || this.#isAdmitted) this.admit(runId);
-    if (isWorking && role === 'master' && leaseMs !== null && runId !== null)
+    if (clusterName === null) {
+      if (observed.kind === 'master') await this.#watchFree(info);
+    } else if (isWorking && role === 'master' && leaseMs !== null && runId !== null)
       await this.#markMaster(clusterName, info);
+    await this.#updateClaim();
+  }
+
+  async #updateClaim(): Promise<void> {
+    const { clusterName, leaseMs } = this.#desired;
+    const isClaimed = this.#isAdmitted && clusterName !== null && leaseMs !== null;
+    const claim = isClaimed ? formatClaim(clusterName, this.#registration) : '';
+    if (claim === this.#claim) return;
+    const reply = await this.#client.request(['CLIENT', 'SETNAME', claim]);
+    if (reply.ok || isRejected(reply)) this.#claim = claim;
   }
 
   /** Writes the mark of a serving master, and again whenever its INFO shows that it may have been evicted or flushed. */
   async #markMaster(cluster: ClusterName, info: string): Promise<void> {
-    const stamp = `${cluster} ${findInfoField(info, 'run_id')} ${findInfoField(info, 'evicted_keys')}`;
+    const { clusterId } = this.#desired;
+    const stamp = `${cluster} ${clusterId} ${findInfoField(info, 'run_id')} ${findInfoField(info, 'evicted_keys')}`;
     const keyspace = findInfoField(info, `db${INTERNAL_DATABASE}`) ?? '';
     const count = Number(/\d+/.exec(keyspace)?.[0] ?? 0);
     const mayBeGone = stamp !== this.#marked.stamp || count < this.#marked.internalKeyCount;
-    const mark = { cluster, isReleased: false, limits: [] };
+    const mark = { cluster, clusterId, isReleased: false, limits: [] };
     // A needless write would move the replication offset, and block this connection during a CLIENT PAUSE.
     const isDue = mayBeGone && (count === 0 || !(await hasMark(this.#client, mark)));
     if (isDue && !(await writeMark(this.#client, mark, this.#options.mayWrite))) return;
@@ -167,34 +225,47 @@ export class Ownership {
       this.#remembered = null;
       return this.#report(undefined);
     }
-    const stored = await readInventory(this.#client);
+    const stored = await readInventory(this.#client, this.#registration);
     if (typeof stored === 'string' || this.#desired !== desired) return;
     const inventory = withRemembered(stored, this.#remembered);
+    const data = toExistingData(desired.nodeAddress, inventory);
+    this.#report(data);
+    // The mark belongs to the shard in which the server is working.
+    if (data?.kind === 'duplicate' || data?.isReplicating) return;
     const valid = findValidMark(inventory);
     const mark = valid && { ...valid, limits: inventory.counts, runId: stored.runId };
     this.#remembered = { runId: stored.runId, mark };
-    this.#report(toExistingData(desired.nodeAddress, inventory));
     if (stored.mark !== null && !isDeepStrictEqual(mark, stored.mark))
       await writeMark(this.#client, mark, this.#options.mayWrite);
   }
 
   async #read(client: RedisControlClient): ReturnType<typeof readInventory> {
     const remembered = this.#remembered;
-    const stored = await readInventory(client);
+    const stored = await readInventory(client, this.#registration);
     return typeof stored === 'string' ? stored : withRemembered(stored, remembered);
   }
 
-  /** Only the broker knows whether another cluster still exists, so it must have placed the server knowingly. */
-  #mayBeFromLostCluster({ server, cluster }: ExistingData): boolean {
-    const { clusterName, leaseMs } = this.#desired;
-    if (clusterName === null || leaseMs === null || cluster === clusterName) return false;
-    return this.#options.reportedServers?.has(server) !== true;
+  /** A coordinator of undermoon 0.6.2 sends no cluster ID. */
+  #isOwn(data: ExistingData): boolean {
+    const { clusterName, clusterId, leaseMs } = this.#desired;
+    return data.cluster === clusterName && (leaseMs === null || data.clusterId === clusterId);
   }
 
-  /** Recognizes a member whose data is older than the mark, or that cannot store one, after its proxy has restarted. */
-  async #isUnmarkedCopy({ runId, history }: Inventory): Promise<boolean> {
+  /** Checks whether data of undermoon may belong to another shard, or to a cluster that the broker has lost. */
+  #mayBeNeeded(data: ExistingData): boolean {
+    const { clusterName, leaseMs, role } = this.#desired;
+    // Neither a free server nor a new master has a replication link of its own.
+    const isNewMaster = role === 'master' && getServerState(this.#desired) === 'untracked';
+    if (data.kind === 'duplicate' || (data.isReplicating && isNewMaster)) return true;
+    if (clusterName === null || leaseMs === null || this.#isOwn(data)) return false;
+    // Only the broker knows whether a cluster of another name still exists, so it must have placed the server knowingly.
+    return data.cluster === clusterName || this.#options.reportedServers?.has(data.server) !== true;
+  }
+
+  /** Recognizes a member that has evicted the mark, cannot store one, or has older data, after its proxy has restarted. */
+  async #isUnmarkedCopy({ history }: Inventory): Promise<boolean> {
+    if (wasInSync(this.#desired)) return true;
     if (this.#hasBeenFree) return false;
-    if (runId === null) return getServerState(this.#desired) !== 'untracked';
     const master = getMaster(this.#desired);
     const info =
       master && (await this.#options.partners.get(master)?.fetchStatus(master.nodeAddress));
@@ -232,10 +303,19 @@ export function toExistingData(
   if (typeof inventory === 'string')
     return { server, kind: inventory, keyCount: 0, libraryCount: 0 };
   const [keyCount, libraryCount] = inventory.counts;
+  const { alias, isReplicating } = inventory;
+  if (alias) return { server, kind: 'duplicate', keyCount, libraryCount, alias };
   const mark = findValidMark(inventory);
   if (keyCount + libraryCount === 0 || mark?.isReleased === true) return undefined;
-  const kind = mark === null ? 'foreign' : 'unreleased';
-  return { server, kind, keyCount, libraryCount, cluster: mark?.cluster };
+  if (mark === null) return { server, kind: 'foreign', keyCount, libraryCount };
+  const { cluster, clusterId } = mark;
+  return { server, kind: 'unreleased', keyCount, libraryCount, cluster, clusterId, isReplicating };
+}
+
+/** Checks whether the shard's record shows that the server has had its data, and has not left it since. */
+function wasInSync(desired: NodeAssignment): boolean {
+  const isRecorded = !['untracked', 'out-of-sync'].includes(getServerState(desired));
+  return isRecorded || desired.sync?.formerlyInSync?.includes(desired.nodeAddress) === true;
 }
 
 function findValidMark({ mark, counts }: Inventory): OwnerMark | null {
@@ -248,7 +328,9 @@ function withRemembered(stored: Inventory, remembered: RememberedMark | null): I
   // A server that was down when it left its cluster could not record that.
   const { mark } = stored;
   const isReleased =
-    remembered.mark?.isReleased === true && remembered.mark.cluster === mark?.cluster;
+    remembered.mark?.isReleased === true &&
+    remembered.mark.cluster === mark?.cluster &&
+    remembered.mark.clusterId === mark.clusterId;
   return mark !== null && isReleased ? { ...stored, mark: { ...mark, isReleased } } : stored;
 }
 

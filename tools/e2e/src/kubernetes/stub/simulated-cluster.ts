@@ -40,6 +40,7 @@ export class SimulatedCluster {
         fetchStatus: async (proxy) => getBackendStatuses(this.#broker, proxy),
         fetchRoles: async () => null,
         checkAcks: () => Promise.resolve(null),
+        fetchRunIds: async () => [],
         fetchExistingData: async () => [],
         fetchServers: async () => [],
         fetchMemory: async () => ({ usedBytes: DATA_BYTES, maxBytes: null, isEvicting: false }),
