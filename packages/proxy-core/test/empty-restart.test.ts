@@ -435,6 +435,30 @@ describe('a `replicated` master with a buffered AOF', { timeout: 60_000 }, () =>
     expect(await recover(pair)).toEqual({ server: pair[winner].address, value: 'the-tail' });
   });
 
+  test('resumes without its dead replica only if its AOF reaches the cutoff', async () => {
+    const pair = await start();
+    await write(pair);
+    const loseTail = await writeTail(pair);
+    await pair.replica.kill();
+    await pair.shard.waitFor('out-of-sync');
+    await using server = await direct(pair.master);
+    await query(server, 'CONFIG RESETSTAT');
+    await expect
+      .poll(() => query(server, 'INFO commandstats'), POLL)
+      .toMatch(/role:calls=([4-9]|\d\d)/);
+    await pair.master.kill();
+    const complete = readFileSync(getAofPath(pair.master));
+    loseTail();
+    await pair.master.restart();
+    await expect.poll(() => isLost(pair), POLL).toBe(true);
+
+    await pair.master.kill();
+    writeFileSync(getAofPath(pair.master), complete);
+    await pair.master.restart();
+    await using client = await connectClient(pair.proxy);
+    await expect.poll(() => query(client, 'GET key:0'), POLL).toBe('the-tail');
+  });
+
   test('waits while its marker cannot be read, and wins with a newer one above maxmemory', async () => {
     const args = ['--appendonly', 'yes', '--appendfsync', 'no'];
     const pair = await startPair({ args }, 'replicated');

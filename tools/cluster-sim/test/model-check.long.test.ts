@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { explore } from './model-check/explore.ts';
+import { exploreRestarts, RESTART_SAFEGUARDS } from './model-check/restart-model.ts';
 import { SAFEGUARDS } from './model-check/shard-model.ts';
 
 describe('the model of the failover protocol', { timeout: 1_800_000 }, () => {
@@ -14,5 +15,17 @@ describe('the model of the failover protocol', { timeout: 1_800_000 }, () => {
 
   it.each(SAFEGUARDS)('is unsafe without the rule "%s"', (without) => {
     expect(explore({ servers: 3, without }).counterexample).not.toBeNull();
+  });
+});
+
+describe('the model of a master that restarts without its replica', () => {
+  it('resumes, but never without a write that the replica has', () => {
+    const { resumeCount, counterexample } = exploreRestarts(null);
+    expect(counterexample).toBeNull();
+    expect(resumeCount).toBeGreaterThan(0);
+  });
+
+  it.each(RESTART_SAFEGUARDS)('is unsafe without the rule "%s"', (without) => {
+    expect(exploreRestarts(without).counterexample).not.toBeNull();
   });
 });

@@ -337,6 +337,23 @@ export const MUTANTS: readonly Mutant[] = [
     faults: [{ ...STALL, target: SECOND_REPLICA, direction: 'in' }],
   },
   {
+    name: 'a restarted master resumes with any marker from after its replica left the in-sync set',
+    patches: [
+      {
+        file: 'replication/restarted-master.ts',
+        from: 'master.isCleanRestart === true',
+        to: 'marker.version >= sync.version',
+      },
+    ],
+    violates: 'durability',
+    setup: { shape: { shards: 1, replicas: 1 }, hosts: [1, 1], persistence: 'everysec' },
+    faults: [
+      { kind: 'proxy-down', target: REPLICA, at: 0, forMs: 12_000 },
+      { ...HOST_LOSS, at: 5000, forMs: 500 },
+    ],
+    seeds: 3,
+  },
+  {
     name: 'replicas follow a restarted master',
     patches: [
       {

@@ -109,6 +109,20 @@ describe('the simulated cluster', () => {
     },
   );
 
+  it('resumes a restarted master whose replica is dead and out of sync', () => {
+    const faults: Fault[] = [
+      { kind: 'redis-down', target: { shard: 0, role: 'replica' }, at: 0, forMs: 20_000 },
+      { kind: 'redis-down', target: MASTER, at: 5000, forMs: 500 },
+    ];
+    const { violation, longestOutageMs } = runOriginal({
+      ...SETUP,
+      persistence: 'everysec',
+      incidents: [{ idleMs: 0, faults }],
+    });
+    expect(violation).toBeNull();
+    expect(longestOutageMs).toBeLessThan(5000);
+  });
+
   it('reaches a new shape although a host fails on the way', () => {
     const faults: Fault[] = [
       { kind: 'reshape', shape: { shards: 3, replicas: 2 }, at: 0, forMs: 0 },

@@ -5,7 +5,7 @@ import { isRejected } from '../../sockets/is-rejected.ts';
 /**
  * Finds out whether a restarted master has all data of the process in the shard's record. Only the supervisor that saw
  * that process exit can know, and says so by starting the server with the ACL user `undermoon-clean-<its run ID>`.
- * This decides whether the restart is reported as a possible data loss, and never which server is served.
+ * This decides whether the restart is reported as a possible data loss, and whether it waits for an out-of-sync replica.
  */
 export class CleanRestart {
   #checked: { recorded: string; current: string; isClean: boolean } | null = null;
@@ -17,6 +17,12 @@ export class CleanRestart {
     if (!reply.ok && !isRejected(reply)) return;
     const isClean = reply.ok && reply.value.type === 'array' && reply.value.items.length > 0;
     this.#checked = { recorded, current, isClean };
+  }
+
+  isClean(recorded: string | null, current: string | null): boolean {
+    return (
+      recorded !== null && this.#isChecked(recorded, current) && this.#checked?.isClean === true
+    );
   }
 
   /** Adds the answer to a request. Returns `null` if the request has to wait for it. */

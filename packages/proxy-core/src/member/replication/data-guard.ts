@@ -309,7 +309,10 @@ export class DataGuard {
   }
 
   /** Checks a master for data loss. */
-  async check({ observed, ...input }: Omit<GuardedMaster, 'client' | 'run'>): Promise<void> {
+  async check({
+    observed,
+    ...input
+  }: Omit<GuardedMaster, 'client' | 'run' | 'isCleanRestart'>): Promise<void> {
     if (this.#process === 'busy') this.#process = await readServerRun(this.#client);
     if (this.#desired.role === 'master' && this.runId !== null)
       await this.#restart.check(this.#client, this.#desired.sync?.masterRunId ?? null, this.runId);
@@ -326,7 +329,8 @@ export class DataGuard {
     if (this.#ownership.isUnproven) return;
     if (this.#resetRunId !== null) this.#masterGuard.trust(this.#resetRunId);
     this.#resetRunId = null;
-    await this.#masterGuard.check(desired, { ...input, client, run, observed });
+    const isCleanRestart = this.#restart.isClean(desired.sync?.masterRunId ?? null, this.runId);
+    await this.#masterGuard.check(desired, { ...input, isCleanRestart, client, run, observed });
     this.#notifyIfTrustChanged();
   }
 

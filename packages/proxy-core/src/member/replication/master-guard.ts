@@ -13,11 +13,13 @@ import type { Clock, Logger } from '@undermoon/runtime';
 import { getMarkerUser, ReplicaUsers } from './replica-users.ts';
 import {
   chooseComparison,
+  findCutoff,
   isUncontested,
   judgeMaster,
   rankAmongReadable,
   SERVE,
   type Comparison,
+  type Cutoff,
   type Verdict,
 } from './restarted-master.ts';
 import { findObservedReplica } from '../../stats/proxy-role.ts';
@@ -45,6 +47,8 @@ export interface GuardedMaster {
   readonly observed: ObservedRole;
   readonly contents: ServerContents;
   readonly partners: PartnerLinks;
+  /** See `StartedMaster`. */
+  readonly isCleanRestart: boolean;
   /** The replicas whose passwords are withheld. See `SyncBackoff`. */
   readonly pausedReplicas: readonly NodeAddress[];
   /** See `SyncPacer.receivers`. */
@@ -68,6 +72,8 @@ export class MasterGuard {
   #isUnsupported = false;
   #verdict = SERVE;
   #users: ReplicaUsers | null = null;
+  /** For the replicas that the trusted process has locked out. */
+  #cutoffs = new Map<NodeAddress, Cutoff | undefined>();
   /** The process that was last compared with the replicas. */
   #comparison = {
     runId: '',
@@ -114,13 +120,16 @@ export class MasterGuard {
     replica: NodeAddress,
   ): ReplicationUser | null | undefined {
     if (this.#isUnsupported) return null;
-    return this.#users?.runId === runId ? this.#users.request(replica) : undefined;
+    if (this.#users?.runId !== runId) return undefined;
+    this.#cutoffs.delete(replica);
+    return this.#users.request(replica);
   }
 
   /** Trusts the data of this process without further checks. */
   trust(runId: string): void {
     if (this.#trustedRunId === runId) return;
     this.#trustedRunId = runId;
+    this.#cutoffs.clear();
     this.#hasMarkerUser = false;
     this.#users = null;
     this.#verdict = SERVE;
@@ -129,6 +138,7 @@ export class MasterGuard {
   /** Resets the state after the server's role has changed. */
   onRoleChanged(): void {
     this.#trustedRunId = null;
+    this.#cutoffs.clear();
     this.#verdict = SERVE;
     this.#users = null;
   }
@@ -178,6 +188,15 @@ export class MasterGuard {
     if (this.#trustedRunId !== run.id || this.#isUnsupported) return;
     const replicas = listPeerServers(desired);
     const missing = replicas.filter((replica) => !isReplicaConnected(desired, replica, observed));
+    // A replica is locked out only further down, so `contents` is newer than that.
+    const cutoff = observed.kind === 'master' ? findCutoff(desired, master.contents) : undefined;
+    const lockedOut = missing.filter((replica) => this.#users?.isLockedOut(replica));
+    this.#cutoffs = new Map(
+      lockedOut.map((replica) => {
+        const first = this.#cutoffs.get(replica);
+        return [replica, first?.term === desired.sync?.term ? first : cutoff];
+      }),
+    );
     // Repeated while a replica is missing, because ACL LOAD deletes the users and closes their connections.
     if (!this.#hasMarkerUser || missing.length > 0) {
       const marked = await client.request(['ACL', 'SETUSER', name, 'on']);
@@ -235,7 +254,13 @@ export class MasterGuard {
   /** Resolves to `null` if the check must be repeated. */
   async #compareWithReplicas(
     desired: NodeAssignment,
-    { run, observed, contents, partners }: GuardedMaster & { readonly run: ServerRun },
+    {
+      run,
+      observed,
+      contents,
+      partners,
+      isCleanRestart,
+    }: GuardedMaster & { readonly run: ServerRun },
     wasRejected: boolean,
   ): Promise<Verdict | null> {
     const { clock } = this.#options;
@@ -265,7 +290,12 @@ export class MasterGuard {
         observed.kind === 'master' &&
         isReplicaConnected(desired, replica, observed) &&
         observed.replicas.some(({ port }) => port === getAddressPort(replica));
-      const started = { ...master, isFollowed };
+      const started = {
+        ...master,
+        isFollowed,
+        isCleanRestart,
+        peer: { address: replica, cutoff: this.#cutoffs.get(replica) },
+      };
       if (isUncontested(started)) return { verdict: SERVE, replica: null };
       const info = (await partners.get(peer)?.fetchStatus(replica)) ?? null;
       return { verdict: judgeMaster(started, info, clock.monotonicMs()), replica: info };

@@ -23,6 +23,8 @@ interface Login {
   password: string | null | undefined;
   /** True from when the replica requests credentials until they are issued. */
   isRequested: boolean;
+  /** The last password that the replica was given. */
+  disclosed?: string;
 }
 
 /**
@@ -48,9 +50,18 @@ export class ReplicaUsers {
   request(replica: NodeAddress): ReplicationUser | undefined {
     const login = this.#getLogin(replica);
     const { password } = login;
-    if (typeof password === 'string') return { username: this.#getName(replica), password };
+    if (typeof password === 'string') {
+      login.disclosed = password;
+      return { username: this.#getName(replica), password };
+    }
     login.isRequested = true;
     return undefined;
+  }
+
+  /** Checks whether a replica was disconnected by a new password, and has not been given that yet. */
+  isLockedOut(replica: NodeAddress): boolean {
+    const { password, disclosed } = this.#getLogin(replica);
+    return typeof password === 'string' && password !== disclosed;
   }
 
   /** Deletes the users of all other replicas, including those that an earlier proxy created. That disconnects them. */

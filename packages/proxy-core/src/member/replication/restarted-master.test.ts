@@ -140,6 +140,28 @@ test.each([{ isReplica: true }, { ranBeforeMs: 60_000 }])(
   },
 );
 
+const cutOffAt = (fields: Partial<typeof MARKER>): Partial<StartedMaster> => ({
+  peer: { address: replica!, cutoff: { marker: { ...MARKER, ...fields }, term: UNTRACKED.term } },
+});
+
+test.each<[string, string, Partial<StartedMaster>]>([
+  ['has reached the cutoff', 'serve', {}],
+  ['has passed the cutoff', 'serve', cutOffAt({ master: replica!, version: 6 })],
+  ['ends before the cutoff', 'unknown', cutOffAt({ sequence: 3 })],
+  ['has the marker of another shard', 'unknown', cutOffAt({ master: replica! })],
+  ['has no cutoff', 'unknown', { peer: { address: replica!, cutoff: undefined } }],
+  [
+    'was shut down cleanly',
+    'serve',
+    { peer: { address: replica!, cutoff: undefined }, isCleanRestart: true },
+  ],
+  ['has an in-sync replica', 'unknown', { sync: createRecord('in-sync'), isCleanRestart: true }],
+  ['has lost a comparison', 'unknown', { isDisputed: true }],
+])('a `replicated` master that cannot reach its replica and %s: %s', (_, expected, fields) => {
+  const started = { ...createMaster('out-of-sync', 'AOF'), ...cutOffAt({}), ...fields };
+  expect(judgeMaster(started, null, 100)?.kind).toBe(expected);
+});
+
 test('parses the replication history from INFO', () => {
   const told = (lines: readonly string[]): string => ['# Replication', ...lines, ''].join('\r\n');
   const own = [`master_replid:${NEW}`, 'master_repl_offset:500'];

@@ -2,7 +2,8 @@
 //
 // 1. An in-sync replica that has kept its process wins. A lagging one wins if the master came back empty.
 // 2. Otherwise the server with the newest data wins, by commit marker (AOF) or replication history (snapshot).
-// 3. What cannot be read is unknown, never absent. The shard then waits, except in the case of `mayResumeAlone`.
+// 3. What cannot be read is unknown, never absent. The shard then waits, except in the cases of `mayResumeAlone` and
+//    `hasAllWritesOf`.
 //
 // `judgeMaster` compares the master with one replica, and `chooseComparison` combines the results.
 
@@ -13,6 +14,9 @@ import {
   getSyncState,
   type BackendInfo,
   type BackendStatus,
+  type CommitMarker,
+  type Epoch,
+  type NodeAddress,
   type ShardSync,
 } from '@undermoon/cluster-meta';
 import { isAheadOf, type ServerContents } from './history.ts';
@@ -37,6 +41,19 @@ export interface StartedMaster extends Pick<
   readonly ranBeforeMs: number;
   /** When the proxy first saw the process, on its monotonic clock. */
   readonly seenAt: number;
+  /** True if it has all data of the process in the shard's record. See `CleanRestart`. */
+  readonly isCleanRestart?: boolean;
+  /** The replica that it is being compared with. */
+  readonly peer?: { readonly address: NodeAddress; readonly cutoff: Cutoff | undefined };
+}
+
+/**
+ * A master's commit marker at a time when a replica was disconnected and lacked the password to connect again. Until it
+ * gets that password, the replica has no later write.
+ */
+export interface Cutoff {
+  readonly marker: CommitMarker;
+  readonly term: Epoch;
 }
 
 /** Whether clients may use a restarted master, and if not, why. */
@@ -111,6 +128,35 @@ function mayResumeAlone({ durability, sync, contents, isDisputed }: StartedMaste
   );
 }
 
+/** Returns the cutoff for a replica that was locked out before the master's `contents` were read. */
+export function findCutoff(
+  { sync }: NodeAssignment,
+  { marker }: ServerContents,
+): Cutoff | undefined {
+  // A master that has not reported yet may still be catching up with its predecessor.
+  return marker && sync?.requestId ? { marker, term: sync.term } : undefined;
+}
+
+/**
+ * With `replicated`, checks whether an out-of-sync replica cannot have a write that the master's AOF lacks. A marker
+ * from after it left the in-sync set does not prove that, because it may have kept replicating.
+ */
+function hasAllWritesOf(master: StartedMaster): boolean {
+  const {
+    durability,
+    sync,
+    peer,
+    contents: { hasAof, marker },
+  } = master;
+  if (durability !== 'replicated' || master.isDisputed || !hasAof || !marker || !peer) return false;
+  if (sync.requestId === null || getReplicaState(sync, peer.address) !== 'out-of-sync')
+    return false;
+  if (master.isCleanRestart === true) return true;
+  if (peer.cutoff?.term !== sync.term) return false;
+  const order = compareMarkers(marker, peer.cutoff.marker);
+  return order > 0 || (order === 0 && marker.master === peer.cutoff.marker.master);
+}
+
 /**
  * Applies the rule.
  * @param replica The replica's entry in its proxy's reply to UMCTL INFOREPL, or `null` without one.
@@ -125,6 +171,7 @@ export function judgeMaster(
   const status = replica?.status;
   const isUnusable =
     verdict?.kind === 'unknown' || status?.isLoading || status?.state === 'not-reset';
+  if (verdict === UNREACHABLE && hasAllWritesOf(master)) return SERVE;
   return isUnusable && mayResumeAlone(master) ? SERVE : verdict;
 }
 
