@@ -119,7 +119,7 @@ x-proxy: &proxy
   volumes: [proxy-credentials:/credentials:ro]
   healthcheck:
     <<: *healthcheck
-    # The ready port also covers the host's Redis servers. It stays closed on a spare, which has metadata but no server in use.
+    # The ready port stays closed on a spare, which has metadata but no server in use.
     test:
       - CMD
       - bash

@@ -173,3 +173,13 @@ class HurriedClock extends TestClock {
   #ms = 0;
   override monotonicMs = (): number => this.#ms++;
 }
+
+test.skipIf(findEtcd() === null)('a broker is not ready while etcd is over its quota', async () => {
+  const { storage, setFailing } = await createEtcd();
+  const { client } = await startBroker({ storage });
+  await addProxies(client, 1);
+  await setFailing(true);
+  expect(await client.unreadiness()).toContain('etcd is full');
+  await setFailing(false);
+  expect(await client.unreadiness()).toBeNull();
+});

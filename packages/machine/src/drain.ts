@@ -51,7 +51,7 @@ export async function endOwnDrain(machine: Machine): Promise<void> {
         await broker.undrainProxy(proxyAddress, { owner });
         // During a repair, or if this fails, the coordinators move the masters back later.
         if (meta !== null && areReplicasInSync(meta.nodes))
-          await succeeds(broker.balanceCluster(meta.name));
+          await succeeds(broker.balanceCluster(meta.name, { skipDamped: true }));
         return null;
       })
     );

@@ -493,6 +493,21 @@ export const MUTANTS: readonly Mutant[] = [
     faults: [ISOLATE, { ...DEATH, at: 30_000 }],
   },
   {
+    name: 'a host gets its masters back without waiting',
+    patches: [
+      {
+        file: 'state/damping.ts',
+        from: 'REPLACEMENT_DELAYS_MIN = 5',
+        to: 'REPLACEMENT_DELAYS_MIN = 0',
+      },
+    ],
+    violates: 'calm',
+    faults: [
+      { ...DEATH, forMs: 1000 },
+      { kind: 'balance', at: 25_000, forMs: 0 },
+    ],
+  },
+  {
     name: 'a host returns with only two of its servers',
     patches: [{ file: 'core/proxy-return.ts', from: 'nodes.map(', to: 'nodes.slice(0, 2).map(' }],
     violates: 'convergence',

@@ -39,7 +39,7 @@ async function fetchMetadata(address: string): Promise<unknown> {
 }
 
 /** The samples of a server that change in an idle cluster: times, and what pings and commit markers advance. */
-const VOLATILE_FIELD = /^(?:down_for_ms|sampled_ago_ms|offset|history|marker|keys):/;
+const VOLATILE_FIELD = /^(?:down_for_ms|sampled_ago_ms|offset|history|marker|keys|aof_incomplete):/;
 
 function stripVolatileFields(value: RespValue): unknown[] {
   if ('items' in value) return value.items.flatMap(stripVolatileFields);

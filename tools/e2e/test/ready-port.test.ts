@@ -5,8 +5,7 @@ import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const STEP_MS = 30_000;
-const FAILURE_TIMEOUT_MS = 2000;
-const settings = { coordinator: { failure_timeout_ms: FAILURE_TIMEOUT_MS } };
+const settings = { broker: { replacement_delay_ms: 60_000 } };
 const running = useCluster(() => startTestCluster({ spareProxies: 0, readyPorts: true, settings }));
 
 /** Probes a port like a Kubernetes or load balancer TCP check. */
@@ -19,7 +18,7 @@ function isOpen(address: string | null): Promise<boolean> {
   });
 }
 
-it('the ready port is open while the proxy serves and its replicas are in sync', async () => {
+it('the ready port is open while clients can use the proxy', async () => {
   const cluster = running();
   const [first, second] = cluster.proxies;
   const areOpen = async (): Promise<string> =>
@@ -27,13 +26,17 @@ it('the ready port is open while the proxy serves and its replicas are in sync',
   const see = (expected: string): Promise<unknown> =>
     until(expected, async () => (await areOpen()) === expected, { timeoutMs: STEP_MS });
   await see('[true,true]');
-  // The first proxy's local replica.
-  first!.redis[1]!.pause();
-  const pausedAtMs = performance.now();
-  await see('[false,true]');
-  expect(performance.now() - pausedAtMs).toBeGreaterThan(2 * FAILURE_TIMEOUT_MS);
-  first!.redis[1]!.resume();
-  await see('[true,true]');
+  // The first proxy loses its replica, and stays usable while the broker refuses to rely on it.
+  await first!.redis[1]!.kill('SIGKILL');
+  const isSolo = async (): Promise<boolean> => {
+    const { nodes = [] } = (await cluster.brokerClient.cluster(cluster.name)) ?? {};
+    return nodes.some(({ sync }) => sync?.inSync.length === 0);
+  };
+  await until('the replica is out of sync', isSolo, { timeoutMs: STEP_MS });
+  await expect(cluster.brokerClient.drainProxy(second!.address)).rejects.toMatchObject({
+    code: 'PROXY_NOT_SYNC',
+  });
+  expect(await areOpen()).toBe('[true,true]');
   void second!.kill('SIGTERM');
   await see('[true,false]');
   expect(await isOpen(first!.address)).toBe(true);

@@ -129,7 +129,7 @@ async function tryReturnMasters(
     isDisplaced === true && peers[0]?.proxyAddress === address;
   const nodes = await fetchNodes();
   if (!areReplicasInSync(nodes) || !nodes.some(isAway)) return false;
-  await balanceMasters(options).catch((error: unknown) => {
+  await balanceMasters({ ...options, skipDamped: true }).catch((error: unknown) => {
     // The proxy is undrained either way, and coordinators try again.
     const isSkipped = ['DATA_LOSS_RISK', 'VERSIONS_DIFFER', 'REFUSED'].includes(
       getErrorCode(error) ?? '',

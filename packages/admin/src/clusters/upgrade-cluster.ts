@@ -235,7 +235,9 @@ async function upgradeProxy(
   report('undrain');
   await poll(upgrade, address, () => broker.undrainProxy(address, { owner }));
   if (cluster === null) return;
-  await poll(upgrade, address, () => broker.balanceCluster(cluster).catch(ignoreMixedVersions));
+  await poll(upgrade, address, () =>
+    broker.balanceCluster(cluster, { skipDamped: true }).catch(ignoreMixedVersions),
+  );
   await waitUntilAvailable(upgrade, address);
 }
 

@@ -184,7 +184,7 @@ export async function isMovingMasters(
   return cluster.shards.some(({ servers }) => servers.some(({ proxy }) => proxy === address));
 }
 
-/** Allows a drained proxy to have masters again. Coordinators rebalance the roles later. */
+/** Allows a drained or recently failed proxy to have masters again. Coordinators rebalance the roles later. */
 export function undrainProxy(options: ProxyOptions): Promise<void> {
   return runOperation(options, ['address'], ({ broker }) =>
     broker.undrainProxy(toAddress(options.address)),
@@ -235,12 +235,18 @@ export function failOverProxy(options: FailoverOptions): Promise<FailoverResult>
 
 /**
  * Moves masters back to their preferred servers after a failover. Resolves once they have taken over.
+ * With `skipDamped`, a proxy that has failed recently gets none.
  * @throws AdminError DATA_LOSS_RISK, or TIMEOUT if the last one has not done so after 30 s
  */
-export function balanceMasters(options: ClusterOptions & ForceOption): Promise<void> {
-  return runOperation(options, ['cluster', 'force'], async ({ broker, signal }) => {
+export function balanceMasters(
+  options: ClusterOptions & ForceOption & { readonly skipDamped?: boolean | undefined },
+): Promise<void> {
+  return runOperation(options, ['cluster', 'force', 'skipDamped'], async ({ broker, signal }) => {
     const name = toClusterName(options.cluster);
-    await broker.balanceCluster(name, { isForced: options.force === true }).catch(rethrowRejection);
+    const { force, skipDamped } = options;
+    await broker
+      .balanceCluster(name, { isForced: force === true, skipDamped })
+      .catch(rethrowRejection);
     // A shard whose master is still displaced is failing over, which this call did not cause.
     const fetchReturned = async (): Promise<NodeMeta[]> =>
       (await broker.cluster(name))?.nodes.filter(

@@ -275,9 +275,13 @@ const GROUPS = {
       severities: ['warning'],
       text: 'A shard has no slots or too many replicas, as after a recovery of the metadata during a change of shape.',
     },
+    PROXY_FLAPPING: {
+      severities: ['warning'],
+      text: 'A proxy has had three or more outages in quick succession, and [waits longer](../operations/failover.md#when-masters-move-back) for its masters.',
+    },
     PROXY_DRAINED: {
       severities: ['info'],
-      text: 'A proxy is drained for maintenance, or gets no masters yet after it was unusable.',
+      text: 'A proxy is drained for maintenance, or gets no masters yet after an outage.',
     },
     SPARE_UNREACHABLE: {
       severities: ['info'],

@@ -3,6 +3,7 @@ import type {
   AwaitedServer,
   BlockedFailover,
   ClientOutage,
+  StoredProxy,
   ControlPlane,
   RunningBroker,
   SuspendedReporter,
@@ -130,6 +131,8 @@ export interface ProxyStatus {
   readonly drainedUntil?: number;
   /** Present while it gets no masters because the coordinators cannot use it as clients, or recently could not. */
   readonly clientOutage?: ClientOutage;
+  /** Set if it has been failed over lately: how often, and when its masters may return. */
+  readonly damping?: StoredProxy['damping'];
   readonly nodes: readonly NodeStatus[];
   /** The progress of its slot migrations. */
   readonly progress: readonly MigrationProgress[];

@@ -161,8 +161,12 @@ export interface ClusterCalls {
   /**
    * Moves masters back to their preferred servers, one at a time. Unless `isForced`, it skips shards and rejects with PROXY_NOT_SYNC if a replica
    * is not in sync, or with VERSIONS_DIFFER if a master could not load the data of its successor.
+   * With `skipDamped`, it moves no master to a proxy that has failed recently.
    */
-  balanceCluster(name: string, options?: ForceOptions): Promise<void>;
+  balanceCluster(
+    name: string,
+    options?: ForceOptions & { readonly skipDamped?: boolean | undefined },
+  ): Promise<void>;
   /** Adds nodes without slots and returns them. Not idempotent. */
   addNodes(name: string, nodeNumber: number): Promise<readonly NodeMeta[]>;
   /** Adds nodes without slots until the cluster has `nodeNumber` nodes, and returns the new ones. */

@@ -12,7 +12,7 @@ import {
 import {
   clusterNameSchema,
   countSchema,
-  forceSchema,
+  flagSchema,
   limitUpTo,
   nodeAddressSchema,
   pageSchema,
@@ -248,7 +248,7 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
     role: 'operate',
     scope: 'cluster',
     summary: 'Moves each master back to its preferred server, if that is healthy and in sync.',
-    query: forceSchema,
+    query: wireObject({ isForced: flagSchema, skipDamped: flagSchema }, { isForced: 'force' }),
     codes: [...CLUSTER_CODES, 'PROXY_NOT_SYNC', 'VERSIONS_DIFFER'],
     isLongRunning: true,
   },

@@ -39,7 +39,7 @@ export const META_STORE_VERSIONS = ['mem-broker-0.2', 'mem-broker-0.3'] as const
 export const DEFAULT_WEIGHT = 100;
 
 const clientOutageSchema = wireObject({
-  /** `recovering` means that the port works again, but not for long enough. `over` is kept to detect flapping. */
+  /** `recovering` means that the port works again, but not for long enough. `over` is kept to detect a cause that follows the clients. */
   phase: z.enum(['failing', 'recovering', 'over']),
   /** When this phase began, in Unix seconds. */
   since: countSchema.describe('Unix seconds.'),
@@ -49,8 +49,6 @@ const clientOutageSchema = wireObject({
   error: z.string(),
   /** `files` and `load` mean that the clients themselves may be the cause: it is out of file descriptors, or does not reply. */
   cause: z.enum(['network', 'files', 'load']),
-  /** The number of outages in quick succession, including this one. */
-  count: countSchema,
   /** True if its masters stay, because the cause seems to follow the clients. */
   keepsMasters: z.boolean(),
 });
@@ -83,6 +81,13 @@ const storedProxySchema = wireObject(
     drainOwner: z.string().optional(),
     /** Not in the 0.6.2 dump; written only if there has been one lately. */
     clientOutage: typed<ClientOutage>(clientOutageSchema).optional(),
+    /** Delays the return of its masters. Not in the 0.6.2 dump; written only if it has been failed over lately. */
+    damping: wireObject({
+      /** The number of its outages in quick succession. */
+      outages: countSchema,
+      /** When its masters may return, in Unix seconds. Absent until it is up and in sync again. */
+      until: countSchema.optional(),
+    }).optional(),
     /**
      * True if the proxy belonged to an unknown cluster when it was registered, and that conflict is still unresolved.
      * Not in the 0.6.2 dump; written only if true.

@@ -162,10 +162,10 @@ async function readiness({
   }
   if (isShared(storage)) {
     try {
-      await storage.refresh(readAgeMsMax);
+      await Promise.all([storage.refresh(readAgeMsMax), storage.checkWritable?.()]);
     } catch (error) {
       if (!(error instanceof BrokerError)) throw error;
-      return notReady(`cannot read the storage: ${error.message}`);
+      return notReady(`cannot use the storage: ${error.message}`);
     }
     if (storage.writer.kind === 'none') return notReady('no leader has been elected');
   }

@@ -121,11 +121,11 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
     return mutate(context, { kind: 'report-backup-check', name, check, receivedAt });
   },
 
-  balanceCluster: (context, { params: { name }, query: { isForced } }) =>
+  balanceCluster: (context, { params: { name }, query }) =>
     switchOver(context, {
       cluster: name,
       listProxies: () => listProxiesToCheckForBalance(context.runner.state, name),
-      createCommand: (step) => ({ kind: 'balance', name, isForced, ...step }),
+      createCommand: (step) => ({ kind: 'balance', name, ...query, ...step }),
     }),
 
   addNodes: (context, { params, query, body }) =>

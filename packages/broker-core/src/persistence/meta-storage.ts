@@ -38,6 +38,8 @@ export interface SharedStorage extends MetaStorage {
    * EXTERNAL_TIMEOUT.
    */
   refresh(ageMsMax: number): Promise<void>;
+  /** Rejects like `refresh` if the storage would refuse a change, as when it is full. Omit it if only a save can tell. */
+  checkWritable?(): Promise<void>;
   /** Resolves once the writer differs from `known`, or when `signal` aborts. */
   writerChange(known: Writer, signal: AbortSignal): Promise<void>;
   /** Sets the listener for changes made by other brokers. */

@@ -40,6 +40,8 @@ export interface BackendStatus {
   readonly keyCount: number | null;
   /** Present while the master has keys of slots that have migrated away: how many it has deleted so far. */
   readonly cleanedKeyCount?: number | undefined;
+  /** True for a replica that has not finished its first AOF since it connected to its master. */
+  readonly isAofIncomplete?: boolean | undefined;
   /** How long ago `keyCount`, `history` and `marker` were read. */
   readonly sampledAgoMs: number | null;
   readonly history: ReplicationHistory | null;
@@ -165,6 +167,7 @@ function formatStatus(status: BackendStatus): string[] {
     marker !== null &&
       `marker:${marker.timeMs}-${marker.sequence}:${marker.version}@${marker.master}`,
     status.isLoading && 'loading:1',
+    status.isAofIncomplete === true && 'aof_incomplete:1',
     status.hasDataLoss && 'data_loss:1',
     status.comparison !== undefined && `comparison:${status.comparison}`,
     status.isUnresponsive && 'unresponsive:1',
@@ -221,6 +224,7 @@ function parseStatus(get: (name: string) => string | undefined): BackendStatus {
     history: history === undefined ? null : parseHistory(history),
     marker: marker === undefined ? null : parseMarker(marker),
     isLoading: get('loading') === '1',
+    ...(get('aof_incomplete') === '1' && { isAofIncomplete: true }),
     hasDataLoss: get('data_loss') === '1',
     isUnresponsive: get('unresponsive') === '1',
     ...(get('no_run_id') === '1' && { lacksRunId: true }),

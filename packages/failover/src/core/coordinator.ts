@@ -41,7 +41,6 @@ import type { CoordinatorStep } from './plan.ts';
 import { onInspection } from './on-inspection.ts';
 import { onProbe, onRepeatedProbes } from './on-probe.ts';
 import { getLateMs, recordNews, startTick } from './pacing.ts';
-import * as returns from './proxy-return.ts';
 import { applyRelayResult, applyUserRelayResult } from './relay.ts';
 import type { CoordinatorState } from './state.ts';
 
@@ -241,7 +240,6 @@ function onInventory(
     ...state,
     broker: applied.state,
     watch: broker.reach === 'unreachable' ? watching.resumeWatch(state.watch) : state.watch,
-    returns: returns.recordFailures(state.returns, broker.failed, applied.state.failed, event.at),
     failures: failureState,
     epochs:
       applied.hasRegressed && broker.epoch !== null

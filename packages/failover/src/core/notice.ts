@@ -68,8 +68,6 @@ export interface CoordinatorNotices {
   /** A failed proxy cannot be replaced, so the masters on its partner have no replicas. Emitted once. */
   'spare-missing': { address: NodeAddress; message: string | null };
   'replacement-delayed': { address: NodeAddress; message: string | null };
-  /** A failed proxy responds again but has been flapping, so it must stay healthy for longer than usual. */
-  'rejoin-delayed': { address: NodeAddress; neededMs: number };
   /** A failed proxy has stayed healthy long enough and was registered again. */
   'proxy-registered': { address: NodeAddress };
   'register-failed': { address: NodeAddress; code: string; retryInMs: number };

@@ -130,13 +130,13 @@ export const COORDINATOR_OPTIONS = {
     min: 0,
     max: 86_400_000,
     unit: 'milliseconds',
-    doc: 'Time that a failed proxy and its Redis servers must stay healthy before they are reused. It increases after repeated failures. With 0, the proxy must be registered again manually.',
+    doc: 'Time that a failed proxy and its Redis servers must stay healthy before they are reused. With 0, the proxy must be registered again manually.',
   },
   balanceRoles: {
     type: 'bool',
     group: 'Failover',
     default: true,
-    doc: 'Move masters back to their proxies after a failover, once the replicas are in sync.',
+    doc: "Move masters back to their proxies after a failover, once those have been stable for five times the broker's `replacement_delay_ms`, or longer after repeated failures.",
   },
   massFailurePercent: {
     type: 'int',

@@ -173,29 +173,6 @@ describe('a failed proxy that recovers', () => {
     expect(pair.registered).toHaveLength(1);
   });
 
-  test('must stay healthy twice as long for each failure in the last ten minutes', () => {
-    const pair = new Pair({ balanceRoles: false });
-    const neededMs: number[] = [];
-    for (let round = 0; round < 4; round++) {
-      pair.failOver();
-      pair.unresponsive.delete(A);
-      const backAt = pair.story.now;
-      while (pair.registered.length === round) pair.pass(1000);
-      neededMs.push(pair.registered.at(-1)!.at - backAt);
-      pair.pass(2000);
-    }
-    for (const [index, ms] of neededMs.entries()) {
-      expect(ms).toBeGreaterThanOrEqual(10_000 * 2 ** index);
-      expect(ms).toBeLessThan(10_000 * 2 ** index + 2000);
-    }
-    const delays = pair.story.notices('rejoin-delayed').map((notice) => notice.neededMs);
-    expect(delays).toEqual([20_000, 40_000, 80_000]);
-    pair.pass(600_000).failOver();
-    pair.unresponsive.delete(A);
-    pair.pass(12_000);
-    expect(pair.registered).toHaveLength(5);
-  });
-
   test('is retried with backoff if the broker rejects it', () => {
     const pair = new Pair();
     pair.registerCode = 'MISSING_SERVER_PROXY_INDEX';
@@ -269,11 +246,11 @@ describe('masters that a failover has moved', () => {
     expect(pair.pass(15_000).position).toBe('normal');
   });
 
-  test('are retried with backoff if the broker does not move them', () => {
+  test('are requested about every 20 s while the broker does not move them', () => {
     const pair = createUnbalanced();
     pair.isDrained = true;
-    pair.pass(600_000);
-    expect(pair.balanced.length).toBeGreaterThan(3);
+    pair.pass(120_000);
+    expect(pair.balanced.length).toBeGreaterThan(4);
     expect(pair.balanced.length).toBeLessThan(8);
     expect(pair.story.notices('roles-balanced')).toHaveLength(1);
   });

@@ -1,6 +1,5 @@
 // Registers recovered proxies again, since the broker does not use a failed proxy until then. A proxy must first
-// stay healthy for a while: it must respond and reach its Redis servers. The timer restarts on any failure, and the
-// required time grows for a flapping proxy.
+// stay healthy for a while: it must respond and reach its Redis servers. The timer restarts on any failure.
 
 import type { NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
@@ -10,9 +9,6 @@ import { backoffMs, withEntries } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
 export interface ReturningProxy {
-  readonly healthySince: number;
-  /** How long the proxy must stay healthy. */
-  readonly neededMs: number;
   readonly runningId: number | null;
   readonly attempts: number;
   readonly nextAt: number;
@@ -20,8 +16,6 @@ export interface ReturningProxy {
 
 export interface ReturnState {
   readonly returning: ReadonlyMap<NodeAddress, ReturningProxy>;
-  /** The times within `FLAP_WINDOW_MS` at which each proxy was newly marked as failed. */
-  readonly failures: ReadonlyMap<NodeAddress, readonly number[]>;
   readonly nextId: number;
 }
 
@@ -34,29 +28,10 @@ export interface ReturnConditions {
 type ReturnStep = Step<ReturnState, CoordinatorEffect>;
 type RegisterFailed = Extract<CoordinatorEvent, { kind: 'register-failed' }>;
 
-const FLAP_WINDOW_MS = 600_000;
-const NEEDED_MS_MAX = 600_000;
+const RETRY_MS_MAX = 600_000;
 
 export function newReturns(): ReturnState {
-  return { returning: new Map(), failures: new Map(), nextId: 1 };
-}
-
-/** Records the proxies that the broker has marked as failed since the last poll. */
-export function recordFailures(
-  state: ReturnState,
-  before: ReadonlySet<NodeAddress>,
-  failed: ReadonlySet<NodeAddress>,
-  at: number,
-): ReturnState {
-  const marked = [...failed].filter((address) => !before.has(address));
-  if (marked.length === 0) return state;
-  const failures = new Map<NodeAddress, readonly number[]>();
-  for (const [address, times] of state.failures) {
-    const recent = times.filter((time) => time > at - FLAP_WINDOW_MS);
-    if (recent.length > 0) failures.set(address, recent);
-  }
-  for (const address of marked) failures.set(address, [...(failures.get(address) ?? []), at]);
-  return { ...state, failures };
+  return { returning: new Map(), nextId: 1 };
 }
 
 /** Registers the proxies that have been healthy for long enough. */
@@ -73,11 +48,11 @@ export function planReturns(
   let { nextId } = state;
   for (const address of conditions.failed) {
     if (!conditions.isHealthy(address)) continue;
-    const entry = state.returning.get(address) ?? beginReturn(state, settings, address, at);
-    if (entry.healthySince === at && entry.neededMs > settings.returnAfterMs) {
-      const { neededMs } = entry;
-      effects.push(notify({ kind: 'rejoin-delayed', address, neededMs }));
-    }
+    const entry = state.returning.get(address) ?? {
+      runningId: null,
+      attempts: 0,
+      nextAt: at + settings.returnAfterMs,
+    };
     if (entry.runningId !== null || entry.nextAt > at) {
       returning.set(address, entry);
       continue;
@@ -125,25 +100,11 @@ export function registerFailed(
   const { address, code } = event;
   const entry = state.returning.get(address);
   if (entry?.runningId !== event.id) return { state, effects: [] };
-  const limits = { minMs: settings.backoffMinMs, maxMs: NEEDED_MS_MAX };
+  const limits = { minMs: settings.backoffMinMs, maxMs: RETRY_MS_MAX };
   const retryInMs = backoffMs(entry.attempts, limits, event.draw);
   const next = { ...entry, runningId: null, nextAt: event.at + retryInMs };
   return {
     state: { ...state, returning: withEntries(state.returning, [[address, next]]) },
     effects: [notify({ kind: 'register-failed', address, code, retryInMs })],
   };
-}
-
-/** Starts the health timer. Its duration doubles for each earlier failure (flap damping). */
-function beginReturn(
-  state: ReturnState,
-  settings: CoordinatorSettings,
-  address: NodeAddress,
-  at: number,
-): ReturningProxy {
-  const times = state.failures.get(address) ?? [];
-  const earlier = times.filter((time) => time > at - FLAP_WINDOW_MS).length - 1;
-  const doubled = settings.returnAfterMs * 2 ** Math.max(earlier, 0);
-  const neededMs = Math.max(Math.min(doubled, NEEDED_MS_MAX), settings.returnAfterMs);
-  return { healthySince: at, neededMs, runningId: null, attempts: 0, nextAt: at + neededMs };
 }

@@ -1,6 +1,6 @@
 // Moves masters back after a failover, once the proxies of both servers have been healthy with in-sync replicas for a
 // while, and no replica of the cluster is being repaired. The broker decides what moves. If it changes nothing, for
-// example because a proxy is drained, the request is retried with backoff.
+// example because a proxy is drained or has failed too recently, the request is repeated.
 
 import type { ClusterMeta, ClusterName, NodeMeta } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
@@ -25,7 +25,7 @@ type Balanced = Extract<CoordinatorEvent, { kind: 'balanced' }>;
 
 /** How long a cluster must be unbalanced with in-sync replicas before it is rebalanced. */
 const STABLE_MS = 10_000;
-const PAUSE_MS_MAX = 600_000;
+const PAUSE_MS_MAX = 20_000;
 
 export function newBalances(): BalanceState {
   return { uneven: new Map(), nextId: 1 };

@@ -64,10 +64,14 @@ export function getStatus(state: CoordinatorState): CoordinatorStatus {
   };
 }
 
-function listBlockedProxies({ failures, returns }: CoordinatorState): readonly BlockedProxy[] {
+function listBlockedProxies({
+  failures,
+  returns,
+  settings,
+}: CoordinatorState): readonly BlockedProxy[] {
   const blocked = new Map<NodeAddress, BlockedProxy>();
-  for (const [address, { neededMs }] of returns.returning) {
-    const reason = `healthy for less than ${Math.round(neededMs / 1000)} s`;
+  for (const address of returns.returning.keys()) {
+    const reason = `healthy for less than ${Math.round(settings.returnAfterMs / 1000)} s`;
     blocked.set(address, { address, what: 'return', reason });
   }
   for (const [address, { failovers }] of failures.cases) {

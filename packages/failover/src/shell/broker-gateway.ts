@@ -149,7 +149,7 @@ export class BrokerGateway {
 
   /** Moves masters back to proxies that have none. */
   balance(name: ClusterName): Promise<void> {
-    return this.#client.balanceCluster(name);
+    return this.#client.balanceCluster(name, { skipDamped: true });
   }
 
   /** Commits a migration. A task that the broker no longer has was already committed. */

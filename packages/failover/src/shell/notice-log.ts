@@ -24,7 +24,6 @@ const LINES: Readonly<Record<CoordinatorNotice['kind'], Line>> = {
   'proxy-replaced': ['info', 'proxy replaced with a spare'],
   'replacement-delayed': ['info', 'delaying replacement in case the server returns'],
   'spare-missing': ['warn', 'no spare can replace the failed proxy'],
-  'rejoin-delayed': ['warn', 'proxy is flapping; delaying its registration'],
   'proxy-registered': ['info', 'proxy recovered; registered it again'],
   'register-failed': ['warn', 'failed to register recovered proxy; retrying'],
   'roles-balanced': ['info', 'requested master rebalancing'],

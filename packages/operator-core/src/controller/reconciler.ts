@@ -44,6 +44,7 @@ import {
 } from '../core/plan/creation-failure.ts';
 import { findLayoutChange } from '../core/plan/layout-change.ts';
 import { listControlMembers } from '../core/plan/locations.ts';
+import { listMembers } from '../core/plan/members.ts';
 import { listColocatedPods, parseAvailableNode } from '../core/plan/separation.ts';
 import { computeStatus, type UndermoonStatus } from '../core/plan/status.ts';
 import { type ReconcileStep, planSteps, computeSetSizes } from '../core/plan/steps.ts';
@@ -114,7 +115,13 @@ export class Reconciler {
     const tooSmall = findShrinkBlocker(initial);
     const state = tooSmall === null ? initial : { ...initial, resource: tooSmall.resource };
     const sizes = computeSetSizes(state);
-    const desired = buildDesiredObjects(state.resource, sizes, backup, listControlMembers(state));
+    const desired = buildDesiredObjects(
+      state.resource,
+      sizes,
+      backup,
+      listControlMembers(state),
+      listInSyncPods(state),
+    );
     const needed = [...desired, ...listDerivedObjects(resource, sizes)];
     await checkNamesAreFree(this.#kubernetes, resource, needed, owned);
     const credentials = await this.#generateCredentials(state, secrets);
@@ -144,7 +151,8 @@ export class Reconciler {
       volumes,
       stepError,
       rejection,
-      hasChanged: changed.length > 0,
+      // Disruption budgets follow the state of the pods, not only the spec.
+      hasChanged: changed.some((name) => !name.startsWith('PodDisruptionBudget ')),
       tooSmall: tooSmall?.message ?? null,
     };
     return {
@@ -341,6 +349,10 @@ export class Reconciler {
       }
     }
   }
+}
+
+function listInSyncPods(state: ObservedState): string[] {
+  return listMembers(state).flatMap(({ pod, isInSync }) => (isInSync ? pod.name : []));
 }
 
 type BrokerStep = Exclude<ReconcileStep, { uid: string | undefined }>;

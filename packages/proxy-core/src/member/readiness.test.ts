@@ -1,32 +1,24 @@
 import { deriveDeadlines } from '@undermoon/cluster-meta';
 import { expect, it } from 'vitest';
 import type { ControlState } from './member-state.ts';
-import { isHealthy } from './readiness.ts';
+import { acceptsClients } from './readiness.ts';
+
+const NOW_MS = 60_000;
+const SYNCING = { mode: 'replica', link: 'sync' };
 
 it.each([
-  ['is about to follow its successor', false, true],
-  ['is queued for a full sync', true, false],
-])('judges a replica that is still a master and %s', (_, isQueued, expected) => {
-  const status = { desired: { role: 'replica' }, observedRole: 'master', link: 'none' };
+  ['has only a replica that is syncing', NOW_MS - 4000, SYNCING, true],
+  ['has a serving master, but no coordinator', 0, { mode: 'lease', link: 'none' }, true],
+  ['has a connected replica, but no coordinator', 0, { mode: 'replica', link: 'connected' }, true],
+  ['runs under coordinators of 0.6, which send no heartbeats', null, SYNCING, true],
+  ['is cut off from the coordinators and its peers', 0, { mode: 'waiting', link: 'none' }, false],
+])('judges a proxy that %s', (_, heartbeatAt, server, expected) => {
   const state = {
+    heartbeatAt,
+    options: { clock: { monotonicMs: () => NOW_MS } },
     deadlines: { current: deriveDeadlines() },
-    replication: { statuses: () => [status], isQueued: () => isQueued },
+    replication: { statuses: () => [{ ...server, desired: { peers: [{}] } }] },
+    table: { clusterName: 'demo' },
   };
-  expect(isHealthy(state as unknown as ControlState, true)).toBe(expected);
+  expect(acceptsClients(state as unknown as ControlState)).toBe(expected);
 });
-
-it.each([
-  [false, false, true],
-  [false, true, false],
-  [true, true, true],
-])(
-  'judges a replica that was healthy: %s, and writes its AOF: %s',
-  (wasHealthy, isRewriting, expected) => {
-    const status = { desired: { role: 'replica' }, observedRole: 'replica', link: 'connected' };
-    const state = {
-      deadlines: { current: deriveDeadlines() },
-      replication: { statuses: () => [status], isRewritingAof: () => isRewriting },
-    };
-    expect(isHealthy(state as unknown as ControlState, wasHealthy)).toBe(expected);
-  },
-);

@@ -53,7 +53,7 @@ export const PROXY_OPTIONS = {
     default: null,
     unset: 'disabled',
     isListener: true,
-    doc: 'Address of a readiness port for TCP probes and load balancers. It is open only while the proxy is ready and each of its Redis servers is a master or a connected replica. A busy server closes it only after three times `failure_timeout_ms`. Connections are closed immediately.',
+    doc: 'Address of a readiness port for TCP probes and load balancers. It is open while clients can use the proxy: it is a member of a cluster, and is neither stopping nor cut off from the cluster. It stays open while replicas sync, so it does not show that another host may be restarted. Connections are closed immediately.',
   },
   metricsAddress: {
     type: 'address',

@@ -20,7 +20,9 @@ export type Rule =
   /** A server that serves one cluster has no key of another. */
   | 'isolation'
   /** Epochs and record versions only increase, and epochs increase whenever a document changes. */
-  | 'epochs';
+  | 'epochs'
+  /** Coordinators move no master back to a host that has just been failed over. */
+  | 'calm';
 
 export interface Violation {
   readonly rule: Rule;

@@ -64,7 +64,7 @@ export function inject(world: World, fault: FaultDetails): Revert {
       machine.wallOffsetMs += fault.byMs;
       return () => void (machine.wallOffsetMs -= fault.byMs);
     case 'balance':
-      if (broker.isListening) broker.balance(CLUSTER, NOTHING);
+      if (broker.isListening) broker.balance(CLUSTER, false, NOTHING);
       return NOTHING;
     case 'scale':
       if (broker.isListening) broker.scale();

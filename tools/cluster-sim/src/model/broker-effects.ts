@@ -70,7 +70,7 @@ export function handleBrokerEffect(
     case 'register':
       return respond(register(broker, effect));
     case 'balance':
-      return broker.balance(effect.name, (outcome) =>
+      return broker.balance(effect.name, true, (outcome) =>
         settle({ kind: 'balanced', id: effect.id, name: effect.name, code: null }, outcome),
       );
     case 'recover-epochs':

@@ -88,7 +88,10 @@ export class BrokerModel {
   /** Time of each coordinator's last request. */
   readonly #lastSeenAt = new Map<string, number>();
   readonly #linkReports = new Map<string, { readonly report: LinkReport; readonly at: number }>();
+  /** When each proxy was last failed over, in seconds on the broker's clock. */
+  readonly #failedOverAt = new Map<NodeAddress, number>();
   #shards: readonly Shard[] = [];
+  #wallOffsetMs = 0;
   #isStarted = false;
   #stream = 0;
   #changes: StoreChanges[] = [];
@@ -115,6 +118,7 @@ export class BrokerModel {
   /** Starts with the persisted state, or with a backup. */
   start(stored: StoreState = this.state): void {
     if (!this.process.start()) return;
+    if (stored !== this.state) this.#failedOverAt.clear();
     this.#setState(stored);
     this.#lastSeenAt.clear();
     this.#linkReports.clear();
@@ -152,6 +156,7 @@ export class BrokerModel {
     const { state, events, outcome } = apply(before, command, this.#getContext());
     this.#setState(state);
     for (const event of events) this.#world.recordBrokerEvent(event);
+    this.#checkCalm(command, shards);
     if (state === before) return outcome;
     const violations = transitionViolations(before, state, 1);
     const hasOlderRecord = this.#shards.some(({ label, sync }) =>
@@ -162,6 +167,30 @@ export class BrokerModel {
     this.#world.checkReplicas();
     this.#publish(before, state);
     return outcome;
+  }
+
+  #checkCalm(command: StoreCommand, before: readonly Shard[]): void {
+    const context = this.#getContext();
+    if (command.kind === 'undrain') this.#failedOverAt.delete(command.address);
+    // A jump of the clock may end the wait.
+    if (this.process.machine.wallOffsetMs !== this.#wallOffsetMs) this.#failedOverAt.clear();
+    this.#wallOffsetMs = this.process.machine.wallOffsetMs;
+    if (command.kind !== 'failover' && command.kind !== 'balance') return;
+    for (const { label, masterProxy: to } of this.#shards) {
+      const { masterProxy: from = to, replicas = [] } =
+        before.find((each) => each.label === label) ?? {};
+      if (from === to || replicas.length === 0) continue;
+      if (command.kind === 'failover') {
+        const isUnplanned =
+          reportedProxies(this.state, context).includes(from) &&
+          !this.state.proxies.get(from)?.isDrained;
+        if (isUnplanned) this.#failedOverAt.set(from, context.nowSeconds);
+        continue;
+      }
+      const seconds = context.nowSeconds - (this.#failedOverAt.get(to) ?? -Infinity);
+      if (command.skipDamped && 1000 * seconds < 5 * REPLACEMENT_DELAY_MS)
+        this.#world.fail('calm', `${to} has got a master back ${seconds} s after its failover`);
+    }
   }
 
   findProxy(address: NodeAddress): ProxyMeta | null {
@@ -224,9 +253,9 @@ export class BrokerModel {
     return this.run({ kind: 'change-config', name, changes: [[field, value]] }).ok;
   }
 
-  balance(name: ClusterName, respond: Respond): void {
+  balance(name: ClusterName, skipDamped: boolean, respond: Respond): void {
     this.#fetchStatuses(listProxiesToCheckForBalance(this.state, name), (statuses) =>
-      respond(this.run({ kind: 'balance', name, statuses, isForced: false })),
+      respond(this.run({ kind: 'balance', name, statuses, isForced: false, skipDamped })),
     );
   }
 

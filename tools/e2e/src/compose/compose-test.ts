@@ -156,6 +156,16 @@ async function runRestartSteps(
       [],
     );
   });
+  await runStep('in a rolling restart, each drain waits for the previous host', async () => {
+    const cli = 'docker compose exec control-c undermoon proxy';
+    // Nothing but the next drain waits for a restarted host.
+    const lines = ['a', 'b', 'c'].flatMap((host, index) => [
+      `${cli} drain proxy-${host}:${7001 + index} --wait 60`,
+      `docker compose restart {proxy,redis}-${host}`,
+      `${cli} undrain proxy-${host}:${7001 + index}`,
+    ]);
+    await load.runWithoutErrors(() => project.run(...lines, UP));
+  });
   for (const lines of [project.readGuide('Stop the cluster'), ['docker compose restart', UP]]) {
     await runStep(`"${lines[0]}" raises no alarm about lost writes`, async () => {
       await load.runWithOutage(() => project.run(...lines).then(() => checkWritable(password)));

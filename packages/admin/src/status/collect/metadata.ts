@@ -30,6 +30,7 @@ export interface Assignment extends Pick<
   | 'isDrained'
   | 'drainedUntil'
   | 'clientOutage'
+  | 'damping'
 > {
   readonly nodes: readonly NodeMeta[];
 }
@@ -98,6 +99,7 @@ export async function fetchLayout(
       isDrained,
       ...(proxy.drainedUntil !== undefined && { drainedUntil: proxy.drainedUntil }),
       ...(clientOutage && clientOutage.phase !== 'over' && { clientOutage }),
+      ...(proxy.damping && { damping: proxy.damping }),
       cluster: member?.cluster.name ?? null,
       desiredEpoch: member?.cluster.epoch ?? store.globalEpoch,
       nodes: member?.nodes ?? proxy.nodeAddresses.map((node) => toFreeNode(node, address)),

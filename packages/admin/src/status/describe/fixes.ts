@@ -267,6 +267,8 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     kind === 'kubernetes'
       ? `If this lasts, ${addSpare}`
       : `Request the shape that you want again, or remove the surplus${scale(cluster, { shards: shardCount, replicas })}`,
+  PROXY_FLAPPING: ({ subject }, { cli }) =>
+    `Look for the cause in the logs of its host. When you have fixed it, run "${cli} proxy undrain ${subject}"`,
   PROXY_DRAINED: ({ subject, purpose }, { cli }) =>
     purpose === 'reboot'
       ? `Wait before you reboot another machine. To keep its place until you undrain it, run "${cli} proxy drain ${subject}"`

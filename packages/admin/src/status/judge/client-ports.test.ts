@@ -15,7 +15,6 @@ const OUTAGE: ClientOutage = {
   address: '10.0.0.1:6379',
   error: 'connection refused',
   cause: 'network',
-  count: 1,
   keepsMasters: false,
 };
 
@@ -62,4 +61,14 @@ it('counts no proxy as a spare that has only just recovered', () => {
   const snapshot = change(SPARE, { clientOutage: { ...OUTAGE, phase: 'recovering' } });
   expect(snapshot.proxies.filter(isSpare)).toEqual([]);
   expect(findProblems(snapshot).map(({ code }) => code)).toContain('PROXY_DRAINED');
+});
+
+it.each([
+  [2, 60, false],
+  [3, 60, true],
+  [3, 0, false],
+])('judges a proxy with %i outages and %i s to wait', (outages, seconds, isFlapping) => {
+  const damping = { outages, until: Math.floor(install().time / 1000) + seconds };
+  const problems = findProblems(change(MEMBER, { damping }));
+  expect(problems.some(({ code }) => code === 'PROXY_FLAPPING')).toBe(isFlapping);
 });

@@ -8,6 +8,7 @@ import { findCertificateWarnings, listCertificates } from './certificates.ts';
 import { findClientPortRecovery, withClientPortProblem } from './client-ports.ts';
 import { findTrafficProblems } from './client-traffic.ts';
 import { describeUnreachableBroker, findControlPlaneProblems } from './control-plane.ts';
+import { findDampedProxies } from './damping.ts';
 import { findDataLossProblems } from './data-loss.ts';
 import { getInstructions } from '../describe/installation.ts';
 import { addLinkProblems } from './link-problems.ts';
@@ -87,6 +88,7 @@ export function findProblems(snapshot: Snapshot, brokerError: string | null = nu
       withClientPortProblem(findSpareProblems(proxy), proxy, snapshot),
     ),
     ...proxies.flatMap(findClientPortRecovery),
+    ...findDampedProxies(snapshot),
     ...proxies.filter(({ isDrained }) => isDrained).map(describeDrainedProxy),
     ...findRedundancyWarnings(snapshot, deployment?.brokers ?? null),
     ...findWitnessWarnings(snapshot),

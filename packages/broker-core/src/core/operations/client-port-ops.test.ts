@@ -55,7 +55,7 @@ function recover(store: CheckedStore, seconds: number): string {
   store.pass(seconds);
   review(store, [report([])]);
   const statuses = buildStatuses(store.state);
-  store.must({ kind: 'balance', name: DEMO, statuses, isForced: false });
+  store.must({ kind: 'balance', name: DEMO, statuses, isForced: false, skipDamped: true });
   markInSync(store);
   return store.chunk().rolePosition;
 }
@@ -64,6 +64,7 @@ const MOVED = ['proxy-unusable', 'replica-promoted', 'proxy-evacuated'];
 
 test('moves the masters of an unusable proxy, and returns them later after each outage', () => {
   const store = createStore(2, 4);
+  store.context = { ...store.context, replacementDelayMs: 60_000 };
   expect(review(store, [report([1])])).toEqual(MOVED);
   expect(metaStoreSchema.parse(metaStoreToJson(store.state)).proxies).toEqual(store.state.proxies);
   const { state } = store;
@@ -71,11 +72,13 @@ test('moves the masters of an unusable proxy, and returns them later after each 
   // A coordinator that has restarted may not blame the proxy, but cannot use it either.
   review(store, [report([1], 'refused', false)]);
   expect(store.state).toBe(state);
-  expect(recover(store, 9)).toBe('SecondChunkMaster');
+  expect(recover(store, 10)).toBe('SecondChunkMaster');
+  expect(recover(store, 299)).toBe('SecondChunkMaster');
   expect(recover(store, 1)).toBe('Normal');
 
   expect(review(store, [report([1])])).toEqual(MOVED);
-  expect(recover(store, 19)).toBe('SecondChunkMaster');
+  expect(recover(store, 10)).toBe('SecondChunkMaster');
+  expect(recover(store, 599)).toBe('SecondChunkMaster');
   store.must({ kind: 'undrain', address: proxyAt(1) });
   expect(recover(store, 0)).toBe('Normal');
 });

@@ -41,7 +41,7 @@ interface Finding {
   readonly isBroken: boolean;
 }
 
-/** How long a proxy must be usable again. It grows with each outage in quick succession. */
+/** How long a proxy must be usable again. Its masters return later still, as after any failure. */
 const RECOVERY_SECONDS = 10;
 const MEMORY_SECONDS = 600;
 
@@ -142,10 +142,7 @@ function advance(
       : { ...outage, ...(blamed && describe(blamed)), phase: 'failing', since: now };
   }
   if (outage.phase === 'failing') return { ...outage, phase: 'recovering', since: now };
-  // Wait longer if load was the cause. A proxy without masters has few clients, so its recovery proves little.
-  const factor = outage.cause === 'network' ? 2 : 4;
-  const neededSeconds = Math.min(RECOVERY_SECONDS * factor ** (outage.count - 1), MEMORY_SECONDS);
-  return getAge(outage, now) < neededSeconds ? outage : { ...outage, phase: 'over', since: now };
+  return getAge(outage, now) < RECOVERY_SECONDS ? outage : { ...outage, phase: 'over', since: now };
 }
 
 function begin(state: StoreState, proxy: StoredProxy, link: BrokenLink, now: number): ClientOutage {
@@ -159,7 +156,6 @@ function begin(state: StoreState, proxy: StoredProxy, link: BrokenLink, now: num
     phase: 'failing',
     since: now,
     ...describe(link),
-    count: (proxy.clientOutage?.count ?? 0) + 1,
     keepsMasters: hasSpread && getCause(link) !== 'network',
   };
 }
@@ -201,18 +197,16 @@ function evacuate(
 }
 
 /**
- * Clients are failing, so unlike `canHostMasters`, this does not wait out the longer recovery of a proxy that has flapped,
- * or the report of a minority, which stays for a minute if its coordinator has died or was cut off.
+ * Clients are failing, so unlike `canHostMasters`, this does not wait out the report of a minority, which
+ * stays for a minute if its coordinator has died or was cut off.
  */
 function canReceiveMasters(
   state: StoreState,
   address: NodeAddress,
   context: ApplyContext,
 ): boolean {
-  const { isDrained = true, clientOutage: outage } = state.proxies.get(address) ?? {};
-  if (isDrained || isDown(state, address, context)) return false;
-  if (outage === undefined || outage.phase === 'over') return true;
-  return outage.phase === 'recovering' && getAge(outage, context.nowSeconds) >= RECOVERY_SECONDS;
+  const proxy = state.proxies.get(address);
+  return proxy?.isDrained === false && !isUnusable(proxy) && !isDown(state, address, context);
 }
 
 function isReportedDown(state: StoreState, address: NodeAddress): boolean {

@@ -47,6 +47,7 @@ test.each([
   ['is disconnected', { isLinked: false }],
   ['has never synced', { hasSynced: false }],
   ['is down', { isUp: false }],
+  ['is writing its first AOF', { isAofIncomplete: true as const }],
 ])('changes nothing while the replica %s', (_, change) => {
   const store = storeWithCluster(2, 4);
   const { state } = store;

@@ -24,10 +24,11 @@ import {
   type StoreEvent,
   type StoreStep,
 } from '../state/command.ts';
+import { isDamped } from '../state/damping.ts';
 import { bumpGlobal } from '../state/epoch.ts';
 import { isDown } from '../state/failure-reports.ts';
 import { withKey, type StoreState } from '../state/model.ts';
-import type { ServerProfiles } from '../state/proxy-status.ts';
+import { findBackendStatus, type ProxyStatus, type ServerProfiles } from '../state/proxy-status.ts';
 import {
   findDisplacedServer,
   findMember,
@@ -125,13 +126,12 @@ function handOverMasters(
       const message = `no replica can take over shard ${shard.id}: ${proxies.join(', and ') || 'it has none'}`;
       return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
     }
-    promotions.push(available.find((each) => canSwitchOver(each, statuses)) ?? first);
+    const ready = available.filter((each) => findDrainBlocker(each, statuses) === null);
+    const stable = ready.find(({ replica }) => !isDamped(state, replica.proxy, context));
+    promotions.push(stable ?? ready[0] ?? first);
   }
-  const behind = promotions.find((each) => !canSwitchOver(each, statuses));
-  if (behind !== undefined) {
-    const message = `the replica ${behind.replica.address} is not in sync with ${behind.shard.master}`;
-    return rejected(state, 'PROXY_NOT_SYNC', message);
-  }
+  const [blocker] = promotions.flatMap((each) => findDrainBlocker(each, statuses) ?? []);
+  if (blocker !== undefined) return rejected(state, 'PROXY_NOT_SYNC', blocker);
   const due = isStepwise ? promotions.slice(0, 1) : promotions;
   const changed = promote(cluster, due, statuses, nextEpoch(state.globalEpoch));
   const moved = storeRoleChange(state, cluster, changed);
@@ -139,6 +139,16 @@ function handOverMasters(
   return due.length < promotions.length
     ? done(moved, events)
     : setDrained(moved, address, true, events);
+}
+
+/** Says why a master must not stop yet, because this replica could not take its place, or returns `null`. */
+function findDrainBlocker(promotion: Promotion, statuses: readonly ProxyStatus[]): string | null {
+  const { shard, replica } = promotion;
+  if (!canSwitchOver(promotion, statuses))
+    return `the replica ${replica.address} is not in sync with ${shard.master}`;
+  return findBackendStatus(statuses, replica.proxy, replica.address)?.isAofIncomplete
+    ? `the replica ${replica.address} is still writing its AOF, and would lose new writes in a crash`
+    : null;
 }
 
 /** Starts to move the masters to free servers. The drain succeeds once the proxy has none left. */
@@ -161,15 +171,19 @@ function drainByMoving(state: StoreState, member: Member, context: ApplyContext)
  */
 export function balance(
   state: StoreState,
-  { name, statuses, isForced, isStepwise }: StoreCommands['balance'],
-  { servers = {} }: ApplyContext,
+  { name, statuses, isForced, isStepwise, skipDamped }: StoreCommands['balance'],
+  context: ApplyContext,
 ): StoreStep {
+  const { servers = {} } = context;
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
   const behind: NodeAddress[] = [];
   const misfits: string[] = [];
+  const returns = listReturns(state, cluster).filter(
+    ({ replica }) => !skipDamped || !isDamped(state, replica.proxy, context),
+  );
   // Moving only one of two masters that have swapped their proxies would put both on the same host.
-  const groups = groupBy(listReturns(state, cluster), ({ shard, replica }) =>
+  const groups = groupBy(returns, ({ shard, replica }) =>
     [shard.masterProxy, replica.proxy].toSorted().join(),
   );
   const promotions = [...groups.values()].flatMap((group) => {
@@ -240,7 +254,7 @@ export function listProxiesToCheckForDrain(
   return [...new Set(replicas.map(({ proxy }) => proxy))];
 }
 
-/** Allows a proxy to host masters again. It gets them back when its cluster is balanced. */
+/** Allows a proxy to host masters again, and forgets its past outages. It gets them back when its cluster is balanced. */
 export function undrain(
   state: StoreState,
   { address, owner }: StoreCommands['undrain'],
@@ -248,10 +262,12 @@ export function undrain(
   const proxy = state.proxies.get(address);
   if (proxy === undefined) return unknownProxy(state, address);
   if (owner !== undefined && owner !== proxy.drainOwner) return done(state, []);
-  const { clientOutage: outage, ...recovered } = proxy;
-  if (outage?.phase !== 'recovering') return setDrained(state, address, false);
-  const next = bumpGlobal({ ...state, proxies: withKey(state.proxies, address, recovered) });
-  return setDrained(next, address, false, [{ kind: 'proxy-usable', address }]);
+  const { clientOutage, damping, ...fields } = proxy;
+  const isRecovering = clientOutage?.phase === 'recovering';
+  if (!isRecovering && damping === undefined) return setDrained(state, address, false);
+  const trusted = { ...fields, ...(clientOutage && !isRecovering && { clientOutage }) };
+  const next = bumpGlobal({ ...state, proxies: withKey(state.proxies, address, trusted) });
+  return setDrained(next, address, false, isRecovering ? [{ kind: 'proxy-usable', address }] : []);
 }
 
 export function drainedProxies(state: StoreState): NodeAddress[] {

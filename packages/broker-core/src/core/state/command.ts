@@ -85,7 +85,7 @@ export interface StoreCommands {
   /** A change that was made at the proxy with this address. */
   'relay-user-request': { address: NodeAddress; request: UserRequest };
   /** With `isStepwise`, only the first master moves. The command takes full effect once it has been repeated for the last. */
-  balance: { name: ClusterName; isStepwise?: boolean } & PromotionInput;
+  balance: { name: ClusterName; isStepwise?: boolean; skipDamped?: boolean } & PromotionInput;
   /** Adds `nodeNumber` nodes without slots. */
   'add-nodes': { name: ClusterName; nodeNumber: number };
   /** Adds nodes without slots until there are `nodeNumber` in total. */

@@ -41,6 +41,8 @@ export interface BackendStatus {
   readonly hasSynced: boolean;
   /** True for a replica that is connected to its master and accepts commands, so that it can take over from it. */
   readonly isLinked: boolean;
+  /** Set for a replica that has not finished its first AOF since it connected to its master. */
+  readonly isAofIncomplete?: true;
   /** The replication offset of a replica whose link is down. While it is up, the last reading is already outdated. */
   readonly finalOffset?: number;
   /** The last known number of keys, or `null` if unknown. */
@@ -88,6 +90,7 @@ export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInf
     hasSynced: status.hasSynced,
     isLinked:
       status.state === 'ok' && status.link === 'connected' && status.condition === undefined,
+    ...(status.isAofIncomplete && { isAofIncomplete: true }),
     ...(isDisconnected && status.history && { finalOffset: status.history.offset }),
     keyCount: status.keyCount,
     ...(status.cleanedKeyCount !== undefined && { cleanedKeyCount: status.cleanedKeyCount }),

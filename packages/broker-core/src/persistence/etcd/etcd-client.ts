@@ -111,6 +111,12 @@ export class EtcdClient {
     await this.#call('/v3/kv/put', { key: base64(key), value: base64(value) }, z.unknown());
   }
 
+  /** Rejects if etcd would refuse to set a key. It checks its quota for both branches of a transaction, so nothing is written. */
+  async checkPut(key: string): Promise<void> {
+    const failure = [{ request_put: { key: base64(key), value: '' } }];
+    await this.transaction({ compare: [], success: [], failure });
+  }
+
   /** Deletes a key if it exists. */
   async delete(key: string): Promise<void> {
     await this.#call('/v3/kv/deleterange', { key: base64(key) }, z.unknown());

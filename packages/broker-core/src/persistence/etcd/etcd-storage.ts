@@ -168,6 +168,10 @@ class EtcdStorage implements SharedStorage {
     if (!this.#isClosed) this.#leadership.start(url);
   }
 
+  checkWritable(): Promise<void> {
+    return this.#client.checkPut(`${this.#options.prefix}${HEAD_KEY}`);
+  }
+
   listBrokers(): Promise<readonly string[]> {
     return this.#leadership.listBrokers();
   }

@@ -38,6 +38,7 @@ export function buildDesiredObjects(
   sizes: SetSizes = getSetSizes(resource),
   plan: BackupPlan = { stage: 'None', isRestoring: false, createsJob: false, hasArchiver: true },
   members: readonly ControlMember[] = [],
+  inSyncPods: readonly string[] = listStoragePods(resource, sizes),
 ): readonly KubernetesObject[] {
   const { backup, restore } = resource.spec;
   const metadata = {
@@ -54,7 +55,7 @@ export function buildDesiredObjects(
     ...buildControlObjects(resource),
     ...buildStorageObjects(resource, sizes),
     ...(plan.isRestoring ? [] : buildClientServices(resource)),
-    ...buildProtectionObjects(resource, sizes),
+    ...buildProtectionObjects(resource, sizes, inSyncPods),
     ...(backup !== undefined && plan.hasArchiver ? [buildArchiver(resource, backup)] : []),
     ...(restore !== undefined && plan.createsJob ? [buildRestoreJob(resource, restore)] : []),
   ];

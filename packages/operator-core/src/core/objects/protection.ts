@@ -2,7 +2,7 @@ import { CLIENT_PORTS, getControlPort, HOST_PORTS } from '@undermoon/cluster-met
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import { buildObject, getObjectNames, getSelector, ownedMeta, type Component } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
-import { getLayout, type SetSizes } from '../shape.ts';
+import { getLayout, listStoragePods, type SetSizes } from '../shape.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -10,7 +10,11 @@ const COMPONENTS: readonly Component[] = ['storage', 'broker', 'coordinator', 'r
 const REDIS_CLIENTS: readonly Component[] = ['storage', 'backup', 'restore'];
 
 /** Builds the PodDisruptionBudgets and NetworkPolicies of a cluster. */
-export function buildProtectionObjects(resource: Undermoon, sizes: SetSizes): KubernetesObject[] {
+export function buildProtectionObjects(
+  resource: Undermoon,
+  sizes: SetSizes,
+  inSyncPods: readonly string[],
+): KubernetesObject[] {
   const { redisPorts } = getLayout(resource);
   const { port } = resource.spec;
   const controlPlane = [
@@ -29,7 +33,7 @@ export function buildProtectionObjects(resource: Undermoon, sizes: SetSizes): Ku
     buildNetworkPolicy(resource, 'coordinator', []),
     buildDisruptionBudget(resource, 'broker'),
     buildDisruptionBudget(resource, 'coordinator'),
-    ...buildStorageBudgets(resource, sizes),
+    ...buildStorageBudgets(resource, sizes, inSyncPods),
   ];
 }
 
@@ -56,20 +60,33 @@ function buildDisruptionBudget(resource: Undermoon, component: Component): Kuber
   });
 }
 
-/** Limits evictions to one pod of each shard or chunk. A single pod gets no budget, which would block its node forever. */
-function buildStorageBudgets(resource: Undermoon, sizes: SetSizes): KubernetesObject[] {
+/**
+ * Limits evictions to one pod of each shard or chunk. A single pod gets no budget, which would block its node forever.
+ * Kubernetes counts a pod as available once it is ready, which is before it has synced. So a budget omits such a pod,
+ * and allows no eviction if there are several.
+ */
+function buildStorageBudgets(
+  resource: Undermoon,
+  sizes: SetSizes,
+  inSyncPods: readonly string[],
+): KubernetesObject[] {
   return Array.from({ length: Math.max(...sizes) }, (_, ordinal) => {
     const meta = ownedMeta(resource, `${getObjectNames(resource).storage}-${ordinal}`, 'storage');
     const matchLabels = {
       ...getSelector(resource, 'storage'),
       'apps.kubernetes.io/pod-index': `${ordinal}`,
     };
-    // maxUnavailable would be subtracted from the size of all StatefulSets, not from the selected pods.
-    const minAvailable = sizes.filter((size) => ordinal < size).length - 1;
-    const spec = { minAvailable, selector: { matchLabels } };
-    return minAvailable > 0
-      ? [buildObject('policy/v1', 'PodDisruptionBudget', meta, { spec })]
-      : [];
+    const pods = listStoragePods(resource, sizes).filter((name) => name.endsWith(`-${ordinal}`));
+    const values = pods.filter((name) => !inSyncPods.includes(name));
+    const matchExpressions = [
+      { key: 'statefulset.kubernetes.io/pod-name', operator: 'NotIn', values },
+    ];
+    const spec = {
+      // maxUnavailable would be subtracted from the size of all StatefulSets, not from the selected pods.
+      minAvailable: values.length > 1 ? pods.length : pods.length - 1,
+      selector: { matchLabels, ...(values.length === 1 && { matchExpressions }) },
+    };
+    return pods.length > 1 ? [buildObject('policy/v1', 'PodDisruptionBudget', meta, { spec })] : [];
   }).flat();
 }
 

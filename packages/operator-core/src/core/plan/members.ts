@@ -1,6 +1,11 @@
 import type { MetaStore, StoredCluster, StoredProxy } from '@undermoon/broker-api';
 import { getMaster, isIdle } from '@undermoon/broker-api/internal';
-import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
+import {
+  getReplicaState,
+  type NodeAddress,
+  parseNodeAddress,
+  type SyncState,
+} from '@undermoon/cluster-meta';
 import { proxyHost, storageSetName } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 import { getLayout, getShape, type Shape } from '../shape.ts';
@@ -18,6 +23,10 @@ export interface Member {
   readonly proxy: StoredProxy | null;
   /** True if the proxy hosts masters, or `null` if no broker responded. */
   readonly hasMasters: boolean | null;
+  /** True if the pod is ready and its replicas are in sync, so that it can stand in for its partners. */
+  readonly isInSync: boolean;
+  /** True if one of its replicas cannot be promoted. During a switchover, this and `isInSync` are both false. */
+  readonly isOutOfSync: boolean;
 }
 
 /** Returns the address of the proxy in a storage pod. */
@@ -35,6 +44,7 @@ export function listMembers({ resource, pods, store }: ObservedState): readonly 
       .filter(({ name, ordinal }) => name === `${set}-${ordinal}`)
       .map((pod) => {
         const address = getProxyAddress(resource, pod.name);
+        const replicas = listReplicaStates(store, address);
         return {
           pod,
           address,
@@ -42,6 +52,11 @@ export function listMembers({ resource, pods, store }: ObservedState): readonly 
           index: sides.length * pod.ordinal + copy,
           proxy: store?.proxies.get(address) ?? null,
           hasMasters: store === null ? null : hasMasters(store, address),
+          isInSync:
+            pod.isReady &&
+            store?.failures.has(address) === false &&
+            replicas.every((each) => each === 'in-sync' || each === 'untracked'),
+          isOutOfSync: replicas.includes('out-of-sync'),
         };
       });
   return sides
@@ -101,6 +116,17 @@ function hasMasters(store: MetaStore, address: NodeAddress): boolean {
   return [...store.clusters.values()].some(({ shards }) =>
     shards.some((shard) => getMaster(shard).proxy === address),
   );
+}
+
+/** Returns what the shard records say about the replicas of a proxy. A drain checks the same, and also asks the proxy. */
+function listReplicaStates(store: MetaStore | null, proxy: NodeAddress): SyncState[] {
+  return [...(store?.clusters.values() ?? [])]
+    .flatMap(({ shards }) => shards)
+    .flatMap(({ servers, master, sync }) =>
+      servers
+        .filter((server) => server.proxy === proxy && server.address !== master)
+        .map(({ address }) => getReplicaState(sync, address)),
+    );
 }
 
 /** Checks whether a pod was created from an older template than its StatefulSet's current one. */

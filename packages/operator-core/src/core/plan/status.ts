@@ -235,7 +235,7 @@ function describeProblem(state: ObservedState, pod: ObservedPod): string {
 }
 
 const describeUnready = (pod: ObservedPod | undefined): string =>
-  `${pod?.isWaitingForSidecar === true ? 'a sidecar of ' : ''}${pod?.name ?? 'a storage pod'} is not ready`;
+  `${pod?.isWaitingForSidecar === true ? 'a sidecar of ' : ''}${pod?.name ?? 'a storage pod'} is not ${pod?.isReady ? 'in sync' : 'ready'}`;
 
 /** A restore is over once clients can log in again. */
 const isRestoring = ({ resource }: ObservedState, { backup, users }: ReconcileActions): boolean =>
@@ -282,7 +282,8 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
   if (!isShapeReached(state)) {
     return { phase: 'Scaling', message: `${describeScaling(state, cluster)}${held}${errorSuffix}` };
   }
-  const unready = members.find(({ pod }) => !pod.isReady);
+  const unready =
+    members.find(({ pod }) => !pod.isReady) ?? members.find(({ isInSync }) => !isInSync);
   if (outdated.length > 0) {
     const message = `outdated pods remaining: ${outdated.length}${unready === undefined ? held : `; ${describeUnready(unready.pod)}`}`;
     return { phase: 'Upgrading', message: `${message}${errorSuffix}` };

@@ -194,6 +194,17 @@ describe('rolling upgrade', () => {
     ]);
   });
 
+  test('waits for a replaced pod that is ready, but not in sync', () => {
+    const pods = [old('um-a-0'), createPod('um-b-0')];
+    for (const drained of [['um-b-0'], []]) {
+      const store = createStore({ chunks: 1, known: TWO, roles: 'FirstChunkMaster', drained });
+      expect(planSteps(createState({ pods, store }))).toHaveLength(1);
+      for (const shard of [...store.clusters.values()].flatMap(({ shards }) => shards))
+        Object.assign(shard, { sync: { ...shard.sync, isTracked: true, inSync: [] } });
+      expect(planSteps(createState({ pods, store }))).toEqual([]);
+    }
+  });
+
   test('waits for a new sidecar, but not for an old one', () => {
     const stuck = { isReady: false, isWaitingForSidecar: true };
     for (const problem of [null, 'exporter: CrashLoopBackOff']) {

@@ -271,7 +271,7 @@ function planUpgrade(state: ObservedState, members: readonly Member[]): readonly
   const upgraded = members.filter(
     (member) =>
       member.proxy?.isDrained === true &&
-      member.pod.isReady &&
+      member.isInSync &&
       member.pod.deletionDeadline === null &&
       !outdated.includes(member),
   );
@@ -280,11 +280,13 @@ function planUpgrade(state: ObservedState, members: readonly Member[]): readonly
   const free = outdated.filter(
     ({ pod, hasMasters }) => pod.deletionDeadline === null && hasMasters === false,
   );
-  const broken = free.find((member) => !member.pod.isReady && !mayHoldOnlyCopy(state, member));
+  const broken = free.find(
+    (member) => (!member.pod.isReady || member.isOutOfSync) && !mayHoldOnlyCopy(state, member),
+  );
   if (broken !== undefined) return [replacePod(broken)];
   // The new template may be the fix for an old sidecar, whereas a new one that is not ready must stop the rollout.
   const isUp = (member: Member): boolean =>
-    member.pod.isReady ||
+    member.isInSync ||
     (member.pod.isWaitingForSidecar && outdated.includes(member)) ||
     // A proxy is not ready before it joins the cluster.
     (member.proxy?.cluster === null && member.pod.isRunning && member.pod.problem === null);

@@ -213,13 +213,8 @@ export class ReplicationRunner {
     return (this.#workers.get(server)?.summary.problem ?? null) !== null;
   }
 
-  /** Checks whether a replica is waiting for its turn for a full sync. */
-  isQueued(server: NodeAddress): boolean {
-    return this.#workers.get(server)?.pacer.isQueued ?? false;
-  }
-
-  isRewritingAof(server: NodeAddress): boolean {
-    return this.#workers.get(server)?.pacer.isRewritingAof ?? false;
+  isAofIncomplete(server: NodeAddress): boolean {
+    return this.#workers.get(server)?.pacer.isAofIncomplete ?? false;
   }
 
   /** Checks whether a server is about to become the master of its shard. */

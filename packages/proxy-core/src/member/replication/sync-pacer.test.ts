@@ -163,3 +163,20 @@ it('lets a replica block only during its sync, and for a time that fits its data
   observe('connected');
   expect(replica.graceMs).toBe(0);
 });
+
+it('counts only the first AOF rewrite after a sync as incomplete', () => {
+  const { replica } = new Site().addShard('a', 'b');
+  const observe = (link: 'sync' | 'connected', isRewritingAof: boolean): boolean => {
+    const role = { kind: 'replica', masterHost: 'a', masterPort: 1, link, offset: 0 } as const;
+    replica.observe(role, { ...LARGE, isRewritingAof });
+    return replica.isAofIncomplete;
+  };
+  for (let round = 0; round < 2; round++) {
+    observe('sync', false);
+    expect([true, false, true].map((each) => observe('connected', each))).toEqual([
+      true,
+      false,
+      false,
+    ]);
+  }
+});

@@ -48,6 +48,8 @@ export class SyncPacer {
   #waitsFor: FullSync['waitsFor'];
   /** True from when a replica gets credentials until it is connected. It can block before a sample shows the sync. */
   #isConnecting = false;
+  /** True once a connected replica was seen without an AOF rewrite. Later rewrites keep the old AOF up to date. */
+  #hasAof = false;
 
   constructor(desired: ReplEntry, host: SyncHost, now: () => number) {
     this.#desired = desired;
@@ -59,8 +61,9 @@ export class SyncPacer {
     return this.#waitsFor !== undefined;
   }
 
-  get isRewritingAof(): boolean {
-    return this.#sample?.isRewritingAof ?? false;
+  /** After a restart or a full sync, a crash loses a replica's new writes until it has rewritten its AOF. */
+  get isAofIncomplete(): boolean {
+    return !this.#hasAof && this.#sample?.isRewritingAof === true;
   }
 
   /** How long the server may be unresponsive before that counts as downtime. It is 0 outside a sync. */
@@ -102,6 +105,7 @@ export class SyncPacer {
     for (const replica of this.#replicas) this.#endOutgoing(replica);
     this.#endIncoming();
     this.#sample = null;
+    this.#hasAof = false;
   }
 
   observe(observed: ObservedRole, sample: SyncSample): void {
@@ -114,6 +118,7 @@ export class SyncPacer {
     }
     const key = this.#desired.nodeAddress;
     const link = observed.kind === 'replica' ? observed.link : 'none';
+    this.#hasAof = link === 'connected' && (this.#hasAof || !sample.isRewritingAof);
     // A turn includes the wait for the master's fork, and the replica's own fork to rewrite its AOF.
     const isForking =
       link === 'handshake' || (link === 'connected' && sample.savedKeyCount !== null);

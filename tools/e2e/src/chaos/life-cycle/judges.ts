@@ -172,7 +172,8 @@ function getExpectedActivity(step: Step, server: string): Record<'min' | 'max', 
     return { min: none, max: none };
   const times = event.kind === 'flapping' ? FLAPS : 1;
   const restarts = getHost(server) === target && event.kind !== 'drain' ? times : 0;
-  const masterLosses = from && getHost(from.master) === target ? times : 0;
+  // A flapping host gets no masters back between its failures.
+  const masterLosses = from && getHost(from.master) === target ? 1 : 0;
   const hasMoved = !isSameShard(from, to);
   const hasJoined = hasMoved && to !== undefined;
   // A replica that leaves its shard is detached, which it logs as a promotion.

@@ -17,7 +17,7 @@ export interface HostEvent {
   /** The host loses power, so that its peers get no reset. */
   readonly isSilent?: boolean;
   readonly losesFiles?: boolean;
-  /** The coordinators move the masters back afterwards. Otherwise the test requests that, which saves ten seconds. */
+  /** The coordinators move the masters back afterwards. Otherwise the test requests that, which saves five replacement delays. */
   readonly awaitsBalance?: boolean;
 }
 

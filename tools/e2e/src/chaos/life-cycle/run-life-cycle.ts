@@ -1,6 +1,6 @@
 // Runs the events of a plan one at a time, and applies the judges after each.
 import { setTimeout as wait } from 'node:timers/promises';
-import { AdminError, drainProxy, scaleCluster, undrainProxy } from '@undermoon/admin';
+import { AdminError, drainProxy, getStatus, scaleCluster, undrainProxy } from '@undermoon/admin';
 import { getErrorMessage, requireDefined } from '@undermoon/runtime';
 import { ClusterClient } from '@undermoon/testkit';
 import { crashAll } from '../data-host.ts';
@@ -157,7 +157,10 @@ class LifeCycle {
           await this.#failHost(target, event);
     }
     await this.converge();
+    if (event.kind === 'flapping' && target !== null) await this.#checkDamping(target);
     await this.#restoreMasters(event);
+    // Otherwise the wait for its masters would double with each event.
+    if (target !== null) await this.#undrain(target);
     await this.#checkTruth(null);
     const clients = this.#applications.flatMap((each) =>
       each.clients.map((client) => this.#describe(each, client)),
@@ -200,7 +203,24 @@ class LifeCycle {
     const address = this.#pool.getDataHost(target).proxyAddress;
     await drainProxy({ ...lab.admin(2 * SETTLE.timeoutMs), address, waitMs: SETTLE.timeoutMs });
     await this.#checkTruth(null);
-    await undrainProxy({ ...lab.admin(), address });
+    await this.#undrain(target);
+  }
+
+  #undrain(target: string): Promise<void> {
+    const address = this.#pool.getDataHost(target).proxyAddress;
+    return undrainProxy({ ...this.#pool.lab.admin(), address });
+  }
+
+  /** Checks that `status` names a flapping host, and then follows its advice. */
+  async #checkDamping(target: string): Promise<void> {
+    await settle('truth', async () => {
+      const { problems } = await getStatus(this.#pool.lab.admin());
+      const isNamed = problems.some(
+        ({ code, subject }) => code === 'PROXY_FLAPPING' && getHost(subject) === target,
+      );
+      return isNamed ? [] : [`status does not say that ${target} is flapping`];
+    });
+    await this.#undrain(target);
   }
 
   async #failHost(target: string, { kind, isSilent, losesFiles }: HostEvent): Promise<void> {

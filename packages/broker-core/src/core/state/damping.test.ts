@@ -1,0 +1,114 @@
+import { metaStoreSchema, metaStoreToJson } from '@undermoon/broker-api';
+import { beforeEach, expect, test } from 'vitest';
+import {
+  buildStatuses,
+  buildSyncRequest,
+  type CheckedStore,
+  DEMO,
+  listDemoShards,
+  proxyAt,
+  storeWithCluster,
+} from '../../../test/store-fixture.ts';
+
+let store: CheckedStore;
+beforeEach(() => {
+  store = storeWithCluster(2, 4);
+  store.context = { ...store.context, replacementDelayMs: 60_000 };
+  markInSync();
+});
+
+function markInSync(): void {
+  const requests = listDemoShards(store.state).map((each) =>
+    buildSyncRequest(each, 'mark-in-sync'),
+  );
+  store.must({ kind: 'sync-shards', requests });
+}
+
+/** Lets a proxy fail and return. Its replicas are then out of sync. */
+function crash(n: number): void {
+  const [address, statuses] = [proxyAt(n), buildStatuses(store.state)];
+  store.report(n, 'r');
+  store.step({
+    kind: 'failover',
+    address,
+    node: null,
+    statuses,
+    isForced: false,
+    onlyIfDown: true,
+  });
+  const requests = listDemoShards(store.state).map((each) =>
+    buildSyncRequest(each, 'mark-out-of-sync'),
+  );
+  store.must({ kind: 'sync-shards', requests });
+  store.must({ kind: 'withdraw-report', address, reporterId: 'r' });
+}
+
+/** Balances the cluster after this much stable time, and returns the number of masters on the first proxy. */
+function countMastersAfter(seconds: number, { skipDamped = true } = {}): number {
+  markInSync();
+  store.pass(seconds);
+  const statuses = buildStatuses(store.state);
+  store.must({ kind: 'balance', name: DEMO, statuses, isForced: false, skipDamped });
+  markInSync();
+  return listDemoShards(store.state).filter(({ masterProxy }) => masterProxy === proxyAt(1)).length;
+}
+
+function expectWait(minutes: number): void {
+  expect([countMastersAfter(60 * minutes - 1), countMastersAfter(1)]).toEqual([0, 1]);
+}
+
+test('returns masters after five stable minutes, and doubles that after each relapse', () => {
+  for (const minutes of [5, 10, 20, 40, 80, 80]) {
+    crash(1);
+    expectWait(minutes);
+  }
+  expect(metaStoreSchema.parse(metaStoreToJson(store.state)).proxies).toEqual(store.state.proxies);
+  store.pass(2 * 3600);
+  crash(1);
+  expectWait(5);
+});
+
+test('counts an outage during the wait, although it causes no failover', () => {
+  crash(1);
+  expect(countMastersAfter(200)).toBe(0);
+  crash(1);
+  expectWait(10);
+});
+
+test('counts one outage until the replicas are in sync again', () => {
+  crash(1);
+  store.pass(3600);
+  crash(1);
+  expectWait(5);
+});
+
+test('returns masters at once on request, and still counts the outage', () => {
+  crash(1);
+  expect(countMastersAfter(0, { skipDamped: false })).toBe(1);
+  crash(1);
+  expectWait(10);
+});
+
+test('ends the wait when the proxy is undrained', () => {
+  crash(1);
+  store.must({ kind: 'undrain', address: proxyAt(1) });
+  expect(countMastersAfter(0)).toBe(1);
+});
+
+test('lets a damped proxy take over in a failure', () => {
+  crash(1);
+  markInSync();
+  crash(2);
+  expect(countMastersAfter(0)).toBe(2);
+});
+
+test('does not count the restart of a drained proxy', () => {
+  store.must({ kind: 'drain', address: proxyAt(1), statuses: buildStatuses(store.state) });
+  crash(1);
+  expect(store.state.proxies.get(proxyAt(1))).not.toHaveProperty('damping');
+});
+
+test('ignores a wait that a broker with a wrong clock has stored', () => {
+  crash(1);
+  expect(countMastersAfter(-86_400)).toBe(1);
+});
