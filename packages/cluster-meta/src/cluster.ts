@@ -54,6 +54,8 @@ export interface ProxyMeta {
   readonly address: NodeAddress;
   /** `null` if the proxy was registered without a replica address. */
   readonly replicaAddress: NodeAddress | null;
+  /** The cluster that a spare serves. Absent for a member or an unassigned spare. */
+  readonly assignedTo?: ClusterName | undefined;
   readonly clusterName: ClusterName | null;
   /** See `ClusterMeta.id`. */
   readonly clusterId?: string | undefined;

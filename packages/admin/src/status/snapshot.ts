@@ -133,6 +133,8 @@ export interface ProxyStatus {
   readonly clientOutage?: ClientOutage;
   /** Set if it has been failed over lately: how often, and when its masters may return. */
   readonly damping?: StoredProxy['damping'];
+  /** The cluster that a spare serves and is reserved for. */
+  readonly assignedTo?: ClusterName;
   readonly nodes: readonly NodeStatus[];
   /** The progress of its slot migrations. */
   readonly progress: readonly MigrationProgress[];

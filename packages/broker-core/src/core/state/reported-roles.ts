@@ -30,6 +30,8 @@ export interface ReportedRoles {
   readonly cluster: ClusterName | null;
   /** See `ClusterMeta.id`. Only a proxy with a server in a shard reports it. */
   readonly clusterId?: string | undefined;
+  /** The cluster that it serves as a spare. */
+  readonly assignedTo?: ClusterName | undefined;
   /** Migrations from or to the proxy's servers. */
   readonly moves: readonly MigrationTask[];
   readonly servers: readonly ReportedServer[];
