@@ -18,11 +18,21 @@ export interface ClusterMeta {
   readonly replicas: readonly ListedReplica[];
   /** The proxies registered with a replica address. Only these receive `replicas`. */
   readonly replicaAddresses: readonly ReplicaAddress[];
+  /** The proxies that have a zone or a state. Absent if there are none. */
+  readonly members?: readonly ListedMember[] | undefined;
   readonly config: ClusterConfig;
   readonly users?: DocumentUsers;
 }
 
-/** A second address under which a proxy that also has masters is advertised as a replica. */
+/** What clients are told about a proxy, apart from its slots and replicas. */
+export interface ListedMember {
+  readonly address: NodeAddress;
+  readonly zone?: string | undefined;
+  /** `standby` if it has no masters but could take over, and `failed` if it is down. */
+  readonly state?: 'standby' | 'failed' | undefined;
+}
+
+/** The second address of a proxy, under which it is advertised as a replica. */
 export interface ReplicaAddress {
   readonly proxyAddress: NodeAddress;
   readonly replicaAddress: NodeAddress;
@@ -38,7 +48,7 @@ export interface PeerMeta {
 export interface ListedReplica {
   /** The proxy with the masters. */
   readonly master: NodeAddress;
-  /** The proxy with the replicas: its replica address, or its main address while it has no masters. */
+  /** The replica address of the proxy with the replicas. */
   readonly address: NodeAddress;
   /** The server behind `address` and the slots that it replicates. If absent, `address` has all slots of `master`. */
   readonly shard?: { readonly server: NodeAddress; readonly slots: SlotRanges } | undefined;
@@ -58,6 +68,8 @@ export interface ProxyMeta {
   readonly peers: readonly PeerMeta[];
   /** All replicas of the cluster, or `null` if the proxy was registered without a replica address. */
   readonly replicas: readonly ListedReplica[] | null;
+  /** See `ClusterMeta`. */
+  readonly members?: readonly ListedMember[] | undefined;
   readonly clusterConfig: ClusterConfig | null;
   readonly users?: DocumentUsers;
 }

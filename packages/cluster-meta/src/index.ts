@@ -15,7 +15,14 @@ export {
 export type { ConfigField } from './cluster-config-fields.ts';
 export { parseClusterName } from './cluster-name.ts';
 export type { ClusterName } from './cluster-name.ts';
-export type { ClusterMeta, ListedReplica, PeerMeta, ProxyMeta, ReplicaAddress } from './cluster.ts';
+export type {
+  ClusterMeta,
+  ListedMember,
+  ListedReplica,
+  PeerMeta,
+  ProxyMeta,
+  ReplicaAddress,
+} from './cluster.ts';
 export {
   DEFAULT_FAILURE_TIMEOUT_MS,
   DEFAULT_REPLACEMENT_DELAY_MS,

@@ -155,6 +155,17 @@ export const setCluster: fc.Arbitrary<SetCluster> = fc.record({
   local: addressSlots,
   peers: addressSlots,
   replicas: fc.option(listedReplicas),
+  members: fc.option(
+    fc.array(
+      fc.record({
+        address: nodeAddress,
+        zone: fc.constantFrom(undefined, 'eu west', 'CONFIG'),
+        state: fc.constantFrom(undefined, 'standby', 'failed'),
+      }),
+      { maxLength: 3 },
+    ),
+    { nil: undefined },
+  ),
   config: clusterConfig,
   configWarning: fc.constant(null),
 });

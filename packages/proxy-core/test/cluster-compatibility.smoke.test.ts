@@ -28,7 +28,9 @@ beforeAll(async () => {
     startRedis(),
     startRedis(),
   ]);
-  proxies = [1, 2].map(() => createProxyServer({ address: '127.0.0.1:0' }));
+  proxies = [1, 2].map(() =>
+    createProxyServer({ address: '127.0.0.1:0', replicaAddress: '127.0.0.1:0' }),
+  );
   for (const proxy of proxies) await proxy.listen();
   const [proxy, replicaProxy] = proxies as [ProxyServer, ProxyServer];
   const [master, replica] = servers as [RedisServer, RedisServer];
@@ -37,7 +39,10 @@ beforeAll(async () => {
   const open = (address: string) => RawClient.connect(address);
   clients = {
     master: { ours: await open(proxy.address), theirs: await open(real.nodes[0].address) },
-    replica: { ours: await open(replicaProxy.address), theirs: await open(real.nodes[1]!.address) },
+    replica: {
+      ours: await open(replicaProxy.replicaAddress!),
+      theirs: await open(real.nodes[1]!.address),
+    },
   };
   aliases = new Map();
   for (const side of ['ours', 'theirs'] as const) {
@@ -47,7 +52,9 @@ beforeAll(async () => {
     }
   }
   aliases.set(proxy.address, '<master:port>').set(real.nodes[0].address, '<master:port>');
-  aliases.set(replicaProxy.address, '<replica:port>').set(real.nodes[1]!.address, '<replica:port>');
+  aliases
+    .set(replicaProxy.replicaAddress!, '<replica:port>')
+    .set(real.nodes[1]!.address, '<replica:port>');
   // Redis lists a replica only after it has reported a non-zero offset.
   await clients.master.theirs.command('SET', 'k', 'v');
   for (const { theirs } of Object.values(clients)) {
@@ -132,7 +139,10 @@ describe.each(['2', '3'])('RESP%s', (protocol) => {
     test('replies like Redis to CLUSTER NODES', async () => {
       const [ours, theirs] = await both(node, protocol, 'CLUSTER NODES');
       expect(ours.type).toBe(theirs.type);
-      expect(nodeLines(text(ours))).toEqual(nodeLines(text(theirs)));
+      // The main address of the replica's proxy is a further node, without slots.
+      expect(nodeLines(text(ours)).filter((line) => !line.includes(proxies[1]!.address))).toEqual(
+        nodeLines(text(theirs)),
+      );
     });
 
     test('replies like Redis to CLUSTER REPLICAS', async () => {

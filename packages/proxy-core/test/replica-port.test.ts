@@ -219,7 +219,7 @@ describe('the replica address', () => {
     expect((await client.replies(1)).map(formatReply)).toEqual([`[smessage ${LOW} hello]`]);
   });
 
-  test('identifies as the proxy itself while it is not listed', async () => {
+  test('stays a replica while its proxy has no masters, or no replicas', async () => {
     const [low, high] = await startPairs();
     // Both masters are on the second proxy.
     const flipped = {
@@ -233,12 +233,16 @@ describe('the replica address', () => {
     const { proxy: a, replicaProxy: b } = low;
     for (const proxy of [a, b]) {
       const client = await connect(replicaAt(proxy));
-      expect(await query(client, 'CLUSTER MYID')).toBe(sha1(proxy.address));
+      expect(await query(client, 'ROLE')).toContain(`slave 127.0.0.1 ${portAt(b.address)} `);
+      expect(await query(client, 'HELLO')).toContain('role replica');
+      // An address that is not listed identifies as its proxy.
+      const self = proxy === a ? replicaAt(a) : b.address;
+      expect(await query(client, 'CLUSTER MYID')).toBe(sha1(self));
       const lines = await nodesAt(replicaAt(proxy));
-      expect(lines.map((text) => / (\S+)@/.exec(text)?.[1] ?? '').toSorted()).toEqual(
-        [a.address, b.address].toSorted(),
-      );
-      expect(lines.find((text) => text.includes('myself'))).toContain(proxy.address);
+      expect(lines.filter((text) => text.includes('slave'))).toEqual([
+        expect.stringContaining(replicaAt(a)),
+      ]);
+      expect(lines.find((text) => text.includes('myself'))).toContain(self);
     }
   });
 

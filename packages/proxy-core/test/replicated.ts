@@ -81,11 +81,10 @@ export function buildMetadata(
   };
 }
 
-/** Lists the replicas as the broker would. A proxy that also has a master is listed under its replica address. */
+/** Lists the replicas as the broker would. */
 function listReplicas(pairs: readonly Pair[]): readonly ListedReplica[] {
   return pairs.flatMap(({ proxy, replicaProxy }) => {
-    const hasMaster = pairs.some((pair) => pair.proxy === replicaProxy);
-    const address = hasMaster ? replicaProxy.replicaAddress : replicaProxy.address;
+    const address = replicaProxy.replicaAddress;
     if (address === null) return [];
     return [{ master: getAddress(proxy), address: assertNotNull(parseNodeAddress(address)) }];
   });

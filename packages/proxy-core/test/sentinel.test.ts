@@ -129,7 +129,9 @@ test('names the standalone, Sentinel and reader ports', async () => {
     return new Set(items.map(replyToStrings).map((fields) => `${fields[3]}:${fields[5]}`));
   };
   expect(await list('SENTINELS')).toEqual(new Set([second, third].map(sentinelOf)));
-  expect(await list('REPLICAS')).toEqual(new Set(proxies.map((each) => each.readerAddress)));
+  expect(await list('REPLICAS')).toEqual(
+    new Set([...proxies.map((each) => each.readerAddress), ...[second, third].map(addressOf)]),
+  );
   expect(await text('CKQUORUM', 'test')).toMatch(/^OK 3 usable Sentinels/);
   expect(await text('MYID')).toMatch(/^[\da-f]{40}$/);
   expect(await text('HELP')).toContain('array');
@@ -165,6 +167,7 @@ test('replies like Redis Sentinel, field by field, in both protocols', async ({ 
   const { nodes, proxies } = await startCluster({
     password: 'data',
     announceReaderAddress: '127.0.0.1:1',
+    announceStandaloneAddress: '127.0.0.1:2',
   });
   const { proxy, redis } = nodes[0]!;
   proxies[2]!.destroy();
@@ -299,7 +302,7 @@ test('announces a failed proxy without any Redis server, and keeps an address fo
   expect(await run(client, 'SENTINEL MASTERS')).toHaveProperty('items.length', 17);
 });
 
-test('ioredis and node-redis leave a drained proxy, and get no event when it returns', async () => {
+test('ioredis and node-redis leave a drained proxy, and the answer stays when it returns', async () => {
   const { proxies, assign, split } = await startCluster();
   const { used, second } = await split();
   const client = new Redis({
@@ -327,9 +330,21 @@ test('ioredis and node-redis leave a drained proxy, and get no event when it ret
     .toContain(`+switch-master test ${spaced(used)} ${spaced(next)}`);
   expect(await client.set('k', 'v')).toBe('OK');
   await assign(proxies);
-  expect((await split()).used).toBe(used);
+  expect((await split()).used).toBe(next);
   await listen(second, toSwitches);
   expect(events).toEqual([`+switch-master test ${spaced(used)} ${spaced(next)}`]);
+});
+
+test('a proxy that has missed its own failover learns the answer from the others', async () => {
+  const { proxies, assign, split } = await startCluster();
+  const { used, second, third } = await split();
+  await assign(
+    proxies.map((proxy) => (proxy === used ? second : proxy)),
+    [second, third],
+  );
+  const next = await lookUp(second);
+  await assign(proxies);
+  expect(addressOf((await split()).used)).toBe(next);
 });
 
 test('a database name follows its slot, also on a proxy that was never asked for it', async () => {
@@ -376,7 +391,9 @@ test('stops naming a proxy that no longer responds', async () => {
   await expect.poll(() => lookUp(proxy, 'test-db1'), SOON).toBe(addressOf(hung));
   for (const socket of sockets) socket.unpipe();
   relay.removeAllListeners('connection').on('connection', (socket) => sockets.push(socket));
+  const stalledAt = performance.now();
   await expect.poll(() => lookUp(proxy, 'test-db1'), SOON).toBe(addressOf(proxy));
+  expect(performance.now() - stalledAt).toBeGreaterThan(3000);
   const client = await connect(sentinelOf(proxy));
   await expect
     .poll(() => client.command('SENTINEL', 'SENTINELS', 'test'), SOON)

@@ -161,7 +161,7 @@ describe('clients that read from replicas', { timeout: 120_000 }, () => {
     await running().killHost(0);
     await expect
       .poll(() => queryText(survivor!.address, 'CLUSTER', 'NODES'))
-      .toContain(spare!.address);
+      .toContain(spare!.replicaAddress);
     over.abort();
     for (const [index, { right = 0, error = 0, ...wrong }] of (
       await Promise.all(results)

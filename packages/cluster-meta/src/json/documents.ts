@@ -1,6 +1,7 @@
 import { DEFAULT_CLUSTER_CONFIG } from '../cluster-config.ts';
 import type {
   ClusterMeta,
+  ListedMember,
   ListedReplica,
   PeerMeta,
   ProxyMeta,
@@ -51,6 +52,23 @@ export const LISTED_REPLICA: JsonCodec<ListedReplica> = namedObject<ListedReplic
       ),
     ],
   },
+);
+
+const ZONE = scalar((value) => (typeof value === 'string' ? value : null), 'a string', {
+  type: 'string',
+});
+
+export const LISTED_MEMBERS: JsonCodec<readonly ListedMember[]> = arrayOf(
+  objectOf<ListedMember>({
+    address: ['address', ADDRESS],
+    zone: ['zone', omissible(ZONE)],
+    state: ['state', omissible(oneOf(['standby', 'failed']))],
+  }),
+);
+
+const MEMBERS = described(
+  'The proxies that have a zone or a state to announce to clients.',
+  omissible(LISTED_MEMBERS),
 );
 
 /** An optional cluster name. `null`, a missing member and the empty string all mean no cluster. */
@@ -141,6 +159,7 @@ const CLUSTER_MEMBERS = namedObject<ClusterMeta>('Cluster', {
     'replica_addresses',
     described('As registered. Omitted if empty.', optionalArrayOf(REPLICA_ADDRESS)),
   ],
+  members: ['members', MEMBERS],
   config: [
     'config',
     {
@@ -189,6 +208,7 @@ export const PROXY_CODEC: JsonCodec<ProxyMeta> = namedObject<ProxyMeta>('Proxy',
       optional(arrayOf(LISTED_REPLICA)),
     ),
   ],
+  members: ['members', MEMBERS],
   clusterConfig: ['cluster_config', nullable(CLUSTER_CONFIG_CODEC)],
   users: ['users', DOCUMENT_USERS_CODEC],
 });

@@ -2,7 +2,7 @@ import type { NodeAddress } from '../node-address.ts';
 import type { AddressSlots, SetCluster } from '../umctl/commands.ts';
 import { configWarning } from '../umctl/config-args.ts';
 import { CLUSTER_CONFIG_CODEC, readLeniently, type LenientConfig } from './cluster-config.ts';
-import { LISTED_REPLICA } from './documents.ts';
+import { LISTED_MEMBERS, LISTED_REPLICA } from './documents.ts';
 import {
   ADDRESS,
   arrayOf,
@@ -59,6 +59,7 @@ function createPayloadCodec(nodesMax: number): JsonCodec<PayloadMembers> {
     local: ['local', addressSlots(nodesMax)],
     peers: ['peer', addressSlots(nodesMax)],
     replicas: ['replicas', optional(arrayOf(LISTED_REPLICA, nodesMax))],
+    members: ['members', omissible(LISTED_MEMBERS)],
     users: ['users', omissible(USER_SET)],
     config: [
       'cluster_config',

@@ -20,7 +20,7 @@ export interface CommandOptions {
  * @throws RangeError if the users are redacted, because the proxy would serve the cluster without them
  */
 export function buildSetCluster(meta: ProxyMeta, options: CommandOptions = {}): SetCluster {
-  const { users } = meta;
+  const { users, members } = meta;
   if (users === 'redacted')
     throw new RangeError('users: redacted. Read the metadata with an admin token');
   return {
@@ -34,6 +34,8 @@ export function buildSetCluster(meta: ProxyMeta, options: CommandOptions = {}): 
       .map(({ address, slots }) => ({ address, slots })),
     peers: meta.peers.map(({ proxyAddress, slots }) => ({ address: proxyAddress, slots })),
     replicas: meta.replicas,
+    // A proxy of undermoon 0.6.2 has neither a boot ID nor a replica address.
+    ...(members && (options.bootId ?? meta.replicaAddress) !== null && { members }),
     ...(users === undefined ? {} : { users }),
     // Proxies have no use for this field, and those of 0.6.2 discard the entire configuration if one is unknown.
     config: resetConfigField(meta.clusterConfig ?? DEFAULT_CLUSTER_CONFIG, 'backup_archive_id'),

@@ -1,5 +1,5 @@
 import type { ClusterConfig } from '../cluster-config.ts';
-import type { ListedReplica } from '../cluster.ts';
+import type { ListedMember, ListedReplica } from '../cluster.ts';
 import type { ClusterName } from '../cluster-name.ts';
 import type { Epoch } from '../epoch.ts';
 import type { TaggedSlots } from '../migration.ts';
@@ -34,6 +34,8 @@ export interface SetCluster {
   readonly peers: readonly AddressSlots[];
   /** The addresses to advertise as replicas, or `null` if the command has no REPLICA section. */
   readonly replicas: readonly ListedReplica[] | null;
+  /** The zones and states of the proxies. They must not be sent to a proxy of undermoon 0.6.2. */
+  readonly members?: readonly ListedMember[] | undefined;
   /** The ACL users. Without them, a proxy keeps those it has. They must not be sent to a proxy of undermoon 0.6.2. */
   readonly users?: UserSet | undefined;
   readonly config: ClusterConfig;

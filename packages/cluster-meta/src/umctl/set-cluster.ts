@@ -2,7 +2,7 @@ import type { Outcome } from '@undermoon/runtime';
 import { formatRanges, parseRanges } from '@undermoon/slots';
 import { clusterConfigFields } from '../cluster-config-fields.ts';
 import { DEFAULT_CLUSTER_CONFIG } from '../cluster-config.ts';
-import type { ListedReplica } from '../cluster.ts';
+import type { ListedMember, ListedReplica } from '../cluster.ts';
 import { JsonFieldError } from '../json/form.ts';
 import {
   readSetClusterJson,
@@ -47,6 +47,9 @@ export function encodeSetCluster(
     pushAddressSlots(args, command.peers);
   }
   pushListedReplicas(args, command.replicas);
+  if (command.members !== undefined) args.push('MEMBERS');
+  for (const { address, zone = '', state = '' } of command.members ?? [])
+    args.push(address, zone, state);
   if (command.users !== undefined) args.push('USERS', encodeUserSet(command.users));
   args.push('CONFIG');
   for (const [field, value] of clusterConfigFields(command.config)) args.push(field, value);
@@ -111,6 +114,8 @@ function readUncompressed(cursor: ArgCursor, nodesMax: number): SetClusterPayloa
     } else if (/^replica$/i.test(part)) {
       const replicas = readListedReplicas(cursor, { ...section, name: 'replica' });
       payload = { ...payload, replicas };
+    } else if (/^members$/i.test(part)) {
+      payload = { ...payload, members: readMembers(cursor, nodesMax) };
     } else if (/^users$/i.test(part)) {
       const users = parseUserSet(cursor.required('users'));
       if (!users.ok) throw new ArgsError(`users: ${users.message}`);
@@ -158,6 +163,21 @@ function readListedShard(cursor: ArgCursor): ListedReplica['shard'] {
   return { server, slots };
 }
 
+/** Reads `<address> <zone> <state>` entries up to the next section or the end. An absent value is an empty string. */
+function readMembers(cursor: ArgCursor, nodesMax: number): readonly ListedMember[] {
+  const members: ListedMember[] = [];
+  for (let arg = cursor.peek(); arg !== undefined && !isSectionKeyword(arg); arg = cursor.peek()) {
+    if (members.length >= nodesMax) throw new ArgsError(`more than ${nodesMax} members`);
+    const address = cursor.address('member');
+    const zone = cursor.required('zone');
+    const state = cursor.required('state');
+    if (state !== '' && state !== 'standby' && state !== 'failed')
+      throw new ArgsError(`state ${quote(state)}: not "standby" or "failed"`);
+    members.push({ address, ...(zone !== '' && { zone }), ...(state !== '' && { state }) });
+  }
+  return members;
+}
+
 function isSectionKeyword(arg: string): boolean {
-  return /^(?:peer|replica|users|config)$/i.test(arg);
+  return /^(?:peer|replica|members|users|config)$/i.test(arg);
 }

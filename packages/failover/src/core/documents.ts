@@ -53,6 +53,7 @@ export function buildDocuments(
         peers: peers.filter((peer) => peer.proxyAddress !== address),
         // Proxies without a replica address may run an older version that rejects the REPLICA section.
         replicas: replicaAddress === null ? null : cluster.replicas,
+        ...(cluster.members && { members: cluster.members }),
         clusterConfig: cluster.config,
         ...(cluster.users === undefined ? {} : { users: cluster.users }),
       },

@@ -4,8 +4,8 @@ import { RespWriter } from '@undermoon/resp';
 import { getOrCreate } from '@undermoon/runtime';
 import { SLOT_COUNT } from '@undermoon/slots';
 import {
-  findListedMasters,
   findSlotOwners,
+  listNodes,
   type ClusterMember,
   type ClusterView,
   type ViewSource,
@@ -29,7 +29,8 @@ export function renderNodes(view: ClusterView, protocol: RespProtocol, selfId: s
 export function formatNodeLine(view: ClusterView, member: ClusterMember, selfId: string): string {
   const flags = `${member.nodeId === selfId ? 'myself,' : ''}${member.masterId === null ? 'master' : 'slave'}`;
   const address = `${member.host}:${member.port}@${getControlPort(member.port)}`;
-  return `${member.nodeId} ${address} ${flags} ${member.masterId ?? '-'} 0 0 ${view.epoch} connected`;
+  const [failure, link] = member.isFailed ? [',fail', 'disconnected'] : ['', 'connected'];
+  return `${member.nodeId} ${address} ${flags}${failure} ${member.masterId ?? '-'} 0 0 ${view.epoch} ${link}`;
 }
 
 export function renderSlots({ ranges }: ClusterView, protocol: RespProtocol): Buffer {
@@ -85,10 +86,8 @@ export function renderClusterInfo(
   source: Pick<ViewSource, 'table' | 'self' | 'links'> & { readonly downCount: number },
   protocol: RespProtocol,
 ): Buffer {
-  const { table, self, links, downCount } = source;
+  const { table, self, downCount } = source;
   const owners = findSlotOwners(table, self);
-  const knownNodes = new Set([self, ...findListedMasters(links, owners).keys()]);
-  for (const { address } of table.peers) knownNodes.add(address);
   const { coveredCount } = owners;
   const fields: readonly (readonly [string, string | number])[] = [
     ['cluster_state', coveredCount === SLOT_COUNT && downCount === 0 ? 'ok' : 'fail'],
@@ -96,7 +95,7 @@ export function renderClusterInfo(
     ['cluster_slots_ok', Math.max(0, coveredCount - downCount)],
     ['cluster_slots_pfail', 0],
     ['cluster_slots_fail', Math.min(coveredCount, downCount)],
-    ['cluster_known_nodes', knownNodes.size],
+    ['cluster_known_nodes', listNodes(source).length],
     ['cluster_size', owners.addresses.size],
     ['cluster_current_epoch', table.epoch],
     ['cluster_my_epoch', table.epoch],

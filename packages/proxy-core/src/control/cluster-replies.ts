@@ -119,7 +119,7 @@ export class ClusterReplies {
       const links =
         table.listed ??
         deriveReplicaLinks(this.#roles, { ...table, replicas: this.#replicas }, this.#self);
-      const masters = findListedMasters(links, findSlotOwners(table, this.#self));
+      const masters = findListedMasters(table.listed ?? [], findSlotOwners(table, this.#self));
       this.#cache = { table, links, masters, rendered: new Map(), view: null };
     }
     return this.#cache;

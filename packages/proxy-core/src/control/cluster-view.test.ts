@@ -93,7 +93,12 @@ test('lists an address as a replica only if it has no slots and its master has s
     { master: SELF, address: peer! },
     { master: empty!, address: parseNodeAddress('10.0.0.4:6002')! },
   ];
-  const source = { table, self: SELF, links, idOf: (address: string) => address };
+  const source = {
+    table: { ...table, listed: links },
+    self: SELF,
+    links,
+    idOf: (address: string) => address,
+  };
   const view = buildClusterView(source);
   expect(view.members.map(({ nodeId, masterId }) => [nodeId, masterId])).toEqual([
     ['10.0.0.1:6001', null],

@@ -2,6 +2,7 @@ import { hash } from 'node:crypto';
 import {
   getAddressHost,
   getAddressPort,
+  getReplicaState,
   type Epoch,
   type ListedReplica,
   type NodeAddress,
@@ -23,6 +24,7 @@ export interface ClusterMember {
   readonly nodeId: string;
   /** The ID of the master with which it shares the most slots, or `null` if it is a master. */
   readonly masterId: string | null;
+  readonly isFailed: boolean;
   /** Ordered by address. */
   readonly replicas: readonly ClusterMember[];
   /** Ordered by slot. */
@@ -53,7 +55,7 @@ export interface ClusterView {
 export interface ViewSource {
   readonly table: RoutingTable;
   readonly self: NodeAddress;
-  /** The known replication links between proxies. */
+  /** The replicas for CLUSTER SLOTS: those that the table lists, or else the result of `deriveReplicaLinks`. */
   readonly links: readonly ListedReplica[];
   readonly clientHost?: string | null | undefined;
   readonly idOf: (address: NodeAddress) => string;
@@ -65,14 +67,20 @@ export interface SlotOwners {
   readonly coveredCount: number;
 }
 
-/** Derives the replication links between proxies from the roles of the local servers. */
+/**
+ * Derives links between main addresses from the roles of the local servers, for a cluster without replica addresses.
+ * There are none unless one proxy has all slots: its clients would otherwise know no node to ask when it fails.
+ */
 export function deriveReplicaLinks(
   entries: readonly ReplEntry[],
   table: RoutingTable,
   self: NodeAddress,
 ): readonly ListedReplica[] {
-  return entries.flatMap(({ role, nodeAddress, peers }) =>
-    peers.map(({ proxyAddress, nodeAddress: server }): ListedReplica => {
+  if (findSlotOwners(table, self).addresses.size !== 1) return [];
+  return entries.flatMap(({ role, nodeAddress, peers, sync }) =>
+    peers.flatMap(({ proxyAddress, nodeAddress: server }): ListedReplica | [] => {
+      if (getReplicaState(sync, role === 'master' ? server : nodeAddress) === 'out-of-sync')
+        return [];
       if (role === 'master') {
         const slots = findLocalRanges(table, [nodeAddress]);
         return { address: proxyAddress, master: self, shard: { server, slots } };
@@ -142,11 +150,19 @@ interface MutableMember extends ClusterMember {
   readonly ranges: OwnedRange[];
 }
 
-/**
- * Builds the view. This proxy and every other proxy in the metadata are members, even without slots. A proxy that
- * has only replicas is listed as a replica. Otherwise clients of two proxies would, after a failover, know a single node, and
- * could not refresh the topology if that node failed too.
- */
+/** Lists the addresses in CLUSTER NODES. They include this proxy and the others in the metadata, even without slots. */
+export function listNodes({
+  table,
+  self,
+  links,
+}: Pick<ViewSource, 'table' | 'self' | 'links'>): readonly NodeAddress[] {
+  const replicas = findListedMasters(links, findSlotOwners(table, self)).keys();
+  const withoutMasters = table.meta?.members?.filter(({ state }) => state !== undefined) ?? [];
+  const proxies = [...table.peers, ...withoutMasters].map(({ address }) => address);
+  return [...new Set([...replicas, ...proxies, self])].toSorted();
+}
+
+/** Builds the view. A main address is always a master, and a replica address always a replica. */
 export function buildClusterView({
   table,
   self,
@@ -154,16 +170,21 @@ export function buildClusterView({
   clientHost,
   idOf,
 }: ViewSource): ClusterView {
-  const masters = findListedMasters(links, findSlotOwners(table, self));
+  const owners = findSlotOwners(table, self);
+  const masters = findListedMasters(table.listed ?? [], owners);
+  const failed = new Set(
+    table.meta?.members?.flatMap(({ address, state }) => (state === 'failed' ? address : [])),
+  );
   const peers = table.peers.map(({ address }) => address);
   const members = new Map<NodeAddress, MutableMember>();
-  for (const address of [...new Set([...masters.keys(), ...peers, self])].toSorted()) {
+  for (const address of listNodes({ table, self, links })) {
     const master = masters.get(address);
     members.set(address, {
       host: clientHost ?? getAddressHost(address),
       port: getAddressPort(address),
       nodeId: idOf(address),
       masterId: master === undefined ? null : idOf(master),
+      isFailed: address !== self && failed.has(address),
       replicas: [],
       ranges: [],
     });
@@ -177,7 +198,7 @@ export function buildClusterView({
     members.get(self),
     peers.map((address) => members.get(address)),
   );
-  const visible = links.filter(({ address }) => masters.has(address));
+  const visible = links.filter(({ address }) => !owners.addresses.has(address));
   return {
     epoch: table.epoch,
     members: [...members.values()],

@@ -2,6 +2,9 @@
 import { hash } from 'node:crypto';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 
+/** Clients are divided into this many groups by their IP address. Those of a group get the same answers. */
+export const CLIENT_GROUPS = 256;
+
 /** The control plane's side of the Sentinel port. */
 export interface SentinelSource {
   /**
@@ -28,10 +31,12 @@ export interface SentinelView {
   readonly problem: string | null;
   /** The proxies over which clients are spread. */
   readonly candidates: readonly NodeAddress[];
-  /** Proxies that are slow to respond or accept no clients. They get no new clients, but keep those that they have. */
+  /** Proxies that are about to time out or accept no clients. They get no new clients, but keep those that they have. */
   readonly suspects: readonly NodeAddress[];
-  /** The proxies to name while there are no candidates. */
-  readonly fallbacks: readonly NodeAddress[];
+  /** The address for each client group. It is a candidate if there are any. */
+  readonly masters: readonly (NodeAddress | undefined)[];
+  /** All members that a later lookup may name. */
+  readonly standbys: readonly NodeAddress[];
   /** The reader ports of the members that respond. */
   readonly readers: readonly NodeAddress[];
   /** The Sentinel ports of the other members that respond. */
@@ -61,7 +66,7 @@ export interface NamedMaster {
  */
 export function resolveMasters(view: SentinelView, peer: string): readonly NamedMaster[] {
   const isDown = view.candidates.length === 0;
-  const [chosen] = rankProxies(isDown ? view.fallbacks : view.candidates, peer);
+  const chosen = view.masters[getClientGroup(peer)];
   if (chosen === undefined) return [];
   return listMasterNames(view.cluster, view.databases.length).map((name, i) => {
     const owner = i === 0 ? 'any' : (view.databases[i - 1] ?? null);
@@ -70,15 +75,20 @@ export function resolveMasters(view: SentinelView, peer: string): readonly Named
   });
 }
 
-/** Rendezvous hashing of the client's IP address: all proxies agree, and only the clients of a lost proxy move. */
+function getClientGroup(peer: string): number {
+  // A dual-stack listener reports IPv4 clients in another form.
+  const host = peer.replaceAll(/^\[(?:::ffff:)?|\]?:\d+$/g, '');
+  return hash('sha1', host, 'buffer').readUInt16BE() % CLIENT_GROUPS;
+}
+
+/** Rendezvous hashing of the client's group: all proxies agree, and only the clients of a lost proxy move. */
 export function rankProxies(
   addresses: readonly NodeAddress[],
   peer: string,
 ): readonly NodeAddress[] {
-  // A dual-stack listener reports IPv4 clients in another form.
-  const host = peer.replaceAll(/^\[(?:::ffff:)?|\]?:\d+$/g, '');
+  const group = getClientGroup(peer);
   return addresses
-    .map((address) => ({ address, weight: hash('sha1', `${host} ${address}`) }))
+    .map((address) => ({ address, weight: hash('sha1', `${group} ${address}`) }))
     .toSorted((a, b) => (a.weight > b.weight ? -1 : 1))
     .map(({ address }) => address);
 }

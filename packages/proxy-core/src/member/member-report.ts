@@ -95,6 +95,7 @@ export function executeInfo(state: ControlState, call: ControlCall): void {
     state.clusterReplies.coveredCount(table) === SLOT_COUNT && countDownSlots(state) === 0;
   writeInfo(options, call, {
     nodeId: state.clusterReplies.getSelfId(table),
+    zone: table.zone,
     role: getClientRole(state, call.session),
     localNodes: statuses,
     topology: [

@@ -57,7 +57,7 @@ export class ReaderRoutes {
     this.#calls = new ProxyCalls(options.clock, POLL.timeoutMs, options.peers);
   }
 
-  /** Returns the routes for a table that is about to be published. */
+  /** Returns the routes for a table that is about to be published. They prefer replicas in this proxy's zone. */
   useTable(table: RoutingTable): readonly ReaderRoute[] {
     // A spare has no metadata of the cluster, but gets a new slot array with each epoch.
     const version = table.isSpare ? table.slots : table.meta;
@@ -70,7 +70,13 @@ export class ReaderRoutes {
       // Every proxy asks every other. This keeps a large cluster, which is still applying the change, to 1,000 calls per second.
       this.#schedule(Math.max(POLL.minMs, proxies.length ** 2));
     }
-    return [...this.#routes.values()].flat();
+    const inZone = new Set(
+      table.meta?.members?.flatMap(({ address, zone }) => (zone === table.zone ? address : [])),
+    );
+    return [...this.#routes.values()].flat().map(({ slots, proxies }) => {
+      const near = proxies.filter((proxy) => inZone.has(proxy));
+      return { slots, proxies: near.length > 0 ? near : proxies };
+    });
   }
 
   stop(): void {

@@ -35,7 +35,7 @@ function decide(
     self: at('a'),
     proxies: new Map(proxies),
     lastAddresses: new Map(probed.split('').map((host) => [at(host), at(host)])),
-    owners: new Set(owners.split('').map(at)),
+    assignment: { owners: owners.split('').map(at), groups: ['a', 'b', 'c'].map(at) },
     databases: [at('b')],
     isServing,
   });
@@ -93,7 +93,7 @@ it.each([
 ])(
   'alone with the owners %s and the addresses of %s, falls back to "%s"',
   (owners, probed, named) => {
-    const { fallbacks } = decide({ a: 'up', b: 'down', c: 'down' }, owners, false, probed);
-    expect(fallbacks).toEqual(named.split('').map(at));
+    const { masters } = decide({ a: 'up', b: 'down', c: 'down' }, owners, false, probed);
+    expect([...new Set(masters)].filter(Boolean)).toEqual(named.split('').map(at));
   },
 );

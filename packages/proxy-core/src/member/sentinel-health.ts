@@ -1,6 +1,7 @@
 // Decides which proxies a Sentinel may name. See docs/decisions/0044-sentinel.md.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { SentinelView } from '../control/sentinel-view.ts';
+import { type Assignment, reassignGroups } from './sentinel-assignment.ts';
 
 /** What a proxy says about itself in reply to UMCTL SENTINEL. */
 export interface ProxyStatus {
@@ -18,7 +19,7 @@ export interface ProxyStatus {
 export interface PeerHealth {
   /** `null` unless the proxy responds, is a member and is not shutting down. */
   readonly status: ProxyStatus | null;
-  /** True while a probe is overdue but has not timed out. */
+  /** True while a probe is about to time out. */
   readonly isSuspect: boolean;
 }
 
@@ -29,8 +30,7 @@ interface Observations {
   readonly proxies: ReadonlyMap<NodeAddress, PeerHealth>;
   /** The last standalone address that each proxy has reported, including this one. */
   readonly lastAddresses: ReadonlyMap<NodeAddress, NodeAddress>;
-  /** The proxies that have slots. */
-  readonly owners: ReadonlySet<NodeAddress>;
+  readonly assignment: Pick<Assignment, 'owners' | 'groups'>;
   /** The proxy of each database, `any` for one that is sharded, or `null` if its slot is unassigned. */
   readonly databases: readonly (NodeAddress | 'any' | null)[];
   /** True if a local master may serve clients. */
@@ -39,11 +39,19 @@ interface Observations {
 
 type Decision = Pick<
   SentinelView,
-  'problem' | 'candidates' | 'suspects' | 'fallbacks' | 'readers' | 'sentinels' | 'databases'
+  | 'problem'
+  | 'candidates'
+  | 'suspects'
+  | 'masters'
+  | 'standbys'
+  | 'readers'
+  | 'sentinels'
+  | 'databases'
 >;
 
 export function decideMasters(observations: Observations): Decision {
-  const { self, proxies, owners } = observations;
+  const { self, proxies, lastAddresses, assignment } = observations;
+  const { owners, groups } = assignment;
   const newest = Math.max(...[...proxies.values()].map(({ status }) => status?.epoch ?? 0));
   const isStale = (status: ProxyStatus | null | undefined): boolean =>
     status?.isUnmanaged === true && status.epoch < newest;
@@ -58,7 +66,7 @@ export function decideMasters(observations: Observations): Decision {
   ): NodeAddress[] => [...new Set(list.flatMap((proxy) => getStatus(proxy)?.[port] ?? []))];
   const isOutdated = isStale(proxies.get(self)?.status);
   const problem = isOutdated ? 'its metadata is outdated' : findPartition(observations);
-  const usable = problem === null ? [...owners] : [];
+  const usable = problem === null ? owners : [];
   const isUnusable = (proxy: NodeAddress): boolean => getStatus(proxy)?.isUnusable === true;
   // One coordinator may be wrong, so that must not leave clients without any proxy.
   const hasBetter =
@@ -67,11 +75,15 @@ export function decideMasters(observations: Observations): Decision {
     isSuspect(proxy) || (hasBetter && isUnusable(proxy));
   const own = proxies.get(self)?.status?.sentinelAddress;
   const all = [...proxies.keys()];
+  const candidates = listAddresses(usable.filter((proxy) => !isAvoided(proxy)));
+  const fallbacks = isOutdated ? listAddresses(owners) : listFallbacks(observations);
+  const assigned = groups.map((proxy) => proxy && lastAddresses.get(proxy));
   return {
     problem,
-    candidates: listAddresses(usable.filter((proxy) => !isAvoided(proxy))),
+    candidates,
     suspects: listAddresses(usable.filter(isAvoided)),
-    fallbacks: isOutdated ? listAddresses([...owners]) : listFallbacks(observations),
+    masters: reassignGroups(assigned, candidates.length > 0 ? candidates : fallbacks),
+    standbys: listAddresses(all),
     readers: listAddresses(
       all.filter((proxy) => !hasBetter || !isUnusable(proxy)),
       'readerAddress',
@@ -90,8 +102,8 @@ export function decideMasters(observations: Observations): Decision {
  * Like Redis Sentinel, a proxy keeps naming masters that it cannot reach: either they are about to be replaced, or this
  * proxy is cut off and they work. It names itself only if the loss of one host explains what it sees.
  */
-function listFallbacks({ self, proxies, owners, lastAddresses }: Observations): NodeAddress[] {
-  const unreachable = [...owners].filter((owner) => {
+function listFallbacks({ self, proxies, assignment, lastAddresses }: Observations): NodeAddress[] {
+  const unreachable = assignment.owners.filter((owner) => {
     const health = proxies.get(owner);
     return owner !== self && (!health?.status || health.isSuspect);
   });
@@ -101,7 +113,8 @@ function listFallbacks({ self, proxies, owners, lastAddresses }: Observations): 
 }
 
 /** A proxy that reaches no other one cannot tell who has failed, except by the leases of its masters. */
-function findPartition({ self, proxies, owners, isServing }: Observations): string | null {
+function findPartition({ self, proxies, assignment, isServing }: Observations): string | null {
+  const owners = new Set(assignment.owners);
   const others = [...proxies].filter(
     ([proxy, { status, isSuspect }]) =>
       proxy !== self && owners.has(proxy) && status !== null && !isSuspect,

@@ -23,18 +23,29 @@ import { isRejected } from '../sockets/is-rejected.ts';
 import { ProxyCalls } from '../sockets/proxy-calls.ts';
 import type { MemberDeadlines } from '../control/member-deadlines.ts';
 import type { ReplicationRunner } from './replication/replication-runner.ts';
+import {
+  advanceAssignment,
+  type Assignment,
+  chooseAssignment,
+  encodeAssignment,
+  NO_ASSIGNMENT,
+  parseAssignment,
+} from './sentinel-assignment.ts';
 import { decideMasters, type PeerHealth, type ProxyStatus } from './sentinel-health.ts';
 
 const PROBE_INTERVAL_MS = 500;
 const PROBE_TIMEOUT_MS_MIN = 1500;
-/** Below the timeout by more than one interval, so no proxy still names an address when another announces its failure. */
-const SUSPECT_MS = 700;
+/**
+ * How long before its timeout a silent proxy gets no new clients. This exceeds one interval, so no Sentinel still names
+ * an address when another announces its failure.
+ */
+const SUSPECT_LEAD_MS = 700;
 /** How long a lookup waits for the first probes if it can do without them. Clients give Sentinels little time. */
 const FIRST_PROBE_WAIT_MS = 400;
 /** Time for the other proxies' next probe, and for their events to reach the clients. */
 const ANNOUNCE_MS = 800;
 const IDLE_MS = 60_000;
-const UNMANAGED_MS = 2000;
+const UNMANAGED_MS_MIN = 2000;
 const UNUSABLE_MS = 5000;
 /** The flags in the reply to UMCTL SENTINEL. */
 const [UNMANAGED, UNUSABLE] = [1, 2];
@@ -68,6 +79,7 @@ export class SentinelMonitor implements SentinelSource {
   #view: SentinelView | null = null;
   #cancelWait: CancelTimer = () => undefined;
   #table = EMPTY_TABLE;
+  #assignment = NO_ASSIGNMENT;
   #isMember = false;
   #isLeaving = false;
   #isStopped = false;
@@ -90,7 +102,11 @@ export class SentinelMonitor implements SentinelSource {
       this.#requested.clear();
       this.#probeOnly([]);
     }
+    const isForced = served.meta?.force === true && served.meta !== this.#table.meta;
+    if (served.clusterName !== this.#table.clusterName || isForced)
+      this.#assignment = NO_ASSIGNMENT;
     this.#table = served;
+    this.#assignment = this.#advance(this.#assignment);
     this.#metadataDeadlineMs = -Infinity;
     const members = new Set([this.#options.announceAddress, ...getAllPeers(served)]);
     for (const proxy of this.#lastAddresses.keys())
@@ -110,15 +126,16 @@ export class SentinelMonitor implements SentinelSource {
   }
 
   /** Handles UMCTL SENTINEL. */
-  writeStatus([cluster, ...names]: readonly string[], writer: RespWriter): void {
+  writeStatus([cluster, assignment = '', ...names]: readonly string[], writer: RespWriter): void {
     const status = cluster === this.#table.clusterName ? this.#getOwnStatus() : null;
     if (status === null) return void writer.null();
     this.#probedAtMs = this.#options.clock.monotonicMs();
+    this.#adopt(assignment);
     this.#addRequested(names);
     const { address, sentinelAddress, readerAddress, epoch, isUnmanaged, isUnusable } = status;
     const flags = (isUnmanaged ? UNMANAGED : 0) | (isUnusable ? UNUSABLE : 0);
     const addresses = [address, sentinelAddress, readerAddress].map((each) => each ?? '');
-    const fields = [...addresses, `${epoch}`, `${flags}`, ...this.#requested];
+    const fields = [...addresses, `${epoch}`, `${flags}`, ...this.#listSharedState()];
     writer.array(fields.length);
     for (const field of fields) writer.bulk(field);
   }
@@ -138,6 +155,26 @@ export class SentinelMonitor implements SentinelSource {
   stop(): void {
     this.#isStopped = true;
     this.onTable(EMPTY_TABLE);
+  }
+
+  /** Returns what a probe and its reply pass on to the other proxy. */
+  #listSharedState(): readonly string[] {
+    return [encodeAssignment(this.#assignment), ...this.#requested];
+  }
+
+  #adopt(encoded: string): void {
+    const other = parseAssignment(encoded);
+    // A member waits for its own metadata, which names the proxies to probe.
+    if (other === null || (this.#isMember && other.epoch > this.#table.epoch)) return;
+    this.#assignment = chooseAssignment(this.#assignment, this.#advance(other));
+  }
+
+  #advance(assignment: Assignment): Assignment {
+    const { migrations, isSpare } = this.#table;
+    // A spare's epoch is not that of the cluster. It makes a first assignment, and then follows the members.
+    const epoch = isSpare ? 1 : this.#table.epoch;
+    const owners = findSlotOwners(this.#table, this.#options.announceAddress).addresses;
+    return advanceAssignment(assignment, { epoch, owners, isMigrating: migrations.length > 0 });
   }
 
   #isInUse(): boolean {
@@ -172,10 +209,15 @@ export class SentinelMonitor implements SentinelSource {
     this.#calls.setTimeoutMs(timeoutMs);
     const startMs = clock.monotonicMs();
     // After a stall of this event loop, the second timer lets it read the reply first.
-    peer.cancel = clock.after(SUSPECT_MS, () => {
+    peer.cancel = clock.after(timeoutMs - SUSPECT_LEAD_MS, () => {
       peer.cancel = clock.after(10, () => (peer.isSuspect = true));
     });
-    const command = ['UMCTL', 'SENTINEL', this.#table.clusterName ?? '', ...this.#requested];
+    const command = [
+      'UMCTL',
+      'SENTINEL',
+      this.#table.clusterName ?? '',
+      ...this.#listSharedState(),
+    ];
     const reply = await this.#calls.call(proxy, command);
     peer.cancel();
     if (this.#peers.get(proxy) !== peer) return;
@@ -195,7 +237,9 @@ export class SentinelMonitor implements SentinelSource {
       return { address: null, epoch: 0, isUnmanaged: false };
     if (!reply.ok || reply.value.type !== 'array') return null;
     const fields = reply.value.items.map((item) => getReplyText(item) ?? '');
-    const [address = '', sentinel = '', reader = '', epoch, flags, ...names] = fields;
+    const [address = '', sentinel = '', reader = '', epoch, flags, assignment = '', ...names] =
+      fields;
+    this.#adopt(assignment);
     this.#addRequested(names);
     return {
       address: parseNodeAddress(address),
@@ -210,8 +254,10 @@ export class SentinelMonitor implements SentinelSource {
   #getOwnStatus(): ProxyStatus | null {
     if (!this.#isMember || this.#isLeaving) return null;
     const { clock, clientAddresses } = this.#options;
-    const { heartbeatAt } = this.#getState();
-    const isUnmanaged = heartbeatAt !== null && clock.monotonicMs() - heartbeatAt > UNMANAGED_MS;
+    const { heartbeatAt, deadlines } = this.#getState();
+    // Heartbeats also pause in a short stall, which must not move clients.
+    const unmanagedMs = Math.max(UNMANAGED_MS_MIN, deadlines.current.silentMs);
+    const isUnmanaged = heartbeatAt !== null && clock.monotonicMs() - heartbeatAt > unmanagedMs;
     const isUnusable = clock.monotonicMs() - this.#unusableAtMs < UNUSABLE_MS;
     return {
       address: clientAddresses?.standalone ?? null,
@@ -274,7 +320,7 @@ export class SentinelMonitor implements SentinelSource {
         [self, { status: this.#getOwnStatus(), isSuspect: false }],
       ]),
       lastAddresses: this.#lastAddresses,
-      owners: findSlotOwners(this.#table, self).addresses,
+      assignment: this.#assignment,
       databases: Array.from({ length: this.#databaseCount }, (_, i) => findOwner(i)),
       isServing: !localNodes.every(isWaiting),
     });

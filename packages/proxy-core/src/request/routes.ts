@@ -27,7 +27,7 @@ export interface Routes {
   ownPort: PortKind | null;
 }
 
-/** Checks whether clients see this node as a replica, because all its servers replicate other proxies' masters. */
+/** Checks whether all servers of this node replicate other proxies' masters. */
 export function isReplicaNode({ isStandalone, owners, servers }: Routes): boolean {
   return !isStandalone && owners.localNodes.length === 0 && servers.length > 0;
 }

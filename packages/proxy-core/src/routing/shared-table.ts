@@ -2,17 +2,14 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { createPeerTarget, type RoutingTable } from './routing-table.ts';
 
 /** A routing table that can be posted to other threads. Its slot arrays are in shared memory and are never modified. */
-export interface SharedTable extends Omit<
-  RoutingTable,
-  'peers' | 'listed' | 'meta' | 'formerRoutes'
-> {
+export interface SharedTable extends Omit<RoutingTable, 'peers' | 'meta' | 'formerRoutes'> {
   readonly formerRoutes: SharedTable | null;
   readonly peers: readonly NodeAddress[];
 }
 
 /** Converts a table to a form whose slot arrays all threads can read without copying. */
 export function shareTable(table: RoutingTable): SharedTable {
-  const { listed: _listed, meta: _meta, ...rest } = table;
+  const { meta: _meta, ...rest } = table;
   const peers = table.peers.map(({ address }) => address);
   const replicas =
     table.replicas === null
@@ -35,7 +32,6 @@ export function fromSharedTable(table: SharedTable): RoutingTable {
     ...table,
     peers: table.peers.map(createPeerTarget),
     formerRoutes,
-    listed: null,
     meta: null,
   };
 }

@@ -66,6 +66,7 @@ interface LocalNodeInfo extends BackendStatus {
 export interface InfoSnapshot {
   readonly version: string;
   readonly nodeId: string;
+  readonly zone?: string | null;
   readonly port: number;
   /** `expiresAt` is in milliseconds since the Unix epoch, or `null` without certificates. */
   readonly tls: { readonly mode: string; readonly expiresAt: number | null };
@@ -162,6 +163,7 @@ function serverFields(info: InfoSnapshot): Fields {
     ['executable', info.process.executable],
     ['config_file', ''],
     ['io_threads_active', info.stats.loopClients.length > 1 ? 1 : 0],
+    ...(info.zone ? [['availability_zone', info.zone.replaceAll(/[\r\n]/g, ' ')] as const] : []),
     ['tls_mode', mode],
     ...(expiresAt === null
       ? []

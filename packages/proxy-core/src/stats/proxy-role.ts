@@ -23,7 +23,7 @@ export type ProxyRole =
     }
   | {
       readonly kind: 'replica';
-      /** One of the proxies that host the masters of the local replicas. */
+      /** The master in CLUSTER NODES, or this proxy's cluster port while there is none. */
       readonly followed: NodeAddress;
       readonly isLinkUp: boolean;
       readonly isSyncing: boolean;
@@ -42,10 +42,9 @@ interface LocalServer {
 }
 
 /**
- * Derives the role of a proxy from its metadata. A proxy with a local master is a master, and the proxies that host
- * its replicas are its replicas. A proxy with only replicas is a replica, and so is the replica port of any proxy.
- * Standalone clients always see a master, because they can write through any proxy.
- * @param listedMaster The proxy to report as the master, if there are several.
+ * Returns the role of a port, which never changes, because clients remember it. The replica port is a replica. The others
+ * are masters, even without local masters.
+ * @param followed The proxy that the replica port reports as its master.
  */
 export function getProxyRole(
   servers: readonly LocalServer[],
@@ -53,23 +52,23 @@ export function getProxyRole(
     isStandalone,
     isReplicaPort,
   }: { readonly isStandalone: boolean; readonly isReplicaPort: boolean },
-  listedMaster: NodeAddress | null = null,
+  followed: NodeAddress | null = null,
 ): ProxyRole {
   const filterByRole = (role: string) => servers.filter(({ desired }) => desired.role === role);
-  const masters = isStandalone || isReplicaPort ? [] : filterByRole('master');
-  const replicas = isStandalone || masters.length > 0 ? [] : filterByRole('replica');
-  const replica =
-    replicas.find(({ desired }) => desired.peers[0]?.proxyAddress === listedMaster) ?? replicas[0];
-  const followed = replica?.desired.peers[0]?.proxyAddress;
-  if (replica !== undefined && followed !== undefined) {
-    const { observed } = replica;
-    const link = observed.kind === 'replica' ? observed.link : 'none';
+  const masters = isStandalone ? [] : filterByRole('master');
+  if (isReplicaPort && !isStandalone && followed !== null) {
+    const replicas = filterByRole('replica');
+    const { observed } =
+      replicas.find(({ desired }) => desired.peers[0]?.proxyAddress === followed) ??
+      replicas[0] ??
+      {};
+    const link = observed?.kind === 'replica' ? observed.link : 'none';
     return {
       kind: 'replica',
       followed,
       isLinkUp: link === 'connected',
       isSyncing: link === 'sync',
-      offset: getOffset(observed),
+      offset: observed ? getOffset(observed) : -1,
     };
   }
   const proxies = masters.flatMap(({ desired }) =>

@@ -45,6 +45,8 @@ export interface Shape {
 
 /** A cluster of any shape. It supplies the metadata in place of a broker, and stops when the test ends. */
 export class ShapeFixture {
+  /** The zone of each proxy, for the next `push`. */
+  zones: readonly string[] = [];
   readonly proxies: readonly ProxyServer[];
   readonly shards: readonly Shard[];
   readonly spares: readonly Server[];
@@ -146,6 +148,8 @@ export class ShapeFixture {
     ]);
     return {
       epoch: this.#epoch,
+      replicaAddress: proxy.replicaAddress,
+      members: this.zones.map((zone, i) => ({ address: this.proxies[i]!.address, zone })),
       clusterName: 'test',
       nodes: [...nodes, ...this.spares.map((server) => ({ server }))]
         .filter(({ server }) => server.proxy === proxy)
@@ -178,9 +182,7 @@ export class ShapeFixture {
     return this.shards.flatMap(({ master, replicas, slots }) =>
       replicas.map(({ proxy, redis }) => ({
         master: master.proxy.address,
-        address: this.shards.some((shard) => shard.master.proxy === proxy)
-          ? proxy.replicaAddress!
-          : proxy.address,
+        address: proxy.replicaAddress!,
         shard: { server: redis.address, slots },
       })),
     );

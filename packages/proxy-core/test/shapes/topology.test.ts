@@ -83,10 +83,13 @@ test.each([
 
 test('lists a replica for its own slots, and under the master with most of them', async () => {
   const shape = { servers: [3, 1, 3], shards: [[1, 2], [0, 2], [0, 2], [0]] };
-  const fixture = await ShapeFixture.start(shape, OPTIONS);
-  const ports = fixture.proxies.map(({ address }) => getPort(address));
-  for (const proxy of fixture.proxies) {
-    const client = await connect(proxy.address);
+  const fixture = await ShapeFixture.start(shape, { ...OPTIONS, threads: 2 });
+  const addresses = fixture.proxies.map((proxy, i) =>
+    i === 2 ? proxy.replicaAddress : proxy.address,
+  );
+  const ports = addresses.map(getPort);
+  for (const address of addresses) {
+    const client = await connect(address);
     const slots = (await query(client, 'CLUSTER SLOTS')).replaceAll(
       /\[127\S+ (\d+) \w+ \[\]\]/g,
       '$1',
@@ -94,15 +97,50 @@ test('lists a replica for its own slots, and under the master with most of them'
     expect(slots).toBe(
       `[[0 4095 ${ports[1]} ${ports[2]}] [4096 12287 ${ports[0]} ${ports[2]}] [12288 16383 ${ports[0]}]]`,
     );
-    expect(await query(client, 'CLUSTER INFO')).toContain('cluster_known_nodes:3');
   }
-  const [master, replica] = await Promise.all(
-    [0, 2].map((i) => connect(fixture.proxies[i]!.address)),
-  );
+  const [master, replica] = await Promise.all([0, 2].map((i) => connect(addresses[i]!)));
   const id = await query(master!, 'CLUSTER MYID');
   expect(await query(replica!, 'CLUSTER NODES')).toContain(`myself,slave ${id} `);
   expect(await query(replica!, 'CLUSTER NODES')).toContain(' connected 4096-16383\n');
   expect(await query(replica!, 'ROLE')).toContain(`slave 127.0.0.1 ${ports[0]} `);
+  expect(await query(master!, 'CLUSTER INFO')).toContain('cluster_known_nodes:3');
+
+  // Every event loop serves the slots of that master that have no replica here, such as that of "a".
+  await writeKeys(fixture);
+  await query(master!, 'SET a forwarded');
+  for (let i = 0; i < 4; i++) {
+    const reader = await connect(addresses[2]!);
+    await query(reader, 'READONLY');
+    expect(await query(reader, 'GET a')).toBe('forwarded');
+  }
+
+  // The main address stays a master, which has no keys.
+  const empty = await connect(fixture.proxies[2]!.address);
+  expect(await query(empty, 'CLUSTER NODES')).toMatch(/myself,master - .* connected\n/);
+  expect(await query(empty, 'HELLO')).toContain('role master');
+  expect(await query(empty, 'INFO replication')).toContain('role:master');
+  const replies = ['DBSIZE', 'KEYS *', 'SCAN 0', 'FLUSHALL'].map((line) => query(empty, line));
+  expect(await Promise.all(replies)).toEqual(['0', '[]', '[0 []]', 'OK']);
+});
+
+test('reports its zone, and serves the reader port from a replica in it', async () => {
+  const shape = { servers: [1, 1, 1], shards: [[0, 1, 2]] };
+  const fixture = await ShapeFixture.start(shape, { ...OPTIONS, readerAddress: '127.0.0.1:0' });
+  fixture.zones = ['east', 'west', 'east'];
+  fixture.push();
+  await writeKeys(fixture);
+  const client = await connect(fixture.proxies[1]!.replicaAddress);
+  expect(await query(client, 'INFO server')).toContain('\r\navailability_zone:west\r\n');
+  expect(await query(client, 'HELLO')).toContain('availability_zone west]');
+  const [far, near] = await Promise.all(
+    fixture.shards[0]!.replicas.map(({ redis }) => connect(redis.address)),
+  );
+  const read = async (): Promise<string> => {
+    await query(await connect(fixture.proxies[0]!.readerAddress), 'STRLEN a');
+    return query(near!, 'INFO commandstats');
+  };
+  await expect.poll(read, POLL).toContain('cmdstat_strlen:calls=4');
+  expect(await query(far!, 'INFO commandstats')).not.toContain('cmdstat_strlen');
 });
 
 test('without replica addresses, lists a proxy with only replicas for their slots, and ignores its spare', async () => {
@@ -119,7 +157,7 @@ test('without replica addresses, lists a proxy with only replicas for their slot
     expect(reply).toMatchObject({ items: bounds });
     expect(await query(client, 'UMCTL READY')).toBe('1');
   }
-  expect(await query(clients[1]!, 'ROLE')).toMatch(/^\[slave /);
+  expect(await query(clients[1]!, 'ROLE')).toMatch(/^\[master /);
 });
 
 test('commands for all servers cover every master once, and no spare', async () => {

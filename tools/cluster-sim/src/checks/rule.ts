@@ -19,6 +19,8 @@ export type Rule =
   | 'convergence'
   /** A server that serves one cluster has no key of another. */
   | 'isolation'
+  /** Replicas are announced only at replica addresses, and never on a proxy that is announced as failed. */
+  | 'addresses'
   /** Epochs and record versions only increase, and epochs increase whenever a document changes. */
   | 'epochs';
 

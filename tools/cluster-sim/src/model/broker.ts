@@ -46,6 +46,7 @@ import type { BrokerCursor } from '@undermoon/failover/core/broker-cursor';
 import type { CoordinatorInput } from '@undermoon/failover/core/event';
 import { type Machine, Process } from '../engine/index.ts';
 import type { Shape, ShardShape } from '../scenario.ts';
+import { findAddressProblem, getReplicaAddress } from '../checks/addresses.ts';
 import type { World } from '../world.ts';
 import { CLUSTER } from './dataset.ts';
 import type { ProxyModel } from './proxy.ts';
@@ -159,6 +160,10 @@ export class BrokerModel {
     );
     if (hasOlderRecord) violations.push('the version of a shard decreased');
     for (const violation of violations) this.#world.fail('epochs', `${command.kind}: ${violation}`);
+    for (const cluster of this.clusters.values()) {
+      const problem = findAddressProblem(cluster);
+      if (problem !== null) this.#world.fail('addresses', problem);
+    }
     this.#world.checkReplicas();
     this.#publish(before, state);
     return outcome;
@@ -195,7 +200,7 @@ export class BrokerModel {
       zone,
       index: null,
       weight: null,
-      replicaAddress: null,
+      replicaAddress: getReplicaAddress(address),
     });
   }
 

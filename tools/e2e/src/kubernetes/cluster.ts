@@ -212,7 +212,7 @@ export class TestedCluster {
     const reply = await within('CLUSTER NODES', client.command('CLUSTER', 'NODES'), QUERY_MS);
     if (reply.type !== 'bulk') throw new Error(`${pod} did not reply to CLUSTER NODES`);
     const lines = reply.value.toString().split('\n');
-    return lines.filter((line) => line.includes('myself') && line.includes('master')).length;
+    return lines.filter((line) => /myself,master .* connected \d/.test(line)).length;
   }
 
   /** Creates or updates a Secret in the cluster's namespace. */

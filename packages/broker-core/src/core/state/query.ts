@@ -20,7 +20,7 @@ import {
   toTaggedSlots,
 } from './migrations.ts';
 import { findProxyCluster, isMigrating, type StoreState } from './model.ts';
-import { listedReplicas, listReplicaAddresses } from './replica-list.ts';
+import { listAnnouncements } from './replica-list.ts';
 import { countServers, findDisplacedServer, listShards } from './shard.ts';
 import { getShapeStatus } from './shape.ts';
 
@@ -52,14 +52,12 @@ export function clusterView(
         byProxy.get(proxy)?.find(({ address }) => address === node) ?? toSpareNode(node, proxy),
     ),
   );
-  const replicas = listedReplicas(state, cluster);
   return {
     name,
     epoch,
     ...(cluster.layout === 'shards' && { layout: cluster.layout }),
     nodes,
-    replicas,
-    replicaAddresses: listReplicaAddresses(state, cluster),
+    ...listAnnouncements(state, cluster),
     config: cluster.isPaused ? { ...config, isMigrationPaused: true } : config,
     ...(cluster.users === undefined ? {} : { users: cluster.users }),
   };
@@ -106,6 +104,7 @@ export function memberView(cluster: ClusterMeta, address: NodeAddress): ProxyMet
     peers: [...peers].map(([proxyAddress, slots]): PeerMeta => ({ proxyAddress, slots })),
     // A proxy without a replica address may be an older version that rejects unknown fields.
     replicas: replicaAddress === null ? null : cluster.replicas,
+    ...(cluster.members && { members: cluster.members }),
     clusterConfig: cluster.config,
     ...(cluster.users === undefined ? {} : { users: cluster.users }),
   };

@@ -45,9 +45,9 @@ describe('listed replicas', () => {
   });
 
   test.each([
-    ['FirstChunkMaster', ['1:6001 < 2:6001']],
-    ['SecondChunkMaster', ['2:6001 < 1:6001']],
-  ] as const)('use the main address of a half without masters: %s', (position, list) => {
+    ['FirstChunkMaster', ['1:6001 < 2:6002']],
+    ['SecondChunkMaster', ['2:6001 < 1:6002']],
+  ] as const)('use the replica address of a half without masters: %s', (position, list) => {
     expect(listReplicas(withRoles(listedStore(2, 4).state, 0, position), 1)).toEqual(list);
   });
 
@@ -68,7 +68,7 @@ describe('listed replicas', () => {
     expect(listReplicas(store.state, 2)).toEqual([]);
     const failed = store.epochs;
     expect(store.code(registration(1))).toBe('ALREADY_EXISTED');
-    expect(listReplicas(store.state, 2)).toEqual(['2:6001 < 1:6001']);
+    expect(listReplicas(store.state, 2)).toEqual(['2:6001 < 1:6002']);
     expect(store.epochs[1]).toBeGreaterThan(failed[1] ?? 0);
     // It hosts no master now, so only the list changes.
     store.report(1);
@@ -77,17 +77,31 @@ describe('listed replicas', () => {
     expect(listReplicas(store.state, 2)).toEqual([]);
     expect(store.epochs[1]).toBeGreaterThan(before[1] ?? 0);
     store.must(registration(3));
-    expect(listReplicas(store.state, 2)).toEqual(['2:6001 < 3:6001']);
+    expect(listReplicas(store.state, 2)).toEqual(['2:6001 < 3:6002']);
   });
 
-  test("use the replacement's own address after a failover", () => {
+  test("use the replacement's replica address after a failover", () => {
     const store = listedStore(3, 4);
     store.report(1);
     store.must(forceFailover(proxyAt(1)));
-    expect(listReplicas(store.state, 2)).toEqual(['2:6001 < 3:6001']);
+    expect(listReplicas(store.state, 2)).toEqual(['2:6001 < 3:6002']);
     store.must(forceBalance(DEMO));
     expect(listReplicas(store.state, 2)).toEqual(['3:6001 < 2:6002', '2:6001 < 3:6002']);
   });
+});
+
+test('announces the zone of a member with a new epoch, and flags a failed one', () => {
+  const store = listedStore(2, 4);
+  const before = proxyView(store.state, proxyAt(2), 0);
+  store.run(addProxyCommand(2, 'host-2', null, { replicaAddress: '10.0.0.2:6002', zone: 'b' }));
+  expect(store.epochs[1]).toBeGreaterThan(before!.epoch);
+  store.report(1);
+  store.code(forceFailover(proxyAt(1)));
+  expect(before?.members).toBeUndefined();
+  expect(proxyView(store.state, proxyAt(2), 0)?.members).toEqual([
+    { address: proxyAt(1), state: 'failed' },
+    { address: proxyAt(2), zone: 'b' },
+  ]);
 });
 
 describe('registering a replica address', () => {

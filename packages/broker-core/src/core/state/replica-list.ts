@@ -1,6 +1,8 @@
 import type { StoredCluster } from '@undermoon/broker-api';
 import {
+  type ClusterMeta,
   getReplicaState,
+  type ListedMember,
   type ListedReplica,
   type NodeAddress,
   type ReplicaAddress,
@@ -12,9 +14,22 @@ import { bumpCluster } from './epoch.ts';
 import type { StoreState } from './model.ts';
 import { listShards, type Shard } from './shard.ts';
 
+/** Returns the parts of a cluster's metadata that only describe it to clients. */
+export function listAnnouncements(
+  state: StoreState,
+  cluster: StoredCluster,
+): Pick<ClusterMeta, 'replicas' | 'replicaAddresses' | 'members'> {
+  const members = listMembers(state, cluster);
+  return {
+    replicas: listedReplicas(state, cluster),
+    replicaAddresses: listReplicaAddresses(state, cluster),
+    ...(members.length > 0 && { members }),
+  };
+}
+
 /**
- * Lists the addresses announced to clients as replicas, leaving out failed proxies. Clients keep one role per address,
- * so a proxy that also hosts masters is listed under its replica address.
+ * Lists the addresses announced to clients as replicas, leaving out failed proxies. Clients remember the role of an
+ * address, so these are always replica addresses, even for a proxy without masters.
  */
 export function listedReplicas(
   state: StoreState,
@@ -30,14 +45,13 @@ export function listedReplicas(
         stable,
       );
       return replicas.flatMap(({ proxy, address: server }): ListedReplica[] => {
-        const address = byMaster.has(proxy) ? state.proxies.get(proxy)?.replicaAddress : proxy;
+        const address = state.proxies.get(proxy)?.replicaAddress;
         if (!address || state.failedProxies.has(proxy)) return [];
-        if (cluster.layout === 'chunks') {
-          // A proxy that is down is marked as failed only after the replacement delay.
-          const isAway =
-            state.failures.has(proxy) && getReplicaState(shard.sync, server) !== 'in-sync';
-          return isAway && shard.sync.isTracked ? [] : [{ master, address }];
-        }
+        // A proxy that is down is marked as failed only after the replacement delay.
+        const isAway =
+          state.failures.has(proxy) && getReplicaState(shard.sync, server) !== 'in-sync';
+        if (isAway && shard.sync.isTracked) return [];
+        if (cluster.layout === 'chunks') return [{ master, address }];
         return isListed(shard, server) ? [{ master, address, shard: { server, slots } }] : [];
       });
     });
@@ -56,8 +70,39 @@ function isListed({ sync, replicas, formerReplica }: Shard, replica: NodeAddress
   return isReplacement || getReplicaState(sync, replica) !== 'out-of-sync';
 }
 
+/**
+ * A proxy without masters stays in CLUSTER NODES, because Lettuce follows a redirect only to a node that it knows.
+ * Without a replica address it gets no state, so that the metadata remains that of undermoon 0.6.2.
+ */
+function listMembers(
+  { proxies, failedProxies, failures }: StoreState,
+  cluster: StoredCluster,
+): readonly ListedMember[] {
+  const shards = listShards(cluster);
+  const withMasters = new Set(shards.map(({ masterProxy }) => masterProxy));
+  const withSyncedReplicas = new Set(
+    shards.flatMap(({ sync, replicas }) =>
+      replicas.flatMap(({ proxy, address }) =>
+        !sync.isTracked || getReplicaState(sync, address) === 'in-sync' ? proxy : [],
+      ),
+    ),
+  );
+  const findState = (address: NodeAddress): ListedMember['state'] => {
+    if (withMasters.has(address)) return undefined;
+    if (failedProxies.has(address)) return 'failed';
+    // A report alone may come from a coordinator that is cut off.
+    if (withSyncedReplicas.has(address)) return 'standby';
+    return failures.has(address) ? 'failed' : undefined;
+  };
+  return cluster.proxies.flatMap((address) => {
+    const { zone, replicaAddress } = proxies.get(address) ?? {};
+    const state = replicaAddress ? findState(address) : undefined;
+    return zone || state ? { address, ...(zone && { zone }), ...(state && { state }) } : [];
+  });
+}
+
 /** Lists the replica addresses of a cluster's proxies, in their order. */
-export function listReplicaAddresses(
+function listReplicaAddresses(
   state: StoreState,
   { proxies }: StoredCluster,
 ): readonly ReplicaAddress[] {
@@ -68,8 +113,8 @@ export function listReplicaAddresses(
 }
 
 /**
- * Bumps the epoch of clusters whose replica list changed although the cluster record did not. That happens when a
- * member changes its replica address, is reported, is failed over or returns.
+ * Bumps the epoch of clusters whose announcements changed although the cluster record did not. That happens when a
+ * member changes its replica address or zone, is reported, is failed over or returns.
  */
 export function bumpChangedReplicaLists(before: StoreState, after: StoreState): StoreState {
   const parts = ['proxies', 'failedProxies', 'failures'] as const;
@@ -88,13 +133,8 @@ export function bumpChangedReplicaLists(before: StoreState, after: StoreState): 
 }
 
 function hasSameLists(before: StoreState, after: StoreState, cluster: StoredCluster): boolean {
-  const addresses = listReplicaAddresses(after, cluster);
-  const hadAddresses = listReplicaAddresses(before, cluster);
-  // Without replica addresses, no proxy receives the list.
-  if (addresses.length === 0 && hadAddresses.length === 0) return true;
   return (
-    JSON.stringify(addresses) === JSON.stringify(hadAddresses) &&
-    JSON.stringify(listedReplicas(before, cluster)) ===
-      JSON.stringify(listedReplicas(after, cluster))
+    JSON.stringify(listAnnouncements(before, cluster)) ===
+    JSON.stringify(listAnnouncements(after, cluster))
   );
 }

@@ -22,7 +22,7 @@ import { reportDenial, reportFailedLogin } from './report-denial.ts';
 import type { LocalClient } from '../../request/context.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
 import { completeLogin, takeLoginTurn } from '../../request/login-delay.ts';
-import { isInCluster, isReplicaNode } from '../../request/routes.ts';
+import { isInCluster } from '../../request/routes.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 
 export const NO_PASSWORD: string =
@@ -197,17 +197,21 @@ function completeHello(client: LocalClient, request: HelloRequest): Buffer {
   session.protocol = request.protocol;
   session.onSubscriptionsChanged();
   if (request.name !== null) session.name = request.name;
+  const { zone } = client.context.table;
+  const isReplica =
+    session.isReader || (session.port === 'replica' && !client.context.isStandalone);
   return encodeClientReply(client, (writer) => {
-    writer.map(7);
+    writer.map(zone === null ? 7 : 8);
     writer.bulk('server').bulk('redis').bulk('version').bulk(REDIS_VERSION);
     writer.bulk('proto').integer(session.protocol).bulk('id').integer(session.id);
     writer
       .bulk('mode')
       .bulk(isInCluster(client) ? 'cluster' : 'standalone')
       .bulk('role')
-      .bulk(session.isReader || isReplicaNode(client.context) ? 'replica' : 'master')
+      .bulk(isReplica ? 'replica' : 'master')
       .bulk('modules')
       .array(0);
+    if (zone !== null) writer.bulk('availability_zone').bulk(zone);
   });
 }
 

@@ -96,11 +96,11 @@ export function writeEvents(
 
 /**
  * Returns the events that take a subscriber to the current address of a name. Clients drop their connections on
- * `+switch-master`, so those of the cluster's name get none while their proxy remains usable.
+ * `+switch-master`, so it waits while their proxy is only a suspect.
  */
 function advanceWatch(
   { addresses, isDown }: MasterWatch,
-  view: Pick<SentinelView, 'cluster' | 'candidates' | 'suspects'>,
+  view: Pick<SentinelView, 'cluster' | 'suspects'>,
   name: string,
   current: NodeAddress | null,
 ): { readonly watch: MasterWatch; readonly events: readonly SentinelEvent[] } {
@@ -110,7 +110,7 @@ function advanceWatch(
     const events: SentinelEvent[] = isNews ? [['+sdown', `master ${name} ${format(last)}`]] : [];
     return { watch: { addresses, isDown: last !== undefined }, events };
   }
-  const usable = name === view.cluster ? [...view.candidates, ...view.suspects] : [];
+  const usable = name === view.cluster ? view.suspects : [];
   const others = addresses.filter((address) => address !== current);
   const lost = others.find((address) => !usable.includes(address));
   if (lost === undefined) {

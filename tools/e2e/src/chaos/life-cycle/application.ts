@@ -1,6 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { type ClientPort, HOST_PORTS } from '@undermoon/cluster-meta';
-import { getErrorMessage } from '@undermoon/runtime';
+import { getErrorMessage, getOrCreate } from '@undermoon/runtime';
 import { slotTags, within } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';
@@ -56,6 +56,8 @@ export class Application {
   /** The acknowledged values of each list. */
   readonly written: Map<string, string[]> = new Map();
   readonly sentinelEvents: SentinelChange[] = [];
+  /** By Sentinel host, the master that a subscriber believes in. It is forgotten when the subscriber loses its connection. */
+  readonly #announced = new Map<string, string>();
   readonly #subscribers: readonly Redis[];
   readonly #loops: readonly Promise<void>[];
   readonly #stopping = new AbortController();
@@ -74,11 +76,20 @@ export class Application {
     );
     this.#loops = this.clients.map((client) => this.#run(client));
     this.#subscribers = hosts.map((host) =>
-      new Redis({ host, port: HOST_PORTS.sentinel, enableReadyCheck: false, tls: login?.tls })
+      new Redis({
+        host,
+        port: HOST_PORTS.sentinel,
+        enableReadyCheck: false,
+        keepAlive: 1000,
+        tls: login?.tls,
+      })
         .on('error', ignoreError)
+        .on('close', () => this.#announced.delete(host))
         .on('message', (_, message) => {
           const [name, from = '', , to = ''] = message.split(' ');
-          if (name === cluster) this.sentinelEvents.push({ cluster, from, to });
+          if (name !== cluster) return;
+          this.sentinelEvents.push({ cluster, from, to });
+          this.#announced.set(host, to);
         }),
     );
   }
@@ -86,6 +97,14 @@ export class Application {
   /** Starts to record `sentinelEvents`. */
   async subscribe(): Promise<void> {
     await Promise.all(this.#subscribers.map((each) => each.subscribe('+switch-master')));
+  }
+
+  /** Checks whether the subscriber of a Sentinel knows its answer, from an event or from the first lookup since it connected. */
+  isAnnounced(host: string, answer: string): boolean {
+    const subscriber = this.#subscribers[this.firstHosts.indexOf(host)];
+    return (
+      subscriber?.status !== 'ready' || getOrCreate(this.#announced, host, () => answer) === answer
+    );
   }
 
   async stop(): Promise<void> {

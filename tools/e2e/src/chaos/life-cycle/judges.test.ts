@@ -122,6 +122,10 @@ describe('calm', () => {
   ])('accepts %s', (_, change) => expect(judgeCalm({ ...failure, ...change })).toEqual([]));
 
   it.each<[string, Partial<Step>]>([
+    [
+      'a Sentinel answer that returns',
+      { sentinelChanges: [{ cluster: 'shop', from: 'b', to: 'a' }] },
+    ],
     ['a second failover', logged('b:1', 2, 0)],
     ['a failover for the loss of a replica', { target: 'b', ...logged('b:1', 1, 0) }],
     ['a failover in the other cluster', logged('d:1', 1, 0)],
@@ -157,6 +161,8 @@ describe('truth', () => {
     isReady: true,
     serves: 'shop',
     table: [range],
+    otherTables: {},
+    connected: [],
     sentinelAnswer: 'a',
   };
   const healthy: Observation = {
@@ -184,6 +190,16 @@ describe('truth', () => {
     [
       'replies MOVED',
       withHost({ table: [{ ...range, nodes: [master, { ...replica, reply: 'MOVED' }] }] }),
+    ],
+    ['NODES has 0 slots', withHost({ otherTables: { NODES: [] } })],
+    ['wrong role', withHost({ connected: [{ address: 'a:6001', isMaster: false }] })],
+    [
+      'down, as connected',
+      {
+        ...withHost({ connected: [{ address: 'spare:6001', isMaster: true }] }),
+        absent: 'spare',
+        problems: [{ ...problem, subject: 'spare:6001' }],
+      },
     ],
     ['a client fails', { failingClients: ['a client fails'] }],
     ['reports an outage', { problems: [{ ...problem, isOutage: true }] }],

@@ -1,4 +1,5 @@
 // The four checks of the life-cycle test. Each takes observations and returns the violations. A host is named by its IP address.
+import { HOST_PORTS } from '@undermoon/cluster-meta';
 import type { Counts } from '../shapes.ts';
 import { FLAPS, type LifeEvent } from './plan.ts';
 
@@ -140,12 +141,9 @@ export function judgeCalm(step: Step): string[] {
         );
     }
   }
-  // The answer is one of the hosts with masters, so it changes only when its old or new host loses or gains one.
-  const involved = [...step.before.shards, ...step.after.shards]
-    .filter((shard) => isAffected(step, shard))
-    .flatMap(({ cluster, servers }) => servers.map((server) => `${cluster} ${getHost(server)}`));
   for (const { cluster, from, to } of step.sentinelChanges) {
-    if (![from, to].some((host) => involved.includes(`${cluster} ${host}`)))
+    // Clients leave a host that fails or is drained, and do not follow it back. Only scaling spreads them again.
+    if (cluster !== step.event.cluster || from !== (step.target ?? from))
       problems.push(`the Sentinel answer for ${cluster} changed from ${from} to ${to}`);
   }
   return problems;
@@ -190,6 +188,12 @@ function getExpectedActivity(step: Step, server: string): Record<'min' | 'max', 
   };
 }
 
+/** A range of a node table: its master and then its replicas, with their replies to reads of the cluster's name. */
+export interface ServedRange {
+  readonly slots: number;
+  readonly nodes: readonly { readonly address: string; readonly reply: string }[];
+}
+
 /** What a running host says about itself, and what clients get from it. */
 export interface HostReport {
   readonly host: string;
@@ -197,11 +201,12 @@ export interface HostReport {
   readonly isReady: boolean;
   /** The cluster whose data its standalone port returns for every shard, or `null`. */
   readonly serves: string | null;
-  /** Its CLUSTER SLOTS: for each range, the master and the replicas, with their replies to a read of the cluster's name. */
-  readonly table: readonly {
-    readonly slots: number;
-    readonly nodes: readonly { readonly address: string; readonly reply: string }[];
-  }[];
+  /** Its CLUSTER SLOTS. */
+  readonly table: readonly ServedRange[];
+  /** Its CLUSTER NODES and CLUSTER SHARDS, by name. They can list a replica under only one master. */
+  readonly otherTables: Readonly<Record<string, readonly ServedRange[]>>;
+  /** The addresses that its CLUSTER NODES does not flag as failed, with or without slots. */
+  readonly connected: readonly { readonly address: string; readonly isMaster: boolean }[];
   /** The host that its Sentinel port names, or `null`. */
   readonly sentinelAnswer: string | null;
 }
@@ -253,7 +258,7 @@ export function judgeTruth(observation: Observation): string[] {
   return violations;
 }
 
-function judgeHost({ layout, hosts }: Observation, report: HostReport): string[] {
+function judgeHost({ layout, hosts, absent }: Observation, report: HostReport): string[] {
   const { host, isReady, serves, table, sentinelAnswer } = report;
   const cluster = layout.shards.find(({ servers }) =>
     servers.some((each) => getHost(each) === host),
@@ -265,17 +270,24 @@ function judgeHost({ layout, hosts }: Observation, report: HostReport): string[]
   if (!isReady) problems.push('its ready port is closed');
   if (hosts.find((each) => each.host === sentinelAnswer)?.serves !== cluster)
     problems.push(`its Sentinel port names ${sentinelAnswer}, which does not serve ${cluster}`);
-  const slots = table.reduce((sum, range) => sum + range.slots, 0);
-  if (slots !== SLOT_COUNT) problems.push(`its node table has ${slots} slots`);
   const replicasMin = Math.min(
     ...layout.shards.flatMap((shard) => (shard.cluster === cluster ? shard.inSync.length : [])),
   );
   for (const { nodes } of table) {
     if (nodes.length <= replicasMin)
       problems.push(`its node table omits a replica of ${nodes[0]?.address}`);
-    for (const { address, reply } of nodes)
-      if (reply !== cluster)
-        problems.push(`its node table lists ${address}, which replies ${reply}`);
+  }
+  for (const [name, ranges] of Object.entries({ 'node table': table, ...report.otherTables })) {
+    const slots = ranges.reduce((sum, range) => sum + range.slots, 0);
+    if (slots !== SLOT_COUNT) problems.push(`its ${name} has ${slots} slots`);
+    for (const { address, reply } of ranges.flatMap(({ nodes }) => nodes))
+      if (reply !== cluster) problems.push(`its ${name} lists ${address}, which replies ${reply}`);
+  }
+  for (const { address, isMaster } of report.connected) {
+    if (getHost(address) === absent)
+      problems.push(`it lists ${address}, which is down, as connected`);
+    if (!address.endsWith(`:${isMaster ? HOST_PORTS.proxy : HOST_PORTS.replica}`))
+      problems.push(`it lists ${address} in the wrong role`);
   }
   return problems;
 }

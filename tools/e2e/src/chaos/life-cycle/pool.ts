@@ -16,7 +16,9 @@ import {
   type HostReport,
   type Layout,
   type Observation,
+  type ServedRange,
 } from './judges.ts';
+import { type ListedRange, parseNodes, parseShards, parseSlots } from './node-tables.ts';
 import type { LifeCyclePlan } from './plan.ts';
 
 const TIMEOUT_MS = 10_000;
@@ -205,10 +207,12 @@ export class Pool {
   ): Promise<HostReport> {
     const { dial, options } = this.lab;
     const data = this.getDataHost(host);
-    const [ready, names, slots, sentinel] = await Promise.all([
+    const [ready, names, slots, nodes, shards, sentinel] = await Promise.all([
       dialPlain(data.getAddress('ready'), TIMEOUT_MS).catch(() => null),
       query(dial, data.standaloneAddress, ['MGET', ...MARKED_SLOTS.map(getNameKey)]),
       query(dial, data.proxyAddress, ['CLUSTER', 'SLOTS']),
+      query(dial, data.proxyAddress, ['CLUSTER', 'NODES']),
+      query(dial, data.proxyAddress, ['CLUSTER', 'SHARDS']),
       query(options.security?.dialTls ?? dial, data.getAddress('sentinel'), [
         'SENTINEL',
         'GET-MASTER-ADDR-BY-NAME',
@@ -217,37 +221,45 @@ export class Pool {
     ]);
     await ready?.close();
     const [name = null, ...otherNames] = new Set(getReplyItems(names).map(getReplyText));
-    const table = getReplyItems(slots).map(async (range) => {
-      const [start = 0, end = 0] = getReplyItems(range).map((item) => Number(formatReply(item)));
-      // A range can be too short to have a marked slot. Its nodes must then reply that the key does not exist.
-      const marked = MARKED_SLOTS.find((slot) => start <= slot && slot <= end);
-      const nodes = getReplyItems(range)
-        .slice(2)
-        .map(async (node, index) => {
-          const address = getReplyItems(node).slice(0, 2).map(formatReply).join(':');
-          const commands = [
-            [index === 0 ? 'READWRITE' : 'READONLY'],
-            ['GET', getNameKey(marked ?? start)],
-          ];
-          const reply = await getOrCreate(reads, `${address} ${commands.join()}`, () =>
-            query(dial, address, ...commands),
-          );
-          return {
-            address,
-            reply:
-              marked === undefined && reply.type !== 'error' ? `${cluster}` : formatReply(reply),
-          };
-        });
-      return { slots: end - start + 1, nodes: await Promise.all(nodes) };
-    });
+    const readAll = (ranges: readonly ListedRange[]) =>
+      Promise.all(ranges.map((range) => readRange(dial, range, `${cluster}`, reads)));
+    const { ranges, connected } = parseNodes(nodes);
     return {
       host,
       isReady: ready !== null,
       serves: otherNames.length === 0 ? name : null,
-      table: await Promise.all(table),
+      table: await readAll(parseSlots(slots)),
+      otherTables: {
+        'CLUSTER NODES': await readAll(ranges),
+        'CLUSTER SHARDS': await readAll(parseShards(shards)),
+      },
+      connected,
       sentinelAnswer: getReplyItems(sentinel).map(getReplyText)[0] ?? null,
     };
   }
+}
+
+/** Reads from every node of a range, near both ends, because it can span several shards. */
+async function readRange(
+  dial: Dial,
+  { start, end, addresses }: ListedRange,
+  cluster: string,
+  reads: Map<string, Promise<RespValue>>,
+): Promise<ServedRange> {
+  // A range can be too short to have a marked slot. Its nodes must then reply that the key does not exist.
+  const marked = MARKED_SLOTS.filter((slot) => start <= slot && slot <= end);
+  const nodes = addresses.map(async (address, index) => {
+    for (const slot of [marked[0] ?? start, marked.at(-1) ?? start]) {
+      const commands = [[index === 0 ? 'READWRITE' : 'READONLY'], ['GET', getNameKey(slot)]];
+      const reply = await getOrCreate(reads, `${address} ${commands.join()}`, () =>
+        query(dial, address, ...commands),
+      );
+      const isRight = marked.length === 0 ? reply.type !== 'error' : formatReply(reply) === cluster;
+      if (!isRight) return { address, reply: formatReply(reply) };
+    }
+    return { address, reply: cluster };
+  });
+  return { slots: end - start + 1, nodes: await Promise.all(nodes) };
 }
 
 /** Sends commands on a new connection, and returns the last reply. A failed connection becomes an error reply. */

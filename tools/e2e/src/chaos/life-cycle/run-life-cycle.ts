@@ -256,8 +256,18 @@ class LifeCycle {
         ...observation,
         failingClients: this.#listFailingClients(absent),
       });
+      if (violations.length === 0) violations.push(...this.#listUnannounced(observation.hosts));
       if (violations.length === 0) this.#recordAnswers(observation.hosts);
       return violations;
+    });
+  }
+
+  #listUnannounced(hosts: readonly HostReport[]): string[] {
+    return hosts.flatMap(({ host, serves, sentinelAnswer }) => {
+      const application = this.#applications.find(({ cluster }) => cluster === serves);
+      return sentinelAnswer !== null && application?.isAnnounced(host, sentinelAnswer) === false
+        ? `${host}: its Sentinel port names ${sentinelAnswer} without an event`
+        : [];
     });
   }
 
