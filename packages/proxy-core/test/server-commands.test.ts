@@ -120,9 +120,9 @@ test('shows the password hash like Redis', async () => {
   await fixture.stop();
 });
 
-test("reports a proxy with only replicas as a replica of their master's proxy", async () => {
-  const fixture = await startFixture(['0-16383']);
-  await using client = await fixture.connect();
+test("reports the replica port as a replica of its master's proxy", async () => {
+  const fixture = await startFixture(['0-16383'], { replicaAddress: '127.0.0.1:0' });
+  await using client = await RawClient.connect(fixture.proxy.replicaAddress!);
   const [redis] = fixture.redis;
   const args = ['replica', 'test', redis!.address, '1', '127.0.0.1:7002', '127.0.0.1:6001'];
   await client.command('UMCTL', 'SETREPL', '5', 'NOFLAG', ...args);

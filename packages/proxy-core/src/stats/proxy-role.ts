@@ -23,7 +23,7 @@ export type ProxyRole =
     }
   | {
       readonly kind: 'replica';
-      /** The master in CLUSTER NODES, or this proxy's cluster port while there is none. */
+      /** One of the proxies that host the masters of the local replicas, or this proxy if it has no replicas. */
       readonly followed: NodeAddress;
       readonly isLinkUp: boolean;
       readonly isSyncing: boolean;
@@ -44,7 +44,7 @@ interface LocalServer {
 /**
  * Returns the role of a port, which never changes, because clients remember it. The replica port is a replica. The others
  * are masters, even without local masters.
- * @param followed The proxy that the replica port reports as its master.
+ * @param followed The proxy that the replica port reports as its master, unless its replicas all follow others.
  */
 export function getProxyRole(
   servers: readonly LocalServer[],
@@ -58,14 +58,14 @@ export function getProxyRole(
   const masters = isStandalone ? [] : filterByRole('master');
   if (isReplicaPort && !isStandalone && followed !== null) {
     const replicas = filterByRole('replica');
-    const { observed } =
+    const { desired: own, observed } =
       replicas.find(({ desired }) => desired.peers[0]?.proxyAddress === followed) ??
       replicas[0] ??
       {};
     const link = observed?.kind === 'replica' ? observed.link : 'none';
     return {
       kind: 'replica',
-      followed,
+      followed: own?.peers[0]?.proxyAddress ?? followed,
       isLinkUp: link === 'connected',
       isSyncing: link === 'sync',
       offset: observed ? getOffset(observed) : -1,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { metaStoreToJson } from '@undermoon/broker-api';
-import { buildSetRepl, encodeSetRepl, parseSetRepl } from '@undermoon/cluster-meta';
+import { buildSetRepl, encodeSetRepl, parseNodeAddress, parseSetRepl } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
 import { SHAPES, storeWithShards } from '../../../test/shard-fixture.ts';
 import {
@@ -21,6 +21,12 @@ import { withShards } from './shard.ts';
 const dump = ({ state }: CheckedStore): string => JSON.stringify(metaStoreToJson(state));
 const listMasters = ({ cluster }: CheckedStore) =>
   cluster.shards.map(({ id, master, slots }) => [id, master, slots]);
+
+/** Lists the replicas as if every proxy had a replica address. */
+function listReplicas({ state }: CheckedStore, cluster: CheckedStore['cluster']) {
+  const proxies = new Map([...state.proxies].map(([at, proxy]) => [at, { ...proxy, replicaAddress: parseNodeAddress(`replica-${at}`) }]));
+  return clusterView({ ...state, proxies }, cluster, 0).replicas;
+}
 
 function reload(store: CheckedStore): CheckedStore {
   const parsed = parseDump(JSON.parse(dump(store)));
@@ -160,10 +166,10 @@ test('lists each replica with the slots of its shard, unless it is out of sync',
   const cluster = withShards(store.cluster, [
     { ...third!, ...createOutOfSync(store.cluster.epoch) },
   ]);
-  expect(clusterView(store.state, cluster, 0).replicas).toEqual(
+  expect(listReplicas(store, cluster)).toEqual(
     [first!, second!].map(({ servers, slots }) => ({
       master: proxyAt(1),
-      address: proxyAt(2),
+      address: `replica-${proxyAt(2)}`,
       shard: { server: servers[1]!.address, slots },
     })),
   );
@@ -176,5 +182,5 @@ test.for([
   const store = storeWithShards([1, 1, 1], [[...proxies]]);
   const record = { ...createOutOfSync(store.cluster.epoch), formerReplica: proxyAt(4) };
   const cluster = withShards(store.cluster, [{ ...store.cluster.shards[0]!, ...record }]);
-  expect(clusterView(store.state, cluster, 0).replicas).toHaveLength(count);
+  expect(listReplicas(store, cluster)).toHaveLength(count);
 });
