@@ -180,7 +180,9 @@ describe.each(['2', '3'])('RESP%s', (protocol) => {
           .map((line) => line.replace(/^(cluster_stats_messages_\w+):\d+$/, '$1'));
       expect(ours.type).toBe(theirs.type);
       const known = `known_nodes:${node === 'replica' ? 3 : 2}`;
-expect(fields(ours)).toEqual(fields(theirs).map((line) => line.replace('known_nodes:2', known)));
+      expect(fields(ours)).toEqual(
+        fields(theirs).map((line) => line.replace('known_nodes:2', known)),
+      );
     });
 
     test('replies to CLUSTER LINKS with an array', async () => {

@@ -1,6 +1,6 @@
 // Server-level commands that the proxy handles itself, compared with a Redis server.
 import { createHash } from 'node:crypto';
-import { getEngineKind, type RawClient } from '@undermoon/testkit';
+import { getEngineKind, RawClient } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startFixture } from './fixture.ts';
 import { startReferencePair, recordTranscript, type ReferencePair } from './reference.ts';

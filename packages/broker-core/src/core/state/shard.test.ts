@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict';
 import { metaStoreToJson } from '@undermoon/broker-api';
-import { buildSetRepl, encodeSetRepl, parseNodeAddress, parseSetRepl } from '@undermoon/cluster-meta';
+import {
+  buildSetRepl,
+  encodeSetRepl,
+  parseNodeAddress,
+  parseSetRepl,
+} from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
 import { SHAPES, storeWithShards } from '../../../test/shard-fixture.ts';
 import {
@@ -24,7 +29,12 @@ const listMasters = ({ cluster }: CheckedStore) =>
 
 /** Lists the replicas as if every proxy had a replica address. */
 function listReplicas({ state }: CheckedStore, cluster: CheckedStore['cluster']) {
-  const proxies = new Map([...state.proxies].map(([at, proxy]) => [at, { ...proxy, replicaAddress: parseNodeAddress(`replica-${at}`) }]));
+  const proxies = new Map(
+    [...state.proxies].map(([at, proxy]) => [
+      at,
+      { ...proxy, replicaAddress: parseNodeAddress(`replica-${at}`) },
+    ]),
+  );
   return clusterView({ ...state, proxies }, cluster, 0).replicas;
 }
 
