@@ -129,9 +129,7 @@ test('names the standalone, Sentinel and reader ports', async () => {
     return new Set(items.map(replyToStrings).map((fields) => `${fields[3]}:${fields[5]}`));
   };
   expect(await list('SENTINELS')).toEqual(new Set([second, third].map(sentinelOf)));
-  expect(await list('REPLICAS')).toEqual(
-    new Set([...proxies.map((each) => each.readerAddress), ...[second, third].map(addressOf)]),
-  );
+  expect(await list('REPLICAS')).toEqual(new Set(proxies.map((each) => each.readerAddress)));
   expect(await text('CKQUORUM', 'test')).toMatch(/^OK 3 usable Sentinels/);
   expect(await text('MYID')).toMatch(/^[\da-f]{40}$/);
   expect(await text('HELP')).toContain('array');
@@ -167,7 +165,6 @@ test('replies like Redis Sentinel, field by field, in both protocols', async ({ 
   const { nodes, proxies } = await startCluster({
     password: 'data',
     announceReaderAddress: '127.0.0.1:1',
-    announceStandaloneAddress: '127.0.0.1:2',
   });
   const { proxy, redis } = nodes[0]!;
   proxies[2]!.destroy();

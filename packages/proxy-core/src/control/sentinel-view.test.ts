@@ -9,7 +9,6 @@ function resolve(hosts: string, peer: string): string | null | undefined {
   const lists = {
     suspects: [],
     masters: Array.from({ length: CLIENT_GROUPS }, (_, i) => candidates[i % candidates.length]),
-    standbys: [],
     readers: [],
     sentinels: [],
     databases: [],

@@ -35,8 +35,6 @@ export interface SentinelView {
   readonly suspects: readonly NodeAddress[];
   /** The address for each client group. It is a candidate if there are any. */
   readonly masters: readonly (NodeAddress | undefined)[];
-  /** All members that a later lookup may name. */
-  readonly standbys: readonly NodeAddress[];
   /** The reader ports of the members that respond. */
   readonly readers: readonly NodeAddress[];
   /** The Sentinel ports of the other members that respond. */

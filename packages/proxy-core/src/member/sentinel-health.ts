@@ -39,14 +39,7 @@ interface Observations {
 
 type Decision = Pick<
   SentinelView,
-  | 'problem'
-  | 'candidates'
-  | 'suspects'
-  | 'masters'
-  | 'standbys'
-  | 'readers'
-  | 'sentinels'
-  | 'databases'
+  'problem' | 'candidates' | 'suspects' | 'masters' | 'readers' | 'sentinels' | 'databases'
 >;
 
 export function decideMasters(observations: Observations): Decision {
@@ -83,7 +76,6 @@ export function decideMasters(observations: Observations): Decision {
     candidates,
     suspects: listAddresses(usable.filter(isAvoided)),
     masters: reassignGroups(assigned, candidates.length > 0 ? candidates : fallbacks),
-    standbys: listAddresses(all),
     readers: listAddresses(
       all.filter((proxy) => !hasBetter || !isUnusable(proxy)),
       'readerAddress',

@@ -37,17 +37,14 @@ const MASTERS: SentinelCommand = {
       resolveMasters(view, session.peer).map((master) => describeMaster(view, master)),
     ),
 };
+/** Must not list standalone ports: StackExchange.Redis 2.8.58 never fails over to a server that it saw as a second master. */
 const REPLICAS = withMaster(({ session, writer }, view, master) => {
   // Some clients always take the first one.
   const readers = rankProxies(view.readers, session.peer);
-  writeInstances(writer, [
-    ...readers.map((reader) => describeReplica(reader, master.address, 'slave')),
-    // StackExchange.Redis leaks its connections when a new master was not in this list.
-    // The flags keep other clients from reading there.
-    ...listStandbys(view, master.address).map((standby) =>
-      describeReplica(standby, master.address, 's_down,slave,disconnected'),
-    ),
-  ]);
+  writeInstances(
+    writer,
+    readers.map((reader) => describeReplica(reader, master.address)),
+  );
 });
 
 /** Includes the aliases of Valkey. */
@@ -126,14 +123,6 @@ function isDown({ candidates }: SentinelView): boolean {
   return candidates.length === 0;
 }
 
-function listStandbys({ standbys }: SentinelView, master: NodeAddress): readonly NodeAddress[] {
-  return standbys.filter((address) => address !== master);
-}
-
-function countReplicas(view: SentinelView, master: NodeAddress): number {
-  return view.readers.length + listStandbys(view, master).length;
-}
-
 function writeHelp({ writer }: SentinelCall): void {
   writer.array(HELP.length);
   for (const line of HELP) writer.simple(line);
@@ -149,7 +138,7 @@ function writeInfo({ session, args, writer }: SentinelCall, view: SentinelView):
   const { clock, startedMs, connections } = session.context;
   const masters = resolveMasters(view, session.peer).map(
     ({ name, address }, i) =>
-      `master${i}:name=${name},status=${isDown(view) ? 'sdown' : 'ok'},address=${address},slaves=${countReplicas(view, address)},sentinels=${view.sentinels.length + 1}`,
+      `master${i}:name=${name},status=${isDown(view) ? 'sdown' : 'ok'},address=${address},slaves=${view.readers.length},sentinels=${view.sentinels.length + 1}`,
   );
   const sections = {
     Server: [
@@ -204,7 +193,7 @@ function describeMaster(view: SentinelView, { name, address }: NamedMaster): Fie
     'role-reported': 'master',
     'role-reported-time': 0,
     'config-epoch': view.epoch,
-    'num-slaves': countReplicas(view, address),
+    'num-slaves': view.readers.length,
     'num-other-sentinels': view.sentinels.length,
     quorum: 1,
     'failover-timeout': 180_000,
@@ -213,9 +202,9 @@ function describeMaster(view: SentinelView, { name, address }: NamedMaster): Fie
 }
 
 /** Redisson ignores a replica unless its master is the address that the client was given. */
-function describeReplica(address: NodeAddress, master: NodeAddress, flags: string): Fields {
+function describeReplica(address: NodeAddress, master: NodeAddress): Fields {
   return {
-    ...describeInstance(address, address, flags),
+    ...describeInstance(address, address, 'slave'),
     'info-refresh': 0,
     'role-reported': 'slave',
     'role-reported-time': 0,
