@@ -337,6 +337,23 @@ export const MUTANTS: readonly Mutant[] = [
     faults: [{ ...STALL, target: SECOND_REPLICA, direction: 'in' }],
   },
   {
+    name: 'a restarted master resumes with any marker from after its replica left the in-sync set',
+    patches: [
+      {
+        file: 'replication/restarted-master.ts',
+        from: 'master.isCleanRestart === true',
+        to: 'marker.version >= sync.version',
+      },
+    ],
+    violates: 'durability',
+    setup: { shape: { shards: 1, replicas: 1 }, hosts: [1, 1], persistence: 'everysec' },
+    faults: [
+      { kind: 'proxy-down', target: REPLICA, at: 0, forMs: 12_000 },
+      { ...HOST_LOSS, at: 5000, forMs: 500 },
+    ],
+    seeds: 3,
+  },
+  {
     name: 'replicas follow a restarted master',
     patches: [
       {
@@ -491,6 +508,21 @@ export const MUTANTS: readonly Mutant[] = [
     violates: 'durability',
     setup: { ...CACHE, hosts: [1, 1] },
     faults: [ISOLATE, { ...DEATH, at: 30_000 }],
+  },
+  {
+    name: 'a host gets its masters back without waiting',
+    patches: [
+      {
+        file: 'state/damping.ts',
+        from: 'REPLACEMENT_DELAYS_MIN = 5',
+        to: 'REPLACEMENT_DELAYS_MIN = 0',
+      },
+    ],
+    violates: 'calm',
+    faults: [
+      { ...DEATH, forMs: 1000 },
+      { kind: 'balance', at: 25_000, forMs: 0 },
+    ],
   },
   {
     name: 'a host returns with only two of its servers',

@@ -1,6 +1,7 @@
 import { DEFAULT_CLUSTER_CONFIG } from '../cluster-config.ts';
 import type {
   ClusterMeta,
+  ListedMember,
   ListedReplica,
   PeerMeta,
   ProxyMeta,
@@ -17,6 +18,7 @@ import {
   CLUSTER_NAME,
   described,
   EPOCH,
+  ID,
   JsonFieldError,
   named,
   namedObject,
@@ -51,6 +53,23 @@ export const LISTED_REPLICA: JsonCodec<ListedReplica> = namedObject<ListedReplic
       ),
     ],
   },
+);
+
+const ZONE = scalar((value) => (typeof value === 'string' ? value : null), 'a string', {
+  type: 'string',
+});
+
+export const LISTED_MEMBERS: JsonCodec<readonly ListedMember[]> = arrayOf(
+  objectOf<ListedMember>({
+    address: ['address', ADDRESS],
+    zone: ['zone', omissible(ZONE)],
+    state: ['state', omissible(oneOf(['standby', 'failed']))],
+  }),
+);
+
+const MEMBERS = described(
+  'The proxies that have a zone or a state to announce to clients.',
+  omissible(LISTED_MEMBERS),
 );
 
 /** An optional cluster name. `null`, a missing member and the empty string all mean no cluster. */
@@ -127,6 +146,7 @@ const REPLICA_ADDRESS = objectOf<ReplicaAddress>({
 
 const CLUSTER_MEMBERS = namedObject<ClusterMeta>('Cluster', {
   name: ['name', CLUSTER_NAME],
+  id: ['id', described('Omitted for a cluster that was created by node count.', omissible(ID))],
   epoch: ['epoch', EPOCH],
   layout: ['layout', described('Omitted for a cluster of chunks.', omissible(oneOf(['shards'])))],
   nodes: ['nodes', described('All servers of its proxies, proxy by proxy.', arrayOf(NODE_CODEC))],
@@ -141,6 +161,7 @@ const CLUSTER_MEMBERS = namedObject<ClusterMeta>('Cluster', {
     'replica_addresses',
     described('As registered. Omitted if empty.', optionalArrayOf(REPLICA_ADDRESS)),
   ],
+  members: ['members', MEMBERS],
   config: [
     'config',
     {
@@ -166,6 +187,7 @@ export const CLUSTER_CODEC: JsonCodec<ClusterMeta> = {
 /** A proxy's metadata. */
 export const PROXY_CODEC: JsonCodec<ProxyMeta> = namedObject<ProxyMeta>('Proxy', {
   clusterName: ['cluster_name', CLUSTER_OR_NONE],
+  clusterId: ['cluster_id', omissible(ID)],
   address: ['address', ADDRESS],
   assignedTo: [
     'assigned_to',
@@ -193,6 +215,7 @@ export const PROXY_CODEC: JsonCodec<ProxyMeta> = namedObject<ProxyMeta>('Proxy',
       optional(arrayOf(LISTED_REPLICA)),
     ),
   ],
+  members: ['members', MEMBERS],
   clusterConfig: ['cluster_config', nullable(CLUSTER_CONFIG_CODEC)],
   users: ['users', DOCUMENT_USERS_CODEC],
 });

@@ -1,6 +1,7 @@
 import { getReplyText, type RespValue, type RespWriter } from '@undermoon/resp';
 import { ok, err, type Outcome } from '@undermoon/runtime';
 import { parseClusterName } from '../cluster-name.ts';
+import { ID_PATTERN } from '../json/form.ts';
 import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
 import { parseShardId, type ReplPeer } from '../node.ts';
 import { quote } from '../quote.ts';
@@ -40,6 +41,8 @@ export interface BackendStatus {
   readonly keyCount: number | null;
   /** Present while the master has keys of slots that have migrated away: how many it has deleted so far. */
   readonly cleanedKeyCount?: number | undefined;
+  /** True for a replica that has not finished its first AOF since it connected to its master. */
+  readonly isAofIncomplete?: boolean | undefined;
   /** How long ago `keyCount`, `history` and `marker` were read. */
   readonly sampledAgoMs: number | null;
   readonly history: ReplicationHistory | null;
@@ -108,7 +111,7 @@ const MARKER = /^(\d{1,15})-(\d{1,15}):(\d{1,15})@(.+)$/;
 /** Writes the reply to `UMCTL INFOREPL`. The lines of undermoon 0.6.2 come first, unchanged. */
 export function writeInfoRepl(writer: RespWriter, backends: readonly BackendInfo[]): RespWriter {
   writer.array(backends.length);
-  for (const { clusterName, role, nodeAddress, peers, shard, status } of backends) {
+  for (const { clusterName, clusterId, role, nodeAddress, peers, shard, status } of backends) {
     const lines = [
       `cluster:${clusterName ?? ''}`,
       `role:${role}`,
@@ -116,6 +119,7 @@ export function writeInfoRepl(writer: RespWriter, backends: readonly BackendInfo
       ...peers.map((peer) => `${PEER_FIELD[role]}:${peer.nodeAddress}@${peer.proxyAddress}`),
       ...(status === null ? [] : formatStatus(status)),
       ...(shard === undefined ? [] : [`shard:${shard}`]),
+      ...(clusterId === undefined ? [] : [`cluster_id:${clusterId}`]),
     ];
     writer.array(lines.length);
     for (const line of lines) writer.bulk(`${line}\n`);
@@ -165,6 +169,7 @@ function formatStatus(status: BackendStatus): string[] {
     marker !== null &&
       `marker:${marker.timeMs}-${marker.sequence}:${marker.version}@${marker.master}`,
     status.isLoading && 'loading:1',
+    status.isAofIncomplete === true && 'aof_incomplete:1',
     status.hasDataLoss && 'data_loss:1',
     status.comparison !== undefined && `comparison:${status.comparison}`,
     status.isUnresponsive && 'unresponsive:1',
@@ -183,8 +188,10 @@ function parseBackend(value: RespValue): BackendInfo {
   const role = get('role');
   if (role !== 'master' && role !== 'replica') return invalid('role', role);
   const [address, shard] = [get('node_address'), get('shard')];
+  const clusterId = get('cluster_id')?.match(ID_PATTERN)?.[0];
   return {
     clusterName: parseClusterName(get('cluster')),
+    ...(clusterId && { clusterId }),
     role,
     nodeAddress: parseNodeAddress(address) ?? invalid('node_address', address),
     peers: getAll(PEER_FIELD[role]).map(
@@ -221,6 +228,7 @@ function parseStatus(get: (name: string) => string | undefined): BackendStatus {
     history: history === undefined ? null : parseHistory(history),
     marker: marker === undefined ? null : parseMarker(marker),
     isLoading: get('loading') === '1',
+    ...(get('aof_incomplete') === '1' && { isAofIncomplete: true }),
     hasDataLoss: get('data_loss') === '1',
     isUnresponsive: get('unresponsive') === '1',
     ...(get('no_run_id') === '1' && { lacksRunId: true }),

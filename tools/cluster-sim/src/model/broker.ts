@@ -46,6 +46,7 @@ import type { BrokerCursor } from '@undermoon/failover/core/broker-cursor';
 import type { CoordinatorInput } from '@undermoon/failover/core/event';
 import { type Machine, Process } from '../engine/index.ts';
 import type { Shape, ShardShape } from '../scenario.ts';
+import { findAddressProblem, getReplicaAddress } from '../checks/addresses.ts';
 import type { World } from '../world.ts';
 import { CLUSTER } from './dataset.ts';
 import type { ProxyModel } from './proxy.ts';
@@ -90,7 +91,10 @@ export class BrokerModel {
   /** Time of each coordinator's last request. */
   readonly #lastSeenAt = new Map<string, number>();
   readonly #linkReports = new Map<string, { readonly report: LinkReport; readonly at: number }>();
+  /** When each proxy was last failed over, in seconds on the broker's clock. */
+  readonly #failedOverAt = new Map<NodeAddress, number>();
   #shards: readonly Shard[] = [];
+  #wallOffsetMs = 0;
   #isStarted = false;
   #stream = 0;
   #changes: StoreChanges[] = [];
@@ -117,6 +121,7 @@ export class BrokerModel {
   /** Starts with the persisted state, or with a backup. */
   start(stored: StoreState = this.state): void {
     if (!this.process.start()) return;
+    if (stored !== this.state) this.#failedOverAt.clear();
     // An assignment that is newer than a backup survives only if its proxy responds during the recovery.
     for (const [address, name] of stored === this.state ? [] : this.knownTo) {
       const { cluster, assignedTo } = stored.proxies.get(address) ?? {};
@@ -159,6 +164,7 @@ export class BrokerModel {
     const { state, events, outcome } = apply(before, command, this.#getContext());
     this.#setState(state);
     for (const event of events) this.#world.recordBrokerEvent(event);
+    this.#checkCalm(command, shards);
     if (state === before) return outcome;
     const violations = transitionViolations(before, state, 1);
     const hasOlderRecord = this.#shards.some(({ label, sync }) =>
@@ -167,9 +173,37 @@ export class BrokerModel {
     if (hasOlderRecord) violations.push('the version of a shard decreased');
     for (const violation of violations) this.#world.fail('epochs', `${command.kind}: ${violation}`);
     this.#checkAddresses(command);
+    for (const cluster of this.clusters.values()) {
+      const problem = findAddressProblem(cluster);
+      if (problem !== null) this.#world.fail('addresses', problem);
+    }
     this.#world.checkReplicas();
     this.#publish(before, state);
     return outcome;
+  }
+
+  #checkCalm(command: StoreCommand, before: readonly Shard[]): void {
+    const context = this.#getContext();
+    if (command.kind === 'undrain') this.#failedOverAt.delete(command.address);
+    // A jump of the clock may end the wait.
+    if (this.process.machine.wallOffsetMs !== this.#wallOffsetMs) this.#failedOverAt.clear();
+    this.#wallOffsetMs = this.process.machine.wallOffsetMs;
+    if (command.kind !== 'failover' && command.kind !== 'balance') return;
+    for (const { label, masterProxy: to } of this.#shards) {
+      const { masterProxy: from = to, replicas = [] } =
+        before.find((each) => each.label === label) ?? {};
+      if (from === to || replicas.length === 0) continue;
+      if (command.kind === 'failover') {
+        const isUnplanned =
+          reportedProxies(this.state, context).includes(from) &&
+          !this.state.proxies.get(from)?.isDrained;
+        if (isUnplanned) this.#failedOverAt.set(from, context.nowSeconds);
+        continue;
+      }
+      const seconds = context.nowSeconds - (this.#failedOverAt.get(to) ?? -Infinity);
+      if (command.skipDamped && 1000 * seconds < 5 * REPLACEMENT_DELAY_MS)
+        this.#world.fail('calm', `${to} has got a master back ${seconds} s after its failover`);
+    }
   }
 
   releaseSpares(): void {
@@ -223,7 +257,7 @@ export class BrokerModel {
       zone,
       index: null,
       weight: null,
-      replicaAddress: null,
+      replicaAddress: getReplicaAddress(address),
     });
   }
 
@@ -252,9 +286,9 @@ export class BrokerModel {
     return this.run({ kind: 'change-config', name, changes: [[field, value]] }).ok;
   }
 
-  balance(name: ClusterName, respond: Respond): void {
+  balance(name: ClusterName, skipDamped: boolean, respond: Respond): void {
     this.#fetchStatuses(listProxiesToCheckForBalance(this.state, name), (statuses) =>
-      respond(this.run({ kind: 'balance', name, statuses, isForced: false })),
+      respond(this.run({ kind: 'balance', name, statuses, isForced: false, skipDamped })),
     );
   }
 

@@ -31,6 +31,7 @@ export interface Assignment extends Pick<
   | 'isDrained'
   | 'drainedUntil'
   | 'clientOutage'
+  | 'damping'
 > {
   readonly nodes: readonly NodeMeta[];
 }
@@ -99,6 +100,7 @@ export async function fetchLayout(
       isDrained,
       ...(proxy.drainedUntil !== undefined && { drainedUntil: proxy.drainedUntil }),
       ...(clientOutage && clientOutage.phase !== 'over' && { clientOutage }),
+      ...(proxy.damping && { damping: proxy.damping }),
       cluster: member?.cluster.name ?? null,
       ...(proxy.assignedTo && !member && { assignedTo: proxy.assignedTo }),
       desiredEpoch: member?.cluster.epoch ?? store.globalEpoch,

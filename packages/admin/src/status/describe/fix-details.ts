@@ -82,8 +82,8 @@ export interface FixDetails {
   MIGRATION_UNSUPPORTED: { legacyProxy: string; upgradedProxy: string };
   SHAPE_UNFINISHED: { shardCount: number; replicas: number };
   PROXY_DRAINED: { purpose: 'maintenance' | 'reboot' | 'recovery' };
-  /** The cluster of chunks that the spare has the wrong number of servers for, or `null`. */
   SPARES_RESERVED: { neededBy: string };
+  /** The cluster of chunks that the spare has the wrong number of servers for, or `null`. */
   SPARE_UNUSABLE: { chunkCluster: string | null };
   ETCD_MEMBER_DOWN: { host: string };
   BROKER_DOWN: { host: string };
