@@ -128,7 +128,7 @@ async function getCalls(document: ClusterDocument): Promise<{ master: number; re
 }
 
 /** Waits until all reads of a round go to replicas, or some of them for a client that alternates. */
-async function untilFromReplicas(reader: Reader): Promise<number> {
+async function untilFromReplicas(reader: Reader, someMin = KEY_COUNT / 4): Promise<number> {
   const document = await clusterDocument(running().brokerUrl, 'demo');
   return await until(
     `${reader.name} reads from replicas`,
@@ -137,7 +137,7 @@ async function untilFromReplicas(reader: Reader): Promise<number> {
       expect(await readAll(reader)).toEqual(new Set(['right']));
       const after = await getCalls(document);
       const fromReplicas = after.replica - before.replica;
-      return fromReplicas >= (reader.name === TAKES_TURNS ? KEY_COUNT / 4 : KEY_COUNT)
+      return fromReplicas >= (reader.name === TAKES_TURNS ? someMin : KEY_COUNT)
         ? fromReplicas
         : null;
     },
@@ -186,6 +186,8 @@ describe('clients that read from replicas', { timeout: 120_000 }, () => {
       .poll(() => requestBroker(running().brokerUrl, 'PUT', path))
       .toMatchObject({ status: 200 });
     await untilHealthy(running(), HEALTHY_MS);
-    for (const reader of readers) expect(await untilFromReplicas(reader)).toBeGreaterThan(0);
+    // node-redis learns of the new master from SMIGRATED, which names no replicas, so it uses those of one shard only.
+    for (const reader of readers)
+      expect(await untilFromReplicas(reader, KEY_COUNT / 8)).toBeGreaterThan(0);
   });
 });
