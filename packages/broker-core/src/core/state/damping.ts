@@ -10,7 +10,7 @@ import type { StoredProxy } from '@undermoon/broker-api';
 import { getReplicaState, type NodeAddress } from '@undermoon/cluster-meta';
 import { getOrCreate } from '@undermoon/runtime';
 import { isUnusable } from './client-outage.ts';
-import type { ApplyContext, StoreEvent } from './command.ts';
+import type { ApplyContext, StoreStep } from './command.ts';
 import { bumpGlobal } from './epoch.ts';
 import { isDown } from './failure-reports.ts';
 import { withKey, type StoreState } from './model.ts';
@@ -28,10 +28,10 @@ export function isDamped(state: StoreState, address: NodeAddress, context: Apply
   return damping !== undefined && context.nowSeconds < (damping.until ?? Infinity);
 }
 
-/** Records the outages that have begun or ended, given the state and the events that a command has produced. */
+/** Records the outages that have begun or ended, given the state before a command and its result. */
 export function reviewDamping(
-  state: StoreState,
-  events: readonly StoreEvent[],
+  { globalEpoch }: StoreState,
+  { state, events }: StoreStep,
   context: ApplyContext,
 ): StoreState {
   const remembered = getOrCreate(rememberedProxies, state.proxies, () =>
@@ -49,7 +49,9 @@ export function reviewDamping(
     if (damping !== before)
       proxies = withKey(proxies, address, { ...fields, ...(damping && { damping }) });
   }
-  return proxies === state.proxies ? state : bumpGlobal({ ...state, proxies });
+  if (proxies === state.proxies) return state;
+  // Monitors fetch the proxies again only for a new epoch.
+  return { ...(state.globalEpoch === globalEpoch ? bumpGlobal(state) : state), proxies };
 }
 
 function advance(
