@@ -179,7 +179,7 @@ test.skipIf(findEtcd() === null)('a broker is not ready while etcd is over its q
   const { client } = await startBroker({ storage });
   await addProxies(client, 1);
   await setFailing(true);
-  expect(await client.unreadiness()).toContain('etcd is full');
+  await expect.poll(() => client.unreadiness()).toMatch('etcd is full');
   await setFailing(false);
-  expect(await client.unreadiness()).toBeNull();
+  await expect.poll(() => client.unreadiness()).toBeNull();
 });

@@ -120,7 +120,12 @@ test('lists a replica for its own slots, and under the master with most of them'
   expect(await query(empty, 'HELLO')).toContain('role master');
   expect(await query(empty, 'INFO replication')).toContain('role:master');
   const replies = ['DBSIZE', 'KEYS *', 'SCAN 0', 'FLUSHALL'].map((line) => query(empty, line));
-  expect(await Promise.all(replies)).toEqual(['0', '[]', '[0 []]', 'OK']);
+  expect(await Promise.all(replies)).toEqual([
+    '0',
+    '[]',
+    '[0 []]',
+    expect.stringContaining('READONLY'),
+  ]);
 });
 
 test('reports its zone, and serves the reader port from a replica in it', async () => {

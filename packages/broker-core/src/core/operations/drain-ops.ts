@@ -254,7 +254,7 @@ export function listProxiesToCheckForDrain(
   return [...new Set(replicas.map(({ proxy }) => proxy))];
 }
 
-/** Allows a proxy to host masters again, and forgets its past outages. It gets them back when its cluster is balanced. */
+/** Allows a proxy to host masters again, which it gets when its cluster is balanced. Without an owner, this also ends its damping. */
 export function undrain(
   state: StoreState,
   { address, owner }: StoreCommands['undrain'],
@@ -265,7 +265,11 @@ export function undrain(
   const { clientOutage, damping, ...fields } = proxy;
   const isRecovering = clientOutage?.phase === 'recovering';
   if (!isRecovering && damping === undefined) return setDrained(state, address, false);
-  const trusted = { ...fields, ...(clientOutage && !isRecovering && { clientOutage }) };
+  const trusted = {
+    ...fields,
+    ...(damping && owner !== undefined && { damping }),
+    ...(clientOutage && !isRecovering && { clientOutage }),
+  };
   const next = bumpGlobal({ ...state, proxies: withKey(state.proxies, address, trusted) });
   return setDrained(next, address, false, isRecovering ? [{ kind: 'proxy-usable', address }] : []);
 }

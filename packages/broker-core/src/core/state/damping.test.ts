@@ -95,6 +95,14 @@ test('ends the wait when the proxy is undrained', () => {
   expect(countMastersAfter(0)).toBe(1);
 });
 
+test('keeps the wait when a procedure ends its own drain', () => {
+  const drain = { address: proxyAt(1), owner: 'reboot' };
+  crash(1);
+  store.must({ kind: 'drain', ...drain, statuses: [] });
+  store.must({ kind: 'undrain', ...drain });
+  expectWait(5);
+});
+
 test('lets a damped proxy take over in a failure', () => {
   crash(1);
   markInSync();

@@ -53,6 +53,7 @@ export interface EtcdStorageOptions {
   readonly logger: Logger;
 }
 
+const WRITE_CHECK_INTERVAL_MS = 1000;
 const START_RETRY_MS = 500;
 const LEADER_KEY = 'leader';
 
@@ -82,6 +83,7 @@ class EtcdStorage implements SharedStorage {
   #confirmedAt = Number.NEGATIVE_INFINITY;
   #seen: { readonly clusterId: string; readonly revision: bigint } | null = null;
   #isClosed = false;
+  #writeCheck: { readonly at: number; readonly result: Promise<void> } | null = null;
   #listener: (before: MetaStore | null, after: MetaStore) => void = () => undefined;
 
   constructor(options: EtcdStorageOptions) {
@@ -168,8 +170,13 @@ class EtcdStorage implements SharedStorage {
     if (!this.#isClosed) this.#leadership.start(url);
   }
 
+  // The check goes through etcd's log, and anyone can ask whether a broker is ready.
   checkWritable(): Promise<void> {
-    return this.#client.checkPut(`${this.#options.prefix}${HEAD_KEY}`);
+    const { clock, prefix } = this.#options;
+    const at = clock.monotonicMs();
+    if (this.#writeCheck === null || at - this.#writeCheck.at >= WRITE_CHECK_INTERVAL_MS)
+      this.#writeCheck = { at, result: this.#client.checkPut(`${prefix}${HEAD_KEY}`) };
+    return this.#writeCheck.result;
   }
 
   listBrokers(): Promise<readonly string[]> {

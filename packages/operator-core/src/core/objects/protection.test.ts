@@ -4,13 +4,13 @@ import { buildProtectionObjects } from './protection.ts';
 
 test.each([
   [['um-a-0', 'um-b-0'], 1, undefined],
-  [['um-a-0'], 1, [expect.objectContaining({ operator: 'NotIn', values: ['um-b-0'] })]],
+  [['um-a-0'], 2, 'AlwaysAllow'],
   [[], 2, undefined],
 ])(
-  'a disruption budget counts only the pods that are in sync: %j',
-  (pods, minAvailable, matchExpressions) => {
+  'a disruption budget waits until all pods are in sync: %j',
+  (pods, minAvailable, unhealthyPodEvictionPolicy) => {
     const budget = buildProtectionObjects(createState({}).resource, [1, 1], pods).at(-1);
-    const selector = { matchLabels: expect.anything() as unknown, matchExpressions };
-    expect(budget?.['spec']).toEqual({ minAvailable, selector });
+    const selector = { matchLabels: expect.anything() as unknown };
+    expect(budget?.['spec']).toEqual({ minAvailable, selector, unhealthyPodEvictionPolicy });
   },
 );

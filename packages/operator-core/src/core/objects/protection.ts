@@ -62,8 +62,8 @@ function buildDisruptionBudget(resource: Undermoon, component: Component): Kuber
 
 /**
  * Limits evictions to one pod of each shard or chunk. A single pod gets no budget, which would block its node forever.
- * Kubernetes counts a pod as available once it is ready, which is before it has synced. So a budget omits such a pod,
- * and allows no eviction if there are several.
+ * Kubernetes counts a pod as available once it is ready, which is before it has synced. So no ready pod may be evicted
+ * until all are in sync.
  */
 function buildStorageBudgets(
   resource: Undermoon,
@@ -77,14 +77,13 @@ function buildStorageBudgets(
       'apps.kubernetes.io/pod-index': `${ordinal}`,
     };
     const pods = listStoragePods(resource, sizes).filter((name) => name.endsWith(`-${ordinal}`));
-    const values = pods.filter((name) => !inSyncPods.includes(name));
-    const matchExpressions = [
-      { key: 'statefulset.kubernetes.io/pod-name', operator: 'NotIn', values },
-    ];
+    const behind = pods.filter((name) => !inSyncPods.includes(name));
     const spec = {
       // maxUnavailable would be subtracted from the size of all StatefulSets, not from the selected pods.
-      minAvailable: values.length > 1 ? pods.length : pods.length - 1,
-      selector: { matchLabels, ...(values.length === 1 && { matchExpressions }) },
+      minAvailable: behind.length > 0 ? pods.length : pods.length - 1,
+      selector: { matchLabels },
+      // A single broken pod must not block its node.
+      ...(behind.length === 1 && { unhealthyPodEvictionPolicy: 'AlwaysAllow' }),
     };
     return pods.length > 1 ? [buildObject('policy/v1', 'PodDisruptionBudget', meta, { spec })] : [];
   }).flat();

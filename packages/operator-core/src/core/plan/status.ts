@@ -180,12 +180,14 @@ function checkRedundancy(state: ObservedState): Finding {
 }
 
 /**
- * Checks whether all slots are served, that is, every pod that hosts masters is ready. Without broker metadata, all
+ * Checks whether all slots are served, that is, every pod that hosts masters is ready and not reported as down. Without broker metadata, all
  * pods must be ready.
  */
 function isServing(state: ObservedState): boolean {
   const shards = findCluster(state)?.shards ?? [];
-  const ready = listMembers(state).filter(({ pod }) => pod.isReady);
+  const ready = listMembers(state).filter(
+    ({ pod, address }) => pod.isReady && state.store?.failures.has(address) !== true,
+  );
   if (state.store === null) {
     return (
       wasCreated(state) && ready.length >= Math.max(1, countPods(getRecordedShape(state.resource)))
