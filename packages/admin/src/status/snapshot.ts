@@ -3,7 +3,6 @@ import type {
   AwaitedServer,
   BlockedFailover,
   ClientOutage,
-  StoredProxy,
   ControlPlane,
   RunningBroker,
   SuspendedReporter,
@@ -131,8 +130,8 @@ export interface ProxyStatus {
   readonly drainedUntil?: number;
   /** Present while it gets no masters because the coordinators cannot use it as clients, or recently could not. */
   readonly clientOutage?: ClientOutage;
-  /** Set if it has been failed over lately: how often, and when its masters may return. */
-  readonly damping?: StoredProxy['damping'];
+  /** Set if it has been failed over lately: how often, and when its masters may return, in Unix seconds. */
+  readonly damping?: { readonly outages: number; readonly until?: number | undefined };
   /** The cluster that a spare serves and is reserved for. */
   readonly assignedTo?: ClusterName;
   readonly nodes: readonly NodeStatus[];

@@ -53,40 +53,41 @@ function countMastersAfter(seconds: number, { skipDamped = true } = {}): number 
   return listDemoShards(store.state).filter(({ masterProxy }) => masterProxy === proxyAt(1)).length;
 }
 
-function expectWait(minutes: number): void {
-  expect([countMastersAfter(60 * minutes - 1), countMastersAfter(1)]).toEqual([0, 1]);
+/** Checks whether the first proxy gets its master back after exactly this much stable time. */
+function waitsMinutes(minutes: number): boolean {
+  return countMastersAfter(60 * minutes - 1) === 0 && countMastersAfter(1) === 1;
 }
 
 test('returns masters after five stable minutes, and doubles that after each relapse', () => {
   for (const minutes of [5, 10, 20, 40, 80, 80]) {
     crash(1);
-    expectWait(minutes);
+    expect(waitsMinutes(minutes)).toBe(true);
   }
   expect(metaStoreSchema.parse(metaStoreToJson(store.state)).proxies).toEqual(store.state.proxies);
   store.pass(2 * 3600);
   crash(1);
-  expectWait(5);
+  expect(waitsMinutes(5)).toBe(true);
 });
 
 test('counts an outage during the wait, although it causes no failover', () => {
   crash(1);
   expect(countMastersAfter(200)).toBe(0);
   crash(1);
-  expectWait(10);
+  expect(waitsMinutes(10)).toBe(true);
 });
 
 test('counts one outage until the replicas are in sync again', () => {
   crash(1);
   store.pass(3600);
   crash(1);
-  expectWait(5);
+  expect(waitsMinutes(5)).toBe(true);
 });
 
 test('returns masters at once on request, and still counts the outage', () => {
   crash(1);
   expect(countMastersAfter(0, { skipDamped: false })).toBe(1);
   crash(1);
-  expectWait(10);
+  expect(waitsMinutes(10)).toBe(true);
 });
 
 test('ends the wait when the proxy is undrained', () => {
@@ -100,7 +101,7 @@ test('keeps the wait when a procedure ends its own drain', () => {
   crash(1);
   store.must({ kind: 'drain', ...drain, statuses: [] });
   store.must({ kind: 'undrain', ...drain });
-  expectWait(5);
+  expect(waitsMinutes(5)).toBe(true);
 });
 
 test('lets a damped proxy take over in a failure', () => {
