@@ -133,7 +133,9 @@ export class EtcdMember {
     const deadline = performance.now() + READY_MS_MAX;
     while (!(await isHealthy(healthUrl))) {
       if (child.exitCode !== null || performance.now() > deadline) {
-        throw new Error(`etcd ${name} did not become healthy (exit code ${child.exitCode})`);
+        throw new Error(
+          `etcd ${name} did not become healthy at ${healthUrl} (exit code ${child.exitCode})`,
+        );
       }
       await delay(READY_POLL_MS);
     }

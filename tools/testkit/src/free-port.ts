@@ -8,8 +8,9 @@ import { getControlPort } from '@undermoon/cluster-meta';
 // to another test's outgoing connection. A proxy, like a Redis server in cluster mode, also uses its port + 10,000.
 // Nothing else uses those, so the reservation of a port covers them.
 // Tests use ports such as 1 for an unreachable proxy, so the control ports of those stay unused.
-const FIRST_PORT = 10_010;
-const PORT_COUNT = 3990;
+// `fetch` refuses to connect to port 10,080.
+const FIRST_PORT = 10_100;
+const PORT_COUNT = 3900;
 const ATTEMPTS_MAX = 2000;
 
 /** Offsets from `--port` at which `undermoon up` places its proxy, Redis, replica, standalone, Sentinel, reader and control ports. */
