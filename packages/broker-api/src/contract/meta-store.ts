@@ -84,12 +84,12 @@ const storedProxySchema = wireObject(
     /** Not in the 0.6.2 dump; written only if there has been one lately. */
     clientOutage: typed<ClientOutage>(clientOutageSchema).optional(),
     /** Delays the return of its masters. Not in the 0.6.2 dump; written only if it has been failed over lately. */
-    damping: wireObject({
+    damping: typed<{
       /** The number of its outages in quick succession. */
-      outages: countSchema,
+      readonly outages: number;
       /** When its masters may return, in Unix seconds. Absent until it is up and in sync again. */
-      until: countSchema.optional(),
-    }).optional(),
+      readonly until?: number | undefined;
+    }>(wireObject({ outages: countSchema, until: countSchema.optional() })).optional(),
     /**
      * True if the proxy belonged to an unknown cluster when it was registered, and that conflict is still unresolved.
      * Not in the 0.6.2 dump; written only if true.
