@@ -364,7 +364,7 @@ test('a proxy that shuts down announces that while it still serves', async () =>
   expect(events[0]).toEqual(events[1]);
 });
 
-test('stops naming a proxy that no longer responds', async () => {
+test('names a slow proxy, but not one that no longer responds', async () => {
   const { nodes } = await startCluster();
   const { proxy, redis } = nodes[0]!;
   const hung = nodes[1]!.proxy;
@@ -373,7 +373,7 @@ test('stops naming a proxy that no longer responds', async () => {
     const target = connectSocket(Number(hung.controlAddress?.split(':')[1]), '127.0.0.1');
     sockets.push(socket, target);
     for (const each of [socket, target]) each.on('error', () => undefined);
-    socket.pipe(target).pipe(socket);
+    setTimeout(() => socket.pipe(target).pipe(socket), 700);
   });
   const address = await listenAsProxy(relay);
   onTestFinished(() => {
@@ -385,7 +385,7 @@ test('stops naming a proxy that no longer responds', async () => {
     epoch: 2,
     peers: [[address, `${slot}-${slot}`]],
   });
-  await expect.poll(() => lookUp(proxy, 'test-db1'), SOON).toBe(addressOf(hung));
+  expect(await lookUp(proxy, 'test-db1')).toBe(addressOf(hung));
   for (const socket of sockets) socket.unpipe();
   relay.removeAllListeners('connection').on('connection', (socket) => sockets.push(socket));
   const stalledAt = performance.now();

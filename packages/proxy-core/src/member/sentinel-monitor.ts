@@ -40,7 +40,7 @@ const PROBE_TIMEOUT_MS_MIN = 1500;
  * an address when another announces its failure.
  */
 const SUSPECT_LEAD_MS = 700;
-/** How long a lookup waits for the first probes if it can do without them. Clients give Sentinels little time. */
+/** How long a lookup waits for the first probe of a proxy without slots. Clients give Sentinels little time. */
 const FIRST_PROBE_WAIT_MS = 400;
 /** Time for the other proxies' next probe, and for their events to reach the clients. */
 const ANNOUNCE_MS = 800;
@@ -210,7 +210,10 @@ export class SentinelMonitor implements SentinelSource {
     const startMs = clock.monotonicMs();
     // After a stall of this event loop, the second timer lets it read the reply first.
     peer.cancel = clock.after(timeoutMs - SUSPECT_LEAD_MS, () => {
-      peer.cancel = clock.after(10, () => (peer.isSuspect = true));
+      peer.cancel = clock.after(10, () => {
+        peer.isSuspect = true;
+        this.#flush();
+      });
     });
     const command = [
       'UMCTL',
@@ -289,6 +292,9 @@ export class SentinelMonitor implements SentinelSource {
       this.#cancelWait = clock.after(startupMs, () => this.#flush());
       return;
     }
+    // A proxy that is merely slow to answer its first probe would lose its clients, and get them back a moment later.
+    const owners = this.#assignment.owners.flatMap((owner) => this.#peers.get(owner) ?? []);
+    if (owners.some(({ newSinceMs, isSuspect }) => newSinceMs !== null && !isSuspect)) return;
     const view = this.#buildView();
     const pending = [...this.#peers.values()].flatMap(({ newSinceMs }) => newSinceMs ?? []);
     if (pending.length > 0) {
