@@ -1,7 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
 
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
-import { getSyncState, type NodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
+import {
+  getReplicaState,
+  getSyncState,
+  type NodeAddress,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 
 import { sleep, throwIfAborted } from '../abort.ts';
 import {
@@ -90,9 +95,12 @@ export function drainProxy(options: DrainOptions): Promise<void> {
         const nodes = await waitForTakeovers(fetchNodes, signal);
         // A switchover is reversed if the successor seems to fail.
         const master = nodes.find(({ role, slots }) => role === 'master' && slots.length > 0);
-        if (master === undefined) break;
-        const message = `${master.address} is a master again, because its switchover was reversed. Run "undermoon status", and try again`;
-        if (performance.now() >= deadline) throw new AdminError('REFUSED', message);
+        const message = master
+          ? `${master.address} is a master again, because its switchover was reversed. Run "undermoon status", and try again`
+          : await describeNeededReplica(broker, nodes);
+        if (message === null) break;
+        if (performance.now() >= deadline)
+          throw new AdminError(master ? 'REFUSED' : 'DATA_LOSS_RISK', message);
       } catch (error) {
         if (!(error instanceof BrokerClientError)) throw error;
         const isMoving =
@@ -108,6 +116,37 @@ export function drainProxy(options: DrainOptions): Promise<void> {
     }
     await waitForDemotions(broker, address, signal);
   });
+}
+
+/**
+ * Says why a drained proxy should keep running, or returns `null`: it has the last replica of a shard that is in sync,
+ * and another one can catch up. That happens in a rolling restart with two replicas.
+ */
+async function describeNeededReplica(
+  broker: BrokerClient,
+  nodes: readonly NodeMeta[],
+): Promise<string | null> {
+  const last = nodes.filter(
+    ({ address, sync }) => sync?.inSync.length === 1 && sync.inSync[0]?.node === address,
+  );
+  if (last.length === 0) return null;
+  const [{ clusters }, ...down] = await Promise.all([
+    broker.topology(),
+    broker.failures(),
+    broker.failedProxies(),
+  ]);
+  for (const { master, servers, sync } of [...clusters.values()].flatMap(({ shards }) => shards)) {
+    const own = last.find((node) => servers.some(({ address }) => address === node.address));
+    const behind = servers.find(
+      ({ address, proxy }) =>
+        address !== master &&
+        !down.flat().includes(proxy) &&
+        getReplicaState(sync, address) === 'out-of-sync',
+    );
+    if (own && behind)
+      return `${own.proxyAddress} is drained, but has the only replica of ${master} that is in sync. Keep it running until ${behind.address} has caught up`;
+  }
+  return null;
 }
 
 /**
