@@ -71,11 +71,12 @@ export function renderShards({ ranges }: ClusterView, protocol: RespProtocol): B
 }
 
 function writeShardNode(writer: RespWriter, node: ClusterMember): void {
-  const { nodeId, host, port, masterId } = node;
+  const { nodeId, host, port, masterId, isFailed } = node;
   writer.map(7).bulk('id').bulk(nodeId).bulk('port').integer(port);
   writer.bulk('ip').bulk(host).bulk('endpoint').bulk(host);
   writer.bulk('role').bulk(masterId === null ? 'master' : 'replica');
-  writer.bulk('replication-offset').integer(0).bulk('health').bulk('online');
+  writer.bulk('replication-offset').integer(0);
+  writer.bulk('health').bulk(isFailed ? 'fail' : 'online');
 }
 
 /**

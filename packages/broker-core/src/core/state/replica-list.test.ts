@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import {
   addProxyCommand,
+  buildStatuses,
   CheckedStore,
   DEMO,
   proxyAt,
@@ -102,6 +103,22 @@ test('announces the zone of a member with a new epoch, and flags a failed one', 
     { address: proxyAt(1), state: 'failed' },
     { address: proxyAt(2), zone: 'b' },
   ]);
+});
+
+test('flags a master for as long as its failover is blocked', () => {
+  const store = listedStore(2, 4);
+  const address = proxyAt(1);
+  store.report(1);
+  const reported = proxyView(store.state, proxyAt(2), 0);
+  expect(reported?.members).toBeUndefined();
+  const statuses = buildStatuses(store.state, () => ({ isUp: false }));
+  store.run({ kind: 'failover', address, node: null, isForced: false, statuses });
+  const blocked = proxyView(store.state, proxyAt(2), 0);
+  expect(blocked?.members).toEqual([{ address, state: 'failed' }]);
+  expect(blocked?.epoch).toBeGreaterThan(reported!.epoch);
+  store.must({ kind: 'withdraw-report', address, reporterId: 'r1' });
+  expect(proxyView(store.state, proxyAt(2), 0)?.members).toBeUndefined();
+  expect(store.epochs[1]).toBeGreaterThan(blocked!.epoch);
 });
 
 describe('registering a replica address', () => {

@@ -79,7 +79,7 @@ function listMembers(
   cluster: StoredCluster,
 ): readonly ListedMember[] {
   const shards = listShards(cluster);
-  const withMasters = new Set(shards.map(({ masterProxy }) => masterProxy));
+  const byMasterProxy = groupBy(shards, ({ masterProxy }) => masterProxy);
   const withSyncedReplicas = new Set(
     shards.flatMap(({ sync, replicas }) =>
       replicas.flatMap(({ proxy, address }) =>
@@ -88,7 +88,10 @@ function listMembers(
     ),
   );
   const findState = (address: NodeAddress): ListedMember['state'] => {
-    if (withMasters.has(address)) return undefined;
+    const isBlocked = ({ master }: Shard): boolean =>
+      failures.get(address)?.blocked.some(({ node }) => node === master) === true;
+    const own = byMasterProxy.get(address);
+    if (own !== undefined) return own.every(isBlocked) ? 'failed' : undefined;
     if (failedProxies.has(address)) return 'failed';
     // A report alone may come from a coordinator that is cut off.
     if (withSyncedReplicas.has(address)) return 'standby';
@@ -120,7 +123,7 @@ export function bumpChangedReplicaLists(before: StoreState, after: StoreState): 
   const parts = ['proxies', 'failedProxies', 'failures'] as const;
   if (parts.every((part) => before[part] === after[part])) return after;
   const reported = [...before.failures.keys(), ...after.failures.keys()].filter(
-    (address) => before.failures.has(address) !== after.failures.has(address),
+    (address) => before.failures.get(address)?.blocked !== after.failures.get(address)?.blocked,
   );
   let next = after;
   for (const address of [...diffStates(before, after).proxies, ...reported]) {
