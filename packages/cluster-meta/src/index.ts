@@ -23,6 +23,7 @@ export type {
   ProxyMeta,
   ReplicaAddress,
 } from './cluster.ts';
+export { createMemberView } from './member-meta.ts';
 export {
   DEFAULT_FAILURE_TIMEOUT_MS,
   DEFAULT_REPLACEMENT_DELAY_MS,

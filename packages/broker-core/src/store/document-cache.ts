@@ -1,8 +1,8 @@
 import { BROKER_ROUTES, encodePayload, type StoredCluster } from '@undermoon/broker-api';
-import type { ClusterMeta, NodeAddress } from '@undermoon/cluster-meta';
+import { type ClusterMeta, createMemberView, type NodeAddress } from '@undermoon/cluster-meta';
 import { getOrCreate } from '@undermoon/runtime';
 import { findProxyCluster, type StoreState } from '../core/state/model.ts';
-import { clusterView, freeProxyView, memberView, redactUsers } from '../core/state/query.ts';
+import { clusterView, freeProxyView, redactUsers } from '../core/state/query.ts';
 import { JsonDocument } from './document.ts';
 
 const clusterSchema = BROKER_ROUTES.cluster.response;
@@ -46,7 +46,7 @@ export class DocumentCache {
     }
     const rendered = this.#getRendered(state, cluster, withUsers);
     return this.#document(rendered, address, () =>
-      encodePayload(proxySchema, { proxy: memberView(rendered.view, address) }),
+      encodePayload(proxySchema, { proxy: createMemberView(rendered.view)(address) }),
     );
   }
 

@@ -1,9 +1,8 @@
 import {
-  isShardMaster,
+  createMemberView,
   type ClusterMeta,
   type NodeAddress,
   type NodeMeta,
-  type PeerMeta,
   type ProxyMeta,
   type TaggedSlots,
 } from '@undermoon/cluster-meta';
@@ -30,36 +29,9 @@ export function buildDocuments(
   cluster: ClusterMeta,
   first: readonly NodeAddress[],
 ): readonly RankedDocument[] {
-  const nodesByProxy = groupBy(cluster.nodes, (node) => node.proxyAddress);
-  const peers: PeerMeta[] = [];
-  for (const [proxyAddress, nodes] of nodesByProxy) {
-    const masters = nodes.filter(isShardMaster);
-    if (masters.length === 0) continue;
-    peers.push({ proxyAddress, slots: masters.flatMap((node) => node.slots) });
-  }
-  const replicaAddresses = new Map(
-    cluster.replicaAddresses.map((proxy) => [proxy.proxyAddress, proxy.replicaAddress]),
-  );
-  return [...nodesByProxy].map(([address, nodes]) => {
-    const replicaAddress = replicaAddresses.get(address) ?? null;
-    return {
-      rank: computeRank(address, nodes, first),
-      meta: {
-        address,
-        replicaAddress,
-        clusterName: cluster.name,
-        ...(cluster.id && { clusterId: cluster.id }),
-        epoch: cluster.epoch,
-        nodes,
-        peers: peers.filter((peer) => peer.proxyAddress !== address),
-        // Proxies without a replica address may run an older version that rejects the REPLICA section.
-        replicas: replicaAddress === null ? null : cluster.replicas,
-        ...(cluster.members && { members: cluster.members }),
-        clusterConfig: cluster.config,
-        ...(cluster.users === undefined ? {} : { users: cluster.users }),
-      },
-    };
-  });
+  return listMembers(cluster)
+    .map(createMemberView(cluster))
+    .map((meta) => ({ meta, rank: computeRank(meta.address, meta.nodes, first) }));
 }
 
 /** The proxies of a cluster, each once, in order. */

@@ -1,13 +1,11 @@
 import type { ClusterInfo, ClusterMigrations, Page, StoredCluster } from '@undermoon/broker-api';
 import {
   EPOCH_ZERO,
-  UNTRACKED,
-  isShardMaster,
+  createMemberView,
   type ClusterMeta,
   type DocumentUsers,
   type NodeAddress,
   type NodeMeta,
-  type PeerMeta,
   type ProxyMeta,
   type TaggedSlots,
 } from '@undermoon/cluster-meta';
@@ -80,38 +78,6 @@ export function clusterInfo(
   };
 }
 
-/** Builds the metadata for a proxy that is a member of the cluster. */
-export function memberView(cluster: ClusterMeta, address: NodeAddress): ProxyMeta {
-  const peers = new Map<NodeAddress, TaggedSlots[]>();
-  for (const node of cluster.nodes) {
-    if (!isShardMaster(node) || node.proxyAddress === address) continue;
-    const slots = peers.get(node.proxyAddress);
-    if (slots === undefined) peers.set(node.proxyAddress, [...node.slots]);
-    else slots.push(...node.slots);
-  }
-  const replicaAddress =
-    cluster.replicaAddresses.find(({ proxyAddress }) => proxyAddress === address)?.replicaAddress ??
-    null;
-  const markIfNew = (node: NodeMeta): NodeMeta =>
-    cluster.layout === 'shards' && node.shard !== undefined && node.sync === undefined
-      ? { ...node, sync: { ...UNTRACKED, isNew: true } }
-      : node;
-  return {
-    address,
-    replicaAddress,
-    clusterName: cluster.name,
-    ...(cluster.id && { clusterId: cluster.id }),
-    epoch: cluster.epoch,
-    nodes: cluster.nodes.filter((node) => node.proxyAddress === address).map(markIfNew),
-    peers: [...peers].map(([proxyAddress, slots]): PeerMeta => ({ proxyAddress, slots })),
-    // A proxy without a replica address may be an older version that rejects unknown fields.
-    replicas: replicaAddress === null ? null : cluster.replicas,
-    ...(cluster.members && { members: cluster.members }),
-    clusterConfig: cluster.config,
-    ...(cluster.users === undefined ? {} : { users: cluster.users }),
-  };
-}
-
 /** Builds the metadata for a free proxy: standalone masters at the global epoch. */
 export function freeProxyView(state: StoreState, address: NodeAddress): ProxyMeta | null {
   const proxy = state.proxies.get(address);
@@ -147,7 +113,7 @@ export function proxyView(
   const cluster = findProxyCluster(state, address);
   return cluster === null
     ? freeProxyView(state, address)
-    : memberView(clusterView(state, cluster, migrationLimit), address);
+    : createMemberView(clusterView(state, cluster, migrationLimit))(address);
 }
 
 /** Hides the migrations that are not visible under `limit` (0 for no limit), as if they had never been planned. */
