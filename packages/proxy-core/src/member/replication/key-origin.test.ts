@@ -46,7 +46,13 @@ function inShard(entry: NodeAssignment, shard: number): NodeAssignment {
   return { ...entry, shard };
 }
 
+function withId(clusterId: string): NodeAssignment {
+  return { ...MASTER, clusterId, sync: { ...UNTRACKED, isNew: true } };
+}
+
 test.each([
+  ['a new cluster has the same name', [withId('a'), FREE, FREE, withId('b'), withId('b')], true],
+  ['a dump has another ID', [withId('a'), FREE, { ...RESTORED, clusterId: 'b' }], false],
   ['a replica joins another shard', [inShard(REPLICA, 1), FREE, FREE, inShard(REPLICA, 2)], true],
   ['it is not freed between two shards', [inShard(MASTER, 1), inShard(REPLICA, 2)], true],
   ['it returns to its shard', [inShard(MASTER, 1), FREE, inShard(REPLICA, 1)], false],

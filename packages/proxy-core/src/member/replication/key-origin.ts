@@ -13,6 +13,8 @@ export interface KeyOrigin {
   readonly cluster: ClusterName | null;
   /** For a free server, the shard that it was last in, if known. */
   readonly shard?: number | undefined;
+  /** For a free server, the ID of `cluster`, if known. */
+  readonly clusterId?: string | undefined;
   /** True if the keys are left over from an earlier use of the server and must be deleted before it is used again. */
   readonly mustEmpty: boolean;
   /**
@@ -65,7 +67,9 @@ export function updateOrigin(
 ): KeyOrigin {
   const { cluster } = before;
   const shard = from.shard ?? before.shard;
-  if (to.clusterName === null) return { cluster, shard, mustEmpty: false, freeUntil: null };
+  const clusterId = from.clusterId ?? before.clusterId;
+  if (to.clusterName === null)
+    return { cluster, clusterId, shard, mustEmpty: false, freeUntil: null };
   if (isRecreatedMaster(to) && from.sync?.term !== to.sync?.term)
     return { cluster, mustEmpty: true, freeUntil: null };
   const isMaster = to.role === 'master';
@@ -73,7 +77,13 @@ export function updateOrigin(
   const [state, { version }] = [getServerState(to), to.sync ?? UNTRACKED];
   // A new shard is untracked. Any other may come from restored metadata, and the keys may then be the shard's own.
   const isRecorded = state !== 'untracked' && state !== 'out-of-sync';
-  if (to.clusterName === cluster) {
+  // A new cluster may have the name of a deleted one.
+  const isNamesake =
+    to.sync?.isNew === true &&
+    before.clusterId &&
+    to.clusterId &&
+    before.clusterId !== to.clusterId;
+  if (to.clusterName === cluster && !isNamesake) {
     const [wasFree, isMoved] = [from.clusterName === null, hasChangedShard(from, to)];
     if (isMaster) {
       if (wasFree || (isMoved && state === 'untracked')) return { ...kept, freeUntil: lastEpoch };
