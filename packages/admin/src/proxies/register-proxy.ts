@@ -171,7 +171,7 @@ function explainInUse(error: unknown, address: NodeAddress, proxy: StoredProxy |
   throw new AdminError(
     'REFUSED',
     `proxy ${address} is in use by cluster ${proxy?.cluster}. Free it with "undermoon cluster scale" or "delete", ` +
-      `or replace it with a spare using "undermoon proxy failover ${address}"`,
+      `or run "undermoon proxy failover ${address}" and stop the proxy, so that a spare replaces it`,
     { cause: error },
   );
 }
