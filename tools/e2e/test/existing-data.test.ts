@@ -481,6 +481,27 @@ test('refuses a server under a second name, whenever it finds that out', SLOW, a
   expect(await queryText(host.address, 'GET', 'order')).toBe('kept');
 });
 
+test('keeps a master that gets a second name while its proxy is down', SLOW, async () => {
+  const [site, host, second] = await Promise.all([startSite(), startHost(), startHost(0)]);
+  const body = { proxy_address: second.address, nodes: [toAlias(host.server)] };
+  await site.add(host);
+  await site.create('shop');
+  await waitForMark(host.server, 'shop');
+  await write(host.server);
+  const isRecorded = async () => (await site.listShardServers())[0]?.repl.sync !== undefined;
+  await expect.poll(isRecorded, POLL).toBe(true);
+  host.stopProxy();
+  expect(await site.call('POST', '/proxies/meta', body)).toMatchObject({ status: 409 });
+
+  await queryText(host.server.address, 'SAVE');
+  await host.server.restart();
+  await site.call('POST', `/failures/${host.address}/test`);
+  expect(await site.call('POST', '/proxies/meta', body)).toMatchObject({ status: 200 });
+  await waitUntilFree(second);
+  await expect(site.create('blog')).rejects.toThrow('may be its missing master');
+  expect(await isKept(host.server)).toBe(true);
+});
+
 async function startPair() {
   const [site, ...hosts] = await Promise.all([startSite(), startHost(), startHost()]);
   for (const host of hosts) await site.add(host);

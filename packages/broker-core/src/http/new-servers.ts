@@ -20,7 +20,10 @@ export async function checkIdentities(
   const own = proxy && added.length > 0 ? await identifyServers(proxyGateway, [proxy]) : [];
   if (own.length === 0) return null;
   const others = [...next.proxies.values()].filter((each) => each !== proxy);
-  const duplicates = listDuplicates([...own, ...(await identifyServers(proxyGateway, others))]);
+  const duplicates = listDuplicates(next, [
+    ...own,
+    ...(await identifyServers(proxyGateway, others)),
+  ]);
   const refusal = refuseServers(
     duplicates.filter(({ server }) => added.includes(server)),
     address,

@@ -12,7 +12,7 @@ import type { StoreState } from '../core/state/model.ts';
 import { findMember, hostsMaster, listPeerProxies } from '../core/state/shard.ts';
 import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import { mapInBatches } from '../proxies/proxy-command.ts';
-import { identifyServers, listDuplicates } from './duplicate-servers.ts';
+import { findLostMaster, identifyServers, listDuplicates } from './duplicate-servers.ts';
 
 /** How long a survey is used. It only has to last until its command is applied. */
 const VALID_MS = 10_000;
@@ -149,7 +149,7 @@ export class SpareSurvey {
   async #fetch(
     state: StoreState,
     proxies: readonly StoredProxy[],
-    { events }: StoreStep,
+    { events, state: next }: StoreStep,
   ): Promise<void> {
     const { clock, proxyGateway } = this.#options;
     const placed = new Set([...state.clusters.values()].flatMap(listPlacedServers));
@@ -166,8 +166,12 @@ export class SpareSurvey {
     ]);
     const occupiedServers = found
       .flatMap((list) => list ?? [])
-      .filter((data) => isOccupied(data, state.clusters))
-      .concat(listDuplicates(identities).filter(({ server }) => !placed.has(server)));
+      .flatMap((data) => {
+        if (isOccupied(data, state.clusters)) return data;
+        const alias = findLostMaster(next, data);
+        return alias ? { ...data, alias } : [];
+      })
+      .concat(listDuplicates(state, identities).filter(({ server }) => !placed.has(server)));
     const profiles: Record<string, ServerProfiles[string]> = {};
     const legacyProxies: NodeAddress[] = [];
     for (const [index, { proxyAddress }] of proxies.entries()) {

@@ -36,7 +36,7 @@ export interface ExistingData {
   readonly clusterId?: string | undefined;
   /** With `unreleased`, true if it is connected to a master or a replica, so it may still be in a shard. */
   readonly isReplicating?: boolean | undefined;
-  /** With `duplicate`, the server's other registration. */
+  /** With `duplicate`, the server's other registration. With `unreleased`, a master that is down and may be the same server. */
   readonly alias?: { readonly server: NodeAddress; readonly proxy: NodeAddress } | undefined;
 }
 
@@ -83,6 +83,8 @@ export function isOccupied(
 /** Says what a server holds, as in `Redis server h:7001 has 3 keys of unknown origin`. */
 export function describeExistingData(data: ExistingData): string {
   const { server, kind, keyCount, libraryCount, cluster, alias } = data;
+  if (alias && kind === 'unreleased')
+    return `Redis server ${server} has data of cluster ${cluster}, and may be its missing master ${alias.server} under another address`;
   if (alias)
     return `Redis server ${server} is already registered as ${alias.server} of proxy ${alias.proxy}`;
   if (kind === 'unknown') return `Redis server ${server} does not reply to its proxy`;
@@ -96,7 +98,7 @@ export function describeExistingData(data: ExistingData): string {
 
 /** Says how to keep or to erase the data. `registration` has the arguments of `undermoon proxy add`. */
 export function adviseOnExistingData(
-  { server, kind }: ExistingData,
+  { server, kind, alias }: ExistingData,
   registration: string,
   /** The command line that runs the CLI. */
   cli = 'undermoon',
@@ -106,6 +108,8 @@ export function adviseOnExistingData(
   if (kind === 'unknown' || kind === 'loading') return 'Try again once it is ready';
   if (kind === 'duplicate')
     return `Register each server only once: correct the addresses with "${cli} proxy add", or run "${cli} proxy remove" for the wrong proxy`;
+  if (alias)
+    return `First restore that shard, as "${cli} status" advises. If it is a different server, you can instead run FLUSHALL on ${server}`;
   const recover =
     kind === 'unreleased'
       ? `If the broker has lost that cluster, start one without metadata, restart the proxies of such servers, and run "${cli} metadata restore <file>" and "${cli} recover". `
