@@ -5,9 +5,11 @@ import type { ServerProfile } from '../src/index.ts';
 import { SpareSurvey } from '../src/surveys/spare-survey.ts';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
 import {
+  addProxyCommand,
   address,
   buildStatuses,
   buildSyncRequest,
+  clusterName,
   DEMO,
   proxyAt,
   storeWithCluster,
@@ -134,6 +136,18 @@ test('a running proxy is replaced if its promotion ends while the failover is qu
   store.context = { ...store.context, servers: survey.result.servers };
   sync('mark-out-of-sync');
   expect(store.run(queued)).toMatchObject({ ok: true, value: proxyAt(3) });
+});
+
+test("a token that is limited to its cluster takes no other cluster's spares", () => {
+  const store = storeWithCluster(2, 4);
+  for (const n of [3, 4]) {
+    store.must(addProxyCommand(n));
+    store.must({ kind: 'assign-proxy', address: proxyAt(n), cluster: clusterName('other') });
+  }
+  const command = { kind: 'add-nodes', name: DEMO, nodeNumber: 4 } as const;
+  const limited = new CheckedStore(store.state, { callerClusters: [DEMO] });
+  expect(limited.code(command)).toBe('NO_AVAILABLE_RESOURCE');
+  store.must(command);
 });
 
 test('new chunks pair only equal releases', async () => {

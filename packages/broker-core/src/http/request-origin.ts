@@ -36,6 +36,7 @@ export function getOrigin(
   return {
     actor,
     isCoordinator: role === 'admin' && clusters === null && REPORTER_HEADER in request.headers,
+    ...(clusters && { clusters }),
     requestId: request.id,
     remoteAddress: sender?.remoteAddress ?? getRemoteAddress(request, token),
     userAgent: userAgent === undefined ? null : userAgent.slice(0, USER_AGENT_LENGTH_MAX),

@@ -8,6 +8,8 @@ export interface Origin {
   readonly actor: string;
   /** True if the caller has the rights of a coordinator and claims to be one. */
   readonly isCoordinator?: boolean;
+  /** The clusters to which the caller is limited, if it is. */
+  readonly clusters?: readonly string[];
   readonly requestId: string;
   readonly remoteAddress: string;
   readonly userAgent: string | null;

@@ -283,10 +283,14 @@ export class StoreRunner {
     return false;
   }
 
-  #apply(state: StoreState, { command, reject }: Pending, context: ApplyContext): StoreStep | null {
+  #apply(
+    state: StoreState,
+    { command, origin, reject }: Pending,
+    context: ApplyContext,
+  ): StoreStep | null {
     if (this.#isStalePush(state, command)) return done(state, []);
     try {
-      return apply(state, command, context);
+      return apply(state, command, { ...context, callerClusters: origin?.clusters });
     } catch (cause) {
       const { kind } = command;
       this.#options.logger.error({ command: kind, error: cause }, 'mutation failed');

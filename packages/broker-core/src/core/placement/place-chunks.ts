@@ -34,7 +34,8 @@ import {
 
 /**
  * Appends chunks without slots to a cluster, or says what is missing. Their shards get the next IDs. As in undermoon 0.6.2,
- * whose tools cannot release a proxy, this takes spares of other clusters if it must. The caller reassigns those.
+ * whose tools cannot release a proxy, this takes spares of other clusters if it must, unless the request's token is
+ * limited to some clusters. The caller reassigns those spares.
  */
 export function addChunks(
   state: StoreState,
@@ -53,7 +54,8 @@ export function addChunks(
     );
   };
   const preferred = choose(listSpares(state, cluster));
-  const proxies = 'code' in preferred ? choose([...state.proxies.values()]) : preferred;
+  const mayTakeOthers = 'code' in preferred && context.callerClusters === undefined;
+  const proxies = mayTakeOthers ? choose([...state.proxies.values()]) : preferred;
   if ('code' in proxies) return proxies;
   const added = toPairs(proxies)
     .flatMap(listChunkServers)

@@ -161,6 +161,8 @@ export interface PromotionInput {
 
 /** The inputs of a mutation other than the state and the command. */
 export interface ApplyContext {
+  /** The clusters to which the caller's token is limited, if it is. */
+  readonly callerClusters?: readonly string[] | undefined;
   /** The current time in Unix seconds. */
   readonly nowSeconds: number;
   readonly failureTimeoutMs: number;
