@@ -134,10 +134,14 @@ describe('a running cluster', () => {
     // Through the proxy, which accepts the write only after it has emptied the joining server.
     await eventually(() => writeTo(at(2)));
     await cli('cluster', 'delete', 'two', '--yes');
+    await eventually(() => expect(writeTo(at(2))).rejects.toThrow('error'));
     const safe = ['--durability', 'replicated_strict'];
     expect(await cli('cluster', 'create', 'two', '--shards', '2', ...safe)).toMatchObject({
       code: 0,
-      stdout: expect.stringContaining('Existing keys on its Redis servers: 1.') as string,
+    });
+    await eventually(async () => {
+      await using client = await RawClient.connect(at(2));
+      expect(await client.command('EXISTS', 'b')).toMatchObject({ value: 0 });
     });
     const list = await cli('cluster', 'list', '--json');
     expect(JSON.parse(list.stdout)).toMatchObject({

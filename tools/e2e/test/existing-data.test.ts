@@ -495,7 +495,8 @@ test('keeps a master that gets a second name while its proxy is down', SLOW, asy
 
   await queryText(host.server.address, 'SAVE');
   await host.server.restart();
-  await site.call('POST', `/failures/${host.address}/test`);
+  const fetchFailures = async () => JSON.stringify(await site.call('GET', '/failures'));
+  await expect.poll(fetchFailures, POLL).toContain(host.address);
   expect(await site.call('POST', '/proxies/meta', body)).toMatchObject({ status: 200 });
   await waitUntilFree(second);
   await expect(site.create('blog')).rejects.toThrow('may be its missing master');
@@ -519,7 +520,10 @@ test('leaves a replica alone that gets a second name while its proxy is down', S
   const [{ site, replica }, second] = await Promise.all([startPair(), startHost(0)]);
   replica.stopProxy();
   const nodes = [toAlias(replica.server)];
+  // Otherwise the broker would find its run ID in the shard's record.
+  second.stopProxy();
   await site.call('POST', '/proxies/meta', { proxy_address: second.address, nodes });
+  await second.restartProxy();
   await expect
     .poll(() => queryText(second.address, 'UMCTL', 'REPORT'), POLL)
     .toContain('not-reset');

@@ -40,7 +40,7 @@ export async function planCreate(
     run: async (admin) => {
       await startHosts?.(admin);
       const { proxies, existingKeys: keys } = await createCluster({ ...admin, ...options });
-      const warning = `Existing keys on its Redis servers: ${keys}. To delete them, run FLUSHALL on each of its proxies.`;
+      const warning = `Existing keys on its Redis servers: ${keys}. The proxies delete those that they know to be from another cluster. Before clients connect, check with DBSIZE, and delete the rest with FLUSHALL.`;
       return {
         message: `Cluster ${cluster} was created. Clients can connect to ${proxies[0]} within seconds.`,
         warnings: keys ? [warning] : [],
