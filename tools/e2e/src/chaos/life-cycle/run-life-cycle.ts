@@ -227,11 +227,10 @@ class LifeCycle {
     const isOnTarget = (server: string): boolean => getHost(server) === target;
     await settle('convergence', async () => {
       const { hosts, shards } = await pool.fetchLayout();
-      if (
-        kind === 'absence' &&
-        !hosts.some((each) => each.host === target && each.state === 'failed')
-      )
-        return [`${target} is not marked as failed`];
+      const state = hosts.find((each) => each.host === target)?.state;
+      if (kind === 'absence' && state !== 'failed') return [`${target} is not marked as failed`];
+      // No shard waits for a host that was replaced, so its next two failures would merge into one.
+      if (state === 'ok') return [`${target} is not reported`];
       return shards
         .flatMap(({ master, inSync }) => [master, ...inSync])
         .filter(isOnTarget)
