@@ -30,8 +30,8 @@ export interface ClusterMeta {
 export interface ListedMember {
   readonly address: NodeAddress;
   readonly zone?: string | undefined;
-  /** `standby` if it has no masters but could take over, and `failed` if it is down. */
-  readonly state?: 'standby' | 'failed' | undefined;
+  /** `standby` if it has only replicas, `drained` if clients should also leave it, and `failed` if it is down. */
+  readonly state?: 'standby' | 'drained' | 'failed' | undefined;
 }
 
 /** The second address of a proxy, under which it is advertised as a replica. */

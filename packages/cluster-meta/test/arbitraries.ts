@@ -160,7 +160,7 @@ export const setCluster: fc.Arbitrary<SetCluster> = fc.record({
       fc.record({
         address: nodeAddress,
         zone: fc.constantFrom(undefined, 'eu west', 'CONFIG'),
-        state: fc.constantFrom(undefined, 'standby', 'failed'),
+        state: fc.constantFrom(undefined, 'standby', 'drained', 'failed'),
       }),
       { maxLength: 3 },
     ),

@@ -63,7 +63,7 @@ export const LISTED_MEMBERS: JsonCodec<readonly ListedMember[]> = arrayOf(
   objectOf<ListedMember>({
     address: ['address', ADDRESS],
     zone: ['zone', omissible(ZONE)],
-    state: ['state', omissible(oneOf(['standby', 'failed']))],
+    state: ['state', omissible(oneOf(['standby', 'drained', 'failed']))],
   }),
 );
 

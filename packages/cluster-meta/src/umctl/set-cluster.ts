@@ -171,8 +171,8 @@ function readMembers(cursor: ArgCursor, nodesMax: number): readonly ListedMember
     const address = cursor.address('member');
     const zone = cursor.required('zone');
     const state = cursor.required('state');
-    if (state !== '' && state !== 'standby' && state !== 'failed')
-      throw new ArgsError(`state ${quote(state)}: not "standby" or "failed"`);
+    if (state !== '' && state !== 'standby' && state !== 'drained' && state !== 'failed')
+      throw new ArgsError(`state ${quote(state)}: not "standby", "drained" or "failed"`);
     members.push({ address, ...(zone !== '' && { zone }), ...(state !== '' && { state }) });
   }
   return members;

@@ -12,11 +12,17 @@ import {
 
 const at = (host: string): NodeAddress => parseNodeAddress(`${host}:1`)!;
 
-/** Each step has the letters of the proxies with slots, and a "+" while slots migrate. */
+/** Each step has the letters of the proxies with slots, capitals for those on standby, and a "+" while slots migrate. */
 function replay(...steps: string[]): Assignment {
   return steps.reduce((before, step, i) => {
-    const owners = new Set(step.match(/\w/g)?.map(at));
-    return advanceAssignment(before, { epoch: i + 1, owners, isMigrating: step.endsWith('+') });
+    const owners = new Set(step.match(/[a-z]/g)?.map(at));
+    const standbys = new Set(step.match(/[A-Z]/g)?.map((host) => at(host.toLowerCase())));
+    return advanceAssignment(before, {
+      epoch: i + 1,
+      owners,
+      standbys,
+      isMigrating: step.endsWith('+'),
+    });
   }, NO_ASSIGNMENT);
 }
 
@@ -31,6 +37,11 @@ it('moves only the groups of a lost proxy, and none when it returns or is replac
   expect(countGroups(after, 'ab')).toEqual([128, 128]);
   for (const owners of ['abc', 'abd'])
     expect(replay('abc', 'ab', owners).groups).toEqual(after.groups);
+});
+
+it('leaves the groups on a proxy that gives its only master back, until it fails', () => {
+  expect(countGroups(replay('aB', 'b', 'Ab', 'aB', 'aB'), 'ab')).toEqual([0, 256]);
+  expect(countGroups(replay('aB', 'b', 'aB', 'a', 'aB'), 'ab')).toEqual([256, 0]);
 });
 
 it('gives a returned proxy the groups of the next one that is lost', () => {

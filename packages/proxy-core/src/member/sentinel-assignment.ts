@@ -1,7 +1,7 @@
 // Which proxy the Sentinels name for each group of clients. See docs/decisions/0044-sentinel.md.
 //
-// Invariant: a group moves only when its proxy has no slots left, or when the cluster is scaled. Only metadata changes
-// an assignment, so proxies that disagree about each other's health cannot move a group back and forth.
+// Invariant: a group moves only when its proxy has no slots and is not on standby, or when the cluster is scaled. Only
+// metadata changes an assignment, so proxies that disagree about each other's health cannot move a group back and forth.
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { computeNodeId } from '../control/cluster-view.ts';
 import { CLIENT_GROUPS } from '../control/sentinel-view.ts';
@@ -16,7 +16,7 @@ export interface Assignment {
   readonly departures: number;
   /** The most proxies that have had slots since the last slot migration. A return does not exceed it. */
   readonly ownersMax: number;
-  /** The proxies that have slots, in the order that breaks ties. */
+  /** The proxies that have slots, or are on standby and still have groups, in the order that breaks ties. */
   readonly owners: readonly NodeAddress[];
   readonly groups: Groups;
 }
@@ -25,6 +25,8 @@ export interface Assignment {
 export interface Ownership {
   readonly epoch: number;
   readonly owners: ReadonlySet<NodeAddress>;
+  /** The working members that have only replicas, such as one that has given its only master back. */
+  readonly standbys: ReadonlySet<NodeAddress>;
   readonly isMigrating: boolean;
 }
 
@@ -39,20 +41,23 @@ export const NO_ASSIGNMENT: Assignment = {
 /** Applies metadata, unless the assignment already reflects it. */
 export function advanceAssignment(before: Assignment, next: Ownership): Assignment {
   if (next.epoch <= before.epoch || next.owners.size === 0) return before;
-  const ids = new Map(Array.from(next.owners, (owner) => [computeNodeId(owner), owner]));
+  const isScaled = next.owners.size > before.ownersMax;
+  const kept = before.owners.filter(
+    (proxy) => !isScaled && next.standbys.has(proxy) && before.groups.includes(proxy),
+  );
+  const usable = new Set([...next.owners, ...kept]);
+  const ids = new Map(Array.from(usable, (owner) => [computeNodeId(owner), owner]));
   const owners = [...ids.keys()].toSorted().flatMap((id) => ids.get(id) ?? []);
   // Sentinels notice a failure before the failover, and have then already sent the clients to these.
-  const remaining = before.owners.filter((owner) => next.owners.has(owner));
+  const remaining = before.owners.filter((owner) => usable.has(owner));
   const groups = reassignGroups(before.groups, remaining.length > 0 ? remaining : owners);
-  const hasDeparture = before.groups.some(
-    (proxy) => proxy !== undefined && !next.owners.has(proxy),
-  );
+  const hasDeparture = before.groups.some((proxy) => proxy !== undefined && !usable.has(proxy));
   return {
     epoch: next.epoch,
     departures: before.departures + Number(hasDeparture),
-    ownersMax: next.isMigrating ? 0 : Math.max(before.ownersMax, owners.length),
+    ownersMax: next.isMigrating ? 0 : Math.max(before.ownersMax, next.owners.size),
     owners,
-    groups: owners.length > before.ownersMax ? balanceGroups(groups, owners) : groups,
+    groups: isScaled ? balanceGroups(groups, owners) : groups,
   };
 }
 

@@ -108,7 +108,7 @@ export class SentinelMonitor implements SentinelSource {
     this.#table = served;
     this.#assignment = this.#advance(this.#assignment);
     this.#metadataDeadlineMs = -Infinity;
-    const members = new Set([this.#options.announceAddress, ...getAllPeers(served)]);
+    const members = new Set([this.#options.announceAddress, ...this.#listPeers()]);
     for (const proxy of this.#lastAddresses.keys())
       if (!members.has(proxy)) this.#lastAddresses.delete(proxy);
     this.#isMember = table.clusterName !== null && !table.isSpare;
@@ -166,15 +166,21 @@ export class SentinelMonitor implements SentinelSource {
     const other = parseAssignment(encoded);
     // A member waits for its own metadata, which names the proxies to probe.
     if (other === null || (this.#isMember && other.epoch > this.#table.epoch)) return;
-    this.#assignment = chooseAssignment(this.#assignment, this.#advance(other));
+    const before = this.#assignment;
+    this.#assignment = chooseAssignment(before, this.#advance(other));
+    if (this.#assignment !== before) this.#reconcile();
   }
 
   #advance(assignment: Assignment): Assignment {
-    const { migrations, isSpare } = this.#table;
+    const { migrations, isSpare, meta } = this.#table;
     // A spare's epoch is not that of the cluster. It makes a first assignment, and then follows the members.
     const epoch = isSpare ? 1 : this.#table.epoch;
     const owners = findSlotOwners(this.#table, this.#options.announceAddress).addresses;
-    return advanceAssignment(assignment, { epoch, owners, isMigrating: migrations.length > 0 });
+    const standbys = new Set(
+      meta?.members?.flatMap(({ address, state }) => (state === 'standby' ? address : [])),
+    );
+    const isMigrating = migrations.length > 0;
+    return advanceAssignment(assignment, { epoch, owners, standbys, isMigrating });
   }
 
   #isInUse(): boolean {
@@ -182,7 +188,14 @@ export class SentinelMonitor implements SentinelSource {
   }
 
   #reconcile(): void {
-    this.#probeOnly(this.#isInUse() ? getAllPeers(this.#table) : []);
+    this.#probeOnly(this.#isInUse() ? this.#listPeers() : []);
+  }
+
+  /** A proxy that has just lost its slots is missing from the table until it has registered. */
+  #listPeers(): NodeAddress[] {
+    const peers = new Set([...getAllPeers(this.#table), ...this.#assignment.owners]);
+    peers.delete(this.#options.announceAddress);
+    return [...peers];
   }
 
   #probeOnly(proxies: readonly NodeAddress[]): void {

@@ -10,6 +10,7 @@ import {
 import { groupBy } from '@undermoon/runtime';
 import { unionRanges } from '@undermoon/slots';
 import { diffStates } from './changes.ts';
+import { isUnusable } from './client-outage.ts';
 import { bumpCluster } from './epoch.ts';
 import type { StoreState } from './model.ts';
 import { listShards, type Shard } from './shard.ts';
@@ -80,6 +81,9 @@ function listMembers(
 ): readonly ListedMember[] {
   const shards = listShards(cluster);
   const byMasterProxy = groupBy(shards, ({ masterProxy }) => masterProxy);
+  const withReplicas = new Set(
+    shards.flatMap(({ replicas }) => replicas.map(({ proxy }) => proxy)),
+  );
   const withSyncedReplicas = new Set(
     shards.flatMap(({ sync, replicas }) =>
       replicas.flatMap(({ proxy, address }) =>
@@ -94,8 +98,10 @@ function listMembers(
     if (own !== undefined) return own.every(isBlocked) ? 'failed' : undefined;
     if (failedProxies.has(address)) return 'failed';
     // A report alone may come from a coordinator that is cut off.
-    if (withSyncedReplicas.has(address)) return 'standby';
-    return failures.has(address) ? 'failed' : undefined;
+    if (failures.has(address) && !withSyncedReplicas.has(address)) return 'failed';
+    if (!withReplicas.has(address)) return undefined;
+    const proxy = proxies.get(address);
+    return proxy?.isDrained || isUnusable(proxy) ? 'drained' : 'standby';
   };
   return cluster.proxies.flatMap((address) => {
     const { zone, replicaAddress } = proxies.get(address) ?? {};
@@ -117,7 +123,7 @@ function listReplicaAddresses(
 
 /**
  * Bumps the epoch of clusters whose announcements changed although the cluster record did not. That happens when a
- * member changes its replica address or zone, is reported, is failed over or returns.
+ * member changes its replica address or zone, is drained, is reported, is failed over or returns.
  */
 export function bumpChangedReplicaLists(before: StoreState, after: StoreState): StoreState {
   const parts = ['proxies', 'failedProxies', 'failures'] as const;
