@@ -47,7 +47,7 @@ async function startSite() {
     await coordinator.close();
     await server.close({ drainTimeoutMs: 0 });
   });
-  const call = (method: 'POST' | 'DELETE', route: string, body?: object) =>
+  const call = (method: 'GET' | 'POST' | 'DELETE', route: string, body?: object) =>
     requestBroker(broker, method, route, body);
   const listShardServers = async (cluster = 'shop') =>
     (await clusterDocument(broker, cluster)).nodes.filter(({ repl }) => repl.sync !== undefined);

@@ -7,7 +7,6 @@ import {
   type NodeAddress,
   type NodeMeta,
   type ProxyMeta,
-  type TaggedSlots,
 } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 import {
