@@ -2,8 +2,10 @@ import { describe, expect, test } from 'vitest';
 import {
   addProxyCommand,
   buildStatuses,
+  buildSyncRequest,
   CheckedStore,
   DEMO,
+  listDemoShards,
   proxyAt,
   withRoles,
   forceFailover,
@@ -108,6 +110,10 @@ test('announces the zone of a member with a new epoch, and flags a failed one', 
 test('flags a master for as long as its failover is blocked', () => {
   const store = listedStore(2, 4);
   const address = proxyAt(1);
+  const requests = listDemoShards(store.state).map((shard) =>
+    buildSyncRequest(shard, 'mark-out-of-sync'),
+  );
+  store.must({ kind: 'sync-shards', requests });
   store.report(1);
   const reported = proxyView(store.state, proxyAt(2), 0);
   expect(reported?.members).toBeUndefined();

@@ -95,10 +95,10 @@ function listMembers(
     const isBlocked = ({ master }: Shard): boolean =>
       failures.get(address)?.blocked.some(({ node }) => node === master) === true;
     const own = byMasterProxy.get(address);
-    if (own !== undefined) return own.every(isBlocked) ? 'failed' : undefined;
-    if (failedProxies.has(address)) return 'failed';
-    // A report alone may come from a coordinator that is cut off.
-    if (failures.has(address) && !withSyncedReplicas.has(address)) return 'failed';
+    // A report alone may be about one server, or come from a coordinator that is cut off.
+    const isGone = failures.has(address) && !withSyncedReplicas.has(address);
+    if (own !== undefined) return isGone && own.every(isBlocked) ? 'failed' : undefined;
+    if (isGone || failedProxies.has(address)) return 'failed';
     if (!withReplicas.has(address)) return undefined;
     const proxy = proxies.get(address);
     return proxy?.isDrained || isUnusable(proxy) ? 'drained' : 'standby';
