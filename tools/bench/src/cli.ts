@@ -4,12 +4,14 @@ import { runBackup } from './backup/run-backup.ts';
 import { parseCommandLine, USAGE } from './command-line.ts';
 import { runDurability } from './durability/run-durability.ts';
 import { runFailover } from './failover/run-failover.ts';
+import { runFairness } from './fairness/run-fairness.ts';
 import { runGuard } from './guard/run-guard.ts';
 import { runIdle } from './idle/run-idle.ts';
 import { runMigration } from './migration/run-migration.ts';
 import { runApps } from './mix/run-apps.ts';
 import { runFeatures } from './mix/run-features.ts';
 import { runMix } from './mix/run-mix.ts';
+import { runThreads } from './mix/run-threads.ts';
 import { runTotal } from './mix/run-total.ts';
 import { runScaling } from './scaling/run-scaling.ts';
 import { runCompare } from './run-compare.ts';
@@ -37,6 +39,10 @@ async function main(argv: readonly string[]): Promise<number> {
         return await runTotal(command);
       case 'apps':
         return await runApps(command);
+      case 'fairness':
+        return await runFairness(command);
+      case 'threads':
+        return await runThreads(command);
       case 'idle':
         return await runIdle(command);
       case 'compare':

@@ -1,9 +1,11 @@
 import { parseArgs } from 'node:util';
 import { chooseSeed } from '@undermoon/testkit';
 
-/** Options of the benchmarks with four shards on Valkey. */
+const MIX_KINDS = ['mix', 'features', 'total', 'apps', 'fairness', 'threads'] as const;
+
+/** Options of the benchmarks that use a `Testbed`. */
 export interface MixCommand {
-  readonly kind: 'mix' | 'features' | 'total' | 'apps';
+  readonly kind: (typeof MIX_KINDS)[number];
   readonly isBuilt: boolean;
   readonly rounds: number;
   /** Factor for the number of requests per sample. */
@@ -120,9 +122,23 @@ pnpm bench mix|features|total|apps [--rounds N] [--scale X] [--only NAME]... [--
   --only NAME     rows with this name or prefix, such as get-p16, mget, eval, multi or bullmq (repeatable)
   --variant NAME  for features: database, acl, acl-database, tenant, tenant-database or tls (repeatable)
 
+pnpm bench fairness [--rounds N] [--scale X] [--only NAME]... [--no-build]
+  Measures how long a client waits for the work of others, compared with a plain server and nutcracker.
+  Takes about 5 minutes. Exits with 1 if a goal is missed.
+  --scale X    factor for the length of the jobs (default: 1, which is 1,000 slow commands or 50,000 GETs each)
+  --only NAME  batch (four jobs of slow commands), link-batch (the same with a 2 ms round trip to the server),
+               link-get (one deep pipeline over that link) or stall (another shard stalls); repeatable
+
+pnpm bench threads [--rounds N] [--scale X] [--only NAME]... [--variant NAME]... [--no-build]
+  Measures the CPU time per request and the busiest thread's share with 1, 2 and 4 threads. Takes about 5 minutes.
+  --only NAME     rows with this name or prefix, such as get, set-c48-p16 or get-c4-p1 (repeatable)
+  --variant NAME  plain or tls
+
 pnpm bench idle [--only NAME]... [--no-build]
   Measures the CPU time of each kind of process without clients. Takes about 5 minutes. Exits with 1 if a goal is missed.
   --only NAME  3 or 30 (proxies), 1000 (stand-ins for proxies) or valkey (a Valkey Cluster); repeatable
+               Only on request: hosts-3, hosts-16 or shards-48 (on three hosts), which report the descriptors and CPU time
+               per proxy, before and after standalone clients of every proxy have used every shard
 
 pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--no-build]
                     [--overload MINUTES] [--control-plane-down MINUTES]
@@ -238,11 +254,12 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
   const { isJson, isBuilt, only } = shared;
   const rounds = parseRounds(values.rounds, values.quick);
   if (kind === 'proxy') return { kind, ...shared, rounds };
-  if (kind === 'mix' || kind === 'features' || kind === 'total' || kind === 'apps') {
+  const mixKind = MIX_KINDS.find((name) => name === kind);
+  if (mixKind !== undefined) {
     if (isJson) throw new Error(`${kind} does not support --json`);
     const scale =
       parsePositive('scale', values.scale) ?? (kind === 'features' ? FEATURES_SCALE : 1);
-    return { kind, isBuilt, only, rounds, scale, variants: values.variant ?? [] };
+    return { kind: mixKind, isBuilt, only, rounds, scale, variants: values.variant ?? [] };
   }
   if (kind === 'compare') {
     if (values.base === undefined) throw new Error(`compare needs --base\n\n${USAGE}`);
@@ -285,7 +302,7 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
   }
   if (kind === 'allocation') return { kind, ...shared, hasSites: values.where };
   throw new Error(
-    `expected a subcommand: mix, features, total, apps, idle, proxy, compare, guard, allocation, failover, stalls, size, durability, migration, scaling or backup\n\n${USAGE}`,
+    `expected a subcommand: ${MIX_KINDS.join(', ')}, idle, proxy, compare, guard, allocation, failover, stalls, size, durability, migration, scaling or backup\n\n${USAGE}`,
   );
 }
 

@@ -19,6 +19,21 @@ export function processCpuUs(pid: number): number {
   return Math.max(threadsCpuUs(pid) ?? 0, ownUs);
 }
 
+/** CPU time of each live thread of a process in µs, by thread ID. */
+export function cpuUsByThread(pid: number): Map<string, number> {
+  return new Map(
+    readdirSync(`/proc/${pid}/task`).map((thread) => [
+      thread,
+      parseSchedstat(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8')),
+    ]),
+  );
+}
+
+/** Counts the open file descriptors of a process. */
+export function countDescriptors(pid: number): number {
+  return readdirSync(`/proc/${pid}/fd`).length;
+}
+
 /** CPU time of several processes together, in µs. */
 export function sumCpuUs(pids: readonly number[]): number {
   return pids.reduce((sumUs, pid) => sumUs + processCpuUs(pid), 0);
@@ -58,9 +73,7 @@ export function peakResidentBytes(pid: number): number {
 function threadsCpuUs(pid: number): number | null {
   let sumUs = 0;
   try {
-    for (const thread of readdirSync(`/proc/${pid}/task`)) {
-      sumUs += parseSchedstat(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8'));
-    }
+    for (const us of cpuUsByThread(pid).values()) sumUs += us;
   } catch (error) {
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return null;
     throw error;

@@ -20,6 +20,8 @@ export type Interceptor = (bytes: Buffer, direction: Direction) => ChunkFault;
 export interface FaultRelayOptions {
   readonly target: { readonly port: number; readonly host?: string };
   readonly port?: number;
+  /** Listens on this Unix socket instead of a port. Its connections are closed where TCP ones are reset. */
+  readonly socketPath?: string | undefined;
   /** Set it if the target is a proxy. The relay then also forwards its control port, with the same faults. */
   readonly isProxy?: boolean;
   /** Called once for each connection. */
@@ -74,6 +76,10 @@ export class FaultRelay {
   }
 
   async listen(): Promise<void> {
+    if (this.#options.socketPath !== undefined) {
+      await once(this.#server.listen(this.#options.socketPath), 'listening');
+      return;
+    }
     const { isProxy = false, port = isProxy ? await freePort() : 0 } = this.#options;
     if (isProxy)
       await once(this.#controlServer.listen(getControlPort(port), this.host), 'listening');
@@ -136,10 +142,16 @@ export class FaultRelay {
     return allowed;
   }
 
+  /** Resets one side of a connection. */
+  reset(socket: Socket): void {
+    if (this.#options.socketPath === undefined) socket.resetAndDestroy();
+    else socket.destroy();
+  }
+
   #accept(client: Socket, port: number): void {
     this.acceptedCount += 1;
     if (this.#isRefusing) {
-      client.resetAndDestroy();
+      this.reset(client);
       return;
     }
     const { host = '127.0.0.1' } = this.#options.target;
@@ -208,7 +220,7 @@ class Pipe {
     if (this.#timer) clearTimeout(this.#timer);
     this.#queue.length = 0;
     for (const socket of [this.#from, this.#to]) {
-      if (!socket.destroyed) socket.resetAndDestroy();
+      if (!socket.destroyed) this.#relay.reset(socket);
     }
   }
 

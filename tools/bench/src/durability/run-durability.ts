@@ -1,10 +1,11 @@
-import { requestBroker, clusterDocument } from '@undermoon/e2e/broker-http';
+import { requestBroker } from '@undermoon/e2e/broker-http';
 import { untilHealthy } from '@undermoon/e2e/cluster-state';
 import { startIdleCluster } from '@undermoon/e2e/test-cluster';
 import type { LocalCluster } from '@undermoon/local-cluster';
-import { stringKeySlot } from '@undermoon/slots';
+import { requireDefined } from '@undermoon/runtime';
 import { flood, type LoadDestination } from '../load.ts';
 import { describeMachine, type Machine } from '../machine.ts';
+import { listMasters, parsePort } from '../masters.ts';
 import { calibrateRequestCount } from '../measure.ts';
 import { processCpuUs } from '../os-counters.ts';
 import { buildApp, REPOSITORY } from '../programs.ts';
@@ -105,20 +106,13 @@ async function setDurability(cluster: LocalCluster, durability: Durability): Pro
 
 /** Measures writes to one master through its local proxy. */
 async function sample(cluster: LocalCluster, pipeline: number): Promise<Sample> {
-  const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.name);
-  const master = nodes.find(({ slots }) => slots.length > 0);
-  const [start = 0, end = 0] = master?.slots[0]?.range_list[0] ?? [];
-  const proxy = cluster.proxies.find(({ address }) => address === master?.proxy_address);
-  const server = proxy?.redis.find(({ address }) => address === master?.address);
-  if (proxy === undefined || server === undefined) throw new Error('no master has slots');
-  let tag = 0;
-  while (stringKeySlot(`${tag}`) < start || stringKeySlot(`${tag}`) > end) tag += 1;
-  const args = ['SET', `{${tag}}:__rand_int__`, 'v'.repeat(64)];
+  const { proxy, server, tag } = requireDefined((await listMasters(cluster))[0]);
+  const args = ['SET', `${tag}:__rand_int__`, 'v'.repeat(64)];
   const parts: readonly LoadPart[] = [
     { connections: 50, pipeline, command: args, isKeptAlive: true },
   ];
   const destination: LoadDestination = {
-    port: Number(proxy.address.split(':').at(-1)),
+    port: parsePort(proxy.address),
     cores: '0-1023',
   };
   const requests = await calibrateRequestCount(parts, destination, SAMPLE_MS);

@@ -8,8 +8,10 @@ import {
 import { findValkey, freePort, startRedisCluster, until } from '@undermoon/testkit';
 import type { BenchCommand } from '../command-line.ts';
 import { describeMachine } from '../machine.ts';
-import { sumCpuUs } from '../os-counters.ts';
+import { listMasters, parsePort } from '../masters.ts';
+import { countDescriptors, sumCpuUs } from '../os-counters.ts';
 import { buildApp, REPOSITORY } from '../programs.ts';
+import { sendAll } from '../redis-command.ts';
 import { renderMarkdown } from '../render.ts';
 import { selectByName } from '../workloads.ts';
 import { findMissedGoals, KINDS, type IdleRow, type Kind } from './idle-goals.ts';
@@ -41,9 +43,18 @@ const ROWS = [
   { name: 'valkey', title: 'Valkey Cluster, 2 shards', proxyCount: 0, start: startValkeyCluster },
 ];
 
+/** Clusters that are measured before and after use, because connections are opened on demand. */
+const SHAPES = [
+  { name: 'hosts-3', hosts: 3, shards: 3 },
+  { name: 'hosts-16', hosts: 16, shards: 16 },
+  { name: 'shards-48', hosts: 3, shards: 48 },
+];
+const CLIENTS_PER_PROXY = 4;
+
 /** Runs `bench idle` and returns its exit code. */
 export async function runIdle(command: Extract<BenchCommand, { kind: 'idle' }>): Promise<number> {
-  const selected = selectByName(ROWS, command.only, 'row');
+  const selected =
+    command.only.length === 0 ? ROWS : selectByName([...ROWS, ...SHAPES], command.only, 'row');
   const valkey = findValkey();
   if (valkey === null)
     throw new Error('Valkey 9 is not installed: set UNDERMOON_VALKEY to a valkey-server');
@@ -51,7 +62,13 @@ export async function runIdle(command: Extract<BenchCommand, { kind: 'idle' }>):
   for (const app of command.isBuilt ? ['proxy', 'broker', 'coordinator'] : [])
     buildApp(REPOSITORY, `undermoon-${app}`);
   const rows: IdleRow[] = [];
-  for (const { title, proxyCount, start } of selected) {
+  const shapeRows: string[][] = [];
+  for (const row of selected) {
+    if ('hosts' in row) {
+      shapeRows.push(...(await measureShape(row.hosts, row.shards)));
+      continue;
+    }
+    const { title, proxyCount, start } = row;
     process.stderr.write(`${title}\n`);
     const installation = await start(proxyCount);
     try {
@@ -72,10 +89,15 @@ export async function runIdle(command: Extract<BenchCommand, { kind: 'idle' }>):
       totalPercent.toFixed(1),
     ]),
   };
+  const shapeTable = {
+    title: 'An idle proxy, before and after standalone clients have used every shard',
+    head: ['cluster', 'state', 'descriptors, mean', 'maximum', 'percent of a core'],
+    rows: shapeRows,
+  };
   const missed = findMissedGoals(rows);
   const { cpu, cores } = describeMachine();
   const lines = [
-    renderMarkdown([table]),
+    renderMarkdown([table, shapeTable].filter((section) => section.rows.length > 0)),
     `${cpu}, ${cores} cores, Node.js ${process.versions.node}.`,
   ];
   process.stdout.write(`${[...lines, ...missed.map((goal) => `Missed: ${goal}`)].join('\n')}\n`);
@@ -99,6 +121,39 @@ async function measure(
     totalPercent += sum;
   }
   return { percent, totalPercent };
+}
+
+async function measureShape(hosts: number, shards: number): Promise<string[][]> {
+  const title = `${hosts} hosts, ${shards} shards`;
+  process.stderr.write(`${title}\n`);
+  await using cluster = await startLocalCluster({ shards, serversPerProxy: (2 * shards) / hosts });
+  const { proxies } = cluster;
+  const measureState = async (state: string): Promise<string[]> => {
+    // Counted first, so that connections which are closed after an idle time are included.
+    const counts = proxies.map(({ pid }) => countDescriptors(pid));
+    const mean = counts.reduce((sum, count) => sum + count) / counts.length;
+    await sleep(WARM_UP_MS / 3);
+    const { percent } = await measure({ member: proxies }, SAMPLE_MS / 3);
+    await cluster.waitUntilHealthy();
+    return [
+      title,
+      state,
+      mean.toFixed(0),
+      `${Math.max(...counts)}`,
+      percent.member?.toFixed(2) ?? '',
+    ];
+  };
+  await sleep(WARM_UP_MS);
+  const untouched = await measureState('untouched');
+  const commands = (await listMasters(cluster)).flatMap(({ tag }) => [
+    ['SET', tag, 'v'],
+    ['GET', tag],
+  ]);
+  for (const { standaloneAddress } of proxies) {
+    const port = parsePort(standaloneAddress);
+    await Promise.all(Array.from({ length: CLIENTS_PER_PROXY }, () => sendAll({ port }, commands)));
+  }
+  return [untouched, await measureState('used')];
 }
 
 function startLocalCluster(options: LocalClusterOptions): Promise<LocalCluster> {

@@ -4,13 +4,13 @@ import { median } from '../statistics.ts';
 export async function interleave<Subject, Sample>(
   subjects: readonly Subject[],
   rounds: number,
-  takeSample: (subject: Subject) => Promise<Sample>,
+  takeSample: (subject: Subject, isWarmUp: boolean) => Promise<Sample>,
 ): Promise<Sample[][]> {
   const series = subjects.map((subject) => ({ subject, samples: [] as Sample[] }));
   for (let round = 0; round <= rounds; round += 1) {
     const first = round % series.length;
     for (const { subject, samples } of [...series.slice(first), ...series.slice(0, first)]) {
-      samples.push(await takeSample(subject));
+      samples.push(await takeSample(subject, round === 0));
     }
   }
   return series.map(({ samples }) => samples.slice(1));
@@ -38,9 +38,9 @@ export function formatMedian(values: readonly number[]): string {
 export class GoalChecker {
   exitCode: 0 | 1 = 0;
 
-  check(ratio: number, goal: number | null): string {
-    if (goal === null || ratio <= goal) return Number.isNaN(ratio) ? '' : ratio.toFixed(2);
+  check(ratio: number, goal: number | null, digits = 2): string {
+    if (goal === null || ratio <= goal) return Number.isNaN(ratio) ? '' : ratio.toFixed(digits);
     this.exitCode = 1;
-    return `${ratio.toFixed(2)} (missed)`;
+    return `${ratio.toFixed(digits)} (missed)`;
   }
 }
