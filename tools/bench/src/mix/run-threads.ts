@@ -1,4 +1,4 @@
-import { startIdleCluster } from '@undermoon/e2e/test-cluster';
+import { startCluster } from '@undermoon/local-cluster';
 import { requireDefined } from '@undermoon/runtime';
 import type { MixCommand } from '../command-line.ts';
 import { flood } from '../load.ts';
@@ -74,15 +74,15 @@ export async function runThreads(command: MixCommand): Promise<number> {
 /** Starts one shard with a replica. The subject is the cluster port of the master's proxy. */
 async function startSubject(testbed: Testbed, threads: number, secure: boolean): Promise<Subject> {
   const cluster = testbed.track(
-    await startIdleCluster({
+    await startCluster({
       preset: 'production',
       shards: 1,
-      spareProxies: 0,
       coordinators: 1,
       secure,
       settings: { proxy: { thread_number: threads } },
     }),
   );
+  await cluster.waitUntilHealthy();
   const { proxy } = requireDefined((await listMasters(cluster))[0]);
   const subject = {
     ...testbed.createSubject(parsePort(proxy.address), [proxy.pid]),
