@@ -54,8 +54,8 @@ const LOG_INTERVAL_MS = 1000;
 export class Authenticator<Data> implements LoginVerifier {
   readonly #authenticate: Authenticate<Data>;
   readonly #options: AuthenticatorOptions;
-  /** Functions that start the waiting logins, oldest first. */
-  readonly #queue = new Set<() => void>();
+  /** Functions that start the waiting logins, oldest first, by IP address. The addresses take turns. */
+  readonly #queues = new Map<string, Set<() => void>>();
   #runningCount = 0;
   #nextLogMs = -Infinity;
 
@@ -72,12 +72,14 @@ export class Authenticator<Data> implements LoginVerifier {
     const { clock, authenticateTimeoutMs } = this.#options;
     const controller = new AbortController();
     const { signal } = controller;
+    const host = client.address.replace(/:\d+$/, '');
+    const queue = this.#queues.get(host) ?? new Set();
     let state: 'queued' | 'running' | 'ended' = 'queued';
     const end = (result: LoginResult | null): void => {
       if (state === 'ended') return;
       if (state === 'running') this.#runningCount--;
       state = 'ended';
-      this.#queue.delete(start);
+      if (queue.delete(start) && queue.size === 0) this.#queues.delete(host);
       cancelTimeout();
       if (result?.ok === false && result.code !== 'REJECTED') this.#log(client, result.message);
       if (result !== null) callback(result);
@@ -93,7 +95,7 @@ export class Authenticator<Data> implements LoginVerifier {
       controller.abort(new DOMException(message, 'TimeoutError'));
       end(err('FAILED', message));
     });
-    this.#queue.add(start);
+    this.#queues.set(host, queue.add(start));
     this.#startNext();
     return () => {
       controller.abort();
@@ -102,9 +104,13 @@ export class Authenticator<Data> implements LoginVerifier {
   }
 
   #startNext(): void {
-    for (const start of this.#queue) {
+    for (const [host, queue] of this.#queues) {
       if (this.#runningCount >= this.#options.authenticateConcurrency) return;
-      this.#queue.delete(start);
+      const [start] = queue;
+      this.#queues.delete(host);
+      if (start === undefined) continue;
+      queue.delete(start);
+      if (queue.size > 0) this.#queues.set(host, queue);
       start();
     }
   }
