@@ -6,9 +6,9 @@ const NS_PER_MS = 1e6;
 /** A thread reserves the commands of 10 ms at a time, so that it rarely touches the shared memory. */
 const BATCHES_PER_SECOND = 100;
 
-/** Allocates the memory behind `UserUsage`: a 64-bit time, followed by a 32-bit connection count. */
+/** Allocates the memory behind `UserUsage`: a 64-bit time, followed by 32-bit counts of open and half-closed connections. */
 export function createUsageMemory(): SharedArrayBuffer {
-  return new SharedArrayBuffer(12);
+  return new SharedArrayBuffer(16);
 }
 
 /**
@@ -33,18 +33,18 @@ export class UserUsage {
   constructor(memory: SharedArrayBuffer) {
     this.memory = memory;
     this.#reservedUntil = new BigInt64Array(memory, 0, 1);
-    this.#connections = new Int32Array(memory, 8, 1);
+    this.#connections = new Int32Array(memory, 8, 2);
   }
 
-  /** Counts a connection, unless there are already `max`. 0 means no limit. */
-  addConnection(max: number): boolean {
-    const isAllowed = Atomics.add(this.#connections, 0, 1) < max || max === 0;
-    if (!isAllowed) this.removeConnection();
+  /** Counts a connection, unless there are already `max` of its kind. 0 means no limit. */
+  addConnection(max: number, isHalfClosed = false): boolean {
+    const isAllowed = Atomics.add(this.#connections, Number(isHalfClosed), 1) < max || max === 0;
+    if (!isAllowed) this.removeConnection(isHalfClosed);
     return isAllowed;
   }
 
-  removeConnection(): void {
-    Atomics.sub(this.#connections, 0, 1);
+  removeConnection(isHalfClosed = false): void {
+    Atomics.sub(this.#connections, Number(isHalfClosed), 1);
   }
 
   /** Counts a command. Returns `false` if it has to wait. */

@@ -11,6 +11,7 @@ import { STEP_COST } from '../event-loop/turn-budget.ts';
 import type { PluginCall } from '../plugins/plugin-call.ts';
 import { PipelineWindow } from './pipeline-window.ts';
 import { QueryBuffer } from './query-buffer.ts';
+import { ReadAhead } from './read-ahead.ts';
 import { wouldBlock } from './would-block.ts';
 import {
   CLIENT_INPUT_BYTES,
@@ -50,6 +51,8 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   pluginCall: PluginCall | null = null;
   isPaused = false;
   #queryBuffer: QueryBuffer | null = null;
+  /** Created when reading first pauses. */
+  #readAhead: ReadAhead | null = null;
   /** Size of the input being executed directly from the shared read buffer. */
   #chunkBytes = 0;
   /** Runs once no replies are pending. Input is not processed until then. */
@@ -63,6 +66,8 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   #cancelsOnDisconnect = false;
   #wasHeld = false;
   #isEnding = false;
+  /** True if the socket is gone, and the client remains only to run the commands that it has sent. */
+  #isReset = false;
   /** Reading pauses while the socket's write queue exceeds this size. */
   #pauseBytes: number;
   #unsentBefore = -1;
@@ -79,6 +84,11 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   get #isStalled(): boolean {
     return this.#isParked || this.#afterReplies !== null;
+  }
+
+  get #hasHeldCommands(): boolean {
+    const { isAuthenticated, isInternal } = this.session;
+    return this.#readAhead?.isHolding === true && isAuthenticated && !isInternal;
   }
 
   /** True if the connection is ending, and no further reply will be produced for it. */
@@ -175,7 +185,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   }
 
   get isEnding(): boolean {
-    return this.#isEnding;
+    return this.#isEnding || this.#isReset;
   }
 
   afterReplies(action: () => void): void {
@@ -229,6 +239,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   }
 
   onBytes(buffer: Buffer, length: number): void {
+    if (this.#readAhead?.isHolding === true) return this.#readAhead.add(buffer, length);
     const lock = this.context.loop.dispatchLock;
     if (!lock.tryAcquire()) return this.#readLater(buffer, length);
     try {
@@ -283,7 +294,13 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   }
 
   onEnd(): void {
-    this.#handleLocked('ended');
+    if (this.#readAhead?.isHolding === true) this.#readAhead.addEnd();
+    else this.#handleLocked('ended');
+    if (!this.isClosed) this.context.directory.addHalfClosed(this);
+  }
+
+  readAhead(bytesMax: number): void {
+    if (!this.isReading) this.#readAhead?.setPaused(true, bytesMax);
   }
 
   #endInput(): void {
@@ -295,9 +312,17 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (!this.isClosed && !this.#endsAfterInput) this.endAfterReplies();
   }
 
-  onClose(): void {
+  onClose(error: Error | null = null): void {
     if (this.isClosed) return;
+    if (error !== null && this.#hasHeldCommands) {
+      // A client that writes and closes resets the connection at the first reply. Redis has run its commands by then.
+      this.transport = null;
+      this.#isReset = true;
+      this.onEnd();
+      return this.onDrain();
+    }
     this.isClosed = true;
+    this.#readAhead = null;
     this.#queryBuffer = null;
     this.discardOutput();
     this.meter.close();
@@ -430,9 +455,10 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   protected updateReading(): void {
     const transport = this.transport;
-    if (transport === null) return;
+    if (transport === null && !this.#isReset) return;
+    const queuedBytes = transport?.queuedBytes ?? 0;
     const { outputPauseBytes } = this.context.options;
-    // Pausing and resuming take two system calls, which a client that sends nothing meanwhile does not need.
+    // A client that sends nothing meanwhile need not be paused.
     const isIdle = this.#afterReplies === endHold && !this.#isParked && this.#queryBuffer === null;
     const isReading =
       this.#isEnding ||
@@ -443,15 +469,15 @@ export class ClientConnection extends ClientReplies implements Client, Transport
         this.#cancelsOnDisconnect) &&
         !this.isBackendFull &&
         this.bufferedBytes <= outputPauseBytes &&
-        transport.queuedBytes <= this.#pauseBytes);
+        queuedBytes <= this.#pauseBytes);
     if (isReading !== this.isReading) {
       this.isReading = isReading;
       this.#unsentBefore = -1;
-      if (isReading) transport.resume();
-      else transport.pause();
+      if (transport !== null) this.#readAhead ??= new ReadAhead(transport, this);
+      this.#readAhead?.setPaused(!isReading);
     }
     // Reading may be paused for another reason, such as backpressure from a backend.
-    if (isReading || transport.queuedBytes <= this.#pauseBytes) return;
+    if (isReading || queuedBytes <= this.#pauseBytes) return;
     this.context.directory.watchPaused(this);
   }
 

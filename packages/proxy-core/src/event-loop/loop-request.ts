@@ -37,6 +37,8 @@ const KINDS = {
   kill: mergeKilled as Query<KilledClients, { filter: ClientFilter; callerId: number }>,
   /** Closes a client after its pending replies. */
   end: ignore as Action<{ client: number }>,
+  /** Closes the oldest half-closed client of the event loop with this index. */
+  'make-room': ignore as Action<{ loop: number }>,
   /** Counts the standalone clients that can follow `MOVING`. */
   movable: sum as Query<number>,
   /** Sends `MOVING` to standalone clients, and counts those that have been sent it and are still connected. */

@@ -116,6 +116,8 @@ export interface ClientBase extends Waiting, ReplySink {
   readonly hasSplits: boolean;
   /** Makes the next command wait for the pending replies. This is free unless that command arrives before them. */
   holdInput(): void;
+  /** If reading is paused, looks for the client's EOF in up to `bytesMax` of waiting input. */
+  readAhead(bytesMax: number): void;
   /** True if no reply is pending and `holdInput` has never delayed the client, so that it probably does not pipeline. */
   readonly isAlone: boolean;
   /**

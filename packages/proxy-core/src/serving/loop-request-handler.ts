@@ -18,6 +18,7 @@ import type { PortKind } from '../routing/connection-label.ts';
 
 /** The parts of an event loop that requests read and change. */
 interface LoopParts {
+  readonly index: number;
   readonly clients: LoopClients;
   readonly gates: ServerGates;
   /** Returns a context that includes every backend of the loop. */
@@ -35,7 +36,7 @@ export function createLoopRequestHandler(parts: LoopParts): AllLoops {
   return { query: (request, callback) => handlers[request.kind](request, callback) };
 }
 
-function createHandlers({ clients, gates, getContext, getConnections }: LoopParts): Handlers {
+function createHandlers({ index, clients, gates, getContext, getConnections }: LoopParts): Handlers {
   /** Creates the handler of a request that needs no backend round trip. */
   const sync =
     <Request, Response>(
@@ -47,6 +48,9 @@ function createHandlers({ clients, gates, getContext, getConnections }: LoopPart
     list: sync(({ filter }) => clients.list(filter)),
     kill: sync(({ filter, callerId }) => clients.kill(filter, callerId)),
     end: sync(({ client }) => clients.find(client)?.endAfterReplies()),
+    'make-room': sync(({ loop }) => {
+      if (loop === index) clients.halfClosed.values().next().value?.destroy();
+    }),
     movable: sync(() => countMovableClients(clients.all())),
     move: sync((request) => moveClients(clients.all(), request)),
     pause: sync(({ isForAll, forMs }, { clock }) =>

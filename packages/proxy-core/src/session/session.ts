@@ -166,6 +166,7 @@ export class Session {
   #principal: Principal;
   /** Where this connection is counted. */
   #usage: UserUsage | null = null;
+  #isHalfClosed = false;
   #isClosed = false;
   readonly #auth: AuthOptions;
   #certificateName: string | undefined;
@@ -261,6 +262,18 @@ export class Session {
       this.port === 'control' || this.isSystemUser || (this.slowPath & SLOW_PATH.PROBE) !== 0;
   }
 
+  /**
+   * Frees the connection's place for another one of its user, who may have as many half-closed connections as open ones.
+   * @returns `false` if it has too many.
+   */
+  countAsHalfClosed(): boolean {
+    if (this.#isHalfClosed) return true;
+    const user = this.#findUser(this.#principal);
+    this.#countIn(null, 0);
+    this.#isHalfClosed = true;
+    return user === null || this.#countIn(user.usage, user.maxConnections);
+  }
+
   /** Stops counting the connection for its user. */
   close(): void {
     this.#countIn(null, 0);
@@ -281,8 +294,8 @@ export class Session {
 
   #countIn(usage: UserUsage | null, connectionsMax: number): boolean {
     if (usage === this.#usage || this.#isClosed) return true;
-    if (usage?.addConnection(connectionsMax) === false) return false;
-    this.#usage?.removeConnection();
+    if (usage?.addConnection(connectionsMax, this.#isHalfClosed) === false) return false;
+    this.#usage?.removeConnection(this.#isHalfClosed);
     this.#usage = usage;
     return true;
   }

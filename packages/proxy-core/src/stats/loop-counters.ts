@@ -69,6 +69,9 @@ export const SENTINEL_CONNECTIONS = 29;
 /** Open connections that are known not to be internal. */
 export const CLIENTS_CONNECTED = 28;
 
+/** Clients that have closed their side while commands are pending. */
+export const HALF_CLOSED_CLIENTS = 30;
+
 /** The memory that counts toward `maxmemory-clients`, and that of the largest client. */
 export const CLIENT_MEMORY = 32;
 export const LARGEST_CLIENT = 33;
@@ -126,6 +129,12 @@ export class LoopCounters {
   /** Returns the sum over all event loops since the last reset. */
   sum(counter: number): number {
     return this.total(counter) - (this.#baseline[counter] ?? 0);
+  }
+
+  /** Returns the index of the event loop with the highest value. */
+  findHighest(counter: number): number {
+    const values = this.#loops.map((counters) => counters[counter] ?? 0);
+    return values.indexOf(Math.max(...values));
   }
 
   reset(): void {

@@ -42,7 +42,7 @@ export function runBlocking(client: Client, span: Span, slot: number, needsMaste
 
 function begin(client: Client, command: Buffer, slot: number, needsMaster: boolean): void {
   // The client half-closed its connection after this command; do not pop an element that it may never read.
-  if (client.isEnding) return;
+  if (client.isEnding) return client.endAfterReplies();
   const { context } = client;
   const mustWait = slot === SLOT_NONE ? waitsForTable(client) : waitsForSlot(client, slot);
   if (mustWait) {

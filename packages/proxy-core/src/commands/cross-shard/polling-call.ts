@@ -68,7 +68,7 @@ export class PollingCall implements Blocking, KeyWaiter {
   begin(timeoutMs: number | null): void {
     const client = this.#client;
     client.afterReplies(() => {
-      if (client.isEnding) return;
+      if (client.isEnding) return client.endAfterReplies();
       client.blocked = this;
       client.deferReply();
       const { clock, keyWatcher } = client.context;

@@ -6,6 +6,7 @@ import type { ClientLine } from '../../event-loop/loop-request.ts';
 import { SLOW_PATH } from '../../session/session.ts';
 import type { PausedClient } from '../../request/client.ts';
 import type { Client, ClientDirectory } from '../../request/context.ts';
+import { HALF_CLOSED_CLIENTS } from '../../stats/loop-counters.ts';
 
 interface ClientPause {
   /** If false, only write commands are paused. */
@@ -25,6 +26,8 @@ export class LoopClients implements ClientDirectory {
   readonly #blocked = new Set<Client>();
   #pause: ClientPause | null = null;
   readonly #paused = new Set<PausedClient>();
+  /** The clients that have closed their side, in that order. */
+  readonly halfClosed: Set<Client> = new Set();
   clientsMax: number;
   /** The idle timeout. 0 disables it. */
   sessionTimeoutMs: number;
@@ -50,6 +53,13 @@ export class LoopClients implements ClientDirectory {
   delete(client: Client): void {
     this.#remove(client);
     this.#blocked.delete(client);
+    this.halfClosed.delete(client);
+  }
+
+  addHalfClosed(client: Client): void {
+    if (client.session.port === 'control') return;
+    client.context.counters[HALF_CLOSED_CLIENTS] = this.halfClosed.add(client).size;
+    if (!client.session.countAsHalfClosed()) client.destroy();
   }
 
   /** Iterates over all clients in no particular order. The caller may delete the current client. */
