@@ -42,6 +42,8 @@ export async function startStandalonePair(
     connect: (index = 0) => RawClient.connect(proxies[index]?.standaloneAddress ?? ''),
     async stop() {
       for (const proxy of proxies) proxy.destroy();
+      // Plugins can still write files until the proxy has closed.
+      await Promise.all(proxies.map((proxy) => proxy.close()));
       await Promise.all(redis.map((server) => server.stop()));
     },
   };
