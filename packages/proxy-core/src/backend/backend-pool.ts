@@ -1,5 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { iterateSnapshot } from '@undermoon/runtime';
+import { getOrCreate, iterateSnapshot } from '@undermoon/runtime';
 import { BackendConnection } from './backend-connection.ts';
 import type { BackendOptions } from './backend-options.ts';
 import type { BackendEndpoint } from './backend-endpoint.ts';
@@ -14,7 +14,7 @@ import {
   countFreeClients,
   countFreeFiles,
 } from '../stats/connection-budget.ts';
-import { BOUND_CONNECTIONS, NET_INPUT_BYTES } from '../stats/loop-counters.ts';
+import { ON_DEMAND_CONNECTIONS, NET_INPUT_BYTES } from '../stats/loop-counters.ts';
 import { decodeValue } from '../protocol/decode-value.ts';
 import { checkDeadline, checkSlotless } from './reply-deadline.ts';
 import { sendOnce } from './reply-text.ts';
@@ -22,10 +22,12 @@ import { READ_LIMITS, ServerLimits } from './server-limits.ts';
 
 /** How long unused connections stay open if their mirror is retired, or there are too many. */
 const SHORT_IDLE_MS = 1000;
-/** An event loop with more connections for bindings than this has too many. */
-const BOUND_CONNECTIONS_SOFT_MAX = 2048;
+/** An event loop with more on-demand connections than this has too many. */
+const ON_DEMAND_CONNECTIONS_SOFT_MAX = 2048;
 /** The number of connections per binding and protocol up to which `isolatesClients` applies. */
 const ISOLATED_CONNECTIONS_MAX = 64;
+/** The queue of all commands that have no other. See `BackendGroup.getQueue`. */
+const MAIN_QUEUE = 0;
 const NO_FILES = `${NOT_BOUND}: its database or user needs another connection; raise the proxy's open file limit`;
 
 export interface BackendPoolOptions extends Omit<
@@ -36,20 +38,24 @@ export interface BackendPoolOptions extends Omit<
   readonly getEndpoint: (address: NodeAddress) => BackendEndpoint;
   readonly gates: ServerGates;
   readonly limits: ConnectionLimits;
-  /** How long the unused connections of a binding stay open. Those of the default binding always do. */
+  /** How long unused connections stay open. Those of the main queue with the default binding always do. */
   readonly idleMs: number;
 }
 
 /**
- * The connections of one binding. Entries are `null` until first used: creating a connection takes 0.1 ms, and clients
+ * The connections of one binding and queue. Entries are `null` until first used: creating a connection takes 0.1 ms, and clients
  * wait while a group is built.
  */
 class Lanes {
   readonly resp2: (BackendConnection | null)[];
   readonly resp3: (BackendConnection | null)[];
+  readonly binding: Binding;
+  readonly queue: number;
   usedAtMs = 0;
 
-  constructor(count: number) {
+  constructor(count: number, binding: Binding, queue: number) {
+    this.binding = binding;
+    this.queue = queue;
     this.resp2 = Array.from({ length: count }, () => null);
     this.resp3 = this.resp2.slice();
   }
@@ -59,7 +65,7 @@ class Lanes {
   }
 }
 
-/** The shared connections to one Redis server: a fixed number per binding and protocol version, each opened on first use. */
+/** The shared connections to one backend: a fixed number per binding, queue and protocol version, each opened on first use. */
 export class BackendGroup {
   readonly address: NodeAddress;
   /** The address without its tag, for statistics and tracing. */
@@ -67,6 +73,8 @@ export class BackendGroup {
   readonly isProxy: boolean;
   /** The replicas that serve the reads of this upstream master. */
   replicas: readonly BackendGroup[] = [];
+  /** Identifies the shard of each slot, if the backend is another proxy with several shards. See `indexShards`. */
+  shards: Int16Array | null = null;
   /** True if the server has lost all its slots. Its connections time out sooner. */
   isFormerMaster = false;
   /** True once a redirect to the server has been followed. It may then have writes even without owning a slot. */
@@ -82,7 +90,8 @@ export class BackendGroup {
   /** Digests of the scripts that are known to be loaded on the server. */
   readonly scripts: Set<string> = new Set<string>();
   readonly #default: Lanes;
-  readonly #bound = new Map<Binding, Lanes>();
+  /** All other lanes, by binding and queue. They are closed when idle. */
+  readonly #onDemand = new Map<Binding, Map<number, Lanes>>();
   readonly #limits: ConnectionLimits;
   readonly #loop: DataLoop;
   readonly #shared: Omit<BackendOptions, 'protocol' | 'binding'>;
@@ -104,24 +113,57 @@ export class BackendGroup {
         endpoint.isExternal === true ? new ServerLimits(() => this.#updateIsolation()) : undefined,
     };
     this.#limits = options.limits;
-    this.#default = new Lanes(options.connectionsPerNode);
+    this.#default = new Lanes(options.connectionsPerNode, DEFAULT_BINDING, MAIN_QUEUE);
   }
 
-  /** Returns the shared connection with the given index. A mirror has only one. */
-  connection(protocol: 2 | 3, index: number, binding: Binding): BackendConnection {
-    const lanes = binding === DEFAULT_BINDING ? this.#default : this.#useLanes(binding);
-    const connections = protocol === 2 ? lanes.resp2 : lanes.resp3;
-    const lane = binding.mirror === null ? index : 0;
-    return connections[lane] ?? this.#open(connections, lane, { protocol, binding });
+  /**
+   * Returns the number of a command's queue. Replies on a connection arrive in order, so commands that must not wait for
+   * each other have separate queues, each with its own connections: those for different shards of another proxy, and
+   * those in the read queue (see `dispatch/admit-command.ts`).
+   * @param slot Negative if the command is not for one shard. It is then not ordered with the commands that are.
+   */
+  getQueue(slot: number, isRead: boolean): number {
+    const shard = this.shards === null || slot < 0 ? -1 : this.shards[slot]!;
+    return 2 * (shard + 1) + Number(isRead);
   }
 
-  #useLanes(binding: Binding): Lanes {
-    let lanes = this.#bound.get(binding);
-    if (lanes === undefined) {
-      lanes = new Lanes(binding.mirror === null ? this.#default.resp2.length : 1);
-      this.#bound.set(binding, lanes);
+  /** Returns one of the slots if they are all in one shard, or else -1. */
+  pickSlot(slots: Iterable<number>): number {
+    let picked = -1;
+    for (const slot of slots) {
+      if (picked >= 0 && this.shards?.[slot] !== this.shards?.[picked]) return -1;
+      picked = slot;
     }
+    return picked;
+  }
+
+  /** Returns the shared connection with the given index. A mirror has only one per queue. */
+  connection(
+    protocol: 2 | 3,
+    index: number,
+    binding: Binding,
+    queue: number = MAIN_QUEUE,
+  ): BackendConnection {
+    const lanes = this.#useLanes(binding, queue);
+    const lane = binding.mirror === null ? index : 0;
+    return (protocol === 2 ? lanes.resp2 : lanes.resp3)[lane] ?? this.#open(lanes, protocol, lane);
+  }
+
+  #useLanes(binding: Binding, queue: number): Lanes {
+    if (binding === DEFAULT_BINDING && queue === MAIN_QUEUE) return this.#default;
+    const lanes = this.#onDemand.get(binding)?.get(queue) ?? this.#addLanes(binding, queue);
     lanes.usedAtMs = this.#loop.nowMs;
+    return lanes;
+  }
+
+  // Cold path: on first use.
+  #addLanes(binding: Binding, queue: number): Lanes {
+    const lanes = new Lanes(
+      binding.mirror === null ? this.#default.resp2.length : 1,
+      binding,
+      queue,
+    );
+    getOrCreate(this.#onDemand, binding, () => new Map<number, Lanes>()).set(queue, lanes);
     return lanes;
   }
 
@@ -130,8 +172,8 @@ export class BackendGroup {
    * Returns the index of a connection that is established, uncongested or at least not paused by a slow client, for
    * when that with `index` is not. Falls back to `index`.
    */
-  findBetterIndex(protocol: 2 | 3, index: number, binding: Binding): number {
-    const lanes = this.#bound.get(binding) ?? this.#default;
+  findBetterIndex(protocol: 2 | 3, index: number, binding: Binding, queue: number): number {
+    const lanes = this.#useLanes(binding, queue);
     const connections = protocol === 2 ? lanes.resp2 : lanes.resp3;
     if (connections[index]?.hasFailedToConnect === true) {
       // Connections retry independently, so another one may have found that the server is back.
@@ -172,56 +214,60 @@ export class BackendGroup {
 
   /** Returns the connections that have been created so far. */
   connections(): readonly BackendConnection[] {
-    return [this.#default, ...this.#bound.values()].flatMap((lanes) => lanes.list());
+    return [this.#default, ...this.#listOnDemand()].flatMap((lanes) => lanes.list());
   }
 
   /** Checks whether a connection is one of this group's. */
   has(connection: BackendConnection): boolean {
-    const { resp2, resp3 } = this.#bound.get(connection.binding) ?? this.#default;
-    return resp2.includes(connection) || resp3.includes(connection);
+    const queues = this.#onDemand.get(connection.binding)?.values() ?? [];
+    return [this.#default, ...queues].some((lanes) => lanes.list().includes(connection));
   }
 
-  /** Closes the connections of the bindings that have not been used for `idleMs`. */
+  /** Closes the on-demand connections that have not been used for `idleMs`. */
   closeIdle(idleMs: number): void {
-    for (const [binding, lanes] of this.#bound) {
-      const limitMs = binding.mirror?.isRetired === true ? SHORT_IDLE_MS : idleMs;
+    for (const lanes of this.#listOnDemand()) {
+      const limitMs = lanes.binding.mirror?.isRetired === true ? SHORT_IDLE_MS : idleMs;
       if (this.#loop.nowMs - lanes.usedAtMs < limitMs) continue;
       const connections = lanes.list();
       if (connections.some(({ pending }) => pending > 0)) continue;
-      this.#remove(binding, lanes);
+      this.#remove(lanes);
       for (const connection of connections) connection.destroy();
       // No connection may be left to notice a restart.
       this.scripts.clear();
     }
   }
 
-  #remove(binding: Binding, lanes: Lanes): void {
-    this.#bound.delete(binding);
-    this.#countBound(-lanes.list().length);
+  #listOnDemand(): Lanes[] {
+    return [...this.#onDemand.values()].flatMap((queues) => Array.from(queues.values()));
   }
 
-  #countBound(change: number): void {
+  #remove(lanes: Lanes): void {
+    const queues = this.#onDemand.get(lanes.binding);
+    queues?.delete(lanes.queue);
+    if (queues?.size === 0) this.#onDemand.delete(lanes.binding);
+    this.#countOnDemand(-lanes.list().length);
+  }
+
+  #countOnDemand(change: number): void {
     const { counters } = this.#shared;
-    counters[BOUND_CONNECTIONS] = (counters[BOUND_CONNECTIONS] ?? 0) + change;
+    counters[ON_DEMAND_CONNECTIONS] = (counters[ON_DEMAND_CONNECTIONS] ?? 0) + change;
   }
 
   /** Closes each connection after its pending replies, and returns the connections. */
   drain(): readonly BackendConnection[] {
     this.#isDraining = true;
     const connections = this.connections();
-    for (const [binding, lanes] of this.#bound) this.#remove(binding, lanes);
+    for (const lanes of this.#listOnDemand()) this.#remove(lanes);
     for (const connection of connections) connection.drain();
     return connections;
   }
 
-  #open(
-    connections: (BackendConnection | null)[],
-    index: number,
-    own: Pick<BackendOptions, 'protocol' | 'binding'>,
-  ): BackendConnection {
+  #open(lanes: Lanes, protocol: 2 | 3, index: number): BackendConnection {
+    const { binding } = lanes;
+    const connections = protocol === 2 ? lanes.resp2 : lanes.resp3;
     while (connections.length <= index) connections.push(null);
-    const connection = new BackendConnection(this.#loop, { ...this.#shared, ...own });
-    const isBound = own.binding !== DEFAULT_BINDING;
+    const connection = new BackendConnection(this.#loop, { ...this.#shared, protocol, binding });
+    const isBound = binding !== DEFAULT_BINDING;
     const isOverLimit = isBound && countFreeFiles(this.#limits, this.#shared.counters) <= 0;
     if (isOverLimit) connection.rejection = NO_FILES;
     // Callers with a stale reference to this group also get a connection that rejects requests.
@@ -233,7 +279,7 @@ export class BackendGroup {
         if (connection.sentCount > 0) this.#shared.serverLimits?.onLoss(this.#loop.nowMs);
       };
       connections[index] = connection;
-      if (isBound) this.#countBound(1);
+      if (lanes !== this.#default) this.#countOnDemand(1);
     }
     return connection;
   }
@@ -308,7 +354,7 @@ export class BackendPool {
     const late = new Set<NodeAddress>();
     const { counters, limits, idleMs } = this.#options;
     const isCrowded =
-      (counters[BOUND_CONNECTIONS] ?? 0) > BOUND_CONNECTIONS_SOFT_MAX ||
+      (counters[ON_DEMAND_CONNECTIONS] ?? 0) > ON_DEMAND_CONNECTIONS_SOFT_MAX ||
       countFreeClients(limits, counters) <= 0;
     for (const group of this.#groups.values()) {
       group.closeIdle(isCrowded ? SHORT_IDLE_MS : idleMs);

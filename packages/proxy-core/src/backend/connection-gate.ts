@@ -8,6 +8,8 @@ import type { AckSource } from './unacked-replies.ts';
 export interface GateWaiter {
   /** Number of commands that have reached the server, and whose replies have not been delivered. */
   readonly sentCount: number;
+  /** True while it has a write that waits for a sign of life from the replicas. See `replica-acks.ts`. */
+  readonly needsReplica: boolean;
   readonly heldReplies: HeldReplies;
   /** Sends the held commands and delivers the held replies. */
   resume(): void;

@@ -3,6 +3,7 @@ import type { BackendConnection } from './backend-connection.ts';
 import { MAX_CLIENTS_ERROR } from './backend-handshake.ts';
 import type { BackendLoss } from './lost-replies.ts';
 import {
+  noReplicaReply,
   NOT_BOUND,
   serverFullReply,
   unknownOutcomeReply,
@@ -19,6 +20,7 @@ export function lossReply(source: BackendConnection, loss: BackendLoss): Buffer 
   if (isServerFull && (isDedicated || loss === 'unreachable')) return serverFullReply(address);
   if (loss !== 'unreachable') return unknownOutcomeReply(address, loss);
   if (source.rejection.startsWith(NOT_BOUND)) return errorReply(source.rejection);
+  if (gate?.acks.refusesWrites === true) return noReplicaReply(address);
   const isFenced = gate?.isOpen === false && !gate.isReplica;
   return gate?.refusal.reply ?? (isFenced ? REPLY_NOT_PERMITTED : unreachableReply(address));
 }

@@ -14,6 +14,9 @@
 //
 // If the master has an AOF, the probe begins with a commit marker (see commit-marker.ts). A solo master sends only the
 // marker, and its replies do not wait for it.
+//
+// With `replicated_strict`, a write is sent only if a probe has succeeded recently. Otherwise it waits for one at the gate.
+// If none succeeds for `commandWaitMs`, writes fail without being sent, and probes continue until the replica is back.
 
 import type { Durability, NodeAddress } from '@undermoon/cluster-meta';
 import { NOOP_WRITE } from '@undermoon/migration/internal';
@@ -32,6 +35,10 @@ import type { AckSource, AckWaiter } from './unacked-replies.ts';
 
 /** The timeout of one WAIT. It is short, because a WAIT whose replies were released solo delays the next probe. */
 const WAIT_MS = 100;
+/** How long a successful probe counts as recent. */
+const CONFIRMED_MS = 1000;
+/** Takes the place of replies in a probe that only checks the replicas. */
+const NO_REPLIES: AckWaiter = { seal() {}, release() {}, abort() {} };
 const ROLE = encodeCommand(['ROLE']);
 /** The number of commands in a probe, after the marker. */
 const PROBE_LENGTH = 4;
@@ -61,6 +68,8 @@ export interface ReplicaAcksOptions {
 interface Gate {
   readonly durability: Durability;
   readonly isInDemotionGrace: boolean;
+  readonly isStrictMaster: boolean;
+  wake(): void;
   /** Calls `poll` every few milliseconds while `isWaiting` is true. */
   startPolling(): void;
 }
@@ -87,8 +96,12 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   /** The offset that the replica must reach for the covered replies, or `null` until the master has reported it. */
   #offset: number | null = null;
   #isScheduled = false;
-  /** True from a timeout until the master has a replica again. */
-  #hasTimedOut = false;
+  /** For a strict master: the monotonic time at which the last successful probe ceases to be recent. */
+  #confirmedUntilMs = -Infinity;
+  /** For a strict master: the `DataLoop.runningMs` since which probes have been sent without success, or -1. */
+  #probingSinceMs = -1;
+  /** True from a timeout until a probe succeeds, so that one outage is logged once. */
+  #hasWarned = false;
   /** True if writes were acknowledged solo since the last commit marker was sent. */
   #isMarkerDue = false;
   /** The commands that write a marker with this version, without and with a probe for this many replicas behind them. */
@@ -110,6 +123,17 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     return durability === 'replicated' ? this.#permit.neededCount > 0 : durability !== 'async';
   }
 
+  get holdsWrites(): boolean {
+    return this.#gate.isStrictMaster && this.#loop.clock.monotonicMs() >= this.#confirmedUntilMs;
+  }
+
+  get refusesWrites(): boolean {
+    if (this.#probingSinceMs < 0) return false;
+    return (
+      this.#loop.runningMs - this.#probingSinceMs >= this.#timeoutMs && this.#gate.isStrictMaster
+    );
+  }
+
   get isWaiting(): boolean {
     return this.#covered.replies.length + this.#next.replies.length > 0;
   }
@@ -117,6 +141,11 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   /** See `PermitView.isReplicated`. */
   isReplicated(replicas: readonly ListedAck[]): boolean {
     return this.#permit.isReplicated(replicas);
+  }
+
+  /** Starts a probe, unless one is running or due. */
+  checkReplicas(): void {
+    if (!this.isWaiting) this.cover(NO_REPLIES);
   }
 
   cover(unacked: AckWaiter): void {
@@ -145,28 +174,32 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
 
   /** Ends the wait for the reasons that the probe cannot see, and repeats a probe that the server rejected. */
   poll(isDemoted: boolean): void {
-    if (!this.isWaiting) return;
+    if (!this.#gate.isStrictMaster) this.#probingSinceMs = -1;
+    else if (this.isWaiting && this.#probingSinceMs < 0)
+      this.#probingSinceMs = this.#loop.runningMs;
+    if (this.isWaiting) this.#pollRounds(isDemoted);
+    if (this.#probingSinceMs >= 0) this.checkReplicas();
+  }
+
+  #pollRounds(isDemoted: boolean): void {
     const oldest = this.#covered.replies.length > 0 ? this.#covered : this.#next;
     if (isDemoted) this.#endAll((unacked) => unacked.abort('lost'));
     else if (!this.isRequired && !this.#gate.isInDemotionGrace)
       this.#endAll((unacked) => unacked.release(false));
     else if (this.#loop.runningMs - oldest.sinceMs >= this.#timeoutMs) {
       const { address: node, logger } = this.#options;
-      if (!this.#hasTimedOut) logger.warn({ node }, 'replica did not acknowledge writes in time');
-      this.#hasTimedOut = this.#permit.neededCount === 0;
+      if (!this.#hasWarned) logger.warn({ node }, 'replica did not acknowledge writes in time');
+      this.#hasWarned = true;
       if (oldest === this.#next) this.#beginRound();
       this.#endRound((unacked) => unacked.abort('timeout'));
     } else if (oldest === this.#covered && this.#pendingReplies === 0) this.#sendMarked('probe');
   }
 
-  /** Once a wait for a missing replica has run out, later writes fail soon, so that they do not hold up reads. */
   get #timeoutMs(): number {
-    const { commandWaitMs } = this.#options.timeouts.deadlines;
-    return this.#hasTimedOut ? WAIT_MS : Math.max(commandWaitMs, WAIT_MS);
+    return Math.max(this.#options.timeouts.deadlines.commandWaitMs, WAIT_MS);
   }
 
   tick(isMaster: boolean): void {
-    if (this.#permit.neededCount > 0) this.#hasTimedOut = false;
     if (!isMaster && !this.isWaiting) this.destroy();
     else if (this.#connection !== null) checkDeadline(this.#connection, WAIT_MS);
   }
@@ -247,12 +280,21 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     if (offset !== undefined) this.#offset ??= Number(offset);
     if (role.startsWith(IS_REPLICA)) this.#endAll((unacked) => unacked.abort('lost'));
     else if (this.#offset === null) return;
-    else if (this.#permit.isReplicated(listAcks(role, this.#offset)))
-      this.#endRound(releaseReplicated);
+    else if (this.#permit.isReplicated(listAcks(role, this.#offset))) this.#onConfirmed();
     else if (wait.startsWith(':')) {
       // Wait for one more than the replicas that have the offset already, since a needed one is not among them.
       this.#send([encodeWait(Number(wait.slice(1)) + 1), ROLE]);
     }
+  }
+
+  #onConfirmed(): void {
+    const wasHolding = this.holdsWrites;
+    if (this.#gate.isStrictMaster)
+      this.#confirmedUntilMs = this.#loop.clock.monotonicMs() + CONFIRMED_MS;
+    this.#probingSinceMs = -1;
+    this.#hasWarned = false;
+    this.#endRound(releaseReplicated);
+    if (wasHolding) this.#gate.wake();
   }
 
   /** The next connection may reach a restarted server, whose offsets say nothing about the buffered replies. */

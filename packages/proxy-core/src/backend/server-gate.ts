@@ -86,6 +86,11 @@ export class ServerGate implements ConnectionGate {
     );
   }
 
+  /** True if the server is a usable master that acknowledges no write without a replica. */
+  get isStrictMaster(): boolean {
+    return this.durability === 'replicated_strict' && this.#listing === 'master' && this.isOpen;
+  }
+
   /** True once the wait has run out. Commands then fail immediately until the server can be used again. */
   get isTimedOut(): boolean {
     return this.#wasTimedOut && !this.isOpen && !this.isReplica;
@@ -95,6 +100,7 @@ export class ServerGate implements ConnectionGate {
   wait(waiter: GateWaiter): void {
     if (this.#closedSinceMs < 0) this.#closedSinceMs = this.#loop.runningMs;
     this.#waiters.add(waiter);
+    if (waiter.needsReplica) this.acks.checkReplicas();
     this.startPolling();
   }
 
@@ -131,7 +137,7 @@ export class ServerGate implements ConnectionGate {
     this.#cancelPoll = this.#loop.clock.after(POLL_MS, this.#poll);
   }
 
-  /** Resumes the waiting connections ahead of the next poll, because the permit has returned. */
+  /** Resumes the waiting connections ahead of the next poll, because the permit or a replica has returned. */
   wake(): void {
     if (this.#cancelPoll === null) return;
     this.#cancelPoll();
@@ -173,7 +179,10 @@ export class ServerGate implements ConnectionGate {
       // Unsent commands for a demoted master keep waiting, until the table says where they should go.
       else if (isRerouted || (isDemoted && waiter.sentCount > 0)) waiter.abort('lost');
       else if (this.#wasTimedOut) waiter.abort('timeout');
-      else if (isOpen) waiter.resume();
+      else if (!isOpen) continue;
+      else if (!waiter.needsReplica) waiter.resume();
+      else if (this.acks.refusesWrites) waiter.abort('timeout');
+      else this.acks.checkReplicas();
     }
     if (this.#closedSinceMs >= 0 && this.#loop.runningMs - this.#closedSinceMs >= PROBE_AFTER_MS)
       this.refusal.probe();

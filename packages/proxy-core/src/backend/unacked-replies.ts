@@ -1,4 +1,11 @@
-import { COMMAND_FLAG, COMMAND_ID, hasFlag, isScript, resolveCommand } from '@undermoon/commands';
+import {
+  COMMAND_FLAG,
+  COMMAND_ID,
+  COMMAND_NAMES,
+  hasFlag,
+  isScript,
+  resolveCommand,
+} from '@undermoon/commands';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 
 const INITIAL_BYTES = 16_384;
@@ -11,6 +18,10 @@ export const MAX_BUFFERED_BYTES = 8_388_608;
 export interface AckSource {
   /** True if a reply to a write must wait for the replica. It must be read after the reply has arrived. */
   readonly isRequired: boolean;
+  /** True while writes have to wait before they are sent. */
+  readonly holdsWrites: boolean;
+  /** True once that wait has run out. Writes then fail without being sent. */
+  readonly refusesWrites: boolean;
   /** Includes these replies in the next probe. */
   cover(replies: AckWaiter): void;
   /** Records that writes were acknowledged without the replica. */
@@ -27,24 +38,37 @@ export interface HoldingConnection {
   pauseReading(isPaused: boolean): void;
 }
 
-/** These concern only the connection, so their replies need no acknowledgement. */
-const CONNECTION_COMMANDS: readonly number[] = [
-  COMMAND_ID.AUTH,
-  COMMAND_ID.CLIENT_ID,
-  COMMAND_ID.HELLO,
-  COMMAND_ID.SELECT,
-  COMMAND_ID.UNWATCH,
-  COMMAND_ID.WATCH,
-];
+/** Commands, with their subcommands, that are not flagged as read-only although they are never replicated. */
+const UNREPLICATED =
+  /^(?:acl|auth|client|command|config|echo|exec|function\|(?:dump|list|stats)|hello|info|multi|ping|script|select|time|unwatch|watch)(?:\||$)/;
+const MAY_WRITE = Uint8Array.from(COMMAND_NAMES, (name, id) =>
+  Number(!hasFlag(id, COMMAND_FLAG.READONLY) && !UNREPLICATED.test(name)),
+);
+const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
+
+/** Checks whether a command needs a replica's acknowledgement. EXEC needs one only for the commands that it runs. */
+export function mayWrite(id: number): boolean {
+  return id < 0 || MAY_WRITE[id] === 1;
+}
+
+/** Checks whether any of the commands in `bytes[start, end)` may write. */
+export function containsWrite(bytes: Buffer, start: number, end: number): boolean {
+  for (let position = start; position < end;) {
+    position = scanner.scan(bytes, position, end);
+    if (position < 0 || mayWrite(resolveCommand(bytes, scanner))) return true;
+  }
+  return false;
+}
 
 /** Buffers the replies of one connection until the replica has acknowledged the corresponding writes. */
 export class UnackedReplies {
   readonly #acks: AckSource;
   readonly #connection: HoldingConnection;
-  readonly #scanner = new RequestScanner(PASS_THROUGH_LIMITS);
   /** Number of commands sent so far, and the sequence number of the last one that may write. */
   #sentCount = 0;
   #lastWrite = 0;
+  /** True if a command that may write has been sent since the last MULTI. */
+  #hasQueuedWrite = false;
   /** For the statistics only: the writes that were sent since the last `seal`, and those before it. */
   #writeCount = 0;
   #sealedWriteCount = 0;
@@ -64,6 +88,11 @@ export class UnackedReplies {
     return this.#length + this.#sealedLength === 0;
   }
 
+  /** True if a command that may write has no reply yet, or its reply is buffered. */
+  get hasPendingWrite(): boolean {
+    return this.#lastWrite > this.#sentCount - this.#connection.pending;
+  }
+
   /** Records `count` commands that were sent. */
   recordSent(bytes: Buffer, start: number, end: number, count: number, isTracked: boolean): void {
     this.#sentCount += count;
@@ -77,8 +106,7 @@ export class UnackedReplies {
    */
   buffer(buffer: Buffer, length: number, isFromReplica: boolean): boolean {
     if (this.isEmpty) {
-      const isLastWriteDelivered = this.#lastWrite <= this.#sentCount - this.#connection.pending;
-      if (isLastWriteDelivered) return false;
+      if (!this.hasPendingWrite) return false;
       if (isFromReplica || !this.#acks.isRequired) {
         if (!isFromReplica) this.#acks.countUnreplicated(this.#writeCount);
         this.#writeCount = 0;
@@ -149,16 +177,17 @@ export class UnackedReplies {
 
   /** Counts the writes among the commands, and returns whether any command may write. */
   #scanForWrites(bytes: Buffer, start: number, end: number): boolean {
-    let mayWrite = false;
+    let hasWrite = false;
     for (let position = start; position < end;) {
-      position = this.#scanner.scan(bytes, position, end);
-      if (position < 0) return true;
-      const id = resolveCommand(bytes, this.#scanner);
-      if (CONNECTION_COMMANDS.includes(id)) continue;
-      if (id >= 0 && hasFlag(id, COMMAND_FLAG.READONLY)) continue;
-      mayWrite = true;
+      position = scanner.scan(bytes, position, end);
+      if (position < 0) return (this.#hasQueuedWrite = true);
+      const id = resolveCommand(bytes, scanner);
+      if (id === COMMAND_ID.MULTI) this.#hasQueuedWrite = false;
+      if (!(id === COMMAND_ID.EXEC ? this.#hasQueuedWrite : mayWrite(id))) continue;
+      hasWrite = true;
+      this.#hasQueuedWrite = true;
       if (id < 0 || hasFlag(id, COMMAND_FLAG.WRITE) || isScript(id)) this.#writeCount++;
     }
-    return mayWrite;
+    return hasWrite;
   }
 }

@@ -9,7 +9,6 @@ import { endPluginCalls } from '../dispatch/plugin-path.ts';
 import { readWaitsForTurn, waitsForTurn } from '../dispatch/waits-for-turn.ts';
 import { STEP_COST } from '../event-loop/turn-budget.ts';
 import type { PluginCall } from '../plugins/plugin-call.ts';
-import { PipelineWindow } from './pipeline-window.ts';
 import { QueryBuffer } from './query-buffer.ts';
 import { wouldBlock } from './would-block.ts';
 import {
@@ -383,10 +382,9 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     budget.expect(length);
     this.isOverlapping = this.pendingReplies > 0;
     this.meter.beginBatch(this.pendingReplies);
+    this.session.window.setMode(this.context.limiter.getWindowMode(this.session));
     try {
-      consumed = this.context.limiter.boundsPipeline(this.session)
-        ? (this.window ??= new PipelineWindow()).dispatch(this, bytes, length)
-        : dispatch(this, bytes, 0, length);
+      consumed = dispatch(this, bytes, 0, length);
     } catch (error) {
       failClient(this, error);
     }

@@ -105,26 +105,39 @@ export abstract class ClientReplies
     this.#pushes?.flush(isForced);
   }
 
-  getBackend(group: BackendGroup): BackendConnection {
+  getBackend(group: BackendGroup, slot: number): BackendConnection {
     if (this.tracking !== null) return this.tracking.getConnection(group);
-    const { lane, protocol, binding } = this.session;
-    if (this.#pendingReplies > 0) return group.connection(protocol, this.#connectionIndex, binding);
-    this.#connectionIndex = lane % this.context.sharedConnectionCount;
-    const preferred = group.connection(protocol, this.#connectionIndex, binding);
-    const isAvoided = preferred.reader.isCongested || preferred.hasFailedToConnect;
-    if (!isAvoided && !group.isolatesClients) return preferred;
-    this.#connectionIndex = group.findBetterIndex(protocol, this.#connectionIndex, binding);
-    return group.connection(protocol, this.#connectionIndex, binding);
+    const { lane, protocol, binding, usesReadQueue } = this.session;
+    const queue = group.getQueue(slot, usesReadQueue);
+    if (this.#pendingReplies === 0) {
+      this.#connectionIndex = lane % this.context.sharedConnectionCount;
+      const preferred = group.connection(protocol, this.#connectionIndex, binding, queue);
+      const isAvoided = preferred.reader.isCongested || preferred.hasFailedToConnect;
+      if (!isAvoided && !group.isolatesClients) return preferred;
+      this.#connectionIndex = group.findBetterIndex(
+        protocol,
+        this.#connectionIndex,
+        binding,
+        queue,
+      );
+    }
+    return group.connection(protocol, this.#connectionIndex, binding, queue);
   }
 
-  getBackendIn(group: BackendGroup, binding: Binding): BackendConnection {
+  getBackendIn(group: BackendGroup, slot: number, binding: Binding): BackendConnection {
     const { session } = this;
-    if (binding === session.binding) return this.getBackend(group);
-    return this.connectionTo(group, session.protocol, binding);
+    if (binding === session.binding) return this.getBackend(group, slot);
+    return this.connectionTo(group, slot, session.protocol, binding);
   }
 
-  connectionTo(group: BackendGroup, protocol: 2 | 3, binding: Binding): BackendConnection {
-    return group.connection(protocol, this.#connectionIndex, binding);
+  connectionTo(
+    group: BackendGroup,
+    slot: number,
+    protocol: 2 | 3,
+    binding: Binding,
+  ): BackendConnection {
+    const queue = group.getQueue(slot, this.session.usesReadQueue);
+    return group.connection(protocol, this.#connectionIndex, binding, queue);
   }
 
   forward(
@@ -251,6 +264,7 @@ export abstract class ClientReplies
     completed: number,
   ): void {
     const isCut = completed === 0 || source.isCut;
+    this.session.window.replyBytes += end - start;
     if (end - start > SLAB_BYTES && completed === 1 && !isCut) {
       this.limitCompleteReply(end - start);
       if (this.isClosed) return;
@@ -379,6 +393,10 @@ export abstract class ClientReplies
     this.#order?.advance();
     this.#order = null;
     this.#isCut = false;
+    const { window } = this.session;
+    if (window.isFull)
+      window.resize(this.context.clock.monotonicMs(), source?.meter.fastestMs ?? 0);
+    else window.review(this.meter.waitedMs);
     this.onRepliesDrained();
   }
 

@@ -5,7 +5,6 @@ import { ClientMeter } from '../stats/traffic-meter.ts';
 import type { HeldOutput, ReplyTap } from '../plugins/reply-tap.ts';
 import type { ProxyContext } from '../request/context.ts';
 import { ChangedReply } from './changed-reply.ts';
-import type { PipelineWindow } from './pipeline-window.ts';
 import type { Backpressure } from '../backend/backpressure.ts';
 import { BACKEND_READ_BYTES, type Slab } from '../sockets/slab.ts';
 import { UNKNOWN_PEER, type Transport } from '../sockets/transport.ts';
@@ -24,8 +23,6 @@ export abstract class ClientSending implements LargeReplyTarget {
   tap: ReplyTap | null = null;
   protected transport: Transport | null = null;
   protected isReading = true;
-  /** Set once a limit on the memory of clients has applied. */
-  protected window: PipelineWindow | null = null;
   /** The large reply that is currently being written in parts. */
   #large: LargeReply | null = null;
   /** Flow control of the backend connection that is streaming a large reply to this client. */
@@ -214,7 +211,6 @@ export abstract class ClientSending implements LargeReplyTarget {
 
   #countOutput(size: number): void {
     if (!this.session.isInternal) this.context.counters[CLIENT_OUTPUT_BYTES]! += size;
-    if (this.window !== null) this.window.outputBytes += size;
   }
 
   /** Applies the output limits to replies that are buffered behind earlier ones. */

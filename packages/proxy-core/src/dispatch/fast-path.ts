@@ -24,6 +24,7 @@ import { SLOT_BLOCKED } from '../routing/routing-table.ts';
 import { forwardRun } from '../forwarding/forward-run.ts';
 import { findRoutingSlot, getKeySlot } from '../forwarding/shard-slots.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
+import { admitCommand, parkForAdmission } from './admit-command.ts';
 import { rewriteForNamespace } from './databases.ts';
 import { namesDatabase } from './validate-command.ts';
 import { authorize, isAllowed, isKeyAllowed } from './gate.ts';
@@ -47,8 +48,11 @@ import { waitsForTurn } from './waits-for-turn.ts';
 import { recordWrite } from '../forwarding/record-writes.ts';
 import { toReadOnlyCall } from './reader-port.ts';
 
+/** The slot of the command that was routed last. Returning it along with the target would allocate. */
+const routed = { slot: -1 };
+
 /**
- * Parses the commands in `bytes[start, length)` and routes each one. Consecutive commands for the same server are
+ * Parses the commands in `bytes[start, length)` and routes each one. Consecutive commands for the same shard are
  * forwarded as one slice of the input.
  * @returns The offset of the first unconsumed byte, where a command is incomplete or has to wait.
  */
@@ -62,6 +66,11 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
   let runStart = start;
   let runCount = 0;
   let runTarget = -1;
+  /** The slot of the run's first command. */
+  let runSlot = -1;
+  /** Set if the run's target is a proxy with several shards. See `BackendGroup.shards`. */
+  let runShards: Int16Array | null = null;
+  const separatesReads = client.context.table.config.durability === 'replicated_strict';
   /** True from the first script on. Earlier runs need not be searched for scripts again. */
   let mayRunLua = false;
   let end = 0;
@@ -86,26 +95,46 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       target = findLocalTarget(client, scanner, bytes, pos);
       if (target >= 0 && isScript(session.lastCommand)) mayRunLua = true;
     }
+    const { slot } = routed;
+    const id = isByHead ? heads.id : target >= 0 ? session.lastCommand : findId(scanner, bytes);
+    // An inline command is admitted when it is dispatched again as a RESP array.
+    const isInline = target < 0 && scanner.isInline;
+    if (!isInline && !admitCommand(session, id, client.pendingReplies + runCount, separatesReads)) {
+      if (runCount > 0)
+        forwardRun(client, bytes, runStart, pos, runTarget, runSlot, runCount, mayRunLua);
+      runCount = 0;
+      runTarget = -1;
+      if (parkForAdmission(client, id)) break;
+      continue;
+    }
     if (session.limitedUser !== null && waitsForRate(client, isByHead ? null : scanner, bytes))
       break;
-    if (isHooked && target >= 0) {
-      const id = isByHead ? heads.id : session.lastCommand;
-      if (!passesPlugins(client, id, { bytes, start: pos, end }, target, runCount === 0)) {
-        scanner.scan(bytes, pos, length);
-        isByHead = false;
-        target = -1;
-      }
+    if (
+      isHooked &&
+      target >= 0 &&
+      !passesPlugins(client, id, { bytes, start: pos, end }, target, runCount === 0)
+    ) {
+      scanner.scan(bytes, pos, length);
+      isByHead = false;
+      target = -1;
     }
-    if (isBatchable && target >= 0 && target === runTarget) runCount++;
+    const continuesRun =
+      target >= 0 &&
+      target === runTarget &&
+      (runShards === null || runShards[slot] === runShards[runSlot]);
+    if (isBatchable && continuesRun) runCount++;
     else {
       // An inline command is dispatched again as a RESP array, and reported to MONITOR then.
       const line =
         monitor.isOn && !scanner.isInline ? monitor.formatLine(client, scanner, bytes) : null;
-      if (target < 0 || target !== runTarget) {
-        if (runCount > 0) forwardRun(client, bytes, runStart, pos, runTarget, runCount, mayRunLua);
+      if (!continuesRun) {
+        if (runCount > 0)
+          forwardRun(client, bytes, runStart, pos, runTarget, runSlot, runCount, mayRunLua);
         runStart = pos;
         runCount = 0;
         runTarget = target;
+        runSlot = slot;
+        runShards = target < 0 ? null : client.context.groups[target]!.shards;
       }
       if (target >= 0) runCount++;
       else if (target === SLOT_BLOCKED) {
@@ -119,14 +148,19 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       if (target < 0 && isAccepting && end < length)
         isAccepting = !waitsForTurn(client, length - end, 'resumed');
     }
-    if (target >= 0) meter.count(isByHead ? heads.id : session.lastCommand);
+    if (target >= 0) meter.count(id);
     if (--sampler.countdown === 0) sampleCommand(client, bytes, pos, end);
     pos = end;
   }
-  if (runCount > 0) forwardRun(client, bytes, runStart, pos, runTarget, runCount, mayRunLua);
+  if (runCount > 0)
+    forwardRun(client, bytes, runStart, pos, runTarget, runSlot, runCount, mayRunLua);
   if (isByHead) session.lastCommand = heads.id;
   if (end === MALFORMED) failProtocol(client, scanner.errorText);
   return pos;
+}
+
+function findId(scanner: RequestScanner, bytes: Buffer): number {
+  return scanner.argc === 0 ? -1 : resolveCommand(bytes, scanner);
 }
 
 /** Sends a protocol error after all pending replies and closes the connection. */
@@ -159,6 +193,7 @@ function routeKey(
   const slot = getKeySlot(client.session, bytes, keyStart, keyEnd);
   const target = client.context.slots[slot]!;
   if (target >= 0) recordWrite(client, id, slot);
+  routed.slot = slot;
   return target;
 }
 
@@ -198,6 +233,7 @@ function findLocalTarget(
   if (target < 0) return target;
   if (!mayStayBound(client.session, id) || !isAllowed(client, scanner, bytes)) return -1;
   recordWrite(client, id, slot);
+  routed.slot = slot;
   return chooseScriptPath(client, id, scanner, bytes, target) === 'unchanged' ? target : -1;
 }
 

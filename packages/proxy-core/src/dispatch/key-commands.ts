@@ -66,7 +66,7 @@ export function forwardPrefixed(
     recordWrite(client, id, slot);
     session.lastCommand = id;
     client.meter.count(id);
-    forwardRun(client, block.bytes, block.start, block.end, target, 1, false);
+    forwardRun(client, block.bytes, block.start, block.end, target, slot, 1, false);
   }
   loop.arena.blocks.release(block);
   return target >= 0;
@@ -105,8 +105,8 @@ export function forwardKeyCommand(
   const mayBeOvertaken = keys.count > 1 && needsOrderChecks(table);
   if (mayBeOvertaken && !client.isAlone) return false;
   if (path === 'envelope')
-    forwardScript(client, client.getBackend(context.groups[target]!), span, true);
-  else forwardOne(client, span, target, isScript(id));
+    forwardScript(client, client.getBackend(context.groups[target]!, slot), span, true);
+  else forwardOne(client, span, target, slot, isScript(id));
   if (mayBeOvertaken) client.holdInput();
   return true;
 }

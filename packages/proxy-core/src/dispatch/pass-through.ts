@@ -1,5 +1,5 @@
 // Runs the commands that `request/single-server.ts` allows.
-import { COMMAND_ID, copyArgs } from '@undermoon/commands';
+import { COMMAND_ID, copyArgs, SLOT_NONE } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { checkSubscriberMode } from '../commands/pubsub/pubsub-commands.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
@@ -28,7 +28,7 @@ export function passThrough(
   else if (deferIfPaused(client, id, span, rerun)) return 'paused';
   else {
     recordWrite(client, id, 0);
-    if (client.session.transaction === null) forwardOne(client, span, 0);
+    if (client.session.transaction === null) forwardOne(client, span, 0, SLOT_NONE);
     else queueForwarded(client, id, span, 0);
   }
   return 'done';

@@ -72,11 +72,11 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
     replyAsync(client, runKeyless(client, call, script));
     return 'done';
   }
-  const connection = getScriptConnection(client, group);
+  const connection = getScriptConnection(client, group, slot);
   const sent = encodeScriptCall(client, call, script, { group, connection, target });
   if (needsOrderChecks(context.table))
     forwardScript(client, connection, sent, needsEnvelope(id, sent === call.span ? facts : null));
-  else forwardOne(client, sent, target);
+  else forwardOne(client, sent, target, slot);
   releaseScriptCall(client, call, sent);
   return 'done';
 }

@@ -7,47 +7,63 @@ import { forwardSampled } from './timed-call.ts';
 import { findReadReplica } from './replica-reads.ts';
 import { findWatchConnection } from './server-connection.ts';
 
-/** Sends the `count` commands in `bytes[start, end)` to the server with index `target`. */
+/** Sends the `count` commands in `bytes[start, end)` to the server with index `target`. All are in the shard of `slot`. */
 export function forwardRun(
   client: Client,
   bytes: Buffer,
   start: number,
   end: number,
   target: number,
+  slot: number,
   count: number,
   mayRunLua = true,
 ): void {
   const { context } = client;
-  const group = context.groups[target]!;
+  const backend = client.getBackend(context.groups[target]!, slot);
+  // The reads among them are still served.
+  if (count > 1 && backend.options.gate?.acks.refusesWrites === true)
+    return forwardEach(client, { bytes, start, end }, target, slot);
   context.counters[COMMANDS_PROCESSED]! += count;
   if (context.counters[COMMANDS_PROCESSED]! >= context.slowLog.nextAt) {
-    forwardSampled(client, group, { bytes, start, end }, count);
+    forwardSampled(client, backend, { bytes, start, end }, count);
     return;
   }
-  const backend = client.getBackend(group);
   if (forwardOver(client, backend, bytes, start, end, count, mayRunLua)) return;
   const error = lossReply(backend, 'unreachable');
   for (let i = 0; i < count; i++) client.reply(error);
 }
 
+// Cold path: only while writes are refused.
+function forwardEach(
+  client: Client,
+  { bytes, start, end }: Span,
+  target: number,
+  slot: number,
+): void {
+  for (let pos = start, next = start; pos < end; pos = next) {
+    next = client.context.secondScanner.scan(bytes, pos, end);
+    forwardRun(client, bytes, pos, next, target, slot, 1);
+  }
+}
+
 /**
  * Sends one command. If the client watches keys on that server, the command uses the WATCH connection to stay in
  * order.
- * @param slot See `findReadReplica`.
+ * @param slot The command's slot, or `SLOT_NONE`.
  */
 export function forwardOne(
   client: Client,
   span: Span,
   target: number,
+  slot: number,
   mayRunLua = true,
-  slot = -1,
 ): void {
   const { bytes, start, end } = span;
   const { context } = client;
   const master = context.groups[target]!;
   const replica = findReadReplica(client, master, slot);
   client.tap?.noteServer((replica ?? master).name);
-  if (replica !== null) return forwardSampled(client, replica, span, 1);
+  if (replica !== null) return forwardSampled(client, client.getBackend(replica, slot), span, 1);
   const watched = findWatchConnection(client, master);
   if (watched !== null) {
     // A script was confined for this connection, so it must not run on another.
@@ -57,5 +73,5 @@ export function forwardOne(
   }
   // The command has already been counted, and `forwardRun` counts it again.
   context.counters[COMMANDS_PROCESSED]!--;
-  forwardRun(client, bytes, start, end, target, 1, mayRunLua);
+  forwardRun(client, bytes, start, end, target, slot, 1, mayRunLua);
 }

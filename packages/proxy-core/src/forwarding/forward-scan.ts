@@ -25,9 +25,10 @@ export function forwardScan(
   client: Client,
   { scanner, span, id }: { scanner: RequestScanner; span: Span; id: number },
   group: BackendGroup,
+  slot: number,
 ): void {
   const { bytes, start, end } = span;
-  const backend = connectionFor(client, group);
+  const backend = connectionFor(client, group, slot);
   const cursor = readLowerCaseArg(bytes, scanner, id === COMMAND_ID.SCAN ? 1 : 2);
   const sink = new ScanSink(client, cursor, startCommandTimer(client, span, id));
   client.tap?.noteServer(group.name);

@@ -41,12 +41,17 @@ class ClientRoutes implements SplitRoutes {
     this.#isAlone = maySpanSlots && client.isAlone;
   }
 
-  isSingleSlot(target: number): boolean {
+  getShard(target: number, slot: number): number {
+    return this.#by.groups[target]!.shards?.[slot] ?? -1;
+  }
+
+  isSingleSlot(target: number, slot: number): boolean {
     if (readsBySlot(this.#client)) return true;
     const { table, groups, loop } = this.#by;
     const kind = getBackendKind(table, target);
     if (!kind.speaksUmctl || !this.#isAlone) return kind.isSingleSlot;
-    if (loop.runningMs < this.#client.getBackend(groups[target]!).singleSlotUntilMs) return true;
+    if (loop.runningMs < this.#client.getBackend(groups[target]!, slot).singleSlotUntilMs)
+      return true;
     this.hasPeerPart = true;
     return false;
   }
@@ -78,12 +83,12 @@ export function forwardSplit(
     const { target, end } = part;
     mayBeOvertaken ||= part.keyCount > 1 && getBackendKind(by.table, target).redirectsPerCommand;
     count++;
-    if (isBatched && part.next?.target === target) continue;
+    if (isBatched && part.next?.destination === part.destination) continue;
     if (target < 0) client.reply(REPLY_SLOT_DOWN);
     else {
       const master = by.groups[target]!;
       const group = findReadReplica(client, master, part.slot) ?? master;
-      const backend = connectionFor(client, group);
+      const backend = connectionFor(client, group, part.slot);
       const isSent =
         sendPart?.(backend, { bytes: block.bytes, start, end }) === true ||
         forwardOver(client, backend, block.bytes, start, end, count, false);

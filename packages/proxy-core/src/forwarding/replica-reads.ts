@@ -49,7 +49,7 @@ export function findReadReplica(
   if (replicas.length === 0) return null;
   // A client stays with one replica, because another may be further behind.
   const replica = replicas[id % replicas.length] ?? master;
-  const { isFailing, state } = client.getBackend(replica);
+  const { isFailing, state } = client.getBackend(replica, slot);
   return isFailing && state !== 'ready' ? null : replica;
 }
 

@@ -30,7 +30,12 @@ type ReplyTarget = BackendConnection | Buffer;
 export interface Resender extends ReplySink {
   readonly underlying: Client;
   /** Returns the client's connection to a server. */
-  connectionTo(group: BackendGroup, protocol: 2 | 3, binding: Binding): BackendConnection;
+  connectionTo(
+    group: BackendGroup,
+    slot: number,
+    protocol: 2 | 3,
+    binding: Binding,
+  ): BackendConnection;
   /** Replaces the last `targets.length` pending replies from `source` with these targets, in order. */
   reassign(source: BackendConnection, targets: readonly (readonly ReplyTarget[])[]): void;
 }
@@ -90,13 +95,13 @@ function resendUnit(
   const { protocol, kind } = source.options;
   const connection = group.has(source)
     ? source
-    : resender.connectionTo(group, protocol, source.binding);
+    : resender.connectionTo(group, group.pickSlot(route.slots), protocol, source.binding);
   // Another proxy expects uncompressed values, whereas a server expects compressed ones.
   const isOtherForm =
     context.compression !== null &&
     connection.options.kind.decompressesValues !== kind.decompressesValues;
   if (isOtherForm) return lossReply(source, toFailedReply(unit).loss);
-  if (route.hasSeveralSlots && connection.options.kind.isSingleSlot) {
+  if (route.slots.size > 1 && connection.options.kind.isSingleSlot) {
     return unit.sink.sendPacked?.(connection) === true ? connection : REPLY_CROSSSLOT;
   }
   const bytes = prepareScripts(resender.underlying, group, connection, unit.bytes);
@@ -133,8 +138,7 @@ interface Route {
   /** Index of the server, or `null` for keyless commands. */
   readonly target: number | null;
   readonly error: Buffer | null;
-  /** True if the keys span several slots, all of which are on the target. */
-  readonly hasSeveralSlots: boolean;
+  readonly slots: ReadonlySet<number>;
 }
 
 class Router {
@@ -157,9 +161,8 @@ class Router {
       else if (!this.#addKeySlots(context, id, bytes, slots)) continue;
       needsOwner ||= id < 0 || !hasFlag(id, COMMAND_FLAG.READONLY);
     }
-    const hasSeveralSlots = slots.size > 1;
     const [slot] = slots;
-    if (slot === undefined) return { target: null, error: null, hasSeveralSlots };
+    if (slot === undefined) return { target: null, error: null, slots };
     // Only read-only commands may go to replicas.
     const table = needsOwner ? context.owners : context.table;
     const target = table.slots[slot] ?? -1;
@@ -168,7 +171,7 @@ class Router {
       count > 1 ? execAbortReply(REPLY_CROSS_SHARD_TRANSACTION) : REPLY_CROSSSLOT;
     const error =
       checkSlotServed(context, slot, needsOwner) ?? (isTogether ? null : crossSlotError);
-    return { target, error, hasSeveralSlots };
+    return { target, error, slots };
   }
 
   /** Returns `false` if the command has no keys. */

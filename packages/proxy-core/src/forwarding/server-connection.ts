@@ -6,8 +6,12 @@ import type { Client } from '../request/context.ts';
  * Returns the connection for a client's next command to a server: its tracking connection, its WATCH connection
  * unless that was lost, or else a shared one.
  */
-export function connectionFor(client: Client, group: BackendGroup): BackendConnection {
-  return findWatchConnection(client, group) ?? client.getBackend(group);
+export function connectionFor(
+  client: Client,
+  group: BackendGroup,
+  slot: number,
+): BackendConnection {
+  return findWatchConnection(client, group) ?? client.getBackend(group, slot);
 }
 
 /** Returns the client's WATCH connection if its commands to this server must use it. */

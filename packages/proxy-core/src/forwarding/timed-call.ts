@@ -5,7 +5,6 @@ import { isReservedKey } from '../protocol/reserved-names.ts';
 import { truncateArguments } from '../protocol/truncate-argument.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
-import type { BackendGroup } from '../backend/backend-pool.ts';
 import { forwardOver } from './forward-over.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
@@ -16,12 +15,11 @@ import type { Client } from '../request/context.ts';
 /** Forwards commands and times those that the slow log samples. The caller has already counted them. */
 export function forwardSampled(
   client: Client,
-  group: BackendGroup,
+  backend: BackendConnection,
   { bytes, start, end }: Span,
   count: number,
 ): void {
   const { slowLog, counters, secondScanner } = client.context;
-  const backend = client.getBackend(group);
   // Commands for another proxy are timed where they run.
   if (backend.options.kind.speaksUmctl) {
     if (!forwardOver(client, backend, bytes, start, end, count))

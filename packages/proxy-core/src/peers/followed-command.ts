@@ -107,7 +107,7 @@ class FollowedCommand extends BufferingSink implements Redirected<Client> {
 
   retry(group: BackendGroup, isAsking = false): void {
     const { client } = this;
-    const backend = client.getBackendIn(group, this.#binding);
+    const backend = client.getBackendIn(group, this.slots[0], this.#binding);
     const id = this.#scan();
     const compression = getCompression(client.context, this.slots[0]);
     const isStoredHere = !backend.options.kind.decompressesValues && compression !== null;

@@ -72,10 +72,14 @@ export function unwrapScriptReply(
 }
 
 /** Returns the connection for a script. An envelope must not share one with WATCH, which its EXEC would end. */
-export function getScriptConnection(client: Client, group: BackendGroup): BackendConnection {
+export function getScriptConnection(
+  client: Client,
+  group: BackendGroup,
+  slot: number,
+): BackendConnection {
   return needsOrderChecks(client.context.table)
-    ? client.getBackend(group)
-    : connectionFor(client, group);
+    ? client.getBackend(group, slot)
+    : connectionFor(client, group, slot);
 }
 
 /** Sends one script call to a Redis Cluster node, or replies with an error if the server is known to be unreachable. */

@@ -17,7 +17,9 @@ export interface SplitRoutes {
   /** The index of each slot's backend. Keys with a negative one go into parts with the target -1. */
   readonly slots: Int16Array;
   /** Checks whether a backend gets one part per slot, rather than one for all its keys. */
-  isSingleSlot(target: number): boolean;
+  isSingleSlot(target: number, slot: number): boolean;
+  /** Returns the first slot of a slot's shard if each shard of its backend gets its own parts, or else -1. */
+  getShard?(target: number, slot: number): number;
 }
 
 const ARRAY_MARKER = 0x2a;
@@ -38,6 +40,8 @@ const UNEXPECTED_REPLY = errorReply(
 class Part {
   /** The index of its backend, or -1. */
   target = 0;
+  /** Identifies its backend, or its shard if that has its own parts. */
+  destination = 0;
   /** The end of the command. It starts where the previous part ends. */
   end = 0;
   keyCount = 0;
@@ -45,8 +49,8 @@ class Part {
   firstKey = 0;
   lastKey = 0;
   next: Part | null = null;
-  /** Set on the first part of each backend only. */
-  lastOfTarget: Part = this;
+  /** Set on the first part of each destination only. */
+  lastOfDestination: Part = this;
   isSingleSlot = false;
 }
 
@@ -57,9 +61,9 @@ export class CommandSplitter {
   #nextKeys = new Int32Array(KEPT_KEYS_MAX);
   // Indexes into `#parts`. They are never cleared: an entry counts only if its part refers back to it (a sparse set).
   readonly #bySlot = new Uint16Array(SLOT_COUNT);
-  readonly #byTarget = new Uint16Array(2 * SLOT_COUNT + 1);
+  readonly #byDestination = new Uint16Array(3 * SLOT_COUNT + 1);
 
-  /** The parts form a list, in which those for one backend are consecutive. */
+  /** The parts form a list, in which those for one destination are consecutive. */
   get firstPart(): Readonly<Part> | null {
     return this.#parts[0]!;
   }
@@ -133,28 +137,33 @@ export class CommandSplitter {
     const parts = this.#parts;
     const count = this.#partCount;
     const target = Math.max(NONE, routes.slots[slot]!);
-    const firstIndex = this.#byTarget[target + 1]!;
+    const shard = target < 0 ? NONE : (routes.getShard?.(target, slot) ?? NONE);
+    const destination = shard < 0 ? SLOT_COUNT + target + 1 : shard;
+    const firstIndex = this.#byDestination[destination]!;
     const first =
-      firstIndex < count && parts[firstIndex]!.target === target ? parts[firstIndex]! : null;
+      firstIndex < count && parts[firstIndex]!.destination === destination
+        ? parts[firstIndex]!
+        : null;
     if (first?.isSingleSlot === false) return first;
     const sameIndex = this.#bySlot[slot]!;
     if (sameIndex < count && parts[sameIndex]!.slot === slot) return parts[sameIndex]!;
     if (count === parts.length) parts.push(new Part());
     const part = parts[this.#partCount++]!;
     part.target = target;
+    part.destination = destination;
     part.slot = slot;
     part.keyCount = 0;
     part.next = null;
     this.#bySlot[slot] = count;
     if (count > 0) {
-      const previous = (first ?? parts[0]!).lastOfTarget;
+      const previous = (first ?? parts[0]!).lastOfDestination;
       part.next = previous.next;
       previous.next = part;
     }
-    (first ?? part).lastOfTarget = part;
+    (first ?? part).lastOfDestination = part;
     if (first === null) {
-      this.#byTarget[target + 1] = count;
-      part.isSingleSlot = target >= 0 && routes.isSingleSlot(target);
+      this.#byDestination[destination] = count;
+      part.isSingleSlot = target >= 0 && routes.isSingleSlot(target, slot);
     }
     return part;
   }

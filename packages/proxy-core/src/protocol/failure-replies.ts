@@ -5,6 +5,7 @@ import { errorReply, isError } from './replies.ts';
 
 const UNREACHABLE = 'CLUSTERDOWN Hash slot not served: cannot reach';
 const SERVER_FULL = 'ERR maxclients reached on Redis server';
+const NO_REPLICA = 'NOREPLICAS the write was not executed';
 const LOST = 'ERR connection to';
 const TIMEOUT = 'ERR no reply from';
 /** Starts the errors for a client that needs more dedicated connections than the pool has left. */
@@ -12,7 +13,7 @@ export const POOL_EXHAUSTED = 'ERR max number of dedicated server connections re
 /** Starts the errors for a command whose connection could not get its database or user. */
 export const NOT_BOUND = 'ERR the command was not sent';
 
-const UNSENT = `${UNREACHABLE}|${SERVER_FULL}`;
+const UNSENT = `${UNREACHABLE}|${SERVER_FULL}|${NO_REPLICA}`;
 const NOT_SERVING = 'CLUSTERDOWN|TRYAGAIN|LOADING|MASTERDOWN|BUSY|NOREPLICAS|READONLY|MISCONF';
 
 /** The start of an error reply, up to this length, is enough to recognize it. */
@@ -38,6 +39,13 @@ export function unreachableReply(address: string): Buffer {
 export function serverFullReply(address: string): Buffer {
   return errorReply(
     `${SERVER_FULL} ${address}, which rejects new connections; raise its maxclients, or stop clients that block, watch keys or connect to it directly`,
+  );
+}
+
+/** Encodes the error for a write that was not sent because no replica would have acknowledged it. */
+export function noReplicaReply(address: string): Buffer {
+  return errorReply(
+    `${NO_REPLICA}, because no replica of ${address} responds and the durability is replicated_strict`,
   );
 }
 

@@ -22,6 +22,8 @@ import {
 /** The part of a split command that goes to one backend. */
 export interface FanOutPart {
   readonly target: number;
+  /** Set if the part is for one slot. */
+  readonly slot?: number | undefined;
   readonly command: Buffer;
   /** If set, redirects are returned to the client. By default the proxy follows them. */
   readonly isPassedOn?: boolean;

@@ -15,6 +15,7 @@ import {
   maxOverLoops,
   sumOverLoops,
 } from '../stats/loop-counters.ts';
+import type { WindowMode } from '../session/pipeline-window.ts';
 
 /** Clients that buffer no more than this do not count toward `maxmemory-clients`. */
 const UNCOUNTED_BYTES = 4096;
@@ -83,10 +84,11 @@ export class ClientLimiter implements TurnFlush {
     this.setLimits(this.#limits, clients);
   }
 
-  /** Checks whether a limit is meant to keep this client's replies from filling the memory of a server. */
-  boundsPipeline(session: Session): boolean {
+  /** Another proxy needs no window, because it has applied one to each of its own clients. */
+  getWindowMode(session: Session): WindowMode {
+    if (isExempt(session)) return 'off';
     const isLimited = this.#limitsReplies || this.#parts.loop.hasEvictingServer;
-    return isLimited && !session.isNoEvict && !isExempt(session);
+    return isLimited && !session.isNoEvict ? 'memory' : 'latency';
   }
 
   /** Returns the size of the output above which a client must borrow from the shared budget. */

@@ -91,10 +91,11 @@ export interface ClientBase extends Waiting, ReplySink {
   /**
    * Returns this client's connection to a server. It changes only while no replies are pending, so that commands
    * run in order.
+   * @param slot The command's slot, or `SLOT_NONE`. See `BackendGroup.getQueue`.
    */
-  getBackend(group: BackendGroup): BackendConnection;
+  getBackend(group: BackendGroup, slot: number): BackendConnection;
   /** Like `getBackend`, for any binding. Commands with different bindings are not ordered. */
-  getBackendIn(group: BackendGroup, binding: Binding): BackendConnection;
+  getBackendIn(group: BackendGroup, slot: number, binding: Binding): BackendConnection;
   /**
    * Sends the `count` commands in `bytes[start, end)` to a server. Returns `false` if it is known to be
    * unreachable. Only for `forwardOver`: the replies would pass those that wait for a redirected command.

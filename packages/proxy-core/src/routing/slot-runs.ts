@@ -1,4 +1,6 @@
 import { Buffer } from 'node:buffer';
+import { getOrCreate } from '@undermoon/runtime';
+import type { SlotRanges } from '@undermoon/slots';
 
 /** The consecutive slots `[start, end)` that have the same value. */
 export interface SlotRun {
@@ -46,6 +48,24 @@ export function fillFree(slots: Int16Array, { start, end, value }: SlotRun, free
     at = range.indexOf(free, next);
   }
   return first >= 0;
+}
+
+/**
+ * Identifies the shard of each slot by that shard's first slot, or by -1 if it is in none. A shard whose slots have
+ * several owners, as in a handover, counts as one shard per owner.
+ */
+export function indexShards(owners: Int16Array, shards: readonly SlotRanges[]): Int16Array {
+  const index = new Int16Array(owners.length).fill(-1);
+  for (const ranges of shards) {
+    const firstByOwner = new Map<number, number>();
+    for (const [first, last] of ranges) {
+      for (const { start, end, value } of findRuns(owners.subarray(first, last + 1))) {
+        const shard = getOrCreate(firstByOwner, value, () => first + start);
+        index.fill(shard, first + start, first + end);
+      }
+    }
+  }
+  return index;
 }
 
 /** Merges adjacent runs that have the same value. */

@@ -21,6 +21,7 @@ import type { Transaction } from './transaction.ts';
 import { type Binding, DEFAULT_BINDING, getBinding, type ScriptUser } from '../protocol/binding.ts';
 import { getFirstDatabase } from '../protocol/served-databases.ts';
 import { WrittenSlots } from './written-slots.ts';
+import { PipelineWindow } from './pipeline-window.ts';
 
 /** Bits of `Session.slowPath`. Each is a reason why the session's commands cannot use the fast path. */
 export const SLOW_PATH = {
@@ -83,6 +84,9 @@ export class Session {
   readonly id: number;
   /** Selects which of the shared connections to each backend this session uses. */
   readonly lane: number;
+  /** True if the commands in flight are on the connections for reads. See `dispatch/admit-command.ts`. */
+  usesReadQueue = false;
+  readonly window: PipelineWindow = new PipelineWindow();
   readonly createdMs: number;
   /** The port that the client connected to. */
   readonly port: PortKind;

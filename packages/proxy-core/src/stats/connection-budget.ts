@@ -4,7 +4,7 @@
 // Clients, peers and dedicated connections draw on the same file descriptors, so that none are set aside for a kind
 // that a workload does not use. Dedicated connections are refused first, which leaves room for clients that do not block.
 import {
-  BOUND_CONNECTIONS,
+  ON_DEMAND_CONNECTIONS,
   CONTROL_CONNECTIONS,
   DEDICATED_CONNECTIONS,
   DEDICATED_SHORTFALL,
@@ -37,7 +37,7 @@ export function countFreeFiles(limits: ConnectionLimits, counters: Float64Array)
     sumOverLoops(counters, INCOMING_CONNECTIONS) -
     sumOverLoops(counters, CONTROL_CONNECTIONS) +
     sumOverLoops(counters, PEER_CONNECTIONS) +
-    sumOverLoops(counters, BOUND_CONNECTIONS) +
+    sumOverLoops(counters, ON_DEMAND_CONNECTIONS) +
     sumOverLoops(counters, DEDICATED_CONNECTIONS) +
     sumOverLoops(counters, SENTINEL_CONNECTIONS) +
     sumOverLoops(counters, SERVER_FILES);

@@ -59,8 +59,8 @@ export const INCOMING_CONNECTIONS = 23;
 export const DEDICATED_CONNECTIONS = 24;
 /** By how much `maxclients` of the local servers lowers the limit on dedicated connections. Set by the first loop. */
 export const DEDICATED_SHORTFALL = 25;
-/** Shared backend connections for a mirror, or for a database other than 0. */
-export const BOUND_CONNECTIONS = 26;
+/** Shared backend connections that close when idle: for a mirror, a database other than 0, or a separate queue. */
+export const ON_DEMAND_CONNECTIONS = 26;
 /** The file descriptors that are set aside for additional local servers. Set by the first loop. */
 export const SERVER_FILES = 27;
 /** Open connections to the Sentinel port. Set by the first loop. */

@@ -243,6 +243,11 @@ export class ClientMeter {
     return this.#soleId === NO_COMMAND;
   }
 
+  /** How long ago the last awaited batch was sent, to the nearest tick. */
+  get waitedMs(): number {
+    return (this.#loop.ticks - this.#awaitedSince) * (1000 / TICKS_PER_SECOND);
+  }
+
   beginBatch(pendingReplies: number): void {
     if (pendingReplies === 0) this.#families = 0;
     this.mayBeSlow = 0;
@@ -393,6 +398,8 @@ export class ClientMeter {
 
 /** Measures the commands on one backend connection. It times one batch at a time. */
 export class BackendMeter {
+  /** The shortest time that a batch has taken, which approximates the round trip. 0 until one has been timed. */
+  fastestMs = 0;
   readonly #loop: TrafficMeter;
   readonly #row: Float64Array;
   readonly #isTimed: boolean;
@@ -476,7 +483,9 @@ export class BackendMeter {
 
   #stopTimer(): void {
     if (this.#weight === 0) return;
-    addLatency(this.#row, 0, this.#loop.clock.monotonicMs() - this.#startMs, this.#weight);
+    const ms = this.#loop.clock.monotonicMs() - this.#startMs;
+    if (this.fastestMs === 0 || ms < this.fastestMs) this.fastestMs = ms;
+    addLatency(this.#row, 0, ms, this.#weight);
     this.#weight = 0;
   }
 }

@@ -1,5 +1,6 @@
 // Finds out which keys exist, with as few commands as possible, and has the servers report their next change.
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { SLOT_NONE } from '@undermoon/commands';
 import { keySlot } from '@undermoon/slots';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
@@ -86,7 +87,7 @@ export function handlePeerProbe(client: Client, args: readonly Buffer[]): void {
   const probes = batchKeys(client.context, items).map(async ({ group, items: batch }) => {
     if (group === undefined || group.isProxy) return;
     const keys = batch.map(({ key }) => key);
-    const states = await probeKeys(client.getBackend(group), keys);
+    const states = await probeKeys(client.getBackend(group, SLOT_NONE), keys);
     for (const [i, item] of batch.entries()) item.state = states.charAt(i);
   });
   const encode = (): Buffer => Buffer.from(`+${items.map(({ state }) => state).join('')}\r\n`);

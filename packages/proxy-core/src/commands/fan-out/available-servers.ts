@@ -1,4 +1,5 @@
 // Queries that do not need every server. See `brief-wait.ts`.
+import { SLOT_NONE } from '@undermoon/commands';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { waitBriefly } from '../../backend/brief-wait.ts';
 import { ERROR_PREFIX_BYTES, UNAVAILABLE_ERROR } from '../../protocol/failure-replies.ts';
@@ -52,7 +53,7 @@ export async function fetchFromAvailable(client: Client, command: Buffer): Promi
 
 function startQuery(client: LocalClient, group: BackendGroup, commands: readonly Buffer[]): Query {
   const { clock, options } = client.context;
-  const connection = client.underlying.getBackend(group);
+  const connection = client.underlying.getBackend(group, SLOT_NONE);
   const replies = fetchReplies(
     client,
     commands.map((command) => ({ target: 0, command })),

@@ -1,3 +1,4 @@
+import { SLOT_NONE } from '@undermoon/commands';
 import type { FanOutPart, Merge } from '../../protocol/split-command.ts';
 import type { ReplyBudget } from '../../protocol/buffered-reply.ts';
 import { parseRedirection } from '../../routing/read-redirection.ts';
@@ -111,9 +112,9 @@ export function getPartConnections(
   groups: readonly BackendGroup[],
   parts: readonly FanOutPart[],
 ): PartConnections {
-  return parts.map(({ target }) => {
+  return parts.map(({ target, slot = SLOT_NONE }) => {
     const group = groups[target];
-    return group === undefined ? null : client.getBackend(group);
+    return group === undefined ? null : client.getBackend(group, slot);
   });
 }
 

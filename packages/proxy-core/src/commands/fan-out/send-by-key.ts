@@ -46,7 +46,7 @@ export async function sendEachByKey(
   const targets = slots.map((slot) => context.table.slots[slot] ?? -1);
   return fetchReplies(
     client,
-    commands.map((command, i) => ({ target: targets[i] ?? -1, command })),
+    commands.map((command, i) => ({ target: targets[i] ?? -1, slot: slots[i], command })),
   );
 }
 

@@ -5,7 +5,7 @@ import {
   findServerValue,
   OUTPUT_LIMIT_SETTING,
 } from '@undermoon/cluster-meta';
-import { COMMAND_ID } from '@undermoon/commands';
+import { COMMAND_ID, SLOT_NONE } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner, type RespValue } from '@undermoon/resp';
 import { pickFirstReply, type Merge, unlessError } from '../../protocol/split-command.ts';
 import { errorReply, isError, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
@@ -219,7 +219,8 @@ async function refreshLimits(client: Client): Promise<RespValue | Buffer> {
   const [reply = REPLY_SLOT_DOWN] = await fetchFromAll(client, servers, encodeCommand(READ_LIMITS));
   const value = isUnavailable(reply) ? undefined : decodeValue(reply);
   if (value === undefined) return reply;
-  for (const group of servers) client.getBackend(group).options.serverLimits?.accept(value);
+  for (const group of servers)
+    client.getBackend(group, SLOT_NONE).options.serverLimits?.accept(value);
   return value;
 }
 

@@ -7,6 +7,7 @@
 //
 // Anyone may send it, so all callers on an event loop share one result, and that contains no address.
 import { encodeProbeReply, PROBE_WAIT_MS, type ProbedBackend } from '@undermoon/cluster-meta';
+import { SLOT_NONE } from '@undermoon/commands';
 import { RespWriter } from '@undermoon/resp';
 import type { CancelTimer } from '@undermoon/runtime';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
@@ -88,7 +89,9 @@ async function probeBackend(
   send: Send,
 ): Promise<ProbedBackend> {
   const { isProxy: isPeer } = group;
-  const shared = group.connection(2, group.findBetterIndex(2, 0, DEFAULT_BINDING), DEFAULT_BINDING);
+  const queue = group.getQueue(SLOT_NONE, context.table.config.durability === 'replicated_strict');
+  const index = group.findBetterIndex(2, 0, DEFAULT_BINDING, queue);
+  const shared = group.connection(2, index, DEFAULT_BINDING, queue);
   const readError =
     findBlocker(context, shared, slots) ??
     toError(await send(shared, [isPeer ? 'PING' : 'DBSIZE']));

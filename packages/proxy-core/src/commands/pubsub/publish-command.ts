@@ -1,3 +1,4 @@
+import { SLOT_NONE } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { parseRedirection } from '../../routing/read-redirection.ts';
 import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
@@ -46,7 +47,7 @@ export function publishSharded(client: Client, span: Span, channel: Buffer, slot
     return;
   }
   const count = countReceivers(client, { channel, isSharded: true });
-  send(client, group, span, new PublishReply(client, count, true));
+  send(client, group, span, new PublishReply(client, count, true), slot);
 }
 
 /** Publishes a message on behalf of a proxy that has no servers of its own. */
@@ -71,8 +72,14 @@ export function encodeIntegerReply(value: number): Buffer {
   return CACHED_INTEGERS[value] ?? Buffer.from(`:${value}\r\n`);
 }
 
-function send(client: Client, group: BackendGroup, span: Span, reply: PublishReply): void {
-  const backend = connectionFor(client, group);
+function send(
+  client: Client,
+  group: BackendGroup,
+  span: Span,
+  reply: PublishReply,
+  slot = SLOT_NONE,
+): void {
+  const backend = connectionFor(client, group, slot);
   if (backend.request(reply, 1, false, span.bytes, span.start, span.end))
     client.expectReplies(backend);
   else client.reply(lossReply(backend, 'unreachable'));

@@ -1,4 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { SLOT_NONE } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import {
   type FanOutPart,
@@ -153,7 +154,7 @@ function flushScripts(
     ...peers.map(() => ({ target: -1, command: peerCommand })),
   ];
   const connections = [
-    ...locals.map((group) => client.getBackend(group)),
+    ...locals.map((group) => client.getBackend(group, SLOT_NONE)),
     ...peers.map((peer) => dedicated.control(peer)),
   ];
   const merge: Merge = (all, replies) => {
@@ -201,7 +202,12 @@ export function flushEverywhere(context: ProxyContext): void {
 function loadEverywhere(client: Client, digests: readonly Buffer[]): void {
   for (const digest of digests) {
     for (const group of client.context.servers) {
-      ensureScriptLoaded(client, group, client.getBackend(group), String(digest).toLowerCase());
+      ensureScriptLoaded(
+        client,
+        group,
+        client.getBackend(group, SLOT_NONE),
+        String(digest).toLowerCase(),
+      );
     }
   }
 }
@@ -337,7 +343,7 @@ function sendToFirst(client: Client, args: readonly Buffer[]): void {
   const command = encodeCommand(args);
   if (group === undefined) client.reply(REPLY_SLOT_DOWN);
   else {
-    const backend = client.getBackend(group);
+    const backend = client.getBackend(group, SLOT_NONE);
     if (forwardOver(client, backend, command, 0, command.length, 1)) return;
     client.reply(lossReply(backend, 'unreachable'));
   }

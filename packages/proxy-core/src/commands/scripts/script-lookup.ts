@@ -1,4 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { SLOT_NONE } from '@undermoon/commands';
 import type { CancelTimer } from '@undermoon/runtime';
 import { getAllPeers } from '../../routing/routing-table.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
@@ -59,16 +60,20 @@ export class ScriptLookup implements ScriptFinder {
 
   /** Checks the server first, and starts a search only if it lacks the script. */
   #probe(client: Client, group: BackendGroup, digest: string, done: () => void): void {
-    sendTextCommand(client.getBackend(group), ['SCRIPT', 'EXISTS', digest], (text, loss) => {
-      const { context } = client;
-      const { scripts, loop } = context;
-      if (text?.endsWith(':1') === true) scripts.markLoaded(group, digest);
-      // The client gets the connection error when its command is sent.
-      else if (loss === 'unreachable') scripts.markMissing(digest, loop.nowMs);
-      // Another search may have finished in the meantime.
-      if (scripts.isSettled(group, digest, loop.nowMs)) done();
-      else this.#search(context, digest, done);
-    });
+    sendTextCommand(
+      client.getBackend(group, SLOT_NONE),
+      ['SCRIPT', 'EXISTS', digest],
+      (text, loss) => {
+        const { context } = client;
+        const { scripts, loop } = context;
+        if (text?.endsWith(':1') === true) scripts.markLoaded(group, digest);
+        // The client gets the connection error when its command is sent.
+        else if (loss === 'unreachable') scripts.markMissing(digest, loop.nowMs);
+        // Another search may have finished in the meantime.
+        if (scripts.isSettled(group, digest, loop.nowMs)) done();
+        else this.#search(context, digest, done);
+      },
+    );
   }
 
   #search(context: ProxyContext, digest: string, done: () => void): void {

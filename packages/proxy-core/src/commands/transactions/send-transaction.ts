@@ -76,6 +76,7 @@ function send(
   for (const digest of transaction.scripts) ensureScriptLoaded(client, group, backend, digest);
   // This may load scripts, so it precedes MULTI.
   const commands = encodeQueued(client, transaction, { group, backend }, transaction.body);
+  if (backend.refuses(commands)) return false;
   client.tracking?.announceCaching(backend);
   if (isPacked(transaction, backend)) {
     return request(
@@ -211,7 +212,7 @@ class FollowedExec implements Redirected<Client>, ExecOwner {
   }
 
   retry(group: BackendGroup, isAsking = false): void {
-    const backend = this.client.getBackend(group);
+    const backend = this.client.getBackend(group, group.pickSlot(this.slots));
     const { compression, slot } = this.#transaction;
     const isStored =
       !backend.options.kind.decompressesValues &&

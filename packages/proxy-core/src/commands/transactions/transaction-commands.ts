@@ -270,7 +270,7 @@ function execOnServer(client: Client, transaction: Transaction): void {
     client.reply(REPLY_SLOT_DOWN);
     return;
   }
-  const backend = client.getBackend(group);
+  const backend = client.getBackend(group, group.pickSlot(transaction.slots));
   const isSent = sendOrReject(client, transaction, backend);
   const isPipelined = canPipeline(client, transaction, backend.options.kind);
   if (isSent && !isPipelined && mayReplyLate(transaction, backend)) client.holdInput();

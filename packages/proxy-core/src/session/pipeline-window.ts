@@ -1,0 +1,130 @@
+// Limits one client's commands in flight, like TCP's congestion window. Clients share their connections to a server, so
+// whatever one of them has sent delays all others. The server also buffers the replies, which count toward its `maxmemory`.
+//
+// A client whose window is full waits for all its replies. Their time and size then determine the next window. Each
+// command has its own window size, because a million GETs say nothing about the cost of SINTER.
+import { COMMAND_NAMES } from '@undermoon/commands';
+import { MAY_BE_SLOW } from '../stats/command-families.ts';
+
+/** How the window of a class of commands is sized. */
+interface Rule {
+  readonly initialSize: number;
+  /** The largest size for a local server. It bounds the harm if the same command suddenly becomes expensive. */
+  readonly sizeMax: number;
+  /** The time that the replies to one window should take. */
+  readonly targetMs: number;
+  /** The largest factor by which the size grows in one step. */
+  readonly growth: number;
+  /** The size that the replies to one window should have. */
+  readonly targetBytes: number;
+}
+
+const MIB = 1_048_576;
+/** Replies also wait for those of other clients, so a window shrinks below `SHARED_SIZE` only if they take this long. */
+const OVERLOAD_MS = 250;
+const SHARED_SIZE = 16;
+const QUICK: Rule = {
+  initialSize: 128,
+  sizeMax: 8192,
+  targetMs: OVERLOAD_MS,
+  growth: 8,
+  targetBytes: 8 * MIB,
+};
+const SLOW: Rule = { ...QUICK, initialSize: 8, sizeMax: 512, targetMs: 50 };
+/** For all commands, while a limit on the memory of clients applies. */
+const MEMORY_LIMITED: Rule = { ...SLOW, sizeMax: 128, growth: 2, targetBytes: MIB };
+/** The server is idle for one round trip per window, so a window lasts longer by this many of them. */
+const ROUND_TRIPS_PER_WINDOW = 4;
+
+/** What a client's window protects: the latency of other clients, also the memory of the servers, or nothing. */
+export type WindowMode = 'latency' | 'memory' | 'off';
+
+/** The initial sizes, by command id plus 1. Unknown commands have the id -1. */
+const INITIAL_SIZES: Readonly<Record<WindowMode, Int32Array>> = {
+  latency: createSizes((id) => getRule('latency', id).initialSize),
+  memory: createSizes((id) => getRule('memory', id).initialSize),
+  off: createSizes(() => 2 ** 30 - 1),
+};
+
+/** The window of one client. */
+export class PipelineWindow {
+  /** The size of the replies from servers since the window was last full or empty. */
+  replyBytes = 0;
+  #mode: WindowMode = 'latency';
+  /** One of `INITIAL_SIZES` until the window has been full, which it never is for most clients. */
+  #sizes = INITIAL_SIZES.latency;
+  /** The command that found the window full, the number of replies that were pending, and when. `null` while it has room. */
+  #full: { readonly id: number; readonly count: number; readonly atMs: number } | null = null;
+
+  /** Starts again from the initial sizes if the mode has changed. */
+  setMode(mode: WindowMode): void {
+    if (mode === this.#mode) return;
+    this.#mode = mode;
+    this.#sizes = INITIAL_SIZES[mode];
+    this.#full = null;
+  }
+
+  /** Checks whether a command may be sent while `count` replies are pending. */
+  hasRoom(id: number, count: number): boolean {
+    return count < this.#sizes[id < 0 ? 0 : id + 1]!;
+  }
+
+  get isFull(): boolean {
+    return this.#full !== null;
+  }
+
+  // Cold path: once per full window.
+  /** Records that a command has to wait for `count` replies. */
+  markFull(id: number, count: number, nowMs: number): void {
+    this.#full = { id: Math.max(-1, id), count, atMs: nowMs };
+    this.replyBytes = 0;
+  }
+
+  // Cold path: once per full window.
+  /**
+   * Chooses the next size. Called when all replies to a full window have arrived.
+   * @param roundTripMs The time of the server's fastest reply.
+   */
+  resize(nowMs: number, roundTripMs: number): void {
+    if (this.#full === null) return;
+    const { id, count, atMs } = this.#full;
+    const { sizeMax, targetMs, growth, targetBytes } = getRule(this.#mode, id);
+    const perMs = count / Math.max(nowMs - atMs, Number.EPSILON);
+    const linkMs = ROUND_TRIPS_PER_WINDOW * Math.min(roundTripMs, OVERLOAD_MS);
+    const size = Math.min(
+      Math.max(perMs * (targetMs + linkMs), Math.min(SHARED_SIZE, perMs * OVERLOAD_MS)),
+      (count * targetBytes) / (this.replyBytes + 1),
+      growth * this.#sizes[id + 1]!,
+      this.#mode === 'memory' ? sizeMax : sizeMax * (1 + linkMs),
+    );
+    if (this.#sizes === INITIAL_SIZES[this.#mode]) this.#sizes = this.#sizes.slice();
+    this.#sizes[id + 1] = Math.max(1, size);
+    this.#full = null;
+    this.replyBytes = 0;
+  }
+
+  /**
+   * Takes back all growth if the replies were slow or large. Called when they have arrived without the window having
+   * been full.
+   */
+  review(elapsedMs: number): void {
+    if (elapsedMs > OVERLOAD_MS || this.replyBytes > 2 * QUICK.targetBytes) this.#undoGrowth();
+    this.replyBytes = 0;
+  }
+
+  // Cold path: only after slow or large replies.
+  #undoGrowth(): void {
+    const initial = INITIAL_SIZES[this.#mode];
+    if (this.#sizes !== initial)
+      this.#sizes = this.#sizes.map((size, i) => Math.min(size, initial[i]!));
+  }
+}
+
+function getRule(mode: WindowMode, id: number): Rule {
+  if (mode === 'memory') return MEMORY_LIMITED;
+  return MAY_BE_SLOW[id] === 0 ? QUICK : SLOW;
+}
+
+function createSizes(getSize: (id: number) => number): Int32Array {
+  return Int32Array.from({ length: COMMAND_NAMES.length + 1 }, (_, index) => getSize(index - 1));
+}
