@@ -1,6 +1,6 @@
 import { type Durability, getSyncState } from '@undermoon/cluster-meta';
 import { RawClient } from '@undermoon/testkit';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { ManagedShard } from './lease/managed-shard.ts';
 import { begin, DEMOTED, LEASE, type Shard, SOLO, startShard } from './permits.ts';
 import { awaitRetry, formatReply, freeze, query, useReplicated } from './use-replicated.ts';
@@ -72,22 +72,65 @@ test('acknowledges writes without the replica only while the master is solo', as
   expect(await late.done).toBe('[list a]');
 });
 
-test.each([
-  ['replicated', LEASE],
-  ['replicated_strict', LEASE],
-] as const)(
-  'fails a write that the replica does not acknowledge in time (%s)',
-  async (durability, permit) => {
-    const { client, replica, setPermit } = await startShard(replicated, durability, SHORTEST_HOLD);
-    setPermit(permit);
+test('fails a write that the replica does not acknowledge in time', async () => {
+  const { client, replica } = await startShard(replicated, 'replicated', SHORTEST_HOLD);
+  const thaw = freeze(replica);
+  expect(await query(client, 'SET a 1')).toMatch(MAYBE_EXECUTED);
+  // Reads are still served.
+  expect(await query(client, 'GET a')).toBe('1');
+  thaw();
+  await expect.poll(() => query(client, 'SET a 2')).toBe('OK');
+});
+
+describe('replicated_strict without a working replica', () => {
+  const ONE_CONNECTION = { backendConnNum: 1, backendConnNumLarge: 1 };
+
+  test('serves reads while a write that was sent waits', async () => {
+    const shard = await startShard(replicated, 'replicated_strict', ONE_CONNECTION);
+    expect(await query(shard.client, 'INCR a')).toBe('1');
+    const thaw = freeze(shard.replica);
+    const write = begin(shard.client, 'GET a', 'INCR a', 'GET a');
+    await awaitRetry(shard);
+    expect(await query(await shard.connect(), 'GET first')).toBe('1');
+    expect(write.replies).toEqual(['1']);
+    thaw();
+    await write.done;
+    expect(write.replies).toEqual(['1', '2', '2']);
+  });
+
+  test('holds a write back until the replica responds', async () => {
+    const shard = await startShard(replicated, 'replicated_strict', ONE_CONNECTION);
+    const thaw = freeze(shard.replica);
+    const write = begin(shard.client, 'INCR a');
+    await awaitRetry(shard);
+    expect(await query(await shard.connect(), 'GET a')).toBe('null');
+    thaw();
+    expect(await write.done).toBe('1');
+  });
+
+  test('fails every kind of write without executing it, and serves the reads among them', async () => {
+    const { client, direct, replica } = await startShard(
+      replicated,
+      'replicated_strict',
+      SHORTEST_HOLD,
+    );
     const thaw = freeze(replica);
-    expect(await query(client, 'SET a 1')).toMatch(MAYBE_EXECUTED);
-    // Reads are still served.
-    expect(await query(client, 'GET a')).toBe('1');
+    for (const lines of [
+      ['MULTI', 'INCR a', 'EXEC'],
+      ['INCR a'],
+      ['MULTI', 'INCR a', 'EXEC'],
+      ['WATCH a', 'MULTI', 'INCR a', 'EXEC'],
+      ["EVAL return(redis.call('incr','a')) 1 a"],
+      ['BLPOP a 0'],
+    ])
+      expect(await begin(client, ...lines).done, lines.join()).toMatch(/^NOREPLICAS /);
+    expect(await begin(client, 'INCR a', 'GET first').done).toBe('1');
+    expect(await begin(client, 'MULTI', 'GET first', 'EXEC').done).toBe('[1]');
+    expect(await query(direct, 'EXISTS a')).toBe('0');
     thaw();
     await expect.poll(() => query(client, 'SET a 2')).toBe('OK');
-  },
-);
+  });
+});
 
 test.each(['frozen', 'disconnected'])(
   'ignores other replicas while its own is %s',

@@ -187,7 +187,7 @@ test('serves a master without replicas at once, and after a restart', async () =
   await a.server.restart();
   await expect.poll(() => query(a.client, 'SET key 2'), POLL).toBe('OK');
   await push([a], { members: [a], durability: 'replicated_strict' });
-  expect(await query(a.client, 'SET key 3')).toMatch(/may have been executed/);
+  expect(await query(a.client, 'SET key 3')).toMatch(/^NOREPLICAS /);
 });
 
 test('keeps both replicas from following a master that restarted empty', async () => {

@@ -26,6 +26,8 @@ export interface ConnectionGate {
   readonly isReplica: boolean;
   readonly isInDemotionGrace: boolean;
   readonly isTimedOut: boolean;
+  /** The `DataLoop.runningMs` at which the server last replied on a shared connection. */
+  repliedAtMs: number;
   wait(waiter: GateWaiter): void;
   stopWaiting(waiter: GateWaiter): void;
 }

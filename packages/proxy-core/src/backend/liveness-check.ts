@@ -7,8 +7,11 @@ import { sendTextCommand } from './reply-text.ts';
 
 /** Marks the PING that probes another proxy. */
 export const PROBE_MESSAGE = 'undermoon-probe';
-/** The replies to PING while a script runs for longer than `busy-reply-threshold`, and while a proxy pauses its clients. */
-const EXPLAINED_DELAY = /^(?:-BUSY |\+PAUSED)/;
+/**
+ * The replies to PING while a script runs for longer than `busy-reply-threshold`, and while a proxy pauses its clients or
+ * waits for its own server. That proxy applies the timeout itself.
+ */
+const EXPLAINED_DELAY = /^(?:-BUSY |\+DELAYED)/;
 
 /** A server with blocked or overdue commands. */
 interface Watched {

@@ -69,6 +69,7 @@ interface Gate {
   readonly durability: Durability;
   readonly isInDemotionGrace: boolean;
   readonly isStrictMaster: boolean;
+  measureWaitMs(sinceMs: number): number;
   wake(): void;
   /** Calls `poll` every few milliseconds while `isWaiting` is true. */
   startPolling(): void;
@@ -186,7 +187,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     if (isDemoted) this.#endAll((unacked) => unacked.abort('lost'));
     else if (!this.isRequired && !this.#gate.isInDemotionGrace)
       this.#endAll((unacked) => unacked.release(false));
-    else if (this.#loop.runningMs - oldest.sinceMs >= this.#timeoutMs) {
+    else if (this.#gate.measureWaitMs(oldest.sinceMs) >= this.#timeoutMs) {
       const { address: node, logger } = this.#options;
       if (!this.#hasWarned) logger.warn({ node }, 'replica did not acknowledge writes in time');
       this.#hasWarned = true;

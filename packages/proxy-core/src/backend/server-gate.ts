@@ -27,6 +27,7 @@ export class ServerGate implements ConnectionGate {
   readonly acks: ReplicaAcks;
   readonly refusal: ServerRefusal;
   durability: Durability = 'async';
+  repliedAtMs = -1;
   readonly #loop: DataLoop;
   readonly #address: NodeAddress;
   readonly #permit: PermitView;
@@ -94,6 +95,14 @@ export class ServerGate implements ConnectionGate {
   /** True once the wait has run out. Commands then fail immediately until the server can be used again. */
   get isTimedOut(): boolean {
     return this.#wasTimedOut && !this.isOpen && !this.isReplica;
+  }
+
+  /**
+   * Returns the part of a wait that counts toward its timeout. A server with a long queue replies too slowly to keep its
+   * lease. It then gets no new commands, so the wait restarts with each reply until the queue is empty.
+   */
+  measureWaitMs(sinceMs: number): number {
+    return this.#loop.runningMs - (this.isOpen ? sinceMs : Math.max(sinceMs, this.repliedAtMs));
   }
 
   /** Resumes or aborts the connection when the permit returns, the master is demoted or the wait runs out. */
@@ -173,7 +182,7 @@ export class ServerGate implements ConnectionGate {
     else if (this.#closedSinceMs < 0) this.#closedSinceMs = this.#loop.runningMs;
     this.#wasTimedOut =
       this.#closedSinceMs >= 0 &&
-      this.#loop.runningMs - this.#closedSinceMs >= this.#timeouts.deadlines.commandWaitMs;
+      this.measureWaitMs(this.#closedSinceMs) >= this.#timeouts.deadlines.commandWaitMs;
     for (const waiter of iterateSnapshot(this.#waiters)) {
       if (isInGrace && waiter.sentCount > 0) waiter.heldReplies.awaitAcks(this.acks);
       // Unsent commands for a demoted master keep waiting, until the table says where they should go.

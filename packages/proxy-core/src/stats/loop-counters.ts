@@ -85,6 +85,9 @@ export const CLIENTS_RECEIVED = 36;
 /** The proxy's own error replies on internal connections, such as redirects to other proxies. */
 export const INTERNAL_ERROR_REPLIES = 37;
 
+/** 1 while a command has waited long for a local server, or else 0. */
+export const HAS_LONG_QUEUE = 31;
+
 /** Includes padding, so that the counters of two event loops never share a cache line. */
 const COUNTER_COUNT = 48;
 

@@ -12,6 +12,7 @@ import { parseProxyReport } from '@undermoon/cluster-meta';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
 import { RELAXED_TIMEOUTS, SHORTEST_HOLD } from '../fixture.ts';
+import { begin } from '../permits.ts';
 import { createProxyServer, PRODUCTION_DEFAULTS } from '../program-proxy.ts';
 import { formatReply, query } from '../use-replicated.ts';
 import { ManagedShard, type ManagedShardOptions, POLL, type Side } from './managed-shard.ts';
@@ -277,4 +278,22 @@ test("a full sync outlasts a blocked replica and a restart of the master's proxy
     .poll(async () => (await shard.fetchStatus(replica))?.downForMs, POLL)
     .toBeGreaterThan(1000);
   await expect.poll(() => query(direct, 'INFO'), POLL).toContain('rdb_bgsave_in_progress:0');
+});
+
+test('a master that keeps replying is not timed out, however long its queue', async () => {
+  // Commands wait 2 s. The queue takes 4 s, and each of its commands is longer than the lease.
+  const { master, replica } = await startShard(
+    { args: ['--enable-debug-command', 'yes'] },
+    { failureTimeoutMs: 500, backendTimeoutMs: 300, backendConnNum: 1, backendConnNumLarge: 1 },
+    { durability: 'replicated', leaseMs: 200 },
+  );
+  const far = await connect(replica.instance.standaloneAddress);
+  expect(await query(far, 'INCR n')).toBe('1');
+  const clients = await Promise.all(Array.from({ length: 16 }, () => connect(master.proxy)));
+  // The server replies after each read, and reads 16 KiB at a time.
+  const replies = clients.map(
+    async (client) => begin(client, `SET padding ${'x'.repeat(20_000)}`, 'DEBUG SLEEP 0.25').done,
+  );
+  expect(await query(far, 'INCR n')).toBe('2');
+  expect(new Set(await Promise.all(replies))).toEqual(new Set(['OK']));
 });

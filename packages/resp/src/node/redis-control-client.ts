@@ -84,6 +84,8 @@ export interface RedisControlClientOptions {
         readonly afterMs: number;
         /** Called once for each command that has had no reply for `afterMs`. */
         readonly onSlow: () => void;
+        /** Called if such a command succeeds after all. */
+        readonly onLateReply?: () => void;
       }
     | undefined;
   /** Maximum size of one reply. Default: 1 GiB. */
@@ -208,7 +210,12 @@ export class RedisControlClient {
       for (let i = 0; i < count; i++) onResult(failure);
       return;
     }
-    const cancelSlow = slow && startTimeout(clock, slow.afterMs, slow.onSlow);
+    let isLate = false;
+    const onSlow = (): void => {
+      isLate = true;
+      slow?.onSlow();
+    };
+    const cancelSlow = slow && startTimeout(clock, slow.afterMs, onSlow);
     const expire = (): void =>
       this.#drop('COMMAND_TIMEOUT', `no reply within ${commandTimeoutMs} ms`);
     const cancel =
@@ -217,6 +224,7 @@ export class RedisControlClient {
     this.#pending.push((result) => {
       cancelSlow?.();
       cancel?.();
+      if (isLate && result.ok) slow?.onLateReply?.();
       onResult(result);
     });
     this.#socket?.write(bytes);

@@ -7,9 +7,10 @@ import { arityReply, REPLY_PONG } from '../../protocol/replies.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import type { LocalClient } from '../../request/context.ts';
+import { HAS_LONG_QUEUE, sumOverLoops } from '../../stats/loop-counters.ts';
 
 const EMPTY = Buffer.alloc(0);
-const REPLY_PAUSED = Buffer.from('+PAUSED\r\n');
+const REPLY_DELAYED = Buffer.from('+DELAYED\r\n');
 
 /**
  * Handles PING. The proxy replies itself, unless a server is stuck in a long script; then it returns that server's
@@ -20,13 +21,14 @@ export function ping(client: LocalClient, args: readonly Buffer[]): void {
     client.reply(arityReply('ping'));
     return;
   }
-  // Another proxy would take a connection with a paused command for dead. See `LivenessCheck`.
+  // Another proxy would take a connection with a paused or queued command for dead. See `LivenessCheck`.
   if (
     client.session.principal.user === PEER_USER &&
     String(args[1]) === PROBE_MESSAGE &&
-    client.context.directory.isPaused(true)
+    (client.context.directory.isPaused(true) ||
+      sumOverLoops(client.context.counters, HAS_LONG_QUEUE) > 0)
   )
-    return client.reply(REPLY_PAUSED);
+    return client.reply(REPLY_DELAYED);
   const suspects = client.context.servers.filter((group) => group.isUnresponsive || group.wasBusy);
   // With replies pending, this PING would only run on Redis after the script has finished.
   if (suspects.length === 0 || client.underlying.pendingReplies > 0)

@@ -1,0 +1,76 @@
+// What one client has in flight, and whom that delays. Timeouts are longer than the tests, so a command that waits for
+// a frozen server never gets its reply.
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { keysIn, Shards, TWO_EACH } from './shards.ts';
+import { freeze } from './use-replicated.ts';
+
+/** Keys of the first proxy, and of the two masters of the second. */
+const [near] = keysIn('0-4000', 1);
+const [stalled] = keysIn('8192-12000', 1);
+const [a, b] = keysIn('12001-16383', 2);
+
+let shards: Shards;
+beforeAll(async () => {
+  const options = { backendConnNum: 1, backendConnNumLarge: 1, backendTimeoutMs: 600_000 };
+  shards = await Shards.start(4, options);
+  await shards.sendMetadata(TWO_EACH);
+});
+afterEach(async () => {
+  await shards.closeClients();
+  await shards.flush();
+});
+afterAll(() => shards.stop());
+
+function countPending(server: number): number | undefined {
+  const backends = shards.proxies.flatMap((proxy) => proxy.stats().backends);
+  return backends.find(({ address }) => address === shards.redis[server]?.address)?.pendingCount;
+}
+
+test.for([
+  ['commands', [`INCR ${near}`], 128],
+  ['scripts', [`EVAL return(redis.call('incr',KEYS[1])) 1 ${near}`], 8],
+  ['transactions', ['MULTI', `INCR ${near}`, 'EXEC'], 8],
+] as const)(
+  'a bystander waits for one window of %s, not for the pipeline',
+  async ([, lines, size]) => {
+    const [job, bystander] = [await shards.connect(), await shards.connect()];
+    await job.query(...lines, `DEL ${near}`);
+    const thaw = freeze(shards.redis[0]!);
+    const replies = job.query(...Array.from({ length: 300 }, () => lines).flat());
+    await expect.poll(() => countPending(0)).toBe(size * lines.length);
+    const read = bystander.query(`GET ${near}`);
+    await expect.poll(() => countPending(0)).toBe(size * lines.length + 1);
+    thaw();
+    expect(await read).toEqual([`${size}`]);
+    expect((await replies).at(-1)).toContain('300');
+  },
+);
+
+test.for([
+  [`GET ${stalled}`],
+  [`GET ${a}`, `GET ${stalled}`, `GET ${b}`],
+  [`MGET ${a} ${stalled} ${b}`],
+  ['MULTI', `GET ${a}`, `GET ${stalled}`, 'EXEC'],
+  ['DBSIZE'],
+])('a shard of another proxy is served while %s %s waits for its neighbor', async (lines) => {
+  const [offender, bystander] = [await shards.connect(), await shards.connect()];
+  const thaw = freeze(shards.redis[2]!);
+  const replies = offender.query(...lines);
+  await expect.poll(() => countPending(2)).toBeGreaterThan(0);
+  // Each route has to use the same connection, or these would not run in order.
+  const results = await bystander.query(
+    `SET ${a} 0`,
+    `MSET ${a} 1 ${b} x ${near} y`,
+    `APPEND ${a} 2`,
+    `EVAL return(redis.call('append',KEYS[1],3)) 1 ${a}`,
+    ...`MULTI;APPEND ${a} 4;EXEC`.split(';'),
+    ...`MULTI;APPEND ${a} 5;GET ${b};EXEC`.split(';'),
+    `SPUBLISH ${a} message`,
+    `HSCAN {${a}}hash 0`,
+    `COPY ${a} ${near} REPLACE`,
+    `MGET ${a} ${b} ${near}`,
+  );
+  expect(results.at(-1)).toBe('[12345 x 12345]');
+  thaw();
+  await replies;
+});
