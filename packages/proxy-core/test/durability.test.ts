@@ -1,6 +1,7 @@
 import { type Durability, getSyncState } from '@undermoon/cluster-meta';
 import { RawClient } from '@undermoon/testkit';
 import { describe, expect, test } from 'vitest';
+import type { ProxyServerOptions } from '../src/index.ts';
 import { ManagedShard } from './lease/managed-shard.ts';
 import { begin, DEMOTED, LEASE, type Shard, SOLO, startShard } from './permits.ts';
 import { awaitRetry, formatReply, freeze, query, useReplicated } from './use-replicated.ts';
@@ -82,11 +83,18 @@ test('fails a write that the replica does not acknowledge in time', async () => 
   await expect.poll(() => query(client, 'SET a 2')).toBe('OK');
 });
 
+/** Starts a shard that has had no strict write yet, and so no recent probe. */
+async function startStrict(options: ProxyServerOptions): Promise<Shard> {
+  const shard = await startShard(replicated, 'replicated', options);
+  shard.setDurability('replicated_strict');
+  return shard;
+}
+
 describe('replicated_strict without a working replica', () => {
   const ONE_CONNECTION = { backendConnNum: 1, backendConnNumLarge: 1 };
 
   test('serves reads while a write that was sent waits', async () => {
-    const shard = await startShard(replicated, 'replicated_strict', ONE_CONNECTION);
+    const shard = await startStrict(ONE_CONNECTION);
     expect(await query(shard.client, 'INCR a')).toBe('1');
     const thaw = freeze(shard.replica);
     const write = begin(shard.client, 'GET a', 'INCR a', 'GET a');
@@ -99,7 +107,7 @@ describe('replicated_strict without a working replica', () => {
   });
 
   test('holds a write back until the replica responds', async () => {
-    const shard = await startShard(replicated, 'replicated_strict', ONE_CONNECTION);
+    const shard = await startStrict(ONE_CONNECTION);
     const thaw = freeze(shard.replica);
     const write = begin(shard.client, 'INCR a');
     await awaitRetry(shard);
@@ -109,11 +117,7 @@ describe('replicated_strict without a working replica', () => {
   });
 
   test('fails every kind of write without executing it, and serves the reads among them', async () => {
-    const { client, direct, replica } = await startShard(
-      replicated,
-      'replicated_strict',
-      SHORTEST_HOLD,
-    );
+    const { client, direct, replica } = await startStrict(SHORTEST_HOLD);
     const thaw = freeze(replica);
     for (const lines of [
       ['MULTI', 'INCR a', 'EXEC'],

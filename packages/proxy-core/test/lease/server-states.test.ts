@@ -284,7 +284,13 @@ test('a master that keeps replying is not timed out, however long its queue', as
   // Commands wait 2 s. The queue takes 4 s, and each of its commands is longer than the lease.
   const { master, replica } = await startShard(
     { args: ['--enable-debug-command', 'yes'] },
-    { failureTimeoutMs: 500, backendTimeoutMs: 300, backendConnNum: 1, backendConnNumLarge: 1 },
+    {
+      enableDebugCommand: true,
+      failureTimeoutMs: 500,
+      backendTimeoutMs: 300,
+      backendConnNum: 1,
+      backendConnNumLarge: 1,
+    },
     { durability: 'replicated', leaseMs: 200 },
   );
   const far = await connect(replica.instance.standaloneAddress);
