@@ -211,7 +211,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'clients',
     isLimit: true,
-    doc: 'Maximum number of connected clients; further connections are rejected. Lowered, with a warning, if the open file limit is too low.',
+    doc: 'Maximum number of connected clients; further connections replace clients that have closed their side, or are rejected. Lowered, with a warning, if the open file limit is too low.',
   },
   controlConnectionsMax: {
     type: 'int',
