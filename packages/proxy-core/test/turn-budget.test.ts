@@ -84,6 +84,15 @@ test('interrupts one pipeline of local commands', async () => {
   expect((await replies).flat().map(replyToString)).toEqual(NUMBERS);
 });
 
+test('interrupts a short pipeline of messages that are matched against many patterns', async () => {
+  const { proxy, clients } = await start();
+  await clients[0]!.command('PSUBSCRIBE', ...NUMBERS);
+  const replies = clients[1]!.replies(20);
+  const share = measureLargestShare(() => proxy.stats().commands.processedTotal, replies);
+  await clients[1]!.send(`PUBLISH ${'x'.repeat(100)} message\r\n`.repeat(20));
+  expect(await share).toBeLessThan(0.5);
+});
+
 test('spreads unauthenticated pipelines over turns', async () => {
   const { proxy, clients } = await start(PASSWORDS);
   const replies = readReplies(clients);

@@ -13,6 +13,7 @@ import { encodeInvalidation } from '../commands/tracking/invalidation.ts';
 import type { AllLoops, Client, ProxyContext } from '../request/context.ts';
 import { clearScriptCache, recordScriptLoaded } from '../commands/scripts/script-broadcast.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
+import { dropOldestHalfClosed } from './make-room.ts';
 import { countMovableClients, moveClients } from './move-clients.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 
@@ -48,9 +49,7 @@ function createHandlers({ index, clients, gates, getContext, getConnections }: L
     list: sync(({ filter }) => clients.list(filter)),
     kill: sync(({ filter, callerId }) => clients.kill(filter, callerId)),
     end: sync(({ client }) => clients.find(client)?.endAfterReplies()),
-    'make-room': sync(({ loop }) => {
-      if (loop === index) clients.halfClosed.values().next().value?.destroy();
-    }),
+    'make-room': sync(({ loop }) => (loop === index ? dropOldestHalfClosed(clients) : undefined)),
     movable: sync(() => countMovableClients(clients.all())),
     move: sync((request) => moveClients(clients.all(), request)),
     pause: sync(({ isForAll, forMs }, { clock }) =>

@@ -16,6 +16,11 @@ const GRACE_MS = 10_000;
 /** How much input of a waiting client is searched for its EOF once half of `clientsMax` is in use. */
 const CROWDED_READ_AHEAD_BYTES = 1_048_576;
 
+/** Makes room for one new client. */
+export function dropOldestHalfClosed({ halfClosed: [oldest] }: LoopClients): void {
+  oldest?.destroy();
+}
+
 /** Frees the connections of one event loop that others may soon need. Called a few times per second. */
 export function makeRoom(clients: LoopClients, context: ProxyContext): void {
   const { options, counters, dedicated, loop } = context;

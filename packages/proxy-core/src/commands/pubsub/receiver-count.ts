@@ -108,6 +108,7 @@ function countOnThisLoop({ context }: Client, { channel, isSharded }: Destinatio
     return book.memberCount('shard', channel.toString('latin1'));
   }
   if (book.countActive('channel') + book.countActive('pattern') === 0) return 0;
+  context.loop.budget.charge(book.countActive('pattern') * channel.length);
   return book.receiverCount(channel.toString('latin1'));
 }
 

@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
-import { encodeCommand, getReplyItems, MALFORMED } from '@undermoon/resp';
+import { encodeCommand, getReplyItems, MALFORMED, ValueDecoder } from '@undermoon/resp';
 import { RequestQueue } from './request-queue.ts';
 import { FrameSplitter } from './frame-splitter.ts';
 import {
@@ -21,11 +21,12 @@ import type { DataLoop } from '../../event-loop/data-loop.ts';
 import type { BackendTimeouts } from '../../backend/backend-timeouts.ts';
 import type { ConnectHandler, Transport } from '../../sockets/transport.ts';
 import type { TurnFlush } from '../../event-loop/turn-flush.ts';
-import { decodeValue } from '../../protocol/decode-value.ts';
+import { STEP_COST } from '../../event-loop/turn-budget.ts';
 
 /** The handshake command for another proxy. It restricts the link to messages published on that proxy's own servers. */
 const LINK_COMMAND: readonly string[] = ['UMCTL', 'PUBSUB', 'LINK'];
-const PING = encodeCommand(['PING']);
+/** Maximum number of channels or patterns in one command to another proxy. */
+const BATCH_NAMES_MAX = 256;
 const BACKOFF_EXPONENT_MAX = 6;
 /** A connection that fails sooner than this is reopened with backoff rather than immediately. */
 const STABLE_AFTER_MS = 1000;
@@ -66,8 +67,12 @@ export interface MessageSpan {
   readonly parts: MessageParts;
 }
 
+type Command = (string | Buffer)[];
+
 interface SubscriptionRequest extends TopicName {
   readonly isOn: boolean;
+  /** The command that contains it. */
+  readonly args: Command;
 }
 
 /**
@@ -90,11 +95,12 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   readonly #loop: DataLoop;
   readonly #owner: LinkOwner;
   readonly #parts = new MessageParts();
+  readonly #decoder = new ValueDecoder();
   #state: State = 'down';
   #transport: Transport | null = null;
   #handshake: BackendHandshake | null = null;
   #splitter: FrameSplitter;
-  #unsent: Buffer[] = [];
+  #unsent: Command[] = [];
   /** Input that waits for a later turn of the event loop. Reading is paused meanwhile. */
   #deferred: Buffer | null = null;
   readonly #pending = new RequestQueue<SubscriptionRequest>();
@@ -129,9 +135,15 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   setSubscribed(topic: TopicName, isOn: boolean): void {
     if (this.#state !== 'ready') return;
     const { kind, name } = topic;
-    this.#pending.add({ kind, name, isOn });
     const command = getSubscriptionCommand(kind, isOn).toUpperCase();
-    this.#write(encodeCommand([command, Buffer.from(name, 'latin1')]));
+    // Another proxy needs a round trip to its servers for each command, while the later subscriptions wait.
+    const mayJoin = this.options.kind.speaksUmctl && kind !== 'shard';
+    const last = this.#unsent.at(-1);
+    const args =
+      mayJoin && last?.[0] === command && last.length <= BATCH_NAMES_MAX ? last : [command];
+    if (args !== last) this.#write(args);
+    args.push(Buffer.from(name, 'latin1'));
+    this.#pending.add({ kind, name, isOn, args });
   }
 
   /**
@@ -177,7 +189,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     } else {
       this.#isPinged = true;
       this.#lastReadMs = runningMs;
-      this.#write(PING);
+      this.#write(['PING']);
     }
   }
 
@@ -245,8 +257,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   }
 
   flushTurn(): void {
-    const unsent = this.#unsent;
-    this.#unsent = [];
+    const unsent = this.#unsent.splice(0).map((args) => encodeCommand(args));
     if (this.#state === 'ready' && unsent.length > 0) this.#transport?.write(Buffer.concat(unsent));
   }
 
@@ -255,7 +266,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     const login = this.options.expiringLogin;
     if (!login || login.password === this.#password) return;
     this.#password = login.password;
-    this.#write(encodeCommand(['AUTH', login.username ?? 'default', login.password]));
+    this.#write(['AUTH', login.username ?? 'default', login.password]);
   }
 
   #newSplitter(): FrameSplitter {
@@ -267,9 +278,9 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     });
   }
 
-  #write(bytes: Buffer): void {
+  #write(args: Command): void {
     if (this.#unsent.length === 0) this.#loop.flushAtTurnEnd(this);
-    this.#unsent.push(bytes);
+    this.#unsent.push(args);
   }
 
   #connect(): void {
@@ -303,13 +314,15 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     convertPush(bytes, start);
     if (readMessage(bytes, start, this.#parts)) {
       this.#owner.onMessage(this, bytes, { start, end, parts: this.#parts });
-    } else if (!this.#onReply(Buffer.from(bytes.subarray(start, end)))) this.#fail();
+    } else if (!this.#onReply(bytes.subarray(start, end))) this.#fail();
   }
 
   // Cold path: once per subscription.
   /** Handles a frame that is not a message. Returns `false` if it is unexpected. */
   #onReply(frame: Buffer): boolean {
-    const value = decodeValue(frame);
+    this.#loop.budget.charge(STEP_COST);
+    this.#decoder.push(frame);
+    const value = this.#decoder.next();
     if (value?.type === 'error') return this.#onError(value.value);
     const items = getReplyItems(value);
     const [first, second] = items.map((item) => (item.type === 'bulk' ? item.value : null));
@@ -355,7 +368,8 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
       this.#owner.onRejected(this, request);
     }
     this.#pending.shift();
-    return true;
+    // One error rejects all names of a command.
+    return this.#pending.head?.args !== request.args || this.#onError(text);
   }
 
   #fail(): void {
