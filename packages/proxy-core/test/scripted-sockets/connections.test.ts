@@ -26,6 +26,9 @@ function captureWrites(socket: ScriptedSocket): () => string {
   return () => socket.written.slice(before);
 }
 
+/** Longer than what the proxy reads ahead from a paused client. */
+const LONG_KEY = '{b}'.padEnd(40_000, 'x');
+
 describe('client connection', () => {
   const input = Buffer.concat([
     encodeGets('b'),
@@ -85,14 +88,14 @@ describe('client connection', () => {
     loop.server(1).receive(large.slice(0, 60_000));
     loop.server(1).receive(large.slice(60_000));
     await loop.settle();
-    expect(client.isPaused).toBe(true);
-    client.receive(encodeGets('c'));
+    client.receive(encodeGets(LONG_KEY));
     await loop.settle();
+    expect(client.isPaused).toBe(true);
     expect(loop.server(1).written).toBe(encodeGets('b').toString());
     client.drain();
     await loop.settle();
     expect(client.isPaused).toBe(false);
-    expect(loop.server(1).written).toBe(encodeGets('b', 'c').toString());
+    expect(loop.server(1).written).toBe(encodeGets('b', LONG_KEY).toString());
     loop.server(1).receive(encodeValues('c'));
     await loop.settle();
     expect(client.written).toBe(large + encodeValues('c'));
@@ -194,14 +197,14 @@ describe('backend connection', () => {
     await loop.settle();
     client.receive(encodeGets('c'));
     await loop.settle();
-    client.receive(encodeGets('f'));
+    client.receive(encodeGets(LONG_KEY));
     await loop.settle();
     expect(client.isPaused).toBe(true);
     server.drain();
     await loop.settle();
     expect(client.isPaused).toBe(false);
     expect(server.written).toBe(
-      `${encodeGets('b').toString()}${set}${encodeGets('c', 'f').toString()}`,
+      `${encodeGets('b').toString()}${set}${encodeGets('c', LONG_KEY).toString()}`,
     );
     server.receive(`${encodeValues('b')}+OK\r\n${encodeValues('c', 'f')}`);
     await loop.settle();
