@@ -165,16 +165,17 @@ describe('a receiver that gains a slot between two commands', () => {
   test('resends a long pipeline of commands and transactions in order', async () => {
     const { relay, untilReplied, client, promoteReceiver } = await startSwitchover();
     const list = `{${key}}list`;
-    const values = Array.from({ length: 200 }, (_, i) => `v${i}`);
+    // All of it has to fit into the first pipeline window, which is smaller for transactions.
+    const values = Array.from({ length: 120 }, (_, i) => `v${i}`);
     const commands = values.map((value, i) =>
-      i % 100 === 0 ? `MULTI;RPUSH ${list} ${value};EXEC` : `RPUSH ${list} ${value}`,
+      i === 0 || i === 6 ? `MULTI;RPUSH ${list} ${value};EXEC` : `RPUSH ${list} ${value}`,
     );
     relay.freeze(['down']);
-    const earlier = send(client, commands.slice(0, 100).join(';'));
-    await untilReplied('v99');
+    const earlier = send(client, commands.slice(0, 6).join(';'));
+    await untilReplied('v5');
     await promoteReceiver();
-    const later = send(client, commands.slice(100).join(';'));
-    await untilReplied('v199');
+    const later = send(client, commands.slice(6).join(';'));
+    await untilReplied('v119');
     relay.thaw();
     await Promise.all([earlier, later]);
     expect(replyToStrings(await client.command('LRANGE', list, '0', '-1'))).toEqual(values);

@@ -9,6 +9,7 @@ const POLL = { interval: 5 };
 const KEYS = TWO_EACH.flatMap(([range]) => keysIn(range, 2));
 /** Two slots of each range. Clients connect to the first proxy. */
 const [a, a2, b, b2, c, c2, d, d2] = KEYS;
+const ONE_PEER_SHARD: readonly SlotAssignment[] = [...assign(0, 1), ['8192-16383', 1, 2]];
 const redis = useServers(4);
 let shards: Shards;
 let client: TextClient;
@@ -120,11 +121,11 @@ test('runs a script in database 1 that is redirected to a local server', async (
 });
 
 test('sends one MGET per server for a client that does not pipeline', async () => {
-  await route(assign(0, 1, 2, 2));
+  await route(TWO_EACH);
   const keys = [d, a, c, b, a2, d2, b2, c2];
   await expectPipeline([`MSET ${keys.map((key, i) => `${key} ${i}`).join(' ')}`, 'OK']);
   await expectPipeline([`MGET ${keys.join(' ')}`, '[0 1 2 3 4 5 6 7]']);
-  expect(await countCalls('mget')).toEqual([1, 1, 1, 0]);
+  expect(await countCalls('mget')).toEqual([1, 1, 1, 1]);
   const clusterClient = await shards.connectToCluster(1);
   expect((await clusterClient.query(`MGET ${c} ${c2}`))[0]).toMatch(/^CROSSSLOT /);
 });
@@ -140,7 +141,7 @@ test.each(
     { ...command, server: 3, state: 'has the slots on two servers' },
   ]),
 )('runs $name once if the other proxy $state', async ({ name, args, reply, values, server }) => {
-  await route(assign(0, 1, 2, 2));
+  await route(ONE_PEER_SHARD);
   const owners = assign(0, 1, 2, server);
   await shards.sendMetadata(owners, { to: [1] });
   await queryServer(server, `SET ${d} 1`);

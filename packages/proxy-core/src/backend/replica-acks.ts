@@ -278,7 +278,10 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     const replies = this.#replies;
     const [role = '', wait = ''] = [replies.at(-1), replies.at(-2)];
     const offset = MASTER_OFFSET.exec(replies.at(-PROBE_LENGTH) ?? '')?.[1];
-    if (offset !== undefined) this.#offset ??= Number(offset);
+    // A frozen replica of an idle master has reached that offset, so a check needs it to get past the probe's own write.
+    const isCheck =
+      this.#covered.replies[0] === NO_REPLIES && MASTER_OFFSET.exec(role)?.[1] !== offset;
+    if (offset !== undefined) this.#offset ??= Number(offset) + Number(isCheck);
     if (role.startsWith(IS_REPLICA)) this.#endAll((unacked) => unacked.abort('lost'));
     else if (this.#offset === null) return;
     else if (this.#permit.isReplicated(listAcks(role, this.#offset))) this.#onConfirmed();

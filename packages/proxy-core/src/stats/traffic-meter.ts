@@ -19,6 +19,7 @@ import {
   COMMAND_REQUESTS,
   createCounters,
   ERRORS,
+  FASTEST_MS,
   OWN_HITS,
   OWN_MISSES,
   REQUESTS,
@@ -398,8 +399,6 @@ export class ClientMeter {
 
 /** Measures the commands on one backend connection. It times one batch at a time. */
 export class BackendMeter {
-  /** The shortest time that a batch has taken, which approximates the round trip. 0 until one has been timed. */
-  fastestMs = 0;
   readonly #loop: TrafficMeter;
   readonly #row: Float64Array;
   readonly #isTimed: boolean;
@@ -419,6 +418,15 @@ export class BackendMeter {
     this.#loop = loop;
     this.#row = loop.getBackendRow(name);
     this.#isTimed = isTimed;
+  }
+
+  /** The backend's fastest reply on any connection, which approximates the latency of the network. */
+  get fastestMs(): number {
+    return this.#row[FASTEST_MS]!;
+  }
+
+  recordRoundTrip(ms: number): void {
+    if (this.fastestMs === 0 || ms < this.fastestMs) this.#row[FASTEST_MS] = ms;
   }
 
   /** Counts commands that are complete when the connection has had `dueAt` replies. */
@@ -484,7 +492,7 @@ export class BackendMeter {
   #stopTimer(): void {
     if (this.#weight === 0) return;
     const ms = this.#loop.clock.monotonicMs() - this.#startMs;
-    if (this.fastestMs === 0 || ms < this.fastestMs) this.fastestMs = ms;
+    this.recordRoundTrip(ms);
     addLatency(this.#row, 0, ms, this.#weight);
     this.#weight = 0;
   }
