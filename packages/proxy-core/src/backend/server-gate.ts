@@ -27,6 +27,7 @@ export class ServerGate implements ConnectionGate {
   readonly acks: ReplicaAcks;
   readonly refusal: ServerRefusal;
   durability: Durability = 'async';
+  repliedAtMs = -1;
   readonly #loop: DataLoop;
   readonly #address: NodeAddress;
   readonly #permit: PermitView;
@@ -86,15 +87,29 @@ export class ServerGate implements ConnectionGate {
     );
   }
 
+  /** True if the server is a usable master that acknowledges no write without a replica. */
+  get isStrictMaster(): boolean {
+    return this.durability === 'replicated_strict' && this.#listing === 'master' && this.isOpen;
+  }
+
   /** True once the wait has run out. Commands then fail immediately until the server can be used again. */
   get isTimedOut(): boolean {
     return this.#wasTimedOut && !this.isOpen && !this.isReplica;
+  }
+
+  /**
+   * Returns the part of a wait that counts toward its timeout. A server with a long queue replies too slowly to keep its
+   * lease. It then gets no new commands, so the wait restarts with each reply until the queue is empty.
+   */
+  measureWaitMs(sinceMs: number): number {
+    return this.#loop.runningMs - (this.isOpen ? sinceMs : Math.max(sinceMs, this.repliedAtMs));
   }
 
   /** Resumes or aborts the connection when the permit returns, the master is demoted or the wait runs out. */
   wait(waiter: GateWaiter): void {
     if (this.#closedSinceMs < 0) this.#closedSinceMs = this.#loop.runningMs;
     this.#waiters.add(waiter);
+    if (waiter.needsReplica) this.acks.checkReplicas();
     this.startPolling();
   }
 
@@ -131,7 +146,7 @@ export class ServerGate implements ConnectionGate {
     this.#cancelPoll = this.#loop.clock.after(POLL_MS, this.#poll);
   }
 
-  /** Resumes the waiting connections ahead of the next poll, because the permit has returned. */
+  /** Resumes the waiting connections ahead of the next poll, because the permit or a replica has returned. */
   wake(): void {
     if (this.#cancelPoll === null) return;
     this.#cancelPoll();
@@ -167,13 +182,16 @@ export class ServerGate implements ConnectionGate {
     else if (this.#closedSinceMs < 0) this.#closedSinceMs = this.#loop.runningMs;
     this.#wasTimedOut =
       this.#closedSinceMs >= 0 &&
-      this.#loop.runningMs - this.#closedSinceMs >= this.#timeouts.deadlines.commandWaitMs;
+      this.measureWaitMs(this.#closedSinceMs) >= this.#timeouts.deadlines.commandWaitMs;
     for (const waiter of iterateSnapshot(this.#waiters)) {
       if (isInGrace && waiter.sentCount > 0) waiter.heldReplies.awaitAcks(this.acks);
       // Unsent commands for a demoted master keep waiting, until the table says where they should go.
       else if (isRerouted || (isDemoted && waiter.sentCount > 0)) waiter.abort('lost');
       else if (this.#wasTimedOut) waiter.abort('timeout');
-      else if (isOpen) waiter.resume();
+      else if (!isOpen) continue;
+      else if (!waiter.needsReplica) waiter.resume();
+      else if (this.acks.refusesWrites) waiter.abort('timeout');
+      else this.acks.checkReplicas();
     }
     if (this.#closedSinceMs >= 0 && this.#loop.runningMs - this.#closedSinceMs >= PROBE_AFTER_MS)
       this.refusal.probe();

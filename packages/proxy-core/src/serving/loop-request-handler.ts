@@ -13,11 +13,13 @@ import { encodeInvalidation } from '../commands/tracking/invalidation.ts';
 import type { AllLoops, Client, ProxyContext } from '../request/context.ts';
 import { clearScriptCache, recordScriptLoaded } from '../commands/scripts/script-broadcast.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
+import { dropOldestHalfClosed } from './make-room.ts';
 import { countMovableClients, moveClients } from './move-clients.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 
 /** The parts of an event loop that requests read and change. */
 interface LoopParts {
+  readonly index: number;
   readonly clients: LoopClients;
   readonly gates: ServerGates;
   /** Returns a context that includes every backend of the loop. */
@@ -35,7 +37,7 @@ export function createLoopRequestHandler(parts: LoopParts): AllLoops {
   return { query: (request, callback) => handlers[request.kind](request, callback) };
 }
 
-function createHandlers({ clients, gates, getContext, getConnections }: LoopParts): Handlers {
+function createHandlers({ index, clients, gates, getContext, getConnections }: LoopParts): Handlers {
   /** Creates the handler of a request that needs no backend round trip. */
   const sync =
     <Request, Response>(
@@ -47,6 +49,7 @@ function createHandlers({ clients, gates, getContext, getConnections }: LoopPart
     list: sync(({ filter }) => clients.list(filter)),
     kill: sync(({ filter, callerId }) => clients.kill(filter, callerId)),
     end: sync(({ client }) => clients.find(client)?.endAfterReplies()),
+    'make-room': sync(({ loop }) => (loop === index ? dropOldestHalfClosed(clients) : undefined)),
     movable: sync(() => countMovableClients(clients.all())),
     move: sync((request) => moveClients(clients.all(), request)),
     pause: sync(({ isForAll, forMs }, { clock }) =>

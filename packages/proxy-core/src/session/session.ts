@@ -21,6 +21,7 @@ import type { Transaction } from './transaction.ts';
 import { type Binding, DEFAULT_BINDING, getBinding, type ScriptUser } from '../protocol/binding.ts';
 import { getFirstDatabase } from '../protocol/served-databases.ts';
 import { WrittenSlots } from './written-slots.ts';
+import { PipelineWindow } from './pipeline-window.ts';
 
 /** Bits of `Session.slowPath`. Each is a reason why the session's commands cannot use the fast path. */
 export const SLOW_PATH = {
@@ -83,6 +84,9 @@ export class Session {
   readonly id: number;
   /** Selects which of the shared connections to each backend this session uses. */
   readonly lane: number;
+  /** True if the commands in flight are on the connections for reads. See `dispatch/admit-command.ts`. */
+  usesReadQueue = false;
+  readonly window: PipelineWindow = new PipelineWindow();
   readonly createdMs: number;
   /** The port that the client connected to. */
   readonly port: PortKind;
@@ -166,6 +170,7 @@ export class Session {
   #principal: Principal;
   /** Where this connection is counted. */
   #usage: UserUsage | null = null;
+  #isHalfClosed = false;
   #isClosed = false;
   readonly #auth: AuthOptions;
   #certificateName: string | undefined;
@@ -261,6 +266,18 @@ export class Session {
       this.port === 'control' || this.isSystemUser || (this.slowPath & SLOW_PATH.PROBE) !== 0;
   }
 
+  /**
+   * Frees the connection's place for another one of its user, who may have as many half-closed connections as open ones.
+   * @returns `false` if it has too many.
+   */
+  countAsHalfClosed(): boolean {
+    if (this.#isHalfClosed) return true;
+    const user = this.#findUser(this.#principal);
+    this.#countIn(null, 0);
+    this.#isHalfClosed = true;
+    return user === null || this.#countIn(user.usage, user.maxConnections);
+  }
+
   /** Stops counting the connection for its user. */
   close(): void {
     this.#countIn(null, 0);
@@ -281,8 +298,8 @@ export class Session {
 
   #countIn(usage: UserUsage | null, connectionsMax: number): boolean {
     if (usage === this.#usage || this.#isClosed) return true;
-    if (usage?.addConnection(connectionsMax) === false) return false;
-    this.#usage?.removeConnection();
+    if (usage?.addConnection(connectionsMax, this.#isHalfClosed) === false) return false;
+    this.#usage?.removeConnection(this.#isHalfClosed);
     this.#usage = usage;
     return true;
   }

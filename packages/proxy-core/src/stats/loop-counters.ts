@@ -59,8 +59,8 @@ export const INCOMING_CONNECTIONS = 23;
 export const DEDICATED_CONNECTIONS = 24;
 /** By how much `maxclients` of the local servers lowers the limit on dedicated connections. Set by the first loop. */
 export const DEDICATED_SHORTFALL = 25;
-/** Shared backend connections for a mirror, or for a database other than 0. */
-export const BOUND_CONNECTIONS = 26;
+/** Shared backend connections that close when idle: for a mirror, a database other than 0, or a separate queue. */
+export const ON_DEMAND_CONNECTIONS = 26;
 /** The file descriptors that are set aside for additional local servers. Set by the first loop. */
 export const SERVER_FILES = 27;
 /** Open connections to the Sentinel port. Set by the first loop. */
@@ -68,6 +68,9 @@ export const SENTINEL_CONNECTIONS = 29;
 
 /** Open connections that are known not to be internal. */
 export const CLIENTS_CONNECTED = 28;
+
+/** Clients that have closed their side while commands are pending. */
+export const HALF_CLOSED_CLIENTS = 30;
 
 /** The memory that counts toward `maxmemory-clients`, and that of the largest client. */
 export const CLIENT_MEMORY = 32;
@@ -84,6 +87,9 @@ export const CLIENT_INPUT_BYTES = 35;
 export const CLIENTS_RECEIVED = 36;
 /** The proxy's own error replies on internal connections, such as redirects to other proxies. */
 export const INTERNAL_ERROR_REPLIES = 37;
+
+/** 1 while a command has waited long for a local server, or else 0. */
+export const HAS_LONG_QUEUE = 31;
 
 /** Includes padding, so that the counters of two event loops never share a cache line. */
 const COUNTER_COUNT = 48;
@@ -126,6 +132,12 @@ export class LoopCounters {
   /** Returns the sum over all event loops since the last reset. */
   sum(counter: number): number {
     return this.total(counter) - (this.#baseline[counter] ?? 0);
+  }
+
+  /** Returns the index of the event loop with the highest value. */
+  findHighest(counter: number): number {
+    const values = this.#loops.map((counters) => counters[counter] ?? 0);
+    return values.indexOf(Math.max(...values));
   }
 
   reset(): void {

@@ -19,6 +19,7 @@ import {
   COMMAND_REQUESTS,
   createCounters,
   ERRORS,
+  FASTEST_MS,
   OWN_HITS,
   OWN_MISSES,
   REQUESTS,
@@ -243,6 +244,11 @@ export class ClientMeter {
     return this.#soleId === NO_COMMAND;
   }
 
+  /** How long ago the last awaited batch was sent, to the nearest tick. */
+  get waitedMs(): number {
+    return (this.#loop.ticks - this.#awaitedSince) * (1000 / TICKS_PER_SECOND);
+  }
+
   beginBatch(pendingReplies: number): void {
     if (pendingReplies === 0) this.#families = 0;
     this.mayBeSlow = 0;
@@ -414,6 +420,15 @@ export class BackendMeter {
     this.#isTimed = isTimed;
   }
 
+  /** The backend's fastest reply on any connection, which approximates the latency of the network. */
+  get fastestMs(): number {
+    return this.#row[FASTEST_MS]!;
+  }
+
+  recordRoundTrip(ms: number): void {
+    if (this.fastestMs === 0 || ms < this.fastestMs) this.#row[FASTEST_MS] = ms;
+  }
+
   /** Counts commands that are complete when the connection has had `dueAt` replies. */
   onRequest(count: number, dueAt: number): void {
     this.#row[REQUESTS]! += count;
@@ -476,7 +491,9 @@ export class BackendMeter {
 
   #stopTimer(): void {
     if (this.#weight === 0) return;
-    addLatency(this.#row, 0, this.#loop.clock.monotonicMs() - this.#startMs, this.#weight);
+    const ms = this.#loop.clock.monotonicMs() - this.#startMs;
+    this.recordRoundTrip(ms);
+    addLatency(this.#row, 0, ms, this.#weight);
     this.#weight = 0;
   }
 }
