@@ -240,7 +240,10 @@ const RELEASE_SUITES = {
   frameworks: { title: 'frameworks', args: ['run', 'conformance', 'frameworks'] },
   sentinel: { title: 'stock clients with Sentinel', args: ['run', 'conformance', 'sentinel'] },
   monitoring: { title: 'alerts and dashboard in Prometheus', args: ['run', 'e2e', 'monitoring'] },
-  fairness: { title: 'bystanders of batch jobs and stalls', args: ['run', 'bench', 'fairness', '--no-build'] },
+  fairness: {
+    title: 'bystanders of batch jobs and stalls',
+    args: ['run', 'bench', 'fairness', '--no-build'],
+  },
   size: {
     title: 'large shards, many shards and short sessions',
     args: ['run', 'bench', 'size', '--no-build'],

@@ -130,7 +130,7 @@ pnpm bench fairness [--rounds N] [--scale X] [--only NAME]... [--no-build]
                link-get (one deep pipeline over that link) or stall (another shard stalls); repeatable
 
 pnpm bench threads [--rounds N] [--scale X] [--only NAME]... [--variant NAME]... [--no-build]
-  Measures the CPU time per request and the busiest thread's share with 1, 2 and 4 threads. Takes about 5 minutes.
+  Measures the CPU time per request and the busiest thread's share with 1, 2 and 4 threads.
   --only NAME     rows with this name or prefix, such as get, set-c48-p16 or get-c4-p1 (repeatable)
   --variant NAME  plain or tls
 
