@@ -2,19 +2,20 @@ import { type Clock, sleep } from '@undermoon/runtime';
 import type { TransferLimits } from './transfer-types.ts';
 import { ServerLink, type TransferEndpoint, type LinkOptions } from './server-link.ts';
 
-const PAUSE_MS = 2;
+const PAUSE_MS = 20;
+/** The idle round trip is the shortest one in this many measurements, so that it follows a change of route. */
+const HISTORY_LENGTH = 120;
 
-/** Estimates the latency that a server's clients see by sending PINGs over a dedicated connection. */
+/** Estimates the queueing delay that a server's clients see by sending PINGs over a dedicated connection. */
 export class LatencyProbe {
   readonly #connect: () => ServerLink;
   readonly #clock: Clock;
   #link: ServerLink | null = null;
-  #isProbing = false;
   #isStopped = false;
-  #totalMs = 0;
-  #count = 0;
+  readonly #samplesMs: number[] = [];
+  #shortestMs: readonly number[] = [];
 
-  /** `connect` is not called until `open`. */
+  /** `connect` is not called until `run`. */
   constructor(connect: () => ServerLink, clock: Clock) {
     this.#connect = connect;
     this.#clock = clock;
@@ -24,36 +25,29 @@ export class LatencyProbe {
     return this.#link?.sentCount ?? 0;
   }
 
-  /** Connects in advance, so that the handshake does not delay the first probe. */
-  async open(): Promise<void> {
+  /** Sends one PING at a time, until `stop` is called or the connection fails. */
+  async run(): Promise<void> {
     if (this.#isStopped) return;
-    this.#link = this.#connect();
-    await this.#link.open();
-  }
-
-  /** Sends PINGs for `durationMs`. Does nothing without a connection. */
-  async run(durationMs: number): Promise<void> {
-    const link = this.#link;
-    // Do not add load while an earlier PING is still in flight.
-    if (link === null || this.#isProbing) return;
-    this.#isProbing = true;
-    const until = this.#clock.monotonicMs() + durationMs;
-    while (link.isUp && this.#clock.monotonicMs() < until) {
+    const link = (this.#link = this.#connect());
+    await link.open();
+    while (link.isUp) {
       const sentAt = this.#clock.monotonicMs();
       await link.call(['PING']);
-      this.#totalMs += this.#clock.monotonicMs() - sentAt;
-      this.#count += 1;
+      this.#samplesMs.push(this.#clock.monotonicMs() - sentAt);
       await sleep(this.#clock, PAUSE_MS);
     }
-    this.#isProbing = false;
   }
 
-  /** Returns the mean latency since the last call, or 0 if there were no samples. */
-  takeMeanLatencyMs(): number {
-    const mean = this.#count === 0 ? 0 : this.#totalMs / this.#count;
-    this.#totalMs = 0;
-    this.#count = 0;
-    return mean;
+  /**
+   * Returns the median latency since the last call minus the idle round trip, or `Infinity` if there was no reply. The
+   * median ignores single stalls, such as a fork or a garbage collection, which a lower pace would not prevent.
+   */
+  takeDelayMs(): number {
+    const sorted = this.#samplesMs.splice(0).toSorted((left, right) => left - right);
+    const [shortest, median] = [sorted[0], sorted[sorted.length >> 1]];
+    if (shortest === undefined || median === undefined) return Infinity;
+    this.#shortestMs = [...this.#shortestMs, shortest].slice(-HISTORY_LENGTH);
+    return median - Math.min(...this.#shortestMs);
   }
 
   stop(): void {

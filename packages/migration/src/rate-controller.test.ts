@@ -32,7 +32,7 @@ it.each([
       name === 'TIME' ? `*2\r\n$1\r\n0\r\n$${micros.length}\r\n${micros}` : stats,
     );
   };
-  const probe = { sentCount: 0, open() {}, run() {}, stop() {}, takeMeanLatencyMs: () => 1 };
+  const probe = { sentCount: 0, run() {}, stop() {}, takeDelayMs: () => 1 };
   const server = { link: { call }, transfers: { sentCount: 0 }, probe } as unknown as WatchedServer;
   const rate = new RateController(clock, [server], () => undefined);
   void rate.run();

@@ -2,15 +2,11 @@ import { Buffer } from 'node:buffer';
 import { type Clock, sleep } from '@undermoon/runtime';
 import { parseInfo } from '@undermoon/resp';
 import {
-  chooseInitialPace,
-  UNLIMITED_PACE,
-  areIdle,
+  ACTIVE_RATE,
   computeNextPace,
-  IDLE_RATE,
   computeCommandRate,
   type Pace,
   type ServerLoad,
-  type ClientStats,
 } from './transfer-pace.ts';
 import { ReplyReader } from './reply-reader.ts';
 import type { TransferSpeed } from './transfer-types.ts';
@@ -19,10 +15,9 @@ import type { LatencyProbe } from './latency-probe.ts';
 
 /** Maximum unused time that can be spent later as a burst. */
 const CREDIT_MS = 10;
-const WORK_MS = 500;
-/** Time for in-flight requests to complete before the baseline is measured. */
-const SETTLE_MS = 10;
-const SAMPLE_MS = 50;
+const ROUND_MS = 250;
+/** How long the load is measured before the first read. */
+const FIRST_ROUND_MS = 50;
 /** The highest fixed rate, in bytes per second, that still uses small batches at low concurrency. */
 const GENTLE_RATE_MAX = 20_000_000;
 
@@ -33,10 +28,7 @@ export interface WatchedServer {
   readonly probe: LatencyProbe;
 }
 
-/**
- * Throttles reads from the source. Enforces the configured limit and preserves most of the client throughput on
- * both servers, which it measures by periodically pausing the transfer to get a baseline.
- */
+/** Throttles reads from the source. Enforces the configured limit, and the latency budget of both servers. */
 export class RateController {
   readonly #clock: Clock;
   readonly #servers: readonly WatchedServer[];
@@ -44,7 +36,7 @@ export class RateController {
   readonly #onReadable: () => void;
   #limit = 0;
   #fixed = 0;
-  #pace: Pace = UNLIMITED_PACE;
+  #pace: Pace = null;
   #bytes = 0;
   #readAfter = 0;
   #isTimerSet = false;
@@ -57,9 +49,13 @@ export class RateController {
     this.#onReadable = onReadable;
   }
 
+  get pace(): Pace {
+    return this.#pace;
+  }
+
   /** True while clients are active, so requests should be kept small. */
   get isGentle(): boolean {
-    return this.#pace.bytesPerSecond !== null && this.#fixed <= GENTLE_RATE_MAX;
+    return this.#pace !== null && this.#fixed <= GENTLE_RATE_MAX;
   }
 
   set speed({ limit = 0, fixed = 0 }: TransferSpeed) {
@@ -73,7 +69,7 @@ export class RateController {
   /** Charges written bytes against the rate limit. */
   charge(bytes: number): void {
     this.#bytes += bytes;
-    const pace = this.#fixed > 0 && !this.#isStopped ? this.#fixed : this.#pace.bytesPerSecond;
+    const pace = this.#fixed > 0 && !this.#isStopped ? this.#fixed : this.#pace;
     const rate = Math.min(this.#limit || Infinity, pace ?? Infinity);
     const now = this.#clock.monotonicMs();
     this.#readAfter = Math.max(now - CREDIT_MS, this.#readAfter) + (bytes / rate) * 1000;
@@ -95,25 +91,15 @@ export class RateController {
   /** Adapts the pace until `stop` is called. Reads are blocked until the first measurement completes. */
   async run(): Promise<void> {
     this.#isReadingPaused = !this.#isStopped;
-    const loads = await this.#sampleLoads();
-    for (const { probe } of this.#servers) void probe.open();
-    // Idle servers need no baseline.
-    if (loads.some(({ recentOpsPerSecond }) => recentOpsPerSecond >= IDLE_RATE))
-      this.#pace = chooseInitialPace(await this.#measureBaseline());
+    let loads = await this.#sampleLoads();
+    for (const { probe } of this.#servers) void probe.run();
+    // This rate includes other transfers, so it can only prove that a server is idle.
+    if (loads.some(({ recentOpsPerSecond }) => recentOpsPerSecond >= ACTIVE_RATE))
+      loads = await this.#runRound(loads, FIRST_ROUND_MS);
     this.#isReadingPaused = false;
     while (!this.#isStopped) {
       this.#onReadable();
-      const bytes = this.#bytes;
-      const busy = await this.#measure(WORK_MS);
-      const bytesPerSecond = ((this.#bytes - bytes) / WORK_MS) * 1000;
-      const isAdapting = bytesPerSecond > 0 && this.#fixed === 0;
-      // Clients that wait for each reply may only seem idle because the transfer slows them down.
-      const needsBaseline = isAdapting && this.#pace.bytesPerSecond !== null;
-      if (areIdle(busy) && !needsBaseline) this.#pace = UNLIMITED_PACE;
-      else if (isAdapting) {
-        const baseline = await this.#measureBaseline();
-        this.#pace = computeNextPace(this.#pace, { busy, baseline, bytesPerSecond });
-      }
+      loads = await this.#runRound(loads, ROUND_MS);
     }
     // The last round may have set a limit after `stop`. Clear it, since the transfer may follow its source for
     // days.
@@ -125,7 +111,7 @@ export class RateController {
   stop(): void {
     this.#isStopped = true;
     this.#isReadingPaused = false;
-    this.#pace = UNLIMITED_PACE;
+    this.#pace = null;
   }
 
   /** Like `stop`, but also closes the latency probes. */
@@ -134,38 +120,23 @@ export class RateController {
     for (const { probe } of this.#servers) probe.stop();
   }
 
-  /** Pauses reading and measures the clients' baseline performance. */
-  async #measureBaseline(): Promise<readonly ClientStats[]> {
-    this.#isReadingPaused = !this.#isStopped;
-    await this.#wait(SETTLE_MS);
-    const stats = await this.#measure(SAMPLE_MS);
-    this.#isReadingPaused = false;
-    return stats;
-  }
-
-  async #measure(delayMs: number): Promise<readonly ClientStats[]> {
-    const start = await this.#sampleLoads();
-    // Probes add load too, so they run only at the end of the interval.
-    await this.#wait(delayMs - SAMPLE_MS);
-    for (const { probe } of this.#servers) {
-      probe.takeMeanLatencyMs();
-      void probe.run(SAMPLE_MS);
-    }
-    await this.#wait(SAMPLE_MS);
-    const latencyMs = this.#servers.map(({ probe }) => probe.takeMeanLatencyMs());
+  /** Measures for `durationMs` and adapts the pace. Returns the loads at the end. */
+  async #runRound(start: readonly ServerLoad[], durationMs: number): Promise<ServerLoad[]> {
+    const startedAt = this.#clock.monotonicMs();
+    this.#bytes = 0;
+    await sleep(this.#clock, durationMs);
     const end = await this.#sampleLoads();
-    return start.map((load, index) => ({
+    const stats = start.map((load, index) => ({
       rate: computeCommandRate(load, end[index] ?? load),
-      latencyMs: latencyMs[index] ?? 0,
+      delayMs: this.#servers[index]?.probe.takeDelayMs() ?? Infinity,
     }));
+    const seconds = Math.max(durationMs, this.#clock.monotonicMs() - startedAt) / 1000;
+    this.#pace = computeNextPace(this.#pace, stats, this.#bytes / seconds);
+    return end;
   }
 
   #sampleLoads(): Promise<ServerLoad[]> {
     return Promise.all(this.#servers.map(sampleLoad));
-  }
-
-  #wait(delayMs: number): Promise<void> {
-    return sleep(this.#clock, delayMs);
   }
 }
 

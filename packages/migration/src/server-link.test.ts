@@ -10,7 +10,7 @@ const REPLY = Buffer.from(`$${VALUE_BYTES}\r\n${'x'.repeat(VALUE_BYTES)}\r\n`);
 const REPLIES = 512;
 const REPLIES_AHEAD = 32;
 
-it('yields to the event loop while replies keep arriving', async () => {
+async function connect(): Promise<{ link: ServerLink; socket: net.Socket }> {
   const server = net.createServer().listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());
   await once(server, 'listening');
@@ -24,7 +24,11 @@ it('yields to the event loop while replies keep arriving', async () => {
   onTestFinished(() => link.destroy());
   const [socket] = (await once(server, 'connection')) as [net.Socket];
   socket.on('error', () => undefined).resume();
+  return { link, socket };
+}
 
+it('yields to the event loop while replies keep arriving', async () => {
+  const { link, socket } = await connect();
   let repliesInTurn = 0;
   let repliesInTurnMax = 0;
   const calls = Array.from({ length: REPLIES }, async (_, index) => {
@@ -37,3 +41,32 @@ it('yields to the event loop while replies keep arriving', async () => {
   await Promise.all(calls);
   expect(repliesInTurnMax).toBeLessThanOrEqual(REPLIES_AHEAD);
 });
+
+it.each([
+  [3, 2],
+  [50, 12],
+])(
+  'keeps %i replies intact until their release, in at most %i buffers',
+  async (count, buffersMax) => {
+    const { link, socket } = await connect();
+    const buffers = new Set<Buffer>();
+    const kept = new Map<Buffer, Buffer>();
+    for (let index = 0; index < 150; index++) {
+      const reply = Buffer.from(REPLY).fill(index, 10, VALUE_BYTES);
+      await new Promise<void>((resolve) => {
+        link.send(Buffer.from('GET key\r\n'), (bytes, start, end) => {
+          link.keepBytes();
+          buffers.add(bytes);
+          kept.set(reply, bytes.subarray(start, end));
+          resolve();
+        });
+        socket.write(reply);
+      });
+      if (kept.size < count) continue;
+      expect([...kept].every(([sent, received]) => sent.equals(received))).toBe(true);
+      kept.clear();
+      link.releaseBytes();
+    }
+    expect(buffers.size).toBeLessThanOrEqual(buffersMax);
+  },
+);

@@ -126,10 +126,12 @@ export class ServerLink {
   #start = 0;
   #end = 0;
   #isSlabRetained = false;
+  /** The previous slab. Allocating a new one per megabyte would cause frequent full garbage collections. */
+  #spare: { readonly slab: Buffer; isRetained: boolean } | null = null;
   /** Finds the end of an oversized reply that is being discarded. */
   #discarding: ReplyStream | null = null;
 
-  readonly #pending: PendingRequest[] = [];
+  readonly #pending: (PendingRequest | undefined)[] = [];
   #firstPending = 0;
 
   #writeBuffer: Buffer = Buffer.allocUnsafeSlow(WRITE_BUFFER_BYTES);
@@ -262,9 +264,15 @@ export class ServerLink {
     });
   }
 
-  /** Call from a reply callback to keep the reply's bytes valid after it returns. */
+  /** Call from a reply callback to keep the reply's bytes valid until `releaseBytes`. */
   keepBytes(): void {
     this.#isSlabRetained = true;
+  }
+
+  /** Allows the bytes of all kept replies to be overwritten. */
+  releaseBytes(): void {
+    this.#isSlabRetained = false;
+    if (this.#spare !== null) this.#spare.isRetained = false;
   }
 
   /**
@@ -312,11 +320,11 @@ export class ServerLink {
   #reserveReadSpace(): Buffer {
     const unread = this.#end - this.#start;
     if (this.#slab.length - this.#end >= FREE_BYTES_MIN) return this.#slab.subarray(this.#end);
-    const isReused = !this.#isSlabRetained && unread <= SLAB_BYTES / 2;
-    const target =
-      isReused && this.#slab.length === SLAB_BYTES
-        ? this.#slab
-        : Buffer.allocUnsafeSlow(Math.max(SLAB_BYTES, 2 * unread));
+    const size = Math.max(SLAB_BYTES, 2 * unread);
+    const current = { slab: this.#slab, isRetained: this.#isSlabRetained };
+    const free = [current, this.#spare].find((one) => one?.slab.length === size && !one.isRetained);
+    const target = free?.slab ?? Buffer.allocUnsafeSlow(size);
+    if (free !== current) this.#spare = this.#slab.length === SLAB_BYTES ? current : null;
     this.#slab.copy(target, 0, this.#start, this.#end);
     this.#slab = target;
     this.#isSlabRetained = false;
@@ -389,7 +397,8 @@ export class ServerLink {
     const index = pending.replyCount++;
     if (bytes[start] === MINUS) pending.firstError ??= { text: readErrorText(bytes, start), index };
     if (index < (pending.options.skipped ?? 0)) return;
-    this.#firstPending += 1;
+    // Otherwise the request's buffers would survive until a full garbage collection.
+    this.#pending[this.#firstPending++] = undefined;
     if (this.#firstPending >= 1024 && this.#firstPending * 2 > this.#pending.length) {
       this.#pending.splice(0, this.#firstPending);
       this.#firstPending = 0;

@@ -113,6 +113,7 @@ export class SourceReader {
    */
   next(isGentle: boolean): boolean {
     this.#profile = isGentle ? GENTLE : FULL;
+    if (this.#options.sequencer.bufferedBatchCount === 0) this.#options.link.releaseBytes();
     this.#scan();
     this.large.next();
     const { batches } = this.#profile;

@@ -8,6 +8,7 @@ import type { ScanPartition } from './scan-partitions.ts';
 import { fetchSourceInfo } from './source-info.ts';
 import { ScannedKeys } from './scanned-keys.ts';
 import type { KeyFrames } from './key-frames.ts';
+import { PACE_MIN } from './transfer-pace.ts';
 import { DEFAULT_TRANSFER_LIMITS } from './transfer-types.ts';
 import { ServerLink, type TransferEndpoint } from './server-link.ts';
 import { TAGGED_COMMANDS } from './tagged-commands.ts';
@@ -50,8 +51,8 @@ const OPTION_NAMES = {
 } satisfies Record<keyof SweepOptions, 0>;
 const KEYS_MAX = 200;
 const PAGE_KEYS = 512;
-/** The pages in flight while the server's clients are idle. Otherwise there is one, so that they wait for no more. */
-const IDLE_PAGES = 8;
+/** The most pages in flight. Clients wait for all of them, so there is only one per multiple of the minimum pace. */
+const PAGES_MAX = 8;
 /** A smaller database is swept in less time than it takes to measure the load. */
 const PACED_KEYS_MIN = 10_000;
 /** The pace is in bytes copied. A page counts as this many per key, for its deleted or its scanned keys, whichever is more. */
@@ -148,9 +149,10 @@ class Sweep implements SlotSweep {
         await new Promise<void>((resolve) => (this.#resume = resolve));
         continue;
       }
-      const parts = Array.from({ length: this.#rate.isGentle ? 1 : IDLE_PAGES }, () =>
-        keys.partitions.next(PAGE_KEYS),
-      ).filter((part) => part !== null);
+      const length = Math.min(PAGES_MAX, Math.floor((this.#rate.pace ?? Infinity) / PACE_MIN));
+      const parts = Array.from({ length }, () => keys.partitions.next(PAGE_KEYS)).filter(
+        (part) => part !== null,
+      );
       await Promise.all(parts.map((part) => this.#sweepPage(keys, part)));
     }
   }

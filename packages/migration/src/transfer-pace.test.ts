@@ -1,81 +1,52 @@
 import { expect, it } from 'vitest';
-import {
-  chooseInitialPace,
-  UNLIMITED_PACE,
-  computeNextPace,
-  computeCommandRate,
-  type Pace,
-  type ClientStats,
-} from './transfer-pace.ts';
+import { computeCommandRate, computeNextPace, PACE_MIN, type Pace } from './transfer-pace.ts';
 
-const WRITTEN = 200_000_000;
+/** The transfer rate without a limit. */
+const CAPACITY = 200_000_000;
+const IDLE = { rate: 20, delayMs: Infinity };
 
-const createStats = (rate: number, latencyMs = 1): ClientStats => ({ rate, latencyMs });
-
-/** Simulates many rounds with clients whose 10,000 commands per second drop in proportion to the transfer rate. */
-function simulate(costPerByte: number): { pace: Pace; retainedShare: number } {
-  let pace = UNLIMITED_PACE;
-  let retainedShare = 1;
-  for (let round = 0; round < 50; round++) {
-    const bytesPerSecond = Math.min(WRITTEN, pace.bytesPerSecond ?? WRITTEN);
-    retainedShare = Math.max(0, 1 - bytesPerSecond * costPerByte);
-    const busy = [createStats(10_000 * retainedShare), createStats(0)];
-    pace = computeNextPace(pace, {
-      busy,
-      baseline: [createStats(10_000), createStats(0)],
+/** Returns the transfer rate after 20 rounds, next to an idle server. */
+function simulate(rate: number, getDelayMs: (bytesPerSecond: number) => number): number {
+  let pace: Pace = null;
+  let bytesPerSecond = CAPACITY;
+  for (let round = 0; round < 20; round++) {
+    pace = computeNextPace(
+      pace,
+      [IDLE, { rate, delayMs: getDelayMs(bytesPerSecond) }],
       bytesPerSecond,
-    });
+    );
+    bytesPerSecond = Math.min(CAPACITY, pace ?? CAPACITY);
   }
-  return { pace, retainedShare };
+  return bytesPerSecond;
 }
 
-it('does not throttle while clients are unaffected', () => {
-  expect(simulate(0.05 / WRITTEN).pace.bytesPerSecond).toBe(null);
+it('reaches full speed while a light load waits for a millisecond', () => {
+  expect(simulate(3000, () => 1)).toBe(CAPACITY);
 });
 
-it('preserves most of the client throughput and uses the rest', () => {
-  const { retainedShare } = simulate(0.8 / WRITTEN);
-  expect(retainedShare).toBeGreaterThan(0.7);
-  expect(retainedShare).toBeLessThan(0.9);
+it('settles at the rate that uses up the latency budget', () => {
+  expect(simulate(2000, (bytesPerSecond) => bytesPerSecond / 5e6)).toBeCloseTo(75e6);
 });
 
-it('keeps a minimum rate however busy the servers are', () => {
-  expect(simulate(1 / 1_000_000).pace.bytesPerSecond).toBe(8_000_000);
+it.each([
+  ['is saturated', 40_000, 0.3],
+  ['is saturated, and has lost throughput', 15_000, 0.5],
+  ['does not answer the probe', 3000, Infinity],
+])('keeps the minimum rate if a server %s', (_, rate, delayMs) => {
+  expect(simulate(rate, () => delayMs)).toBe(PACE_MIN);
 });
 
-it('starts slowly if clients are active, or become active later', () => {
-  const slow = { bytesPerSecond: 8_000_000, retainedShare: 1 };
-  expect(chooseInitialPace([createStats(0), createStats(20_000)])).toEqual(slow);
-  const busy = [createStats(0), createStats(5000)];
-  const round = { busy, baseline: [createStats(0), createStats(20_000)], bytesPerSecond: WRITTEN };
-  expect(computeNextPace(UNLIMITED_PACE, round)).toEqual(slow);
-  expect(chooseInitialPace([createStats(0), createStats(20)])).toBe(UNLIMITED_PACE);
+it('starts slowly once clients are active', () => {
+  expect(computeNextPace(null, [IDLE, { rate: 500, delayMs: 0 }], CAPACITY)).toBe(PACE_MIN);
+  expect(computeNextPace(null, [IDLE, { rate: 499, delayMs: 50 }], CAPACITY)).toBe(null);
 });
 
-it('slows down if client latency rises at the same throughput', () => {
-  const fast = { bytesPerSecond: 50_000_000, retainedShare: 1 };
-  const baseline = [createStats(5000, 0.5)];
-  const next = (latencyMs: number): Pace =>
-    computeNextPace(fast, {
-      busy: [createStats(5000, latencyMs)],
-      baseline,
-      bytesPerSecond: 50_000_000,
-    });
-  expect(next(0.55).bytesPerSecond).toBe(75_000_000);
-  expect(next(3).bytesPerSecond).toBeLessThan(50_000_000);
+it('slows down at once from a limit that it never reached', () => {
+  expect(computeNextPace(1e12, [{ rate: 3000, delayMs: 100 }], CAPACITY)).toBe(CAPACITY / 2);
 });
 
-it('does not speed up twice after a single good round', () => {
-  const after = (pace: Pace, rate: number): Pace =>
-    computeNextPace(pace, {
-      busy: [createStats(rate)],
-      baseline: [createStats(10_000)],
-      bytesPerSecond: WRITTEN,
-    });
-  const faster = after(chooseInitialPace([createStats(10_000)]), 10_000);
-  expect(faster.bytesPerSecond).toBe(12_000_000);
-  expect(after(faster, 8000).bytesPerSecond).toBe(12_000_000);
-  expect(after(faster, 10_000).bytesPerSecond).toBe(18_000_000);
+it('does not speed up while it is paused', () => {
+  expect(computeNextPace(PACE_MIN, [{ rate: 3000, delayMs: 0 }], 0)).toBe(PACE_MIN);
 });
 
 it("computes the command rate from the server's clock", () => {

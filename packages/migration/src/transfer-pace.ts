@@ -6,31 +6,31 @@ export interface ServerLoad {
   readonly atUs: number;
 }
 
-/** The adaptive rate limit that protects the clients of both servers. */
-export interface Pace {
-  /** The limit, or `null` if unlimited. */
-  readonly bytesPerSecond: number | null;
-  /** Moving average of the fraction of their baseline throughput that clients achieve during the transfer. */
-  readonly retainedShare: number;
+/** The load and latency of a server's clients during an interval. */
+export interface ClientStats {
+  /** Commands per second. */
+  readonly rate: number;
+  /** How much longer a command takes than the idle round trip. `Infinity` if unknown. */
+  readonly delayMs: number;
 }
 
-export const UNLIMITED_PACE: Pace = { bytesPerSecond: null, retainedShare: 1 };
+/** The adaptive rate limit in bytes per second, or `null` while there are no clients to protect. */
+export type Pace = number | null;
 
-/** Below this many client commands per second, a server counts as idle. */
-export const IDLE_RATE = 500;
-/** Target range for `retainedShare`. The pace does not change within it. */
-const RETAINED_SHARE_LOW = 0.75;
-const RETAINED_SHARE_HIGH = 0.85;
-/** Minimum rate, so that a transfer completes however busy the servers are. */
-const BYTES_PER_SECOND_MIN = 8_000_000;
-/** The initial pace when clients are active. It increases while they are unaffected. */
-const SLOW_PACE: Pace = { bytesPerSecond: BYTES_PER_SECOND_MIN, retainedShare: 1 };
-const INCREASE_FACTOR = 1.5;
+/** From this many client commands per second, a transfer is paced. */
+export const ACTIVE_RATE = 500;
+/** It stays paced down to this rate, because it slows down clients that wait for each reply. */
+const IDLE_RATE = 100;
+/** The initial and minimum pace, so that a transfer completes however busy the servers are. */
+export const PACE_MIN = 8_000_000;
+/**
+ * The latency budget: the delay that a server's commands may have. Above `lightRate` commands per second, it shrinks
+ * with the square of the rate. Clients that saturate a server lose half their throughput to one more millisecond, and
+ * their rate falls as their delay rises, so a budget that shrank only in proportion would never be used up.
+ */
+const BUDGET = { maxMs: 15, minMs: 0.1, lightRate: 2000 } as const;
+const INCREASE_FACTOR_MAX = 1.5;
 const DECREASE_FACTOR_MIN = 0.5;
-/** Latency increases below this value are ignored. */
-const SLACK_MS = 0.1;
-/** Latency may rise by this factor before it counts. The pace then drops once latency has doubled. */
-const LATENCY_TOLERANCE = 2 * RETAINED_SHARE_LOW;
 
 /** Returns the commands per second between two samples. */
 export function computeCommandRate(from: ServerLoad, to: ServerLoad): number {
@@ -38,56 +38,28 @@ export function computeCommandRate(from: ServerLoad, to: ServerLoad): number {
   return seconds <= 0 ? 0 : Math.max(0, to.commands - from.commands) / seconds;
 }
 
-export function areIdle(stats: readonly ClientStats[]): boolean {
-  return stats.every(({ rate }) => rate < IDLE_RATE);
-}
-
-/** Chooses the initial pace from the servers' baseline load. */
-export function chooseInitialPace(stats: readonly ClientStats[]): Pace {
-  return areIdle(stats) ? UNLIMITED_PACE : SLOW_PACE;
-}
-
-/** The throughput and latency of a server's clients during an interval. */
-export interface ClientStats {
-  /** Commands per second. */
-  readonly rate: number;
-  /** Mean PING latency. */
-  readonly latencyMs: number;
-}
-
-/** Measurements of each server with the transfer running (`busy`) and paused (`baseline`). */
-export interface PaceRound {
-  readonly busy: readonly ClientStats[];
-  readonly baseline: readonly ClientStats[];
-  /** The measured transfer rate. */
-  readonly bytesPerSecond: number;
-}
-
-/** Computes the pace for the next round. */
-export function computeNextPace(pace: Pace, { busy, baseline, bytesPerSecond }: PaceRound): Pace {
-  if (areIdle(busy) && areIdle(baseline)) return UNLIMITED_PACE;
-  const shares = baseline.map((serverStats, index) =>
-    computeRetainedShare(busy[index] ?? serverStats, serverStats),
-  );
-  const retainedShare = (pace.retainedShare + Math.min(1, ...shares)) / 2;
-  const limit = pace.bytesPerSecond;
-  // Reset the average: measurements at the old pace do not justify a further increase.
-  if (retainedShare >= RETAINED_SHARE_HIGH && limit !== null)
-    return { retainedShare: RETAINED_SHARE_LOW, bytesPerSecond: limit * INCREASE_FACTOR };
-  if (retainedShare >= RETAINED_SHARE_LOW) return { retainedShare, bytesPerSecond: limit };
-  // Clients became active during an unthrottled transfer, which may be ten times too fast for them.
-  if (limit === null) return SLOW_PACE;
-  const written = Math.min(limit, bytesPerSecond);
-  const reduced = written * Math.max(DECREASE_FACTOR_MIN, retainedShare / RETAINED_SHARE_HIGH);
-  return { retainedShare, bytesPerSecond: Math.max(BYTES_PER_SECOND_MIN, reduced) };
-}
-
 /**
- * Returns the fraction of their baseline performance that clients retain. Latency counts too, because clients that
- * do not saturate the server lose no throughput but wait longer.
+ * Computes the pace for the next round, from the server that uses most of its latency budget. Like LEDBAT (RFC 6817),
+ * it yields to queueing delay, whatever the cause.
+ * @param bytesPerSecond The measured transfer rate.
  */
-function computeRetainedShare(busy: ClientStats, baseline: ClientStats): number {
-  if (baseline.rate < IDLE_RATE) return 1;
-  const toleratedMs = LATENCY_TOLERANCE * (baseline.latencyMs + SLACK_MS);
-  return Math.min(busy.rate / baseline.rate, toleratedMs / busy.latencyMs);
+export function computeNextPace(
+  pace: Pace,
+  servers: readonly ClientStats[],
+  bytesPerSecond: number,
+): Pace {
+  const active = servers.filter(({ rate }) => rate >= (pace === null ? ACTIVE_RATE : IDLE_RATE));
+  if (active.length === 0) return null;
+  if (pace === null) return PACE_MIN;
+  // A round without a transfer says nothing about its effect.
+  if (bytesPerSecond === 0) return pace;
+  const headroom = Math.min(...active.map(({ rate, delayMs }) => computeBudgetMs(rate) / delayMs));
+  if (headroom >= 1) return pace * Math.min(INCREASE_FACTOR_MAX, headroom);
+  // The transfer may be far below its limit, and lowering only that would have no effect.
+  const reduced = Math.min(pace, bytesPerSecond) * Math.max(DECREASE_FACTOR_MIN, headroom);
+  return Math.max(PACE_MIN, reduced);
+}
+
+function computeBudgetMs(rate: number): number {
+  return Math.max(BUDGET.minMs, BUDGET.maxMs * Math.min(1, BUDGET.lightRate / rate) ** 2);
 }
