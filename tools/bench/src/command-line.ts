@@ -164,8 +164,8 @@ pnpm bench migration [--json] [--quick] [--rounds N] [--only NAME]...
 pnpm bench scaling [--json] [--quick] [--rounds N] [--only NAME]... [--no-build]
   Measures the impact on 50 clients while a cluster doubles in size. Takes about 45 minutes.
   Exits with 1 if a goal is missed.
-  --only NAME  strings, half (half the load), hash (a 1 GB hash) or idle (no clients: CPU time
-               per process, compared with Valkey; --quick uses a fifth of the keys)
+  --only NAME  strings, half (half the load), hash (a 1 GB hash), or a comparison with Valkey: idle (no clients,
+               CPU time per process) or steady (3,000 commands per second); with --quick, these use 196,608 keys
 
 pnpm bench backup [--json] [--quick] [--rounds N] [--megabytes N] [--only NAME]... [--no-build]
   Measures continuous backup and restore. Exits with 1 if a goal is missed.

@@ -20,6 +20,12 @@ import {
   measureIdleRound,
   type IdleRound,
 } from './idle-scale-out.ts';
+import {
+  buildSteadySection,
+  findMissedSteadyGoals,
+  measureSteadyRound,
+  type SteadyRound,
+} from './steady-scale-out.ts';
 
 /** Options of `bench scaling`. */
 export interface ScalingCommand {
@@ -63,9 +69,9 @@ const CONTENTS: readonly Contents[] = [
 ];
 
 const CLIENTS = 50;
-/** The name of the comparison with Valkey, which has no clients. */
-const IDLE = 'idle';
-const IDLE_KEYS_PER_SLOT = { full: 64, quick: 12 };
+/** The comparisons with Valkey: without clients, and at a fixed client rate. */
+const COMPARISONS = ['idle', 'steady'];
+const KEYS_PER_SLOT = { idle: 64, steady: 122, quick: 12 };
 const READY_MS = 120_000;
 const WARM_UP_MS = 2000;
 const BASELINE_MS = 6000;
@@ -105,6 +111,7 @@ interface ScalingReport {
   readonly machine: Machine;
   readonly rows: readonly Row[];
   readonly idle: readonly IdleRound[];
+  readonly steady: readonly SteadyRound[];
   readonly missedGoals: readonly string[];
 }
 
@@ -112,22 +119,29 @@ interface ScalingReport {
 export async function runScaling(command: ScalingCommand): Promise<number> {
   const { isJson, isBuilt, isQuick, rounds, only } = command;
   const chosen = CONTENTS.filter(({ name }) => only.length === 0 || only.includes(name));
-  const hasIdle = only.length === 0 || only.includes(IDLE);
-  if (chosen.length === 0 && !hasIdle) {
-    const names = [IDLE, ...CONTENTS.map(({ name }) => name)];
+  const compared = COMPARISONS.filter((name) => only.length === 0 || only.includes(name));
+  if (chosen.length === 0 && compared.length === 0) {
+    const names = [...COMPARISONS, ...CONTENTS.map(({ name }) => name)];
     throw new Error(`--only must be one of ${names.join(', ')}`);
   }
-  const valkey = hasIdle ? findValkey() : null;
-  if (hasIdle && valkey === null) {
-    if (only.includes(IDLE)) throw new Error(`--only ${IDLE} needs Valkey, which is not installed`);
-    process.stderr.write(`skipped ${IDLE}: Valkey is not installed\n`);
+  const valkey = compared.length > 0 ? findValkey() : null;
+  for (const name of valkey === null ? compared : []) {
+    if (only.includes(name)) throw new Error(`--only ${name} needs Valkey, which is not installed`);
+    process.stderr.write(`skipped ${name}: Valkey is not installed\n`);
   }
   if (isBuilt) buildCluster();
-  const idle: IdleRound[] = [];
-  if (valkey !== null) {
-    const keysPerSlot = IDLE_KEYS_PER_SLOT[isQuick ? 'quick' : 'full'];
-    while (idle.length < rounds) idle.push(await measureIdleRound(valkey, keysPerSlot));
-  }
+  const compare = async <Result>(
+    name: 'idle' | 'steady',
+    measureRound: (engine: string, keysPerSlot: number) => Promise<Result>,
+  ): Promise<Result[]> => {
+    const found: Result[] = [];
+    if (valkey === null || !compared.includes(name)) return found;
+    while (found.length < rounds)
+      found.push(await measureRound(valkey, KEYS_PER_SLOT[isQuick ? 'quick' : name]));
+    return found;
+  };
+  const idle = await compare('idle', measureIdleRound);
+  const steady = await compare('steady', measureSteadyRound);
   const rows: Row[] = [];
   for (const contents of chosen) {
     const found: Round[] = [];
@@ -143,6 +157,7 @@ export async function runScaling(command: ScalingCommand): Promise<number> {
   }
   const missedGoals = [
     ...(idle.length > 0 ? findMissedIdleGoals(idle) : []),
+    ...(steady.length > 0 ? findMissedSteadyGoals(steady) : []),
     ...rows.flatMap(findMissedGoals),
   ];
   const report = {
@@ -150,10 +165,12 @@ export async function runScaling(command: ScalingCommand): Promise<number> {
     machine: describeMachine(),
     rows,
     idle,
+    steady,
     missedGoals,
   };
   const sections = [
     ...(idle.length > 0 ? [buildIdleSection(idle)] : []),
+    ...(steady.length > 0 ? [buildSteadySection(steady)] : []),
     ...(rows.length > 0 ? [buildSection(report)] : []),
   ];
   const missed = missedGoals.map((goal) => `missed: ${goal}\n`).join('');
