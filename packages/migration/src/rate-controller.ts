@@ -16,6 +16,8 @@ import type { LatencyProbe } from './latency-probe.ts';
 /** Maximum unused time that can be spent later as a burst. */
 const CREDIT_MS = 10;
 const ROUND_MS = 250;
+/** Command rates span this many rounds, because the commands that other transfers have in flight distort each sample. */
+const RATE_ROUNDS = 4;
 /** How long the load is measured before the first read. */
 const FIRST_ROUND_MS = 50;
 /** The highest fixed rate, in bytes per second, that still uses small batches at low concurrency. */
@@ -26,6 +28,7 @@ export interface WatchedServer {
   /** Counts the commands that all known transfers have sent to this server. */
   readonly transfers: Pick<ServerLink, 'sentCount'>;
   readonly probe: LatencyProbe;
+  readonly isDestination?: boolean;
 }
 
 /** Throttles reads from the source. Enforces the configured limit, and the latency budget of both servers. */
@@ -37,6 +40,8 @@ export class RateController {
   #limit = 0;
   #fixed = 0;
   #pace: Pace = null;
+  /** The loads of the servers at the start of the latest rounds, oldest first. */
+  #loads: (readonly ServerLoad[])[] = [];
   #bytes = 0;
   #readAfter = 0;
   #isTimerSet = false;
@@ -91,15 +96,16 @@ export class RateController {
   /** Adapts the pace until `stop` is called. Reads are blocked until the first measurement completes. */
   async run(): Promise<void> {
     this.#isReadingPaused = !this.#isStopped;
-    let loads = await this.#sampleLoads();
+    const loads = await this.#sampleLoads();
+    this.#loads = [loads];
     for (const { probe } of this.#servers) void probe.run();
     // This rate includes other transfers, so it can only prove that a server is idle.
     if (loads.some(({ recentOpsPerSecond }) => recentOpsPerSecond >= ACTIVE_RATE))
-      loads = await this.#runRound(loads, FIRST_ROUND_MS);
+      await this.#runRound(FIRST_ROUND_MS);
     this.#isReadingPaused = false;
     while (!this.#isStopped) {
       this.#onReadable();
-      loads = await this.#runRound(loads, ROUND_MS);
+      await this.#runRound(ROUND_MS);
     }
     // The last round may have set a limit after `stop`. Clear it, since the transfer may follow its source for
     // days.
@@ -120,19 +126,24 @@ export class RateController {
     for (const { probe } of this.#servers) probe.stop();
   }
 
-  /** Measures for `durationMs` and adapts the pace. Returns the loads at the end. */
-  async #runRound(start: readonly ServerLoad[], durationMs: number): Promise<ServerLoad[]> {
+  /** Measures for `durationMs` and adapts the pace. */
+  async #runRound(durationMs: number): Promise<void> {
     const startedAt = this.#clock.monotonicMs();
     this.#bytes = 0;
     await sleep(this.#clock, durationMs);
     const end = await this.#sampleLoads();
-    const stats = start.map((load, index) => ({
-      rate: computeCommandRate(load, end[index] ?? load),
-      delayMs: this.#servers[index]?.probe.takeDelayMs() ?? Infinity,
-    }));
+    const [start = end] = this.#loads;
+    this.#loads = [...this.#loads, end].slice(-RATE_ROUNDS);
+    const stats = end.map((to, index) => {
+      const [server, from = to] = [this.#servers[index], start[index]];
+      return {
+        rate: computeCommandRate(from, to),
+        ...(server?.isDestination === true && { readRate: computeCommandRate(from, to, 'reads') }),
+        delayMs: server?.probe.takeDelayMs() ?? Infinity,
+      };
+    });
     const seconds = Math.max(durationMs, this.#clock.monotonicMs() - startedAt) / 1000;
     this.#pace = computeNextPace(this.#pace, stats, this.#bytes / seconds);
-    return end;
   }
 
   #sampleLoads(): Promise<ServerLoad[]> {
@@ -150,5 +161,6 @@ async function sampleLoad({ link, transfers, probe }: WatchedServer): Promise<Se
   const readField = (name: string): number => Number(fields.get(name) ?? 0);
   const commands = readField('total_commands_processed') - own;
   const recentOpsPerSecond = readField('instantaneous_ops_per_sec');
-  return { commands, recentOpsPerSecond, atUs: seconds * 1e6 + Number(reply.text()) };
+  const reads = readField('keyspace_hits') + readField('keyspace_misses');
+  return { commands, reads, recentOpsPerSecond, atUs: seconds * 1e6 + Number(reply.text()) };
 }

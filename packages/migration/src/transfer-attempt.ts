@@ -179,6 +179,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
         link: this.#destination,
         transfers: this.#destination,
         probe: createLatencyProbe(destination, options),
+        isDestination: true,
       },
     ];
     this.#rate = new RateController(clock, watched, () => this.#step());

@@ -45,12 +45,19 @@ it('slows down at once from a limit that it never reached', () => {
   expect(computeNextPace(1e12, [{ rate: 3000, delayMs: 100 }], CAPACITY)).toBe(CAPACITY / 2);
 });
 
+it('does not take the writes of other transfers for clients that saturate the destination', () => {
+  const next = (readRate: number): Pace =>
+    computeNextPace(PACE_MIN, [{ rate: 50_000, readRate, delayMs: 1 }], PACE_MIN);
+  expect(next(0)).toBeGreaterThan(PACE_MIN);
+  expect(next(40_000)).toBe(PACE_MIN);
+});
+
 it('does not speed up while it is paused', () => {
   expect(computeNextPace(PACE_MIN, [{ rate: 3000, delayMs: 0 }], 0)).toBe(PACE_MIN);
 });
 
 it("computes the command rate from the server's clock", () => {
-  const from = { commands: 100, recentOpsPerSecond: 0, atUs: 1_000_000 };
+  const from = { commands: 100, reads: 0, recentOpsPerSecond: 0, atUs: 1_000_000 };
   expect(computeCommandRate(from, { ...from, commands: 300, atUs: 1_500_000 })).toBe(400);
   // The count can drop if commands of the transfer were subtracted before the server received them.
   expect(computeCommandRate(from, { ...from, commands: 90, atUs: 1_500_000 })).toBe(0);

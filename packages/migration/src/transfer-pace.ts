@@ -1,6 +1,8 @@
 /** A sample of a server's command counter, excluding the transfer's own commands, with the server's time. */
 export interface ServerLoad {
   readonly commands: number;
+  /** Keyspace hits and misses. */
+  readonly reads: number;
   /** `instantaneous_ops_per_sec`, which includes the transfer's commands. */
   readonly recentOpsPerSecond: number;
   readonly atUs: number;
@@ -10,6 +12,8 @@ export interface ServerLoad {
 export interface ClientStats {
   /** Commands per second. */
   readonly rate: number;
+  /** The reads per second of a destination. They set its budget, because `rate` includes transfers from other sources. */
+  readonly readRate?: number;
   /** How much longer a command takes than the idle round trip. `Infinity` if unknown. */
   readonly delayMs: number;
 }
@@ -33,9 +37,13 @@ const INCREASE_FACTOR_MAX = 1.5;
 const DECREASE_FACTOR_MIN = 0.5;
 
 /** Returns the commands per second between two samples. */
-export function computeCommandRate(from: ServerLoad, to: ServerLoad): number {
+export function computeCommandRate(
+  from: ServerLoad,
+  to: ServerLoad,
+  counter: 'commands' | 'reads' = 'commands',
+): number {
   const seconds = (to.atUs - from.atUs) / 1e6;
-  return seconds <= 0 ? 0 : Math.max(0, to.commands - from.commands) / seconds;
+  return seconds <= 0 ? 0 : Math.max(0, to[counter] - from[counter]) / seconds;
 }
 
 /**
@@ -53,13 +61,14 @@ export function computeNextPace(
   if (pace === null) return PACE_MIN;
   // A round without a transfer says nothing about its effect.
   if (bytesPerSecond === 0) return pace;
-  const headroom = Math.min(...active.map(({ rate, delayMs }) => computeBudgetMs(rate) / delayMs));
+  const headroom = Math.min(...active.map((server) => computeBudgetMs(server) / server.delayMs));
   if (headroom >= 1) return pace * Math.min(INCREASE_FACTOR_MAX, headroom);
   // The transfer may be far below its limit, and lowering only that would have no effect.
   const reduced = Math.min(pace, bytesPerSecond) * Math.max(DECREASE_FACTOR_MIN, headroom);
   return Math.max(PACE_MIN, reduced);
 }
 
-function computeBudgetMs(rate: number): number {
-  return Math.max(BUDGET.minMs, BUDGET.maxMs * Math.min(1, BUDGET.lightRate / rate) ** 2);
+function computeBudgetMs({ rate, readRate = rate }: ClientStats): number {
+  const load = Math.max(1, Math.min(rate, readRate) / BUDGET.lightRate);
+  return Math.max(BUDGET.minMs, BUDGET.maxMs / load ** 2);
 }
