@@ -37,7 +37,13 @@ export function createLoopRequestHandler(parts: LoopParts): AllLoops {
   return { query: (request, callback) => handlers[request.kind](request, callback) };
 }
 
-function createHandlers({ index, clients, gates, getContext, getConnections }: LoopParts): Handlers {
+function createHandlers({
+  index,
+  clients,
+  gates,
+  getContext,
+  getConnections,
+}: LoopParts): Handlers {
   /** Creates the handler of a request that needs no backend round trip. */
   const sync =
     <Request, Response>(
