@@ -2,15 +2,11 @@ import { Buffer } from 'node:buffer';
 import { type Clock, sleep } from '@undermoon/runtime';
 import { parseInfo } from '@undermoon/resp';
 import {
-  chooseInitialPace,
-  UNLIMITED_PACE,
-  areIdle,
+  ACTIVE_RATE,
   computeNextPace,
-  IDLE_RATE,
   computeCommandRate,
   type Pace,
   type ServerLoad,
-  type ClientStats,
 } from './transfer-pace.ts';
 import { ReplyReader } from './reply-reader.ts';
 import type { TransferSpeed } from './transfer-types.ts';
@@ -19,10 +15,11 @@ import type { LatencyProbe } from './latency-probe.ts';
 
 /** Maximum unused time that can be spent later as a burst. */
 const CREDIT_MS = 10;
-const WORK_MS = 500;
-/** Time for in-flight requests to complete before the baseline is measured. */
-const SETTLE_MS = 10;
-const SAMPLE_MS = 50;
+const ROUND_MS = 250;
+/** Command rates span this many rounds, because the commands that other transfers have in flight distort each sample. */
+const RATE_ROUNDS = 4;
+/** How long the load is measured before the first read. */
+const FIRST_ROUND_MS = 50;
 /** The highest fixed rate, in bytes per second, that still uses small batches at low concurrency. */
 const GENTLE_RATE_MAX = 20_000_000;
 
@@ -31,12 +28,10 @@ export interface WatchedServer {
   /** Counts the commands that all known transfers have sent to this server. */
   readonly transfers: Pick<ServerLink, 'sentCount'>;
   readonly probe: LatencyProbe;
+  readonly isDestination?: boolean;
 }
 
-/**
- * Throttles reads from the source. Enforces the configured limit and preserves most of the client throughput on
- * both servers, which it measures by periodically pausing the transfer to get a baseline.
- */
+/** Throttles reads from the source. Enforces the configured limit, and the latency budget of both servers. */
 export class RateController {
   readonly #clock: Clock;
   readonly #servers: readonly WatchedServer[];
@@ -44,7 +39,9 @@ export class RateController {
   readonly #onReadable: () => void;
   #limit = 0;
   #fixed = 0;
-  #pace: Pace = UNLIMITED_PACE;
+  #pace: Pace = null;
+  /** The loads of the servers at the start of the latest rounds, oldest first. */
+  #loads: (readonly ServerLoad[])[] = [];
   #bytes = 0;
   #readAfter = 0;
   #isTimerSet = false;
@@ -57,9 +54,13 @@ export class RateController {
     this.#onReadable = onReadable;
   }
 
+  get pace(): Pace {
+    return this.#pace;
+  }
+
   /** True while clients are active, so requests should be kept small. */
   get isGentle(): boolean {
-    return this.#pace.bytesPerSecond !== null && this.#fixed <= GENTLE_RATE_MAX;
+    return this.#pace !== null && this.#fixed <= GENTLE_RATE_MAX;
   }
 
   set speed({ limit = 0, fixed = 0 }: TransferSpeed) {
@@ -73,7 +74,7 @@ export class RateController {
   /** Charges written bytes against the rate limit. */
   charge(bytes: number): void {
     this.#bytes += bytes;
-    const pace = this.#fixed > 0 && !this.#isStopped ? this.#fixed : this.#pace.bytesPerSecond;
+    const pace = this.#fixed > 0 && !this.#isStopped ? this.#fixed : this.#pace;
     const rate = Math.min(this.#limit || Infinity, pace ?? Infinity);
     const now = this.#clock.monotonicMs();
     this.#readAfter = Math.max(now - CREDIT_MS, this.#readAfter) + (bytes / rate) * 1000;
@@ -96,24 +97,15 @@ export class RateController {
   async run(): Promise<void> {
     this.#isReadingPaused = !this.#isStopped;
     const loads = await this.#sampleLoads();
-    for (const { probe } of this.#servers) void probe.open();
-    // Idle servers need no baseline.
-    if (loads.some(({ recentOpsPerSecond }) => recentOpsPerSecond >= IDLE_RATE))
-      this.#pace = chooseInitialPace(await this.#measureBaseline());
+    this.#loads = [loads];
+    for (const { probe } of this.#servers) void probe.run();
+    // This rate includes other transfers, so it can only prove that a server is idle.
+    if (loads.some(({ recentOpsPerSecond }) => recentOpsPerSecond >= ACTIVE_RATE))
+      await this.#runRound(FIRST_ROUND_MS);
     this.#isReadingPaused = false;
     while (!this.#isStopped) {
       this.#onReadable();
-      const bytes = this.#bytes;
-      const busy = await this.#measure(WORK_MS);
-      const bytesPerSecond = ((this.#bytes - bytes) / WORK_MS) * 1000;
-      const isAdapting = bytesPerSecond > 0 && this.#fixed === 0;
-      // Clients that wait for each reply may only seem idle because the transfer slows them down.
-      const needsBaseline = isAdapting && this.#pace.bytesPerSecond !== null;
-      if (areIdle(busy) && !needsBaseline) this.#pace = UNLIMITED_PACE;
-      else if (isAdapting) {
-        const baseline = await this.#measureBaseline();
-        this.#pace = computeNextPace(this.#pace, { busy, baseline, bytesPerSecond });
-      }
+      await this.#runRound(ROUND_MS);
     }
     // The last round may have set a limit after `stop`. Clear it, since the transfer may follow its source for
     // days.
@@ -125,7 +117,7 @@ export class RateController {
   stop(): void {
     this.#isStopped = true;
     this.#isReadingPaused = false;
-    this.#pace = UNLIMITED_PACE;
+    this.#pace = null;
   }
 
   /** Like `stop`, but also closes the latency probes. */
@@ -134,38 +126,28 @@ export class RateController {
     for (const { probe } of this.#servers) probe.stop();
   }
 
-  /** Pauses reading and measures the clients' baseline performance. */
-  async #measureBaseline(): Promise<readonly ClientStats[]> {
-    this.#isReadingPaused = !this.#isStopped;
-    await this.#wait(SETTLE_MS);
-    const stats = await this.#measure(SAMPLE_MS);
-    this.#isReadingPaused = false;
-    return stats;
-  }
-
-  async #measure(delayMs: number): Promise<readonly ClientStats[]> {
-    const start = await this.#sampleLoads();
-    // Probes add load too, so they run only at the end of the interval.
-    await this.#wait(delayMs - SAMPLE_MS);
-    for (const { probe } of this.#servers) {
-      probe.takeMeanLatencyMs();
-      void probe.run(SAMPLE_MS);
-    }
-    await this.#wait(SAMPLE_MS);
-    const latencyMs = this.#servers.map(({ probe }) => probe.takeMeanLatencyMs());
+  /** Measures for `durationMs` and adapts the pace. */
+  async #runRound(durationMs: number): Promise<void> {
+    const startedAt = this.#clock.monotonicMs();
+    this.#bytes = 0;
+    await sleep(this.#clock, durationMs);
     const end = await this.#sampleLoads();
-    return start.map((load, index) => ({
-      rate: computeCommandRate(load, end[index] ?? load),
-      latencyMs: latencyMs[index] ?? 0,
-    }));
+    const [start = end] = this.#loads;
+    this.#loads = [...this.#loads, end].slice(-RATE_ROUNDS);
+    const stats = end.map((to, index) => {
+      const [server, from = to] = [this.#servers[index], start[index]];
+      return {
+        rate: computeCommandRate(from, to),
+        ...(server?.isDestination === true && { readRate: computeCommandRate(from, to, 'reads') }),
+        delayMs: server?.probe.takeDelayMs() ?? Infinity,
+      };
+    });
+    const seconds = Math.max(durationMs, this.#clock.monotonicMs() - startedAt) / 1000;
+    this.#pace = computeNextPace(this.#pace, stats, this.#bytes / seconds);
   }
 
   #sampleLoads(): Promise<ServerLoad[]> {
     return Promise.all(this.#servers.map(sampleLoad));
-  }
-
-  #wait(delayMs: number): Promise<void> {
-    return sleep(this.#clock, delayMs);
   }
 }
 
@@ -179,5 +161,6 @@ async function sampleLoad({ link, transfers, probe }: WatchedServer): Promise<Se
   const readField = (name: string): number => Number(fields.get(name) ?? 0);
   const commands = readField('total_commands_processed') - own;
   const recentOpsPerSecond = readField('instantaneous_ops_per_sec');
-  return { commands, recentOpsPerSecond, atUs: seconds * 1e6 + Number(reply.text()) };
+  const reads = readField('keyspace_hits') + readField('keyspace_misses');
+  return { commands, reads, recentOpsPerSecond, atUs: seconds * 1e6 + Number(reply.text()) };
 }
