@@ -40,7 +40,7 @@ export interface HoldingConnection {
 
 /** Commands, with their subcommands, that are not flagged as read-only although they are never replicated. */
 const UNREPLICATED =
-  /^(?:acl|auth|client|command|config|echo|exec|function\|(?:dump|list|stats)|hello|info|multi|ping|script|select|time|unwatch|watch)(?:\||$)/;
+  /^(?:acl|auth|client|command|config|echo|exec|function\|(?:dump|list|stats)|hello|info|lastsave|memory|multi|object|ping|pubsub|script|select|time|unwatch|watch|xinfo)(?:\||$)/;
 const MAY_WRITE = Uint8Array.from(COMMAND_NAMES, (name, id) =>
   Number(!hasFlag(id, COMMAND_FLAG.READONLY) && !UNREPLICATED.test(name)),
 );

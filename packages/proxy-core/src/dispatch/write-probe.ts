@@ -5,6 +5,7 @@ import type { BackendGroup } from '../backend/backend-pool.ts';
 import { sendTextCommand } from '../backend/reply-text.ts';
 import { getKeySlot } from '../forwarding/shard-slots.ts';
 import type { Progress, Span } from '../request/client.ts';
+import { DEFAULT_BINDING } from '../protocol/binding.ts';
 import type { Client } from '../request/context.ts';
 import { rejectCommand } from './validate-command.ts';
 
@@ -38,11 +39,12 @@ export function checkServerAcceptsWrites(
   for (let i = 0; i < keys.count; i++) {
     const argIndex = keys.indexes[i] ?? 0;
     const [start = 0, end = 0] = [scanner.argStart[argIndex], scanner.argEnd[argIndex]];
-    const group = groups[table.slots[getKeySlot(session, bytes, start, end)] ?? -1];
+    const slot = getKeySlot(session, bytes, start, end);
+    const group = groups[table.slots[slot] ?? -1];
     if (group === undefined || !needsWriteProbe(client, id, group)) continue;
     // The probe runs in database 0, where the number of a database is a key in its slot.
     const key = session.database === 0 ? bytes.subarray(start, end) : `${session.database}`;
-    if (probeWrites(client, transaction, group, key)) return 'parked';
+    if (probeWrites(client, transaction, group, key, slot)) return 'parked';
   }
   return null;
 }
@@ -61,6 +63,7 @@ function probeWrites(
   transaction: Transaction,
   group: BackendGroup,
   key: Buffer | string,
+  slot: number,
 ): boolean {
   const { dedicated, loop, clock } = client.context;
   let isProbing = false;
@@ -77,7 +80,11 @@ function probeWrites(
     loop.output.flush();
   };
   const cancelTimer = clock.after(PROBE_TIMEOUT_MS, () => resume(null));
-  isProbing = sendTextCommand(dedicated.control(group.address), ['SETRANGE', key, '0', ''], resume);
+  // The control connection to another proxy is for all its shards, so it must not wait for one.
+  const connection = group.isProxy
+    ? group.connection(2, 0, DEFAULT_BINDING, group.getQueue(slot, false))
+    : dedicated.control(group.address);
+  isProbing = sendTextCommand(connection, ['SETRANGE', key, '0', ''], resume);
   if (isProbing) client.park();
   else cancelTimer();
   return isProbing;

@@ -5,7 +5,7 @@ import { errorReply, isError } from './replies.ts';
 
 const UNREACHABLE = 'CLUSTERDOWN Hash slot not served: cannot reach';
 const SERVER_FULL = 'ERR maxclients reached on Redis server';
-const NO_REPLICA = 'NOREPLICAS the write was not executed';
+const NO_REPLICA = 'NOREPLICAS the write was not sent to';
 const LOST = 'ERR connection to';
 const TIMEOUT = 'ERR no reply from';
 /** Starts the errors for a client that needs more dedicated connections than the pool has left. */
@@ -45,7 +45,7 @@ export function serverFullReply(address: string): Buffer {
 /** Encodes the error for a write that was not sent because no replica would have acknowledged it. */
 export function noReplicaReply(address: string): Buffer {
   return errorReply(
-    `${NO_REPLICA}, because no replica of ${address} responds and the durability is replicated_strict`,
+    `${NO_REPLICA} ${address}, because none of its replicas responds and the durability is replicated_strict`,
   );
 }
 

@@ -25,11 +25,12 @@ function run(id: number, { commandMs = 0.001, bytes = 10, linkMs = 0, queueMs = 
 test.for([
   ['cheap commands', GET, {}, 8192],
   ['cheap commands across a slow link', HGETALL, { linkMs: 2 }, 4608],
-  ['cheap commands behind other clients', GET, { queueMs: 100 }, 8192],
+  ['cheap commands behind other clients', GET, { queueMs: 3000 }, 8192],
+  ['cheap commands that could be slow, behind other clients', HGETALL, { queueMs: 400 }, 512],
   ['large replies', GET, { bytes: 1_000_000 }, 8],
   ['commands of 2 ms', SINTER, { commandMs: 2 }, 25],
   ['commands of 2 ms behind other clients', SINTER, { commandMs: 2, queueMs: 100 }, 16],
-  ['commands of 1 s', SINTER, { commandMs: 1000 }, 1],
+  ['commands of 1 s', SINTER, { commandMs: 1000 }, 2],
 ] as const)('finds the size for %s', ([, id, load, size]) => {
   expect(getSize(run(id, load), id)).toBe(size);
 });

@@ -3,12 +3,18 @@
 //
 // A client whose window is full waits for all its replies. Their time and size then determine the next window. Each
 // command has its own window size, because a million GETs say nothing about the cost of SINTER.
+//
+// That time includes the wait for other clients, which a smaller window would only multiply. So a slow window keeps
+// doubling until that has repeatedly made it slower, much like the startup of BBR (Cardwell et al., 2016).
 import { COMMAND_NAMES } from '@undermoon/commands';
 import { MAY_BE_SLOW } from '../stats/command-families.ts';
 
 /** How the window of a class of commands is sized. */
 interface Rule {
   readonly initialSize: number;
+  /** The smallest size to which slow replies shrink the window, unless they take `overloadMs`. */
+  readonly sizeMin: number;
+  readonly overloadMs: number;
   /** The largest size for a local server. It bounds the harm if the same command suddenly becomes expensive. */
   readonly sizeMax: number;
   /** The time that the replies to one window should take. */
@@ -20,21 +26,32 @@ interface Rule {
 }
 
 const MIB = 1_048_576;
-/** Replies also wait for those of other clients, so a window shrinks below `SHARED_SIZE` only if they take this long. */
-const OVERLOAD_MS = 250;
-const SHARED_SIZE = 16;
 const QUICK: Rule = {
   initialSize: 128,
+  sizeMin: 128,
+  overloadMs: Infinity,
   sizeMax: 8192,
-  targetMs: OVERLOAD_MS,
+  targetMs: 250,
   growth: 8,
   targetBytes: 8 * MIB,
 };
-const SLOW: Rule = { ...QUICK, initialSize: 8, sizeMax: 512, targetMs: 50 };
+const SLOW: Rule = {
+  ...QUICK,
+  initialSize: 8,
+  sizeMin: 16,
+  overloadMs: 2000,
+  sizeMax: 512,
+  targetMs: 50,
+};
 /** For all commands, while a limit on the memory of clients applies. */
 const MEMORY_LIMITED: Rule = { ...SLOW, sizeMax: 128, growth: 2, targetBytes: MIB };
 /** The server is idle for one round trip per window, so a window lasts longer by this many of them. */
 const ROUND_TRIPS_PER_WINDOW = 4;
+const ROUND_TRIP_MS_MAX = 250;
+/** A window counts as slower than the previous one from this ratio of their times. */
+const SLOWER_RATIO = 1.3;
+/** The client's own commands are taken to be slow once this many larger windows have been slower. */
+const SLOWDOWNS_MAX = 2;
 
 /** What a client's window protects: the latency of other clients, also the memory of the servers, or nothing. */
 export type WindowMode = 'latency' | 'memory' | 'off';
@@ -46,6 +63,14 @@ const INITIAL_SIZES: Readonly<Record<WindowMode, Int32Array>> = {
   off: createSizes(() => 2 ** 30 - 1),
 };
 
+/** The outcome of one full window. */
+interface Round {
+  readonly count: number;
+  readonly elapsedMs: number;
+  /** How often a larger window has been slower in this pipeline. */
+  readonly slowdowns: number;
+}
+
 /** The window of one client. */
 export class PipelineWindow {
   /** The size of the replies from servers since the window was last full or empty. */
@@ -55,6 +80,9 @@ export class PipelineWindow {
   #sizes = INITIAL_SIZES.latency;
   /** The command that found the window full, the number of replies that were pending, and when. `null` while it has room. */
   #full: { readonly id: number; readonly count: number; readonly atMs: number } | null = null;
+
+  /** The last full window of the current pipeline. */
+  #previous: Round | null = null;
 
   /** Starts again from the initial sizes if the mode has changed. */
   setMode(mode: WindowMode): void {
@@ -88,11 +116,22 @@ export class PipelineWindow {
   resize(nowMs: number, roundTripMs: number): void {
     if (this.#full === null) return;
     const { id, count, atMs } = this.#full;
-    const { sizeMax, targetMs, growth, targetBytes } = getRule(this.#mode, id);
-    const perMs = count / Math.max(nowMs - atMs, Number.EPSILON);
-    const linkMs = ROUND_TRIPS_PER_WINDOW * Math.min(roundTripMs, OVERLOAD_MS);
+    const { sizeMin, sizeMax, targetMs, overloadMs, growth, targetBytes } = getRule(this.#mode, id);
+    const elapsedMs = Math.max(nowMs - atMs, Number.EPSILON);
+    const perMs = count / elapsedMs;
+    const linkMs = ROUND_TRIPS_PER_WINDOW * Math.min(roundTripMs, ROUND_TRIP_MS_MAX);
+    const previous = this.#previous ?? { count, elapsedMs, slowdowns: 0 };
+    const isSlow = elapsedMs > targetMs / 2;
+    const slowdowns = isSlow ? countSlowdowns(previous, count, elapsedMs) : previous.slowdowns;
+    this.#previous = { count, elapsedMs, slowdowns };
+    const mayBeCheap = slowdowns < SLOWDOWNS_MAX && elapsedMs < overloadMs;
+    const probedSize = elapsedMs > SLOWER_RATIO * previous.elapsedMs ? count : 2 * count;
     const size = Math.min(
-      Math.max(perMs * (targetMs + linkMs), Math.min(SHARED_SIZE, perMs * OVERLOAD_MS)),
+      Math.max(
+        perMs * (targetMs + linkMs),
+        Math.min(sizeMin, perMs * overloadMs),
+        mayBeCheap ? probedSize : 0,
+      ),
       (count * targetBytes) / (this.replyBytes + 1),
       growth * this.#sizes[id + 1]!,
       this.#mode === 'memory' ? sizeMax : sizeMax * (1 + linkMs),
@@ -108,7 +147,8 @@ export class PipelineWindow {
    * been full.
    */
   review(elapsedMs: number): void {
-    if (elapsedMs > OVERLOAD_MS || this.replyBytes > 2 * QUICK.targetBytes) this.#undoGrowth();
+    if (elapsedMs > QUICK.targetMs || this.replyBytes > 2 * QUICK.targetBytes) this.#undoGrowth();
+    this.#previous = null;
     this.replyBytes = 0;
   }
 
@@ -118,6 +158,15 @@ export class PipelineWindow {
     if (this.#sizes !== initial)
       this.#sizes = this.#sizes.map((size, i) => Math.min(size, initial[i]!));
   }
+}
+
+function countSlowdowns(previous: Round, count: number, elapsedMs: number): number {
+  // Only other clients can explain why as many commands took half the time.
+  if (count >= previous.count && 2 * elapsedMs < previous.elapsedMs) return 0;
+  return (
+    previous.slowdowns +
+    Number(count > previous.count && elapsedMs > SLOWER_RATIO * previous.elapsedMs)
+  );
 }
 
 function getRule(mode: WindowMode, id: number): Rule {
