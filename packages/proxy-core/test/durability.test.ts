@@ -106,14 +106,18 @@ describe('replicated_strict without a working replica', () => {
     expect(write.replies).toEqual(['1', '2', '2']);
   });
 
-  test('holds a write back until the replica responds', async () => {
-    const shard = await startStrict(ONE_CONNECTION);
+  test('holds writes back until the replica responds, and then runs them in order', async () => {
+    const shard = await startStrict({});
     const thaw = freeze(shard.replica);
-    const write = begin(shard.client, 'INCR a');
+    const writes: Promise<string>[] = [];
+    for (let count = 1; count <= 4; count++) {
+      writes.push(query(await shard.connect(), 'INCR a'));
+      await expect.poll(() => shard.proxy.stats().backends[0]?.pendingCount).toBe(count);
+    }
     await awaitRetry(shard);
-    expect(await query(await shard.connect(), 'GET a')).toBe('null');
+    expect(await query(shard.client, 'GET a')).toBe('null');
     thaw();
-    expect(await write.done).toBe('1');
+    expect(await Promise.all(writes)).toEqual(['1', '2', '3', '4']);
   });
 
   test('fails every kind of write without executing it, and serves the reads among them', async () => {

@@ -113,13 +113,17 @@ export abstract class ClientReplies
       this.#connectionIndex = lane % this.context.sharedConnectionCount;
       const preferred = group.connection(protocol, this.#connectionIndex, binding, queue);
       const isAvoided = preferred.reader.isCongested || preferred.hasFailedToConnect;
-      if (!isAvoided && !group.isolatesClients) return preferred;
-      this.#connectionIndex = group.findBetterIndex(
-        protocol,
-        this.#connectionIndex,
-        binding,
-        queue,
-      );
+      // Writes that wait for a replica share one connection, so that a retry cannot overtake the write that timed out.
+      if (!usesReadQueue && preferred.options.gate?.acks.holdsWrites === true)
+        this.#connectionIndex = 0;
+      else if (!isAvoided && !group.isolatesClients) return preferred;
+      else
+        this.#connectionIndex = group.findBetterIndex(
+          protocol,
+          this.#connectionIndex,
+          binding,
+          queue,
+        );
     }
     return group.connection(protocol, this.#connectionIndex, binding, queue);
   }
