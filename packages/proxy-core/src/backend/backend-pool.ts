@@ -123,7 +123,7 @@ export class BackendGroup {
    * @param slot Negative if the command is not for one shard. It is then not ordered with the commands that are.
    */
   getQueue(slot: number, isRead: boolean): number {
-    const shard = this.shards === null || slot < 0 ? -1 : this.shards[slot]!;
+    const shard = this.shards === null || slot < 0 ? -1 : (this.shards[slot] ?? -1);
     return 2 * (shard + 1) + Number(isRead);
   }
 

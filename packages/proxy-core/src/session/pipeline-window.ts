@@ -94,7 +94,7 @@ export class PipelineWindow {
 
   /** Checks whether a command may be sent while `count` replies are pending. */
   hasRoom(id: number, count: number): boolean {
-    return count < this.#sizes[id < 0 ? 0 : id + 1]!;
+    return count < (this.#sizes[id < 0 ? 0 : id + 1] ?? 1);
   }
 
   get isFull(): boolean {
@@ -133,7 +133,7 @@ export class PipelineWindow {
         mayBeCheap ? probedSize : 0,
       ),
       (count * targetBytes) / (this.replyBytes + 1),
-      growth * this.#sizes[id + 1]!,
+      growth * (this.#sizes[id + 1] ?? 1),
       this.#mode === 'memory' ? sizeMax : sizeMax * (1 + linkMs),
     );
     if (this.#sizes === INITIAL_SIZES[this.#mode]) this.#sizes = this.#sizes.slice();
@@ -156,7 +156,7 @@ export class PipelineWindow {
   #undoGrowth(): void {
     const initial = INITIAL_SIZES[this.#mode];
     if (this.#sizes !== initial)
-      this.#sizes = this.#sizes.map((size, i) => Math.min(size, initial[i]!));
+      this.#sizes = this.#sizes.map((size, i) => Math.min(size, initial[i] ?? 1));
   }
 }
 
