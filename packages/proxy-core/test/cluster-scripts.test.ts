@@ -115,6 +115,17 @@ test('fetches scripts inside MULTI, for SCRIPT EXISTS and on the standalone port
   await standalone.close();
 });
 
+test.for([
+  ['async', NOSCRIPT],
+  ['invalid', ':7\r\n'],
+])('follows the server for SCRIPT FLUSH %s in a transaction', async ([option, reply]) => {
+  const lines = ['EVAL return(7) 1 b', 'MULTI', `SCRIPT FLUSH ${option}`, 'EXEC'];
+  await fetchReplies(clients[0]!, lines);
+  await expect
+    .poll(() => fetchReplies(clients[1]!, [`EVALSHA ${sha1Hex('return(7)')} 1 a`]))
+    .toEqual([reply]);
+});
+
 test('applies SCRIPT FLUSH to the whole cluster', async () => {
   const [first, second] = clients;
   const digest = sha1Hex('return 1');

@@ -60,13 +60,19 @@ export function queuePubsub(
   queueLocal(client, args, id === COMMAND_ID.SSUBSCRIBE ? NO_SSUBSCRIBE : null);
 }
 
+/** Checks whether SCRIPT FLUSH has no option, or one that the server accepts. */
+function isValidFlush({ bytes, start, end }: Span): boolean {
+  return /^\*2\r|^\*3\r\n(?:.*\r\n){5}a?sync\r\n$/i.test(bytes.toString('latin1', start, end));
+}
+
 export function queueForwarded(client: Client, id: number, span: Span, slot: number): void {
   const { transaction } = client.session;
   const isQueued = transaction?.queueForwarded(span.bytes, span.start, span.end, slot) === true;
   if (transaction !== null && isQueued && mayWrite(client, id, span)) transaction.isWriting = true;
   if (transaction !== null && isFannedOut(id) && slot === SLOT_NONE) transaction.isForAll = true;
   if (transaction !== null) noteCommandGroups(client, transaction, id);
-  if (transaction !== null && id === COMMAND_ID.SCRIPT_FLUSH) transaction.isFlushingScripts = true;
+  if (transaction !== null && id === COMMAND_ID.SCRIPT_FLUSH)
+    transaction.isFlushingScripts ||= isValidFlush(span);
   replyQueued(client, isQueued, transaction && checkMirror(transaction));
 }
 
