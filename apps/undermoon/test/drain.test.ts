@@ -25,7 +25,8 @@ async function drain(
     request.resume();
     if (request.url?.includes('proxies/meta'))
       return void response.writeHead(lookups++ < outages ? 503 : 200).end(proxy);
-    if (!request.url?.includes('drain')) return void response.writeHead(404).end();
+    if (!request.url?.includes('drain'))
+      return void response.writeHead(404).end('{"error":"ROUTE_NOT_FOUND"}');
     requests += 1;
     response.statusCode = requests <= 2 ? 409 : 200;
     response.end(requests <= 2 ? '{"error":"PROXY_NOT_SYNC"}' : '');

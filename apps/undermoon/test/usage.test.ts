@@ -110,6 +110,24 @@ it('reports a server that is not a broker', async () => {
   expect(end.stderr).toContain(`the server at http://127.0.0.1:${port} is not a broker`);
 });
 
+it.each(['status', 'doctor', 'cluster list', 'cluster delete demo --yes'])(
+  'refuses "%s" with a broker of undermoon 0.6',
+  async (line) => {
+    const paths: unknown[] = [];
+    const server = createServer(({ url }, response) => {
+      paths.push(url);
+      response.writeHead(404).end();
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const { port } = server.address() as AddressInfo;
+    const end = await run([...line.split(' '), '--broker', `127.0.0.1:${port}`]);
+    server.close();
+    expect(end.code).toBe(1);
+    expect(end.stderr).toMatch(/BROKER_UNSUPPORTED: .* upgrade the broker/);
+    expect(paths).toEqual(['/healthz']);
+  },
+);
+
 it('rejects a directory with unrelated files', async () => {
   const end = await run(['up', '--dir', path.dirname(CLI)]);
   expect(end).toMatchObject({ code: 1, stdout: '' });

@@ -16,8 +16,8 @@ import {
   type ClusterName,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import { findUnknownOption, redactUrl } from '@undermoon/runtime';
-import type { SecretSource } from '@undermoon/runtime/node';
+import { findUnknownOption, redactUrl, withDeadline } from '@undermoon/runtime';
+import { systemClock, type SecretSource } from '@undermoon/runtime/node';
 
 import { ABORTED, throwIfAborted, unlessAborted } from './abort.ts';
 import { createClusterAccess, type AccessOptions, type ClusterAccess } from './cluster-access.ts';
@@ -139,16 +139,24 @@ const BROKER_PROBE_TIMEOUT_MS = 1000;
 /**
  * Creates a client that starts with the first broker that responds. A change that times out is never sent again, so
  * without this check every change would fail while the first broker's host is down. The caller closes the client.
+ * @throws BrokerClientError BROKER_UNSUPPORTED
  */
 export async function connectToBrokers(
   brokers: readonly string[],
   login: BrokerLogin = {},
 ): Promise<BrokerClient> {
   const first = brokers.length > 1 ? await findResponsiveBroker(brokers, login) : 0;
-  return createBrokerClient({
+  const client = createBrokerClient({
     brokers: [...brokers.slice(first), ...brokers.slice(0, first)],
     ...login,
   });
+  // A broker of undermoon 0.6 lacks this route. It would accept some changes, but without their safety checks.
+  const check = client.call('health').catch((error: unknown) => error);
+  const error = await withDeadline(systemClock, BROKER_PROBE_TIMEOUT_MS, check, () => null);
+  // Other failures are left to the operation, which may retry or work without a broker.
+  if (!(error instanceof BrokerClientError) || error.code !== 'BROKER_UNSUPPORTED') return client;
+  await client.close();
+  throw error;
 }
 
 async function findResponsiveBroker(

@@ -56,7 +56,6 @@ export function createLayout(proxyCount: number, network = '10.0.0'): Layout {
     epoch: 5,
     clusters: new Map([[DEMO, { config: {} } as ClusterMeta]]),
     proxies,
-    shards: new Map(),
   };
 }
 

@@ -85,3 +85,8 @@ export type BrokerErrorCode = keyof typeof BROKER_STATUS;
 export function isBrokerErrorCode(value: unknown): value is BrokerErrorCode {
   return typeof value === 'string' && Object.hasOwn(BROKER_STATUS, value);
 }
+
+/** Checks whether the code of a failed request means that the broker lacks the route. */
+export function isRouteMissing(code: string): boolean {
+  return ['ROUTE_NOT_FOUND', 'METHOD_NOT_ALLOWED', 'BROKER_UNSUPPORTED'].includes(code);
+}

@@ -258,7 +258,7 @@ export {
 export {
   encodeProbeReply,
   explainForeignReply,
-  isProbeUnsupported,
+  isUnknownSubcommand,
   parseProbeReply,
   PROBE_COMMAND,
   PROBE_WAIT_MS,

@@ -473,7 +473,7 @@ export interface SettingView {
   }[];
 }
 
-/** The settings of a cluster. Those that only undermoon 0.6 reads are listed if it has such a proxy. */
+/** The settings of a cluster. */
 export interface Settings {
   readonly settings: readonly SettingView[];
   readonly notices: readonly string[];

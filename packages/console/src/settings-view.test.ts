@@ -50,11 +50,8 @@ it('does not show a value as in force that every server has rejected', () => {
   ]);
 });
 
-it('lists the settings of undermoon 0.6 only if such a proxy replies', () => {
-  const [legacy, down] = [1, null].map((epoch) =>
-    createProxy('b', 1, { epoch, report: undefined }),
-  );
-  expect(listInForce([createProxy('a', 1), down!])).not.toHaveProperty('migration_scan_count');
-  expect(listInForce([createProxy('a', 1), legacy!])).toHaveProperty('migration_scan_count');
-  expect(buildSettings(DEFAULT_CLUSTER_CONFIG, [down!]).notices).toHaveLength(1);
+it('omits obsolete settings, and notes a proxy that is down', () => {
+  const down = createProxy('b', 1, { epoch: null, report: undefined });
+  expect(listInForce([createProxy('a', 1), down])).not.toHaveProperty('migration_scan_count');
+  expect(buildSettings(DEFAULT_CLUSTER_CONFIG, [down]).notices).toHaveLength(1);
 });

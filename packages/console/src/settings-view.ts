@@ -25,10 +25,7 @@ const REPORTED: Readonly<Record<string, (report: ProxyReport, proxy: string) => 
 
 /** Lists the settings that have an effect on these proxies, which are those of the cluster. */
 export function buildSettings(config: ClusterConfig, proxies: readonly ProxyStatus[]): Settings {
-  const hasLegacyProxy = proxies.some(({ epoch, report }) => epoch !== null && !report);
-  const stored = listSettings(config).filter(
-    ({ name }) => hasLegacyProxy || !findConfigField(name)?.isLegacy,
-  );
+  const stored = listSettings(config).filter(({ name }) => !findConfigField(name)?.isLegacy);
   const others = Object.keys(REPORTED).filter((name) => config.redis?.[name] === undefined);
   const settings = [...stored, ...(others.length === 0 ? [] : listSettings(config, others))];
   const unconfirmed = proxies

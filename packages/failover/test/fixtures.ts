@@ -161,6 +161,7 @@ function chunkNodes(chunk: ChunkPlan): readonly NodeMeta[] {
     const slots = role === 'master' ? chunk.parts[masters.indexOf(index) as 0 | 1] : [];
     return {
       ...nodeMeta(node, proxy, role, slots),
+      ...(role === 'master' && index % 2 === 1 && { isDisplaced: true }),
       peers: [
         { nodeAddress: addresses[partner]!, proxyAddress: chunk.proxies[partner < 2 ? 0 : 1] },
       ],

@@ -72,6 +72,8 @@ export function explainBrokerError(target: BrokerTarget, error: BrokerClientErro
       const reason = isMissing ? NO_TOKEN : (error.explanation ?? error.message);
       return `the broker rejected the request: ${error.code}: ${reason}`;
     }
+    case 'BROKER_UNSUPPORTED':
+      return `${error.code}: ${error.explanation}`;
     case 'BAD_RESPONSE':
       return `the server at ${url} is not a broker: ${error.message}`;
     case 'DURABILITY_UNSUPPORTED':

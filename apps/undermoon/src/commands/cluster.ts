@@ -151,7 +151,7 @@ function deleteCluster(call: Call): Promise<number> {
 interface NodeJson {
   readonly address: string;
   readonly proxyAddress: string;
-  /** `null` for a free server, and with a broker of undermoon 0.6. */
+  /** `null` for a free server. */
   readonly shard: number | null;
   readonly role: string;
   readonly slots: string;

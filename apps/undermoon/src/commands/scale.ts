@@ -35,8 +35,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
     details:
       'The cluster stays online. The command shows the plan, then its progress until all slots have migrated and every ' +
       'replica is in sync. The change continues if you interrupt it; run the command without options to follow it again.\n' +
-      'Removing replicas needs confirmation. Use "undermoon cluster migrations <name>" to pause or cancel the change.\n' +
-      'A cluster of chunks needs "undermoon cluster convert <name>" first.',
+      'Removing replicas needs confirmation. Use "undermoon cluster migrations <name>" to pause or cancel the change.',
     flags: [
       { name: 'shards', value: 'number', doc: 'Number of shards (default: unchanged)' },
       {
@@ -60,6 +59,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
   {
     name: 'cluster convert',
     args: ['name'],
+    isAdvanced: true,
     summary: 'Let a cluster of chunks have any number of shards and replicas.',
     details:
       'Clusters from undermoon 0.6, and those created with --nodes, consist of chunks. The conversion moves no data.\n' +

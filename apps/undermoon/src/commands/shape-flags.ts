@@ -10,7 +10,7 @@ const LIMITS = { shards: 16_384, nodes: 100_000 };
 export const NODES_FLAG: Flag = {
   name: 'nodes',
   value: 'number',
-  doc: 'Create chunks, as undermoon 0.6 did, with this many Redis servers, a multiple of 4',
+  doc: 'Create chunks, as undermoon 0.6 did, with this many Redis servers, a multiple of 4. The default durability is then async',
   isAdvanced: true,
 };
 
@@ -23,7 +23,7 @@ export const RECREATE_FLAG: Flag = {
 export const DURABILITY_FLAG: Flag = {
   name: 'durability',
   value: 'mode',
-  doc: 'replicated (default), replicated_strict or async (default with --nodes). The replicated modes acknowledge a write once the replicas have it',
+  doc: 'replicated (default), replicated_strict or async. The replicated modes acknowledge a write once the replicas have it',
 };
 
 /** Reads `--durability`. */

@@ -11,7 +11,6 @@ import { previewScaling, scaleCluster } from '../clusters/scale-cluster.ts';
 import { changeSettings, planSettings } from '../clusters/settings.ts';
 import { checkShapeOptions } from '../clusters/shape-request.ts';
 import { runOperation } from '../context.ts';
-import { orElse } from '../status/collect/metadata.ts';
 import type { Action, ActionPlan } from './action.ts';
 import { describeChange, formatCommand } from './describe-change.ts';
 import { previewShape, START_HOSTS_STEP } from './missing-hosts.ts';
@@ -24,9 +23,8 @@ export async function planCreate(
   const { cluster, ...flags } = options;
   const { nodes, shards, replicas = CLUSTER_DEFAULTS.replicas } = flags;
   const serverCount = nodes ?? (shards ?? 0) * (replicas + 1);
-  // A broker of undermoon 0.6 can create chunks, but cannot preview that.
   const { plan, startHosts } = await previewShape(broker, serverCount, (admin) =>
-    orElse(null, previewCreation({ ...admin, ...options })),
+    previewCreation({ ...admin, ...options }),
   );
   const size = shards === undefined ? { nodeNumber: nodes } : { shards, replicas };
   const shape = size.shards === undefined ? `${nodes} Redis servers` : formatShape(size);

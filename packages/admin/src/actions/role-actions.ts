@@ -24,7 +24,6 @@ import {
   undrainProxy,
   type FailoverResult,
 } from '../proxies/role-changes.ts';
-import { orElse } from '../status/collect/metadata.ts';
 import type { Action, ActionPlan } from './action.ts';
 import { formatCommand } from './describe-change.ts';
 
@@ -206,7 +205,7 @@ async function listBlockedMasters(
   cluster: string,
   servers: readonly NodeMeta[],
 ): Promise<NodeMeta[]> {
-  const blocked = (await orElse(null, broker.failovers()))?.blocked ?? [];
+  const { blocked } = await broker.failovers();
   return (await fetchCluster(broker, cluster)).nodes.filter(
     ({ address, peers }) =>
       blocked.some(({ node }) => node === address) &&
@@ -274,7 +273,7 @@ async function describeForcedLoss(
   cluster: string,
   masters: readonly NodeMeta[],
 ): Promise<string> {
-  const blocked = (await orElse(null, broker.failovers()))?.blocked ?? [];
+  const { blocked } = await broker.failovers();
   const shards = (await broker.topology()).clusters.get(cluster)?.shards ?? [];
   const worstCase = 'every write that the best reachable copy lacks, which can be all of the data';
   const losses = masters.map(({ address, peers }) => {

@@ -48,15 +48,10 @@ export function createCluster(options: CreateClusterOptions): Promise<CreatedClu
   return runOperation(options, OPTION_NAMES, async ({ broker, access }) => {
     const request = readRequest(options);
     const name = toClusterName(options.cluster);
-    const { durability } = request;
     const creation = broker.createCluster(name, request);
     await ('nodeNumber' in request ? creation : creation.catch(rethrowShapeError));
     const meta = await broker.cluster(name);
     if (meta === null) throw new AdminError('REFUSED', `cluster ${name} was deleted concurrently`);
-    if (durability !== undefined && meta.config.durability !== durability) {
-      const message = `cluster ${name} was created with durability ${meta.config.durability}, not ${durability}. Upgrade the broker from undermoon 0.6, then delete and create the cluster again`;
-      throw new AdminError('REFUSED', message);
-    }
     return {
       proxies: [...new Set(meta.nodes.map(({ proxyAddress }) => proxyAddress))],
       existingKeys: await countKeysWithFallback(meta.nodes, access),

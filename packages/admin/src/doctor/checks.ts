@@ -127,7 +127,7 @@ function summarizeHealth({ snapshot: { clusters, proxies } }: Evidence): Outcome
 
 function checkVersions({ snapshot, servers }: Evidence): Outcome {
   const running = snapshot.proxies.filter(({ epoch, isFailed }) => epoch !== null && !isFailed);
-  const versions = listDistinct(running.map(({ version }) => version ?? '0.6'));
+  const versions = listDistinct(running.flatMap(({ version }) => version ?? []));
   const findings: Finding[] = [];
   if (versions.length > 1) {
     findings.push(

@@ -1,5 +1,5 @@
 import { BrokerClientError } from '@undermoon/broker-api/client';
-import type { NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
+import { isUnknownSubcommand, type NodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
 import { err, explainTlsError, ok, type Outcome } from '@undermoon/runtime';
@@ -156,6 +156,6 @@ function explainFailure(message: string): string {
   if (AUTH_ERROR.test(message)) {
     return 'the control password is missing or wrong; set UNDERMOON_CONTROL_PASSWORD';
   }
-  if (message === 'Invalid sub command') return 'it has no key statistics; upgrade it';
+  if (isUnknownSubcommand(message)) return 'it has no key statistics; upgrade it';
   return explainTlsError(message) ?? message.replaceAll(/[^ -~]/g, '?');
 }

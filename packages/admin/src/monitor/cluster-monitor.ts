@@ -13,7 +13,6 @@ import {
   fetchFailures,
   fetchMembers,
   fetchLayout,
-  orElse,
   type Failures,
   type Layout,
 } from '../status/collect/metadata.ts';
@@ -197,10 +196,7 @@ export class ClusterMonitor {
         const [deployment] = await Promise.all([
           isFirst ? fetchDeployment(broker) : state.deployment,
           isFirst
-            ? orElse(
-                null,
-                broker.call('members', { query: { checkLinks: true }, waitMs: LINKS_WAIT_MS }),
-              )
+            ? broker.call('members', { query: { checkLinks: true }, waitMs: LINKS_WAIT_MS })
             : null,
           fetchBrokerView(state.service, broker),
           this.#observe(true),

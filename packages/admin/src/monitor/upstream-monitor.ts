@@ -51,18 +51,16 @@ export async function monitorUpstreamProxy(
 
 function summarize(
   address: NodeAddress,
-  nodes: readonly NodeMeta[],
+  servers: readonly NodeMeta[],
   before: ProxyReport | null,
   report: ProxyReport,
 ): ClusterView {
   const cluster = toClusterName('upstream');
   const placement = { host: address, zone: null, replicaAddress: null, isDrained: false };
+  const nodes = servers.map((server, index) => ({ shard: index + 1, ...server }));
   const assignment = { ...placement, address, cluster, nodes, desiredEpoch: report.epoch };
   const proxy = buildProxy(assignment, {
-    layout: {
-      clusters: new Map(),
-      shards: new Map(nodes.map((node, index) => [node.address, index + 1])),
-    },
+    layout: { clusters: new Map() },
     failures: { failed: new Set(), reported: new Set() },
     proxies: new Map([[address, toObservation(report)]]),
   });

@@ -14,7 +14,6 @@ import {
 import { groupBy } from '@undermoon/runtime';
 
 import { sleep, throwIfAborted } from '../abort.ts';
-import { orElse } from '../status/collect/metadata.ts';
 
 /** How often a refused connection is tried, because a script may register a proxy right after starting it. */
 const START_ATTEMPTS = 4;
@@ -29,7 +28,7 @@ interface Newcomer {
   readonly replicaAddress: NodeAddress | null;
 }
 
-/** Lists what keeps a proxy from working with the broker and the other proxies. A broker of undermoon 0.6 finds nothing. */
+/** Lists what keeps a proxy from working with the broker and the other proxies. */
 export async function findConnectivityProblems(
   broker: BrokerClient,
   store: MetaStore,
@@ -141,5 +140,5 @@ function checkLinks(
   sources: readonly NodeAddress[],
 ) {
   const body = { targets: targets.slice(0, LINKS_MAX), sources: [...sources] };
-  return orElse({ reports: [], proxies: [] }, broker.call('checkLinks', { body }));
+  return broker.call('checkLinks', { body });
 }

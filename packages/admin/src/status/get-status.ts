@@ -4,7 +4,7 @@ import { checkNonNegative, runAbortable, type AdminOptions } from '../context.ts
 import type { ClusterView } from './view.ts';
 import { listCertificates } from './judge/certificates.ts';
 import { findMargin, type Margin } from './judge/margin.ts';
-import { orElse } from './collect/metadata.ts';
+import { ignoreDeletedCluster } from './collect/metadata.ts';
 import type { Problem } from './problem.ts';
 import { needsAttention } from './judge/problems.ts';
 import type { CertificateStatus, Snapshot } from './snapshot.ts';
@@ -68,9 +68,7 @@ export function getStatus(options: StatusOptions): Promise<Status> {
       const { health, problems } = judgeCluster(view.problems, name);
       const backup = snapshot.backups?.find(({ cluster }) => cluster === name) ?? null;
       const isChanging = summary.shape?.plannedShardCount !== null;
-      const info = isChanging
-        ? await orElse(null, broker.clusterInfo(name), 'CLUSTER_NOT_FOUND')
-        : null;
+      const info = isChanging ? await broker.clusterInfo(name).catch(ignoreDeletedCluster) : null;
       const blocker = info?.shape?.blocker ?? null;
       return { ...summary, health, isHealthy: health === 'healthy', problems, blocker, backup };
     });

@@ -342,6 +342,11 @@ const GROUPS = {
       check: 'capacity',
       text: 'A shard of a cluster with `recreate_lost_shards` has no free server on which it could be recreated.',
     },
+    PROXY_UNSUPPORTED: {
+      severities: ['warning'],
+      check: 'versions',
+      text: 'A proxy sends no report that this release can read, as with undermoon 0.6. Its traffic and the slots that it serves are unknown.',
+    },
     NO_LEASES: {
       severities: ['warning'],
       check: 'versions',

@@ -167,7 +167,7 @@ export interface Snapshot {
   readonly plannedWork?: readonly PlannedWork[] | undefined;
   /** The backups of the clusters that have an archive. */
   readonly backups?: readonly BackupStatus[] | undefined;
-  /** Absent if the broker runs undermoon 0.6, or the token is limited to clusters. */
+  /** Absent if the token is limited to clusters. */
   readonly controlPlane?: ControlPlane | undefined;
   /** The broker's `installation` setting, which decides the commands in fixes. Absent if it was set up by hand. */
   readonly installation?: string | undefined;

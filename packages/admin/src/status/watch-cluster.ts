@@ -5,7 +5,6 @@ import { unlessAborted } from '../abort.ts';
 import { runOperation, toClusterName, type ClusterOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { HealthTracker, type ClusterChange, type ClusterEvent } from './cluster-events.ts';
-import { orElse } from './collect/metadata.ts';
 import type { Snapshot } from './snapshot.ts';
 import { ClusterMonitor } from '../monitor/cluster-monitor.ts';
 import type { MonitorView } from './view.ts';
@@ -72,14 +71,14 @@ export async function watchCluster(options: WatchClusterOptions): Promise<void> 
   });
 }
 
-/** Returns a function that reads the changes since its last successful call. A broker of undermoon 0.6 reports none. */
+/** Returns a function that reads the changes since its last successful call. */
 function followTimeline(broker: BrokerClient, cluster: string): () => Promise<ClusterChange[]> {
   let cursor: string | null = null;
   return async () => {
-    const page = await orElse(null, broker.events({ cluster, cursor, limit: TIMELINE_EVENTS_MAX }));
+    const page = await broker.events({ cluster, cursor, limit: TIMELINE_EVENTS_MAX });
     // Without a usable cursor, the page has past events.
-    const events = page === null || page.isReset || cursor === null ? [] : page.events;
-    cursor = page?.cursor ?? null;
+    const events = page.isReset || cursor === null ? [] : page.events;
+    cursor = page.cursor;
     return events.flatMap(({ kind, proxy, message }) => {
       const event = CHANGES.find((each) => each === kind);
       return event === undefined ? [] : { event, cluster, proxy, message };

@@ -192,7 +192,7 @@ async function fetchUsers(
   } catch (error) {
     if (!(error instanceof BrokerClientError)) throw error;
     // The broker of undermoon 0.6 has no users.
-    return error.status === 404 ? [] : null;
+    return error.code === 'BROKER_UNSUPPORTED' ? [] : null;
   } finally {
     await broker.close();
   }

@@ -59,7 +59,7 @@ export interface BrokerCalls {
   unreadiness(): Promise<string | null>;
   /**
    * Lists the running brokers that share this broker's metadata, including itself, or returns `null` if its storage
-   * does not track them. A 0.6 broker responds with METHOD_NOT_ALLOWED or ROUTE_NOT_FOUND.
+   * does not track them.
    */
   runningBrokers(): Promise<readonly RunningBroker[] | null>;
   /**
@@ -94,8 +94,7 @@ export interface BrokerCalls {
   setConfig(config: BrokerConfig): Promise<void>;
   /**
    * Waits up to `waitMs` for changes after `since`. Pass `null` to get an initial cursor immediately.
-   * Rejects with BROKER_UNREACHABLE if `signal` aborts, and with ROUTE_NOT_FOUND or METHOD_NOT_ALLOWED if the
-   * broker does not support watching.
+   * Rejects with BROKER_UNREACHABLE if `signal` aborts.
    */
   watch(since: WatchCursor | null, options?: WatchOptions): Promise<WatchChanges>;
   /**
@@ -197,7 +196,7 @@ export interface ClusterCalls {
    */
   moveSlots(name: string, moves: readonly SlotMove[]): Promise<void>;
   /**
-   * Returns the plan for a change without applying it. Rejects with ROUTE_NOT_FOUND before sending the change to a
+   * Returns the plan for a change without applying it. Rejects with BROKER_UNSUPPORTED before sending the change to a
    * 0.6.2 broker, which would ignore `dry_run` and apply it.
    */
   previewChange(change: ClusterChange): Promise<ClusterPlan>;
@@ -267,7 +266,7 @@ export interface ProxyCalls {
    * With `owner`, it does nothing unless the drain has that owner.
    */
   undrainProxy(address: string, options?: { readonly owner?: string | undefined }): Promise<void>;
-  /** Lists drained proxies. A 0.6 broker responds with METHOD_NOT_ALLOWED or ROUTE_NOT_FOUND. */
+  /** Lists drained proxies. */
   drainedProxies(): Promise<NodeAddress[]>;
   /** Lists the proxies that have been taken out of service. */
   failedProxies(): Promise<NodeAddress[]>;
@@ -275,7 +274,7 @@ export interface ProxyCalls {
   failures(): Promise<NodeAddress[]>;
   /** Reports that a proxy or one of its Redis servers is down. */
   reportFailure(address: string, reporterId: string): Promise<void>;
-  /** Withdraws a failure report. Older brokers respond with ROUTE_NOT_FOUND or METHOD_NOT_ALLOWED. */
+  /** Withdraws a failure report. */
   withdrawReport(address: string, reporterId: string): Promise<void>;
   /** Lists the hosts whose failure could not currently be tolerated. */
   checkResources(): Promise<ResourceCheck>;
@@ -289,13 +288,10 @@ export interface ProxyCalls {
   failover(address: string, options?: FailoverOptions): Promise<ProxyMeta | null>;
   /**
    * Relays sync requests from masters, and returns the clusters that changed. Outdated requests are
-   * ignored. A 0.6 broker responds with ROUTE_NOT_FOUND or METHOD_NOT_ALLOWED.
+   * ignored.
    */
   syncShards(requests: readonly SyncRequest[]): Promise<readonly ClusterName[]>;
-  /**
-   * Lists blocked failovers and coordinators that have suspended reporting. A 0.6 broker responds with
-   * METHOD_NOT_ALLOWED.
-   */
+  /** Lists blocked failovers and coordinators that have suspended reporting. */
   failovers(): Promise<FailoversPayload>;
 }
 
@@ -318,7 +314,7 @@ export type ClusterChange =
  * masters and replicas, a multiple of 4.
  */
 export type NewCluster = (ClusterShape | { readonly nodeNumber: number }) & {
-  /** Default: `replicated`, or `async` with `nodeNumber`. A broker of undermoon 0.6 ignores it. */
+  /** Default: `replicated`, or `async` with `nodeNumber`. */
   readonly durability?: Durability | undefined;
   /** Replaces a lost master by an empty server. Needs `replicas: 0`. Default: false. */
   readonly recreateLostShards?: boolean | undefined;

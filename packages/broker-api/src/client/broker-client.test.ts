@@ -76,8 +76,8 @@ describe('malformed responses', () => {
     ['an error with an unknown code', http(500, '{"error":"NEW"}'), 'BAD_RESPONSE'],
     ['an error of a broker', http(409, '{"error":"RETRY"}'), 'RETRY'],
     ['a gateway without a backend', http(502, 'Bad Gateway'), 'BROKER_UNREACHABLE'],
-    ['a 404 in plain text', http(404, ''), 'ROUTE_NOT_FOUND'],
-    ['a 405 in plain text', http(405, 'HTTP method not allowed'), 'METHOD_NOT_ALLOWED'],
+    ['a 404 in plain text', http(404, ''), 'BROKER_UNSUPPORTED'],
+    ['a 405 in plain text', http(405, 'HTTP method not allowed'), 'BROKER_UNSUPPORTED'],
     ['a 400 in plain text', http(400, 'Request body deserialize error'), 'INVALID_REQUEST'],
   ])('%s', async (_, response, code) => {
     const broker = await startScriptedBroker(response);
@@ -87,6 +87,15 @@ describe('malformed responses', () => {
       code,
       broker: broker.at,
     });
+  });
+
+  test('does not create a cluster on a broker that would ignore its durability', async () => {
+    const broker = await startScriptedBroker(http(404, ''));
+    const cluster = { nodeNumber: 4, durability: 'replicated' } as const;
+    await expect(createClient([broker.at]).createCluster('demo', cluster)).rejects.toMatchObject({
+      code: 'BROKER_UNSUPPORTED',
+    });
+    expect(broker.requests).toEqual(['GET /healthz HTTP/1.1']);
   });
 
   test('does not treat an error as a missing proxy', async () => {

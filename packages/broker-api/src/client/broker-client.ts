@@ -1,6 +1,6 @@
 import { findUnknownOption } from '@undermoon/runtime';
 import { truncateCheck, truncateReport } from '../contract/backups.ts';
-import { metaStoreSchema, type MetaStore } from '../contract/meta-store.ts';
+import { metaStoreSchema } from '../contract/meta-store.ts';
 import { dryRunResponseSchema } from '../contract/migrations.ts';
 import { REBALANCE_LIMITS } from '../contract/rebalance.ts';
 import { SWITCHOVERS_MS_MAX } from '../contract/route.ts';
@@ -101,7 +101,7 @@ function brokerCalls(api: RouteCalls): Omit<BrokerCalls, 'certificateExpiries'> 
     epoch: () => call('epoch'),
     metadata: () => call('metadata'),
     store: () => api.read('metadata', metaStoreSchema),
-    topology: () => fetchTopology(api),
+    topology: () => call('topology'),
     restoreMetadata: (body, query) => call('restoreMetadata', { body, query }),
     setEpoch: (epoch) => call('setEpoch', { params: { epoch } }),
     recoverEpochs: (query) => call('recoverEpochs', { query }),
@@ -114,17 +114,6 @@ function brokerCalls(api: RouteCalls): Omit<BrokerCalls, 'certificateExpiries'> 
     events: ({ signal, ...query } = {}) =>
       call('events', { query, waitMs: query.waitMs ?? 0, signal }),
   };
-}
-
-async function fetchTopology(api: RouteCalls): Promise<MetaStore> {
-  try {
-    return await api.call('topology');
-  } catch (error) {
-    // A 0.6.2 broker lacks the route, and has no secrets in its dump.
-    const code = error instanceof BrokerClientError ? error.code : null;
-    if (code !== 'ROUTE_NOT_FOUND' && code !== 'METHOD_NOT_ALLOWED') throw error;
-    return api.read('metadata', metaStoreSchema);
-  }
 }
 
 function tokenCalls({ call }: RouteCalls): TokenCalls {
@@ -157,6 +146,8 @@ function clusterCalls(api: RouteCalls): ClusterCalls {
     clusterMemory: async (name) => (await call('clusterMemory', { params: { name } })).memory,
     createCluster: async (name, body, ...extra: unknown[]) => {
       checkNewCluster(body, extra);
+      // Fails with a 0.6.2 broker, which would create the cluster with a weaker durability.
+      if (body?.durability !== undefined) await call('health');
       await call('createCluster', { params: { name }, body });
     },
     changeShape: (name, body) => call('changeShape', { params: { name }, body }),

@@ -5,6 +5,7 @@ import type { BrokerErrorCode } from '../codes.ts';
  * - `BROKER_UNREACHABLE`: no broker accepted a connection, or the connection broke.
  * - `BROKER_TIMEOUT`: no complete response arrived in time.
  * - `BROKER_TLS_FAILED`: the TLS handshake failed. `explanation` has the cause and the fix.
+ * - `BROKER_UNSUPPORTED`: the server lacks the route, because it runs undermoon 0.6 or is not a broker.
  * - `BAD_RESPONSE`: the response does not match the API contract.
  * - `INVALID_OPTION`: an option is unknown or invalid. The message names it.
  */
@@ -13,6 +14,7 @@ export type BrokerClientErrorCode =
   | 'BROKER_UNREACHABLE'
   | 'BROKER_TIMEOUT'
   | 'BROKER_TLS_FAILED'
+  | 'BROKER_UNSUPPORTED'
   | 'BAD_RESPONSE'
   | 'INVALID_OPTION';
 

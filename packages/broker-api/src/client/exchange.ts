@@ -213,10 +213,9 @@ function responseError(
 
 // undermoon 0.6.2, and gateways in front of a broker, send these statuses without an error code.
 const CODE_BY_STATUS: Readonly<Record<number, BrokerClientErrorCode>> = {
+  400: 'INVALID_REQUEST',
   401: 'UNAUTHORIZED',
   403: 'FORBIDDEN',
-  404: 'ROUTE_NOT_FOUND',
-  405: 'METHOD_NOT_ALLOWED',
   413: 'BODY_TOO_LARGE',
   415: 'UNSUPPORTED_MEDIA_TYPE',
   502: 'BROKER_UNREACHABLE',
@@ -225,13 +224,11 @@ const CODE_BY_STATUS: Readonly<Record<number, BrokerClientErrorCode>> = {
 };
 
 function fallbackError(broker: string, context: string, status: number): BrokerClientError {
-  const code = CODE_BY_STATUS[status] ?? (status === 400 ? 'INVALID_REQUEST' : 'BAD_RESPONSE');
-  const advice =
-    code === 'ROUTE_NOT_FOUND' || code === 'METHOD_NOT_ALLOWED'
-      ? '. Check the URL. If this is a broker of undermoon 0.6, it lacks this operation: upgrade it first'
-      : '';
-  return new BrokerClientError(code, `${context} without an error code${advice}`, {
-    broker,
-    status,
-  });
+  if (status === 404 || status === 405) {
+    const explanation = `the server at ${broker} is not a broker, or runs undermoon 0.6. Check the URL, or upgrade the broker as docs/guides/upgrade-from-0.6.md describes`;
+    const detail = { broker, status, explanation };
+    return new BrokerClientError('BROKER_UNSUPPORTED', `${context}: ${explanation}`, detail);
+  }
+  const code = CODE_BY_STATUS[status] ?? 'BAD_RESPONSE';
+  return new BrokerClientError(code, `${context} without an error code`, { broker, status });
 }

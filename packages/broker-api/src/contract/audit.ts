@@ -31,8 +31,8 @@ export const auditEntrySchema = wireObject({
   proxy: nodeAddressSchema.nullable(),
   /** The reporter ID, for failure reports. */
   reporter: text.nullable(),
-  /** Other arguments as `name=value` pairs, or `null` if there are none or an older broker wrote the entry. */
-  detail: orNull(text.nullable()),
+  /** Other arguments as `name=value` pairs, or `null` if there are none. */
+  detail: text.nullable(),
   /** `ok`, or the error code. */
   outcome: text,
   epochBefore: epochSchema,
@@ -41,7 +41,7 @@ export const auditEntrySchema = wireObject({
    * The caller: `token:<name>`, `bootstrap` for the configured token, or `anonymous`. This and the next three fields
    * describe the HTTP request, and are `null` for the broker's own actions.
    */
-  actor: orNull(text.nullable()),
+  actor: text.nullable(),
   requestId: text.nullable(),
   remoteAddress: text.nullable(),
   userAgent: text.nullable(),

@@ -1,6 +1,6 @@
 import { SYNC_REQUEST_CODEC } from '@undermoon/cluster-meta';
 import * as z from 'zod';
-import { fromJsonCodec, listOf, orDefault, orNull } from '../payloads/codecs.ts';
+import { fromJsonCodec, listOf, orNull } from '../payloads/codecs.ts';
 import {
   addressesSchema,
   clusterNameSchema,
@@ -104,13 +104,12 @@ const awaitedServerSchema = wireObject({
 /** A replica that is not in sync or whose proxy is reported as down, and that keeps its place for now. */
 export interface AwaitedServer extends z.output<typeof awaitedServerSchema> {}
 
-// Older brokers send only the blocked failovers.
 const failoversSchema = wireObject({
   blocked: listOf<BlockedFailover>(blockedFailoverSchema),
   awaited: listOf<AwaitedServer>(awaitedServerSchema).optional(),
-  massFailures: orDefault(listOf<SuspendedReporter>(suspendedReporterSchema), []),
+  massFailures: listOf<SuspendedReporter>(suspendedReporterSchema),
   /** Conflicts between the broker and proxies with newer metadata. Mutations are rejected until they are resolved. */
-  differences: orDefault(z.array(z.string()), []),
+  differences: z.array(z.string()),
 });
 
 /** Response of `GET /failovers`. */
@@ -139,8 +138,8 @@ export interface ClusterRisk extends z.output<typeof clusterRiskSchema> {}
 const resourceCheckSchema = wireObject({
   /** All such hosts, sorted. */
   hostsCannotFail: z.array(z.string()),
-  /** The same hosts by cluster, with reasons. Always empty from a 0.6.2 broker. */
-  clusters: orDefault(listOf<ClusterRisk>(clusterRiskSchema), []),
+  /** The same hosts by cluster, with reasons. */
+  clusters: listOf<ClusterRisk>(clusterRiskSchema),
 });
 
 /** Result of the resource check: the hosts whose failure could not currently be tolerated. */

@@ -48,30 +48,29 @@ const addProxySchema = wireObject({
   index: orNull(countSchema.nullable()),
   /**
    * Availability zone or rack. The servers of a shard are placed in different zones, and all proxies of a host share
-   * one. Registering again updates it. Older brokers ignore it.
+   * one. Registering again updates it.
    */
   zone: omitNull(zoneSchema.nullable()),
   /**
    * Relative share of the slots, from 1 to 1,000. Defaults to 100. A shard uses the lowest weight of its
-   * proxies. Registering again updates it. Older brokers ignore it.
+   * proxies. Registering again updates it.
    */
   weight: omitNull(weightSchema.nullable()),
   /**
    * Second address at which clients reach the proxy as a replica while it also hosts masters. It must not be used
-   * by any other proxy or Redis server. Registering again updates it, or removes it if omitted. Older brokers
-   * ignore it.
+   * by any other proxy or Redis server. Registering again updates it, or removes it if omitted.
    */
   replicaAddress: omitNull(nodeAddressSchema.nullable()),
   /**
    * Where the proxy serves `/metrics`, for service discovery. Registering again updates it, keeps it if omitted, and
-   * removes it if `null`. Older brokers ignore it.
+   * removes it if `null`.
    */
   metricsAddress: nodeAddressSchema.nullish(),
-  /** Assigns the proxy to this cluster, which need not exist yet, unless it already belongs to one. Older brokers ignore it. */
+  /** Assigns the proxy to this cluster, which need not exist yet, unless it already belongs to one. */
   cluster: clusterNameSchema.optional(),
   /**
    * Deletes the data that keeps any of these servers from being used, once and immediately. Servers that work in a shard
-   * are never erased. Older brokers ignore it.
+   * are never erased.
    */
   erase: z.boolean().optional(),
 });

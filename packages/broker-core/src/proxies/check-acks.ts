@@ -1,4 +1,4 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { isUnknownSubcommand, type NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import { type ProxyAccess, sendProxyCommand } from './proxy-command.ts';
 
@@ -10,5 +10,5 @@ export async function checkAcks(
 ): Promise<string | null> {
   const reply = await sendProxyCommand(proxy, ['UMCTL', 'CHECKACKS', ...servers], access);
   if (reply.ok) return getReplyText(reply.value) || null;
-  return reply.message === 'Invalid sub command' ? `proxy ${proxy} runs undermoon 0.6` : null;
+  return isUnknownSubcommand(reply.message) ? `proxy ${proxy} runs undermoon 0.6` : null;
 }

@@ -1,6 +1,7 @@
 import {
   encodeLinkTargets,
   estimateClockOffset,
+  isUnknownSubcommand,
   parseLinkCheck,
   toLinkError,
   type LinkCheck,
@@ -48,8 +49,7 @@ async function requestCheck(
   if (!opened.ok) return { error: toLinkError(opened) };
   const [sentAt, startedAt] = [clock.now(), clock.monotonicMs()];
   const reply = await client.request(['UMCTL', 'CHECKLINKS', encodeLinkTargets(targets)]);
-  if (!reply.ok)
-    return { error: reply.message === 'Invalid sub command' ? null : toLinkError(reply) };
+  if (!reply.ok) return { error: isUnknownSubcommand(reply.message) ? null : toLinkError(reply) };
   const elapsedMs = clock.monotonicMs() - startedAt;
   const parsed = parseLinkCheck(getReplyText(reply.value) ?? '');
   if (!parsed.ok) return { error: toLinkError(parsed) };

@@ -1,4 +1,4 @@
-import type { NodeAddress, ServerProfile } from '@undermoon/cluster-meta';
+import { isUnknownSubcommand, type NodeAddress, type ServerProfile } from '@undermoon/cluster-meta';
 import { fetchReport } from './fetch-report.ts';
 import type { ProxyAccess } from './proxy-command.ts';
 
@@ -13,7 +13,7 @@ export async function fetchServers(
   access: ProxyAccess,
 ): Promise<readonly (ServerProfile | null)[] | 'legacy' | null> {
   const report = await fetchReport(proxy, access);
-  if (!report.ok && report.message === 'Invalid sub command') return 'legacy';
+  if (!report.ok && isUnknownSubcommand(report.message)) return 'legacy';
   if (!report.ok) return report.code === 'COMMAND_TIMEOUT' ? null : [];
   const profiles = nodes.flatMap((node) => {
     const server = report.value.servers.find(({ address }) => address === node);

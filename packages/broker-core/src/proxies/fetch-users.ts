@@ -1,4 +1,5 @@
 import {
+  isUnknownSubcommand,
   NO_USERS,
   parseUserSet,
   parseUsersInfo,
@@ -19,7 +20,7 @@ export async function fetchUsersInfo(
 ): Promise<UsersInfo | 'unsupported' | 'rejecting' | null> {
   const reply = await sendProxyCommand(proxy, ['UMCTL', 'INFOUSERS'], access);
   if (!reply.ok && explainRejection(reply) !== null) return 'rejecting';
-  if (!reply.ok) return reply.message.includes('Invalid sub command') ? 'unsupported' : null;
+  if (!reply.ok) return isUnknownSubcommand(reply.message) ? 'unsupported' : null;
   const info = parseUsersInfo(getReplyText(reply.value) ?? '');
   return info.ok ? info.value : null;
 }

@@ -1,5 +1,10 @@
 import type { RebalanceMetric, StoredCluster } from '@undermoon/broker-api';
-import { parseSlotMemoryStep, parseSlotTraffic, type NodeAddress } from '@undermoon/cluster-meta';
+import {
+  isUnknownSubcommand,
+  parseSlotMemoryStep,
+  parseSlotTraffic,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import { type Clock, err, ok, type Outcome, sleep } from '@undermoon/runtime';
 import { SLOT_COUNT } from '@undermoon/slots';
@@ -40,7 +45,7 @@ export async function fetchSlotStats(
   const reply = await client.call(['UMCTL', 'SLOTSTATS', ...args]);
   client.destroy();
   if (reply.ok) return ok(getReplyText(reply.value) ?? '');
-  const isOld = reply.message === 'Invalid sub command';
+  const isOld = isUnknownSubcommand(reply.message);
   return err('FAILED', isOld ? 'it has no slot statistics; upgrade it' : reply.message);
 }
 

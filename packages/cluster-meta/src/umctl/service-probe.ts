@@ -59,8 +59,8 @@ export function parseProbeReply(text: string): JsonOutcome<ProbeReply> {
   return readJsonText(REPLY, text);
 }
 
-/** Checks whether an error reply to `UMCTL PROBE` comes from a proxy that accepts clients but lacks the command. */
-export function isProbeUnsupported(error: string): boolean {
+/** Checks whether an error reply to `UMCTL` comes from a proxy that lacks the subcommand, such as one of undermoon 0.6. */
+export function isUnknownSubcommand(error: string): boolean {
   return /^(?:ERR )?Invalid sub command/.test(error);
 }
 

@@ -4,6 +4,7 @@
 //   idle -- due --> in flight -- response --> next request immediately
 //                             -- failure ---> idle, with exponential backoff
 
+import { isRouteMissing } from '@undermoon/broker-api/internal';
 import type { Epoch } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import type { BrokerCursor } from './broker-cursor.ts';
@@ -68,8 +69,7 @@ export function handleWatchFailure(
   event: Moment & { readonly code: string },
 ): WatchStep {
   const attempts = watch.attempts + 1;
-  const isUnknown = event.code === 'ROUTE_NOT_FOUND' || event.code === 'METHOD_NOT_ALLOWED';
-  const minMs = isUnknown ? settings.backoffMaxMs : settings.backoffMinMs;
+  const minMs = isRouteMissing(event.code) ? settings.backoffMaxMs : settings.backoffMinMs;
   const pauseMs = backoffMs(attempts, { minMs, maxMs: settings.backoffMaxMs }, event.draw);
   const effects = watch.isWatching ? [notify({ kind: 'broker-watch-lost', code: event.code })] : [];
   const nextAt = event.at + pauseMs;

@@ -1,4 +1,9 @@
-import type { Epoch, Heartbeat, MigrationTask } from '@undermoon/cluster-meta';
+import {
+  isUnknownSubcommand,
+  type Epoch,
+  type Heartbeat,
+  type MigrationTask,
+} from '@undermoon/cluster-meta';
 import { parseEpoch, parseHeartbeat, parseMigrationTask } from '@undermoon/cluster-meta';
 import { ok, err, type Outcome } from '@undermoon/runtime';
 import type { PushReply } from './event.ts';
@@ -38,7 +43,7 @@ export function parseProbeReply(
   text: string,
   isError: boolean,
 ): Outcome<Heartbeat | null, 'PROXY_REFUSED' | 'PROXY_BAD_REPLY'> {
-  if (isError) return text === 'Invalid sub command' ? ok(null) : err('PROXY_REFUSED', text);
+  if (isError) return isUnknownSubcommand(text) ? ok(null) : err('PROXY_REFUSED', text);
   const heartbeat = parseHeartbeat(text);
   return heartbeat.ok
     ? heartbeat

@@ -33,12 +33,9 @@ export function newBalances(): BalanceState {
 
 /** Finds masters with slots that are not on their preferred server. */
 export function findDisplacedMasters({ nodes }: ClusterMeta): readonly NodeMeta[] {
-  return nodes.filter(({ role, slots, shard, isDisplaced, proxyAddress }, index) => {
-    if (role !== 'master' || slots.length === 0) return false;
-    if (shard !== undefined) return isDisplaced === true;
-    // A 0.6.2 broker does not say, but it prefers the first server of each proxy.
-    return nodes[index - 1]?.proxyAddress === proxyAddress;
-  });
+  return nodes.filter(
+    ({ role, slots, isDisplaced }) => role === 'master' && slots.length > 0 && isDisplaced === true,
+  );
 }
 
 /** Asks the broker to balance clusters that have been ready for long enough. */

@@ -9,6 +9,7 @@ import type {
   UserRequest,
 } from '@undermoon/cluster-meta';
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
+import { isRouteMissing } from '@undermoon/broker-api/internal';
 import type { BrokerCursor } from '../core/broker-cursor.ts';
 import type { Outage } from '../core/effect.ts';
 import type { Fetched } from '../core/event.ts';
@@ -158,7 +159,7 @@ export class BrokerGateway {
       await this.#client.commitMigration(task);
     } catch (error) {
       if (!(error instanceof BrokerClientError)) throw error;
-      if (error.status !== 404 || error.code === 'ROUTE_NOT_FOUND') throw error;
+      if (error.status !== 404 || isRouteMissing(error.code)) throw error;
     }
   }
 
@@ -175,8 +176,7 @@ export class BrokerGateway {
       await this.#client.failovers();
       return false;
     } catch (error) {
-      const code = error instanceof BrokerClientError ? error.code : null;
-      if (code === 'ROUTE_NOT_FOUND' || code === 'METHOD_NOT_ALLOWED') return true;
+      if (error instanceof BrokerClientError && isRouteMissing(error.code)) return true;
       throw error;
     }
   }

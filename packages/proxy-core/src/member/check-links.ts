@@ -4,6 +4,7 @@ import {
   encodeLinkCheck,
   estimateClockOffset,
   getAddressHost,
+  isUnknownSubcommand,
   type LinkResult,
   type LinkTarget,
   parseLinkTargets,
@@ -109,7 +110,7 @@ function send(...args: string[]): (client: RedisControlClient) => Promise<Contac
 }
 
 function isNotLegacy(error: string): boolean {
-  return error !== 'Invalid sub command';
+  return !isUnknownSubcommand(error);
 }
 
 /** Any other error reply shows that the port is served. */

@@ -1,7 +1,7 @@
 // Probes the other proxies, but only while Sentinel clients use this one. The coordinators' observations are not
 // enough, because a coordinator or the broker may have failed with the same host.
 import { isDeepStrictEqual } from 'node:util';
-import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
+import { isUnknownSubcommand, type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, type RespWriter } from '@undermoon/resp';
 import type { ControlResult } from '@undermoon/resp/node';
 import type { CancelTimer } from '@undermoon/runtime';
@@ -249,7 +249,7 @@ export class SentinelMonitor implements SentinelSource {
 
   #readStatus(reply: ControlResult): ProxyStatus | null {
     // A proxy of undermoon 0.6.2 lacks both the command and a standalone port.
-    if (isRejected(reply) || (!reply.ok && reply.message === 'Invalid sub command'))
+    if (isRejected(reply) || (!reply.ok && isUnknownSubcommand(reply.message)))
       return { address: null, epoch: 0, isUnmanaged: false };
     if (!reply.ok || reply.value.type !== 'array') return null;
     const fields = reply.value.items.map((item) => getReplyText(item) ?? '');

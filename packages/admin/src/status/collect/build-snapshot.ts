@@ -20,6 +20,7 @@ import {
   isOutOfSync,
   isUnmanaged,
   toReplication,
+  type Reported,
 } from './server-info.ts';
 import type { NodeStatus, ProxyStatus, Replication, Snapshot } from '../snapshot.ts';
 
@@ -66,7 +67,7 @@ export function buildSnapshot(sources: SnapshotSources): Snapshot {
 
 /** The part of the sources that describes proxies. */
 interface ProxySources extends Pick<SnapshotSources, 'proxies' | 'isReplicaPortUp'> {
-  readonly layout: Pick<Layout, 'clusters' | 'shards' | 'shapes'>;
+  readonly layout: Pick<Layout, 'clusters' | 'shapes'>;
   readonly failures: Pick<Failures, 'failed' | 'reported'>;
 }
 
@@ -107,12 +108,14 @@ function buildNode(
 ): NodeStatus {
   const { address, role, peers } = node;
   const master = role === 'replica' ? peers[0] : undefined;
-  const shard = node.shard ?? sources.layout.shards.get(address) ?? null;
+  const shard = node.shard ?? null;
   const isIncoming = sources.layout.shapes?.some(({ incomingServers }) =>
     incomingServers.includes(address),
   );
-  const own = proxy.servers.get(address);
-  const other = master && sources.proxies.get(master.proxyAddress)?.servers.get(master.nodeAddress);
+  const own = getServerState(proxy, address);
+  const other =
+    master &&
+    getServerState(sources.proxies.get(master.proxyAddress) ?? NO_REPLY, master.nodeAddress);
   const queried = proxy.queriedServers?.get(address);
   // The proxy's report comes first, because it is the same for every observer.
   const direct = own ? undefined : queried;
@@ -156,6 +159,10 @@ function buildNode(
     keyCount: usage?.keyCount ?? null,
     lagMs: (role === 'master' ? own : other)?.lagMs ?? null,
   };
+}
+
+function getServerState({ epoch, report, servers }: Observation, address: NodeAddress): Reported {
+  return epoch !== null && report === null ? null : servers.get(address);
 }
 
 function inferReplication(

@@ -42,8 +42,6 @@ export interface Layout extends Pick<Snapshot, 'dataLosses' | 'plannedWork' | 's
   readonly clusters: ReadonlyMap<ClusterName, ClusterMeta>;
   /** Sorted by address. */
   readonly proxies: readonly Assignment[];
-  /** The shard IDs by server, for the documents of a 0.6.2 broker, which lack them. */
-  readonly shards: ReadonlyMap<NodeAddress, number>;
 }
 
 /** What the broker knows about failures. It changes without a new epoch. */
@@ -71,7 +69,7 @@ export async function fetchLayout(
   // The timeline is read after the topology, so it has the events that led to this epoch.
   const query = { since: Date.now() - HISTORY_MS, limit: TIMELINE_EVENTS_MAX };
   const [timeline, ...documents] = await Promise.all([
-    orElse(null, broker.events(query)),
+    broker.events(query),
     ...[...store.clusters.values()].map(async ({ name, epoch }) => {
       const cached = previous?.clusters.get(name);
       return cached?.epoch === epoch ? cached : broker.cluster(name);
@@ -107,21 +105,13 @@ export async function fetchLayout(
       nodes: member?.nodes ?? proxy.nodeAddresses.map((node) => toFreeNode(node, address)),
     };
   });
-  const stored = [...store.clusters.values()];
   return {
     epoch: store.globalEpoch,
     clusters: new Map(clusters.map((cluster) => [cluster.name, cluster])),
     proxies: proxies.toSorted((a, b) => collator.compare(a.address, b.address)),
-    shapes: stored.map(toShapeInfo),
-    shards: new Map(
-      stored
-        .filter(({ layout }) => layout === 'chunks')
-        .flatMap(({ shards }) =>
-          shards.flatMap(({ id, servers }) => servers.map(({ address }) => [address, id])),
-        ),
-    ),
-    plannedWork: clusters.map(({ name }) => findPlannedWork(timeline?.events ?? [], name)),
-    dataLosses: clusters.flatMap((cluster) => listDataLosses(timeline?.events ?? [], cluster)),
+    shapes: [...store.clusters.values()].map(toShapeInfo),
+    plannedWork: clusters.map(({ name }) => findPlannedWork(timeline.events, name)),
+    dataLosses: clusters.flatMap((cluster) => listDataLosses(timeline.events, cluster)),
   };
 }
 
@@ -134,9 +124,9 @@ export async function fetchFailures(broker: BrokerClient): Promise<Failures> {
   const [failed, reported, failovers, unreadiness, backups, members] = await Promise.all([
     broker.failedProxies(),
     broker.failures(),
-    orElse({ blocked: [], massFailures: [], differences: [] }, broker.failovers()),
-    orElse(null, broker.unreadiness()),
-    orElse([], broker.backups()),
+    broker.failovers(),
+    broker.unreadiness(),
+    broker.backups(),
     fetchMembers(broker),
   ]);
   return {
@@ -149,11 +139,11 @@ export async function fetchFailures(broker: BrokerClient): Promise<Failures> {
   };
 }
 
-/** Fetches the control plane and the kind of installation. A broker of undermoon 0.6 reports neither. */
+/** Fetches the control plane and the kind of installation. */
 export async function fetchMembers(
   broker: BrokerClient,
 ): Promise<Pick<Failures, 'controlPlane' | 'installation'>> {
-  const { controlPlane, installation } = (await orElse(null, broker.call('members'))) ?? {};
+  const { controlPlane, installation } = await broker.call('members');
   return {
     controlPlane: controlPlane ? nameHosts(controlPlane, installation) : undefined,
     installation,
@@ -176,13 +166,13 @@ export function nameHosts(plane: ControlPlane, installation: string | undefined)
 /** Fetches the `Deployment`. For this, the broker connects to every proxy of every cluster. */
 export async function fetchDeployment(broker: BrokerClient): Promise<Deployment> {
   const [brokers, expiries, clusters] = await Promise.all([
-    orElse(null, broker.runningBrokers()),
+    broker.runningBrokers(),
     broker.certificateExpiries(),
     broker.clusterNames(),
   ]);
   const users = await Promise.all(
     clusters.map(async (cluster) => {
-      const status = await orElse(null, broker.userStatus(cluster), 'CLUSTER_NOT_FOUND');
+      const status = await broker.userStatus(cluster).catch(ignoreDeletedCluster);
       return status === null ? [] : [{ cluster, status }];
     }),
   );
@@ -197,15 +187,10 @@ export async function fetchDeployment(broker: BrokerClient): Promise<Deployment>
   };
 }
 
-/** Returns the fallback if the request fails because an older broker does not have the route, or with one of `codes`. */
-export async function orElse<T>(fallback: T, request: Promise<T>, ...codes: string[]): Promise<T> {
-  try {
-    return await request;
-  } catch (error) {
-    const expected = ['ROUTE_NOT_FOUND', 'METHOD_NOT_ALLOWED', ...codes];
-    if (error instanceof BrokerClientError && expected.includes(error.code)) return fallback;
-    throw error;
-  }
+/** Returns `null` if a request failed because its cluster has just been deleted, and rethrows other errors. */
+export function ignoreDeletedCluster(error: unknown): null {
+  if (error instanceof BrokerClientError && error.code === 'CLUSTER_NOT_FOUND') return null;
+  throw error;
 }
 
 /** Extracts the shape of a cluster from the broker's metadata. */

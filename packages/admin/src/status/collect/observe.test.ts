@@ -32,53 +32,16 @@ it('finds the setting because of which a server rejects writes or connections', 
   });
 });
 
-type Nested = string | readonly Nested[];
-
-function encode(value: Nested): string {
-  return typeof value === 'string'
-    ? `$${value.length}\r\n${value}\r\n`
-    : `*${value.length}\r\n${value.map(encode).join('')}`;
-}
-
-it('reads the roles, slots and peers of an undermoon 0.6 proxy', async () => {
-  const roles = [
-    [
-      'cluster:demo\n',
-      'role:master\n',
-      'node_address:127.0.0.2:11\n',
-      'replica:127.0.0.2:22@127.0.0.2:2\n',
-    ],
-  ];
-  const moving = [
-    '7',
-    'src_proxy: 127.0.0.2:3',
-    'src_node: 127.0.0.2:31',
-    'dst_proxy: 127.0.0.2:1',
-    'dst_node: 127.0.0.2:11',
-    '1 100-199',
-  ];
-  const local = ['name: demo', 'epoch: 7', 'nodes:', ['127.0.0.2:11', [['1 0-99'], moving]]];
-  const remote = ['peers:', ['127.0.0.2:3', [['2 200-299 301-16383'], moving]]];
-  const info = ['Cluster', ['demo', 'local', local, 'peer', remote], 'Replication', roles];
+it('recognizes a proxy that lacks UMCTL REPORT', async () => {
   const steps = [
     { expect: ['UMCTL', 'REPORT'], reply: '-Invalid sub command\r\n' },
     { expect: ['UMCTL', 'GETEPOCH'], reply: ':7\r\n' },
-    { expect: ['UMCTL', 'INFOREPL'], reply: encode(roles) },
-    { expect: ['UMCTL', 'INFO'], reply: encode(info) },
   ];
   await using proxy = await startScriptedPeer({ connections: [steps, steps] });
   expect(await withProbe(address(proxy.address), null, observeProxy)).toMatchObject({
     epoch: 7,
-    coveredSlots: 16_383,
     report: null,
-    legacyReport: {
-      cluster: 'demo',
-      peers: ['127.0.0.2:3', '127.0.0.2:2'],
-      servers: [
-        { address: '127.0.0.2:11', role: 'master', peer: '127.0.0.2:22', slotRanges: [[0, 99]] },
-      ],
-    },
   });
   const [surveyed] = await surveyProxies({ seeds: [proxy.address] });
-  expect(surveyed?.health).toBe('slots down');
+  expect(surveyed?.health).toBe('unsupported version');
 });

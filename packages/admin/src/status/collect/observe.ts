@@ -1,6 +1,5 @@
 import {
   parseServerUsage,
-  type BackendInfo,
   type NodeAddress,
   type ProxyReport,
   type ServerState,
@@ -9,7 +8,6 @@ import {
 
 import type { ClusterAccess } from '../../cluster-access.ts';
 import { withProbe, type NodeProbe } from '../../node-probe.ts';
-import { fetchLegacyReport, type LegacyReport } from './legacy-report.ts';
 import { parseReplication } from './server-info.ts';
 import type { NodeStatus, ProxyStatus } from '../snapshot.ts';
 
@@ -18,12 +16,10 @@ export interface Observation extends Pick<
   ProxyStatus,
   'epoch' | 'coveredSlots' | 'requiresAuth' | 'tlsProblem'
 > {
-  /** `null` if the proxy did not reply, or runs undermoon 0.6. */
+  /** `null` if the proxy did not reply, or runs an unsupported version, in which case only `epoch` is known. */
   readonly report: ProxyReport | null;
-  /** Present if the proxy runs undermoon 0.6. */
-  readonly legacyReport?: LegacyReport;
-  /** The Redis servers that the proxy lists. Those of undermoon 0.6 have no state. */
-  readonly servers: ReadonlyMap<NodeAddress, ServerState | null>;
+  /** The Redis servers that the proxy lists. */
+  readonly servers: ReadonlyMap<NodeAddress, ServerState>;
   /** Checked only for a failed proxy. */
   readonly isClusterPortUp?: boolean;
   /** The Redis servers that were queried directly, because the proxy has no figures for them. */
@@ -54,23 +50,9 @@ export async function observeProxy(probe: NodeProbe): Promise<Observation> {
   const report = await probe.queryReport();
   if (report !== null) return toObservation(report);
   const { failure, requiresAuth, tlsProblem } = probe;
-  const mayBeLegacy = failure === null && !requiresAuth && tlsProblem === null;
-  const legacyReport = mayBeLegacy ? await fetchLegacyReport(probe) : null;
-  if (legacyReport === null) return { ...NO_REPLY, requiresAuth, tlsProblem };
-  const { epoch, coveredSlots, backends } = legacyReport;
-  const servers = new Map(backends.map((backend) => [backend.nodeAddress, toServerState(backend)]));
-  return { ...NO_REPLY, epoch, coveredSlots, legacyReport, servers };
-}
-
-function toServerState({
-  nodeAddress: address,
-  role,
-  peers,
-  status,
-}: BackendInfo): ServerState | null {
-  // INFOREPL lacks these. The snapshot takes slots and sync states from the broker.
-  const missing = { slotCount: 0, sync: 'untracked', lagMs: null, usage: null } as const;
-  return status && { ...status, ...missing, address, role, peer: peers[0]?.nodeAddress ?? null };
+  const hasReplied = failure === null && !requiresAuth && tlsProblem === null;
+  const epoch = hasReplied ? await probe.queryInteger('UMCTL', 'GETEPOCH') : null;
+  return { ...NO_REPLY, epoch, requiresAuth, tlsProblem };
 }
 
 /** Converts a proxy's report. */

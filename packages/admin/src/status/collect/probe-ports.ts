@@ -1,7 +1,7 @@
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import {
   explainForeignReply,
-  isProbeUnsupported,
+  isUnknownSubcommand,
   parseProbeReply,
   PROBE_COMMAND,
   PROBE_WAIT_MS,
@@ -34,7 +34,7 @@ export async function probePorts(
     const result = await client.call(PROBE_COMMAND);
     client.destroy();
     if (!result.ok) {
-      const isUsable = result.code === 'ERROR_REPLY' && isProbeUnsupported(result.message);
+      const isUsable = result.code === 'ERROR_REPLY' && isUnknownSubcommand(result.message);
       const error = explainForeignReply(result.message) ?? result.message;
       return { port, address, error: isUsable ? null : error, backends: null };
     }
@@ -57,7 +57,7 @@ export async function probeMembers(
   await Promise.all(workers);
 }
 
-/** Records what the broker's monitor sees. A broker of undermoon 0.6 has none. */
+/** Records what the broker's monitor sees. */
 export async function fetchBrokerView(
   tracker: ServiceTracker,
   broker: BrokerClient,

@@ -10,7 +10,7 @@ import {
 import type { Replication } from '../snapshot.ts';
 
 /** A server's state; `null` if its proxy runs undermoon 0.6, `undefined` if the proxy did not report the server. */
-type Reported = ServerState | null | undefined;
+export type Reported = ServerState | null | undefined;
 
 type Fields = ReadonlyMap<string, string>;
 

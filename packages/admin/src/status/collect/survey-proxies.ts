@@ -25,7 +25,7 @@ export interface SurveyedServer {
   readonly shard?: number;
   /** Slot ranges, such as `0-8191`. Slots that are being migrated are listed at their source until the handover. */
   readonly slots: string;
-  /** `ok`, a problem such as `down for 12 s`, `no lease` or `link-down`, or `unknown` for a proxy of undermoon 0.6. */
+  /** `ok`, or a problem such as `down for 12 s`, `no lease` or `link-down`. */
   readonly state: string;
 }
 
@@ -39,6 +39,7 @@ export interface SurveyedProxy {
     | 'no cluster'
     | 'unreachable'
     | 'auth required'
+    | 'unsupported version'
     | 'not a proxy';
   readonly cluster: ClusterName | null;
   readonly epoch: number | null;
@@ -102,28 +103,28 @@ async function visitAll(
 
 function visit(address: NodeAddress, access: NodeAccess): Promise<Visit> {
   return withProbe(address, access, async (probe) => {
-    const { report, legacyReport, requiresAuth } = await observeProxy(probe);
-    const known = report ?? legacyReport;
-    if (known === undefined) {
-      const problem = requiresAuth ? 'auth required' : 'not a proxy';
+    const { report, epoch, requiresAuth } = await observeProxy(probe);
+    if (report === null) {
+      const other = epoch === null ? 'not a proxy' : 'unsupported version';
+      const problem = requiresAuth ? 'auth required' : other;
       const health = probe.failure === null ? problem : 'unreachable';
       return { proxy: { address, health, cluster: null, epoch: null, nodes: [] }, peers: [] };
     }
-    const { cluster, epoch, servers, peers } = known;
-    const unavailableSlots = report?.unavailableSlots ?? SLOT_COUNT - known.coveredSlots;
+    const { cluster, servers, peers } = report;
+    const unavailableSlots = report.unavailableSlots ?? SLOT_COUNT - report.coveredSlots;
     const serving = unavailableSlots === 0 ? 'ok' : 'slots down';
     const health = cluster === null ? 'no cluster' : serving;
-    const nodes = servers.map(({ address: node, role, peer, slotRanges: ranges }, index) => {
-      const state = describeState(report?.servers[index]);
-      const shard = report?.servers[index]?.shard;
+    const nodes = servers.map((server) => {
+      const { address: node, role, peer, otherPeers = [], shard, slotRanges: ranges } = server;
+      const state = describeState(server);
       const slots = formatSlots([{ ranges }]);
-      const others = peer === null ? [] : [peer, ...(report?.servers[index]?.otherPeers ?? [])];
+      const others = peer === null ? [] : [peer, ...otherPeers];
       return { address: node, role, peers: others, ...(shard && { shard }), slots, state };
     });
     const counts = {
       slotCount: servers.reduce((sum, { slotRanges }) => sum + countSlots(slotRanges), 0),
       unavailableSlots,
-      standaloneAddress: report?.standaloneAddress,
+      standaloneAddress: report.standaloneAddress,
     };
     return {
       proxy: { address, health, cluster, epoch, ...counts, nodes: sortByAddress(nodes) },
@@ -136,8 +137,7 @@ function sortByAddress<T extends { readonly address: string }>(items: readonly T
   return items.toSorted((a, b) => a.address.localeCompare(b.address, 'en', { numeric: true }));
 }
 
-function describeState(status: ServerState | undefined): string {
-  if (status === undefined) return 'unknown';
+function describeState(status: ServerState): string {
   if (status.state === 'data-loss') return 'restarted with data loss';
   if (status.condition !== undefined) return status.condition;
   if (status.downForMs > 0) return `down for ${Math.ceil(status.downForMs / 1000)} s`;

@@ -304,12 +304,14 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
   CLOCK_SKEW: ({ subject }, { kind }) =>
     `Synchronize the clock of ${subject} with NTP${kind === 'machines' ? ': run "timedatectl set-ntp true" on it' : ''}`,
   NO_WITNESS: (_, { addSpare }) => `If this lasts, ${addSpare}`,
+  PROXY_UNSUPPORTED: () =>
+    'Run the same release on all components. For undermoon 0.6, follow docs/guides/upgrade-from-0.6.md',
   NO_LEASES: () =>
-    'Upgrade all proxies, coordinators and brokers from undermoon 0.6, and do not set "lease" to 0',
+    'Do not set "lease" to 0, and run the same release on all proxies, coordinators and brokers',
   BROKER_LOGIN_FAILED: () =>
     'Give brokers and proxies the same control_password, and check their certificates',
   USERS_NOT_ENFORCED: () =>
-    'Upgrade all proxies and coordinators from undermoon 0.6. Check that a coordinator is running, and that its token has the admin role',
+    'Check that a coordinator is running, that its token has the admin role, and that all proxies and coordinators run the same release',
   USERS_WITHOUT_CONTROL_PASSWORD: () => PASSWORD_FIXES.control_password,
   REDIS_SETTING_DRIFT: ({ cluster, name }, { setRedis }) =>
     `Restore it with CONFIG SET on the server, or store the new value${setRedis(cluster, name)}`,

@@ -10,7 +10,12 @@ import { findExistingDataProblem } from './existing-data.ts';
 import { createFinding, type Finding } from '../problem.ts';
 import { findDownShards, findMissingReplicas } from './shard-problems.ts';
 import { getShape, listServers, listShards, type Shard } from './shards.ts';
-import { findBlockingCondition, findReplicationProblem, isWaiting } from './conditions.ts';
+import {
+  findBlockingCondition,
+  findReplicationProblem,
+  isUnsupported,
+  isWaiting,
+} from './conditions.ts';
 import {
   isUnresponsive,
   isUnused,
@@ -184,7 +189,8 @@ function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): F
   const remediation = conditions.canFailOver
     ? 'Coordinators are sending it the current metadata'
     : null;
-  if (epoch >= desiredEpoch && proxy.coveredSlots !== SLOT_COUNT) {
+  const lacksSlots = isUnsupported(proxy) ? epoch === 0 : proxy.coveredSlots !== SLOT_COUNT;
+  if (epoch >= desiredEpoch && lacksSlots) {
     const message = `${label} knows the owners of ${proxy.coveredSlots ?? 0} of ${SLOT_COUNT} slots`;
     problems.push(createFinding('PROXY_BEHIND', 'critical', address, { message, remediation }));
   }
@@ -208,7 +214,7 @@ function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): F
     if (node.hasSaveError) problems.push(describeSaveError(proxy, node, conditions));
   }
   if (epoch >= desiredEpoch) return problems;
-  const severity = hasSlots && proxy.coveredSlots !== SLOT_COUNT ? 'critical' : 'warning';
+  const severity = hasSlots && lacksSlots ? 'critical' : 'warning';
   const message = `${label} does not have the current metadata`;
   return [
     createFinding('PROXY_BEHIND', severity, address, { message, remediation }),

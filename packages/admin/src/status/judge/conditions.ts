@@ -11,6 +11,7 @@ export type ProxyHealth =
   | 'failed'
   | 'drained'
   | 'behind'
+  | 'unsupported version'
   | 'auth required'
   | 'TLS error'
   | 'out of files'
@@ -33,6 +34,11 @@ export function getProxyHealth(proxy: ProxyStatus): ProxyHealth {
   return health === 'ok' && proxy.isDrained ? 'drained' : health;
 }
 
+/** Checks for a proxy that replies, but not with a report that this release can read. */
+export function isUnsupported({ epoch, version }: ProxyStatus): boolean {
+  return epoch !== null && version === null;
+}
+
 /** Checks whether a proxy could replace a failed one. */
 export function isSpare(proxy: ProxyStatus): boolean {
   const { cluster, isReported, clientOutage } = proxy;
@@ -53,6 +59,7 @@ function getCondition(proxy: ProxyStatus): ProxyHealth {
   if ([proxy, ...proxy.nodes].some(({ tlsProblem }) => tlsProblem !== null)) return 'TLS error';
   if (proxy.epoch === null) return proxy.requiresAuth ? 'auth required' : 'unreachable';
   if (proxy.cluster === null) return proxy.nodes.some(isUnresponsive) ? 'Redis down' : 'ok';
+  if (isUnsupported(proxy)) return 'unsupported version';
   if (proxy.epoch < proxy.desiredEpoch) return 'behind';
   if (proxy.requiresAuth) return 'auth required';
   const nodes = proxy.nodes.filter((node) => !isUnused(node));

@@ -52,7 +52,7 @@ const CONSEQUENCES = {
 /**
  * Determines what could fail now without an outage. Everything on one host is assumed to fail together. Broken links
  * and wrong clocks count as far as the broker has found them.
- * @returns `null` if that is unknown: the broker is impaired or runs undermoon 0.6, or a token or password is insufficient.
+ * @returns `null` if that is unknown: the broker is impaired, or a token or password is insufficient.
  */
 export function findMargin(observed: Snapshot): Margin | null {
   const snapshot = mergeSharedHosts(observed);

@@ -449,7 +449,14 @@ it.each([
   const move = { slots: '0-99', slotCount: 100, direction: 'to', node: address('h:21') } as const;
   const moving = withProxy(0, {}, 0, { migrations: [move] });
   const proxies = moving.proxies.map((proxy, i) => ({ ...proxy, version: versions[i] ?? null }));
-  expect(describeAll({ ...moving, proxies })).toEqual(
+  const found = describeAll({ ...moving, proxies });
+  expect(found.filter((text) => !text.includes('PROXY_UNSUPPORTED'))).toEqual(
     expected.map((pattern): unknown => expect.stringMatching(pattern)),
   );
+});
+
+it('names a proxy without a report, and does not take it to be down', () => {
+  expect(describeAll(withProxy(0, { version: null, coveredSlots: null }))).toEqual([
+    expect.stringMatching(/^warning PROXY_UNSUPPORTED.* h:1 .*upgrade-from-0.6.md/),
+  ]);
 });

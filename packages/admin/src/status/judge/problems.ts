@@ -26,7 +26,7 @@ import { findServiceProblems } from './service-problems.ts';
 import { findSettingWarnings } from './setting-warnings.ts';
 import { findUnfinishedChange } from './shard-problems.ts';
 import { getShape, listShards } from './shards.ts';
-import { getProxyHealth, isSpare } from './conditions.ts';
+import { getProxyHealth, isSpare, isUnsupported } from './conditions.ts';
 import {
   getRunningMigrations,
   isUnresponsive,
@@ -93,6 +93,7 @@ export function findProblems(snapshot: Snapshot, brokerError: string | null = nu
     ...proxies.filter(({ isDrained }) => isDrained).map(describeDrainedProxy),
     ...findRedundancyWarnings(snapshot, deployment?.brokers ?? null),
     ...findWitnessWarnings(snapshot),
+    ...proxies.filter(isUnsupported).map(describeUnsupportedProxy),
     ...findLeaseWarnings(snapshot),
     ...findSettingWarnings(proxies),
     ...(deployment?.users ?? []).flatMap(({ cluster, status }) =>
@@ -173,6 +174,11 @@ function findMigrationProblems(snapshot: Snapshot, cluster: ClusterName): Findin
     );
   }
   return problems;
+}
+
+function describeUnsupportedProxy({ address, cluster }: ProxyStatus): Finding {
+  const message = `proxy ${address} cannot be monitored, because it runs undermoon 0.6 or another unsupported version`;
+  return createFinding('PROXY_UNSUPPORTED', 'warning', address, { cluster, message });
 }
 
 // A source that runs undermoon 0.6 reports no progress, so this is concluded from the versions.

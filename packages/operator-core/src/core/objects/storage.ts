@@ -65,7 +65,6 @@ export const buildClientServices = (resource: Undermoon): KubernetesObject[] => 
 function buildProxyService(resource: Undermoon, name: string, fields: Json): KubernetesObject {
   const ports = [
     { name: 'redis', port: resource.spec.port, targetPort: resource.spec.port },
-    // With a named target port, pods of 0.6.2 get no traffic.
     ...CLIENT_PORTS.map((kind) => ({ name: kind, port: HOST_PORTS[kind], targetPort: kind })),
   ];
   return buildObject('v1', 'Service', ownedMeta(resource, name, 'storage'), {
@@ -107,20 +106,13 @@ function storageSet(resource: Undermoon, side: Side, replicas: number): Kubernet
       updateStrategy: { type: 'OnDelete' },
       selector: { matchLabels: selector },
       template: {
-        metadata: buildPodMetadata(resource, { ...selector, ...legacyLabels(resource) }),
+        metadata: buildPodMetadata(resource, selector),
         spec: podSpec(resource),
       },
       ...(persistence.enabled ? { volumeClaimTemplates: [claimTemplate(resource)] } : {}),
     },
   });
 }
-
-/** Labels used by the original undermoon operator, kept so that existing selectors still match. */
-const legacyLabels = ({ name, spec }: Undermoon): Readonly<Record<string, string>> => ({
-  undermoonService: 'storage',
-  undermoonName: name,
-  undermoonClusterName: spec.clusterName,
-});
 
 function claimTemplate({ spec }: Undermoon): Json {
   const { size, storageClassName } = spec.persistence;
