@@ -1,6 +1,7 @@
 import { checkActionPins } from './action-pins.ts';
 import { checkAddresses } from './addresses.ts';
 import { checkHotFile, checkHotFileList } from './hot-files.ts';
+import { checkLegacyMentions } from './legacy-mentions.ts';
 import { checkLockfile } from './lockfile.ts';
 import { checkMarkdownLinks } from './markdown-links.ts';
 import { checkManifests, type Manifest, type Member } from './manifests.ts';
@@ -44,6 +45,9 @@ export function checkRepository(repository: Repository): Problem[] {
     ...repository.files
       .filter((file) => file.endsWith('.md'))
       .flatMap((file) => checkMarkdownLinks(file, repository.read(file), repository)),
+    ...repository.files
+      .filter((file) => file.endsWith('.md'))
+      .flatMap((file) => checkLegacyMentions(file, repository.read(file))),
     ...repository.files.flatMap((file) => checkAddresses(file, repository.read(file))),
     ...repository.files
       .filter((file) => /^\.github\/.*\.ya?ml$/.test(file))
