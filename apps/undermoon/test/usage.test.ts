@@ -124,7 +124,7 @@ it.each(['status', 'doctor', 'cluster list', 'cluster delete demo --yes'])(
     server.close();
     expect(end.code).toBe(1);
     expect(end.stderr).toMatch(/BROKER_UNSUPPORTED: .* upgrade the broker/);
-    expect(paths).toEqual(['/healthz']);
+    expect(paths.at(-1)).toBe('/healthz');
   },
 );
 

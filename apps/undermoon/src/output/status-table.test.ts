@@ -36,7 +36,7 @@ function proxy(port: number, nodes: readonly NodeStatus[]): ProxyStatus {
     address: address(port),
     host: 'h',
     zone: null,
-    version: null,
+    version: '0.1.0',
     clientCount: null,
     replicaAddress: null,
     isReplicaAddressUp: null,
