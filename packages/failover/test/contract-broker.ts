@@ -146,7 +146,7 @@ export class ContractBroker {
         return;
       case 'GET failovers/':
         if (model.isLegacy) break;
-        return json({ blocked: [] });
+        return json({ blocked: [], mass_failures: [], differences: [] });
       case 'GET failures/':
         return json({ addresses: model.failures() });
       case 'PUT clusters/migrations':
