@@ -20,6 +20,8 @@ export type BackupErrorCode =
   | 'WRONG_KEY'
   /** An object is missing, truncated or altered. The message names it. */
   | 'DAMAGED'
+  /** A newer release wrote the archive, with a format or a setting that this one cannot read. */
+  | 'ARCHIVE_TOO_NEW'
   /** The archive has no data for some slots at or before the requested time. */
   | 'NOT_COVERED'
   /** The requested time is in a gap. `allowStale` accepts the older data. */

@@ -76,6 +76,7 @@ export const BROKER_STATUS = {
   SHUTTING_DOWN: 503,
   NOT_READY: 503,
   NOT_RUNNING: 503,
+  STORE_TOO_NEW: 503,
 } as const;
 
 /** A value of the `error` field in an error response. */

@@ -127,6 +127,7 @@ function buildErrorResponses(route: RouteContract, hasParameters: boolean): Json
     'HEADERS_TOO_LARGE',
     'INTERNAL',
     // A broker may have to read the shared storage before it can respond.
+    'STORE_TOO_NEW',
     'EXTERNAL',
     'EXTERNAL_TIMEOUT',
     ...(hasParameters ? (['ROUTE_NOT_FOUND'] as const) : []),

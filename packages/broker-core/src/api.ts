@@ -32,7 +32,8 @@ export interface Broker extends EventEmitter<BrokerEvents>, AsyncDisposable {
   readonly client: BrokerClient;
   /**
    * Loads the stored state and starts serving through `handler` and `client`, without opening a port. Call either
-   * this or `listen()`, once. Rejects with STORE_DAMAGED, STORE_LOCKED, STORE_UNREADABLE or INVALID_OPTION, and leaves
+   * this or `listen()`, once. Rejects with STORE_DAMAGED, STORE_LOCKED, STORE_TOO_NEW, STORE_UNREADABLE or
+   * INVALID_OPTION, and leaves
    * nothing open in that case.
    */
   start(): Promise<this>;

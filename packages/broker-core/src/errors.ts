@@ -1,5 +1,5 @@
 import type { BrokerErrorCode } from '@undermoon/broker-api';
-import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
+import { describeNewerData, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import { findUnknownOption, OptionValidator } from '@undermoon/runtime';
 
 /**
@@ -36,6 +36,14 @@ export class BrokerError extends Error {
     this.code = code;
     this.field = detail.field ?? null;
   }
+}
+
+/** Creates the error for a store that this release cannot read, and therefore must not write. Its `cause` is the message without the advice. */
+export function createTooNewError(what: string, reason: string): BrokerError {
+  const cause = describeNewerData(what, reason);
+  return new BrokerError('STORE_TOO_NEW', `${cause}. Nothing was changed. Upgrade this broker`, {
+    cause,
+  });
 }
 
 /** Validates option tables, and throws INVALID_OPTION. */

@@ -1,6 +1,6 @@
 import { metaStoreToJson, type MetaStore } from '@undermoon/broker-api';
 import { parseDump } from './core/state/restore.ts';
-import { BrokerError, checkOptionNames } from './errors.ts';
+import { BrokerError, checkOptionNames, createTooNewError } from './errors.ts';
 import type { MetaStorage } from './persistence/meta-storage.ts';
 
 /** Functions that keep one JSON document, for example in a row of a database. Each may return a promise. */
@@ -57,5 +57,7 @@ function parseState(json: string): MetaStore {
   }
   const state = parseDump(dump);
   if (state.ok) return state.value;
+  if (state.code === 'INVALID_META_VERSION')
+    throw createTooNewError('the stored metadata', state.message);
   throw new BrokerError('STORE_DAMAGED', `the stored metadata is invalid: ${state.message}`);
 }

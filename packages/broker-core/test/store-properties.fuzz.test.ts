@@ -1,8 +1,13 @@
 // Property tests over random mutation sequences. After each mutation, the fixture checks slot ownership, membership
 // and epochs; this file checks the remaining invariants.
 import assert from 'node:assert/strict';
-import { getAddressHost, getSyncState, type NodeAddress } from '@undermoon/cluster-meta';
-import { sizeForTier } from '@undermoon/testkit';
+import {
+  getAddressHost,
+  getSyncState,
+  pickUnknownFields,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
+import { addUnknownFields, sizeForTier } from '@undermoon/testkit';
 import fc from 'fast-check';
 import { test } from 'vitest';
 import { apply } from '../src/core/operations/apply.ts';
@@ -127,6 +132,30 @@ function checkPendingReplacements(store: CheckedStore): void {
   }
 }
 
+function withUnknownFields(state: StoreState): StoreState {
+  const parsed = parseDump(
+    addUnknownFields(metaStoreToJson(state), /\/(?:clusters|all_proxies|failures)$/),
+  );
+  assert(parsed.ok);
+  return parsed.value;
+}
+
+/** The objects that have an identity, by name. */
+const getEntities = memoize((state) => {
+  const entities = new Map<string, object>([['', state], ...state.proxies, ...state.clusters]);
+  for (const { name, shards } of state.clusters.values())
+    for (const shard of shards) entities.set(`${name} ${shard.id}`, shard);
+  return entities;
+});
+
+// The fields of a newer release last as long as their object.
+function checkUnknownFields(before: StoreState, after: StoreState): void {
+  for (const [name, entity] of getEntities(after)) {
+    const old = getEntities(before).get(name) ?? entity;
+    if (old !== entity) assert.deepEqual(pickUnknownFields(entity), pickUnknownFields(old), name);
+  }
+}
+
 interface LoggedStep {
   readonly command: StoreCommand;
   readonly context: ApplyContext;
@@ -152,6 +181,7 @@ function runAll(store: CheckedStore, actions: readonly StoreAction[]): StoreStat
     checkShardRecords(before, store.state, action);
     checkFailedMembers(store);
     checkMigrations(before, store);
+    checkUnknownFields(before, store.state);
     checkPendingReplacements(store);
     if (!store.state.enableOrderedProxy) assert.deepEqual(placementViolations(store.state), []);
   }
@@ -243,7 +273,7 @@ test('the invariants hold during an expansion', () => {
   );
   fc.assert(
     fc.property(fc.array(onMember, { minLength: 40, maxLength: 100, size: 'max' }), (actions) => {
-      runAll(new CheckedStore(start), actions);
+      runAll(new CheckedStore(withUnknownFields(start)), actions);
     }),
     { numRuns: 25 * SCALE },
   );
@@ -259,6 +289,7 @@ test('a cluster of shards keeps its copies through faults and changes, and then 
     fc.property(servers, anyShape, actions, (counts, shape, run) => {
       const store = storeWithServers(counts);
       fc.pre(store.run({ kind: 'create-cluster', name: DEMO, ...shape }).ok);
+      store.state = withUnknownFields(store.state);
       const dead = new Set<string>();
       let desired: number | null = shape.shards;
       const play = (action: (typeof run)[number]): void => {
@@ -267,6 +298,7 @@ test('a cluster of shards keeps its copies through faults and changes, and then 
           const isAccepted = store.run(command).ok;
           checkCopies(before, store.state, command);
           checkMigrations(before, store);
+          checkUnknownFields(before, store.state);
           assert.deepEqual(placementViolations(store.state), []);
           if (isAccepted && command.kind === 'change-shape') desired = command.shards ?? desired;
           if (isAccepted && command.kind === 'cancel-migrations') desired = null;

@@ -185,6 +185,9 @@ export function clusterConfigFields(
     ...Object.entries(config.redis ?? {}).map(
       ([name, value]) => [`${REDIS_FIELD_PREFIX}${name}`, value] as const,
     ),
+    ...Object.entries(config.unknown ?? {}).map(
+      ([name, value]) => [name, typeof value === 'string' ? value : JSON.stringify(value)] as const,
+    ),
   ];
 }
 
@@ -249,8 +252,9 @@ function lockRedisSettings(
   for (const entry of redisLocked.split(' ').filter((each) => each.includes('='))) {
     const at = entry.indexOf('=');
     const changed = applyRedisSetting(result, entry.slice(0, at), entry.slice(at + 1));
-    if (!changed.ok) return null;
-    result = changed.value;
+    if (changed.ok) result = changed.value;
+    // A newer operator may lock a parameter that this release does not know.
+    else if (changed.code !== 'FIELD_NOT_FOUND') return null;
   }
   return { ...result, redisLocked };
 }
@@ -290,14 +294,18 @@ export function findConfigField(name: string): ConfigField | undefined {
   return CLUSTER_SETTINGS.find((candidate) => candidate.name === name.toLowerCase());
 }
 
-function parseValue(text: string): string | number | boolean {
+/** Converts the text of a flat field to its JSON value. */
+export function parseValue(text: string): string | number | boolean {
   if (/^\d{1,16}$/.test(text)) return Number(text);
   const word = text.toLowerCase();
   return word === 'true' || word === 'false' ? word === 'true' : text;
 }
 
 function field<
-  K extends Exclude<keyof ClusterConfig, 'migration' | 'redis' | 'redisLocked' | 'backupArchiveId'>,
+  K extends Exclude<
+    keyof ClusterConfig,
+    'migration' | 'redis' | 'redisLocked' | 'backupArchiveId' | 'unknown'
+  >,
 >(
   name: string,
   key: K,

@@ -46,6 +46,11 @@ export interface ClusterConfig {
   readonly redisLocked?: string;
   /** The ID of the cluster's backup archive. Absent if it has none. It is not sent to proxies. */
   readonly backupArchiveId?: string;
+  /**
+   * The settings of a newer release, by their flat names, such as `redis.some-parameter`. They are stored and relayed, but
+   * never applied. Absent if there are none.
+   */
+  readonly unknown?: Readonly<Record<string, unknown>>;
 }
 
 /** Pacing of the undermoon 0.6.2 migration protocol. */

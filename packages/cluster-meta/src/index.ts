@@ -23,6 +23,8 @@ export type {
   ProxyMeta,
   ReplicaAddress,
 } from './cluster.ts';
+export { describeNewerData, pickUnknownFields, UnknownFields } from './newer-release.ts';
+export { parseConfigFields } from './stored-config.ts';
 export { createMemberView } from './member-meta.ts';
 export {
   DEFAULT_FAILURE_TIMEOUT_MS,

@@ -78,6 +78,8 @@ export interface LinkSource {
 /** The broken links of one component. Those that work are not listed. */
 export interface LinkReport extends LinkSource {
   readonly links: readonly BrokenLink[];
+  /** Present while the component cannot read data of a newer release: what it cannot read. */
+  readonly upgradeReason?: string | undefined;
 }
 
 /** A proxy's reply to `UMCTL CHECKLINKS`. */
@@ -259,6 +261,7 @@ export const LINK_REPORT_CODEC: JsonCodec<LinkReport> = namedObject<LinkReport>(
       LINKS_MAX,
     ),
   ],
+  upgradeReason: ['upgrade_reason', omissible(TEXT)],
 });
 
 const CHECK = objectOf<LinkCheck>({

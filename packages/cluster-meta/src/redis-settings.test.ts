@@ -57,7 +57,7 @@ it('stores the value of a lock, which only another lock can change', () => {
   expect(config.redis).toEqual({ maxmemory: '2gb' });
   expect(applyConfigField(config, 'redis.maxmemory', '1gb')).toMatchObject({ code: 'LOCKED' });
   expect(applyConfigField(config, 'redis_unset', 'maxmemory')).toMatchObject({ code: 'LOCKED' });
-  expect(applyConfigField(config, 'redis_locked', 'dir=tmp').ok).toBe(false);
+  expect(applyAll([['redis_locked', 'dir=tmp']]).redis).toBeUndefined();
   expect(applyAll(clusterConfigFields(config))).toEqual(config);
   expect(CLUSTER_CONFIG_CODEC.read(CLUSTER_CONFIG_CODEC.write(config))).toEqual(config);
 });
@@ -70,7 +70,10 @@ it.each([
   ['hz', '1'.repeat(257)],
 ])('rejects setting %#, %s', (name, value) => {
   expect(applyConfigField(DEFAULT_CLUSTER_CONFIG, `redis.${name}`, value).ok).toBe(false);
-  expect(readJson(CLUSTER_CONFIG_CODEC, { redis: { [name]: value } }).ok).toBe(false);
+  // Stored metadata may have the names of a newer release, but they never reach a server.
+  expect(readJson(CLUSTER_CONFIG_CODEC, { redis: { [name]: value } })).not.toHaveProperty(
+    'value.redis',
+  );
 });
 
 it('reports problems in INFO fields, whatever the error contains', () => {

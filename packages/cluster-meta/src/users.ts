@@ -81,7 +81,9 @@ export function applyUserChange(
   current: readonly ClusterUser[],
   { set, remove }: UserChange,
 ): Outcome<readonly ClusterUser[], 'USER_LIMIT_EXCEEDED'> {
-  const byName = new Map([...current, ...set].map((user) => [user.name, user]));
+  const byName = new Map(current.map((user) => [user.name, user]));
+  // The spread keeps the fields of a newer release.
+  for (const user of set) byName.set(user.name, { ...byName.get(user.name), ...user });
   for (const name of remove) byName.delete(name);
   const users = [...byName.values()].toSorted((one, other) => (one.name < other.name ? -1 : 1));
   const excess = findExceededLimit(users);

@@ -31,7 +31,13 @@ import { readResources } from './resources.ts';
 import { deleteProgress, refuseDuringRotation } from './rotate.ts';
 import { seal } from './seal.ts';
 import { countThreads, MAX_MEMORY_BYTES_MIN, sizeFirstMachine } from './sizing.ts';
-import { generateCredentials, generateSecret, listAccepted, type MachineState } from './state.ts';
+import {
+  checkReadable,
+  generateCredentials,
+  generateSecret,
+  listAccepted,
+  type MachineState,
+} from './state.ts';
 
 /** Overrides what follows from a machine's cores and memory. */
 export interface SizeOptions {
@@ -142,6 +148,7 @@ export function joinMachine(options: JoinOptions = {}): Promise<void> {
       await requirePrograms(host, options, [getErrorMessage(error)]);
       throw error;
     });
+    checkReadable('the join token', payload);
     const { bundle, controlMachines, rotation, clockOffsetMs, engineVersion } = payload;
     const requested = options.address ?? payload.localAddress;
     const own = { address: requested ?? '', servers: options.servers };

@@ -17,7 +17,7 @@ import {
   PORTS,
   type ControlService,
 } from './layout.ts';
-import { listAccepted, type MachineState } from './state.ts';
+import { checkReadable, listAccepted, type MachineState } from './state.ts';
 import type { Etcd } from './system.ts';
 import { renderUnits } from './unit-files.ts';
 
@@ -63,8 +63,11 @@ export async function runOnHost<Options extends MachineOptions, Result>(
 /** Returns `null` if the machine has not been set up. */
 export async function readState(host: Host): Promise<MachineState | null> {
   const text = await host.read(PATHS.state);
+  if (text === undefined) return null;
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- only this package writes the file
-  return text === undefined ? null : (JSON.parse(text) as MachineState);
+  const state = JSON.parse(text) as MachineState;
+  checkReadable(PATHS.state, state);
+  return state;
 }
 
 /** Loads the state. To change it, an operation must hold the lock. */

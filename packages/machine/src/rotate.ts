@@ -18,7 +18,13 @@ import {
   type Machine,
 } from './machine.ts';
 import { derive, seal, unseal } from './seal.ts';
-import { generateCredentials, generateSecret, type Credentials, type Rotation } from './state.ts';
+import {
+  generateCredentials,
+  generateSecret,
+  LAST_PHASE,
+  type Credentials,
+  type Rotation,
+} from './state.ts';
 import { confirmOutage, restartMachine } from './upgrade.ts';
 
 /** `listAccepted` has the credentials of each phase. etcd reads its CA only when it starts. */
@@ -33,7 +39,6 @@ const PHASES: readonly { readonly goal: string; readonly restart?: 'control' | '
   { goal: 'close connections that logged in with them', restart: 'all' },
   { goal: 'finish' },
 ];
-const LAST_PHASE = PHASES.length - 1;
 const PAYLOAD_KEY = `${ETCD_PREFIX}rotation`;
 /** The services check their files once a second. */
 const RELOAD_MS = 1500;

@@ -1,7 +1,9 @@
 import { randomBytes } from 'node:crypto';
+import { describeNewerData } from '@undermoon/cluster-meta';
 import type { Engine } from '@undermoon/runtime/node';
 
 import { createAuthority, crossSign, type Certificate } from './certificates.ts';
+import { refuse } from './errors.ts';
 import type { ReferenceSize, Size } from './sizing.ts';
 
 /** Each one is part of every TLS handshake and of a join token's payload, which is limited to 16 KiB. */
@@ -20,6 +22,8 @@ export interface Credentials {
 
 /** What all machines of a cluster share. */
 export interface Bundle {
+  /** Absent in this release. A newer one sets it, from 2 on, once machines have state that must not be ignored. */
+  readonly format?: number;
   readonly cluster: string;
   /** What `init` asked for. The cluster gets there as machines join, unless an operator changes it. */
   readonly replicas: number;
@@ -89,6 +93,21 @@ export interface Rotation {
   readonly next: Credentials;
   /** An index into the phases in rotate.ts. */
   readonly phase: number;
+}
+
+/** The index of the last phase in rotate.ts. */
+export const LAST_PHASE = 8;
+
+/** Refuses a state or a join token from which only a newer release can derive the machine's files. */
+export function checkReadable(
+  what: string,
+  { bundle, rotation }: Pick<MachineState, 'bundle' | 'rotation'>,
+): void {
+  const { format = 1 } = bundle;
+  const phase = rotation?.phase ?? 0;
+  if (format === 1 && phase <= LAST_PHASE) return;
+  const reason = format === 1 ? `rotation phase ${phase}` : `format ${format}`;
+  refuse(`${describeNewerData(what, reason)}. Nothing was changed. Use that release`);
 }
 
 export function generateSecret(bytes = 24): string {

@@ -16,7 +16,7 @@ type Files = Record<string, string>;
 function createHost(changes: Partial<System> = {}): Host {
   const rootDirectory = mkdtempSync(`${tmpdir()}/undermoon-release-`);
   onTestFinished(() => rmSync(rootDirectory, { recursive: true }));
-  writeFiles(rootDirectory, { [PATHS.state]: '{}' });
+  writeFiles(rootDirectory, { [PATHS.state]: '{"bundle":{}}' });
   return new Host({ system: { ...localSystem, rootDirectory, isRoot: () => true, ...changes } });
 }
 

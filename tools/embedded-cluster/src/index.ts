@@ -14,7 +14,7 @@ import {
   type ClientPort,
   type NodeMeta,
 } from '@undermoon/cluster-meta';
-import { createCoordinator } from '@undermoon/failover';
+import { createCoordinator, type CoordinatorOptions } from '@undermoon/failover';
 import {
   createProxyServer,
   type ProxyServer,
@@ -128,9 +128,9 @@ export class EmbeddedCluster implements AsyncDisposable {
     await this.waitUntilHealthy();
   }
 
-  async enableFailover(): Promise<void> {
+  async enableFailover(brokerUrl: string = this.brokerUrl): Promise<void> {
     await this.#coordinator?.close();
-    await this.#startCoordinator({ disableFailover: false });
+    await this.#startCoordinator({ disableFailover: false, brokers: [brokerUrl] });
   }
 
   /** Kills Redis servers, and waits until none of them is a master. Requires `enableFailover`. */
@@ -213,14 +213,14 @@ export class EmbeddedCluster implements AsyncDisposable {
     });
   }
 
-  async #startCoordinator({ disableFailover }: { disableFailover: boolean }): Promise<void> {
+  async #startCoordinator(options: CoordinatorOptions): Promise<void> {
     this.#coordinator = await createCoordinator({
       brokers: [this.brokerUrl],
       controlPassword: this.#options.controlPassword,
       tickMs: 250,
-      disableFailover,
       returnAfterMs: 100,
       balanceRoles: false,
+      ...options,
     }).listen();
   }
 }

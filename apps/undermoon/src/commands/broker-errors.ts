@@ -74,6 +74,8 @@ export function explainBrokerError(target: BrokerTarget, error: BrokerClientErro
     }
     case 'BAD_RESPONSE':
       return `the server at ${url} is not a broker: ${error.message}`;
+    case 'RESPONSE_TOO_NEW':
+      return error.message;
     case 'DURABILITY_UNSUPPORTED':
     case 'MIGRATION_UNSUPPORTED':
     case 'INVALID_MIGRATION_TASK':

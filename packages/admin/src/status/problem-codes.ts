@@ -267,6 +267,11 @@ const GROUPS = {
       severities: ['info'],
       text: 'The slot migrations of a cluster are paused.',
     },
+    UPGRADE_REQUIRED: {
+      severities: ['critical'],
+      check: 'versions',
+      text: 'A component cannot read what a [newer release](../operations/upgrades.md#mixed-releases) has written.',
+    },
     MIGRATION_UNSUPPORTED: {
       severities: ['critical'],
       text: 'A slot migration is stalled because only one of its two proxies runs undermoon 0.6.',

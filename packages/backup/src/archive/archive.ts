@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 
+import { describeNewerData, parseConfigFields } from '@undermoon/cluster-meta';
 import { findUnknownOption, tryParseJson } from '@undermoon/runtime';
 import type { Secret, SecretSource } from '@undermoon/runtime/node';
 
@@ -59,7 +60,7 @@ const MANIFEST_FIX = 'Replace it with the first line of any other object of the 
 /**
  * Validates the options and reads the manifest.
  * @param ownOptions The options that the operation accepts in addition to `ArchiveOptions`.
- * @throws BackupError INVALID_OPTION, INVALID_ARGUMENT, STORE, NO_ARCHIVE or DAMAGED
+ * @throws BackupError INVALID_OPTION, INVALID_ARGUMENT, STORE, NO_ARCHIVE, ARCHIVE_TOO_NEW or DAMAGED
  */
 export async function openArchive<Options extends ArchiveOptions>(
   options: Options,
@@ -91,11 +92,15 @@ export async function readManifest(
   if (format === FORMAT && typeof id === 'string' && typeof cluster === 'string') {
     if (/^[\w@-]+$/.test(id + cluster)) return { format, id, cluster };
   }
-  const isNewer = typeof format === 'number' && format > FORMAT;
-  const reason = isNewer
-    ? `has format ${format}. Upgrade undermoon`
-    : `is truncated or altered. ${MANIFEST_FIX}`;
-  throw new BackupError('DAMAGED', `${MANIFEST_NAME} in ${store.location} ${reason}`);
+  if (typeof format === 'number' && format > FORMAT)
+    throw createTooNewError(store, `format ${format}`);
+  const message = `${MANIFEST_NAME} in ${store.location} is truncated or altered. ${MANIFEST_FIX}`;
+  throw new BackupError('DAMAGED', message);
+}
+
+function createTooNewError({ location }: ObjectStore, reason: string): BackupError {
+  const cause = describeNewerData(`the archive in ${location}`, reason);
+  return new BackupError('ARCHIVE_TOO_NEW', `${cause}. Nothing was changed. Upgrade this program`);
 }
 
 function parseObject(text: string): Record<string, unknown> {
@@ -192,9 +197,15 @@ export class Archive {
     return this.#readJson(name);
   }
 
-  /** @param name The `config` of a mark. */
-  readConfig(name: string): Promise<ArchivedConfig> {
-    return this.#readJson(name);
+  /**
+   * @param name The `config` of a mark.
+   * @throws BackupError ARCHIVE_TOO_NEW for an unknown value of a setting such as the compression
+   */
+  async readConfig(name: string): Promise<ArchivedConfig> {
+    const config = await this.#readJson<ArchivedConfig>(name);
+    const parsed = parseConfigFields(Object.entries(config.settings));
+    if (!parsed.ok) throw createTooNewError(this.store, parsed.message);
+    return config;
   }
 
   /** Proves that the key is the archive's, by reading its newest configuration. */

@@ -164,6 +164,9 @@ describe('retention', () => {
     await writeLastDay(archive, idle);
 
     expect(await deleteExpired(archive, Infinity)).toBe(0);
+    await archive.store.put('archive.json', Buffer.from('{"format":2}'));
+    await expect(deleteExpired(archive, DAY)).rejects.toMatchObject({ code: 'ARCHIVE_TOO_NEW' });
+    await archive.store.put('archive.json', Buffer.from(JSON.stringify(archive.manifest)));
     await deleteExpired(archive, DAY);
     expect((await archive.listIndexes())[0]?.last).toBe(9 * DAY);
     expect(await archive.listTimelines()).toEqual([root, idle]);

@@ -1,6 +1,6 @@
 import { groupBy } from '@undermoon/runtime';
 
-import { isUnreadable, readAhead, type Archive } from '../archive/archive.ts';
+import { isUnreadable, readAhead, readManifest, type Archive } from '../archive/archive.ts';
 import { parseNameSequence, type IndexEntry } from '../archive/layout.ts';
 import { OLDEST_BOUND, readOldestKept } from '../archive/lost-indexes.ts';
 import { CONFIG_AGE_MAX_MS } from './index-writer.ts';
@@ -20,6 +20,8 @@ const SHORT_STEP_MS = 120_000;
  */
 export async function deleteExpired(archive: Archive, keepMs: number): Promise<number> {
   if (keepMs === Infinity) return 0;
+  // A newer archiver may have raised the format since this one started. Its objects would then seem unused.
+  await readManifest(archive.store, archive.signal);
   const indexes = await archive.listIndexes();
   const oldest = findOldestKept(indexes, keepMs);
   if (oldest === undefined) return 0;

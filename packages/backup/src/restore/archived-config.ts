@@ -9,7 +9,9 @@ import {
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import {
   DEFAULT_CLUSTER_CONFIG,
+  findConfigField,
   findLockReason,
+  findRedisSettingName,
   REDIS_FIELD_PREFIX,
   type ClusterConfig,
   type ClusterUser,
@@ -59,11 +61,14 @@ export function findSettingChanges(
     if (name !== 'backup_archive_id') wanted[name] = settings[name] ?? value;
   }
   for (const [field, value] of Object.entries(settings)) {
-    if (!field.startsWith(REDIS_FIELD_PREFIX)) continue;
-    const name = field.slice(REDIS_FIELD_PREFIX.length);
-    const lock = findLockReason(target.redisLocked, name);
-    if (lock === null) wanted[name] = value;
-    else warn(`${name} is not restored: ${lock}`);
+    if (findConfigField(field) !== undefined) continue;
+    const name = field.replace(REDIS_FIELD_PREFIX, '');
+    const isKnown = name !== field && findRedisSettingName(name) !== null;
+    const obstacle = isKnown
+      ? findLockReason(target.redisLocked, name)
+      : 'only a newer release knows it';
+    if (obstacle === null) wanted[name] = value;
+    else warn(`${name} is not restored: ${obstacle}`);
   }
   return planSettings(target, wanted);
 }

@@ -91,13 +91,14 @@ export class BrokerList {
   }
 }
 
-/** Checks whether a request failed because the broker is unreachable, is not running, or cannot reach its shared storage. */
+/** Checks whether a request failed because the broker is unreachable, is not running, or cannot read its shared storage. */
 export function isBrokerUnavailable({ code }: BrokerClientError): boolean {
   return (
     code === 'BROKER_UNREACHABLE' ||
     code === 'BROKER_TIMEOUT' ||
     code === 'BROKER_TLS_FAILED' ||
     code === 'NOT_RUNNING' ||
+    code === 'STORE_TOO_NEW' ||
     code === 'EXTERNAL' ||
     code === 'EXTERNAL_TIMEOUT'
   );

@@ -6,6 +6,7 @@ import type { BrokerErrorCode } from '../codes.ts';
  * - `BROKER_TIMEOUT`: no complete response arrived in time.
  * - `BROKER_TLS_FAILED`: the TLS handshake failed. `explanation` has the cause and the fix.
  * - `BAD_RESPONSE`: the response does not match the API contract.
+ * - `RESPONSE_TOO_NEW`: the response has a value that only a newer release knows. Upgrade this package.
  * - `INVALID_OPTION`: an option is unknown or invalid. The message names it.
  */
 export type BrokerClientErrorCode =
@@ -14,6 +15,7 @@ export type BrokerClientErrorCode =
   | 'BROKER_TIMEOUT'
   | 'BROKER_TLS_FAILED'
   | 'BAD_RESPONSE'
+  | 'RESPONSE_TOO_NEW'
   | 'INVALID_OPTION';
 
 /** Optional details of a `BrokerClientError`. */

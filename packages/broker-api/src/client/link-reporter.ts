@@ -6,7 +6,7 @@ import {
   toLinkTarget,
   type BrokenLink,
   type LinkError,
-  type LinkSource,
+  type LinkReport,
 } from '@undermoon/cluster-meta';
 import { getAlignedDelayMs, getOrCreate, sleep, type Clock } from '@undermoon/runtime';
 import { CLOCK_OFFSET_MS_MIN } from '../contract/links.ts';
@@ -20,8 +20,8 @@ export interface LinkReporterOptions {
   readonly clock: Clock;
   /** The credentials and the transport for all brokers. */
   readonly client: Pick<BrokerClientOptions, 'token' | 'tls' | 'headers' | 'dispatcher'>;
-  /** Returns the component that the reports come from. */
-  readonly getSource: () => LinkSource;
+  /** Returns the component that the reports come from, and why it must be upgraded, if it must. */
+  readonly getSource: () => Omit<LinkReport, 'links'>;
   /** Returns the brokers to check. A broker leaves itself out. */
   readonly listBrokers: () => readonly string[];
   /** The leader collects the reports, and sends none. Default: never. */
@@ -145,11 +145,13 @@ export class LinkReporter {
     const keys = links.map(
       ({ address, error, isBlamed }) => `${address} ${error.kind} ${isBlamed}`,
     );
+    const source = getSource();
+    if (source.upgradeReason !== undefined) keys.push(source.upgradeReason);
     const summary = [Math.sign(clockOffsetMs), ...keys].join();
     const at = clock.monotonicMs();
     if (summary === this.#sent.summary && (summary === NOTHING || at - this.#sent.at < INTERVAL_MS))
       return;
-    const body = { report: { ...getSource(), links }, clockOffsetMs };
+    const body = { report: { ...source, links }, clockOffsetMs };
     // Send the report to each broker that leads, which is all of them if the storage elects no leader. If none is
     // reachable, send it to a follower, which forwards it.
     const leaders = [...this.#leads].filter(([, isLeader]) => isLeader);

@@ -1,3 +1,4 @@
+import { describeNewerData } from '@undermoon/cluster-meta';
 import * as z from 'zod';
 import type { ParameterNames, ParameterValue } from '../contract/parameters.ts';
 import type { RouteContract } from '../contract/route.ts';
@@ -98,6 +99,11 @@ export class RouteCalls {
 function parseResponse<T>(schema: z.ZodType<T>, { broker, status, text }: ExchangeResponse): T {
   const parsed = parsePayloadText(schema, text);
   if (parsed.ok) return parsed.value;
+  if (parsed.isUnknownValue) {
+    const explanation = parsed.message;
+    const message = `${describeNewerData(`the response of ${broker}`, explanation)}. Upgrade this program`;
+    throw new BrokerClientError('RESPONSE_TOO_NEW', message, { broker, status, explanation });
+  }
   const message = `${broker} sent an invalid response: ${parsed.message}. Check the broker's address and base path.`;
   throw new BrokerClientError('BAD_RESPONSE', message, { broker, status });
 }

@@ -1,7 +1,7 @@
 import * as z from 'zod';
 import { listOf, typed } from '../payloads/codecs.ts';
 import { clusterNameSchema, countSchema } from '../payloads/primitives.ts';
-import { wireObject } from '../payloads/wire-object.ts';
+import { storedObject, wireObject } from '../payloads/wire-object.ts';
 import { CLUSTER_CODES } from './clusters.ts';
 import { defineRoutes } from './route.ts';
 
@@ -85,7 +85,7 @@ const backupCheckSchema = wireObject({
 /** The result of a verification of an archive, or of its retention. */
 export interface BackupCheck extends z.output<typeof backupCheckSchema> {}
 
-const findingsSchema = wireObject({
+const findingsSchema = storedObject({
   /** The objects that are damaged, as far as is known. At most 32 are recorded. */
   damage: damageListSchema,
   /** When an archiver last verified a sample, in Unix milliseconds on the broker's clock. */
@@ -99,7 +99,7 @@ const findingsSchema = wireObject({
 /** What the checks of an archive have found so far. */
 export interface BackupFindings extends z.output<typeof findingsSchema> {}
 
-export const storedBackupSchema = wireObject({
+export const storedBackupSchema = storedObject({
   report: typed<BackupReport>(backupReportSchema).nullable(),
   checks: typed<BackupFindings>(findingsSchema).optional(),
   /** The newest restorable point on the broker's clock, in Unix milliseconds; `null` if none was reported. */

@@ -2,7 +2,7 @@
 // the first proxy. Its two parts are shards: part 0 has the nodes 0 and 3, and part 1 has the nodes 2 and 1. Each
 // migration is stored twice, at its source and at its destination, and names both by their position.
 
-import { EPOCH_ZERO } from '@undermoon/cluster-meta';
+import { EPOCH_ZERO, pickUnknownFields } from '@undermoon/cluster-meta';
 import { getOrCreate, groupBy, requireDefined } from '@undermoon/runtime';
 import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import * as z from 'zod';
@@ -13,7 +13,7 @@ import {
   nodeAddressSchema,
   rangesSchema,
 } from '../payloads/primitives.ts';
-import { wireObject } from '../payloads/wire-object.ts';
+import { storedObject, wireObject } from '../payloads/wire-object.ts';
 import {
   RECORD_FIELDS,
   shardIdSchema,
@@ -53,7 +53,7 @@ const stableSlotsSchema = convert(
 /** The index is the sum of 1 if part 1 has failed over, and 2 if part 0 has. A 0.6.2 broker cannot load `Swapped`. */
 const ROLE_POSITIONS = ['Normal', 'FirstChunkMaster', 'SecondChunkMaster', 'Swapped'] as const;
 
-export const chunkSchema = wireObject({
+export const chunkSchema = storedObject({
   rolePosition: z.enum(ROLE_POSITIONS),
   stableSlots: pairOf(stableSlotsSchema),
   migratingSlots: pairOf(z.array(entrySchema).max(SLOT_COUNT)),
@@ -66,7 +66,7 @@ export const chunkSchema = wireObject({
     nodeAddressSchema,
   ]),
   /** Not in the 0.6.2 dump; written only once a master has reported. */
-  shards: pairOf(wireObject(RECORD_FIELDS)).optional(),
+  shards: pairOf(storedObject(RECORD_FIELDS)).optional(),
   /** Not in the 0.6.2 dump; written only if they differ from the positions of the shards, counted from 1. */
   shardIds: pairOf(shardIdSchema).optional(),
 });
@@ -121,6 +121,7 @@ export function encodeChunks({ shards, migrations }: ClusterLayout): Chunk[] {
       (first.master === node0.address ? 0 : 2) + (second.master === node2.address ? 0 : 1);
     const hasDefaultIds = first.id === 2 * index + 1 && second.id === 2 * index + 2;
     return {
+      ...pickUnknownFields(first),
       rolePosition: requireDefined(ROLE_POSITIONS[position]),
       stableSlots: [first.slots, second.slots],
       migratingSlots: [entries.get(first.id) ?? [], entries.get(second.id) ?? []],
@@ -143,6 +144,7 @@ function decodeShards(chunk: Chunk, index: number): StoredShard[] {
   return PARTS.map((part) => {
     const servers = (part === 0 ? ([0, 3] as const) : ([2, 1] as const)).map(getServer);
     return {
+      ...pickUnknownFields(chunk),
       id: chunk.shardIds?.[part] ?? 2 * index + part + 1,
       servers,
       master: requireDefined(servers[part === 0 ? position >> 1 : position % 2]).address,

@@ -1,6 +1,10 @@
 // A cluster in a dump has either `chunks`, as in undermoon 0.6.2, or `shards` with `replicas`, `proxies` and `migrations`.
 
-import { CLUSTER_CONFIG_CODEC, DOCUMENT_USERS_CODEC } from '@undermoon/cluster-meta';
+import {
+  CLUSTER_CONFIG_CODEC,
+  DOCUMENT_USERS_CODEC,
+  pickUnknownFields,
+} from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
 import * as z from 'zod';
 import { convert, fromJsonCodec, omitDefault, reject } from '../payloads/codecs.ts';
@@ -11,7 +15,7 @@ import {
   nodeAddressSchema,
   rangesSchema,
 } from '../payloads/primitives.ts';
-import { wireObject } from '../payloads/wire-object.ts';
+import { storedObject } from '../payloads/wire-object.ts';
 import { chunkSchema, decodeChunks, encodeChunks } from './chunk-dump.ts';
 import {
   pickPlan,
@@ -24,12 +28,12 @@ import {
   type StoredCluster,
 } from './stored-cluster.ts';
 
-const plannedShardSchema = wireObject({
+const plannedShardSchema = storedObject({
   id: shardIdSchema,
   servers: z.array(shardServerSchema).min(1).max(SHARD_SERVERS_MAX),
 });
 
-const shardSchema = wireObject({
+const shardSchema = storedObject({
   ...plannedShardSchema.fields,
   master: nodeAddressSchema,
   slots: rangesSchema,
@@ -39,7 +43,7 @@ const shardSchema = wireObject({
   message: "expected one of the shard's servers",
 });
 
-const migrationSchema = wireObject(
+const migrationSchema = storedObject(
   {
     from: shardIdSchema,
     to: shardIdSchema,
@@ -50,7 +54,7 @@ const migrationSchema = wireObject(
   { isQueued: 'queued' },
 );
 
-const dumpedClusterSchema = wireObject(
+const dumpedClusterSchema = storedObject(
   {
     epoch: epochSchema,
     name: clusterNameSchema,
@@ -89,6 +93,7 @@ export const storedClusterSchema: z.ZodType<StoredCluster> = convert(
     const optional = {
       ...(dumped.id && { id: dumped.id }),
       ...pickPlan(dumped),
+      ...pickUnknownFields(dumped),
       ...(users && { users }),
     };
     return { epoch, name, ...shape, nextShardId, config, isPaused, ...optional };

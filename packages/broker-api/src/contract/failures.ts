@@ -9,7 +9,7 @@ import {
   flagSchema,
   nodeAddressSchema,
 } from '../payloads/primitives.ts';
-import { wireObject, type RequestValue } from '../payloads/wire-object.ts';
+import { storedObject, wireObject, type RequestValue } from '../payloads/wire-object.ts';
 import { proxySchema } from './proxies.ts';
 import { defineRoutes } from './route.ts';
 
@@ -41,7 +41,7 @@ export const BLOCKED_REASONS = [
 /** A reason code for a blocked failover. */
 export type BlockedReasonCode = (typeof BLOCKED_REASONS)[number];
 
-export const blockedReasonSchema = wireObject({
+export const blockedReasonSchema = storedObject({
   /** The Redis master that is down. */
   node: nodeAddressSchema,
   reason: z.enum(BLOCKED_REASONS),

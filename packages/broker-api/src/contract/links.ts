@@ -25,7 +25,7 @@ const clockOffsetSchema = wireObject({
 export interface ClockOffset extends z.output<typeof clockOffsetSchema> {}
 
 export const linkFindingsSchema = wireObject({
-  /** The components with broken links, including links to components that are down. */
+  /** The components that must be upgraded or have broken links, including links to components that are down. */
   reports: z.array(linkReportSchema),
   clocks: listOf<ClockOffset>(clockOffsetSchema),
   /** The Redis servers whose disk is full or nearly so. Absent if none is known. */

@@ -24,7 +24,7 @@ import {
   weightSchema,
   zoneSchema,
 } from '../payloads/primitives.ts';
-import { wireObject } from '../payloads/wire-object.ts';
+import { storedObject } from '../payloads/wire-object.ts';
 import { storedBackupSchema, type StoredBackup } from './backups.ts';
 import { storedClusterSchema } from './cluster-dump.ts';
 import { blockedReasonSchema, type BlockedReason } from './failures.ts';
@@ -38,7 +38,7 @@ export const META_STORE_VERSIONS = ['mem-broker-0.2', 'mem-broker-0.3'] as const
 /** The weight of a proxy that was registered without one. */
 export const DEFAULT_WEIGHT = 100;
 
-const clientOutageSchema = wireObject({
+const clientOutageSchema = storedObject({
   /** `recovering` means that the port works again, but not for long enough. `over` is kept to detect a cause that follows the clients. */
   phase: z.enum(['failing', 'recovering', 'over']),
   /** When this phase began, in Unix seconds. */
@@ -56,7 +56,7 @@ const clientOutageSchema = wireObject({
 /** A period in which a running proxy accepts no new clients. Until it is over, the proxy gets no masters. */
 export interface ClientOutage extends z.output<typeof clientOutageSchema> {}
 
-const storedProxySchema = wireObject(
+const storedProxySchema = storedObject(
   {
     proxyAddress: nodeAddressSchema,
     /** Its Redis servers, from 1 to 64. */
@@ -89,7 +89,7 @@ const storedProxySchema = wireObject(
       readonly outages: number;
       /** When its masters may return, in Unix seconds. Absent until it is up and in sync again. */
       readonly until?: number | undefined;
-    }>(wireObject({ outages: countSchema, until: countSchema.optional() })).optional(),
+    }>(storedObject({ outages: countSchema, until: countSchema.optional() })).optional(),
     /**
      * True if the proxy belonged to an unknown cluster when it was registered, and that conflict is still unresolved.
      * Not in the 0.6.2 dump; written only if true.
@@ -142,8 +142,9 @@ export type MetaSnapshot = MetaStore & {
 const byProxy = <V>(schema: z.ZodType<V>) => mapOf(parseNodeAddress, 'a proxy address', schema);
 
 // Unlike `MetaStore`, a dump keeps blocked failovers apart from the reports, whose form is that of 0.6.2.
-const dumpSchema = wireObject(
+const dumpSchema = storedObject(
   {
+    version: z.enum(META_STORE_VERSIONS).optional(),
     globalEpoch: epochSchema,
     clusters: mapOf(parseClusterName, 'a cluster name', storedClusterSchema),
     proxies: byProxy(storedProxySchema),
@@ -167,10 +168,10 @@ const dumpSchema = wireObject(
   { proxies: 'all_proxies' },
 );
 
-/** Parses a dump. It does not check `version`; do that first, because other versions have different fields. */
+/** Parses a dump, or the response of `GET /topology`, which has no `version`. */
 export const metaStoreSchema: z.ZodType<MetaStore> = convert(
   dumpSchema,
-  ({ blockedFailovers, reportedSince, ...dump }): MetaStore => ({
+  ({ version: _version, blockedFailovers, reportedSince, ...dump }): MetaStore => ({
     ...dump,
     failedProxies: new Set(dump.failedProxies),
     failures: mapValues(dump.failures, (reports, address) => {
@@ -213,7 +214,7 @@ export function chooseMetaStoreVersion(store: MetaStore): (typeof META_STORE_VER
 }
 
 /** Serializes a store for `GET /metadata`, files and standby brokers. Map keys are sorted. */
-export function metaStoreToJson(store: MetaStore): unknown {
+export function metaStoreToJson(store: MetaStore): object {
   const version = chooseMetaStoreVersion(store);
   return Object.assign({ version }, encodePayload(metaStoreSchema, store));
 }

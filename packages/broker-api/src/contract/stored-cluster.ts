@@ -13,7 +13,7 @@ import type { SlotRanges } from '@undermoon/slots';
 import * as z from 'zod';
 import { fromJsonCodec } from '../payloads/codecs.ts';
 import { countSchema, nodeAddressSchema } from '../payloads/primitives.ts';
-import { wireObject } from '../payloads/wire-object.ts';
+import { storedObject } from '../payloads/wire-object.ts';
 
 /** The maximum number of Redis servers behind one proxy. */
 export const PROXY_SERVERS_MAX = 64;
@@ -115,7 +115,7 @@ export type ClusterLayout = Pick<
 
 export const shardIdSchema = z.int().min(1).max(SHARD_ID_MAX);
 
-export const shardServerSchema = wireObject({
+export const shardServerSchema = storedObject({
   address: nodeAddressSchema,
   proxy: nodeAddressSchema,
   host: z.string(),

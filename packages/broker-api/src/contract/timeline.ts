@@ -6,7 +6,7 @@ import {
   countTextSchema,
   limitUpTo,
 } from '../payloads/primitives.ts';
-import { wireObject, type RequestValue } from '../payloads/wire-object.ts';
+import { storedObject, wireObject, type RequestValue } from '../payloads/wire-object.ts';
 import { defineRoutes } from './route.ts';
 
 /** The kinds of events that this version records. */
@@ -78,7 +78,7 @@ export const TIMELINE_EVENTS_MAX = 1000;
 const MILLISECONDS_MAX = 4.32e15;
 const millisecondsSchema = countSchema.refine((ms) => ms <= MILLISECONDS_MAX, 'out of range');
 
-const timelineProblemSchema = wireObject({
+const timelineProblemSchema = storedObject({
   code: z.string(),
   subject: z.string(),
   /** Unix milliseconds. */
@@ -102,7 +102,7 @@ const timelineProblemSchema = wireObject({
 /** The problem or outage that an event is about. */
 export interface TimelineProblem extends z.output<typeof timelineProblemSchema> {}
 
-export const timelineEventSchema = wireObject({
+export const timelineEventSchema = storedObject({
   /** Increases with each event. IDs are not consecutive. */
   id: millisecondsSchema,
   /** Unix milliseconds, by the clock of the broker that recorded the event. */

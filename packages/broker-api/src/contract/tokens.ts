@@ -1,7 +1,7 @@
 import * as z from 'zod';
 import { listOf, orNull, typed } from '../payloads/codecs.ts';
 import { clusterNameSchema, countSchema } from '../payloads/primitives.ts';
-import { wireObject, type RequestValue } from '../payloads/wire-object.ts';
+import { storedObject, wireObject, type RequestValue } from '../payloads/wire-object.ts';
 import { defineRoutes, TOKEN_ROLES, type TokenRole } from './route.ts';
 
 /** Returns `text` if it is a valid token name, otherwise `null`. */
@@ -73,7 +73,7 @@ const tokenInfoSchema = wireObject({
 /** A token without its secret. */
 export interface TokenInfo extends z.output<typeof tokenInfoSchema> {}
 
-export const storedTokenSchema = wireObject({
+export const storedTokenSchema = storedObject({
   ...tokenInfoSchema.fields,
   /** The SHA-256 hash of the secret, in hexadecimal. The secret is random, so it needs no salt. */
   hash: hashSchema,

@@ -3,6 +3,7 @@
 import { isJsonObject, readJson, type JsonCodec, type JsonSchema } from '@undermoon/cluster-meta';
 import * as z from 'zod';
 import { encodePayload } from './encode-payload.ts';
+import { isUnknownValue } from './parse-payload.ts';
 
 /** Creates a schema whose value differs from its JSON form. `decode` receives what `json` has parsed. */
 export function convert<S extends z.ZodType, T>(
@@ -81,7 +82,8 @@ export function fromJsonCodec<T>(codec: JsonCodec<T>): z.ZodType<T> {
     const parsed = readJson(codec, value);
     if (parsed.ok) return parsed.value;
     const [, member, reason] = FIELD_ERROR_PATTERN.exec(parsed.message) ?? [];
-    return reject(payload, reason ?? parsed.message, member === undefined ? [] : [member]);
+    const path = member === undefined ? [] : [member];
+    return reject(payload, reason ?? parsed.message, path, parsed.code === 'UNKNOWN_VALUE');
   };
   const json = '$ref' in jsonSchema ? describedAs(() => jsonSchema) : z.unknown().meta(jsonSchema);
   return convert(json, decode, codec.write);
@@ -101,10 +103,10 @@ export function entriesOf<K extends string, V>(
       for (const [name, member] of Object.entries(value)) {
         const key = parseKey(name);
         if (key === null) return reject(payload, `expected ${expectedKey} as key`, [name]);
-        const parsed = valueSchema.safeParse(member);
+        const parsed = valueSchema.safeParse(member, { reportInput: true });
         if (!parsed.success) {
-          for (const { message, path } of parsed.error.issues)
-            reject(payload, message, [name, ...path]);
+          for (const issue of parsed.error.issues)
+            reject(payload, issue.message, [name, ...issue.path], isUnknownValue(issue));
           return z.NEVER;
         }
         entries.push([key, parsed.data]);
@@ -146,7 +148,18 @@ function describedAs(build: () => JsonSchema): z.ZodUnknown {
 }
 
 /** Reports an error from the `decode` function of `convert`. Return its result. */
-export function reject(payload: z.core.ParsePayload, message: string, path: PropertyKey[]): never {
-  payload.issues.push({ code: 'custom', message, path, input: payload.value });
+export function reject(
+  payload: z.core.ParsePayload,
+  message: string,
+  path: PropertyKey[],
+  isUnknown = false,
+): never {
+  payload.issues.push({
+    code: 'custom',
+    message,
+    path,
+    input: payload.value,
+    params: { isUnknown },
+  });
   return z.NEVER;
 }

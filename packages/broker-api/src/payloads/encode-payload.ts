@@ -54,12 +54,14 @@ function createObjectEncoder({ shape, catchall }: z.core.$ZodObjectDef): Encoder
   }));
   return (value) => {
     if (!isJsonObject(value)) return value;
-    // A strict object keeps its unknown keys, so that the receiver can reject them.
-    const json: Record<string, unknown> = catchall === undefined ? {} : { ...value };
+    const json: Record<string, unknown> = {};
     for (const { name, encode } of fields) {
       const member = encode(value[name]);
       if (member !== undefined) json[name] = member;
     }
+    // A stored object keeps its unknown keys. So does a strict one, so that the receiver can reject them.
+    if (catchall !== undefined)
+      for (const name in value) if (!Object.hasOwn(shape, name)) json[name] = value[name];
     return json;
   };
 }

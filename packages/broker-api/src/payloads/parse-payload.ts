@@ -7,6 +7,8 @@ export interface PayloadError {
   readonly code: 'INVALID_BODY';
   readonly message: string;
   readonly field: string;
+  /** Present if the value is not among those that this release knows, so that a newer one may have written it. */
+  readonly isUnknownValue?: true;
 }
 
 /** A parsed body or a validation error. */
@@ -14,12 +16,27 @@ export type PayloadOutcome<T> = { readonly ok: true; readonly value: T } | Paylo
 
 /** Validates a decoded JSON value against a schema. Never throws, and ignores unknown fields. */
 export function parsePayload<T>(schema: z.ZodType<T>, value: unknown): PayloadOutcome<T> {
-  const result = schema.safeParse(value);
+  const result = schema.safeParse(value, { reportInput: true });
   if (result.success) return { ok: true, value: result.data };
-  const issue = result.error.issues[0];
+  // Newer data can be invalid in other ways too, which this one explains.
+  const unknown = result.error.issues.find(isUnknownValue);
+  const issue = unknown ?? result.error.issues[0];
   const field = fieldPath(issue?.path ?? []);
   const reason = issue?.message ?? 'not valid';
-  return { ok: false, code: 'INVALID_BODY', message: `${field || 'body'}: ${reason}`, field };
+  const message = `${field || 'body'}: ${reason}`;
+  return {
+    ok: false,
+    code: 'INVALID_BODY',
+    message,
+    field,
+    ...(unknown && { isUnknownValue: true }),
+  };
+}
+
+/** Checks whether an enumeration has an unknown value. The issue must come from a parse with `reportInput`. */
+export function isUnknownValue(issue: z.core.$ZodIssue): boolean {
+  if (issue.code === 'custom') return issue.params?.['isUnknown'] === true;
+  return issue.code === 'invalid_value' && typeof issue.input === typeof issue.values[0];
 }
 
 /** Like `parsePayload`, but parses the JSON text first. */

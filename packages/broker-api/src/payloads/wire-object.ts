@@ -1,4 +1,9 @@
-import type { ClusterName, Epoch, NodeAddress } from '@undermoon/cluster-meta';
+import {
+  UnknownFields,
+  type ClusterName,
+  type Epoch,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
 import * as z from 'zod';
 import { convert } from './codecs.ts';
 
@@ -59,7 +64,7 @@ export function wireObject<F extends Fields>(
     (from: 'name' | 'jsonName', to: typeof from) => (source: Record<string, unknown>) => {
       const target: Record<string, unknown> = {};
       // A strict object keeps its unknown keys, so that the receiver can reject them.
-      if (createObject !== z.object && from === 'name') {
+      if (createObject === z.strictObject && from === 'name') {
         for (const key in source) if (!Object.hasOwn(fields, key)) target[key] = source[key];
       }
       for (const member of members) {
@@ -72,9 +77,24 @@ export function wireObject<F extends Fields>(
     Object.fromEntries(members.map(({ jsonName, schema }) => [jsonName, schema])),
   );
   const isRenamed = members.some(({ name, jsonName }) => name !== jsonName);
-  const schema: z.ZodType = isRenamed
-    ? convert(json, rename('jsonName', 'name'), rename('name', 'jsonName'))
-    : json;
+  const [decode, encode] = [rename('jsonName', 'name'), rename('name', 'jsonName')];
+  let schema: z.ZodType = json;
+  if (createObject === z.looseObject) {
+    const unknown = new UnknownFields(members.map(({ jsonName }) => jsonName));
+    schema = convert(
+      json,
+      (source) => unknown.attach(decode(source), source),
+      (value) => unknown.restore(encode(value), value),
+    );
+  } else if (isRenamed) schema = convert(json, decode, encode);
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the parsed object has the keys of `fields`
   return Object.assign(schema, { fields }) as WireObject<F>;
+}
+
+/** Like `wireObject`, for data that a broker stores: the fields of a newer release are written back. */
+export function storedObject<F extends Fields>(
+  fields: F,
+  jsonNames: { readonly [K in keyof NoInfer<F>]?: string } = {},
+): WireObject<F> {
+  return wireObject(fields, jsonNames, z.looseObject);
 }

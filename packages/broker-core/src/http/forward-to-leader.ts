@@ -95,6 +95,12 @@ export class Forwarding {
   install(app: FastifyInstance): void {
     app.addHook('preHandler', async (request, reply) => {
       const { storage, readAgeMsMax } = this.#options;
+      // This fails with STORE_TOO_NEW, so that the client turns to another broker.
+      if (
+        storage.upgradeReason !== undefined &&
+        (isDiagnosticRead(request) || classifyAccess(request) === 'write')
+      )
+        await storage.refresh(0);
       if (isDiagnosticRead(request)) {
         // A leader's console has its own data, and only the timeline comes from the storage.
         const isOwn =

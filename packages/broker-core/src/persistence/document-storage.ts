@@ -3,7 +3,7 @@ import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
 import { parseDump } from '../core/state/restore.ts';
 import { emptyStore } from '../core/state/model.ts';
 import { getLastEventId } from '../core/state/timeline.ts';
-import { BrokerError } from '../errors.ts';
+import { BrokerError, createTooNewError } from '../errors.ts';
 import { checkReadableSize, type SharedStorage, type Writer } from './meta-storage.ts';
 import { SerialQueue } from './serial-queue.ts';
 
@@ -176,6 +176,8 @@ export class DocumentStorage implements SharedStorage {
     if (found.text !== this.#text) {
       const parsed = parseDump(found.dump);
       if (!parsed.ok) {
+        if (parsed.code === 'INVALID_META_VERSION')
+          throw createTooNewError('the stored metadata', parsed.message);
         throw new BrokerError('EXTERNAL', `the store contains invalid metadata: ${parsed.message}`);
       }
       const before = this.#state?.globalEpoch ?? parsed.value.globalEpoch;

@@ -26,6 +26,8 @@ export type Writer =
 
 /** A storage shared by several brokers. It owns the state, which other brokers can change at any time. */
 export interface SharedStorage extends MetaStorage {
+  /** Present while a newer release has written a state that this broker cannot read. */
+  readonly upgradeReason?: string | undefined;
   /** The state last read or written, or `null` if there is none yet. */
   readonly state: MetaStore | null;
   readonly writer: Writer;

@@ -93,8 +93,11 @@ export class LinkSurvey {
 
   constructor(options: LinkSurveyOptions) {
     this.#options = options;
-    const { clock, token, tls, isLeader } = options;
-    const getSource = (): LinkSource => this.#self;
+    const { clock, token, tls, isLeader, storage } = options;
+    const getSource = () => ({
+      ...this.#self,
+      upgradeReason: isShared(storage) ? storage.upgradeReason : undefined,
+    });
     const listBrokers = (): readonly string[] => this.#brokers;
     this.#own = new LinkReporter({
       clock,
@@ -175,7 +178,7 @@ export class LinkSurvey {
         const links = tracker.list().filter((link) => this.#isNeeded(name, link));
         return { kind: 'proxy', name, links };
       }),
-    ].filter(({ links }) => links.length > 0);
+    ].filter(({ links, upgradeReason }) => links.length > 0 || upgradeReason !== undefined);
     const offsets = new Map<string, ClockOffset>();
     for (const { kind, name, isUp } of this.#options.getMembers())
       if (isUp && kind !== 'etcd') offsets.set(`${kind} ${name}`, { kind, name, offsetMs: 0 });

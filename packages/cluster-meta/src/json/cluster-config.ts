@@ -1,21 +1,26 @@
+import { groupBy } from '@undermoon/runtime';
 import {
   ADDED_FIELDS,
-  applyRedisSetting,
   listNonDefaultAddedFields,
   MIGRATION_FIELDS,
   STRATEGY_FIELD,
   type ConfigField,
 } from '../cluster-config-fields.ts';
 import { DEFAULT_CLUSTER_CONFIG, type ClusterConfig } from '../cluster-config.ts';
-import type { RedisSettings } from '../redis-settings.ts';
+import { REDIS_FIELD_PREFIX, type RedisSettings } from '../redis-settings.ts';
+import { readStoredSettings, type LenientConfig, type StoredSetting } from '../stored-config.ts';
 import {
   describeObject,
   isJsonObject,
   JsonFieldError,
   named,
+  scalar,
   type JsonCodec,
   type JsonSchema,
 } from './form.ts';
+
+/** Starts the flat name of an unknown member of `migration_config`. */
+const MIGRATION_PREFIX = 'migration_config.';
 
 const REDIS_SCHEMA = {
   description: 'Parameters for every Redis server of the cluster, by name.',
@@ -31,16 +36,7 @@ export const CLUSTER_CONFIG_CODEC: JsonCodec<ClusterConfig> = named('ClusterConf
     if (errors[0] !== undefined) throw errors[0];
     return config;
   },
-  write: (config) => ({
-    [STRATEGY_FIELD.name]: STRATEGY_FIELD.getValue(config),
-    migration_config: Object.fromEntries(
-      MIGRATION_FIELDS.map((field) => [toJsonKey(field), field.getValue(config)]),
-    ),
-    ...Object.fromEntries(
-      listNonDefaultAddedFields(config).map(({ name, getValue }) => [name, getValue(config)]),
-    ),
-    ...(config.redis === undefined ? {} : { redis: config.redis }),
-  }),
+  write: writeConfig,
   jsonSchema: describeObject(
     {
       ...describeFields([STRATEGY_FIELD, ...ADDED_FIELDS], ({ name }) => name),
@@ -51,56 +47,66 @@ export const CLUSTER_CONFIG_CODEC: JsonCodec<ClusterConfig> = named('ClusterConf
   ),
 });
 
-export const REDIS_SETTINGS: JsonCodec<RedisSettings> = {
-  read: (redis) => CLUSTER_CONFIG_CODEC.read({ redis }).redis ?? {},
-  write: (settings) => settings,
-  jsonSchema: REDIS_SCHEMA,
-};
+/** Redis settings with any names. Only the broker validates them, when it is asked to store them. */
+export const REDIS_SETTINGS: JsonCodec<RedisSettings> = scalar(
+  (value) => (isRedisSettings(value) ? value : null),
+  'an object of strings',
+  REDIS_SCHEMA,
+);
 
-/** A configuration whose invalid fields were replaced by their defaults. */
-export interface LenientConfig {
-  readonly config: ClusterConfig;
-  readonly errors: readonly JsonFieldError[];
+function isRedisSettings(value: unknown): value is RedisSettings {
+  return isJsonObject(value) && Object.values(value).every((each) => typeof each === 'string');
 }
 
-/** Parses a configuration, using the default for each invalid field and collecting the errors. */
+/** Parses a configuration as `readStoredSettings` does. */
 export function readLeniently(value: unknown): LenientConfig {
-  if (!isJsonObject(value)) throw new JsonFieldError(value, 'an object');
-  const errors: JsonFieldError[] = [];
-  let config = DEFAULT_CLUSTER_CONFIG;
-  const applyField = (field: ConfigField, member: unknown, path: string): void => {
-    const changed = field.withValue(config, member);
-    if (changed === null) errors.push(new JsonFieldError(member, field.expected).within(path));
-    else config = changed;
+  const { migration_config: migration = null, redis, ...others } = readObject(value, '');
+  const missing = Object.fromEntries(MIGRATION_FIELDS.map((field) => [toJsonKey(field), null]));
+  const numbers =
+    migration === null ? {} : { ...missing, ...readObject(migration, 'migration_config') };
+  return readStoredSettings([
+    ...Object.entries(others).filter(([, member]) => member !== null),
+    ...Object.entries(numbers).map(([key, member]): StoredSetting => {
+      const path = `${MIGRATION_PREFIX}${key}`;
+      return [Object.hasOwn(missing, key) ? `migration_${key}` : path, member, path];
+    }),
+    ...Object.entries(readObject(redis ?? {}, 'redis')).map(([key, member]): StoredSetting => [
+      `${REDIS_FIELD_PREFIX}${key}`,
+      member,
+      'redis',
+    ]),
+  ]);
+}
+
+function readObject(value: unknown, path: string): Readonly<Record<string, unknown>> {
+  if (isJsonObject(value)) return value;
+  throw new JsonFieldError(value, 'an object').within(path);
+}
+
+function writeConfig(config: ClusterConfig): unknown {
+  const unknown = groupBy(
+    Object.entries(config.unknown ?? {}),
+    ([name]) => [MIGRATION_PREFIX, REDIS_FIELD_PREFIX].find((each) => name.startsWith(each)) ?? '',
+  );
+  const selectUnknown = (prefix: string): Record<string, unknown> =>
+    Object.fromEntries(
+      unknown.get(prefix)?.map(([name, value]) => [name.slice(prefix.length), value]) ?? [],
+    );
+  const redis = { ...config.redis, ...selectUnknown(REDIS_FIELD_PREFIX) };
+  return {
+    ...selectUnknown(''),
+    [STRATEGY_FIELD.name]: STRATEGY_FIELD.getValue(config),
+    migration_config: {
+      ...Object.fromEntries(
+        MIGRATION_FIELDS.map((field) => [toJsonKey(field), field.getValue(config)]),
+      ),
+      ...selectUnknown(MIGRATION_PREFIX),
+    },
+    ...Object.fromEntries(
+      listNonDefaultAddedFields(config).map(({ name, getValue }) => [name, getValue(config)]),
+    ),
+    ...(Object.keys(redis).length > 0 && { redis }),
   };
-  const applyIfPresent = (field: ConfigField): void => {
-    const member = value[field.name] ?? null;
-    if (member !== null) applyField(field, member, field.name);
-  };
-  applyIfPresent(STRATEGY_FIELD);
-  const numbers = value['migration_config'] ?? null;
-  if (isJsonObject(numbers)) {
-    for (const field of MIGRATION_FIELDS) {
-      const member = toJsonKey(field);
-      applyField(field, numbers[member] ?? null, `migration_config.${member}`);
-    }
-  } else if (numbers !== null) {
-    errors.push(new JsonFieldError(numbers, 'an object').within('migration_config'));
-  }
-  ADDED_FIELDS.forEach(applyIfPresent);
-  const redis = value['redis'] ?? {};
-  if (!isJsonObject(redis)) errors.push(new JsonFieldError(redis, 'an object').within('redis'));
-  else {
-    for (const [name, member] of Object.entries(redis)) {
-      const changed = applyRedisSetting(config, name, member);
-      if (changed.ok) config = changed.value;
-      else {
-        const expected = `a map of Redis settings (${changed.message})`;
-        errors.push(new JsonFieldError(redis, expected).within('redis'));
-      }
-    }
-  }
-  return { config, errors };
 }
 
 function describeFields(

@@ -1,11 +1,15 @@
 import { err, ok, tryParseJson, type Outcome } from '@undermoon/runtime';
 import { parseClusterName, type ClusterName } from '../cluster-name.ts';
 import { parseEpoch, type Epoch } from '../epoch.ts';
+import { UnknownFields } from '../newer-release.ts';
 import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
 import { parseShardId, SHARD_ID_MAX } from '../node.ts';
 
-/** The result of parsing a JSON value. An error message starts with the path of the invalid field. */
-export type JsonOutcome<T> = Outcome<T, 'INVALID_JSON_FIELD'>;
+/**
+ * The result of parsing a JSON value. An error message starts with the path of the invalid field. `UNKNOWN_VALUE` means
+ * that the value is well-formed, and may come from a newer release.
+ */
+export type JsonOutcome<T> = Outcome<T, JsonFieldError['code']>;
 
 /** A JSON Schema object. */
 export type JsonSchema = Readonly<Record<string, unknown>>;
@@ -49,12 +53,17 @@ export function described<T>(description: string, codec: JsonCodec<T>): JsonCode
 
 /** An invalid JSON value. Each enclosing parser prepends its part of the path. */
 export class JsonFieldError extends Error {
+  readonly code: 'INVALID_JSON_FIELD' | 'UNKNOWN_VALUE';
   readonly #reason: string;
   #path = '';
 
-  /** `expected` is phrased to follow "not" in the message. */
-  constructor(value: unknown, expected: string) {
+  /**
+   * @param expected Phrased to follow "not" in the message.
+   * @param isExtensible Whether a newer release may accept further strings here.
+   */
+  constructor(value: unknown, expected: string, isExtensible = false) {
     super();
+    this.code = isExtensible && typeof value === 'string' ? 'UNKNOWN_VALUE' : 'INVALID_JSON_FIELD';
     this.#reason = value === undefined ? `missing, should be ${expected}` : `not ${expected}`;
     this.message = this.#reason;
   }
@@ -73,7 +82,8 @@ export function readJson<T>({ read }: JsonCodec<T>, value: unknown, path = ''): 
   try {
     return ok(read(value));
   } catch (error) {
-    return err('INVALID_JSON_FIELD', prependPath(path, error).message);
+    const { code, message } = prependPath(path, error);
+    return err(code, message);
   }
 }
 
@@ -89,9 +99,12 @@ export function isJsonObject(value: unknown): value is Readonly<Record<string, u
 }
 
 /** A codec for an object with one member per property of `T`. Unknown members are ignored. */
-export function objectOf<T extends object>(fields: {
-  readonly [K in keyof T]-?: readonly [key: string, form: JsonCodec<T[K]>];
-}): JsonCodec<T> {
+export function objectOf<T extends object>(
+  fields: {
+    readonly [K in keyof T]-?: readonly [key: string, form: JsonCodec<T[K]>];
+  },
+  unknown?: UnknownFields,
+): JsonCodec<T> {
   const properties: Record<string, JsonSchema> = {};
   const required: string[] = [];
   for (const name in fields) {
@@ -114,7 +127,7 @@ export function objectOf<T extends object>(fields: {
         }
       }
       // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the loop has set every property
-      return result as T;
+      return (unknown?.attach(result, value) ?? result) as T;
     },
     write: (value) => {
       const json: Record<string, unknown> = {};
@@ -123,9 +136,17 @@ export function objectOf<T extends object>(fields: {
         const member = codec.write(value[name]);
         if (member !== undefined) json[key] = member;
       }
-      return json;
+      return unknown?.restore(json, value) ?? json;
     },
   };
+}
+
+/** Like `objectOf`, for data that is stored or relayed: unknown members are written back. */
+export function storedObjectOf<T extends object>(
+  fields: Parameters<typeof objectOf<T>>[0],
+): JsonCodec<T> {
+  const names = Object.values<readonly [string, unknown]>(fields).map(([key]) => key);
+  return objectOf(fields, new UnknownFields(names));
 }
 
 /** Combines `named` and `objectOf`. */
@@ -204,7 +225,7 @@ export function scalar<T>(
   return {
     read: (value) => {
       const parsed = parse(value);
-      if (parsed === null) throw new JsonFieldError(value, expected);
+      if (parsed === null) throw new JsonFieldError(value, expected, 'enum' in jsonSchema);
       return parsed;
     },
     write: (value) => value,

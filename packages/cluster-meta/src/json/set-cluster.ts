@@ -1,7 +1,7 @@
 import type { NodeAddress } from '../node-address.ts';
 import type { AddressSlots, SetCluster } from '../umctl/commands.ts';
-import { configWarning } from '../umctl/config-args.ts';
-import { CLUSTER_CONFIG_CODEC, readLeniently, type LenientConfig } from './cluster-config.ts';
+import { describeIgnoredSettings, type LenientConfig } from '../stored-config.ts';
+import { CLUSTER_CONFIG_CODEC, readLeniently } from './cluster-config.ts';
 import { LISTED_MEMBERS, LISTED_REPLICA } from './documents.ts';
 import {
   ADDRESS,
@@ -37,10 +37,7 @@ export function setClusterToJson({ config, ...payload }: SetClusterPayload): unk
 export function readSetClusterJson(value: unknown, nodesMax: number): SetClusterPayload {
   try {
     const { config, ...payload } = createPayloadCodec(nodesMax).read(value);
-    const errors = config.errors.map(
-      (fieldError) => fieldError.within('payload.cluster_config').message,
-    );
-    return { ...payload, config: config.config, configWarning: configWarning(errors) };
+    return { ...payload, config: config.config, configWarning: describeIgnoredSettings(config) };
   } catch (error) {
     throw prependPath('payload', error);
   }

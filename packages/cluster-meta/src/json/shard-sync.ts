@@ -12,12 +12,12 @@ import {
   BOOLEAN,
   EPOCH,
   ID,
-  namedObject,
+  named,
   nullable,
-  objectOf,
   omissible,
   oneOf,
   scalar,
+  storedObjectOf,
   type JsonCodec,
 } from './form.ts';
 
@@ -34,7 +34,7 @@ const IN_SYNC_MAX = 3;
 const BROKER_LEASE_MS_MAX = 86_400_000;
 
 const IN_SYNC = arrayOf(
-  objectOf<InSyncReplica>({ node: ['node', ADDRESS], runId: ['run_id', nullable(ID)] }),
+  storedObjectOf<InSyncReplica>({ node: ['node', ADDRESS], runId: ['run_id', nullable(ID)] }),
   IN_SYNC_MAX,
 );
 
@@ -45,22 +45,28 @@ const BROKER_LEASE_MS = scalar(
   { type: 'number', minimum: 0, maximum: BROKER_LEASE_MS_MAX },
 );
 
-const WITNESS = objectOf<Witness>({ node: ['node', ADDRESS], proxy: ['proxy_address', ADDRESS] });
-
-const RECORD = namedObject<Omit<ShardSync, 'isTracked'> & { state: SyncState }>('ShardSync', {
-  state: ['state', SYNC_STATE],
-  version: ['version', EPOCH],
-  term: ['term', EPOCH],
-  requestId: ['request_id', nullable(ID)],
-  masterRunId: ['master_run_id', nullable(ID)],
-  inSync: ['in_sync', IN_SYNC],
-  brokerLeaseMs: ['broker_lease_ms', BROKER_LEASE_MS],
-  formerlyInSync: ['formerly_in_sync', omissible(arrayOf(ADDRESS, IN_SYNC_MAX + 1))],
-  witness: ['witness', omissible(WITNESS)],
-  isWitnessed: ['witnessed', omissible(BOOLEAN)],
-  isRecreated: ['recreated', omissible(BOOLEAN)],
-  isNew: ['new', omissible(BOOLEAN)],
+const WITNESS = storedObjectOf<Witness>({
+  node: ['node', ADDRESS],
+  proxy: ['proxy_address', ADDRESS],
 });
+
+const RECORD = named(
+  'ShardSync',
+  storedObjectOf<Omit<ShardSync, 'isTracked'> & { state: SyncState }>({
+    state: ['state', SYNC_STATE],
+    version: ['version', EPOCH],
+    term: ['term', EPOCH],
+    requestId: ['request_id', nullable(ID)],
+    masterRunId: ['master_run_id', nullable(ID)],
+    inSync: ['in_sync', IN_SYNC],
+    brokerLeaseMs: ['broker_lease_ms', BROKER_LEASE_MS],
+    formerlyInSync: ['formerly_in_sync', omissible(arrayOf(ADDRESS, IN_SYNC_MAX + 1))],
+    witness: ['witness', omissible(WITNESS)],
+    isWitnessed: ['witnessed', omissible(BOOLEAN)],
+    isRecreated: ['recreated', omissible(BOOLEAN)],
+    isNew: ['new', omissible(BOOLEAN)],
+  }),
+);
 
 /** The record of a shard. Its `state` saves other readers from deriving it; here it matters only if it is `untracked`. */
 export const SHARD_SYNC_CODEC: JsonCodec<ShardSync> = {
@@ -73,15 +79,18 @@ export const SHARD_SYNC_CODEC: JsonCodec<ShardSync> = {
 };
 
 /** A master's request to change that record. */
-export const SYNC_REQUEST_CODEC: JsonCodec<SyncRequest> = namedObject<SyncRequest>('SyncRequest', {
-  id: ['id', ID],
-  proxy: ['proxy_address', ADDRESS],
-  master: ['master', ADDRESS],
-  version: ['version', EPOCH],
-  masterRunId: ['master_run_id', nullable(ID)],
-  inSync: ['in_sync', IN_SYNC],
-  brokerLeaseMs: ['broker_lease_ms', BROKER_LEASE_MS],
-  isWitnessed: ['witnessed', omissible(BOOLEAN)],
-  successor: ['successor', omissible(ADDRESS)],
-  isCleanRestart: ['clean_restart', omissible(BOOLEAN)],
-});
+export const SYNC_REQUEST_CODEC: JsonCodec<SyncRequest> = named(
+  'SyncRequest',
+  storedObjectOf<SyncRequest>({
+    id: ['id', ID],
+    proxy: ['proxy_address', ADDRESS],
+    master: ['master', ADDRESS],
+    version: ['version', EPOCH],
+    masterRunId: ['master_run_id', nullable(ID)],
+    inSync: ['in_sync', IN_SYNC],
+    brokerLeaseMs: ['broker_lease_ms', BROKER_LEASE_MS],
+    isWitnessed: ['witnessed', omissible(BOOLEAN)],
+    successor: ['successor', omissible(ADDRESS)],
+    isCleanRestart: ['clean_restart', omissible(BOOLEAN)],
+  }),
+);

@@ -71,7 +71,8 @@ function readTag(value: unknown): MigrationTag {
   if (value === 'None') return NO_TAG;
   const [key, ...others] = isJsonObject(value) ? Object.keys(value) : [];
   if (!isJsonObject(value) || others.length > 0 || (key !== 'Migrating' && key !== 'Importing')) {
-    throw new JsonFieldError(value, '"None", {"Migrating": …} or {"Importing": …}');
+    const expected = '"None", {"Migrating": …} or {"Importing": …}';
+    throw new JsonFieldError(key ?? value, expected, true);
   }
   try {
     const meta = MIGRATION_META.read(value[key]);

@@ -18,12 +18,12 @@ import {
   JSON_SCHEMAS,
   JsonFieldError,
   named,
-  namedObject,
   nullable,
   objectOf,
   omissible,
   readJsonText,
   scalar,
+  storedObjectOf,
   type JsonCodec,
   type JsonOutcome,
 } from './form.ts';
@@ -42,7 +42,7 @@ const COUNT = scalar(
 );
 
 /** An ACL user. */
-export const USER_CODEC: JsonCodec<ClusterUser> = objectOf<ClusterUser>({
+export const USER_CODEC: JsonCodec<ClusterUser> = storedObjectOf<ClusterUser>({
   name: ['name', TEXT],
   rules: ['rules', described('As in ACL LIST, with password hashes.', TEXT)],
   maxConnections: ['max_connections', COUNT],
@@ -64,7 +64,7 @@ const USERS: JsonCodec<readonly ClusterUser[]> = {
   },
 };
 
-export const USER_SET: JsonCodec<UserSet> = objectOf<UserSet>({
+export const USER_SET: JsonCodec<UserSet> = storedObjectOf<UserSet>({
   version: ['version', COUNT],
   requestIds: ['request_ids', arrayOf(ID, USER_LIMITS.requestIdsMax)],
   users: ['users', USERS],
@@ -83,15 +83,18 @@ export const DOCUMENT_USERS_CODEC: JsonCodec<DocumentUsers> = omissible(
 );
 
 /** A proxy's request to change users. */
-export const USER_REQUEST_CODEC: JsonCodec<UserRequest> = namedObject<UserRequest>('UserRequest', {
-  id: ['id', ID],
-  cluster: ['cluster_name', CLUSTER_NAME],
-  version: ['version', COUNT],
-  expiresAt: ['expires_at', described('Unix seconds.', COUNT)],
-  set: ['set', USERS],
-  remove: ['remove', arrayOf(TEXT, USER_LIMITS.usersMax)],
-  redis: ['redis', omissible(REDIS_SETTINGS)],
-});
+export const USER_REQUEST_CODEC: JsonCodec<UserRequest> = named(
+  'UserRequest',
+  storedObjectOf<UserRequest>({
+    id: ['id', ID],
+    cluster: ['cluster_name', CLUSTER_NAME],
+    version: ['version', COUNT],
+    expiresAt: ['expires_at', described('Unix seconds.', COUNT)],
+    set: ['set', USERS],
+    remove: ['remove', arrayOf(TEXT, USER_LIMITS.usersMax)],
+    redis: ['redis', omissible(REDIS_SETTINGS)],
+  }),
+);
 
 const USERS_INFO = objectOf<UsersInfo>({
   cluster: ['cluster_name', nullable(CLUSTER_NAME)],

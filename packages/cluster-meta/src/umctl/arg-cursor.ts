@@ -4,8 +4,12 @@ import { parseEpoch, type Epoch } from '../epoch.ts';
 import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
 import { quote } from '../quote.ts';
 
-/** The reason a command was rejected. The proxy includes this code in its error reply. */
-export type UmctlErrorCode = 'InvalidVersion' | 'InvalidClusterName' | 'InvalidArgs';
+/** The reason a command was rejected. The proxy includes this code in its error reply. `UnknownValue` points to a newer release. */
+export type UmctlErrorCode =
+  | 'InvalidVersion'
+  | 'InvalidClusterName'
+  | 'InvalidArgs'
+  | 'UnknownValue';
 
 /** Invalid command arguments. `catchArgsError` converts it to an outcome. */
 export class ArgsError extends Error {
@@ -15,6 +19,12 @@ export class ArgsError extends Error {
     super(message);
     this.code = code;
   }
+}
+
+/** Converts the error of a JSON value or a setting within the arguments. */
+export function toArgsError(prefix: string, error: { code: string; message: string }): ArgsError {
+  const code = error.code === 'UNKNOWN_VALUE' ? 'UnknownValue' : 'InvalidArgs';
+  return new ArgsError(`${prefix}${error.message}`, code);
 }
 
 /** Runs `read` and returns its result, or its `ArgsError` as a failed outcome. */

@@ -39,7 +39,7 @@ export interface SetCluster {
   /** The ACL users. Without them, a proxy keeps those it has. They must not be sent to a proxy of undermoon 0.6.2. */
   readonly users?: UserSet | undefined;
   readonly config: ClusterConfig;
-  /** Describes CONFIG fields that were skipped or reset to their defaults, if any. Set only by the parser. */
+  /** Describes CONFIG fields that have no effect, if any. Set only by the parser. */
   readonly configWarning: string | null;
 }
 

@@ -1,6 +1,7 @@
 import type { SlotRanges } from '@undermoon/slots';
 import type { ClusterName } from '../cluster-name.ts';
 import type { Epoch } from '../epoch.ts';
+import { REDIS_SETTINGS } from '../json/cluster-config.ts';
 import {
   ADDRESS,
   AMOUNT,
@@ -291,6 +292,8 @@ export interface ProxyReport {
   readonly migrations: readonly MigrationProgress[];
   /** The cluster's Redis settings that are not in effect on a reachable server. */
   readonly settingProblems: readonly RedisSettingProblem[];
+  /** Present while it refuses the metadata of a newer release: what it cannot read. */
+  readonly upgradeReason?: string | undefined;
 }
 
 /** A proxy in upstream mode reports every master. */
@@ -340,12 +343,6 @@ const BACKLOG = objectOf<NonNullable<ServerUsage['backlog']>>({
   time: ['time', AMOUNT],
 });
 
-function isSettings(value: unknown): value is RedisSettings {
-  return isJsonObject(value) && Object.values(value).every((each) => typeof each === 'string');
-}
-
-const SETTINGS = scalar((value) => (isSettings(value) ? value : null), 'an object of strings');
-
 const USAGE = objectOf<ServerUsage>({
   engine: ['engine', TEXT],
   version: ['version', TEXT],
@@ -366,7 +363,7 @@ const USAGE = objectOf<ServerUsage>({
   databases: ['databases', omissible(AMOUNT)],
   hasSaveError: ['save_error', BOOLEAN],
   backlog: ['backlog', omissible(BACKLOG)],
-  recommendedSettings: ['recommended_settings', omissible(SETTINGS)],
+  recommendedSettings: ['recommended_settings', omissible(REDIS_SETTINGS)],
   hasVectorWrites: ['vector_writes', omissible(BOOLEAN)],
   limitedBy: ['limited_by', omissible(oneOf(['maxclients', 'min-replicas-to-write'] as const))],
 });
@@ -492,6 +489,7 @@ const REPORT = objectOf<ProxyReport>({
   servers: ['servers', arrayOf(SERVER, SERVERS_MAX)],
   migrations: ['migrations', arrayOf(MIGRATION)],
   settingProblems: ['setting_problems', arrayOf(SETTING_PROBLEM)],
+  upgradeReason: ['upgrade_reason', omissible(TEXT)],
 });
 
 /** Encodes the reply to `UMCTL REPORT`, which is JSON in a bulk string. */

@@ -319,67 +319,49 @@ describe('the CONFIG part is read leniently', () => {
     expect(command.configWarning).toBeNull();
   });
 
-  it('skips unknown fields in any position', () => {
+  it('keeps unknown fields in any position', () => {
     const command = config('migration_scan_count 99 newer_field PEER migration_scan_interval 7');
     expect(command.config.migration).toMatchObject({ scanCount: 99, scanInterval: 7 });
-    expect(command.configWarning).toBe(
-      'ignored invalid config: "newer_field": no such configuration field',
-    );
+    expect(command.config.unknown).toEqual({ newer_field: 'PEER' });
+    expect(command.configWarning).toBe('"newer_field": unknown to this release');
   });
 
-  it('uses the default for an invalid value, even after a valid one', () => {
-    const command = config(
-      'migration_scan_count 99 migration_scan_count 0 compression_strategy zip',
-    );
+  it('skips an invalid value that cannot put data at risk', () => {
+    expect(config('SPLIT_COMMANDS True').config.splitCommands).toBe(true);
+    const command = config('migration_scan_count 0 split_commands yes');
     expect(command.config).toEqual(DEFAULT_CLUSTER_CONFIG);
     expect(command.configWarning).toBe(
-      'ignored invalid config: migration_scan_count "0": not an integer from 1 to 9007199254740991; ' +
-        'compression_strategy "zip": not one of disabled, set_get_only, allow_all',
+      'migration_scan_count: not an integer from 1 to 9007199254740991; split_commands: not one of true, false',
     );
   });
 
-  it('enables split_commands only if it is true', () => {
-    expect(config('SPLIT_COMMANDS True').config.splitCommands).toBe(true);
-    const wrong = config('split_commands true split_commands yes');
-    expect(wrong.config.splitCommands).toBe(false);
-    expect(wrong.configWarning).toBe(
-      'ignored invalid config: split_commands "yes": not one of true, false',
+  const empty = { cluster_name: '', local: {}, peer: {} };
+
+  it.each([
+    'durability',
+    'compression_strategy',
+    'failover_max_loss',
+    'recreate_lost_shards',
+    'required_features',
+  ])('never guesses %s', (name) => {
+    expect(() => config(`${name} newer`)).toThrow(`UnknownValue: config: ${name}: not`);
+    expect(() => readSetClusterJson({ ...empty, cluster_config: { [name]: 'newer' } }, 10)).toThrow(
+      `${name}: not`,
     );
   });
 
   it('is as lenient with the compressed form', () => {
-    const json = {
-      cluster_name: '',
-      local: {},
-      peer: {},
-      cluster_config: {
-        compression_strategy: 'zip',
-        newer: 1,
-        migration_config: { max_migration_time: 1, max_blocking_time: -1, scan_interval: 3 },
-      },
-    };
-    const command = readSetClusterJson(json, 10);
-    expect(command.config).toEqual({
-      compressionStrategy: 'disabled',
-      migration: {
-        maxMigrationTime: 1,
-        maxBlockingTime: 10_000,
-        scanInterval: 3,
-        scanCount: 16,
-      },
-      splitCommands: false,
-      durability: 'async',
-      failoverMaxLoss: 30,
-      migrationBytesPerSecond: 0,
-      migrationFixedBytesPerSecond: 0,
-      recreateLostShards: false,
-      isMigrationPaused: false,
-    });
-    expect(command.configWarning).toBe(
-      'ignored invalid config: payload.cluster_config.compression_strategy: not one of disabled, set_get_only, allow_all; ' +
-        'payload.cluster_config.migration_config.max_blocking_time: not an integer from 0 to 9007199254740991; ' +
-        'payload.cluster_config.migration_config.scan_count: not an integer from 1 to 9007199254740991',
+    const numbers = { max_migration_time: 1, max_blocking_time: -1, scan_interval: 3 };
+    const command = readSetClusterJson(
+      { ...empty, cluster_config: { newer: 1, migration_config: numbers } },
+      10,
     );
+    expect(command.config).toEqual({
+      ...DEFAULT_CLUSTER_CONFIG,
+      migration: { maxMigrationTime: 1, maxBlockingTime: 10_000, scanInterval: 3, scanCount: 16 },
+      unknown: { newer: 1 },
+    });
+    expect(command.configWarning).toMatch(/max_blocking_time: not .*scan_count: not .*"newer"/);
   });
 
   it('keeps the warning short', () => {

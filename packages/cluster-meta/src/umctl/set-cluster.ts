@@ -11,13 +11,20 @@ import {
 } from '../json/set-cluster.ts';
 import { encodeUserSet, parseUserSet } from '../json/users.ts';
 import { quote } from '../quote.ts';
+import { describeIgnoredSettings, parseConfigFields } from '../stored-config.ts';
 import { pushAddressSlots, readAddressSlots, type AddressSection } from './address-slots.ts';
 import type { SetCluster } from './commands.ts';
 import { compressJson, decompressJson } from './compress.ts';
-import { readConfig } from './config-args.ts';
 import { encodeFlags, parseFlags } from './flags.ts';
 import { DEFAULT_UMCTL_LIMITS, type UmctlLimits } from './limits.ts';
-import { catchArgsError, within, ArgCursor, ArgsError, type UmctlErrorCode } from './arg-cursor.ts';
+import {
+  catchArgsError,
+  toArgsError,
+  within,
+  ArgCursor,
+  ArgsError,
+  type UmctlErrorCode,
+} from './arg-cursor.ts';
 
 const VERSION = 'v2';
 
@@ -58,8 +65,8 @@ export function encodeSetCluster(
 
 /**
  * Parses the arguments after `UMCTL SETCLUSTER`, decoded as UTF-8. Ranges are normalized and addresses without
- * slots are dropped, so both encodings give the same result. Unknown or invalid CONFIG fields only set
- * `configWarning`; any other syntax error fails with a message that names its location.
+ * slots are dropped, so both encodings give the same result. Unknown CONFIG fields, and invalid ones
+ * that cannot put data at risk, only set `configWarning`. Any other error fails with a message that names its location.
  */
 export function parseSetCluster(
   args: readonly string[],
@@ -91,7 +98,7 @@ function readCompressed(
   try {
     return readSetClusterJson(json, nodesMax);
   } catch (error) {
-    throw error instanceof JsonFieldError ? new ArgsError(error.message) : error;
+    throw error instanceof JsonFieldError ? toArgsError('', error) : error;
   }
 }
 
@@ -121,10 +128,24 @@ function readUncompressed(cursor: ArgCursor, nodesMax: number): SetClusterPayloa
       if (!users.ok) throw new ArgsError(`users: ${users.message}`);
       payload = { ...payload, users: users.value };
     } else {
-      payload = { ...payload, ...readConfig(cursor, isSectionKeyword) };
+      payload = { ...payload, ...readConfig(cursor) };
     }
   }
   return payload;
+}
+
+/** Reads `<field> <value>` pairs up to the next section or the end. */
+function readConfig(cursor: ArgCursor): Pick<SetCluster, 'config' | 'configWarning'> {
+  const fields: [string, string][] = [];
+  for (let arg = cursor.peek(); arg !== undefined && !isSectionKeyword(arg); arg = cursor.peek()) {
+    cursor.next();
+    const value = cursor.next();
+    if (value === undefined) throw new ArgsError(`config: field ${quote(arg)} has no value`);
+    fields.push([arg, value]);
+  }
+  const parsed = parseConfigFields(fields);
+  if (!parsed.ok) throw toArgsError('config: ', parsed);
+  return { config: parsed.value.config, configWarning: describeIgnoredSettings(parsed.value) };
 }
 
 /** Appends the REPLICA section. It is omitted for `null`, because undermoon 0.6.2 proxies do not support it. */
@@ -172,7 +193,10 @@ function readMembers(cursor: ArgCursor, nodesMax: number): readonly ListedMember
     const zone = cursor.required('zone');
     const state = cursor.required('state');
     if (state !== '' && state !== 'standby' && state !== 'drained' && state !== 'failed')
-      throw new ArgsError(`state ${quote(state)}: not "standby", "drained" or "failed"`);
+      throw new ArgsError(
+        `state ${quote(state)}: not "standby", "drained" or "failed"`,
+        'UnknownValue',
+      );
     members.push({ address, ...(zone !== '' && { zone }), ...(state !== '' && { state }) });
   }
   return members;

@@ -9,7 +9,14 @@ import { type ShardSync, UNTRACKED } from '../shard-sync.ts';
 import type { ReplEntry, SetRepl } from './commands.ts';
 import { encodeFlags, parseFlags } from './flags.ts';
 import { DEFAULT_UMCTL_LIMITS, type UmctlLimits } from './limits.ts';
-import { catchArgsError, within, ArgCursor, ArgsError, type UmctlErrorCode } from './arg-cursor.ts';
+import {
+  catchArgsError,
+  toArgsError,
+  within,
+  ArgCursor,
+  ArgsError,
+  type UmctlErrorCode,
+} from './arg-cursor.ts';
 
 /** Encodes the arguments after `UMCTL SETREPL`, preserving the order of entries. With a lease, each entry ends with its shard's record as JSON. */
 export function encodeSetRepl(command: SetRepl): string[] {
@@ -116,7 +123,7 @@ function readEntry(cursor: ArgCursor, peersMax: number): ReplEntry {
 
 function readSync(cursor: ArgCursor): ShardSync {
   const sync = readJsonText(SHARD_SYNC_CODEC, cursor.required('sync'));
-  if (!sync.ok) throw new ArgsError(`sync: ${sync.message}`);
+  if (!sync.ok) throw toArgsError('sync: ', sync);
   return sync.value;
 }
 

@@ -37,11 +37,12 @@ export function parseEpochReply(value: unknown): Epoch | null {
 export function parseProbeReply(
   text: string,
   isError: boolean,
-): Outcome<Heartbeat | null, 'PROXY_REFUSED' | 'PROXY_BAD_REPLY'> {
+): Outcome<Heartbeat | null, 'PROXY_REFUSED' | 'PROXY_BAD_REPLY' | 'UNKNOWN_VALUE'> {
   if (isError) return text === 'Invalid sub command' ? ok(null) : err('PROXY_REFUSED', text);
   const heartbeat = parseHeartbeat(text);
-  return heartbeat.ok
-    ? heartbeat
+  if (heartbeat.ok) return heartbeat;
+  return heartbeat.code === 'UNKNOWN_VALUE'
+    ? err(heartbeat.code, heartbeat.message)
     : err('PROXY_BAD_REPLY', `invalid heartbeat: ${heartbeat.message}`);
 }
 

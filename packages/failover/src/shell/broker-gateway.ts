@@ -13,6 +13,7 @@ import type { BrokerCursor } from '../core/broker-cursor.ts';
 import type { Outage } from '../core/effect.ts';
 import type { Fetched } from '../core/event.ts';
 import { buildRegistration } from '../core/proxy-return.ts';
+import type { NewerData } from './newer-data.ts';
 
 /** The long-poll duration of one watch request. */
 export const WATCH_WAIT_MS = 10_000;
@@ -25,9 +26,11 @@ const CHANGED_PROXIES_MAX = 256;
 export class BrokerGateway {
   readonly #client: BrokerClient;
   readonly #reporterId: () => string;
+  readonly #newerData: NewerData | undefined;
   readonly #watching = new AbortController();
 
-  constructor(client: BrokerClient, reporterId: () => string) {
+  constructor(client: BrokerClient, reporterId: () => string, newerData?: NewerData) {
+    this.#newerData = newerData;
     this.#client = client;
     this.#reporterId = reporterId;
   }
@@ -69,7 +72,7 @@ export class BrokerGateway {
   /** Reads all clusters. Unreadable ones are listed in `unread`; an unreachable broker fails the entire call. */
   async documents(): Promise<Fetched<'documents'>> {
     const listed = await this.#client.clusterNames();
-    const { found, unread } = await readEach(listed, (name) => this.#client.cluster(name));
+    const { found, unread } = await readEach(listed, (name) => this.cluster(name));
     const clusters = found.filter((cluster) => cluster !== null);
     // A cluster that is listed but has no document was deleted in between.
     const names = [...clusters.map((cluster) => cluster.name), ...unread];
@@ -86,8 +89,14 @@ export class BrokerGateway {
     return this.#client.proxy(address);
   }
 
-  cluster(name: ClusterName): Promise<ClusterMeta | null> {
-    return this.#client.cluster(name);
+  async cluster(name: ClusterName): Promise<ClusterMeta | null> {
+    try {
+      return await this.#client.cluster(name);
+    } catch (error) {
+      if (error instanceof BrokerClientError && error.code === 'RESPONSE_TOO_NEW')
+        this.#newerData?.record(`the metadata of cluster ${name}`, error.explanation ?? '');
+      throw error;
+    }
   }
 
   /** Waits for changes, then reads the changed documents. */
@@ -95,7 +104,7 @@ export class BrokerGateway {
     const { signal } = this.#watching;
     const changes = await this.#client.watch(since, { waitMs: WATCH_WAIT_MS, signal });
     const { stream, epoch, isResync, removedClusters, removedProxies } = changes;
-    const read = await readEach(changes.clusters, (name) => this.#client.cluster(name));
+    const read = await readEach(changes.clusters, (name) => this.cluster(name));
     const clusters = read.found.filter((cluster) => cluster !== null);
     const members = new Set(clusters.flatMap((one) => one.nodes.map((node) => node.proxyAddress)));
     const others = changes.proxies.filter((address) => !members.has(address));

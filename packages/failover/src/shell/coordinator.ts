@@ -17,6 +17,7 @@ import {
 import { BrokerGateway } from './broker-gateway.ts';
 import { buildHealthReport } from './health.ts';
 import { COORDINATOR_METRICS, type CoordinatorStats } from './metrics.ts';
+import { NewerData } from './newer-data.ts';
 import { ProxyGateway } from './proxy-gateway.ts';
 import { Runner } from './runner.ts';
 
@@ -92,15 +93,21 @@ class CoordinatorServer implements Coordinator {
       }),
     );
     const { brokerToken: token, tls, headers, dispatcher } = options;
+    const newerData = new NewerData(clock, options.logger);
     this.#links = new LinkReporter({
       clock,
       client: { token, tls, headers, dispatcher },
-      getSource: () => ({ kind: 'coordinator', name: this.reporterId }),
+      getSource: () => ({
+        kind: 'coordinator',
+        name: this.reporterId,
+        upgradeReason: newerData.upgradeReason,
+      }),
       listBrokers: () => this.brokers,
       listLinks: () => listBrokenClientLinks(this.#runner.state.clientPorts),
     });
     this.#proxies = new ProxyGateway({
       links: this.#links.tracker,
+      newerData,
       clock,
       timeoutMs: proxyTimeoutMs,
       controlPassword: options.controlPassword,
@@ -111,7 +118,7 @@ class CoordinatorServer implements Coordinator {
     this.#runner = new Runner({
       ...options,
       proxies: this.#proxies,
-      broker: new BrokerGateway(this.#client, () => this.reporterId),
+      broker: new BrokerGateway(this.#client, () => this.reporterId, newerData),
     });
   }
 

@@ -27,6 +27,7 @@ import {
 } from '../core/proxy-replies.ts';
 import { FailoverError } from '../errors.ts';
 import { checkClientPort } from './check-client-port.ts';
+import type { NewerData } from './newer-data.ts';
 import { ProxyChannel } from './proxy-channel.ts';
 
 interface Channels {
@@ -58,6 +59,7 @@ export interface ProxyGatewayOptions {
   readonly tls?: ConnectionOptions | null;
   /** Receives the outcome of each probe. */
   readonly links?: LinkTracker;
+  readonly newerData?: NewerData;
 }
 
 /**
@@ -114,7 +116,10 @@ export class ProxyGateway {
       const text = getReplyText(reply.value) ?? '';
       if (channels.last?.text !== text)
         channels.last = { text, outcome: parseProbeReply(text, false) };
-      return channels.last.outcome;
+      const { outcome } = channels.last;
+      if (!outcome.ok && outcome.code === 'UNKNOWN_VALUE')
+        this.#options.newerData?.record(`the heartbeat of proxy ${address}`, outcome.message);
+      return outcome;
     } catch (error) {
       if (error instanceof FailoverError) this.#recordProbe(address, error, startedAt);
       if (!(error instanceof FailoverError) || error.code !== 'PROXY_AUTH_FAILED') throw error;

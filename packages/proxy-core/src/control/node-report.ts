@@ -13,7 +13,7 @@ import { isOutOfFiles, readOpenFileLimit, readResidentBytes } from './open-files
 /** The fields of a report that depend on the kind of control plane. `servers` defaults to those of `stats()`. */
 type ControlFields = Pick<
   ProxyReport,
-  'bootId' | 'coveredSlots' | 'peers' | 'outages' | 'settingProblems'
+  'bootId' | 'coveredSlots' | 'peers' | 'outages' | 'settingProblems' | 'upgradeReason'
 > &
   Partial<Pick<NodeStats, 'servers'>>;
 

@@ -75,6 +75,7 @@ export function writeReport(state: ControlState, call: ControlCall): void {
     coveredSlots: state.clusterReplies.coveredCount(table),
     peers: [...new Set([...getPeerAddresses(state.metadata), ...partners])],
     outages: state.history.outages,
+    upgradeReason: state.upgradeReason,
     settingProblems: replication.listServerSettings().flatMap(({ problems }) => problems),
   });
 }

@@ -143,6 +143,8 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     if (how.kind === 'kubernetes') return `If this lasts, ${how.addSpare}`;
     return `To reuse it now, run "${how.cli} proxy add ${subject}"`;
   },
+  UPGRADE_REQUIRED: () =>
+    'Turn the new feature off with the newer CLI until every component is upgraded, or restart this one with the newer release',
   PROXY_BEHIND: () => CHECK_COORDINATOR,
   REPLICA_ADDRESS_DOWN: () =>
     'Start the proxy with this replica_address, and open the port in the firewall',

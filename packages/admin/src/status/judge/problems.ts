@@ -12,6 +12,7 @@ import { findDampedProxies } from './damping.ts';
 import { findDataLossProblems } from './data-loss.ts';
 import { getInstructions } from '../describe/installation.ts';
 import { addLinkProblems } from './link-problems.ts';
+import { findOutdatedComponents } from './outdated-components.ts';
 import { findWitnessWarnings } from './witnesses.ts';
 import {
   createFinding,
@@ -60,6 +61,7 @@ export function findProblems(snapshot: Snapshot, brokerError: string | null = nu
   };
   const members = groupBy(proxies, ({ cluster }) => cluster);
   const problems = [
+    ...findOutdatedComponents(snapshot),
     ...controlPlane,
     ...snapshot.clusters.flatMap((cluster) => {
       const own = { ...snapshot, proxies: members.get(cluster) ?? [] };

@@ -15,8 +15,8 @@
 
 import type { StoredCluster } from '@undermoon/broker-api';
 import {
-  applyConfigField,
-  DEFAULT_CLUSTER_CONFIG,
+  describeNewerData,
+  parseConfigFields,
   EPOCH_ZERO,
   type ClusterConfig,
   type ClusterName,
@@ -24,6 +24,7 @@ import {
   type Epoch,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
+import { err, ok, type Outcome } from '@undermoon/runtime';
 import type { ReportedRoles, RoleReport } from '../state/reported-roles.ts';
 import {
   done,
@@ -77,7 +78,9 @@ export function adoptRoles(
     );
     const claim = { name, reports, shards, members };
     if (!isOutdated(state, claim)) continue;
-    const found = rebuildCluster(state, claim, { ...context, isForced });
+    const config = readReportedConfig(claim);
+    if (!config.ok) return rejectWithConflicts(state, [config.message]);
+    const found = rebuildCluster(state, claim, config.value, { ...context, isForced });
     const hasConflicts = found.differences.length > 0;
     differences.push(...found.differences.map((text) => `cluster ${name}: ${text}`));
     const rebuilt = hasConflicts ? withReportedRoles(state, claim) : found.cluster;
@@ -149,6 +152,7 @@ function isOutdated(state: StoreState, { name, reports }: Claim): boolean {
 function rebuildCluster(
   state: StoreState,
   claim: Claim,
+  reportedConfig: ClusterConfig | null,
   context: ApplyContext & { readonly isForced: boolean },
 ): { readonly cluster: StoredCluster | null; readonly differences: readonly string[] } {
   const { name, reports } = claim;
@@ -161,7 +165,7 @@ function rebuildCluster(
   }
   const { cluster, differences } = rebuildShards(state, before, claim, context.isForced);
   const config = {
-    ...(getReportedConfig(name, reports) ?? before.config),
+    ...(reportedConfig ?? before.config),
     // Proxies do not get this field.
     ...(before.config.backupArchiveId && { backupArchiveId: before.config.backupArchiveId }),
   };
@@ -178,19 +182,15 @@ function listNewestFirst(name: ClusterName, reports: readonly RoleReport[]): Rep
     .toSorted((one, other) => other.epoch - one.epoch);
 }
 
-/** Returns the configuration from the proxy with the highest epoch, or `null` if it reports none. */
-function getReportedConfig(
-  name: ClusterName,
-  reports: readonly RoleReport[],
-): ClusterConfig | null {
+/** Reads the configuration of the proxy with the highest epoch. It is `null` if that proxy reports none. */
+function readReportedConfig({ name, reports }: Claim): Outcome<ClusterConfig | null, string> {
   const [newest] = listNewestFirst(name, reports);
-  if (newest === undefined || newest.config === null) return null;
-  const config = newest.config.reduce((all, [field, value]) => {
-    const changed = applyConfigField(all, field, value);
-    return changed.ok ? changed.value : all;
-  }, DEFAULT_CLUSTER_CONFIG);
+  if (newest === undefined || newest.config === null) return ok(null);
+  const parsed = parseConfigFields(newest.config);
   // The pause flag is sent to proxies with the configuration but is not stored in it.
-  return { ...config, isMigrationPaused: false };
+  if (parsed.ok) return ok({ ...parsed.value.config, isMigrationPaused: false });
+  const reason = describeNewerData(`the settings of cluster ${name}`, parsed.message);
+  return err(parsed.code, `upgrade this broker: ${reason}`);
 }
 
 /** Returns the users of the member with the highest epoch among those that have any, or the broker's if they are newer. */

@@ -18,8 +18,8 @@ import {
 import { isDown, markBlocked, markFailed } from '../state/failure-reports.ts';
 import type { StoreState } from '../state/model.ts';
 import { findBackendStatus, isReachable } from '../state/proxy-status.ts';
-import { createOutOfSync, trackFormerlyInSync, withRecord } from '../state/shard-record.ts';
-import { withShards, type Member, type Shard } from '../state/shard.ts';
+import { createOutOfSync, trackFormerlyInSync } from '../state/shard-record.ts';
+import { withRecord, withShards, type Member, type Shard } from '../state/shard.ts';
 import { block, formatForceCommand } from './blocked-failover.ts';
 import { renewMigrations, storeRoleChange } from './migration-ops.ts';
 import { toPromotionEvent } from './promotion-ops.ts';

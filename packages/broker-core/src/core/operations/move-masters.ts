@@ -17,8 +17,8 @@ import {
 } from '../state/command.ts';
 import type { StoreState } from '../state/model.ts';
 import { hasServer, storeShards, withServers } from '../state/shape.ts';
-import { createRecreated, withRecord } from '../state/shard-record.ts';
-import { listShards, withShards, type Shard } from '../state/shard.ts';
+import { createRecreated } from '../state/shard-record.ts';
+import { withRecord, listShards, withShards, type Shard } from '../state/shard.ts';
 import { storeRoleChange } from './migration-ops.ts';
 import { toPromotionEvent } from './promotion-ops.ts';
 import { toRecreationEvent } from './recreate-shards.ts';

@@ -15,8 +15,8 @@ import {
 import { isDown, markBlocked } from '../state/failure-reports.ts';
 import type { StoreState } from '../state/model.ts';
 import { findBackendStatus } from '../state/proxy-status.ts';
-import { createRecreated, withRecord } from '../state/shard-record.ts';
-import { withShards, type Shard } from '../state/shard.ts';
+import { createRecreated } from '../state/shard-record.ts';
+import { withRecord, withShards, type Shard } from '../state/shard.ts';
 import { storeRoleChange } from './migration-ops.ts';
 
 /** Says why a shard without replicas is not recreated. Returns `null` if it can be, if it is not lost, or if its cluster never does that. */

@@ -15,8 +15,14 @@ import { done, type ApplyContext, type StoreEvent, type StoreStep } from '../sta
 import { bumpCluster } from '../state/epoch.ts';
 import { isDown, markBlocked } from '../state/failure-reports.ts';
 import { withCluster, type StoreState } from '../state/model.ts';
-import { trackFormerlyInSync, withRecord } from '../state/shard-record.ts';
-import { findMember, listMasterShards, withShards, type Shard } from '../state/shard.ts';
+import { trackFormerlyInSync } from '../state/shard-record.ts';
+import {
+  withRecord,
+  findMember,
+  listMasterShards,
+  withShards,
+  type Shard,
+} from '../state/shard.ts';
 import { renewMigrations, storeRoleChange } from './migration-ops.ts';
 import { toPromotionEvent } from './promotion-ops.ts';
 

@@ -104,7 +104,7 @@ function changeUsers(
     requestId === null
       ? before.requestIds
       : [...before.requestIds, requestId].slice(-USER_LIMITS.requestIdsMax);
-  const users = { version: before.version + 1, requestIds, users: changed.value };
+  const users = { ...before, version: before.version + 1, requestIds, users: changed.value };
   const { name } = cluster;
   return done(bumpCluster(state, { ...cluster, users }), [
     ...change.set.map((user): StoreEvent => ({ kind: 'user-set', name, user: user.name })),

@@ -28,13 +28,8 @@ import {
   type BackendStatus,
   type ProxyStatus,
 } from '../state/proxy-status.ts';
-import {
-  createOutOfSync,
-  isTracked,
-  trackFormerlyInSync,
-  withRecord,
-} from '../state/shard-record.ts';
-import { withShards, type Shard } from '../state/shard.ts';
+import { createOutOfSync, isTracked, trackFormerlyInSync } from '../state/shard-record.ts';
+import { withRecord, withShards, type Shard } from '../state/shard.ts';
 
 /** A replica that is to become the master of its shard. */
 export interface Promotion {

@@ -17,8 +17,7 @@ import {
 import { formsChunks } from '../state/chunks.ts';
 import { addMigrations, removeMigrations } from '../state/migrations.ts';
 import type { StoreState } from '../state/model.ts';
-import { withRecord } from '../state/shard-record.ts';
-import { withShards } from '../state/shard.ts';
+import { withRecord, withShards } from '../state/shard.ts';
 import { getServerKey, type NamedServer, type ReportedShard } from './reported-shards.ts';
 
 /** A cluster according to its proxies, and any conflicts found. */

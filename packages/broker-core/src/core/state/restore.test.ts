@@ -84,7 +84,8 @@ describe('malformed dumps', () => {
   ])('$field', ({ path, value, field }) => {
     const parsed = parseDump(changed(path, value));
     assert(!parsed.ok);
-    expect(parsed.code).toBe('INVALID_BODY');
+    const isEnumeration = /role_position|tag/.test(field);
+    expect(parsed.code).toBe(isEnumeration ? 'INVALID_META_VERSION' : 'INVALID_BODY');
     expect(parsed.field).toBe(field);
     expect(parsed.message.startsWith(field)).toBe(true);
   });

@@ -17,8 +17,8 @@ const RESTORED_EPOCH_MAX = 1.5 * FORCED_EPOCH_MAX;
 export type LoadedDump = { readonly ok: true; readonly value: StoreState } | StoreError;
 
 /**
- * Parses a dump from decoded JSON. Returns INVALID_META_VERSION for an unknown version, and INVALID_BODY for a
- * malformed or inconsistent dump.
+ * Parses a dump from decoded JSON. Returns INVALID_META_VERSION for a version or a value of a newer release, and
+ * INVALID_BODY for a malformed or inconsistent dump.
  */
 export function parseDump(dump: unknown): LoadedDump {
   const version = getMetaStoreVersion(dump);
@@ -32,7 +32,8 @@ export function parseDump(dump: unknown): LoadedDump {
     return { ok: false, code: 'INVALID_BODY', message, field: 'version' };
   }
   const parsed = parsePayload(metaStoreSchema, dump);
-  if (!parsed.ok) return parsed;
+  if (!parsed.ok)
+    return parsed.isUnknownValue ? { ...parsed, code: 'INVALID_META_VERSION' } : parsed;
   const needed = chooseMetaStoreVersion(parsed.value);
   if (version === META_STORE_VERSIONS[0] && version !== needed) {
     const message = `version: expected ${needed}, because ${version} has only chunks and proxies with two servers`;
@@ -46,7 +47,7 @@ export function parseDump(dump: unknown): LoadedDump {
       message: `the dump is inconsistent: ${violation}`,
     };
   }
-  return { ok: true, value: withoutUnknown(parsed.value) };
+  return { ok: true, value: withoutUnregistered(parsed.value) };
 }
 
 /**
@@ -97,7 +98,7 @@ function isSame(left: StoreState, right: StoreState): boolean {
 }
 
 // undermoon 0.6.2 accepts failure reports about unregistered addresses, so its dumps can contain them.
-function withoutUnknown(state: StoreState): StoreState {
+function withoutUnregistered(state: StoreState): StoreState {
   const failures = [...state.failures].filter(([address]) => state.proxies.has(address));
   const failed = [...state.failedProxies].filter((address) => state.proxies.has(address));
   return { ...state, failures: new Map(failures), failedProxies: new Set(failed) };

@@ -10,7 +10,7 @@ import {
   type NodeAddress,
   type ShardSync,
 } from '@undermoon/cluster-meta';
-import { listShards, withShards, type Shard } from './shard.ts';
+import { withRecord, listShards, withShards, type Shard } from './shard.ts';
 
 /**
  * Checks whether a new master has yet to report. Until then, the old one may have the only copy, and the promotion can
@@ -49,14 +49,6 @@ export function trackFormerlyInSync(
       (address) => known.includes(address) && !next.inSync.some(({ node }) => node === address),
     );
   return formerlyInSync.length === 0 ? next : { ...next, formerlyInSync };
-}
-
-/** Returns the shard with its entire record replaced. */
-export function withRecord(
-  { id, servers, master, slots }: StoredShard,
-  { sync, leftSyncAt, formerReplica }: ShardRecord,
-): StoredShard {
-  return { id, servers, master, slots, sync, leftSyncAt, ...(formerReplica && { formerReplica }) };
 }
 
 /** Returns the cluster with the record of each tracked shard replaced. */

@@ -1,6 +1,12 @@
-import type { PlannedShard, ShardServer, StoredCluster, StoredShard } from '@undermoon/broker-api';
+import type {
+  PlannedShard,
+  ShardRecord,
+  ShardServer,
+  StoredCluster,
+  StoredShard,
+} from '@undermoon/broker-api';
 import { DEFAULT_WEIGHT, getMaster, isIdle } from '@undermoon/broker-api/internal';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { pickUnknownFields, type NodeAddress } from '@undermoon/cluster-meta';
 import { findProxyCluster, type StoreState } from './model.ts';
 
 /** A stored shard with what follows from its roles and its cluster. */
@@ -78,7 +84,7 @@ export function countServers(shards: readonly PlannedShard[]): number {
 /** Returns a copy of the cluster in which these shards replace those with the same IDs. A `Shard` is stored without its derived fields. */
 export function withShards(cluster: StoredCluster, changed: readonly StoredShard[]): StoredCluster {
   if (changed.length === 0) return cluster;
-  const byId = new Map(changed.map((shard) => [shard.id, toStoredShard(shard)]));
+  const byId = new Map(changed.map((shard) => [shard.id, withRecord(shard, shard)]));
   return { ...cluster, shards: cluster.shards.map((shard) => byId.get(shard.id) ?? shard) };
 }
 
@@ -92,7 +98,10 @@ export function toShard(cluster: StoredCluster, shard: StoredShard): Shard {
   };
 }
 
-function toStoredShard(shard: StoredShard): StoredShard {
-  const { id, servers, master, slots, sync, leftSyncAt, formerReplica } = shard;
-  return { id, servers, master, slots, sync, leftSyncAt, ...(formerReplica && { formerReplica }) };
+/** Returns the shard without derived fields, and with its entire record replaced. */
+export function withRecord(shard: StoredShard, record: ShardRecord): StoredShard {
+  const { id, servers, master, slots } = shard;
+  const { sync, leftSyncAt, formerReplica } = record;
+  const optional = { ...(formerReplica && { formerReplica }), ...pickUnknownFields(shard) };
+  return { id, servers, master, slots, sync, leftSyncAt, ...optional };
 }

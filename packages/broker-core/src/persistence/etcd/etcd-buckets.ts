@@ -16,10 +16,15 @@ import {
   epochSchema,
   parsePayloadText,
 } from '@undermoon/broker-api/internal';
-import type { ClusterName, Epoch, NodeAddress } from '@undermoon/cluster-meta';
+import {
+  pickUnknownFields,
+  type ClusterName,
+  type Epoch,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
 import * as z from 'zod';
 import { emptyStore } from '../../core/state/model.ts';
-import { BrokerError } from '../../errors.ts';
+import { BrokerError, createTooNewError } from '../../errors.ts';
 import { checkReadableSize } from '../meta-storage.ts';
 
 // The state is sharded across keys, so that a change writes little and a large state stays below etcd's request
@@ -61,22 +66,28 @@ export type Bucket = Pick<
   'clusters' | 'proxies' | 'failedProxies' | 'failures' | 'tokens' | 'backups' | 'timeline'
 >;
 
+const EMPTY_DUMP = metaStoreToJson(emptyStore(false));
+
 const headSchema: z.ZodType<StateHead> = z
-  .object({
+  .looseObject({
     format: z.literal(Object.values(FORMATS), { error: 'expected format 1 or 2' }),
     buckets: z.literal(BUCKET_COUNT),
     epoch: epochSchema,
     enable_ordered_proxy: z.boolean(),
     writer: z.string(),
   })
-  .transform((head) => ({
-    globalEpoch: head.epoch,
-    enableOrderedProxy: head.enable_ordered_proxy,
-    writeId: head.writer,
+  .transform(({ format: _format, buckets: _buckets, epoch, writer, ...globals }) => ({
+    // The other fields of the head are those at the top of a dump, including any that a newer release has added.
+    ...pickUnknownFields(metaStoreSchema.safeParse({ ...globals, ...EMPTY_DUMP }).data),
+    globalEpoch: epoch,
+    enableOrderedProxy: globals.enable_ordered_proxy,
+    writeId: writer,
   }));
 
 export function encodeHead(state: MetaStore, writeId: string): string {
+  const globals = metaStoreToJson({ ...emptyStore(false), ...pickUnknownFields(state) });
   return JSON.stringify({
+    ...Object.fromEntries(Object.entries(globals).filter(([name]) => !(name in EMPTY_DUMP))),
     format: FORMATS[chooseMetaStoreVersion(state)],
     buckets: BUCKET_COUNT,
     epoch: state.globalEpoch,
@@ -85,7 +96,7 @@ export function encodeHead(state: MetaStore, writeId: string): string {
   });
 }
 
-/** Parses the head. Throws STORE_DAMAGED if it is invalid. */
+/** Parses the head. Throws STORE_DAMAGED or STORE_TOO_NEW. */
 export function decodeHead(bytes: Buffer): StateHead {
   return decode(bytes.toString(), headSchema, HEAD_KEY);
 }
@@ -96,7 +107,7 @@ export async function encodeBucket(bucket: Bucket, bytesMax: number = Infinity):
   return await gzipAsync(json, { level: constants.Z_BEST_SPEED });
 }
 
-/** Decompresses and parses a bucket. Throws STORE_DAMAGED if it is invalid. */
+/** Decompresses and parses a bucket. Throws STORE_DAMAGED or STORE_TOO_NEW. */
 export async function decodeBucket(bytes: Buffer, bytesMax: number): Promise<Bucket> {
   let text: string;
   try {
@@ -140,9 +151,15 @@ export function changedBuckets(before: MetaStore | null, after: MetaStore): Read
   return changed;
 }
 
-/** Extracts the contents of the given buckets from a state. */
-export function splitState(state: MetaStore, indexes: ReadonlySet<number>): Map<number, Bucket> {
-  const split = new Map([...indexes].map((index) => [index, new MutableBucket()]));
+/** Extracts the contents of the given buckets from a state. They keep the unknown fields that they have in `stored`. */
+export function splitState(
+  state: MetaStore,
+  indexes: ReadonlySet<number>,
+  stored?: ReadonlyMap<number, Bucket>,
+): Map<number, Bucket> {
+  const split = new Map<number, MutableBucket>();
+  for (const index of indexes)
+    split.set(index, Object.assign(new MutableBucket(), pickUnknownFields(stored?.get(index))));
   for (const [name, cluster] of state.clusters)
     split.get(getBucketIndex(name))?.clusters.set(name, cluster);
   for (const [address, proxy] of state.proxies) {
@@ -178,6 +195,7 @@ export function joinState(head: StateHead, buckets: Iterable<Bucket>): MetaStore
   timeline.sort((left, right) => left.id - right.id);
   const { globalEpoch, enableOrderedProxy } = head;
   return {
+    ...pickUnknownFields(head),
     globalEpoch,
     enableOrderedProxy,
     clusters,
@@ -203,6 +221,7 @@ class MutableBucket implements Bucket {
 function decode<T>(text: string, schema: z.ZodType<T>, key: string): T {
   const parsed = parsePayloadText(schema, text);
   if (parsed.ok) return parsed.value;
+  if (parsed.isUnknownValue) throw createTooNewError('the metadata in etcd', parsed.message);
   throw new BrokerError('STORE_DAMAGED', `invalid data in etcd at ${key}: ${parsed.message}`);
 }
 

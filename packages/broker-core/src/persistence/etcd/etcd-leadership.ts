@@ -58,6 +58,8 @@ const leaderSchema: z.ZodType<{ readonly id: string; readonly url: string }> = z
 
 /** Tracks the current leader and campaigns when there is none. */
 export class EtcdLeadership {
+  /** See `SharedStorage.upgradeReason`. Meanwhile this broker holds no lease. */
+  upgradeReason: string | undefined;
   readonly #options: EtcdLeadershipOptions;
   readonly #tickMs: number;
   readonly #leaseSeconds: number;
@@ -151,7 +153,21 @@ export class EtcdLeadership {
     this.#stopping.abort();
     this.#wake();
     this.#watched?.controller.abort();
+    await this.#revoke(this.#lease);
+  }
+
+  /** A broker that cannot read the state must neither lead nor keep the others from replacing a leader. */
+  async #resign(reason: string): Promise<void> {
+    if (reason !== this.upgradeReason)
+      this.#options.logger.error({ reason }, 'upgrade this broker');
+    this.upgradeReason = reason;
     const lease = this.#lease;
+    this.#lease = null;
+    this.observe(null);
+    await this.#revoke(lease);
+  }
+
+  async #revoke(lease: string | null): Promise<void> {
     if (lease === null) return;
     const { client, clock, logger } = this.#options;
     const revoked = client.revokeLease(lease).catch((error: unknown) => {
@@ -172,9 +188,11 @@ export class EtcdLeadership {
       try {
         await this.#tick(url);
         this.#isFailing = false;
+        this.upgradeReason = undefined;
       } catch (error) {
         if (!(error instanceof BrokerError)) throw error;
-        if (!this.#isFailing) this.#options.logger.warn({ error }, 'etcd is unavailable');
+        if (error.code === 'STORE_TOO_NEW') await this.#resign(String(error.cause));
+        else if (!this.#isFailing) this.#options.logger.warn({ error }, 'etcd is unavailable');
         this.#isFailing = true;
       }
       await withDeadline(this.#options.clock, this.#tickMs, woken, () => undefined);
@@ -184,6 +202,7 @@ export class EtcdLeadership {
   async #tick(url: string): Promise<void> {
     const { client, clock } = this.#options;
     if (this.#lease === null) {
+      if (this.upgradeReason !== undefined) await this.#options.refresh();
       this.#lease = await client.grantLease(this.#leaseSeconds);
       this.#renewedAt = clock.monotonicMs();
     }

@@ -118,6 +118,10 @@ class EtcdStorage implements SharedStorage {
     return this.#leadership.writer;
   }
 
+  get upgradeReason(): string | undefined {
+    return this.#leadership.upgradeReason;
+  }
+
   get isLeaseExpired(): boolean {
     return this.#leadership.isLeaseExpired;
   }
@@ -131,10 +135,11 @@ class EtcdStorage implements SharedStorage {
         return this.#state;
       } catch (cause) {
         const isOver = this.#isClosed || clock.monotonicMs() >= deadline;
-        const isDamaged = cause instanceof BrokerError && cause.code === 'STORE_DAMAGED';
-        if (!(cause instanceof BrokerError) || isDamaged || isOver) {
+        const isPermanent =
+          cause instanceof BrokerError && ['STORE_DAMAGED', 'STORE_TOO_NEW'].includes(cause.code);
+        if (!(cause instanceof BrokerError) || isPermanent || isOver) {
           await this.close();
-          if (isDamaged || !isOver) throw cause;
+          if (isPermanent || !isOver) throw cause;
           const reason = getErrorMessage(cause);
           throw new BrokerError('STORE_UNREADABLE', reason, { cause });
         }
@@ -261,7 +266,7 @@ class EtcdStorage implements SharedStorage {
     const fence = this.#leadership.fence;
     if (fence === null) throw new BrokerError('RETRY', 'this broker is not the leader; try again');
     const indexes = changedBuckets(this.#state, state);
-    const split = splitState(state, indexes);
+    const split = splitState(state, indexes, this.#buckets);
     const writeId = `${this.#id}:${++this.#writes}`;
     const transaction = await this.#buildTransaction(state, split, writeId, fence);
     const requestedAt = this.#options.clock.monotonicMs();

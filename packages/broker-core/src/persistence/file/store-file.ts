@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { BrokerError } from '../../errors.ts';
+import { BrokerError, createTooNewError } from '../../errors.ts';
 
 /** A decoded metadata file. */
 export interface StoreFile {
@@ -8,8 +8,8 @@ export interface StoreFile {
   readonly isBare: boolean;
 }
 
-// The first line of the file. The rest is the JSON dump.
-const HEADER = /^undermoon-store (\d{1,9}) sha256=([0-9a-f]{64}) bytes=(\d{1,15})(.*)$/;
+// The first line of the file. A newer release may append fields. The rest is the JSON dump.
+const HEADER = /^undermoon-store 1 sha256=([0-9a-f]{64}) bytes=(\d{1,15})(?: \w+=\S+)*$/;
 const MAGIC = 'undermoon-store ';
 const FORMAT = 1;
 const HEADER_BYTES_MAX = 256;
@@ -26,7 +26,7 @@ export function encodeStoreFile(dump: unknown, bytesMin = 0): Buffer {
 
 /**
  * Decodes a metadata file. Also accepts a bare JSON dump from undermoon 0.6.2.
- * Throws STORE_DAMAGED with a message that continues the phrase "the file …".
+ * Throws STORE_DAMAGED with a message that continues the phrase "the file …", or STORE_TOO_NEW.
  */
 export function decodeStoreFile(bytes: Buffer): StoreFile {
   if (bytes.length === 0) throw damaged('is empty');
@@ -42,11 +42,12 @@ export function decodeStoreFile(bytes: Buffer): StoreFile {
 function verify(bytes: Buffer): Buffer {
   const headerEnd = bytes.subarray(0, HEADER_BYTES_MAX).indexOf('\n');
   if (headerEnd === -1) throw damaged('is truncated in its first line');
-  const match = HEADER.exec(bytes.subarray(0, headerEnd).toString('latin1'));
+  const header = bytes.subarray(0, headerEnd).toString('latin1');
+  const format = Number(header.split(' ')[1]);
+  if (format > FORMAT) throw createTooNewError('the metadata file', `format ${format}`);
+  const match = HEADER.exec(header);
   if (match === null) throw damaged('has a damaged first line');
-  const [, format, checksum, length, rest] = match;
-  if (Number(format) !== FORMAT) throw damaged(`has the unknown format ${format}`);
-  if (rest !== '') throw damaged('has a damaged first line');
+  const [, checksum, length] = match;
   const body = bytes.subarray(headerEnd + 1);
   if (body.length !== Number(length)) {
     throw damaged(`has ${body.length} bytes of data instead of ${length}`);
