@@ -73,7 +73,7 @@ describe('malformed responses', () => {
     ['an encoding nobody asked for', http(200, '1', 'content-encoding: br\r\n'), 'BAD_RESPONSE'],
     ['a redirection', http(302, '', 'location: http://127.0.0.1:1/\r\n'), 'BAD_RESPONSE'],
     ['an error without a code', http(500, 'oops'), 'BAD_RESPONSE'],
-    ['an error with an unknown code', http(500, '{"error":"NEW"}'), 'BAD_RESPONSE'],
+    ['an error with an unknown code', http(500, '{"error":"NEW"}'), 'RESPONSE_TOO_NEW'],
     ['an error of a broker', http(409, '{"error":"RETRY"}'), 'RETRY'],
     ['a gateway without a backend', http(502, 'Bad Gateway'), 'BROKER_UNREACHABLE'],
     ['a 404 in plain text', http(404, ''), 'BROKER_UNSUPPORTED'],
