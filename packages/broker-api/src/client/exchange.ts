@@ -202,13 +202,15 @@ function responseError(
 ): BrokerClientError {
   const context = `${exchange.method} ${exchange.path} at ${broker}: ${status}`;
   const body = parsePayloadText(errorBodySchema, text);
-  if (!body.ok || !isBrokerErrorCode(body.value.error)) {
+  if (!body.ok || !/^[A-Z_]+$/.test(body.value.error)) {
     return fallbackError(broker, context, status);
   }
   const { error: code, message, field, key, reason, command, differences } = body.value;
   const extra = { reason, command, differences, explanation: message || undefined };
   const detail = { broker, status, field: field ?? key, ...extra };
-  return new BrokerClientError(code, `${context} ${code}${message ? `: ${message}` : ''}`, detail);
+  // A newer broker has further codes. Its message still says what to do.
+  const known = isBrokerErrorCode(code) ? code : (CODE_BY_STATUS[status] ?? 'RESPONSE_TOO_NEW');
+  return new BrokerClientError(known, `${context} ${code}${message ? `: ${message}` : ''}`, detail);
 }
 
 // undermoon 0.6.2, and gateways in front of a broker, send these statuses without an error code.

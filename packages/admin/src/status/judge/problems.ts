@@ -12,6 +12,7 @@ import { findDampedProxies } from './damping.ts';
 import { findDataLossProblems } from './data-loss.ts';
 import { getInstructions } from '../describe/installation.ts';
 import { addLinkProblems } from './link-problems.ts';
+import { findOutdatedComponents } from './outdated-components.ts';
 import { findWitnessWarnings } from './witnesses.ts';
 import {
   createFinding,
@@ -60,6 +61,7 @@ export function findProblems(snapshot: Snapshot, brokerError: string | null = nu
   };
   const members = groupBy(proxies, ({ cluster }) => cluster);
   const problems = [
+    ...findOutdatedComponents(snapshot),
     ...controlPlane,
     ...snapshot.clusters.flatMap((cluster) => {
       const own = { ...snapshot, proxies: members.get(cluster) ?? [] };
@@ -177,7 +179,7 @@ function findMigrationProblems(snapshot: Snapshot, cluster: ClusterName): Findin
 }
 
 function describeUnsupportedProxy({ address, cluster }: ProxyStatus): Finding {
-  const message = `proxy ${address} cannot be monitored, because it runs undermoon 0.6 or another unsupported version`;
+  const message = `proxy ${address} cannot be monitored, because it runs undermoon 0.6, or a release that is too new for this program`;
   return createFinding('PROXY_UNSUPPORTED', 'warning', address, { cluster, message });
 }
 
