@@ -22,6 +22,8 @@ export interface ConfiguredLogin {
   readonly username: string;
   /** `all` is replaced, never modified, when the passwords change. */
   readonly passwords: { readonly all: readonly string[] };
+  /** True if this is the upstream's login, whose rights the upstream decides. */
+  readonly isInherited?: boolean;
 }
 
 /** The ACL users of one thread. */
@@ -31,6 +33,7 @@ export class UserTable {
   #users = new Map<string, ProxyUser & { readonly usage: UserUsage }>();
   readonly #configured = new Map<string, { readonly from: unknown; readonly user: ProxyUser }>();
   #realm: string | null = null;
+  #revoked: ReadonlySet<string> = new Set();
 
   /** @param login It applies unless a user with its name is installed. With `null`, `default` needs no password. */
   constructor(login: ConfiguredLogin | null, users: readonly ClusterUser[] = []) {
@@ -57,9 +60,20 @@ export class UserTable {
     return this.#users.get(name) ?? (isConfigured ? this.#getConfigured(name) : null);
   }
 
-  /** True if clients log in as a user of the upstream other than `default`. */
-  get hasUpstreamUser(): boolean {
-    return this.#login !== null && this.#login.username !== DEFAULT_USER;
+  /** The upstream's login, if clients share it. */
+  get inheritedLogin(): ConfiguredLogin | null {
+    return this.#login?.isInherited === true ? this.#login : null;
+  }
+
+  /** Checks whether an existing user has the rights of the upstream's login instead of rules of its own. */
+  isInherited(name: string): boolean {
+    return this.inheritedLogin !== null && !this.#users.has(name);
+  }
+
+  /** Replaces the hashes of the configured passwords that are refused for new logins. */
+  revokePasswords(hashes: ReadonlySet<string>): void {
+    if (hashes.size + this.#revoked.size > 0) this.#configured.clear();
+    this.#revoked = hashes;
   }
 
   /** Returns all users, including the effective default user, sorted by name. */
@@ -112,7 +126,10 @@ export class UserTable {
     if (cached?.from === from) return cached.user;
     // If the login has another name, `default` accepts no password.
     const accepted = this.#login === null || name === this.#login.username ? from : [];
-    const passwords = accepted?.map((password) => `#${hashPassword(password)}`) ?? ['nopass'];
+    const hashes = accepted
+      ?.map((each) => hashPassword(each))
+      .filter((hash) => !this.#revoked.has(hash));
+    const passwords = hashes?.map((hash) => `#${hash}`) ?? ['nopass'];
     const rules = ['on', ...new Set(passwords), '~* &* +@all'].join(' ');
     const limits = { maxConnections: 0, maxCommandsPerSecond: 0, usage: null };
     const user = { name, rules, acl: compileUser(rules), ...limits };

@@ -254,15 +254,19 @@ function dispatchOne(client: Client, scanner: RequestScanner, span: Span): boole
   const container = lookupCommand(span.bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   const isHooked = usesPlugins(client);
   if (!isHooked && forwardPrefixed(client, scanner, span, container)) return true;
-  const { counters, loop } = client.context;
+  const { counters, loop, upstreamGate } = client.context;
   loop.budget.charge(STEP_COST);
   counters[COMMANDS_PROCESSED]!++;
   const id = resolveSubcommand(container, span.bytes, scanner);
   client.meter.beginCommand(container, id);
   classifyConnection(client, container);
-  const denial = authorize(client, scanner, span.bytes, id);
+  const denial =
+    authorize(client, scanner, span.bytes, id) ??
+    upstreamGate?.authorize(client, id, scanner, span.bytes) ??
+    null;
   let isDone = true;
-  if (isHooked) isDone = runWithPlugins(client, scanner, span, denial, execute);
+  if (denial === 'parked') isDone = false;
+  else if (isHooked) isDone = runWithPlugins(client, scanner, span, denial, execute);
   else if (denial === null) isDone = execute(client, scanner, span, id);
   else refuse(client, scanner, span, denial);
   if (!isDone) counters[COMMANDS_PROCESSED]!--;

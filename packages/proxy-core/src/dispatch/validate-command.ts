@@ -3,6 +3,7 @@ import {
   copyArgs,
   COMMAND_FLAG,
   COMMAND_ID,
+  type CommandFrame,
   commandName,
   hasFlag,
   isArityOk,
@@ -43,7 +44,7 @@ const DEBUG_DENIED = errorReply(
 );
 
 /** Checks for COPY with DB. In a cluster, a server would not look for the database where the client means it. */
-export function namesDatabase(id: number, scanner: RequestScanner, bytes: Buffer): boolean {
+export function namesDatabase(id: number, scanner: CommandFrame, bytes: Buffer): boolean {
   if (id !== COMMAND_ID.COPY) return false;
   for (let i = 3; i < scanner.argc; i++) if (argumentIs('DB', bytes, scanner, i)) return true;
   return false;

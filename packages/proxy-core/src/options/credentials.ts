@@ -101,9 +101,17 @@ function findUpstreamLogin(
   // The login of one shard must not open the others.
   if (logins.some((login) => !isDeepStrictEqual(login, first))) return NO_PASSWORDS;
   if (first !== null)
-    return { username: first.username ?? DEFAULT_USER, passwords: new Secret(first.password) };
+    return {
+      username: first.username ?? DEFAULT_USER,
+      passwords: new Secret(first.password),
+      isInherited: true,
+    };
   if (backend !== null)
-    return { username: options.backendUsername ?? DEFAULT_USER, passwords: backend };
+    return {
+      username: options.backendUsername ?? DEFAULT_USER,
+      passwords: backend,
+      isInherited: true,
+    };
   const hasCertificate = (tls.clientCertFile ?? tls.certFile) !== undefined;
   const presentsCertificate = hasCertificate && (upstream.usesTls || options.backendTls);
   return presentsCertificate || options.upstreamLogin !== null ? NO_PASSWORDS : null;

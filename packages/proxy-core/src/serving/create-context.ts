@@ -54,6 +54,7 @@ export function createInitialContext(
     ProxyContext,
     | 'park'
     | 'forget'
+    | 'upstreamGate'
     | 'dedicated'
     | 'pubsub'
     | 'directory'

@@ -143,6 +143,8 @@ export class Session {
   isRedirected = false;
   /** Set if the client is another proxy or the control plane, and has logged in as such. Set by `logIn`. */
   isSystemUser = false;
+  /** Set if the client shares the proxy's login for the upstream. Set by `logIn`. */
+  isInherited = false;
   /** Set if statistics leave the connection out. See `internal-traffic.ts`. It grants nothing. */
   isInternal = false;
   /** Set while the connection counts as a connected client. */
@@ -240,6 +242,8 @@ export class Session {
     this.#countIn(user?.usage ?? null, 0);
     const { grant } = this.#principal;
     this.isSystemUser = hasPermissions(this.#principal, PERMISSION.INTERNAL);
+    this.isInherited =
+      user !== null && grant === undefined && this.#auth.users.isInherited(user.name);
     this.#classify();
     this.data = grant?.data;
     const hasSameTenant = isSameTenant(this.tenant, grant?.tenant ?? null);
@@ -247,7 +251,7 @@ export class Session {
     const granted = rules === null ? (user?.acl ?? null) : compileRules(rules);
     const acl = granted?.isUnrestricted === true && this.tenant === null ? null : granted;
     if (this.transaction !== null && acl !== this.acl) this.transaction.hasChangedRules = true;
-    if (this.binding.mirror !== null && !(acl === this.acl && hasSameTenant))
+    if (this.binding.mirror !== null && (acl !== this.acl || !hasSameTenant || this.isInherited))
       this.slowPath |= SLOW_PATH.REBIND;
     this.acl = acl;
     this.limitedUser = user !== null && user.maxCommandsPerSecond > 0 ? user : null;

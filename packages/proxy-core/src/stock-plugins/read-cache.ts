@@ -3,6 +3,7 @@
 // in flight. An entry has the sum of its buckets' versions from before its read, and versions only grow.
 import { Buffer } from 'node:buffer';
 import type { Clock } from '@undermoon/runtime';
+import { VERDICT_LIFETIME_MS } from '../auth/upstream-verdict.ts';
 import { hashScript } from '../forwarding/script-loading.ts';
 import { Script } from '../lua/script.ts';
 import type { CacheSettings } from '../options/stock-plugin-options.ts';
@@ -113,6 +114,7 @@ export class ReadCache implements InternalPlugin {
       database,
       session.protocol,
       session.port,
+      session.isInherited,
       name,
       words,
     ]);
@@ -125,7 +127,9 @@ export class ReadCache implements InternalPlugin {
     }
     this.#count('cacheMissesTotal');
     if (version === null) return null;
-    const expiresMs = nowMs + this.#settings.ttlMs;
+    // Only a read that reaches the server shows that an inherited login still has the permission.
+    const ttlMsMax = session.isInherited ? VERDICT_LIFETIME_MS : Infinity;
+    const expiresMs = nowMs + Math.min(this.#settings.ttlMs, ttlMsMax);
     const onReply = (bytes: Buffer | null): void => {
       if (bytes === null || isError(bytes)) return;
       const size = bytes.length + 2 * id.length + ENTRY_OVERHEAD_BYTES;

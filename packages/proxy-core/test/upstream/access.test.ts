@@ -84,9 +84,9 @@ test.each([
   const direct = await useClient(redis);
   await direct('ACL', 'SETUSER', 'app', 'on', '>pw', '~*', 'resetchannels', ...rules.split(' '));
   const options = { upstream: `redis://app:pw@${redis.address}`, upstreamScriptUsers: true };
-  const send = await useClient(await useProxy({ ...options, databases: 3 }));
+  const send = await useClient(await useProxy({ ...options, password: 'own', databases: 3 }));
   const run = (...args: string[]) => send('EVAL', 'return redis.call(unpack(ARGV))', '0', ...args);
-  await send('AUTH', 'app', 'pw');
+  await send('AUTH', 'own');
   await send('SELECT', '1');
   expect(await run('SET', 'key', '1')).toBe('OK');
   expect(await run('KEYS', '*')).toEqual(['key']);

@@ -35,10 +35,15 @@ test.each([
   }
 });
 
-test('does not let a user of the upstream open the proxy', async () => {
+test.each([
+  ['app', 'token'],
+  ['default', 'secret'],
+])('does not let the upstream user %s open the proxy', async (user, password) => {
   const redis = await useProtectedRedis();
-  const send = await useClient(await useProxy({ upstream: `redis://app:token@${redis.address}` }));
-  await send('AUTH', 'app', 'token');
+  const send = await useClient(
+    await useProxy({ upstream: `redis://${user}:${password}@${redis.address}` }),
+  );
+  await send('AUTH', user, password);
   expect(await send('ACL', 'SETUSER', 'default', 'nopass')).toMatch(/^-NOPERM .*own password/);
   await send('RESET');
   expect(await send('GET', 'a')).toMatch(/^-NOAUTH/);

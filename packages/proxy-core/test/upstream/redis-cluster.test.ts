@@ -193,6 +193,16 @@ describe('a stable cluster', () => {
     for (const node of fixture.cluster.nodes) expect(await callNode(node, 'ACL', 'LOG')).toBe('');
   });
 
+  test('applies the rules of an inherited login to commands across slots', async () => {
+    for (const node of fixture.cluster.nodes)
+      await callNode(node, ...'ACL SETUSER app on >pw ~* &* +@all -rename'.split(' '));
+    const upstream = `redis://app:pw@${fixture.node(0).address}`;
+    const client = await fixture.connect(await fixture.startProxy({ upstream }));
+    const [a, b] = createKeys();
+    const commands = ['AUTH app pw', `SET ${a} 1`, `COPY ${a} ${b}`, `RENAME ${a} ${b}`];
+    expect((await pipeline(client, commands)).join()).toMatch(/^OK,OK,1,-NOPERM .*'rename'/);
+  });
+
   test('supports RESP3 and client tracking', async () => {
     const client = await fixture.connect();
     const key = fixture.createTag(2);

@@ -93,14 +93,16 @@ export function hello(client: LocalClient, args: readonly Buffer[]): void {
   else client.afterReplies(() => client.reply(completeHello(client, request)));
 }
 
-/** Returns the error for a command that could change the tenant in the middle of a transaction. */
+/** Returns the error for a command that could change the tenant, or inherit the upstream's login, in the middle of a transaction. */
 export function checkQueuedLogin(
   client: LocalClient,
   id: number,
   frame: CommandFrame,
 ): Buffer | null {
   const mayLogIn = id === COMMAND_ID.AUTH || (id === COMMAND_ID.HELLO && frame.argc >= 5);
-  return mayLogIn && usesGrants(client) ? LOGIN_IN_MULTI : null;
+  return mayLogIn && (usesGrants(client) || client.context.upstreamGate !== null)
+    ? LOGIN_IN_MULTI
+    : null;
 }
 
 function usesGrants({ context, session }: LocalClient): boolean {

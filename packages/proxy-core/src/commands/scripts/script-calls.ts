@@ -22,7 +22,8 @@ import type { MirrorKind } from '../../protocol/binding.ts';
 /** Checks whether the client's scripts run as a mirror. In database 0, the guard confines a user with all rights. */
 export function needsMirror({ context, session }: Client): boolean {
   if (session.acl !== null || session.boundUser !== null) return true;
-  return session.database !== 0 && context.mirrors.isEnabled;
+  // A mirror would keep rights that the upstream has taken from an inherited login.
+  return session.database !== 0 && context.mirrors.isEnabled && !session.isInherited;
 }
 
 /** Checks whether the proxy has to read the client's scripts, so that a digest alone is not enough to run one. */
