@@ -90,6 +90,7 @@ test("uses the URL's login and database, with a user that lacks admin commands",
   await direct('SELECT', '3');
   const proxy = await useProxy({
     upstream: `redis://app:s3c%2Fr%40t@${redis.address}/3`,
+    password: 'own',
     threads: 2,
   });
   const [send, subscriber, other] = await Promise.all([
@@ -98,7 +99,7 @@ test("uses the URL's login and database, with a user that lacks admin commands",
     useClient(proxy),
   ]);
   for (const client of [send, subscriber, other]) {
-    await client('AUTH', 'app', 's3c/r@t');
+    await client('AUTH', 'own');
     await client('SELECT', '3');
   }
   await subscriber('SUBSCRIBE', '__keyspace@3__:a');
