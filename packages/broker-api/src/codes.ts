@@ -76,6 +76,7 @@ export const BROKER_STATUS = {
   SHUTTING_DOWN: 503,
   NOT_READY: 503,
   NOT_RUNNING: 503,
+  STORE_TOO_NEW: 503,
 } as const;
 
 /** A value of the `error` field in an error response. */
@@ -84,4 +85,9 @@ export type BrokerErrorCode = keyof typeof BROKER_STATUS;
 /** Checks whether `value` is an error code known to this version of the API. */
 export function isBrokerErrorCode(value: unknown): value is BrokerErrorCode {
   return typeof value === 'string' && Object.hasOwn(BROKER_STATUS, value);
+}
+
+/** Checks whether the code of a failed request means that the broker lacks the route. */
+export function isRouteMissing(code: string): boolean {
+  return ['ROUTE_NOT_FOUND', 'METHOD_NOT_ALLOWED', 'BROKER_UNSUPPORTED'].includes(code);
 }

@@ -23,6 +23,8 @@ export type {
   ProxyMeta,
   ReplicaAddress,
 } from './cluster.ts';
+export { describeNewerData, pickUnknownFields, UnknownFields } from './newer-release.ts';
+export { parseConfigFields } from './stored-config.ts';
 export { createMemberView } from './member-meta.ts';
 export {
   DEFAULT_FAILURE_TIMEOUT_MS,
@@ -258,7 +260,7 @@ export {
 export {
   encodeProbeReply,
   explainForeignReply,
-  isProbeUnsupported,
+  isUnknownSubcommand,
   parseProbeReply,
   PROBE_COMMAND,
   PROBE_WAIT_MS,

@@ -5,7 +5,9 @@ import type { BrokerErrorCode } from '../codes.ts';
  * - `BROKER_UNREACHABLE`: no broker accepted a connection, or the connection broke.
  * - `BROKER_TIMEOUT`: no complete response arrived in time.
  * - `BROKER_TLS_FAILED`: the TLS handshake failed. `explanation` has the cause and the fix.
+ * - `BROKER_UNSUPPORTED`: the server lacks the route, because it runs undermoon 0.6 or is not a broker.
  * - `BAD_RESPONSE`: the response does not match the API contract.
+ * - `RESPONSE_TOO_NEW`: the response has a value that only a newer release knows. Upgrade this package.
  * - `INVALID_OPTION`: an option is unknown or invalid. The message names it.
  */
 export type BrokerClientErrorCode =
@@ -13,7 +15,9 @@ export type BrokerClientErrorCode =
   | 'BROKER_UNREACHABLE'
   | 'BROKER_TIMEOUT'
   | 'BROKER_TLS_FAILED'
+  | 'BROKER_UNSUPPORTED'
   | 'BAD_RESPONSE'
+  | 'RESPONSE_TOO_NEW'
   | 'INVALID_OPTION';
 
 /** Optional details of a `BrokerClientError`. */

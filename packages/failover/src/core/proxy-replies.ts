@@ -1,4 +1,9 @@
-import type { Epoch, Heartbeat, MigrationTask } from '@undermoon/cluster-meta';
+import {
+  isUnknownSubcommand,
+  type Epoch,
+  type Heartbeat,
+  type MigrationTask,
+} from '@undermoon/cluster-meta';
 import { parseEpoch, parseHeartbeat, parseMigrationTask } from '@undermoon/cluster-meta';
 import { ok, err, type Outcome } from '@undermoon/runtime';
 import type { PushReply } from './event.ts';
@@ -37,11 +42,12 @@ export function parseEpochReply(value: unknown): Epoch | null {
 export function parseProbeReply(
   text: string,
   isError: boolean,
-): Outcome<Heartbeat | null, 'PROXY_REFUSED' | 'PROXY_BAD_REPLY'> {
-  if (isError) return text === 'Invalid sub command' ? ok(null) : err('PROXY_REFUSED', text);
+): Outcome<Heartbeat | null, 'PROXY_REFUSED' | 'PROXY_BAD_REPLY' | 'UNKNOWN_VALUE'> {
+  if (isError) return isUnknownSubcommand(text) ? ok(null) : err('PROXY_REFUSED', text);
   const heartbeat = parseHeartbeat(text);
-  return heartbeat.ok
-    ? heartbeat
+  if (heartbeat.ok) return heartbeat;
+  return heartbeat.code === 'UNKNOWN_VALUE'
+    ? err(heartbeat.code, heartbeat.message)
     : err('PROXY_BAD_REPLY', `invalid heartbeat: ${heartbeat.message}`);
 }
 

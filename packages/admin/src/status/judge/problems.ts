@@ -12,6 +12,7 @@ import { findDampedProxies } from './damping.ts';
 import { findDataLossProblems } from './data-loss.ts';
 import { getInstructions } from '../describe/installation.ts';
 import { addLinkProblems } from './link-problems.ts';
+import { findOutdatedComponents } from './outdated-components.ts';
 import { findWitnessWarnings } from './witnesses.ts';
 import {
   createFinding,
@@ -26,7 +27,7 @@ import { findServiceProblems } from './service-problems.ts';
 import { findSettingWarnings } from './setting-warnings.ts';
 import { findUnfinishedChange } from './shard-problems.ts';
 import { getShape, listShards } from './shards.ts';
-import { getProxyHealth, isSpare } from './conditions.ts';
+import { getProxyHealth, isSpare, isUnsupported } from './conditions.ts';
 import {
   getRunningMigrations,
   isUnresponsive,
@@ -60,6 +61,7 @@ export function findProblems(snapshot: Snapshot, brokerError: string | null = nu
   };
   const members = groupBy(proxies, ({ cluster }) => cluster);
   const problems = [
+    ...findOutdatedComponents(snapshot),
     ...controlPlane,
     ...snapshot.clusters.flatMap((cluster) => {
       const own = { ...snapshot, proxies: members.get(cluster) ?? [] };
@@ -93,6 +95,7 @@ export function findProblems(snapshot: Snapshot, brokerError: string | null = nu
     ...proxies.filter(({ isDrained }) => isDrained).map(describeDrainedProxy),
     ...findRedundancyWarnings(snapshot, deployment?.brokers ?? null),
     ...findWitnessWarnings(snapshot),
+    ...proxies.filter(isUnsupported).map(describeUnsupportedProxy),
     ...findLeaseWarnings(snapshot),
     ...findSettingWarnings(proxies),
     ...(deployment?.users ?? []).flatMap(({ cluster, status }) =>
@@ -173,6 +176,11 @@ function findMigrationProblems(snapshot: Snapshot, cluster: ClusterName): Findin
     );
   }
   return problems;
+}
+
+function describeUnsupportedProxy({ address, cluster }: ProxyStatus): Finding {
+  const message = `proxy ${address} cannot be monitored, because it runs undermoon 0.6, or a release that is too new for this program`;
+  return createFinding('PROXY_UNSUPPORTED', 'warning', address, { cluster, message });
 }
 
 // A source that runs undermoon 0.6 reports no progress, so this is concluded from the versions.
