@@ -646,3 +646,38 @@ test(
     expect(lines).toHaveLength(1);
   },
 );
+
+describe('next to undermoon 0.6, which sets no replication credentials', () => {
+  async function readLogin(server: RedisServer): Promise<string> {
+    await using client = await direct(server);
+    return `${await query(client, 'CONFIG GET masteruser')} ${await query(client, 'CONFIG GET masterauth')}`;
+  }
+
+  test('protects a replica that was connected before its proxy started', async () => {
+    const pair = await startUnassigned();
+    await using replica = await direct(pair.replica);
+    await query(replica, `REPLICAOF 127.0.0.1 ${pair.master.port}`);
+    await expect.poll(() => query(replica, 'ROLE'), POLL).toContain('connected');
+    applyMetadata([pair], 1);
+    const shard = await ManagedShard.start(
+      toSide(pair.proxy, pair.master),
+      toSide(pair.replicaProxy, pair.replica),
+    );
+    await write(pair);
+    await pair.master.restart();
+    await expect.poll(() => pair.replica.log, POLL).toContain('WRONGPASS');
+    await expect.poll(() => isLost({ ...pair, shard }), POLL).toBe(true);
+    expect(await size(pair.replica)).toBe(KEYS);
+  });
+
+  test('gives masters and replicas their own credentials back when leases end', async () => {
+    const pair = promote(await startPair({ masterauth: 'own' }));
+    await pair.shard.waitFor('in-sync');
+    const both = [pair.master, pair.replica];
+    for (const server of both) expect(await readLogin(server)).toContain('undermoon-');
+    pair.shard.pause();
+    applyMetadata([pair], 1000);
+    for (const server of both)
+      await expect.poll(() => readLogin(server), POLL).toBe('[masteruser ] [masterauth own]');
+  });
+});

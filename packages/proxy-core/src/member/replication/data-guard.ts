@@ -350,21 +350,23 @@ export class DataGuard {
     },
     { master, isNew }: { readonly master: NodeAddress | null; readonly isNew: boolean },
   ): Promise<boolean> {
-    if (!isNew && observed.kind === 'replica' && observed.link === 'connected') {
-      await this.#login.discard(this.#client);
-    }
-    // Changing the credentials would interrupt a connection attempt.
-    const isDisconnected =
-      observed.kind === 'replica' && ['connect', 'none'].includes(observed.link);
-    if (master === null || partner === null || !(isNew || isDisconnected)) return true;
-    const { nodeAddress: replica, sync } = this.#desired;
+    const { nodeAddress: replica, sync, leaseMs } = this.#desired;
+    const link = observed.kind === 'replica' ? observed.link : null;
+    const isLinked = !isNew && link === 'connected';
+    // Without a lease, a restarted master is served as it is, so a lockout would protect nothing. It would also outlast
+    // a rollback to undermoon 0.6, which never sets credentials.
+    if (leaseMs === null) {
+      if (isLinked || (!isNew && observed.kind === 'master'))
+        await this.#login.release(this.#client);
+    } else if (isLinked) await this.#login.discard(this.#client);
+    if (master === null || partner === null) return true;
     const request = { master, replica, term: sync?.term ?? null };
+    if (isLinked && leaseMs !== null) await this.#login.adopt(this.#client, request, partner);
+    // Changing the credentials would interrupt a connection attempt.
+    if (!isNew && link !== 'connect' && link !== 'none') return true;
     // Redis retries a rejected login only after a second, so a managed server waits for its credentials instead.
-    if (this.#desired.leaseMs !== null)
-      return this.#login.prepare(this.#client, request, partner, pacer);
-    if (!isNew) return this.#login.prepare(this.#client, request, partner);
-    await this.#login.prepareOrLockOut(this.#client, request, partner);
-    return true;
+    if (leaseMs !== null) return this.#login.prepare(this.#client, request, partner, pacer);
+    return (await this.#login.prepare(this.#client, request, partner)) || isNew;
   }
 
   #resolveOrigin(): KeyOrigin {

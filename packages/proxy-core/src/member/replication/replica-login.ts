@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
+import { getReplyItems, getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
-import { type Clock, type Logger, sleep } from '@undermoon/runtime';
+import type { Logger } from '@undermoon/runtime';
 import type { PartnerLink, ReplicationUser, UserRequest } from './partner-link.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
 import { readConfig } from './server-queries.ts';
@@ -11,12 +12,8 @@ import type { SyncPacer } from './sync-pacer.ts';
 const OWN_PREFIX = 'undermoon-';
 /** No master has a user of this name. */
 const INVALID_USER = `${OWN_PREFIX}nobody`;
-/** Attempts to get credentials from a newly assigned master, and the delay between them. */
-const ATTEMPTS = 5;
-const ATTEMPT_PAUSE_MS = 20;
 
 export interface ReplicaLoginOptions {
-  readonly clock: Clock;
   readonly logger: Logger;
   /** Its credentials are the fallback for replicas. */
   readonly servers: Connector;
@@ -31,6 +28,8 @@ export class ReplicaLogin {
   /** The server's original credentials, or `null` if unknown. */
   #original: ReplicationUser | null = null;
   #applied = '';
+  /** The last of `adopt` and `release` that has completed, so that neither is repeated at every check. */
+  #handover: 'adopted' | 'released' | null = null;
   #isAnnounced = false;
   #lastReason = '';
 
@@ -54,19 +53,23 @@ export class ReplicaLogin {
     return reply.kind === 'user' || reply.kind === 'none';
   }
 
-  /**
-   * Like `prepare`, for a server that is about to follow a new master in any case. It must not use its old
-   * credentials, because the new master may have lost its data and a sync would wipe the replica too.
-   */
-  async prepareOrLockOut(
+  /** Locks out a replica that has connected with its own credentials, which a restarted master would accept too. */
+  async adopt(
     client: RedisControlClient,
     request: UserRequest,
     partner: PartnerLink,
   ): Promise<void> {
-    for (let attempt = 1; !(await this.prepare(client, request, partner)); attempt++) {
-      if (attempt === ATTEMPTS) return this.#lockOut(client);
-      await sleep(this.#options.clock, ATTEMPT_PAUSE_MS);
-    }
+    if (this.#applied !== '' || this.#handover === 'adopted') return;
+    this.#handover = null;
+    const owner = await readLoginOwner(client);
+    if (owner === 'server' && (await partner.fetchUser(request)).kind !== 'none')
+      await this.#lockOut(client);
+    else if (owner !== 'unknown') this.#handover = 'adopted';
+  }
+
+  /** Gives a server its own credentials back, so that it can replicate without this proxy. */
+  async release(client: RedisControlClient): Promise<void> {
+    if (this.#handover !== 'released' && (await this.#restore(client))) this.#handover = 'released';
   }
 
   /**
@@ -81,6 +84,7 @@ export class ReplicaLogin {
   /** Clears the cached credentials, since a restarted server uses those in its configuration. */
   forget(): void {
     this.#applied = '';
+    this.#handover = null;
     this.#isAnnounced = false;
   }
 
@@ -109,6 +113,7 @@ export class ReplicaLogin {
     if (current === null) return;
     if (!current.username.startsWith(OWN_PREFIX)) this.#original = current;
     if (applied === this.#applied && current.password === password) return;
+    this.#handover = null;
     // Older servers accept one parameter per CONFIG SET. The credentials are briefly inconsistent, but the server
     // retries.
     const replies = await Promise.all([
@@ -122,16 +127,17 @@ export class ReplicaLogin {
     this.#applied = applied;
   }
 
-  /** Restores the server's original credentials. */
-  async #restore(client: RedisControlClient): Promise<void> {
-    const current = await readCredentials(client);
-    if (current === null || !current.username.startsWith(OWN_PREFIX)) return;
+  /** Restores the server's original credentials. Resolves to false if that must be tried again. */
+  async #restore(client: RedisControlClient): Promise<boolean> {
+    const owner = await readLoginOwner(client);
+    if (owner !== 'proxy') return owner !== 'unknown';
     const { credentials } = this.#options.servers;
     const username = this.#original?.username ?? credentials?.username ?? '';
     const password = this.#original?.password ?? credentials?.password ?? '';
-    await client.request(['CONFIG', 'SET', 'masteruser', username]);
-    await client.request(['CONFIG', 'SET', 'masterauth', password]);
     this.#applied = '';
+    // The user goes last, because it shows whether anything is left to restore.
+    if (!(await client.request(['CONFIG', 'SET', 'masterauth', password])).ok) return false;
+    return (await client.request(['CONFIG', 'SET', 'masteruser', username])).ok;
   }
 
   /** Warns once per reason. The replica then uses its own configuration. */
@@ -143,6 +149,17 @@ export class ReplicaLogin {
       'cannot set replication credentials on the replica',
     );
   }
+}
+
+/** Finds out who has set the server's credentials for its master. */
+async function readLoginOwner(
+  client: RedisControlClient,
+): Promise<'proxy' | 'server' | 'unsupported' | 'unknown'> {
+  const reply = await client.request(['CONFIG', 'GET', 'masteruser']);
+  if (!reply.ok) return isRejected(reply) ? 'unsupported' : 'unknown';
+  const username = getReplyText(getReplyItems(reply.value)[1]);
+  if (username === null) return 'unsupported';
+  return username.startsWith(OWN_PREFIX) ? 'proxy' : 'server';
 }
 
 /** Reads the server's current credentials for its master, or `null` if that fails. */
