@@ -39,6 +39,7 @@ const SUITES = {
     faults: { summary: 'faults of one broker or proxy', file: 'fault-test.ts' },
     migration: { summary: 'slot migration under faults' },
     maintenance: { summary: 'stock clients during planned maintenance' },
+    upgrade: { summary: 'the upgrade from undermoon 0.6.2, and its rollback' },
     console: {
       summary: 'the web console in Chromium',
       install: (setting) => installMissingPackages(setting, ['chromium', 'fonts-inter']),

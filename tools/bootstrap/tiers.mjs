@@ -236,6 +236,7 @@ const RELEASE_SUITES = {
       ],
     },
   ],
+  upgrade: { title: 'upgrade from 0.6.2 and rollback', args: ['run', 'e2e', 'upgrade'] },
   console: { title: 'web console in Chromium', args: ['run', 'e2e', 'console'] },
   frameworks: { title: 'frameworks', args: ['run', 'conformance', 'frameworks'] },
   sentinel: { title: 'stock clients with Sentinel', args: ['run', 'conformance', 'sentinel'] },

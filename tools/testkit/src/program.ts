@@ -54,10 +54,18 @@ export function startProgram(
   argv: readonly string[],
   options: ProgramOptions = {},
 ): RunningProgram {
-  const { PATH, HOME, NODE_OPTIONS, UNDERMOON_TEST_BUILT } = process.env;
+  const { UNDERMOON_TEST_BUILT } = process.env;
   const main = UNDERMOON_TEST_BUILT === undefined ? file : toBuiltFile(file);
   const flags = main.endsWith('.ts') ? SOURCE_FLAGS : [];
-  const commandLine = [process.execPath, ...flags, main, ...argv];
+  return startExecutable([process.execPath, ...flags, main, ...argv], options);
+}
+
+/** Like `startProgram`, for any executable file and its arguments. */
+export function startExecutable(
+  commandLine: readonly string[],
+  options: ProgramOptions = {},
+): RunningProgram {
+  const { PATH, HOME, NODE_OPTIONS } = process.env;
   const [command = '', ...args] =
     options.openFilesMax === undefined
       ? commandLine
