@@ -118,7 +118,7 @@ async function listLinks({ direct }: Host): Promise<string[]> {
   return Array.from(clients.matchAll(/^id=\d+/gm), ([id]) => id).toSorted();
 }
 
-test('adds and removes a replica without disconnecting the others', async () => {
+test('adds a replica without disconnecting the others', async () => {
   const [a, b, c] = await startHosts();
   const d = await startHost(3);
   await assign([a, b, c], { members: [a, b, c] });
@@ -131,14 +131,26 @@ test('adds and removes a replica without disconnecting the others', async () => 
   expect(await query(a.control, 'UMCTL REPORT')).toContain(
     `["${c.nodeAddress}","${d.nodeAddress}"]`,
   );
+  expect(await listLinks(a)).toEqual(expect.arrayContaining(links));
+});
+
+test('removes a replica without disconnecting the others', async () => {
+  const [a, b, c] = await startHosts();
+  const d = await startHost(3);
+  const layout = { members: [a, b, c], leaseMs: 1000 };
+  await assign([a, b, c], layout);
+  const links = await listLinks(a);
+  await assign([a, d], { ...layout, members: [a, b, c, d] });
+  await query(a.direct, 'SET key 1');
+  expect(await query(a.direct, 'WAIT 3 20000')).toBe('3');
 
   // The master cuts it off even before its own proxy knows.
-  await assign([a], { members: [a, b, c] });
+  await assign([a], layout);
   expect(await listLinks(a)).toEqual(links);
   const run = /run_id:(\w+)/.exec(await query(a.direct, 'INFO server'))?.[1];
   expect(await query(a.direct, 'ACL USERS')).toContain(`${run}-${c.nodeAddress}`);
   expect(await query(a.direct, 'ACL USERS')).not.toContain(d.nodeAddress);
-  await push([d], { members: [a, b, c] });
+  await push([d], layout);
   await expect.poll(() => query(d.direct, 'ROLE'), POLL).toContain('master');
   expect(await query(d.direct, 'GET key')).toBe('1');
   expect(await query(d.client, 'GET key')).not.toBe('1');
