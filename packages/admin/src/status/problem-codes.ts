@@ -267,6 +267,11 @@ const GROUPS = {
       severities: ['info'],
       text: 'The slot migrations of a cluster are paused.',
     },
+    UPGRADE_REQUIRED: {
+      severities: ['critical'],
+      check: 'versions',
+      text: 'A component cannot read what a [newer release](../operations/upgrades.md#mixed-releases) has written.',
+    },
     MIGRATION_UNSUPPORTED: {
       severities: ['critical'],
       text: 'A slot migration is stalled because only one of its two proxies runs undermoon 0.6.',
@@ -341,6 +346,11 @@ const GROUPS = {
       severities: ['warning'],
       check: 'capacity',
       text: 'A shard of a cluster with `recreate_lost_shards` has no free server on which it could be recreated.',
+    },
+    PROXY_UNSUPPORTED: {
+      severities: ['warning'],
+      check: 'versions',
+      text: 'A proxy sends no report that this release can read, as with undermoon 0.6. Its traffic and the slots that it serves are unknown.',
     },
     NO_LEASES: {
       severities: ['warning'],
