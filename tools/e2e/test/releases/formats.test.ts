@@ -58,7 +58,7 @@ const TOO_NEW = {
   message: expect.stringMatching(/newer release.*Upgrade this broker$/) as unknown,
 };
 
-const startBroker = (storage: BrokerOptions['storage']) =>
+const startBroker = (storage: NonNullable<BrokerOptions['storage']>) =>
   createBroker({
     address: '127.0.0.1:0',
     storage,

@@ -92,7 +92,7 @@ export async function recordRelease(folder: string): Promise<void> {
 
   const dump = JSON.stringify(await broker.metadata()).replaceAll(folder, '');
   await using etcd = await startEtcd();
-  const storages: BrokerOptions['storage'][] = [
+  const storages: NonNullable<BrokerOptions['storage']>[] = [
     { kind: 'file', path: `${folder}/metadata` },
     { kind: 'etcd', endpoints: etcd.endpoints },
   ];
