@@ -4,6 +4,7 @@ import {
   findBackendInfo,
   type NodeAddress,
   type ReplPeer,
+  isUnknownSubcommand,
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient, RedisControlClientOptions } from '@undermoon/resp/node';
@@ -76,7 +77,7 @@ export class PartnerLink {
       const rank = /^QUEUED (\d+)/.exec(reply.message)?.[1];
       if (rank !== undefined) return { kind: 'queued', rank: Number(rank) };
       // Only a proxy of undermoon 0.6.2 does not know the command.
-      return { kind: reply.message.startsWith('Invalid sub command') ? 'none' : 'later' };
+      return { kind: isUnknownSubcommand(reply.message) ? 'none' : 'later' };
     }
     const [username, password] =
       reply.value.type === 'array' ? reply.value.items.map(getReplyText) : [];
