@@ -6,8 +6,6 @@
 /** Leaves room within the limit of a `LinkReport`. */
 const REASON_LENGTH_MAX = 160;
 
-type JsonObject = Readonly<Record<string, unknown>>;
-
 /**
  * Carries the unknown fields of one kind of JSON object from its parser to its encoder. The parsed value has them under a
  * symbol of that kind, so object spread copies them, and no other encoder can publish them.
@@ -21,13 +19,13 @@ export class UnknownFields {
   }
 
   /** Returns `parsed` together with the unknown fields of `json`. */
-  attach<T extends object>(parsed: T, json: JsonObject): T {
+  attach<T extends object>(parsed: T, json: Record<string, unknown>): T {
     const entries = Object.entries(json).filter(([name]) => !this.#known.has(name));
     return entries.length === 0 ? parsed : { ...parsed, [this.#key]: Object.fromEntries(entries) };
   }
 
   /** Returns `json` together with the fields that were attached to `parsed`. */
-  restore(json: JsonObject, parsed: object): JsonObject {
+  restore(json: Record<string, unknown>, parsed: object): Record<string, unknown> {
     const fields: unknown = Reflect.get(parsed, this.#key);
     return typeof fields === 'object' ? { ...json, ...fields } : json;
   }

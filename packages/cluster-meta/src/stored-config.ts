@@ -1,9 +1,9 @@
 // Reads a configuration that was validated when it was set, perhaps by a newer release. Input from users goes through
 // `applyConfigField` instead, which rejects unknown names.
-import { err, ok, type Outcome } from '@undermoon/runtime';
+import { err, ok } from '@undermoon/runtime';
 import { applyRedisSetting, findConfigField, parseValue } from './cluster-config-fields.ts';
 import { DEFAULT_CLUSTER_CONFIG, type ClusterConfig } from './cluster-config.ts';
-import { JsonFieldError } from './json/form.ts';
+import { JsonFieldError, type JsonOutcome } from './json/form.ts';
 import { quote } from './quote.ts';
 import { findRedisSettingName, REDIS_FIELD_PREFIX } from './redis-settings.ts';
 
@@ -35,14 +35,19 @@ export function readStoredSettings(settings: Iterable<StoredSetting>): LenientCo
       const changed = field.withValue(config, value);
       config = changed ?? config;
       if (changed !== null) continue;
-      const error = new JsonFieldError(value, field.expected, true).within(path);
-      if (field.findRisk !== undefined) throw error;
+      const affectsSafety = field.findRisk !== undefined;
+      const error = new JsonFieldError(
+        value,
+        field.expected,
+        affectsSafety || typeof value === 'string',
+      ).within(path);
+      if (affectsSafety) throw error;
       errors.push(error);
     } else if (findRedisSettingName(parameter) !== null) {
       const changed = applyRedisSetting(config, parameter, value);
       if (changed.ok) config = changed.value;
       else errors.push(new JsonFieldError(value, `valid (${changed.message})`, true).within(path));
-    } else if (name === REQUIRED_FEATURES) {
+    } else if (name === REQUIRED_FEATURES && !['', '[]'].includes(String(value))) {
       const features = quote(String(value));
       throw new JsonFieldError(features, `supported: ${features}`, true).within(path);
     } else unknown.set(name, value);
@@ -54,12 +59,13 @@ export function readStoredSettings(settings: Iterable<StoredSetting>): LenientCo
 /** Reverses `clusterConfigFields`. It fails where `readStoredSettings` throws. */
 export function parseConfigFields(
   fields: readonly (readonly [name: string, text: string])[],
-): Outcome<LenientConfig, JsonFieldError['code']> {
+): JsonOutcome<{ readonly config: ClusterConfig; readonly configWarning: string | null }> {
   const settings = fields.map(
     ([name, text]) => [name, isRedisField(name) ? text : parseValue(text)] as const,
   );
   try {
-    return ok(readStoredSettings(settings));
+    const read = readStoredSettings(settings);
+    return ok({ config: read.config, configWarning: describeIgnoredSettings(read) });
   } catch (error) {
     if (!(error instanceof JsonFieldError)) throw error;
     return err(error.code, error.message);

@@ -269,7 +269,6 @@ const GROUPS = {
     },
     UPGRADE_REQUIRED: {
       severities: ['critical'],
-      check: 'versions',
       text: 'A component cannot read what a [newer release](../operations/upgrades.md#mixed-releases) has written.',
     },
     MIGRATION_UNSUPPORTED: {

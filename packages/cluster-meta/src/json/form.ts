@@ -9,7 +9,7 @@ import { parseShardId, SHARD_ID_MAX } from '../node.ts';
  * The result of parsing a JSON value. An error message starts with the path of the invalid field. `UNKNOWN_VALUE` means
  * that the value is well-formed, and may come from a newer release.
  */
-export type JsonOutcome<T> = Outcome<T, JsonFieldError['code']>;
+export type JsonOutcome<T> = Outcome<T, 'INVALID_JSON_FIELD' | 'UNKNOWN_VALUE'>;
 
 /** A JSON Schema object. */
 export type JsonSchema = Readonly<Record<string, unknown>>;
@@ -59,11 +59,11 @@ export class JsonFieldError extends Error {
 
   /**
    * @param expected Phrased to follow "not" in the message.
-   * @param isExtensible Whether a newer release may accept further strings here.
+   * @param isExtensible Whether a newer release may accept this value.
    */
   constructor(value: unknown, expected: string, isExtensible = false) {
     super();
-    this.code = isExtensible && typeof value === 'string' ? 'UNKNOWN_VALUE' : 'INVALID_JSON_FIELD';
+    this.code = isExtensible ? 'UNKNOWN_VALUE' : 'INVALID_JSON_FIELD';
     this.#reason = value === undefined ? `missing, should be ${expected}` : `not ${expected}`;
     this.message = this.#reason;
   }
@@ -225,7 +225,12 @@ export function scalar<T>(
   return {
     read: (value) => {
       const parsed = parse(value);
-      if (parsed === null) throw new JsonFieldError(value, expected, 'enum' in jsonSchema);
+      if (parsed === null)
+        throw new JsonFieldError(
+          value,
+          expected,
+          'enum' in jsonSchema && typeof value === 'string',
+        );
       return parsed;
     },
     write: (value) => value,

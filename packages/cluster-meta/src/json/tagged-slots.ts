@@ -72,7 +72,7 @@ function readTag(value: unknown): MigrationTag {
   const [key, ...others] = isJsonObject(value) ? Object.keys(value) : [];
   if (!isJsonObject(value) || others.length > 0 || (key !== 'Migrating' && key !== 'Importing')) {
     const expected = '"None", {"Migrating": …} or {"Importing": …}';
-    throw new JsonFieldError(key ?? value, expected, true);
+    throw new JsonFieldError(key ?? value, expected, typeof (key ?? value) === 'string');
   }
   try {
     const meta = MIGRATION_META.read(value[key]);

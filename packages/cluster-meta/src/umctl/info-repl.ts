@@ -43,6 +43,8 @@ export interface BackendStatus {
   readonly cleanedKeyCount?: number | undefined;
   /** True for a replica that has not finished its first AOF since it connected to its master. */
   readonly isAofIncomplete?: boolean | undefined;
+  /** True while its proxy refuses the metadata of a newer release, and so could not serve it as a new master. */
+  readonly needsUpgrade?: boolean | undefined;
   /** How long ago `keyCount`, `history` and `marker` were read. */
   readonly sampledAgoMs: number | null;
   readonly history: ReplicationHistory | null;
@@ -170,6 +172,7 @@ function formatStatus(status: BackendStatus): string[] {
       `marker:${marker.timeMs}-${marker.sequence}:${marker.version}@${marker.master}`,
     status.isLoading && 'loading:1',
     status.isAofIncomplete === true && 'aof_incomplete:1',
+    status.needsUpgrade === true && 'needs_upgrade:1',
     status.hasDataLoss && 'data_loss:1',
     status.comparison !== undefined && `comparison:${status.comparison}`,
     status.isUnresponsive && 'unresponsive:1',
@@ -224,6 +227,7 @@ function parseStatus(get: (name: string) => string | undefined): BackendStatus {
     mode: SERVING_MODES.find((mode) => mode === get('mode')) ?? 'waiting',
     keyCount: getNumber('keys'),
     ...(cleanedKeyCount !== null && { cleanedKeyCount }),
+    ...(get('needs_upgrade') === '1' && { needsUpgrade: true }),
     sampledAgoMs: getNumber('sampled_ago_ms'),
     history: history === undefined ? null : parseHistory(history),
     marker: marker === undefined ? null : parseMarker(marker),

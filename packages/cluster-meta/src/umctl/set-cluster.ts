@@ -11,7 +11,7 @@ import {
 } from '../json/set-cluster.ts';
 import { encodeUserSet, parseUserSet } from '../json/users.ts';
 import { quote } from '../quote.ts';
-import { describeIgnoredSettings, parseConfigFields } from '../stored-config.ts';
+import { parseConfigFields } from '../stored-config.ts';
 import { pushAddressSlots, readAddressSlots, type AddressSection } from './address-slots.ts';
 import type { SetCluster } from './commands.ts';
 import { compressJson, decompressJson } from './compress.ts';
@@ -145,7 +145,7 @@ function readConfig(cursor: ArgCursor): Pick<SetCluster, 'config' | 'configWarni
   }
   const parsed = parseConfigFields(fields);
   if (!parsed.ok) throw toArgsError('config: ', parsed);
-  return { config: parsed.value.config, configWarning: describeIgnoredSettings(parsed.value) };
+  return parsed.value;
 }
 
 /** Appends the REPLICA section. It is omitted for `null`, because undermoon 0.6.2 proxies do not support it. */

@@ -35,7 +35,11 @@ it('names the components that cannot read a cluster, and still fails over the ot
   const newerBroker = await startNewerBroker(cluster.brokerUrl);
   await cluster.enableFailover(newerBroker);
 
-  const { address, standaloneAddress } = proxies[2]!;
+  const { nodes } = (await brokerClient.cluster('other'))!;
+  const replica = nodes.find(({ role }) => role === 'replica')!;
+  const { address, standaloneAddress } = proxies.find(
+    (each) => each.address === replica.proxyAddress,
+  )!;
   const command = buildSetCluster((await brokerClient.proxy(address))!, { force: true });
   const args = encodeSetCluster(command, { compress: false });
   await using control = await RawClient.connect(address);
@@ -57,6 +61,10 @@ it('names the components that cannot read a cluster, and still fails over the ot
     ]);
   await expect(getStatus({ broker: newerBroker })).rejects.toThrow(
     /newer release .* Upgrade this program/,
+  );
+
+  await expect(brokerClient.drainProxy(replica.peers[0]!.proxyAddress)).rejects.toThrow(
+    'must be upgraded',
   );
 
   await cluster.killHost(proxies[0]!);

@@ -213,7 +213,8 @@ function findProxyProblems(proxy: ProxyStatus, conditions: ClusterConditions): F
     if (problem !== null) problems.push(problem);
     if (node.hasSaveError) problems.push(describeSaveError(proxy, node, conditions));
   }
-  if (epoch >= desiredEpoch) return problems;
+  // UPGRADE_REQUIRED explains why such a proxy is behind.
+  if (epoch >= desiredEpoch || proxy.report?.upgradeReason !== undefined) return problems;
   const severity = hasSlots && lacksSlots ? 'critical' : 'warning';
   const message = `${label} does not have the current metadata`;
   return [

@@ -144,9 +144,12 @@ function handOverMasters(
 /** Says why a master must not stop yet, because this replica could not take its place, or returns `null`. */
 function findDrainBlocker(promotion: Promotion, statuses: readonly ProxyStatus[]): string | null {
   const { shard, replica } = promotion;
+  const status = findBackendStatus(statuses, replica.proxy, replica.address);
+  if (status?.needsUpgrade)
+    return `proxy ${replica.proxy} must be upgraded before it can take over ${shard.master}`;
   if (!canSwitchOver(promotion, statuses))
     return `the replica ${replica.address} is not in sync with ${shard.master}`;
-  return findBackendStatus(statuses, replica.proxy, replica.address)?.isAofIncomplete
+  return status?.isAofIncomplete
     ? `the replica ${replica.address} is still writing its AOF, and would lose new writes in a crash`
     : null;
 }

@@ -67,6 +67,7 @@ export function chooseSuccessor(
     (each, _, all) =>
       isAllowed(each) ||
       all.every((other) => compareMarkers(getStatus(each)?.marker, getStatus(other)?.marker) >= 0),
+    (each) => getStatus(each)?.needsUpgrade !== true,
     ({ replica }) => canHostMasters(state, replica.proxy),
   ];
   const [first = null, ...others] = preferences.reduce(
@@ -156,6 +157,7 @@ export function canSwitchOver(promotion: Promotion, statuses: readonly ProxyStat
   const { shard, replica } = promotion;
   const status = findBackendStatus(statuses, replica.proxy, replica.address);
   if (status === undefined || findPromotionBlocker(promotion, statuses) !== null) return false;
+  if (status.needsUpgrade) return false;
   if (!shard.hasSlots) return true;
   if (isRecordValid(shard, status) && getReplicaState(shard.sync, replica.address) !== 'in-sync')
     return false;

@@ -43,6 +43,8 @@ export interface BackendStatus {
   readonly isLinked: boolean;
   /** Set for a replica that has not finished its first AOF since it connected to its master. */
   readonly isAofIncomplete?: true;
+  /** Set while its proxy refuses the current metadata, and so could not serve it as a new master. */
+  readonly needsUpgrade?: true;
   /** The replication offset of a replica whose link is down. While it is up, the last reading is already outdated. */
   readonly finalOffset?: number;
   /** The last known number of keys, or `null` if unknown. */
@@ -90,6 +92,7 @@ export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInf
     hasSynced: status.hasSynced,
     isLinked:
       status.state === 'ok' && status.link === 'connected' && status.condition === undefined,
+    ...(status.needsUpgrade && { needsUpgrade: true }),
     ...(status.isAofIncomplete && { isAofIncomplete: true }),
     ...(isDisconnected && status.history && { finalOffset: status.history.offset }),
     keyCount: status.keyCount,
