@@ -124,6 +124,12 @@ const repeatFault = (fault, size, campaign, ...flags) => ({
   campaign: [`--${fault}`, `${campaign}`],
 });
 
+/**
+ * life-cycle/plan.test.ts checks that these cover every value. None has TLS with both three threads and four servers per
+ * host, which overloads two cores.
+ */
+export const LIFE_CYCLE_SEEDS = [5, 7, 8, 14, 21];
+
 /** Fault injection and differential tests, which read neither the docs nor test files. @type {Record<string, Step | Step[]>} */
 const LONG_SUITES = {
   'generated-drill': {
@@ -143,9 +149,7 @@ const LONG_SUITES = {
     args: ['run', 'e2e', 'chaos'],
     size: ['--faults', '40'],
   },
-  // life-cycle/plan.test.ts lists these too, and checks that they cover every value. None has TLS with both three
-  // threads and four servers per host, which overloads two cores.
-  'life-cycle': [5, 7, 8, 14, 21].map((seed) => ({
+  'life-cycle': LIFE_CYCLE_SEEDS.map((seed) => ({
     title: `life cycle of two clusters --seed ${seed}`,
     args: ['run', 'e2e', 'chaos', '--life-cycle', '--seed', `${seed}`],
     campaign: ['--cycles', '5'],

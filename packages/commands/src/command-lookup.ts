@@ -118,6 +118,11 @@ export function isScript(id: number): boolean {
   return isScriptText(id) || isScriptCall(id) || isFunctionCall(id);
 }
 
+/** Checks whether a lower-case command name runs a script that may write. These commands have no write flag. */
+export function isWritingScript(name: string): boolean {
+  return name === 'eval' || name === 'evalsha' || name === 'fcall';
+}
+
 /** Checks whether the command includes the script source, which the server then caches. */
 export function isScriptText(id: number): boolean {
   return id === COMMAND_ID.EVAL || id === COMMAND_ID.EVAL_RO;

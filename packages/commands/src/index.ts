@@ -46,6 +46,7 @@ export {
   isScript,
   isScriptCall,
   isScriptText,
+  isWritingScript,
   lookupCommand,
   lookupSubcommand,
   getUnsupportedError,

@@ -26,12 +26,7 @@ export type {
   ProxyPlugin,
   ReplyResult,
 } from './plugins/api/plugin.ts';
-export type {
-  AuditLogPlugin,
-  CachePlugin,
-  MirrorPlugin,
-  StockPlugin,
-} from './plugins/api/stock-plugin.ts';
+export type { AuditLogPlugin, CachePlugin, StockPlugin } from './plugins/api/stock-plugin.ts';
 export type { PluginStats } from './stats/plugin-counters.ts';
 export type { Reply } from '@undermoon/resp';
 export { createProxyServer } from './proxy-server.ts';

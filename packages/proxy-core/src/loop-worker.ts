@@ -7,8 +7,4 @@ const boot: unknown = workerData;
 if (parentPort === null || !isLoopBoot(boot)) {
   throw new Error('this module must run in a worker thread started by the proxy');
 }
-await serveInThread(
-  parentPort,
-  boot,
-  async () => (await import('./proxy-server.ts')).createMirrorProxy,
-);
+await serveInThread(parentPort, boot);

@@ -1,11 +1,14 @@
+// oxlint-disable vitest/expect-expect -- a schedule throws on a violation
+import { sizeForTier } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
-import { runSchedule } from '../src/migration/schedule.ts';
 import { SCHEDULES } from '../src/migration/all-schedules.ts';
+import { MANY_LISTS, runManyLists } from '../src/migration/many-lists.ts';
+import { MigrationTestbed } from '../src/migration/migration-testbed.ts';
 
-/**
- * Covers a crash on either side, a lost reply, a failover and late deletions. `pnpm e2e migration` runs all
- * schedules.
- */
+const RUNS_ALL = process.env['UNDERMOON_TEST_TIERS']?.includes('long') ?? true;
+const SCALE = sizeForTier({ full: 1, long: 10 });
+
+/** The schedules of the full tier: a crash on either side, a lost reply, a failover and late deletions. */
 const SHORT = new Set([
   'source-proxy-restart',
   'lost-handover-reply',
@@ -14,12 +17,22 @@ const SHORT = new Set([
   'delete-in-transit',
 ]);
 
-it.each(SCHEDULES.filter(({ name }) => SHORT.has(name)))(
+it.for(SCHEDULES.filter(({ name }) => RUNS_ALL || SHORT.has(name)))(
   'migrates slots when $title ($name)',
-  { timeout: 240_000 },
-  async (schedule) => {
-    const { outcome, reason } = await runSchedule(schedule, 1);
-    expect([outcome, reason]).toEqual(['passed', '']);
+  { timeout: 240_000 * SCALE },
+  async ({ run, testbed: options }, { skip, onTestFinished }) => {
+    if (typeof run === 'string') return skip(run);
+    const testbed = await MigrationTestbed.start({ proxies: 2, ...options });
+    onTestFinished(() => testbed.stop());
+    await run(testbed, SCALE);
+  },
+);
+
+it.for(RUNS_ALL ? [MANY_LISTS] : [])(
+  'loses nothing when $title ($name)',
+  { timeout: 1_800_000 },
+  async () => {
+    console.info(await runManyLists());
   },
 );
 

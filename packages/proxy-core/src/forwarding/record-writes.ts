@@ -4,9 +4,6 @@ import type { RequestScanner } from '@undermoon/resp';
 import { uncheckedKeySlot } from '@undermoon/slots';
 import type { Client } from '../request/context.ts';
 
-/** The commands that may write although they have no write flag. */
-export const WRITING_SCRIPT: RegExp = /^(?:eval|evalsha|fcall)$/;
-
 const WRITES = Uint8Array.from(COMMAND_NAMES, (name, id) =>
   hasFlag(id, COMMAND_FLAG.WRITE) || WRITING_SCRIPT.test(name) ? 1 : 0,
 );

@@ -190,8 +190,6 @@ export type ProxyOptions = Omit<TableOptions, 'backendConnNumLarge' | 'databases
     readonly limits: RespLimits;
     readonly plugins: readonly PluginSource[];
     readonly stockPlugins: StockPluginSettings;
-    /** False for the proxy inside a mirror, which shares the diagnostics channels of its thread. Default: true. */
-    readonly isTraceable?: boolean;
   };
 
 /**
@@ -238,7 +236,7 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
     backendConnNumLarge: backendConnNumLarge ?? 6 * backendConnNum,
     ...resolveTimings(input, table.upstream),
     pausesWhenBusy: input.pausesWhenBusy ?? false,
-    ...resolvePlugins(input, { ...table, databases: resolveDatabases(table) }),
+    ...resolvePlugins(input, table),
     users: new UserTable(findClientLogin(access, secrets), fileUsers),
     fileUsers,
     secrets,
@@ -272,13 +270,13 @@ function resolveTimings(input: ProxyRuntimeOptions, upstream: Upstream | null) {
 }
 
 function resolvePlugins(
-  { plugins, address }: { readonly plugins?: unknown; readonly address?: unknown },
-  proxy: Omit<Parameters<typeof resolveStockPlugins>[1], 'hasMainPort'>,
+  { plugins }: { readonly plugins?: unknown },
+  { threads }: { readonly threads: number },
 ): Pick<ProxyOptions, 'plugins' | 'stockPlugins'> {
   const others = Array.isArray(plugins) ? plugins.filter((each) => !isStockPlugin(each)) : plugins;
   return {
-    plugins: resolvePluginOption(others, proxy.threads),
-    stockPlugins: resolveStockPlugins(plugins, { ...proxy, hasMainPort: address !== null }),
+    plugins: resolvePluginOption(others, threads),
+    stockPlugins: resolveStockPlugins(plugins, threads),
   };
 }
 

@@ -37,7 +37,6 @@ export interface PluginRun {
 export interface HostOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly isTraceable?: boolean;
 }
 
 /** The plugins of one event loop. */
@@ -61,7 +60,6 @@ export class PluginHost {
   onServing: (() => void) | null = null;
   /** Set while the proxy runs although a `setup` hook has not finished. Resolves with `true` if all succeed. */
   pendingSetup: Promise<boolean> | null = null;
-  readonly #isTraceable: boolean;
   readonly #hooked: readonly Plugin[];
   readonly #loginHooks: readonly NonNullable<Plugin['onLogin']>[];
   readonly #denialPlugins: readonly Plugin[];
@@ -69,8 +67,7 @@ export class PluginHost {
   readonly #timers = new Set<CancelTimer>();
   readonly #log: ThrottledLog;
 
-  constructor(plugins: readonly Plugin[], { clock, logger, isTraceable = true }: HostOptions) {
-    this.#isTraceable = isTraceable;
+  constructor(plugins: readonly Plugin[], { clock, logger }: HostOptions) {
     this.clock = clock;
     this.#hooked = plugins.filter((plugin) => plugin.onCommand !== null || readsReplies(plugin));
     this.commands = new Map(
@@ -92,7 +89,7 @@ export class PluginHost {
 
   /** True if commands must be published on the diagnostics channels. */
   get isTracing(): boolean {
-    return (START_CHANNEL.hasSubscribers || END_CHANNEL.hasSubscribers) && this.#isTraceable;
+    return START_CHANNEL.hasSubscribers || END_CHANNEL.hasSubscribers;
   }
 
   /** Releases the calls that have waited for servers. */

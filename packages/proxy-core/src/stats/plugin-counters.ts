@@ -4,12 +4,6 @@ export interface PluginStats {
   readonly cacheHitsTotal: number | null;
   /** Cacheable reads that went to a server. */
   readonly cacheMissesTotal: number | null;
-  /** Writes and transactions that the mirror's target has accepted. */
-  readonly mirrorSentTotal: number | null;
-  /** Those that it has rejected or not answered. */
-  readonly mirrorFailedTotal: number | null;
-  /** Those that were not sent to it. */
-  readonly mirrorDroppedTotal: number | null;
   /** Records that the audit log has written. */
   readonly auditWrittenTotal: number | null;
   /** Records that it has lost. */
@@ -21,11 +15,8 @@ export type CountEvent = (counter: keyof PluginStats, amount?: number) => void;
 const INDEXES = {
   cacheHitsTotal: 0,
   cacheMissesTotal: 1,
-  mirrorSentTotal: 2,
-  mirrorFailedTotal: 3,
-  mirrorDroppedTotal: 4,
-  auditWrittenTotal: 5,
-  auditDroppedTotal: 6,
+  auditWrittenTotal: 2,
+  auditDroppedTotal: 3,
 } as const satisfies Record<keyof PluginStats, number>;
 /** Includes padding, so that two threads never share a cache line. */
 const COUNTERS_PER_THREAD = 16;
@@ -45,18 +36,15 @@ export function countOnThread(counters: Float64Array, thread: number): CountEven
 
 /** Sums the counters of all threads. */
 export function readPluginStats(
-  plugins: Record<'cache' | 'mirror' | 'auditLog', object | null> & { counters: Float64Array },
+  plugins: Record<'cache' | 'auditLog', object | null> & { counters: Float64Array },
 ): PluginStats {
-  const { cache, mirror, auditLog, counters } = plugins;
+  const { cache, auditLog, counters } = plugins;
   const sum = (plugin: object | null, counter: keyof PluginStats): number | null =>
     plugin &&
     counters.reduce((n, x, i) => (i % COUNTERS_PER_THREAD === INDEXES[counter] ? n + x : n), 0);
   return {
     cacheHitsTotal: sum(cache, 'cacheHitsTotal'),
     cacheMissesTotal: sum(cache, 'cacheMissesTotal'),
-    mirrorSentTotal: sum(mirror, 'mirrorSentTotal'),
-    mirrorFailedTotal: sum(mirror, 'mirrorFailedTotal'),
-    mirrorDroppedTotal: sum(mirror, 'mirrorDroppedTotal'),
     auditWrittenTotal: sum(auditLog, 'auditWrittenTotal'),
     auditDroppedTotal: sum(auditLog, 'auditDroppedTotal'),
   };

@@ -173,14 +173,6 @@ const CLIENT_METRICS = [
   ),
 ];
 
-const mirrored = defineFor(
-  ({ plugins }): [string, number | null][] => [
-    ['sent', plugins.mirrorSentTotal],
-    ['failed', plugins.mirrorFailedTotal],
-    ['dropped', plugins.mirrorDroppedTotal],
-  ],
-  { result: ([name]) => name },
-);
 const audited = defineFor(
   ({ plugins }): [string, number | null][] => [
     ['written', plugins.auditWrittenTotal],
@@ -199,11 +191,6 @@ const PLUGIN_METRICS = [
     'cache_misses_total',
     'Cacheable reads that it did not.',
     (s) => s.plugins.cacheMissesTotal,
-  ),
-  mirrored(
-    'mirror_writes_total',
-    'Writes and transactions: sent, failed or dropped.',
-    ([, n]) => n,
   ),
   audited('audit_records_total', 'Audit records: written or dropped.', ([, n]) => n),
 ];

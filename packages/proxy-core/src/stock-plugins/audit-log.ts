@@ -6,11 +6,11 @@ import type { ProxyOptions } from '../options/options.ts';
 import type { AuditLogSettings } from '../options/stock-plugin-options.ts';
 import type { Command, Denial } from '../plugins/api/plugin.ts';
 import type { CommandObserver, InternalPlugin, ObservedCall } from '../plugins/command-observer.ts';
-import { isError } from '../protocol/replies.ts';
+import { errorReply, isError } from '../protocol/replies.ts';
 import type { CountEvent } from '../stats/plugin-counters.ts';
 import { AnonymousRecords } from './anonymous-records.ts';
 import { AuditFile } from './audit-file.ts';
-import { mayHaveRun } from './unknown-outcome.ts';
+import { isOutcomeUnknown } from '../commands/fan-out/send-by-key.ts';
 
 const ITEMS_MAX = 256;
 const ANONYMOUS_ITEMS_MAX = 1;
@@ -133,4 +133,11 @@ function formatItems(items: readonly Buffer[]): readonly string[] {
 
 function escapeCharacter(character: string): string {
   return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+}
+
+/** Checks whether a command may have run, given the argument of `CommandObserver.end`. */
+function mayHaveRun(error: string | undefined): boolean {
+  return (
+    error === undefined || error === 'connection closed' || isOutcomeUnknown(errorReply(error))
+  );
 }

@@ -2,6 +2,7 @@
 // ended since the entry's read was sent. Keys hash to buckets in shared memory, each with a version and a number of writes
 // in flight. An entry has the sum of its buckets' versions from before its read, and versions only grow.
 import { Buffer } from 'node:buffer';
+import { isWritingScript } from '@undermoon/commands';
 import type { Clock } from '@undermoon/runtime';
 import { VERDICT_LIFETIME_MS } from '../auth/upstream-verdict.ts';
 import { hashScript } from '../forwarding/script-loading.ts';
@@ -13,7 +14,6 @@ import type { Client } from '../request/context.ts';
 import { type Session, SLOW_PATH } from '../session/session.ts';
 import type { CountEvent } from '../stats/plugin-counters.ts';
 import { BUFFER_OVERHEAD_BYTES, copyToRetain } from '../protocol/retained-memory.ts';
-import { WRITING_SCRIPTS } from './writing-scripts.ts';
 
 /** Reads whose reply depends only on their arguments and the values of their keys. */
 const CACHEABLE: ReadonlySet<string> = new Set(
@@ -73,7 +73,7 @@ export class ReadCache implements InternalPlugin {
       return this.#isCacheable(call, client) ? this.#read(call, client) : null;
     const { info } = call.type;
     const isWrite = categories.includes('@write');
-    const isScript = WRITING_SCRIPTS.has(name);
+    const isScript = isWritingScript(name);
     if (isScript && findScript(call, client)?.facts.usesDeclaredKeysOnly === true)
       return this.#write(this.#findBuckets(call), client.session);
     // Other scripts and the commands of plugins can write to keys that they do not name.

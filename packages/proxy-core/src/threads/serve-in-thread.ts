@@ -29,17 +29,12 @@ import { findClientLogin, loadSecrets } from '../options/credentials.ts';
 import { type StartedPlugins, startPlugins } from '../plugins/start-plugins.ts';
 import { fromSharedTable } from '../routing/shared-table.ts';
 import { addStockPlugins } from '../stock-plugins/add-stock-plugins.ts';
-import type { CreateProxy } from '../stock-plugins/mirror-target.ts';
 import { createNetwork, type Network } from '../serving/network.ts';
 
 const STATS_INTERVAL_MS = 100;
 
 /** Runs one event loop of the proxy in this worker thread until the thread is terminated. */
-export async function serveInThread(
-  port: MessagePort,
-  boot: LoopBoot,
-  loadCreateProxy: () => Promise<CreateProxy>,
-): Promise<void> {
+export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<void> {
   const report = (message: MessageFromWorker): void => port.postMessage(message);
   const logger = createForwardingLogger(report);
   const secrets = loadSecrets(boot.options, logger);
@@ -64,7 +59,7 @@ export async function serveInThread(
     report({ kind: 'start-failed', reason: 'raw socket handles are not available' });
     return;
   }
-  const withStock = await addStockPlugins(options, boot.loopIndex, loadCreateProxy);
+  const withStock = addStockPlugins(options, boot.loopIndex);
   const plugins = await startPlugins(withStock, boot.loopIndex, (error) => {
     // An uncaught exception ends this thread, and thereby the proxy.
     process.nextTick(() => {

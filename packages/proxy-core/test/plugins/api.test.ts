@@ -10,7 +10,7 @@ import {
   type ProxyPlugin,
   type ProxyServerOptions,
 } from '../../src/index.ts';
-import { denyCommands, rateLimit, readOnly } from '../../src/plugins/stock/index.ts';
+import { denyCommands, rateLimit, readOnly } from '../../src/plugins/policies/index.ts';
 import { createUser } from '../fixture.ts';
 import { useServers } from '../use-servers.ts';
 import { createGate, encodeLines, open, read, run, startProxy, toLine } from './plugin-fixture.ts';

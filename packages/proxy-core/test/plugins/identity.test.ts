@@ -2,7 +2,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ClientInfo, CommandTrace, ProxyPlugin } from '../../src/index.ts';
-import { denyCommands } from '../../src/plugins/stock/index.ts';
+import { denyCommands } from '../../src/plugins/policies/index.ts';
 import { createUser, setCluster } from '../fixture.ts';
 import { useServers } from '../use-servers.ts';
 import { encodeLines, read, run, startProxy, toLine } from './plugin-fixture.ts';

@@ -9,7 +9,7 @@ import {
   type ProxyServer,
   type ProxyServerOptions,
 } from '../../src/index.ts';
-import { denyCommands, rateLimit, readOnly } from '../../src/plugins/stock/index.ts';
+import { denyCommands, rateLimit, readOnly } from '../../src/plugins/policies/index.ts';
 import { createUser } from '../fixture.ts';
 import { high, startMovingSlots } from '../moving-slots.ts';
 import { useServers } from '../use-servers.ts';

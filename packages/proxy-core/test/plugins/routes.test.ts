@@ -1,7 +1,7 @@
 // Every way in which a command can travel through the proxy passes the hooks exactly once.
 import { type RedisServer, startRedis, startScriptedPeer } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { denyCommands } from '../../src/plugins/stock/index.ts';
+import { denyCommands } from '../../src/plugins/policies/index.ts';
 import { createUser } from '../fixture.ts';
 import { high, startMovingSlots } from '../moving-slots.ts';
 import { useServers } from '../use-servers.ts';

@@ -19,7 +19,7 @@ import {
   type ProxyServerOptions,
   type StockPlugin,
 } from '../../src/index.ts';
-import { denyCommands, rateLimit } from '../../src/plugins/stock/index.ts';
+import { denyCommands, rateLimit } from '../../src/plugins/policies/index.ts';
 import { createProxyServer } from '../program-proxy.ts';
 import { useProxy, useRedis } from '../upstream/helpers.ts';
 import { useServers } from '../use-servers.ts';

@@ -6,7 +6,7 @@ import { Queue, QueueEvents, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { createProxyServer, type Grant, type ProxyServerOptions } from '../../src/index.ts';
-import { rateLimit } from '../../src/plugins/stock/rate-limit.ts';
+import { rateLimit } from '../../src/plugins/policies/rate-limit.ts';
 import { startStandalonePair } from '../standalone-fixture.ts';
 import {
   connect,

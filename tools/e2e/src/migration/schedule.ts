@@ -1,5 +1,4 @@
 import { until } from '@undermoon/testkit';
-import { getErrorMessage } from '@undermoon/runtime';
 import { fetchDigests, fillServer } from './key-digests.ts';
 import {
   type TestbedOptions,
@@ -20,53 +19,11 @@ export interface Schedule {
   readonly run: ((testbed: MigrationTestbed, scale: number) => Promise<void>) | string;
 }
 
-export interface ScheduleResult {
-  readonly name: string;
-  readonly title: string;
-  readonly outcome: 'passed' | 'failed' | 'not covered';
-  readonly seconds: number;
-  /** The failure, the reason for skipping, or a summary. */
-  readonly reason: string;
-}
-
 /** Index of the slot group that most schedules migrate. */
 export const LAST_QUARTER = 3;
 export const isInLastQuarter = (slot: number): boolean => slot >= 12_288;
 const KEYS = 12_000;
 const SWEPT_MS_MAX = 30_000;
-
-/** Runs a schedule on its own set of servers and proxies. */
-export async function runSchedule(schedule: Schedule, scale: number): Promise<ScheduleResult> {
-  const { name, title, run } = schedule;
-  if (typeof run === 'string') {
-    return { name, title, outcome: 'not covered', seconds: 0, reason: run };
-  }
-  return runAndReport(schedule, async () => {
-    const testbed = await MigrationTestbed.start({ proxies: 2, ...schedule.testbed });
-    try {
-      await run(testbed, scale);
-      return '';
-    } finally {
-      await testbed.stop();
-    }
-  });
-}
-
-/** Times `run` and converts its outcome to a result. `run` throws on a violation and may return a summary. */
-export async function runAndReport(
-  { name, title }: Pick<Schedule, 'name' | 'title'>,
-  run: () => Promise<string>,
-): Promise<ScheduleResult> {
-  const since = performance.now();
-  const secondsSince = (): number => Math.round((performance.now() - since) / 100) / 10;
-  try {
-    const reason = await run();
-    return { name, title, outcome: 'passed', seconds: secondsSince(), reason };
-  } catch (error) {
-    const reason = getErrorMessage(error);
-    return { name, title, outcome: 'failed', seconds: secondsSince(), reason };
-  }
-}
 
 /** Throws an error with `message` unless `condition` is true. */
 export function ensure(condition: boolean, message: string): asserts condition {

@@ -1,8 +1,8 @@
 /**
  * A plugin that the proxy creates itself on every thread. Each can be used once. Wherever they are listed, the audit log
- * runs before all other plugins, and the cache and the mirror after them.
+ * runs before all other plugins, and the cache after them.
  */
-export type StockPlugin = CachePlugin | MirrorPlugin | AuditLogPlugin;
+export type StockPlugin = CachePlugin | AuditLogPlugin;
 
 /** Answers repeated reads from the proxy's memory. A write through this proxy invalidates them on all of its threads. */
 export interface CachePlugin {
@@ -12,25 +12,6 @@ export interface CachePlugin {
   /** How long a reply is used, in milliseconds. This bounds staleness after changes that bypass this proxy. Default: 1000. */
   readonly ttlMs?: number | undefined;
   /** The memory for replies, shared equally by the threads. Default: 64 MiB. */
-  readonly bytesMax?: number | undefined;
-}
-
-/** Repeats successful writes on another server or cluster, without making clients wait for it. */
-export interface MirrorPlugin {
-  readonly use: 'mirror';
-  /**
-   * The target, in the format of the `upstream` option. With a database, only the writes to database 0 (or that of the upstream URL) are mirrored, to
-   * that database. Without one, each database is mirrored to the one with the same number.
-   */
-  readonly url: string | URL;
-  /** The CA certificates (PEM) for a `rediss://` target. Default: those of the proxy's `tls` option. */
-  readonly caFile?: string | undefined;
-  /**
-   * Confines scripts to their database and their user's rules, by creating ACL users on the target. If false, the scripts
-   * of restricted users and tenants fail there, and all others run unconfined. Default: true.
-   */
-  readonly scriptUsers?: boolean | undefined;
-  /** The memory for writes that wait for the target, shared equally by the threads. The excess is dropped. Default: 32 MiB. */
   readonly bytesMax?: number | undefined;
 }
 

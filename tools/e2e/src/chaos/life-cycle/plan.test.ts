@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
+import { LIFE_CYCLE_SEEDS } from '../../../../bootstrap/tiers.mjs';
 import { type LifeCyclePlan, planLifeCycle } from './plan.ts';
 
-/** The seeds of the target `life-cycle` in tools/bootstrap/tiers.mjs. */
-const plans = [5, 7, 8, 14, 21].map((seed) => planLifeCycle(seed));
+const plans = LIFE_CYCLE_SEEDS.map((seed) => planLifeCycle(seed));
 
 function describeServers({ clusters }: LifeCyclePlan): number | string | undefined {
   const [servers, other] = new Set(clusters.flatMap(({ hosts }) => hosts));
