@@ -113,7 +113,7 @@ pnpm bench proxy [--json] [--quick] [--rounds N] [--only NAME]... [--no-build]
   Exits with 0 if all measured goals are met, 1 if any is missed, and 3 if none is missed but some are inconclusive.
 
 pnpm bench mix|features|total|apps [--rounds N] [--scale X] [--only NAME]... [--variant NAME]... [--no-build]
-  Benchmarks with four shards on Valkey 9. Exits with 1 if a goal is missed.
+  Benchmarks with four shards on Valkey 9. Exits with 1 for a regression or an error.
   mix             proxy CPU time for common commands: upstream mode, the standalone port and nutcracker
   features        CPU time and memory of the proxy and the servers with database 1, a tenant, an ACL user and TLS
   total           CPU time of proxies and servers, compared with Valkey Cluster without a proxy
@@ -124,7 +124,7 @@ pnpm bench mix|features|total|apps [--rounds N] [--scale X] [--only NAME]... [--
 
 pnpm bench fairness [--rounds N] [--scale X] [--only NAME]... [--no-build]
   Measures how long a client waits for the work of others, compared with a plain server and nutcracker.
-  Takes about 5 minutes. Exits with 1 if a goal is missed.
+  Takes about 5 minutes. Exits with 1 for a regression or an error.
   --scale X    factor for the length of the jobs (default: 1, which is 1,000 slow commands or 50,000 GETs each)
   --only NAME  batch (four jobs of slow commands), link-batch (the same with a 2 ms round trip to the server),
                link-get (one deep pipeline over that link) or stall (another shard stalls); repeatable
@@ -135,7 +135,7 @@ pnpm bench threads [--rounds N] [--scale X] [--only NAME]... [--variant NAME]...
   --variant NAME  plain or tls
 
 pnpm bench idle [--only NAME]... [--no-build]
-  Measures the CPU time of each kind of process without clients. Takes about 5 minutes. Exits with 1 if a goal is missed.
+  Measures the CPU time of each kind of process without clients. Takes about 5 minutes. Exits with 1 for a regression or an error.
   --only NAME  3 or 30 (proxies), 1000 (stand-ins for proxies) or valkey (a Valkey Cluster); repeatable
                Only on request: hosts-3, hosts-16 or shards-48 (on three hosts), which report the descriptors and CPU time
                per proxy, before and after standalone clients of every proxy have used every shard
@@ -164,7 +164,7 @@ pnpm bench stalls [--count N] [--seed N] [--only NAME]... [--busy MINUTES] [--no
 pnpm bench size [--only NAME]... [--megabytes N] [--rounds N] [--minutes N] [--no-build]
   Runs large clusters with default settings. Exits with 1 if a goal is missed, and 77 without Valkey or enough memory.
   --only NAME    data (repair and scaling of large shards), shards (drains and failovers with 3 and 48 shards),
-                 sessions (leaks), or undermoon to leave out Valkey Cluster; repeatable
+                 sessions (leaks), or undermoon to leave out Valkey Cluster, and so the limit on a drain; repeatable
   --megabytes N  data per shard (default: 2000)
   --minutes N    duration of the sessions (default: 20)
 
@@ -173,13 +173,13 @@ pnpm bench durability [--json] [--quick] [--rounds N] [--no-build]
 
 pnpm bench migration [--json] [--quick] [--rounds N] [--only NAME]...
   Migrates half the slots of a server to an empty one, compared with Redis Cluster resharding and Valkey's atomic
-  slot migration. Takes about 45 minutes. Exits with 1 if a goal is missed.
+  slot migration. Takes about 45 minutes. Exits with 1 for a regression or an error.
   --only NAME  a subject (undermoon, undermoon-fast, undermoon-valkey, reshard, valkey)
                or a data set (small, large, mixed, busy); repeatable
 
 pnpm bench scaling [--json] [--quick] [--rounds N] [--only NAME]... [--no-build]
   Measures the impact on 50 clients while a cluster doubles in size. Takes about 45 minutes.
-  Exits with 1 if a goal is missed.
+  Exits with 1 for a regression or an error.
   --only NAME  strings, half (half the load), hash (a 1 GB hash), or a comparison with Valkey: idle (no clients,
                CPU time per process) or steady (3,000 commands per second); with --quick, these use 196,608 keys
 

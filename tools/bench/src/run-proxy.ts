@@ -1,9 +1,8 @@
-import path from 'node:path';
 import type { BenchCommand } from './command-line.ts';
 import { GOALS } from './goals.ts';
 import { describeMachine } from './machine.ts';
 import type { Pace } from './measure.ts';
-import { type DebianProgram, ensureProgram, NUTCRACKER, STUNNEL } from './debian-program.ts';
+import { ensureProgram } from './debian-program.ts';
 import { printFailure, progressPrinter } from './progress.ts';
 import { buildProxy, proxyFile, REPOSITORY } from './programs.ts';
 import { KEY_COUNT } from './redis-benchmark.ts';
@@ -27,12 +26,15 @@ export async function runProxy(
   const { isQuick, rounds } = command;
   const selected = select(command);
   const note = (text: string): void => void process.stderr.write(`${text}\n`);
-  const ensureIfUsed = (name: 'nutcracker' | 'stunnel', program: DebianProgram): string | null =>
+  const ensureIfUsed = (
+    name: 'nutcracker' | 'stunnel',
+    program: 'nutcracker' | 'stunnel4',
+  ): string | null =>
     selected.some(({ targets }) => targets.includes(name))
-      ? ensureProgram(program, path.join(REPOSITORY, '.tools'), note)
+      ? ensureProgram(program, REPOSITORY, note)
       : null;
-  const nutcracker = ensureIfUsed('nutcracker', NUTCRACKER);
-  const stunnel = ensureIfUsed('stunnel', STUNNEL);
+  const nutcracker = ensureIfUsed('nutcracker', 'nutcracker');
+  const stunnel = ensureIfUsed('stunnel', 'stunnel4');
   if (command.isBuilt) note('building undermoon-proxy');
   const undermoon = command.isBuilt ? buildProxy(REPOSITORY) : proxyFile(REPOSITORY);
   const measured = await measureRounds({

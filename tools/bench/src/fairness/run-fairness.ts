@@ -1,8 +1,8 @@
-import path from 'node:path';
+import { GoalChecker } from '../goal-checker.ts';
 import type { MixCommand } from '../command-line.ts';
-import { ensureProgram, NUTCRACKER } from '../debian-program.ts';
+import { ensureProgram } from '../debian-program.ts';
 import { note } from '../failover/run-failover.ts';
-import { computeRatio, GoalChecker, interleave, selectFigure } from '../mix/interleave.ts';
+import { computeRatio, interleave, selectFigure } from '../mix/interleave.ts';
 import { Testbed } from '../mix/testbed.ts';
 import { buildCluster, REPOSITORY } from '../programs.ts';
 import type { Section } from '../report.ts';
@@ -15,12 +15,12 @@ import { ROUND_TRIP_MS, startSubjects, type Subject } from './subjects.ts';
 const WARM_UP_FRACTION = 0.1;
 const HEAD = ['', 'slowest GET, ms', '× plain', 'duration, ms', '× plain', 'errors', 'failovers'];
 
-/** Runs `bench fairness` and returns its exit code: 1 if a goal is missed. */
+/** Runs `bench fairness` and returns its exit code: 1 for a regression or an error. */
 export async function runFairness(command: MixCommand): Promise<number> {
   const selected = selectByName(SCENARIOS, command.only, 'scenario');
-  const nutcracker = ensureProgram(NUTCRACKER, path.join(REPOSITORY, '.tools'), note);
+  const nutcracker = ensureProgram('nutcracker', REPOSITORY, note);
   if (command.isBuilt) buildCluster();
-  const checker = new GoalChecker();
+  const checker = new GoalChecker('fairness');
   for (const hasLink of new Set(selected.map((scenario) => scenario.hasLink))) {
     await using testbed = new Testbed({ ...command, isBuilt: false });
     const subjects = await startSubjects(testbed, nutcracker, hasLink);
@@ -29,7 +29,7 @@ export async function runFairness(command: MixCommand): Promise<number> {
       sections.push(await measure(scenario, subjects, command, checker));
     testbed.print(sections, [`nutcracker ${readVersion(nutcracker, ['--version'])}`]);
   }
-  return checker.exitCode;
+  return checker.finish();
 }
 
 async function measure(
@@ -54,14 +54,23 @@ async function measure(
   for (const [index, subject] of subjects.entries()) {
     const goals = subject.cluster === undefined ? {} : scenario.goals;
     const [waitsMs = [], durationsMs = []] = [waits[index], durations[index]];
+    const name = `${scenario.name}, ${subject.title}`;
     rows.push([
       subject.title,
-      checker.check(median(waitsMs), goals.slowestMs ?? null, 0),
-      checker.check(computeRatio(waitsMs, waits[0] ?? []), goals.slowestRatio ?? null),
+      checker.check(`${name}: wait in ms`, median(waitsMs), goals.slowestMs ?? null, 0),
+      checker.check(
+        `${name}: wait`,
+        computeRatio(waitsMs, waits[0] ?? []),
+        goals.slowestRatio ?? null,
+      ),
       median(durationsMs).toFixed(0),
-      checker.check(computeRatio(durationsMs, durations[0] ?? []), goals.durationRatio ?? null),
-      checker.check(errorCounts.get(subject) ?? 0, 0, 0),
-      checker.check(await countFailovers(subject), 0, 0),
+      checker.check(
+        `${name}: duration`,
+        computeRatio(durationsMs, durations[0] ?? []),
+        goals.durationRatio ?? null,
+      ),
+      checker.requireNone(`${name}: errors`, errorCounts.get(subject) ?? 0),
+      checker.requireNone(`${name}: failovers`, await countFailovers(subject)),
     ]);
   }
   const link = scenario.hasLink ? `, with a round trip of ${ROUND_TRIP_MS} ms to the server` : '';

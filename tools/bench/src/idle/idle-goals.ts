@@ -1,3 +1,5 @@
+import type { GoalChecker } from '../goal-checker.ts';
+
 /** The kinds of process whose idle cost is reported. */
 export const KINDS = ['member', 'spare', 'coordinator', 'broker', 'Redis server'] as const;
 
@@ -20,16 +22,15 @@ const GOALS = [
   { kind: 'broker', percent: 1.5, isShared: true },
 ] as const;
 
-/** Describes the missed goals. A coordinator and the broker may cost no more per proxy than in the previous row. */
-export function findMissedGoals(rows: readonly IdleRow[]): string[] {
-  return rows.flatMap(({ title, proxyCount, percent }, index) =>
-    GOALS.flatMap(({ kind, percent: goal, isShared }) => {
+/** Judges each kind of process. A coordinator and the broker may cost no more per proxy than in the previous row. */
+export function checkIdleRows(rows: readonly IdleRow[], goals: Pick<GoalChecker, 'check'>): void {
+  for (const [index, { title, proxyCount, percent }] of rows.entries()) {
+    for (const { kind, percent: goal, isShared } of GOALS) {
       const previous = rows[index - 1];
       const perProxy = previous ? (previous.percent[kind] ?? 0) / previous.proxyCount : goal / 3;
-      const limit = isShared ? perProxy * proxyCount : goal;
-      const measured = percent[kind] ?? 0;
-      if (measured <= limit) return [];
-      return `${kind} with ${title}: ${measured.toFixed(2)}%, above ${limit.toFixed(2)}%`;
-    }),
-  );
+      const measured = percent[kind];
+      if (measured !== undefined)
+        goals.check(`${kind} with ${title}`, measured, isShared ? perProxy * proxyCount : goal);
+    }
+  }
 }

@@ -6,6 +6,7 @@ import {
   type LocalClusterOptions,
 } from '@undermoon/local-cluster';
 import { findValkey, freePort, startRedisCluster, until } from '@undermoon/testkit';
+import { GoalChecker } from '../goal-checker.ts';
 import type { BenchCommand } from '../command-line.ts';
 import { describeMachine } from '../machine.ts';
 import { listMasters, parsePort } from '../masters.ts';
@@ -14,7 +15,7 @@ import { buildApp, REPOSITORY } from '../programs.ts';
 import { sendAll } from '../redis-command.ts';
 import { renderMarkdown } from '../render.ts';
 import { selectByName } from '../workloads.ts';
-import { findMissedGoals, KINDS, type IdleRow, type Kind } from './idle-goals.ts';
+import { checkIdleRows, KINDS, type IdleRow, type Kind } from './idle-goals.ts';
 import { StandIn } from './stand-in.ts';
 
 type Processes = Partial<Record<Kind, readonly { readonly pid: number }[]>>;
@@ -94,14 +95,15 @@ export async function runIdle(command: Extract<BenchCommand, { kind: 'idle' }>):
     head: ['cluster', 'state', 'descriptors, mean', 'maximum', 'percent of a core'],
     rows: shapeRows,
   };
-  const missed = findMissedGoals(rows);
+  const goals = new GoalChecker('idle');
+  checkIdleRows(rows, goals);
   const { cpu, cores } = describeMachine();
   const lines = [
     renderMarkdown([table, shapeTable].filter((section) => section.rows.length > 0)),
     `${cpu}, ${cores} cores, Node.js ${process.versions.node}.`,
   ];
-  process.stdout.write(`${[...lines, ...missed.map((goal) => `Missed: ${goal}`)].join('\n')}\n`);
-  return missed.length === 0 ? 0 : 1;
+  process.stdout.write(`${lines.join('\n')}\n`);
+  return goals.finish();
 }
 
 async function measure(

@@ -1,3 +1,4 @@
+import { GoalChecker } from '../goal-checker.ts';
 import { describeMachine, type Machine } from '../machine.ts';
 import { buildProxy, REPOSITORY } from '../programs.ts';
 import { renderMarkdown } from '../render.ts';
@@ -35,7 +36,7 @@ const GOALS: readonly { own: string; other: string; data: string; times: number 
   { own: 'undermoon-valkey', other: 'valkey', data: 'small', times: 1 },
 ];
 
-/** Runs `bench migration` and returns its exit code: 1 when a goal is missed. */
+/** Runs `bench migration` and returns its exit code: 1 for a regression or an error. */
 export async function runMigration(command: MigrationCommand): Promise<number> {
   const { isJson, rounds, only } = command;
   const isSelected = (names: readonly { readonly name: string }[], name: string): boolean =>
@@ -62,24 +63,35 @@ export async function runMigration(command: MigrationCommand): Promise<number> {
       rows.push({ data: data.name, subject: name, title, rounds: found });
     }
   }
-  const missedGoals = [...findMissedGoals(rows), ...rows.flatMap(findMissedClientGoals)];
-  const report = { date: new Date().toISOString(), machine: describeMachine(), rows, missedGoals };
-  process.stdout.write(isJson ? `${JSON.stringify(report, null, 2)}\n` : formatReport(report));
-  return missedGoals.length === 0 ? 0 : 1;
+  const goals = new GoalChecker('migration');
+  checkSpeeds(rows, goals);
+  for (const row of rows) checkClients(row, goals);
+  const report = {
+    date: new Date().toISOString(),
+    machine: describeMachine(),
+    rows,
+    missedGoals: goals.missed,
+  };
+  process.stdout.write(
+    isJson ? `${JSON.stringify(report, null, 2)}\n` : renderMarkdown(buildSections(report)),
+  );
+  return goals.finish();
 }
 
 const getMedianSeconds = ({ rounds }: Row): number => median(rounds.map(({ elapsed }) => elapsed));
 
-function findMissedGoals(rows: readonly Row[]): string[] {
+function checkSpeeds(rows: readonly Row[], goals: GoalChecker): void {
   const findRow = (data: string, subject: string): Row | undefined =>
     rows.find((row) => row.data === data && row.subject === subject);
-  return GOALS.flatMap(({ own, other, data, times }) => {
+  for (const { own, other, data, times } of GOALS) {
     const [ours, theirs] = [findRow(data, own), findRow(data, other)];
-    if (ours === undefined || theirs === undefined) return [];
-    const found = getMedianSeconds(theirs) / getMedianSeconds(ours);
-    if (found >= times) return [];
-    return [`${data}: ${own} is ${found.toFixed(2)} times as fast as ${other}, goal ${times}`];
-  });
+    if (ours === undefined || theirs === undefined) continue;
+    goals.check(
+      `${data}: ${own} ÷ ${other}`,
+      getMedianSeconds(ours) / getMedianSeconds(theirs),
+      1 / times,
+    );
+  }
 }
 
 /**
@@ -115,18 +127,16 @@ function summarizeClients({ rounds }: Row): ClientSummary | null {
   };
 }
 
-function findMissedClientGoals(row: Row): string[] {
+function checkClients(row: Row, goals: GoalChecker): void {
   const summary = row.subject === 'undermoon' ? summarizeClients(row) : null;
-  if (summary === null) return [];
+  if (summary === null) return;
   const { share, timesP99, heldMs, errors, redirections } = summary;
-  const checks: readonly (readonly [boolean, string])[] = [
-    [share >= CLIENT_GOALS.shareOfThroughput, `clients keep ${(100 * share).toFixed(1)} %`],
-    [timesP99 <= CLIENT_GOALS.timesP99, `p99 is ${timesP99.toFixed(2)} times the baseline`],
-    [heldMs !== null && heldMs <= CLIENT_GOALS.heldMs, `commands are paused for ${heldMs} ms`],
-    [errors === 0, `${errors} errors`],
-    [redirections === 0, `${redirections} extra redirections`],
-  ];
-  return checks.flatMap(([isMet, text]) => (isMet ? [] : [`${row.data}: ${text}`]));
+  const { data } = row;
+  goals.check(`${data}: slowdown`, 1 / share, 1 / CLIENT_GOALS.shareOfThroughput);
+  goals.check(`${data}: p99 ÷ baseline`, timesP99, CLIENT_GOALS.timesP99);
+  goals.check(`${data}: pause in ms`, heldMs ?? Number.NaN, CLIENT_GOALS.heldMs, 0);
+  goals.requireNone(`${data}: errors`, errors);
+  goals.requireNone(`${data}: extra redirections`, redirections);
 }
 
 const CLIENT_HEAD = [
@@ -177,11 +187,6 @@ function buildSections({ rows }: MigrationReport): readonly Section[] {
         ...clientCells(row),
       ]),
   })).filter((section) => section.rows.length > 0);
-}
-
-function formatReport(report: MigrationReport): string {
-  const missed = report.missedGoals.map((goal) => `missed: ${goal}\n`).join('');
-  return `${renderMarkdown(buildSections(report))}${missed}`;
 }
 
 function note(text: string): void {

@@ -33,14 +33,3 @@ export function computeRatio(values: readonly number[], bases: readonly number[]
 export function formatMedian(values: readonly number[]): string {
   return values.length === 0 ? '' : median(values).toFixed(1);
 }
-
-/** Formats ratios and remembers whether any exceeded its goal. */
-export class GoalChecker {
-  exitCode: 0 | 1 = 0;
-
-  check(ratio: number, goal: number | null, digits = 2): string {
-    if (goal === null || ratio <= goal) return Number.isNaN(ratio) ? '' : ratio.toFixed(digits);
-    this.exitCode = 1;
-    return `${ratio.toFixed(digits)} (missed)`;
-  }
-}

@@ -2,6 +2,7 @@ import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { createTestTls } from '@undermoon/testkit';
+import { GoalChecker } from '../goal-checker.ts';
 import type { MixCommand } from '../command-line.ts';
 import { pinProcess } from '../machine.ts';
 import { residentBytes } from '../os-counters.ts';
@@ -12,7 +13,7 @@ import type { RedisInstance } from '../redis-target.ts';
 import type { Section } from '../report.ts';
 import { selectByName } from '../workloads.ts';
 import { BULLMQ } from './applications.ts';
-import { computeRatio, formatMedian, GoalChecker, selectFigure } from './interleave.ts';
+import { computeRatio, formatMedian, selectFigure } from './interleave.ts';
 import { checkRow, measureRow } from './measure-row.ts';
 import { listFillCommands, MIX_ROWS, MIX_SHARDS, type MixRow } from './mix-rows.ts';
 import { measureApp } from './run-apps.ts';
@@ -53,7 +54,7 @@ const ACL_RULES = [
   '+info',
 ];
 
-/** Runs `bench features` and returns its exit code: 1 if a goal is missed. */
+/** Runs `bench features` and returns its exit code: 1 for a regression or an error. */
 export async function runFeatures(command: MixCommand): Promise<number> {
   const selected = selectByName([...MIX_ROWS, BULLMQ], command.only);
   const variants = [PLAIN, ...selectByName(VARIANTS, command.variants, 'variant')];
@@ -61,14 +62,14 @@ export async function runFeatures(command: MixCommand): Promise<number> {
   const setups: Setup[] = [];
   for (const variant of variants) setups.push(await startVariant(variant, testbed));
   process.stderr.write(`${variants.map(({ name }) => name).join(', ')}\n`);
-  const goals = new GoalChecker();
+  const goals = new GoalChecker('features');
   const sections: Section[] = [];
   const rows = MIX_ROWS.filter((row) => selected.includes(row));
   if (rows.length > 0) sections.push(await measureCommands(rows, setups, command, goals));
   if (selected.includes(BULLMQ))
     sections.push(await measureScripts(testbed, setups, command, goals));
   testbed.print(sections);
-  return goals.exitCode;
+  return goals.finish();
 }
 
 async function measureCommands(
@@ -82,10 +83,12 @@ async function measureCommands(
   for (const row of selected) {
     await checkRow(row, setups);
     const { cpuUs, serverCpuUs } = await measureRow(row, setups, command);
-    const cells = setups.map(({ feature }, i) => {
+    const cells = setups.map(({ name, feature }, i) => {
       const format = (series: number[][], goal: number | null): string => {
         const [plain = [], own = []] = [series[0], series[i]];
-        return i === 0 ? `${formatMedian(own)} µs` : goals.check(computeRatio(own, plain), goal);
+        return i === 0
+          ? `${formatMedian(own)} µs`
+          : goals.check(`${row.name}, ${name}`, computeRatio(own, plain), goal);
       };
       return `${format(cpuUs, feature === 'tls' ? null : PROXY_GOAL)} / ${format(serverCpuUs, null)}`;
     });
@@ -121,16 +124,16 @@ async function measureScripts(
   const series = await measureApp(BULLMQ, setups, command);
   const cpuUs = selectFigure(series, 'cpuUs');
   const serverCpuUs = selectFigure(series, 'serverCpuUs');
-  const rows = setups.map(({ title, feature, database }, i) => {
+  const rows = setups.map(({ name, title, feature, database }, i) => {
     const goal = database === undefined || feature === 'tenant' ? WRAPPED_GOALS : UNWRAPPED_GOALS;
     const [serverUs = [], bytes = Number.NaN] = [serverCpuUs[i], scriptBytes[i]];
     return [
       title,
       formatMedian(cpuUs[i] ?? []),
       formatMedian(serverUs),
-      goals.check(computeRatio(serverUs, serverCpuUs[0] ?? []), goal.cpu),
+      goals.check(`job CPU time, ${name}`, computeRatio(serverUs, serverCpuUs[0] ?? []), goal.cpu),
       (bytes / 1000).toFixed(2),
-      goals.check(computeRatio([bytes], scriptBytes), goal.memory),
+      goals.check(`script memory, ${name}`, computeRatio([bytes], scriptBytes), goal.memory),
       i === 0 ? '' : `${goal.cpu} and ${goal.memory}`,
     ];
   });

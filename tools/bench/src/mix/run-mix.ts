@@ -1,21 +1,21 @@
-import path from 'node:path';
+import { GoalChecker } from '../goal-checker.ts';
 import type { MixCommand } from '../command-line.ts';
-import { ensureProgram, NUTCRACKER } from '../debian-program.ts';
+import { ensureProgram } from '../debian-program.ts';
 import { proxyFile, REPOSITORY } from '../programs.ts';
 import { startNutcracker, startUndermoon } from '../proxy-target.ts';
 import { sendAll } from '../redis-command.ts';
 import { readVersion } from '../versions.ts';
 import { selectByName } from '../workloads.ts';
-import { computeRatio, formatMedian, GoalChecker } from './interleave.ts';
+import { computeRatio, formatMedian } from './interleave.ts';
 import { checkRow, measureRow } from './measure-row.ts';
 import { listFillCommands, MIX_ROWS, MIX_SHARDS } from './mix-rows.ts';
 import { type Subject, Testbed } from './testbed.ts';
 
-/** Runs `bench mix` and returns its exit code: 1 if a goal is missed. */
+/** Runs `bench mix` and returns its exit code: 1 for a regression or an error. */
 export async function runMix(command: MixCommand): Promise<number> {
   const selected = selectByName(MIX_ROWS, command.only);
   const note = (text: string): void => void process.stderr.write(`${text}\n`);
-  const program = ensureProgram(NUTCRACKER, path.join(REPOSITORY, '.tools'), note);
+  const program = ensureProgram('nutcracker', REPOSITORY, note);
   await using testbed = new Testbed(command);
   const clusters = [
     await testbed.startUndermoonCluster(testbed.cores.rest),
@@ -28,7 +28,7 @@ export async function runMix(command: MixCommand): Promise<number> {
   const all = [...own, await startPeer(testbed, program)];
   for (const subject of all) await sendAll(subject, listFillCommands());
   note('upstream mode, standalone port, the same with async, nutcracker');
-  const goals = new GoalChecker();
+  const goals = new GoalChecker('mix');
   const rows: string[][] = [];
   for (const row of selected) {
     // nutcracker does not support transactions.
@@ -39,9 +39,17 @@ export async function runMix(command: MixCommand): Promise<number> {
     rows.push([
       row.title,
       ...[nutcracker, upstream, standalone, withAsync].map(formatMedian),
-      goals.check(computeRatio(upstream, nutcracker), row.upstreamGoal),
+      goals.check(
+        `${row.name}, upstream mode`,
+        computeRatio(upstream, nutcracker),
+        row.upstreamGoal,
+      ),
       row.upstreamGoal?.toFixed(2) ?? '',
-      goals.check(computeRatio(standalone, upstream), row.standaloneGoal),
+      goals.check(
+        `${row.name}, standalone port`,
+        computeRatio(standalone, upstream),
+        row.standaloneGoal,
+      ),
       row.standaloneGoal?.toFixed(2) ?? '',
     ]);
   }
@@ -56,7 +64,7 @@ export async function runMix(command: MixCommand): Promise<number> {
     'goal',
   ];
   testbed.print([{ title, head, rows }], [`nutcracker ${readVersion(program, ['--version'])}`]);
-  return goals.exitCode;
+  return goals.finish();
 }
 
 async function startUpstream(testbed: Testbed): Promise<Subject> {

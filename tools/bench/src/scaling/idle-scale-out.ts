@@ -6,6 +6,7 @@ import { untilHealthy } from '@undermoon/e2e/cluster-state';
 import { queryText } from '@undermoon/e2e/query-node';
 import { startIdleCluster } from '@undermoon/e2e/test-cluster';
 import { RawClient, startRedisCluster, until } from '@undermoon/testkit';
+import type { GoalChecker } from '../goal-checker.ts';
 import { endedChildrenCpuUs, sumCpuUs } from '../os-counters.ts';
 import { appFile, REPOSITORY } from '../programs.ts';
 import type { Section } from '../report.ts';
@@ -177,10 +178,9 @@ async function measureScaleOut(
   return { seconds, cpuSeconds, totalCpuSeconds };
 }
 
-/** Returns the goal if the rounds miss it. */
-export function findMissedIdleGoals(rounds: readonly IdleRound[]): string[] {
+export function checkIdleRounds(rounds: readonly IdleRound[], goals: GoalChecker): void {
   const times = median(rounds.map(({ undermoon, valkey }) => undermoon.seconds / valkey.seconds));
-  return times <= TIMES_VALKEY_MAX ? [] : [`idle: ${times.toFixed(2)} times as long as Valkey`];
+  goals.check('idle: elapsed seconds ÷ Valkey', times, TIMES_VALKEY_MAX);
 }
 
 /** Builds the table of medians. */

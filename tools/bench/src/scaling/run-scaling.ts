@@ -4,6 +4,7 @@ import { untilHealthy } from '@undermoon/e2e/cluster-state';
 import { startIdleCluster } from '@undermoon/e2e/test-cluster';
 import type { LocalCluster } from '@undermoon/local-cluster';
 import { findValkey, RawClient, slotTags, until } from '@undermoon/testkit';
+import { GoalChecker } from '../goal-checker.ts';
 import { ClusterLoad, type LoadStats } from '../cluster-load.ts';
 import { describeMachine, type Machine } from '../machine.ts';
 import { parsePauseDurations } from '../migration/proxy-pair.ts';
@@ -16,13 +17,13 @@ import { median } from '../statistics.ts';
 import { fillCluster, VALUE_BYTES, type DataSize } from './fill.ts';
 import {
   buildIdleSection,
-  findMissedIdleGoals,
+  checkIdleRounds,
   measureIdleRound,
   type IdleRound,
 } from './idle-scale-out.ts';
 import {
   buildSteadySection,
-  findMissedSteadyGoals,
+  checkSteadyRounds,
   measureSteadyRound,
   type SteadyRound,
 } from './steady-scale-out.ts';
@@ -115,7 +116,7 @@ interface ScalingReport {
   readonly missedGoals: readonly string[];
 }
 
-/** Runs `bench scaling` and returns its exit code: 1 when a goal is missed. */
+/** Runs `bench scaling` and returns its exit code: 1 for a regression or an error. */
 export async function runScaling(command: ScalingCommand): Promise<number> {
   const { isJson, isBuilt, isQuick, rounds, only } = command;
   const chosen = CONTENTS.filter(({ name }) => only.length === 0 || only.includes(name));
@@ -155,29 +156,25 @@ export async function runScaling(command: ScalingCommand): Promise<number> {
     }
     rows.push({ contents, rounds: found });
   }
-  const missedGoals = [
-    ...(idle.length > 0 ? findMissedIdleGoals(idle) : []),
-    ...(steady.length > 0 ? findMissedSteadyGoals(steady) : []),
-    ...rows.flatMap(findMissedGoals),
-  ];
+  const goals = new GoalChecker('scaling');
+  if (idle.length > 0) checkIdleRounds(idle, goals);
+  if (steady.length > 0) checkSteadyRounds(steady, goals);
+  for (const row of rows) checkRow(row, goals);
   const report = {
     date: new Date().toISOString(),
     machine: describeMachine(),
     rows,
     idle,
     steady,
-    missedGoals,
+    missedGoals: goals.missed,
   };
   const sections = [
     ...(idle.length > 0 ? [buildIdleSection(idle)] : []),
     ...(steady.length > 0 ? [buildSteadySection(steady)] : []),
     ...(rows.length > 0 ? [buildSection(report)] : []),
   ];
-  const missed = missedGoals.map((goal) => `missed: ${goal}\n`).join('');
-  process.stdout.write(
-    isJson ? `${JSON.stringify(report, null, 2)}\n` : `${renderMarkdown(sections)}${missed}`,
-  );
-  return missedGoals.length === 0 ? 0 : 1;
+  process.stdout.write(isJson ? `${JSON.stringify(report, null, 2)}\n` : renderMarkdown(sections));
+  return goals.finish();
 }
 
 /** Fills a cluster of two shards, scales it to four under load, and stops it. */
@@ -310,7 +307,7 @@ function summarizeRow({ rounds }: Row): Summary {
  * throughput when all processes share the same cores, so the second phase is compared with the worse of before and
  * after.
  */
-function findMissedGoals(row: Row): string[] {
+function checkRow(row: Row, goals: GoalChecker): void {
   const { shares, p99Ms, heldMs, extraMiB, errors } = summarizeRow(row);
   const isLarge = row.contents.fields > 0;
   const texts = row.rounds.flatMap(({ copying, spreading }) =>
@@ -324,21 +321,17 @@ function findMissedGoals(row: Row): string[] {
   const times = p99Ms.copying / p99Ms.before;
   const lateTimes = p99Ms.spreading / Math.max(p99Ms.before, p99Ms.after);
   const worstMs = Math.max(p99Ms.copying, p99Ms.spreading);
-  const checks: readonly (readonly [boolean, string])[] = [
-    [
-      shares.copying >= GOALS.shareOfThroughput,
-      `${percent(shares.copying)} while slots are copied`,
-    ],
-    [lateShare >= GOALS.shareOfThroughput, `${percent(lateShare)} until all have moved`],
-    [isLarge || times <= GOALS.timesP99, `p99 is ${times.toFixed(1)} times the baseline`],
-    [isLarge || lateTimes <= GOALS.timesP99, `later p99 is ${lateTimes.toFixed(1)} times as long`],
-    [!isLarge || worstMs <= GOALS.p99Ms, `p99 is ${worstMs.toFixed(0)} ms`],
-    [heldMs <= GOALS.heldMs, `commands are paused for ${heldMs} ms`],
-    [extraMiB <= GOALS.extraMiB, `a proxy uses ${extraMiB.toFixed(0)} MiB more`],
-    [redirections === 0, `${redirections} extra redirections`],
-    [errors === 0, `${errors} errors: ${texts.join('; ')}`],
-  ];
-  return checks.flatMap(([isMet, text]) => (isMet ? [] : [`${row.contents.name}: ${text}`]));
+  const { name } = row.contents;
+  const slowdownMax = 1 / GOALS.shareOfThroughput;
+  goals.check(`${name}: slowdown while slots are copied`, 1 / shares.copying, slowdownMax);
+  goals.check(`${name}: slowdown until all have moved`, 1 / lateShare, slowdownMax);
+  goals.check(`${name}: p99 ÷ baseline`, times, isLarge ? null : GOALS.timesP99);
+  goals.check(`${name}: later p99 ÷ baseline`, lateTimes, isLarge ? null : GOALS.timesP99);
+  goals.check(`${name}: p99 in ms`, worstMs, isLarge ? GOALS.p99Ms : null, 0);
+  goals.check(`${name}: pause in ms`, heldMs, GOALS.heldMs, 0);
+  goals.check(`${name}: additional MiB of a proxy`, extraMiB, GOALS.extraMiB, 0);
+  goals.requireNone(`${name}: extra redirections`, redirections);
+  goals.requireNone(`${name}: errors (${texts.join('; ')})`, errors);
 }
 
 const percent = (share: number): string => `${(100 * share).toFixed(0)} %`;

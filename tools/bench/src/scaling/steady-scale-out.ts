@@ -6,6 +6,7 @@ import { queryText } from '@undermoon/e2e/query-node';
 import { startIdleCluster } from '@undermoon/e2e/test-cluster';
 import { freePort, RawClient, startRedis, startRedisCluster, until } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
+import type { GoalChecker } from '../goal-checker.ts';
 import { LatencyHistogram } from '../latency-histogram.ts';
 import { appFile, REPOSITORY } from '../programs.ts';
 import type { Section } from '../report.ts';
@@ -140,14 +141,16 @@ async function measureUnderLoad(address: string, scale: () => Promise<unknown>):
   }
 }
 
-/** Returns the goals that most rounds miss. */
-export function findMissedSteadyGoals(rounds: readonly SteadyRound[]): string[] {
-  return FIGURES.filter(
-    ({ name, timesValkeyMax }) =>
-      median(
-        rounds.map(({ undermoon, valkey }) => undermoon[name] - timesValkeyMax * valkey[name]),
-      ) > 0,
-  ).map(({ title, timesValkeyMax }) => `steady: ${title} above ${timesValkeyMax} times Valkey's`);
+export function checkSteadyRounds(rounds: readonly SteadyRound[], goals: GoalChecker): void {
+  for (const { name, title, timesValkeyMax } of FIGURES) {
+    if (name === 'errors') continue;
+    const ratios = rounds.map(({ undermoon, valkey }) => undermoon[name] / (valkey[name] || 1));
+    goals.check(`steady: ${title} ÷ Valkey`, median(ratios), timesValkeyMax);
+  }
+  goals.requireNone(
+    'steady: errors',
+    rounds.reduce((sum, { undermoon }) => sum + undermoon.errors, 0),
+  );
 }
 
 /** Builds the table of medians. */

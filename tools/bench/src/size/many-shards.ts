@@ -10,6 +10,7 @@ import { COUNTER_COUNT, Counters, listDisruptions, type WriteResult } from './co
 import { formatSeconds, startTrialCluster, type TrialResult, WAIT } from './trial.ts';
 
 const HOSTS = 3;
+/** How much longer a failover may pause many shards than few. */
 const RATIO_MAX = 2;
 const EVENTS = ['drain', 'kill'] as const;
 
@@ -30,6 +31,7 @@ export async function runManyShards(
 ): Promise<TrialResult> {
   const rows: string[][] = [];
   const missedGoals: string[] = [];
+  const drainsMs: number[] = [];
   const systems = {
     undermoon: startUndermoon,
     ...(withValkey && { 'Valkey Cluster': startValkey }),
@@ -37,6 +39,7 @@ export async function runManyShards(
   for (const [name, start] of Object.entries(systems)) {
     const few = await measure(await start(engine, HOSTS), rounds);
     const many = await measure(await start(engine, COUNTER_COUNT), rounds);
+    drainsMs.push(median(listPauses(many.drain)));
     for (const event of EVENTS) {
       const ratio = median(listPauses(many[event])) / median(listPauses(few[event]));
       const all = [...few[event], ...many[event]];
@@ -49,12 +52,17 @@ export async function runManyShards(
         `${errorCount}`,
       ]);
       if (start !== startUndermoon) continue;
-      if (ratio > RATIO_MAX)
+      if (event === 'kill' && ratio > RATIO_MAX)
         missedGoals.push(`${event}: the ratio is ${ratio.toFixed(1)}, above ${RATIO_MAX}`);
       if (event === 'drain')
         missedGoals.push(...all.flatMap(listDisruptions).map((text) => `drain: ${text}`));
     }
   }
+  const [ownMs = 0, valkeyMs = Infinity] = drainsMs;
+  if (ownMs > valkeyMs)
+    missedGoals.push(
+      `drain: the pause with ${COUNTER_COUNT} shards is longer than Valkey Cluster's`,
+    );
   const title = `Slowest write when one of three hosts leaves: median (maximum) of ${rounds} rounds`;
   const head = ['', `${HOSTS} shards`, `${COUNTER_COUNT} shards`, 'ratio', 'client errors'];
   return { section: { title, head, rows }, missedGoals };
