@@ -99,7 +99,8 @@ module.exports = {
       },
       to: {
         path: WORKSPACE,
-        pathNot: ['^$1/$2/', README_EXAMPLE],
+        // The bootstrap runs before anything is installed, so it is not a package.
+        pathNot: ['^$1/$2/', README_EXAMPLE, '^tools/bootstrap/'],
         dependencyTypes: ['local'],
       },
     },

@@ -14,6 +14,8 @@ import { isInPath } from './apt.mjs';
 /** The arguments for apt-get that fetch each server. The Go programs need no other package, and Redis needs some libraries. */
 const DOWNLOADS = {
   etcd: ['download', 'etcd-server'],
+  nutcracker: ['download', 'nutcracker'],
+  stunnel4: ['download', 'stunnel4', 'libwrap0'],
   prometheus: ['download', 'prometheus'],
   redis: [
     'install',

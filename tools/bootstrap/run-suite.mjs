@@ -37,7 +37,6 @@ const SUITES = {
       install: (setting) => installMissingPackages(setting, ['gcc', 'libc6-dev']),
     },
     faults: { summary: 'faults of one broker or proxy', file: 'fault-test.ts' },
-    migration: { summary: 'slot migration under faults' },
     maintenance: { summary: 'stock clients during planned maintenance' },
     upgrade: { summary: 'the upgrade from undermoon 0.6.2, and its rollback' },
     console: {

@@ -173,11 +173,7 @@ const LONG_SUITES = {
       repeatFault('drain', 3, 20, '--replicas', replicas, '--durability', 'async'),
     ]),
   ],
-  migration: {
-    title: 'slot migration under faults',
-    args: ['run', 'e2e', 'migration'],
-    size: ['--scale', '1'],
-  },
+  migration: vitestStep('full,long', 'slot migration under faults', 'test/migration-schedules'),
   maintenance: { title: 'clients during maintenance', args: ['run', 'e2e', 'maintenance'] },
   'maintenance-balanced': {
     title: 'clients behind a load balancer during maintenance',

@@ -34,12 +34,7 @@ export function formatLoginFlags(values: SettingValues<typeof PROXY_SETTINGS>): 
 }
 
 function listStockPlugins(values: SettingValues<typeof PROXY_SETTINGS>): readonly StockPlugin[] {
-  const {
-    cache_keys: keys,
-    mirror_url: url,
-    audit_log_path: path,
-    audit_log_match: match,
-  } = values;
+  const { cache_keys: keys, audit_log_path: path, audit_log_match: match } = values;
   const plugins: StockPlugin[] = [];
   if (keys.length > 0)
     plugins.push({
@@ -48,15 +43,6 @@ function listStockPlugins(values: SettingValues<typeof PROXY_SETTINGS>): readonl
       ttlMs: values.cache_ttl_ms,
       bytesMax: values.cache_bytes_max,
     });
-  if (url !== null) {
-    plugins.push({
-      use: 'mirror',
-      url,
-      caFile: values.mirror_ca_file ?? undefined,
-      scriptUsers: values.mirror_script_users,
-      bytesMax: values.mirror_bytes_max,
-    });
-  }
   if (path !== null) {
     plugins.push({
       use: 'audit-log',

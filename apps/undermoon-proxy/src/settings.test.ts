@@ -9,7 +9,6 @@ const read = (line: string, file = '') =>
 test.each([
   ['--cache-ttl-ms=5', '--cache-keys=a'],
   ['--audit-log-args', '--audit-log-path=a'],
-  ['--mirror-ca-file=a', '--mirror-url=rediss://a'],
   ['--console-address=a:1', '--console'],
   ['--backend-username=a', '--backend-password=b'],
   ['redis://:a@b --backend-password=c', '--upstream-sentinel-name=d'],

@@ -90,36 +90,6 @@ const OWN_SETTINGS = {
     unit: 'bytes',
     doc: 'Memory for cached replies.',
   },
-  mirror_url: {
-    type: 'string',
-    group: 'Plugins',
-    default: null,
-    unset: 'no mirroring',
-    secret: true,
-    isEmptyAllowed: false,
-    doc: 'Server or cluster on which writes are repeated, in the format of `upstream`.',
-  },
-  mirror_ca_file: {
-    type: 'string',
-    group: 'Plugins',
-    default: null,
-    unset: '`tls_ca_file`',
-    isEmptyAllowed: false,
-    doc: 'CA certificates (PEM) for `mirror_url`.',
-  },
-  mirror_script_users: {
-    type: 'bool',
-    group: 'Plugins',
-    default: true,
-    doc: 'Confines mirrored scripts by creating ACL users on the target.',
-  },
-  mirror_bytes_max: {
-    type: 'int',
-    group: 'Plugins',
-    ...STOCK_PLUGIN_LIMITS.bytesMax.mirror,
-    unit: 'bytes',
-    doc: 'Memory for writes that wait for the target.',
-  },
   audit_log_path: {
     type: 'string',
     group: 'Plugins',
@@ -320,23 +290,11 @@ const REQUIREMENTS: readonly SettingRequirement<typeof PROXY_SETTINGS>[] = [
     otherwise: 'without cache_keys',
   },
   {
-    names: ['mirror_ca_file', 'mirror_script_users', 'mirror_bytes_max'],
-    isMet: (values) => values.mirror_url !== null,
-    otherwise: 'without mirror_url',
-  },
-  {
-    names: ['mirror_ca_file'],
-    isMet: (values) => isTlsUrl(values.mirror_url),
-    otherwise: 'unless mirror_url starts with rediss://',
-  },
-  {
     names: ['audit_log_match', 'audit_log_args', 'audit_log_bytes_max'],
     isMet: (values) => values.audit_log_path !== null,
     otherwise: 'without audit_log_path',
   },
-  ...listTlsRequirements(
-    (values: Values) => values.backend_tls || [values.upstream, values.mirror_url].some(isTlsUrl),
-  ),
+  ...listTlsRequirements((values: Values) => values.backend_tls || isTlsUrl(values.upstream)),
 ];
 
 /** The definition of the `undermoon-proxy` command. */

@@ -69,13 +69,12 @@ describe('undermoon-proxy', () => {
   it('takes stock plugins from flags and the environment', async () => {
     await using redis = await startRedis();
     const url = `redis://${redis.address}`;
-    const plugins = ['--cache-keys', 'a*', '--audit-log-path', '-', '--audit-log-match', '@write'];
+    const plugins = ['--cache-keys', 'a*', '--audit-log-match', '@write'];
     const args = ['--address', '127.0.0.1:0', '--upstream', url, '--databases', '1', ...plugins];
-    await using program = startProgram(CLI, args, { env: { UNDERMOON_MIRROR_URL: `${url}/5` } });
+    await using program = startProgram(CLI, args, { env: { UNDERMOON_AUDIT_LOG_PATH: '-' } });
     expect(await ask(await program.firstLine, 'INCR a')).toBe(':1\r\n');
     program.kill('SIGTERM');
     expect((await program.ended).stdout).toContain('"command":"incr","keys":["a"],"outcome":"ok"');
-    expect(await ask(redis.address, 'INFO keyspace')).toContain('db5:keys=1,');
   });
 
   it('serves clients once ready, and exits with code 0 on SIGTERM', async () => {

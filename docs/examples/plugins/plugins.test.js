@@ -54,11 +54,15 @@ test('releases the lease if the load fails', async (t) => {
   assert.equal(await a.exists('user:1'), 0);
 });
 
-test('mirrors the writes of each tenant', async (t) => {
+test('mirrors writes', async (t) => {
   const target = new Redis(MIRROR_URL);
-  t.after(() => target.disconnect());
-  const { a } = await start(t, mirror(MIRROR_URL));
-  const value = crypto.randomUUID();
-  await a.set('user:1', value);
-  while ((await target.get('example-a:user:1')) !== value);
+  const options = { address: '127.0.0.1:0', upstream: REDIS_URL, plugins: [mirror(target)] };
+  const proxy = await createProxyServer(options).listen();
+  const client = new Redis(`redis://${proxy.address}`);
+  t.after(() => Promise.all([client.disconnect(), target.disconnect(), proxy.close()]));
+  const key = `example:${crypto.randomUUID()}`;
+  await client.xgroup('CREATE', key, 'group', '$', 'MKSTREAM');
+  assert.equal(await target.type(key), 'stream');
+  await client.del(key);
+  assert.equal(await target.exists(key), 0);
 });

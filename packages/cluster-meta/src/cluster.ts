@@ -31,7 +31,7 @@ export interface ListedMember {
   readonly address: NodeAddress;
   readonly zone?: string | undefined;
   /** `standby` if it has only replicas, `drained` if clients should also leave it, and `failed` if it is down. */
-  readonly state?: 'standby' | 'drained' | 'failed' | undefined;
+  readonly state?: (typeof MEMBER_STATES)[number] | undefined;
 }
 
 /** The second address of a proxy, under which it is advertised as a replica. */
@@ -79,3 +79,6 @@ export interface ProxyMeta {
   readonly clusterConfig: ClusterConfig | null;
   readonly users?: DocumentUsers;
 }
+
+/** The values of `ListedMember.state`. */
+export const MEMBER_STATES = ['standby', 'drained', 'failed'] as const;

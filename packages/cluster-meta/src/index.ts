@@ -25,6 +25,8 @@ export type {
 } from './cluster.ts';
 export { describeNewerData, pickUnknownFields, UnknownFields } from './newer-release.ts';
 export { parseConfigFields } from './stored-config.ts';
+export { MEMBER_STATES } from './cluster.ts';
+export type { SpareAssignment } from './umctl/heartbeat.ts';
 export { createMemberView } from './member-meta.ts';
 export {
   DEFAULT_FAILURE_TIMEOUT_MS,

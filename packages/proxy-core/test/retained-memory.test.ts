@@ -60,13 +60,13 @@ test('keeps no pooled buffers for a transaction', async () => {
   expect(await measureGrowth(2400, (i) => send(...commands[i % 3]!))).toBeLessThan(4 * MIB);
 });
 
-test.each([
-  [{ use: 'cache', keys: ['*'], ttlMs: 60_000, bytesMax: MIB / 2 }, 'GET'],
-  [{ use: 'mirror', url: 'redis://127.0.0.1:1', bytesMax: MIB / 2 }, 'INCR'],
-] as const)('keeps no pooled buffers in the plugin %j', async (plugin, name) => {
-  const send = await connect({ plugins: [plugin] });
-  expect(await measureGrowth(1000, (i) => send(name, `${i}`))).toBeLessThan(4 * MIB);
-});
+test.each([[{ use: 'cache', keys: ['*'], ttlMs: 60_000, bytesMax: MIB / 2 }, 'GET']] as const)(
+  'keeps no pooled buffers in the plugin %j',
+  async (plugin, name) => {
+    const send = await connect({ plugins: [plugin] });
+    expect(await measureGrowth(1000, (i) => send(name, `${i}`))).toBeLessThan(4 * MIB);
+  },
+);
 
 test('keeps no long client names in the slow log and the ACL log', async () => {
   const send = await connect({ slowLog: { slowerThanUs: 0 }, loginDelayMs: 0 });

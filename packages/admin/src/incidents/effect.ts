@@ -2,6 +2,7 @@ import { formatDuration, groupBy } from '@undermoon/runtime';
 
 import { sum } from '../status/collect/rates.ts';
 import { nameShards } from '../status/describe/shard-texts.ts';
+import { PROBLEM_KINDS } from '../status/problem-codes.ts';
 import { isFailure, type Fact } from './facts.ts';
 import type { IncidentEffect, ShardOutage } from './incident.ts';
 
@@ -39,12 +40,9 @@ export function findEffect(facts: readonly Fact[]): {
   });
   const failedCommands = sum(facts.map(({ event }) => event.problem?.count ?? 0));
   const losses = [...new Set(facts.flatMap((fact) => describeLoss(fact, facts) ?? []))];
-  const trafficProblems = facts.filter(
-    ({ name }) =>
-      name === 'ERROR_RATE_HIGH' || name === 'LATENCY_HIGH' || name === 'CLIENTS_WAITING',
-  );
-  const symptoms = trafficProblems.map(({ name }) =>
-    name === 'ERROR_RATE_HIGH' ? 'many commands failed' : 'commands were slow',
+  const trafficProblems = facts.filter(({ name }) => PROBLEM_KINDS.get(name)?.trafficEffect);
+  const symptoms = trafficProblems.flatMap(
+    ({ name }) => PROBLEM_KINDS.get(name)?.trafficEffect ?? [],
   );
   const parts = [
     ...describeOutages(outages),
@@ -85,9 +83,8 @@ function listPeriods(facts: readonly Fact[]): Period[] {
   const inferred = facts
     .filter(
       (fact) =>
-        ['SHARD_DOWN', 'FAILOVER_BLOCKED', 'shard-recreated', 'master-restarted'].includes(
-          fact.name,
-        ) ||
+        PROBLEM_KINDS.get(fact.name)?.stopsShard === true ||
+        ['shard-recreated', 'master-restarted'].includes(fact.name) ||
         (fact.name === 'failover' && !isPlanned(facts)),
     )
     .flatMap((fact) => toPeriods(fact, fact.shards))

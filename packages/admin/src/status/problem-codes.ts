@@ -39,6 +39,16 @@ export interface ProblemKind {
   readonly isSymptom?: true;
   /** It leaves a shard with fewer usable copies of its data. */
   readonly losesCopy?: true;
+  /** A drained proxy and its servers pass through this state when they restart. */
+  readonly occursInRestart?: true;
+  /** A broken link of its shard can cause it, and its own advice cannot work then. */
+  readonly followsFromBrokenLink?: true;
+  /** Maintenance does not wait for it. It puts no copy of the data at risk, and a restart or more servers may be its fix. */
+  readonly allowsMaintenance?: true;
+  /** Its shards are unavailable for as long as it lasts. */
+  readonly stopsShard?: true;
+  /** Present if it is about the commands of clients: what an incident says about them. */
+  readonly trafficEffect?: string;
   /** Its meaning, as Markdown for the reference. */
   readonly text: string;
 }
@@ -66,6 +76,7 @@ const GROUPS = {
     },
     FAILOVER_BLOCKED: {
       severities: ['critical'],
+      stopsShard: true,
       text: 'A [failover could lose data](../operations/failover.md#blocked-failovers).',
     },
     BROKER_UNREACHABLE: {
@@ -85,6 +96,7 @@ const GROUPS = {
     },
     PROXY_UNREACHABLE: {
       severities: ['critical', 'warning'],
+      occursInRestart: true,
       downComponent: 'proxy',
       text: 'A proxy does not reply on its control port, the cluster port + 10000.',
     },
@@ -109,6 +121,7 @@ const GROUPS = {
     },
     REPLICA_ADDRESS_DOWN: {
       severities: ['warning'],
+      occursInRestart: true,
       text: 'A proxy is unreachable at its `replica_address`.',
     },
     MASTER_UNREACHABLE: {
@@ -118,10 +131,12 @@ const GROUPS = {
     },
     SHARD_DOWN: {
       severities: ['critical'],
+      stopsShard: true,
       text: 'A master without a replica, or its proxy, is down. The message names the slots that wait for it.',
     },
     MASTER_NOT_SERVING: {
       severities: ['critical'],
+      followsFromBrokenLink: true,
       occursInRoleChange: true,
       isSymptom: true,
       text: 'A master has no lease and may not serve solo.',
@@ -149,6 +164,7 @@ const GROUPS = {
     },
     SERVER_LOADING: {
       severities: ['critical', 'warning'],
+      occursInRestart: true,
       text: 'A server has restarted and is loading its data.',
     },
     SERVER_MAX_CLIENTS: {
@@ -162,6 +178,7 @@ const GROUPS = {
     },
     REPLICA_UNREACHABLE: {
       severities: ['warning'],
+      occursInRestart: true,
       downComponent: 'Redis server',
       text: 'A replica does not reply.',
     },
@@ -172,11 +189,14 @@ const GROUPS = {
     },
     REPLICA_LAGGING: {
       severities: ['warning'],
+      followsFromBrokenLink: true,
+      occursInRestart: true,
       isSymptom: true,
       text: 'A replica is [behind](../operations/failover.md#lagging-replicas), but can be promoted.',
     },
     REPLICA_OUT_OF_SYNC: {
       severities: ['warning'],
+      followsFromBrokenLink: true,
       losesCopy: true,
       occursInRoleChange: true,
       followsFromOldMetadata: true,
@@ -185,6 +205,7 @@ const GROUPS = {
     },
     FULL_SYNC_FAILING: {
       severities: ['warning'],
+      followsFromBrokenLink: true,
       isSymptom: true,
       text: 'A replica keeps failing its full sync. The message names the cause if it can be inferred.',
     },
@@ -194,6 +215,7 @@ const GROUPS = {
     },
     WRONG_ROLE: {
       severities: ['critical', 'warning'],
+      followsFromBrokenLink: true,
       occursInRoleChange: true,
       followsFromOldMetadata: true,
       isSymptom: true,
@@ -201,6 +223,7 @@ const GROUPS = {
     },
     MEMORY_FULL: {
       severities: ['critical'],
+      allowsMaintenance: true,
       check: 'memory',
       text: 'A master has reached `maxmemory` and does not evict keys.',
     },
@@ -212,6 +235,8 @@ const GROUPS = {
     },
     CLIENTS_WAITING: {
       severities: ['warning'],
+      trafficEffect: 'commands were slow',
+      allowsMaintenance: true,
       isSymptom: true,
       text: 'Commands [wait for seconds](../operations/monitoring.md#waiting-clients) for a server or on a link between proxies.',
     },
@@ -247,10 +272,13 @@ const GROUPS = {
     },
     ERROR_RATE_HIGH: {
       severities: ['critical', 'warning'],
+      trafficEffect: 'many commands failed',
+      allowsMaintenance: true,
       text: 'Over 5% of the commands [fail](../operations/monitoring.md#errors-and-slow-commands). Critical from 25%.',
     },
     LATENCY_HIGH: {
       severities: ['warning'],
+      trafficEffect: 'commands were slow',
       text: 'Over 5% of the commands [take longer than 100 ms](../operations/monitoring.md#errors-and-slow-commands).',
     },
     MEMORY_HIGH: {
@@ -273,6 +301,7 @@ const GROUPS = {
     },
     MIGRATION_UNSUPPORTED: {
       severities: ['critical'],
+      allowsMaintenance: true,
       text: 'A slot migration is stalled because only one of its two proxies runs undermoon 0.6.',
     },
     SHAPE_UNFINISHED: {

@@ -10,6 +10,7 @@ const proxySchema = BROKER_ROUTES.proxy.response;
 
 interface RenderedCluster {
   readonly view: ClusterMeta;
+  readonly getMemberView: ReturnType<typeof createMemberView>;
   readonly documents: Map<string, JsonDocument>;
   bytes: number;
 }
@@ -46,18 +47,21 @@ export class DocumentCache {
     }
     const rendered = this.#getRendered(state, cluster, withUsers);
     return this.#document(rendered, address, () =>
-      encodePayload(proxySchema, { proxy: createMemberView(rendered.view)(address) }),
+      encodePayload(proxySchema, { proxy: rendered.getMemberView(address) }),
     );
   }
 
   #getRendered(state: StoreState, cluster: StoredCluster, withUsers: boolean): RenderedCluster {
     const isRedacted = !withUsers && cluster.users !== undefined;
     const cache = isRedacted ? this.#redacted : this.#rendered;
-    return getOrCreate(cache, cluster, () => ({
-      view: clusterView(state, isRedacted ? redactUsers(cluster) : cluster, this.#migrationLimit),
-      documents: new Map(),
-      bytes: 0,
-    }));
+    return getOrCreate(cache, cluster, () => {
+      const view = clusterView(
+        state,
+        isRedacted ? redactUsers(cluster) : cluster,
+        this.#migrationLimit,
+      );
+      return { view, getMemberView: createMemberView(view), documents: new Map(), bytes: 0 };
+    });
   }
 
   #document(rendered: RenderedCluster, key: string, render: () => unknown): JsonDocument {

@@ -4,7 +4,7 @@
 import type { StoredProxy } from '@undermoon/broker-api';
 import { type ExistingData, getReplicaRunId, type NodeAddress } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
-import type { StoreState } from '../core/state/model.ts';
+import { isFailoverBlocked, type StoreState } from '../core/state/model.ts';
 import { listShards } from '../core/state/shard.ts';
 import { mapInBatches } from '../proxies/proxy-command.ts';
 import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
@@ -61,9 +61,10 @@ export function findLostMaster(
 ): ExistingData['alias'] {
   const cluster = data.cluster && clusters.get(data.cluster);
   if (cluster === undefined || cluster.config.recreateLostShards) return undefined;
-  const lost = listShards(cluster).find(({ master, masterProxy, replicas }) => {
-    const blocked = failures.get(masterProxy)?.blocked;
-    return blocked && (replicas.length === 0 || blocked.some(({ node }) => node === master));
-  });
+  const lost = listShards(cluster).find(({ master, masterProxy, replicas }) =>
+    replicas.length === 0
+      ? failures.has(masterProxy)
+      : isFailoverBlocked({ failures }, masterProxy, master),
+  );
   return lost && { server: lost.master, proxy: lost.masterProxy };
 }

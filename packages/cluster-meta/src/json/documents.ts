@@ -1,11 +1,12 @@
 import { DEFAULT_CLUSTER_CONFIG } from '../cluster-config.ts';
-import type {
-  ClusterMeta,
-  ListedMember,
-  ListedReplica,
-  PeerMeta,
-  ProxyMeta,
-  ReplicaAddress,
+import {
+  MEMBER_STATES,
+  type ClusterMeta,
+  type ListedMember,
+  type ListedReplica,
+  type PeerMeta,
+  type ProxyMeta,
+  type ReplicaAddress,
 } from '../cluster.ts';
 import type { MigrationTask } from '../migration.ts';
 import type { NodeMeta, ReplPeer, Role } from '../node.ts';
@@ -63,7 +64,7 @@ export const LISTED_MEMBERS: JsonCodec<readonly ListedMember[]> = arrayOf(
   objectOf<ListedMember>({
     address: ['address', ADDRESS],
     zone: ['zone', omissible(ZONE)],
-    state: ['state', omissible(oneOf(['standby', 'drained', 'failed']))],
+    state: ['state', omissible(oneOf(MEMBER_STATES))],
   }),
 );
 

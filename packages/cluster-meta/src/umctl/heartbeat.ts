@@ -1,3 +1,4 @@
+import type { ClusterName } from '../cluster-name.ts';
 import type { Epoch } from '../epoch.ts';
 import {
   ADDRESS,
@@ -47,6 +48,16 @@ export interface Heartbeat {
   readonly clientPorts?: readonly number[] | undefined;
   /** Set while the proxy is out of file descriptors: its open file limit, or 0 if that is unknown. */
   readonly exhaustedFileLimit?: number | undefined;
+}
+
+/** The cluster that a spare serves, as a coordinator sends it with `UMCTL HEARTBEAT`. */
+export interface SpareAssignment {
+  /** The epoch of the spare's metadata, by which it ignores a coordinator that is behind. */
+  readonly epoch: Epoch;
+  /** `null` if the spare is unassigned. */
+  readonly clusterName: ClusterName | null;
+  /** A member of that cluster that responds, or `null` if there is none. */
+  readonly member: NodeAddress | null;
 }
 
 /** The health of one Redis server, as seen by its proxy. */

@@ -2,7 +2,7 @@ import type { Outcome } from '@undermoon/runtime';
 import { formatRanges, parseRanges } from '@undermoon/slots';
 import { clusterConfigFields } from '../cluster-config-fields.ts';
 import { DEFAULT_CLUSTER_CONFIG } from '../cluster-config.ts';
-import type { ListedMember, ListedReplica } from '../cluster.ts';
+import { MEMBER_STATES, type ListedMember, type ListedReplica } from '../cluster.ts';
 import { JsonFieldError } from '../json/form.ts';
 import {
   readSetClusterJson,
@@ -191,13 +191,14 @@ function readMembers(cursor: ArgCursor, nodesMax: number): readonly ListedMember
     if (members.length >= nodesMax) throw new ArgsError(`more than ${nodesMax} members`);
     const address = cursor.address('member');
     const zone = cursor.required('zone');
-    const state = cursor.required('state');
-    if (state !== '' && state !== 'standby' && state !== 'drained' && state !== 'failed')
+    const text = cursor.required('state');
+    const state = MEMBER_STATES.find((each) => each === text);
+    if (text !== '' && state === undefined)
       throw new ArgsError(
-        `state ${quote(state)}: not "standby", "drained" or "failed"`,
+        `state ${quote(text)}: not one of ${MEMBER_STATES.join(', ')}`,
         'UnknownValue',
       );
-    members.push({ address, ...(zone !== '' && { zone }), ...(state !== '' && { state }) });
+    members.push({ address, ...(zone !== '' && { zone }), ...(state && { state }) });
   }
   return members;
 }

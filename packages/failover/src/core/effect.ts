@@ -6,20 +6,11 @@ import type {
   ProxyMeta,
   SyncRequest,
   UserRequest,
+  SpareAssignment,
 } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
 import type { BrokerCursor } from './broker-cursor.ts';
 import type { CoordinatorNotice } from './notice.ts';
-
-/** The cluster that a spare serves. */
-export interface SpareAssignment {
-  /** The epoch of the spare's metadata, by which it ignores a coordinator that is behind. */
-  readonly epoch: Epoch;
-  /** `null` if the spare is unassigned. */
-  readonly clusterName: ClusterName | null;
-  /** A member of that cluster that responds, or `null` if there is none. */
-  readonly member: NodeAddress | null;
-}
 
 /** Which of the two metadata commands to send. At least one is true. */
 export interface PushParts {

@@ -1,12 +1,12 @@
 // Plans the due work of each state slice, and provides helpers to compose their steps.
 
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { NodeAddress, SpareAssignment } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import * as view from './broker-view.ts';
 import * as watching from './broker-watch.ts';
 import { isProxyBlamed, planChecks } from './client-ports.ts';
 import * as detector from './detector.ts';
-import type { CoordinatorEffect, SpareAssignment } from './effect.ts';
+import type { CoordinatorEffect } from './effect.ts';
 import * as epochs from './epoch-recovery.ts';
 import type { CoordinatorEvent } from './event.ts';
 import * as failures from './failure-handler.ts';

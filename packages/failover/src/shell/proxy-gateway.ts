@@ -1,6 +1,12 @@
 import { setMaxListeners } from 'node:events';
 import type { ConnectionOptions } from 'node:tls';
-import type { Heartbeat, LinkTracker, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
+import type {
+  Heartbeat,
+  LinkTracker,
+  NodeAddress,
+  ProxyMeta,
+  SpareAssignment,
+} from '@undermoon/cluster-meta';
 import {
   encodeSetCluster,
   encodeSetRepl,
@@ -15,7 +21,7 @@ import { getReplyText } from '@undermoon/resp';
 import type { ControlResult } from '@undermoon/resp/node';
 import { err, getOrCreate, type Clock, type Outcome } from '@undermoon/runtime';
 import type { Secret } from '@undermoon/runtime/node';
-import type { PushLease, PushParts, SpareAssignment } from '../core/effect.ts';
+import type { PushLease, PushParts } from '../core/effect.ts';
 import type { Fetched, PushReply } from '../core/event.ts';
 import type { PortFailure } from '../core/port-failure.ts';
 import {

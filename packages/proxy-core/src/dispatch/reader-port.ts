@@ -8,12 +8,12 @@ import {
   hasFlag,
   isArityOk,
   isScript,
+  isWritingScript,
   resolveCommand,
 } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { isServiceProbe } from '../auth/authorize.ts';
 import { findCachedCommand } from '../forwarding/discovered-lookup.ts';
-import { WRITING_SCRIPT } from '../forwarding/record-writes.ts';
 import { isDiscoveredArityOk } from '../protocol/discovered-command.ts';
 import { errorReply, isError, REPLY_READONLY, splitElements } from '../protocol/replies.ts';
 import type { Span } from '../request/client.ts';
@@ -47,14 +47,13 @@ export function checkReaderCommand(
   const command = findCachedCommand(context, scanner, bytes);
   if (!command || !isDiscoveredArityOk(command, scanner.argc)) return null;
   // Under another name, a script does not get its `_RO` form.
-  const isWrite = command.flags.has('write') || WRITING_SCRIPT.test(command.originalName ?? '');
+  const isWrite = command.flags.has('write') || isWritingScript(command.originalName ?? '');
   return isWrite ? REPLY_READONLY : null;
 }
 
 /** Returns EVAL, EVALSHA or FCALL in its `_RO` form, with `scanner` positioned on it, or `null` for any other command. */
 export function toReadOnlyCall(id: number, scanner: RequestScanner, span: Span): Span | null {
-  const mayWrite = id === COMMAND_ID.EVAL || id === COMMAND_ID.EVALSHA || id === COMMAND_ID.FCALL;
-  if (!mayWrite || !isArityOk(id, scanner.argc)) return null;
+  if (id < 0 || !isWritingScript(commandName(id)) || !isArityOk(id, scanner.argc)) return null;
   const [, ...args] = getArgViews(scanner, span.bytes);
   const bytes = encodeCommand([`${commandName(id)}_ro`, ...args]);
   return { bytes, start: 0, end: scanner.scan(bytes, 0, bytes.length) };

@@ -1,11 +1,17 @@
 // Records where a client writes, for WAIT. See `wait-command.ts`.
-import { COMMAND_FLAG, COMMAND_NAMES, hasFlag, SLOTS_DIFFER } from '@undermoon/commands';
+import {
+  COMMAND_FLAG,
+  COMMAND_NAMES,
+  hasFlag,
+  isWritingScript,
+  SLOTS_DIFFER,
+} from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { uncheckedKeySlot } from '@undermoon/slots';
 import type { Client } from '../request/context.ts';
 
 const WRITES = Uint8Array.from(COMMAND_NAMES, (name, id) =>
-  hasFlag(id, COMMAND_FLAG.WRITE) || WRITING_SCRIPT.test(name) ? 1 : 0,
+  hasFlag(id, COMMAND_FLAG.WRITE) || isWritingScript(name) ? 1 : 0,
 );
 
 /** Records a command of the command table if it may write. `slot` must not be negative. */

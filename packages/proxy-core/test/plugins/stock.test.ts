@@ -1,18 +1,10 @@
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { mkdtemp, readFile, rename, rm, stat, symlink, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { silentLogger } from '@undermoon/runtime';
-import {
-  createTestTls,
-  findOpenssl,
-  freePort,
-  type RawClient,
-  startRedisCluster,
-} from '@undermoon/testkit';
+import { type RawClient } from '@undermoon/testkit';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import {
-  type CommandTrace,
   formatProxyMetrics,
   type PluginStats,
   type ProxyServer,
@@ -47,12 +39,8 @@ async function start(plugin: StockPlugin, options: ProxyServerOptions = {}) {
     ...options,
     plugins: [plugin, ...(options.plugins ?? [])],
   });
-  const [client, source, target] = await Promise.all([
-    open(proxy.address),
-    open(servers[0]!.address),
-    open(servers[1]!.address),
-  ]);
-  return { proxy, client, source, target, warnings };
+  const [client, source] = await Promise.all([open(proxy.address), open(servers[0]!.address)]);
+  return { proxy, client, source, warnings };
 }
 
 function untilCounted(
@@ -75,9 +63,6 @@ test.each<[object, RegExp]>([
   [{ use: 'cache', keys: ['a*b'] }, /^cache: keys must/],
   [{ use: 'cache', keys: ['*'], ttl: 1 }, /^cache: .*ttl/],
   [{ use: 'audit-log', path: '-', bytesMax: 1 }, /^audit-log: bytesMax must/],
-  [{ use: 'mirror', url: 'http://:secret@a' }, /^mirror: url: (?!.*secret)/],
-  [{ use: 'mirror', url: 'redis://localhost:7000' }, /address of this proxy/],
-  [{ use: 'mirror', url: 'redis://localhost:7001/0' }, /upstream of this proxy/],
 ])('rejects %j', (plugin, message) => {
   const options = { address: '127.0.0.1:7000', upstream: 'redis://127.0.0.1:7001' };
   expect(() => createProxyServer({ ...options, plugins: [plugin as StockPlugin] })).toThrow(
@@ -202,222 +187,6 @@ describe('cache', () => {
     await run(client, ...Array.from({ length: 100 }, (_, i) => `get k${i}`));
     await step(client, 'get k99', 'get k0');
     expect(proxy.stats().plugins).toMatchObject({ cacheHitsTotal: 1, cacheMissesTotal: 101 });
-  });
-});
-
-describe('mirror', () => {
-  test('keeps to the database of its URL', async () => {
-    const { proxy, client, source, target } = await start({ use: 'mirror', url: `${url(1)}/5` });
-    await run(target, 'set k foreign');
-    await run(client, 'set gone 1', 'flushall', 'set k 0', 'select 1', 'set k 1', 'select 0');
-    const script = "if redis.call('exists', KEYS[1]) == 0 then redis.call('flushall') end return 1";
-    await run(source, 'set only-here 1');
-    expect(await client.command('eval', script, '1', 'only-here')).toMatchObject({ value: 1 });
-    await proxy.close();
-    expect(await run(target, 'get k', 'select 5', 'keys *', 'get k')).toEqual([
-      'foreign',
-      'OK',
-      '[k]',
-      '0',
-    ]);
-    expect(proxy.stats().plugins).toMatchObject({
-      mirrorSentTotal: 3,
-      mirrorDroppedTotal: 1,
-      mirrorFailedTotal: 1,
-    });
-  });
-
-  test('keeps databases and tenants apart, and flushes only those', async () => {
-    const options = { authenticate, upstreamScriptUsers: true };
-    const { proxy, client, target } = await start({ use: 'mirror', url: url(1) }, options);
-    await run(target, 'select 4', 'set k foreign', 'select 0');
-    await run(
-      client,
-      'auth admin pw',
-      'select 2',
-      'set gone 1',
-      'select 0',
-      'flushall',
-      'set k 0',
-      'select 2',
-      'set k 2',
-    );
-    await run(
-      client,
-      'auth tenant1 pw',
-      'set gone 1',
-      'flushdb',
-      "eval return(redis.call('set','k','a')) 0",
-    );
-    await run(client, 'auth limited pw', "eval redis.pcall('set','k','denied') 0");
-    await proxy.close();
-    const replies = await run(
-      target,
-      'get k',
-      'select 2',
-      'dbsize',
-      'mget k tenant1:k',
-      'select 4',
-      'get k',
-    );
-    expect(replies).toEqual(['0', 'OK', '2', '[2 a]', 'OK', 'foreign']);
-    expect(proxy.stats().plugins).toMatchObject({ mirrorDroppedTotal: 0, mirrorFailedTotal: 0 });
-  });
-
-  test('repeats only what has been executed, in order', async () => {
-    const plugins = [denyCommands(['lpush'], { allowScripts: true })];
-    const { proxy, client, source, target } = await start(
-      { use: 'mirror', url: url(1) },
-      { plugins },
-    );
-    const [digest] = await run(client, "script load return(redis.call('rpush',KEYS[1],'script'))");
-    await run(target, 'config resetstat');
-    await run(source, 'set text x');
-    await run(
-      client,
-      'rpush l 0 1',
-      'lpush l denied',
-      'incr text',
-      'blpop l 0',
-      'blpop none 0.01',
-      `evalsha ${digest} 1 l`,
-    );
-    await run(
-      client,
-      'multi',
-      'rpush l 2',
-      'incr text',
-      'rpush l 3',
-      'exec',
-      'multi',
-      'rpush l no',
-      'discard',
-    );
-    await run(client, 'watch text', 'set text y', 'multi', 'rpush l no', 'exec');
-    await client.send(encodeLines(['client reply skip', 'rpush l 4']));
-    await run(client, 'get text');
-    await proxy.close();
-    expect(await run(target, 'lrange l 0 -1', 'get text')).toEqual(['[1 script 2 3 4]', 'y']);
-    expect((await run(target, 'info commandstats'))[0]).toMatch(
-      /^(?![^]*cmdstat_incr:)[^]*cmdstat_exec:calls=2,/,
-    );
-  });
-
-  test('finds a script that another thread has loaded, and flushes every thread', async () => {
-    const options = { threads: 2, sockets: 'raw-handle' } as const;
-    const { proxy, client, target } = await start({ use: 'mirror', url: url(1) }, options);
-    const other = await open(proxy.address);
-    const [digest] = await run(client, "script load return(redis.call('incr',KEYS[1]))");
-    await run(other, `evalsha ${digest} 1 n`);
-    await untilCounted(proxy, 'mirrorSentTotal', 1);
-    await run(client, 'incr n');
-    await untilCounted(proxy, 'mirrorSentTotal', 2);
-    await Promise.all([client, other].map((each) => run(each, 'incr n')));
-    await proxy.close();
-    expect(await run(target, 'get n')).toEqual(['4']);
-  });
-
-  test('writes to a Redis Cluster, which has only database 0', async () => {
-    await using cluster = await startRedisCluster({
-      slots: [
-        [0, 8191],
-        [8192, 16_383],
-      ],
-    });
-    const { proxy, client } = await start({
-      use: 'mirror',
-      url: `redis://${cluster.nodes[0].address}`,
-    });
-    await run(client, 'mset a 1 b 2', 'select 1', 'set a other');
-    await untilCounted(proxy, 'mirrorFailedTotal', 1);
-    const [first, second] = await Promise.all(cluster.nodes.map(({ address }) => open(address)));
-    expect([await run(first!, 'get b'), await run(second!, 'get a')]).toEqual([['2'], ['1']]);
-  });
-
-  test('mirrors both ports of a cluster member, except a flush of one node', async () => {
-    const plugins = [{ use: 'mirror', url: url(1) }] as const;
-    const { proxy, client, connect } = await startProxy(servers.slice(0, 1), { plugins });
-    await run(client, 'set a 1', 'flushall');
-    await run(await connect(proxy.standaloneAddress), 'set b 2');
-    await proxy.close();
-    expect(await run(await open(servers[1]!.address), 'mget a b')).toEqual(['[1 2]']);
-  });
-
-  test.skipIf(findOpenssl() === null)(
-    'logs in over TLS, and does not start with a wrong password',
-    async () => {
-      await using tls = await createTestTls();
-      const { address } = await useRedis({
-        tls: tls.options,
-        requirepass: 'other',
-        args: ['--user', 'u', 'on', '>p@ss', '~*', '+@all'],
-      });
-      const { caFile } = tls.options;
-      const options = {
-        tls: { clientCertFile: tls.options.certFile, clientKeyFile: tls.options.keyFile },
-      };
-      const wrong = start({ use: 'mirror', url: `rediss://u:secret@${address}`, caFile }, options);
-      await expect(wrong).rejects.toThrow(/^(?!.*secret).*"mirror".*Check the login/);
-      const { proxy, client } = await start(
-        { use: 'mirror', url: `rediss://u:p%40ss@${address}`, caFile },
-        options,
-      );
-      await run(client, 'set k 1');
-      await untilCounted(proxy, 'mirrorSentTotal', 1);
-    },
-  );
-
-  test('buffers a limited amount until the target is up', async () => {
-    const port = await freePort();
-    const { proxy, client, warnings } = await start({
-      use: 'mirror',
-      url: `redis://127.0.0.1:${port}`,
-      bytesMax: 1024,
-    });
-    await run(client, 'incr n', 'multi', 'incr n', 'incr n', 'exec', 'incr n', 'incr n');
-    expect(proxy.stats().plugins.mirrorDroppedTotal).toBe(2);
-    expect(warnings).toContainEqual(like(/buffer is full/));
-    const target = await open((await useRedis({ port })).address);
-    await untilCounted(proxy, 'mirrorSentTotal', 2);
-    expect(await run(target, 'get n')).toEqual(['2']);
-  });
-
-  test('serves clients and shuts down while the target hangs', async () => {
-    const server = await useRedis();
-    const { proxy, client } = await start({ use: 'mirror', url: `redis://${server.address}` });
-    await run(client, 'incr n');
-    await untilCounted(proxy, 'mirrorSentTotal', 1);
-    await run(await open(server.address), 'client pause 600000 write');
-    expect(await step(client, 'incr n', 'incr n')).toEqual(['2', '3']);
-    await proxy.close();
-    const { mirrorFailedTotal, mirrorDroppedTotal } = proxy.stats().plugins;
-    expect(mirrorFailedTotal! + mirrorDroppedTotal!).toBe(2);
-  });
-
-  test('counts a script that fails, because it may have written', async () => {
-    const { proxy, client } = await start({ use: 'mirror', url: url(1) });
-    await run(client, `evalsha ${'0'.repeat(40)} 0`, "eval redis.call('set','k',1)error() 0");
-    expect(proxy.stats().plugins.mirrorDroppedTotal).toBe(1);
-  });
-
-  test('does not trace its own commands', async () => {
-    const { proxy, client } = await start({ use: 'mirror', url: url(1) });
-    const names: string[] = [];
-    const onStart = (trace: unknown): void => void names.push((trace as CommandTrace).command.name);
-    subscribe('undermoon:command:start', onStart);
-    onTestFinished(() => void unsubscribe('undermoon:command:start', onStart));
-    await run(client, 'incr n');
-    await untilCounted(proxy, 'mirrorSentTotal', 1);
-    expect(names).toEqual(['incr']);
-  });
-
-  test('refuses another way to the same data', async () => {
-    const other = await useProxy({ upstream: url(0) });
-    const { proxy, client, source, warnings } = await start({ use: 'mirror', url: other.url });
-    await run(client, 'incr n');
-    await untilCounted(proxy, 'mirrorDroppedTotal', 1);
-    expect(await run(source, 'get n', 'dbsize')).toEqual(['1', '1']);
-    expect(warnings).toEqual([like(/^mirroring is disabled/)]);
   });
 });
 

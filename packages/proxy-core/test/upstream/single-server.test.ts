@@ -117,21 +117,6 @@ test('passes no write from the reader port to the server', async () => {
   expect(await reader('GET', 'k')).toBe('1');
 });
 
-test('mirrors writes across databases', async () => {
-  const [target, third] = await Promise.all([useRedis(), useRedis()]);
-  const { send, direct } = await start({
-    plugins: [{ use: 'mirror', url: `redis://${target.address}` }],
-  });
-  const migrate = `MIGRATE ${third.host} ${third.port}`;
-  await run(send, `MSET a 1 b 2 c 3, MOVE a 1, ${migrate} b 0 9000, ${migrate} c 0 9000 COPY`);
-  await run(send, 'SWAPDB 1 2, MULTI, INCR c, SELECT 2, INCR a, EXEC, SET b 9');
-  const read = [0, 1, 2].map((database) => `SELECT ${database}, MGET a b c`).join(', ');
-  const expected = ['OK', [null, null, '4'], 'OK', [null, null, null], 'OK', ['2', '9', null]];
-  expect(await run(direct, read)).toEqual(expected);
-  const onTarget = await useClient(target);
-  await expect.poll(() => run(onTarget, read)).toEqual(expected);
-});
-
 test('puts the limits in force that CONFIG SET accepts', async () => {
   const low = ['proto-max-bulk-len', 'client-query-buffer-limit'].flatMap((name) => [
     `--${name}`,

@@ -1,5 +1,5 @@
 // The one definition of a healthy cluster, for everything that shows health or waits for it.
-import { getProblemKind, type ProblemCode } from '../problem-codes.ts';
+import { getProblemKind, PROBLEM_KINDS, type ProblemCode } from '../problem-codes.ts';
 import type { Problem } from '../problem.ts';
 import { explainRejection } from './rejections.ts';
 import type { Snapshot } from '../snapshot.ts';
@@ -27,7 +27,9 @@ export interface JudgedView {
 
 /** The problems that maintenance does not wait for. They put no copy of the data at risk, and a restart or more servers may be their fix. */
 export const MAINTENANCE_EXEMPTIONS: { readonly codes: readonly ProblemCode[] } = {
-  codes: ['MEMORY_FULL', 'ERROR_RATE_HIGH', 'CLIENTS_WAITING', 'MIGRATION_UNSUPPORTED'],
+  codes: [...PROBLEM_KINDS.keys()].filter(
+    (code): code is ProblemCode => PROBLEM_KINDS.get(code)?.allowsMaintenance === true,
+  ),
 };
 
 /** Checks whether a problem keeps a cluster from being healthy. */

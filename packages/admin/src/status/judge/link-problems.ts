@@ -16,7 +16,7 @@ import {
   type LinkEnd,
   type PlacedLink,
 } from './links.ts';
-import type { ProblemCode } from '../problem-codes.ts';
+import { getProblemKind } from '../problem-codes.ts';
 import { createFinding, type Finding } from '../problem.ts';
 import { listServers, listShards, type Shard } from './shards.ts';
 import type { Snapshot } from '../snapshot.ts';
@@ -25,15 +25,6 @@ type Fault = LinkFault<PlacedLink>;
 
 /** How long a link must fail to be reported. A proxy that shuts down refuses clients for a moment before it exits. */
 const FAILING_MS_MIN = 2000;
-
-/** The problems whose own advice cannot work while a link of their shard is broken. */
-const SYMPTOMS: ReadonlySet<ProblemCode> = new Set([
-  'FULL_SYNC_FAILING',
-  'MASTER_NOT_SERVING',
-  'REPLICA_LAGGING',
-  'REPLICA_OUT_OF_SYNC',
-  'WRONG_ROLE',
-]);
 
 /** Adds the broken links, the wrong clocks and the full disks to the other problems, and corrects the advice of those that they cause. */
 export function addLinkProblems(snapshot: Snapshot, problems: readonly Finding[]): Finding[] {
@@ -79,7 +70,7 @@ function findCause(
     code === 'SPARE_UNREACHABLE'
   )
     return links.find(({ port, name }) => port === 'redis' && name === subject);
-  if (!SYMPTOMS.has(code)) return undefined;
+  if (!getProblemKind(code).followsFromBrokenLink) return undefined;
   const shard = shards.find((each) => listServers(each).some(({ address }) => address === subject));
   if (shard === undefined) return undefined;
   const { master } = shard;

@@ -3,7 +3,7 @@
 // so a command that has just started reaches the same result as a monitor that has seen everything.
 import { affectsHealth } from './health.ts';
 import { findHostName } from './links.ts';
-import { getProblemKind, isDownCode, type ProblemCode } from '../problem-codes.ts';
+import { getProblemKind, isDownCode } from '../problem-codes.ts';
 import type { Finding, Problem } from '../problem.ts';
 import { getShape } from './shards.ts';
 import type { PlannedWork, Snapshot } from '../snapshot.ts';
@@ -13,14 +13,6 @@ const STEP_MS_MAX = 30_000;
 /** How long a sync may take, or a drained proxy may be down. */
 const WORK_MS_MAX = 600_000;
 
-/** What a drained proxy and its servers pass through when they restart, in addition to a role change. */
-const RESTART_CODES: ReadonlySet<ProblemCode> = new Set([
-  'PROXY_UNREACHABLE',
-  'REPLICA_ADDRESS_DOWN',
-  'REPLICA_UNREACHABLE',
-  'REPLICA_LAGGING',
-  'SERVER_LOADING',
-]);
 /** The errors of a probe while a new master waits for its slots or for its first lease. */
 const STARTUP_ERROR = /does not serve the slots|cannot confirm/;
 
@@ -128,7 +120,7 @@ function selectRestarts(
     );
     return findings.filter(({ code, subject }) =>
       subject === address || nodes.some((node) => node.address === subject)
-        ? RESTART_CODES.has(code) || getProblemKind(code).occursInRoleChange
+        ? getProblemKind(code).occursInRestart || getProblemKind(code).occursInRoleChange
         : isDownCode(code) && members?.some(({ name }) => name === subject),
     );
   });

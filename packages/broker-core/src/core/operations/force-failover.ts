@@ -16,7 +16,7 @@ import {
   type StoreStep,
 } from '../state/command.ts';
 import { isDown, markBlocked, markFailed } from '../state/failure-reports.ts';
-import type { StoreState } from '../state/model.ts';
+import { isFailoverBlocked, type StoreState } from '../state/model.ts';
 import { findBackendStatus, isReachable } from '../state/proxy-status.ts';
 import { createOutOfSync, trackFormerlyInSync } from '../state/shard-record.ts';
 import { withRecord, withShards, type Member, type Shard } from '../state/shard.ts';
@@ -37,8 +37,7 @@ export function listForcedShards(
     if (node !== null && servers.every((each) => each.address !== node)) return false;
     if (masterProxy === address) return true;
     // The administrator has confirmed only the losses that were listed. Any other master may just be busy.
-    if (!state.failures.get(masterProxy)?.blocked.some((each) => each.node === master))
-      return false;
+    if (!isFailoverBlocked(state, masterProxy, master)) return false;
     const status = findBackendStatus(statuses, masterProxy, master);
     if (isReachable(status)) return status?.restart !== undefined;
     return (

@@ -130,6 +130,15 @@ export function findProxyCluster(state: StoreState, address: NodeAddress): Store
   return name === null ? null : (state.clusters.get(name) ?? null);
 }
 
+/** Checks whether a master of this proxy is down, and its failover was refused. */
+export function isFailoverBlocked(
+  { failures }: Pick<StoreState, 'failures'>,
+  proxy: NodeAddress,
+  master: NodeAddress,
+): boolean {
+  return failures.get(proxy)?.blocked.some(({ node }) => node === master) === true;
+}
+
 /** Checks whether the cluster has any queued or running migration. */
 export function isMigrating(cluster: StoredCluster): boolean {
   return cluster.migrations.length > 0;

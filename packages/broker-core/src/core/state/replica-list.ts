@@ -12,7 +12,7 @@ import { unionRanges } from '@undermoon/slots';
 import { diffStates } from './changes.ts';
 import { isUnusable } from './client-outage.ts';
 import { bumpCluster } from './epoch.ts';
-import type { StoreState } from './model.ts';
+import { isFailoverBlocked, type StoreState } from './model.ts';
 import { listShards, type Shard } from './shard.ts';
 
 /** Returns the parts of a cluster's metadata that only describe it to clients. */
@@ -93,7 +93,7 @@ function listMembers(
   );
   const findState = (address: NodeAddress): ListedMember['state'] => {
     const isBlocked = ({ master }: Shard): boolean =>
-      failures.get(address)?.blocked.some(({ node }) => node === master) === true;
+      isFailoverBlocked({ failures }, address, master);
     const own = byMasterProxy.get(address);
     // A report alone may be about one server, or come from a coordinator that is cut off.
     const isGone = failures.has(address) && !withSyncedReplicas.has(address);

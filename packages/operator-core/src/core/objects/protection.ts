@@ -70,13 +70,14 @@ function buildStorageBudgets(
   sizes: SetSizes,
   inSyncPods: readonly string[],
 ): KubernetesObject[] {
+  const allPods = listStoragePods(resource, sizes);
   return Array.from({ length: Math.max(...sizes) }, (_, ordinal) => {
     const meta = ownedMeta(resource, `${getObjectNames(resource).storage}-${ordinal}`, 'storage');
     const matchLabels = {
       ...getSelector(resource, 'storage'),
       'apps.kubernetes.io/pod-index': `${ordinal}`,
     };
-    const pods = listStoragePods(resource, sizes).filter((name) => name.endsWith(`-${ordinal}`));
+    const pods = allPods.filter((name) => name.endsWith(`-${ordinal}`));
     const behind = pods.filter((name) => !inSyncPods.includes(name));
     const spec = {
       // maxUnavailable would be subtracted from the size of all StatefulSets, not from the selected pods.

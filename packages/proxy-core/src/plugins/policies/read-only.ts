@@ -1,7 +1,7 @@
+import { isWritingScript } from '@undermoon/commands';
 import type { Command, ProxyPlugin } from '../api/plugin.ts';
 import { check, checkOptionNames, isStringArray } from './check-options.ts';
 
-const SCRIPTS: ReadonlySet<string> = new Set(['eval', 'evalsha', 'fcall']);
 const READ_CATEGORIES: ReadonlySet<string> = new Set(['@read', '@connection', '@transaction']);
 /** Commands outside those categories that change no data and no configuration. */
 const HARMLESS: readonly string[] = [
@@ -33,7 +33,7 @@ export function readOnly(options: ReadOnlyOptions = {}): ProxyPlugin {
     onCommand(command) {
       const { name } = command;
       if (isRead(command) || allowed.has(name) || allowed.has(name.replace(/\|.*/s, ''))) return;
-      if (SCRIPTS.has(name)) return { rewrite: [`${name}_ro`, ...command.args] };
+      if (isWritingScript(name)) return { rewrite: [`${name}_ro`, ...command.args] };
       return { error: `NOPERM the '${name}' command is not allowed on this read-only proxy` };
     },
   };
