@@ -13,14 +13,29 @@ const GUIDE = new URL('../../../docs/guides/manual-setup.md', import.meta.url);
 const etcd = findEtcd();
 const hasTools = ['openssl', 'redis-cli'].every((name) => findProgram(name) !== null);
 
-function buildScript(root: string): string {
+function readBlocks(root: string): (string | undefined)[] {
   const text = readFileSync(GUIDE, 'utf8')
     .replaceAll('10.0.0.', '127.0.0.')
     .replaceAll('/etc/undermoon/credentials', `${root}/$ADDRESS`)
     .replaceAll('/var/lib/undermoon', `${root}/$ADDRESS/data`);
   const blocks = [...text.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, block]) => block);
-  expect(blocks).toHaveLength(4);
-  const [credentials, variables = '', start, create] = blocks;
+  expect(blocks).toHaveLength(6);
+  return blocks;
+}
+
+function buildLocalScript(root: string): string {
+  const [start, create] = readBlocks(root);
+  return `ip link set lo up
+    mkdir node_modules && ln -s ${root} node_modules/.bin
+    { ${start} } >&2
+    for port in /dev/tcp/127.0.0.1/{6001,7001,7799}; do
+      until (: < $port) 2> /dev/null; do sleep 1; done
+    done
+    ${create}`;
+}
+
+function buildSecureScript(root: string): string {
+  const [credentials, variables = '', start, create] = readBlocks(root).slice(2);
   return `ip link set lo up
     ${credentials}
     for host in 127.0.0.{3,2,1}; do
@@ -34,10 +49,17 @@ function buildScript(root: string): string {
     redis-cli -p 6001 ping`;
 }
 
-it.skipIf(etcd === null || !hasTools || findLabBlocker() !== null)(
-  'the manual setup guide ends with a healthy cluster that requires TLS',
+it.skipIf(etcd === null || !hasTools || findLabBlocker() !== null).each([
+  { name: 'one machine', buildScript: buildLocalScript, output: /demo: healthy.*\nOK\n/s },
+  {
+    name: 'three machines with TLS',
+    buildScript: buildSecureScript,
+    output: /demo: healthy.*\nOK\nERR TLS required/s,
+  },
+])(
+  'the manual setup guide ends with a healthy cluster on $name',
   { timeout: 540_000 },
-  async () => {
+  async ({ buildScript, output }) => {
     const root = mkdtempSync(path.join(tmpdir(), 'undermoon-manual-'));
     onTestFinished(() => rmSync(root, { recursive: true }));
     symlinkSync(etcd!, path.join(root, 'etcd'));
@@ -62,6 +84,6 @@ it.skipIf(etcd === null || !hasTools || findLabBlocker() !== null)(
       cwd: root,
       env,
     });
-    expect(stdout, stderr).toMatch(/demo: healthy.*\nOK\nERR TLS required/s);
+    expect(stdout, stderr).toMatch(output);
   },
 );

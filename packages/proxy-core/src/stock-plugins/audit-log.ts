@@ -10,7 +10,6 @@ import { errorReply, isError } from '../protocol/replies.ts';
 import type { CountEvent } from '../stats/plugin-counters.ts';
 import { AnonymousRecords } from './anonymous-records.ts';
 import { AuditFile } from './audit-file.ts';
-import { isOutcomeUnknown } from '../commands/fan-out/send-by-key.ts';
 
 const ITEMS_MAX = 256;
 const ANONYMOUS_ITEMS_MAX = 1;
