@@ -13,8 +13,9 @@ const RULES: readonly (readonly [pattern: RegExp, message: string])[] = [
     'names an image in a public registry: use localhost/undermoon',
   ],
   [
-    // The string 'npx undermoon' is how the command names itself if npx has started it.
-    /\b(npx|npm (i|install)|pnpm (add|dlx)|helm repo add)( -[\w-]+)* @?undermoon(?!')/,
+    // The string 'npx undermoon' is how the command names itself if npx has started it. The text of a link is a name too,
+    // and npx fetches nothing with --no-install.
+    /(?<!\[`)\b(npx(?! --no-install)|npm (i|install)|pnpm (add|dlx)|helm repo add)( -[\w-]+)* @?undermoon(?!')/,
     'installs undermoon from a registry: link to docs/installation.md',
   ],
 ];

@@ -13,9 +13,9 @@ import {
 } from '../../src/index.ts';
 import { denyCommands, rateLimit } from '../../src/plugins/policies/index.ts';
 import { createProxyServer } from '../program-proxy.ts';
-import { useProxy, useRedis } from '../upstream/helpers.ts';
+import { useProxy } from '../upstream/helpers.ts';
 import { useServers } from '../use-servers.ts';
-import { encodeLines, open, run, startProxy } from './plugin-fixture.ts';
+import { encodeLines, open, run } from './plugin-fixture.ts';
 
 const WAIT = { timeout: 20_000, interval: 10 };
 const servers = useServers(2);

@@ -1,11 +1,7 @@
 import { until } from '@undermoon/testkit';
 import { fetchDigests, fillServer } from './key-digests.ts';
-import {
-  type TestbedOptions,
-  MigrationTestbed,
-  newName,
-  type PlannedMigration,
-} from './migration-testbed.ts';
+import type { MigrationTestbed } from './migration-testbed.ts';
+import { type TestbedOptions, newName, type PlannedMigration } from './migration-testbed.ts';
 
 /** A sequence of events that a slot migration must survive. */
 export interface Schedule {
