@@ -107,25 +107,25 @@ export abstract class ClientReplies
 
   getBackend(group: BackendGroup, slot: number): BackendConnection {
     if (this.tracking !== null) return this.tracking.getConnection(group);
-    const { lane, protocol, binding, usesReadQueue } = this.session;
+    const { protocol, binding, usesReadQueue } = this.session;
     const queue = group.getQueue(slot, usesReadQueue);
-    if (this.#pendingReplies === 0) {
-      this.#connectionIndex = lane % this.context.sharedConnectionCount;
-      const preferred = group.connection(protocol, this.#connectionIndex, binding, queue);
-      const isAvoided = preferred.reader.isCongested || preferred.hasFailedToConnect;
-      // Writes that wait for a replica share one connection, so that a retry cannot overtake the write that timed out.
-      if (!usesReadQueue && preferred.options.gate?.acks.holdsWrites === true)
-        this.#connectionIndex = 0;
-      else if (!isAvoided && !group.isolatesClients) return preferred;
-      else
-        this.#connectionIndex = group.findBetterIndex(
-          protocol,
-          this.#connectionIndex,
-          binding,
-          queue,
-        );
-    }
+    if (this.#pendingReplies === 0) this.#connectionIndex = this.#chooseIndex(group, queue);
     return group.connection(protocol, this.#connectionIndex, binding, queue);
+  }
+
+  #chooseIndex(group: BackendGroup, queue: number): number {
+    const { lane, protocol, binding, usesReadQueue } = this.session;
+    const index = lane % this.context.sharedConnectionCount;
+    const { options, reader, hasFailedToConnect } = group.connection(
+      protocol,
+      index,
+      binding,
+      queue,
+    );
+    // Writes that wait for a replica share one connection, so that a retry cannot overtake the write that timed out.
+    if (!usesReadQueue && options.gate?.acks.holdsWrites === true) return 0;
+    const isAvoided = reader.isCongested || hasFailedToConnect || group.isolatesClients;
+    return isAvoided ? group.findBetterIndex(protocol, index, binding, queue) : index;
   }
 
   getBackendIn(group: BackendGroup, slot: number, binding: Binding): BackendConnection {
