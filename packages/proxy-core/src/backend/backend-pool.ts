@@ -123,8 +123,13 @@ export class BackendGroup {
    * @param slot Negative if the command is not for one shard. It is then not ordered with the commands that are.
    */
   getQueue(slot: number, isRead: boolean): number {
-    const shard = this.shards === null || slot < 0 ? -1 : (this.shards[slot] ?? -1);
-    return 2 * (shard + 1) + Number(isRead);
+    // Each shard has two consecutive numbers, the second for reads. Commands without a shard have 0 and 1.
+    return 2 * (this.getShard(slot) + 1) + Number(isRead);
+  }
+
+  /** Returns the id of a slot's shard, or -1 if the slot is negative or `shards` does not list it. */
+  getShard(slot: number): number {
+    return this.shards === null || slot < 0 ? -1 : (this.shards[slot] ?? -1);
   }
 
   /** Returns one of the slots if they are all in one shard, or else -1. */

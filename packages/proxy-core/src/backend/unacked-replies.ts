@@ -41,21 +41,21 @@ export interface HoldingConnection {
 /** Commands, with their subcommands, that are not flagged as read-only although they are never replicated. */
 const UNREPLICATED =
   /^(?:acl|auth|client|command|config|echo|exec|function\|(?:dump|list|stats)|hello|info|lastsave|memory|multi|object|ping|pubsub|script|select|time|unwatch|watch|xinfo)(?:\||$)/;
-const MAY_WRITE = Uint8Array.from(COMMAND_NAMES, (name, id) =>
+const NEEDS_ACK = Uint8Array.from(COMMAND_NAMES, (name, id) =>
   Number(!hasFlag(id, COMMAND_FLAG.READONLY) && !UNREPLICATED.test(name)),
 );
 const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
 
 /** Checks whether a command needs a replica's acknowledgement. EXEC needs one only for the commands that it runs. */
-export function mayWrite(id: number): boolean {
-  return id < 0 || MAY_WRITE[id] === 1;
+export function needsAck(id: number): boolean {
+  return id < 0 || NEEDS_ACK[id] === 1;
 }
 
 /** Checks whether any of the commands in `bytes[start, end)` may write. */
 export function containsWrite(bytes: Buffer, start: number, end: number): boolean {
   for (let position = start; position < end;) {
     position = scanner.scan(bytes, position, end);
-    if (position < 0 || mayWrite(resolveCommand(bytes, scanner))) return true;
+    if (position < 0 || needsAck(resolveCommand(bytes, scanner))) return true;
   }
   return false;
 }
@@ -183,7 +183,7 @@ export class UnackedReplies {
       if (position < 0) return (this.#hasQueuedWrite = true);
       const id = resolveCommand(bytes, scanner);
       if (id === COMMAND_ID.MULTI) this.#hasQueuedWrite = false;
-      if (!(id === COMMAND_ID.EXEC ? this.#hasQueuedWrite : mayWrite(id))) continue;
+      if (!(id === COMMAND_ID.EXEC ? this.#hasQueuedWrite : needsAck(id))) continue;
       hasWrite = true;
       this.#hasQueuedWrite = true;
       if (id < 0 || hasFlag(id, COMMAND_FLAG.WRITE) || isScript(id)) this.#writeCount++;

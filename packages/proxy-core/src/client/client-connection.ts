@@ -153,6 +153,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (this.#queryBuffer !== null && this.isAccepting) this.#runBuffered(this.#queryBuffer);
     if (!this.session.isAuthenticated && !this.isClosed) {
       if (this.#queryBuffer !== null) this.#limitInput(this.#queryBuffer);
+      this.context.limiter.checkMemory(this);
       this.#limitSlowPath();
     }
     if (this.#endsWhenUnparked && !this.#isParked) this.endAfterReplies();
@@ -388,7 +389,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     const error =
       (isTrusted ? null : checkUnauthenticatedLimits(queryBuffer, bytesMax)) ??
       limiter.findInputError(this.session, queryBuffer.length, queryBuffer.argumentBytes);
-    if (error === null) return limiter.checkMemory(this);
+    if (error === null) return;
     this.context.counters[CLIENTS_OVER_INPUT]!++;
     failProtocol(this, `Protocol error: ${error}`);
   }

@@ -6,7 +6,7 @@
 //
 // Invariant: `session.usesReadQueue` changes only while nothing is in flight, so a client's commands run in order.
 import { COMMAND_ID } from '@undermoon/commands';
-import { mayWrite } from '../backend/unacked-replies.ts';
+import { needsAck } from '../backend/unacked-replies.ts';
 import { waitsForReplies } from '../forwarding/command-order.ts';
 import type { Client } from '../request/context.ts';
 import type { Session } from '../session/session.ts';
@@ -14,7 +14,7 @@ import type { Session } from '../session/session.ts';
 /**
  * Chooses the queue for a command, or returns `false` if it has to wait.
  * @param inFlight The number of the client's commands that have been admitted and have no reply yet.
- * @param separatesReads True with `replicated_strict`.
+ * @param separatesReads The result of `hasReadQueue`.
  */
 export function admitCommand(
   session: Session,
@@ -22,7 +22,7 @@ export function admitCommand(
   inFlight: number,
   separatesReads: boolean,
 ): boolean {
-  const isRead = separatesReads && id !== COMMAND_ID.EXEC && !mayWrite(id);
+  const isRead = separatesReads && id !== COMMAND_ID.EXEC && !needsAck(id);
   if (inFlight > 0)
     return session.window.hasRoom(id, inFlight) && (isRead || !session.usesReadQueue);
   session.usesReadQueue = isRead;

@@ -20,6 +20,7 @@ import { usesStringValues } from '../protocol/compressed-arguments.ts';
 import { Block } from '../protocol/block-pool.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { hasCursor } from '../protocol/server-cursor.ts';
+import { hasReadQueue } from '../request/routes.ts';
 import { SLOT_BLOCKED } from '../routing/routing-table.ts';
 import { forwardRun } from '../forwarding/forward-run.ts';
 import { findRoutingSlot, getKeySlot } from '../forwarding/shard-slots.ts';
@@ -70,7 +71,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
   let runSlot = -1;
   /** Set if the run's target is a proxy with several shards. See `BackendGroup.shards`. */
   let runShards: Int16Array | null = null;
-  const separatesReads = client.context.table.config.durability === 'replicated_strict';
+  const separatesReads = hasReadQueue(client.context);
   /** True from the first script on. Earlier runs need not be searched for scripts again. */
   let mayRunLua = false;
   let end = 0;
@@ -96,7 +97,11 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       if (target >= 0 && isScript(session.lastCommand)) mayRunLua = true;
     }
     const { slot } = routed;
-    const id = isByHead ? heads.id : target >= 0 ? session.lastCommand : findId(scanner, bytes);
+    const id = isByHead
+      ? heads.id
+      : target >= 0
+        ? session.lastCommand
+        : resolveCommand(bytes, scanner);
     // An inline command is admitted when it is dispatched again as a RESP array.
     const isInline = target < 0 && scanner.isInline;
     if (!isInline && !admitCommand(session, id, client.pendingReplies + runCount, separatesReads)) {
@@ -157,10 +162,6 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
   if (isByHead) session.lastCommand = heads.id;
   if (end === MALFORMED) failProtocol(client, scanner.errorText);
   return pos;
-}
-
-function findId(scanner: RequestScanner, bytes: Buffer): number {
-  return scanner.argc === 0 ? -1 : resolveCommand(bytes, scanner);
 }
 
 /** Sends a protocol error after all pending replies and closes the connection. */

@@ -42,7 +42,7 @@ class ClientRoutes implements SplitRoutes {
   }
 
   getShard(target: number, slot: number): number {
-    return this.#by.groups[target]!.shards?.[slot] ?? -1;
+    return this.#by.groups[target]!.getShard(slot);
   }
 
   isSingleSlot(target: number, slot: number): boolean {

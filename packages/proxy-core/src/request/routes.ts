@@ -27,6 +27,11 @@ export interface Routes {
   ownPort: PortKind | null;
 }
 
+/** Checks whether reads have backend connections of their own. See `dispatch/admit-command.ts`. */
+export function hasReadQueue({ table }: Routes): boolean {
+  return table.config.durability === 'replicated_strict';
+}
+
 /** Checks whether all servers of this node replicate other proxies' masters. */
 export function isReplicaNode({ isStandalone, owners, servers }: Routes): boolean {
   return !isStandalone && owners.localNodes.length === 0 && servers.length > 0;

@@ -71,6 +71,14 @@ interface Round {
   readonly slowdowns: number;
 }
 
+/** A window that the command `id` found full at `size`, and what its replies cost. */
+interface Measurement extends Omit<Round, 'slowdowns'> {
+  readonly id: number;
+  readonly size: number;
+  readonly replyBytes: number;
+  readonly roundTripMs: number;
+}
+
 /** The window of one client. */
 export class PipelineWindow {
   /** The size of the replies from servers since the window was last full or empty. */
@@ -116,28 +124,18 @@ export class PipelineWindow {
   resize(nowMs: number, roundTripMs: number): void {
     if (this.#full === null) return;
     const { id, count, atMs } = this.#full;
-    const { sizeMin, sizeMax, targetMs, overloadMs, growth, targetBytes } = getRule(this.#mode, id);
     const elapsedMs = Math.max(nowMs - atMs, Number.EPSILON);
-    const perMs = count / elapsedMs;
-    const linkMs = ROUND_TRIPS_PER_WINDOW * Math.min(roundTripMs, ROUND_TRIP_MS_MAX);
-    const previous = this.#previous ?? { count, elapsedMs, slowdowns: 0 };
-    const isSlow = elapsedMs > targetMs / 2;
-    const slowdowns = isSlow ? countSlowdowns(previous, count, elapsedMs) : previous.slowdowns;
+    const { size, slowdowns } = chooseNextSize(this.#mode, this.#previous, {
+      id,
+      size: this.#sizes[id + 1] ?? 1,
+      count,
+      elapsedMs,
+      replyBytes: this.replyBytes,
+      roundTripMs,
+    });
     this.#previous = { count, elapsedMs, slowdowns };
-    const mayBeCheap = slowdowns < SLOWDOWNS_MAX && elapsedMs < overloadMs;
-    const probedSize = elapsedMs > SLOWER_RATIO * previous.elapsedMs ? count : 2 * count;
-    const size = Math.min(
-      Math.max(
-        perMs * (targetMs + linkMs),
-        Math.min(sizeMin, perMs * overloadMs),
-        mayBeCheap ? probedSize : 0,
-      ),
-      (count * targetBytes) / (this.replyBytes + 1),
-      growth * (this.#sizes[id + 1] ?? 1),
-      this.#mode === 'memory' ? sizeMax : sizeMax * (1 + linkMs),
-    );
     if (this.#sizes === INITIAL_SIZES[this.#mode]) this.#sizes = this.#sizes.slice();
-    this.#sizes[id + 1] = Math.max(1, size);
+    this.#sizes[id + 1] = size;
     this.#full = null;
     this.replyBytes = 0;
   }
@@ -160,6 +158,39 @@ export class PipelineWindow {
   }
 }
 
+/**
+ * Returns the size of the next window and the new `Round.slowdowns`.
+ * @param last The full window before the measured one, or `null` at the start of a pipeline.
+ */
+function chooseNextSize(
+  mode: WindowMode,
+  last: Round | null,
+  { id, size, count, elapsedMs, replyBytes, roundTripMs }: Measurement,
+): { size: number; slowdowns: number } {
+  const { sizeMin, sizeMax, targetMs, overloadMs, growth, targetBytes } = getRule(mode, id);
+  const previous = last ?? { count, elapsedMs, slowdowns: 0 };
+  const isSlow = elapsedMs > targetMs / 2;
+  const slowdowns = isSlow ? countSlowdowns(previous, count, elapsedMs) : previous.slowdowns;
+
+  // Aim for as many commands as the server completes in the target time.
+  const commandsPerMs = count / elapsedMs;
+  const linkMs = ROUND_TRIPS_PER_WINDOW * Math.min(roundTripMs, ROUND_TRIP_MS_MAX);
+  const sizeByTime = commandsPerMs * (targetMs + linkMs);
+  const sizeFloor = Math.min(sizeMin, commandsPerMs * overloadMs);
+
+  // While other clients may be the cause of the delay, double the window, or keep it if it has just become slower.
+  const mayBeCheap = slowdowns < SLOWDOWNS_MAX && elapsedMs < overloadMs;
+  const probedSize = elapsedMs > SLOWER_RATIO * previous.elapsedMs ? count : 2 * count;
+  const wantedSize = Math.max(sizeByTime, sizeFloor, mayBeCheap ? probedSize : 0);
+
+  // Apply the upper limits. A distant server needs more commands in flight to stay busy.
+  const sizeByBytes = (count * targetBytes) / (replyBytes + 1);
+  const sizeCeiling = mode === 'memory' ? sizeMax : sizeMax * (1 + linkMs);
+  const allowedSize = Math.min(sizeByBytes, growth * size, sizeCeiling);
+  return { size: Math.max(1, Math.min(wantedSize, allowedSize)), slowdowns };
+}
+
+/** Returns the new `Round.slowdowns`, which grows if this window was both larger and slower than the previous one. */
 function countSlowdowns(previous: Round, count: number, elapsedMs: number): number {
   // Only other clients can explain why as many commands took half the time.
   if (count >= previous.count && 2 * elapsedMs < previous.elapsedMs) return 0;

@@ -18,6 +18,7 @@ import { DEFAULT_BINDING } from '../../protocol/binding.ts';
 import { errorReply, REPLY_OK } from '../../protocol/replies.ts';
 import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
 import type { Client, ProxyContext } from '../../request/context.ts';
+import { hasReadQueue } from '../../request/routes.ts';
 import { findLocalRanges } from '../../routing/departures.ts';
 import { SLOT_BLOCKED } from '../../routing/routing-table.ts';
 
@@ -89,7 +90,7 @@ async function probeBackend(
   send: Send,
 ): Promise<ProbedBackend> {
   const { isProxy: isPeer } = group;
-  const queue = group.getQueue(SLOT_NONE, context.table.config.durability === 'replicated_strict');
+  const queue = group.getQueue(SLOT_NONE, hasReadQueue(context));
   const index = group.findBetterIndex(2, 0, DEFAULT_BINDING, queue);
   const shared = group.connection(2, index, DEFAULT_BINDING, queue);
   const readError =
