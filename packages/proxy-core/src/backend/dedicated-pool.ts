@@ -388,7 +388,7 @@ export class DedicatedPool {
       if (this.#isFailedOver(entry)) entry.connection.failWaiting(Infinity);
       else if (!entry.holder.isBlocking && this.isReplaced(entry))
         failIfSilent(entry.connection, timeouts.replyMs);
-      else if (isLate(entry)) late.add(entry.address);
+      else if (checkReplyDeadline(entry)) late.add(entry.address);
       entry.holder.onTick?.();
       if (isWaiting(entry)) blocked.add(entry.address);
     }
@@ -477,7 +477,7 @@ function isWaiting({ holder, connection }: DedicatedConnection): boolean {
 }
 
 /** Checks whether a reply is overdue, and fails the connection if it has timed out. */
-function isLate(entry: DedicatedConnection): boolean {
+function checkReplyDeadline(entry: DedicatedConnection): boolean {
   const { holder, connection } = entry;
   const extraMs = isWaiting(entry) ? (holder.timeoutMs ?? null) : 0;
   return extraMs !== null && checkDeadline(connection, extraMs);

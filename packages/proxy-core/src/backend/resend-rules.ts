@@ -102,8 +102,8 @@ export function planResend<Sink extends OrderedSink>(
 ): ResendPlan<Sink> {
   const units = readUnits(runs, remains, rules);
   const lastFailed = new Map<object, number>();
-  units.forEach(({ sink, outcome: fate }, index) => {
-    if (fate !== 'again') lastFailed.set(sink.owner ?? sink, index);
+  units.forEach(({ sink, outcome }, index) => {
+    if (outcome !== 'again') lastFailed.set(sink.owner ?? sink, index);
   });
   const failed: FailedRun<Sink>[] = [];
   const again: LostUnit<Sink>[] = [];
@@ -182,11 +182,8 @@ function toLostUnit<Sink>(
   };
 }
 
-function addFailed<Sink>(
-  failed: FailedRun<Sink>[],
-  { sink, count, outcome: fate }: Unit<Sink>,
-): void {
-  const isNever = fate === 'never';
+function addFailed<Sink>(failed: FailedRun<Sink>[], { sink, count, outcome }: Unit<Sink>): void {
+  const isNever = outcome === 'never';
   const last = failed.at(-1);
   if (last?.sink === sink && last.wasNeverSent === isNever) {
     failed[failed.length - 1] = { sink, count: last.count + count, wasNeverSent: isNever };

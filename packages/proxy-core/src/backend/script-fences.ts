@@ -15,6 +15,8 @@ import { WITHHELD_COMMAND } from '../protocol/withheld-command.ts';
 import { PUSH_MARKER } from './push-frames.ts';
 
 const LF = 0x0a;
+const CR = 0x0d;
+const SPACE = 0x20;
 const STATUS_MARKER = 0x2b;
 const ERROR_MARKER = 0x2d;
 const ARRAY_MARKER = 0x2a;
@@ -107,7 +109,7 @@ export class ScriptFences {
       }
       if (id === COMMAND_ID.AUTH) this.pending.push({ repliesBefore, follows: 'auth' });
       if (id === COMMAND_ID.MULTI) this.pending.push({ repliesBefore, follows: 'multi' });
-      if (!this.#needsFence(id)) continue;
+      if (!this.#trackCommand(id)) continue;
       (parts ??= []).push(bytes.subarray(copied, pos), FENCE);
       copied = pos;
       this.pending.push({ repliesBefore, follows: id === COMMAND_ID.EXEC ? 'exec' : 'script' });
@@ -119,7 +121,7 @@ export class ScriptFences {
     return parts === null ? null : Buffer.concat([...parts, bytes.subarray(copied, end)]);
   }
 
-  #needsFence(id: number): boolean {
+  #trackCommand(id: number): boolean {
     const transaction = this.#transaction;
     if (id === COMMAND_ID.EXEC || id === COMMAND_ID.DISCARD) {
       this.#transaction = 'none';
@@ -193,7 +195,7 @@ export class ScriptFences {
     // An invalidation may be among the bytes, and must not be dropped unnoticed.
     if (hasPushes || bytes.length === 0) return null;
     if (bytes[0] !== ERROR_MARKER) return UNREADABLE_EXEC;
-    const line = bytes.subarray(0, -2).map((byte) => (byte === LF || byte === 0x0d ? 0x20 : byte));
+    const line = bytes.subarray(0, -2).map((byte) => (byte === LF || byte === CR ? SPACE : byte));
     return Buffer.concat([line, bytes.subarray(-2)]);
   }
 }

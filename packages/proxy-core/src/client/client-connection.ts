@@ -6,7 +6,7 @@ import { ClientReplies } from './client-replies.ts';
 import { dispatch, failProtocol } from '../dispatch/fast-path.ts';
 import { countConnection } from '../dispatch/internal-traffic.ts';
 import { endPluginCalls } from '../dispatch/plugin-path.ts';
-import { readWaitsForTurn, waitsForTurn } from '../dispatch/waits-for-turn.ts';
+import { parkReadForTurn, parkForTurn } from '../dispatch/park-for-turn.ts';
 import { STEP_COST } from '../event-loop/turn-budget.ts';
 import type { PluginCall } from '../plugins/plugin-call.ts';
 import { QueryBuffer } from './query-buffer.ts';
@@ -154,7 +154,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (!this.session.isAuthenticated && !this.isClosed) {
       if (this.#queryBuffer !== null) this.#limitInput(this.#queryBuffer);
       this.context.limiter.checkMemory(this);
-      this.#limitSlowPath();
+      this.#limitUnauthenticatedOutput();
     }
     if (this.#endsWhenUnparked && !this.#isParked) this.endAfterReplies();
     else if (this.#endsAfterInput) this.#endInput();
@@ -263,14 +263,14 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (this.isClosed || this.#isEnding) return;
     if (this.#queryBuffer === null) {
       this.#chunkBytes = length;
-      const waits = this.#isStalled || readWaitsForTurn(this, buffer, length);
+      const waits = this.#isStalled || parkReadForTurn(this, buffer, length);
       const consumed = waits ? 0 : this.#dispatch(buffer, length);
       this.#chunkBytes = 0;
       if (consumed < length) this.#bufferInput(buffer, consumed, length);
     } else {
       this.#queryBuffer.append(buffer, 0, length);
       this.context.loop.budget.charge(length);
-      if (!this.#isStalled && !waitsForTurn(this, this.inputBytes, 'new'))
+      if (!this.#isStalled && !parkForTurn(this, this.inputBytes, 'new'))
         this.#runBuffered(this.#queryBuffer);
     }
     const { isInternal, isCounted } = this.session;
@@ -279,7 +279,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (this.#queryBuffer !== null) this.#limitInput(this.#queryBuffer);
     this.context.loop.output.flush();
     this.context.limiter.checkMemory(this);
-    if (this.session.slowPath !== 0) this.#limitSlowPath();
+    if (this.session.slowPath !== 0) this.#limitUnauthenticatedOutput();
     if (!this.isReading || this.isBackendFull || this.#afterReplies === endHold)
       this.updateReading();
   }
@@ -357,7 +357,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     else if (
       this.#queryBuffer !== null &&
       this.isAccepting &&
-      !waitsForTurn(this, this.inputBytes, 'resumed')
+      !parkForTurn(this, this.inputBytes, 'resumed')
     )
       this.#runBuffered(this.#queryBuffer);
     if (this.#endsAfterInput) this.#endInput();
@@ -394,7 +394,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     failProtocol(this, `Protocol error: ${error}`);
   }
 
-  #limitSlowPath(): void {
+  #limitUnauthenticatedOutput(): void {
     // Without this, anyone could pin `output_bytes_max` per connection by never reading the error replies.
     if (this.session.principal.permissions !== 0) return;
     if (this.outputBytes <= MAX_UNAUTHENTICATED_OUTPUT_BYTES) return;
@@ -436,7 +436,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   #runBuffered(queryBuffer: QueryBuffer): void {
     const { scanner } = this.context.loop;
-    if (!queryBuffer.isWorthScanning(scanner)) return;
+    if (!queryBuffer.resumeScan(scanner)) return;
     const consumed = this.#dispatch(queryBuffer.bytes, queryBuffer.length);
     if (this.#queryBuffer !== queryBuffer) return;
     if (consumed === queryBuffer.length) this.#queryBuffer = null;
@@ -459,16 +459,15 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     const { outputPauseBytes } = this.context.options;
     // A client that sends nothing meanwhile need not be paused.
     const isIdle = this.#afterReplies === endHold && !this.#isParked && this.#queryBuffer === null;
-    const isReading =
-      this.#isEnding ||
-      ((!this.#isStalled ||
-        isIdle ||
-        this.blocked !== null ||
-        this.isPaused ||
-        this.#cancelsOnDisconnect) &&
-        !this.isBackendFull &&
-        this.bufferedBytes <= outputPauseBytes &&
-        queuedBytes <= this.#pauseBytes);
+    // These waits can last indefinitely, and only a socket that is read reports a disconnect.
+    const watchesForDisconnect =
+      this.blocked !== null || this.isPaused || this.#cancelsOnDisconnect;
+    const wantsInput = !this.#isStalled || isIdle || watchesForDisconnect;
+    const hasCapacity =
+      !this.isBackendFull &&
+      this.bufferedBytes <= outputPauseBytes &&
+      queuedBytes <= this.#pauseBytes;
+    const isReading = this.#isEnding || (wantsInput && hasCapacity);
     if (isReading !== this.isReading) {
       this.isReading = isReading;
       this.#unsentBefore = -1;
@@ -481,7 +480,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   }
 
   // Cold path: a few times per second while reading is paused.
-  isStillPaused(): boolean {
+  pollPaused(): boolean {
     const { transport } = this;
     if (transport === null || this.isReading || transport.queuedBytes <= this.#pauseBytes) {
       return false;

@@ -26,7 +26,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   /** The large reply that is currently being written in parts. */
   #large: LargeReply | null = null;
   /** Flow control of the backend connection that is streaming a large reply to this client. */
-  #server: Backpressure | null = null;
+  #backpressure: Backpressure | null = null;
   /** Bytes borrowed from the event loop's shared output budget, beyond the client's own limit. */
   protected sharedBytes = 0;
   /** Size of the output that waits for interceptors, including the later replies and pushes. */
@@ -257,9 +257,9 @@ export abstract class ClientSending implements LargeReplyTarget {
   protected slowDown(server: Backpressure, partBytes: number): void {
     if (this.isClosed) return;
     // Otherwise the other connection would count as congested for ever.
-    if (this.#server !== server) this.releaseServer();
+    if (this.#backpressure !== server) this.releaseServer();
     server.recordPartialReply(partBytes);
-    this.#server = server;
+    this.#backpressure = server;
     const { limiter, loop } = this.context;
     if (!this.dropsReplies) this.replyBytes += partBytes;
     if (this.replyBytes > limiter.checkBytes) limiter.checkOutput(this);
@@ -283,22 +283,22 @@ export abstract class ClientSending implements LargeReplyTarget {
 
   passOn(bytes: Uint8Array, source: Backpressure): void {
     if (this.isClosed || this.transmit(bytes, null)) return;
-    this.#server = source;
+    this.#backpressure = source;
     if (this.sendingBytes > this.context.options.outputPauseBytes) source.begin();
   }
 
   /** Resumes the backend after the client's socket has drained. */
   protected resumeBackend(): void {
     this.#updateSharedBudget();
-    this.#server?.end();
+    this.#backpressure?.end();
     this.context.limiter.checkMemory(this);
   }
 
   /** Stops throttling the backend, because the reply is complete or the client has disconnected. */
   protected releaseServer(): void {
-    if (this.#server === null) return;
-    this.#server.reset();
-    this.#server = null;
+    if (this.#backpressure === null) return;
+    this.#backpressure.reset();
+    this.#backpressure = null;
     this.replyBytes = 0;
     this.context.limiter.checkMemory(this);
   }

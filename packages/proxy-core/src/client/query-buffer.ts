@@ -67,7 +67,7 @@ export class QueryBuffer {
   }
 
   /** Returns `false` while the command is certainly incomplete. This keeps parsing linear in the command's length. */
-  isWorthScanning(scanner: RequestScanner): boolean {
+  resumeScan(scanner: RequestScanner): boolean {
     if (this.length < this.#neededBytes) return false;
     if (this.length < RESUME_BYTES_MIN || this.#argsLeft < 0) return true;
     const end = scanner.resume(this.bytes, 0, this.length, this.#argsLeft, this.#resumeOffset);

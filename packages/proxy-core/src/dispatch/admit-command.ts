@@ -7,7 +7,7 @@
 // Invariant: `session.usesReadQueue` changes only while nothing is in flight, so a client's commands run in order.
 import { COMMAND_ID } from '@undermoon/commands';
 import { needsAck } from '../backend/unacked-replies.ts';
-import { waitsForReplies } from '../forwarding/command-order.ts';
+import { parkForReplies } from '../forwarding/command-order.ts';
 import type { Client } from '../request/context.ts';
 import type { Session } from '../session/session.ts';
 
@@ -35,5 +35,5 @@ export function parkForAdmission(client: Client, id: number): boolean {
   const { session, pendingReplies, context } = client;
   if (!session.window.hasRoom(id, pendingReplies))
     session.window.markFull(id, pendingReplies, context.clock.monotonicMs());
-  return waitsForReplies(client);
+  return parkForReplies(client);
 }

@@ -32,20 +32,20 @@ import { authorize, isAllowed, isKeyAllowed } from './gate.ts';
 import { classifyConnection } from './internal-traffic.ts';
 import { forwardKeyCommand, forwardPrefixed } from './key-commands.ts';
 import { passesPlugins, refuse, runWithPlugins, usesPlugins } from './plugin-path.ts';
-import { waitsForRate } from './rate-limit.ts';
+import { parkForRate } from './rate-limit.ts';
 import { sampleCommand } from './sample-command.ts';
 import { handleSlowPath } from './slow-path.ts';
 import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { logHttpRequest } from '../request/log-http-request.ts';
-import { delayLogin } from '../request/login-delay.ts';
+import { parkForLogin } from '../request/login-delay.ts';
 import { findReadonlyTarget } from '../forwarding/readonly-mode.ts';
 import { chooseScriptPath } from '../commands/scripts/script-calls.ts';
 import { STEP_COST } from '../event-loop/turn-budget.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';
-import { waitsForReadRoutes } from '../forwarding/syncing-replicas.ts';
-import { waitsForTurn } from './waits-for-turn.ts';
+import { parkForReadRoutes } from '../forwarding/syncing-replicas.ts';
+import { parkForTurn } from './park-for-turn.ts';
 import { recordWrite } from '../forwarding/record-writes.ts';
 import { toReadOnlyCall } from './reader-port.ts';
 
@@ -112,7 +112,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       if (parkForAdmission(client, id)) break;
       continue;
     }
-    if (session.limitedUser !== null && waitsForRate(client, isByHead ? null : scanner, bytes))
+    if (session.limitedUser !== null && parkForRate(client, isByHead ? null : scanner, bytes))
       break;
     if (
       isHooked &&
@@ -151,7 +151,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       isHooked = usesPlugins(client);
       isAccepting = client.isAccepting;
       if (target < 0 && isAccepting && end < length)
-        isAccepting = !waitsForTurn(client, length - end, 'resumed');
+        isAccepting = !parkForTurn(client, length - end, 'resumed');
     }
     if (target >= 0) meter.count(id);
     if (--sampler.countdown === 0) sampleCommand(client, bytes, pos, end);
@@ -250,8 +250,8 @@ function getHeadEnd({ argEnd }: RequestScanner): number {
 function dispatchOne(client: Client, scanner: RequestScanner, span: Span): boolean {
   if (scanner.isInline) return dispatchInline(client, span);
   if (scanner.argc === 0) return true;
-  if (delayLogin(client, scanner, span.bytes)) return false;
-  if (client.session.isReadonly && waitsForReadRoutes(client, scanner, span.bytes)) return false;
+  if (parkForLogin(client, scanner, span.bytes)) return false;
+  if (client.session.isReadonly && parkForReadRoutes(client, scanner, span.bytes)) return false;
   const container = lookupCommand(span.bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   const isHooked = usesPlugins(client);
   if (!isHooked && forwardPrefixed(client, scanner, span, container)) return true;

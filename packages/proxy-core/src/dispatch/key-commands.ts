@@ -101,7 +101,7 @@ export function forwardKeyCommand(
   const path = target < 0 ? 'slow' : chooseScriptPath(client, id, scanner, bytes, target);
   if (isScript(id)) session.isLastScriptChanged = path !== 'unchanged';
   if (path === 'slow') return false;
-  // See `waitsForKeyOrder`, which lets a client that pipelines continue with other keys.
+  // See `parkForKeyOrder`, which lets a client that pipelines continue with other keys.
   const mayBeOvertaken = keys.count > 1 && needsOrderChecks(table);
   if (mayBeOvertaken && !client.isAlone) return false;
   if (path === 'envelope')

@@ -6,7 +6,7 @@ import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import { forwardOne } from '../forwarding/forward-run.ts';
 import { deferIfPaused, type Rerun } from '../forwarding/paused-commands.ts';
 import { recordWrite } from '../forwarding/record-writes.ts';
-import { waitsForTable } from '../forwarding/waits-for-table.ts';
+import { parkForTable } from '../forwarding/park-for-table.ts';
 import type { Progress, Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { parseDatabase } from '../request/parse-database.ts';
@@ -24,7 +24,7 @@ export function passThrough(
 ): Progress {
   const error = checkSubscriberMode(client, id) ?? checkDatabases(client, scanner, span, id);
   if (error !== null) rejectCommand(client, id, error);
-  else if (waitsForTable(client)) return 'parked';
+  else if (parkForTable(client)) return 'parked';
   else if (deferIfPaused(client, id, span, rerun)) return 'paused';
   else {
     recordWrite(client, id, 0);

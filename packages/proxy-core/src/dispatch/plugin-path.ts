@@ -23,7 +23,7 @@ import { SUBSCRIPTIONS } from '../commands/pubsub/pubsub-commands.ts';
 import { queueLocal } from '../commands/transactions/queue-commands.ts';
 import { abandon } from '../commands/transactions/transaction-commands.ts';
 import { isUnservedName } from '../forwarding/discovered-lookup.ts';
-import { waitsForTable } from '../forwarding/waits-for-table.ts';
+import { parkForTable } from '../forwarding/park-for-table.ts';
 import { type CommandType, LazyCommand } from '../plugins/command.ts';
 import { PluginCall } from '../plugins/plugin-call.ts';
 import {
@@ -162,14 +162,14 @@ export function endPluginCalls(client: Client): void {
 /** Starts a call if the command concerns a plugin or a channel. Returns `false` if the client was parked. */
 function begin(client: Client, scanner: RequestScanner, span: Span): boolean {
   const found = findType(client, scanner, span.bytes);
-  if (found === 'waits') return false;
+  if (found === 'parked') return false;
   if (found === null || isServiceProbe(found.id, span.bytes, scanner)) return true;
   // Without a control password, the control plane does not log in.
   const isControl = found.id === COMMAND_ID.UMCTL && client.session.port === 'control';
   const isSystem = client.session.isSystemUser || isControl;
   if (isSystem) reportOperatorLogin(client, found.id);
   const isForPlugins = !isSystem && (found.plugins.length > 0 || found.info?.isCustom === true);
-  if (isForPlugins && waitsForSetup(client)) return false;
+  if (isForPlugins && parkForSetup(client)) return false;
   let error: Buffer | null = null;
   if (isForPlugins) {
     const isSetUp = client.context.plugins.pendingSetup === null;
@@ -187,10 +187,10 @@ function begin(client: Client, scanner: RequestScanner, span: Span): boolean {
 }
 
 /** Parks the client and returns `true` while a `setup` hook is running, or may be about to get its servers. */
-function waitsForSetup(client: Client): boolean {
+function parkForSetup(client: Client): boolean {
   const { plugins, loop } = client.context;
   if (plugins.pendingSetup === null) return false;
-  if (!plugins.isServing) return waitsForTable(client);
+  if (!plugins.isServing) return parkForTable(client);
   client.park();
   void plugins.pendingSetup.then((isSetUp) => {
     if (isSetUp) client.unpark();
@@ -218,12 +218,12 @@ function createCommand({ session }: Client, type: CommandType, span: Span): Lazy
   return new LazyCommand(type, span.bytes, span.start, span.end, session.transaction !== null);
 }
 
-/** Returns `null` for a command that is bound to be rejected, and 'waits' if the client was parked for a lookup. */
+/** Returns `null` for a command that is bound to be rejected, and 'parked' if the client was parked for a lookup. */
 function findType(
   client: Client,
   scanner: RequestScanner,
   bytes: Buffer,
-): CommandType | null | 'waits' {
+): CommandType | null | 'parked' {
   const { plugins } = client.context;
   const container = lookupCommand(bytes, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
   const id = resolveSubcommand(container, bytes, scanner);
@@ -232,11 +232,11 @@ function findType(
     return isValid ? plugins.getType(id) : null;
   }
   const info = lookupDiscoveredCommand(client, scanner, bytes, container);
-  if (info === 'waits') return info;
+  if (info === 'parked') return info;
   if (info !== null) {
     return isDiscoveredArityOk(info, scanner.argc) ? plugins.createType(info.name, id, info) : null;
   }
-  if (isUnservedName(client, scanner, bytes, container) && waitsForTable(client)) return 'waits';
+  if (isUnservedName(client, scanner, bytes, container) && parkForTable(client)) return 'parked';
   const words = id === UNKNOWN_SUBCOMMAND ? [0, 1] : [0];
   const name = words.map((index) => readLowerCaseArg(bytes, scanner, index)).join('|');
   return plugins.createType(name.slice(0, NAME_LENGTH_MAX), id, null);
@@ -296,7 +296,7 @@ function runHooks(
   for (;;) {
     call.advance();
     if (call.isWaiting && call.decision === null) {
-      waitFor(client, call);
+      parkForCall(client, call);
       return null;
     }
     const { rewritten } = call;
@@ -307,7 +307,7 @@ function runHooks(
     }
     if (!call.needsType || call.decision !== null) return span;
     const found = findType(client, scanner, span.bytes);
-    if (found === 'waits') return null;
+    if (found === 'parked') return null;
     // A command that is bound to be rejected skips the remaining plugins.
     const type = found ?? { ...call.type, info: null, plugins: [] };
     call.continueAs(type, createCommand(client, type, span));
@@ -336,7 +336,7 @@ function checkResult(
 }
 
 /** Parks the client until the call makes progress. */
-function waitFor(client: Client, call: PluginCall): void {
+function parkForCall(client: Client, call: PluginCall): void {
   client.park();
   call.wake = () => {
     call.wake = null;
@@ -382,7 +382,7 @@ function runOnce(
     }
   }
   if (call.ownReply !== 'pending') return replyWith(call.ownReply);
-  waitFor(client, call);
+  parkForCall(client, call);
   return null;
 }
 

@@ -14,7 +14,7 @@ const queues = new WeakMap<UserUsage, Set<Client>>();
  * Counts a command. Parks the client and returns `true` if it has to wait.
  * @param scanner The scanner that has just read the command, or `null` if it was matched by its cached head.
  */
-export function waitsForRate(
+export function parkForRate(
   client: Client,
   scanner: RequestScanner | null,
   bytes: Buffer,

@@ -10,11 +10,11 @@ import {
 } from '../commands/scripts/script-calls.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import { bindForScript, getScriptUser } from '../forwarding/bind-client.ts';
-import { needsOrderChecks, waitsForEarlierCommands } from '../forwarding/command-order.ts';
+import { needsOrderChecks, parkForEarlierCommands } from '../forwarding/command-order.ts';
 import { forwardOne } from '../forwarding/forward-run.ts';
 import { getGuardMode, getGuardSlots } from '../forwarding/own-slots.ts';
 import { NO_SCRIPT } from '../forwarding/prepare-scripts.ts';
-import { waitsForTable } from '../forwarding/waits-for-table.ts';
+import { parkForTable } from '../forwarding/park-for-table.ts';
 import { encodeScriptCall, releaseScriptCall, replaceScript } from '../forwarding/wrap-call.ts';
 import type { Script } from '../lua/script.ts';
 import type { ScriptFacts } from '../lua/script-facts.ts';
@@ -52,13 +52,13 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
     slots ?? (call.isKeyless && context.servers.length > 1 ? '' : null),
   );
   const callee = findCallee(client, call, group, guard);
-  if (callee === 'waits') return 'parked';
+  if (callee === 'parked') return 'parked';
   const { script, facts } = callee;
   const kind = findMirrorKind(client, facts);
   const isGuarded =
     facts === null ? guard !== 'none' : (chooseParts(facts, null, guard) & PART.GUARD) !== 0;
   // The script may access undeclared keys, whose slots could be in a handover.
-  if (isGuarded && waitsForTable(client)) return 'parked';
+  if (isGuarded && parkForTable(client)) return 'parked';
   if (isGuarded && script !== null && needsAllShards(client, locate(client, call), script))
     return reject(client, id, REPLY_ONE_SHARD);
   if (transaction !== null) return queueScript(client, call, { script, kind, slot });
@@ -68,7 +68,7 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
   const error = bindForScript(client, kind);
   if (error !== null) return error === 'parked' ? error : reject(client, id, error);
   if (isGuarded && call.isKeyless) {
-    if (waitsForEarlierCommands(client)) return 'parked';
+    if (parkForEarlierCommands(client)) return 'parked';
     replyAsync(client, runKeyless(client, call, script));
     return 'done';
   }
@@ -81,18 +81,18 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
   return 'done';
 }
 
-/** Returns 'waits' if the client was parked while the source is looked up. */
+/** Returns 'parked' if the client was parked while the source is looked up. */
 function findCallee(
   client: Client,
   { scanner, span, id }: ScriptCall,
   group: BackendGroup,
   guard: GuardMode,
-): Callee | 'waits' {
+): Callee | 'parked' {
   const { scripts, scriptLookup } = client.context;
   if (isScriptText(id)) return toCallee(cacheScriptSource(client, scanner, span.bytes, 1));
   const name = readScriptName(span.bytes, scanner);
   if (isFunctionCall(id)) return findFunction(client, group, name, guard);
-  return scriptLookup.isAwaited(client, [name], group) ? 'waits' : toCallee(scripts.get(name));
+  return scriptLookup.parkForLookup(client, [name], group) ? 'parked' : toCallee(scripts.get(name));
 }
 
 /**
@@ -104,11 +104,11 @@ function findFunction(
   group: BackendGroup,
   name: string,
   guard: GuardMode,
-): Callee | 'waits' {
+): Callee | 'parked' {
   const { context, session } = client;
   const { functions } = context;
   if (!needsMirror(client) && guard === 'none') return toCallee(null);
-  if (functions.isAwaited(client, group)) return 'waits';
+  if (functions.parkForLookup(client, group)) return 'parked';
   const facts = functions.getFacts(client, group, name);
   const user = getScriptUser(session, findMirrorKind(client, facts));
   // The mirror of a transaction is not known before EXEC, and neither is its server.

@@ -29,12 +29,12 @@ import type { Progress, Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { recordRefusedSelect } from '../request/refused-select.ts';
 import { endCaching } from '../commands/tracking/tracking-commands.ts';
-import { waitsForTable } from '../forwarding/waits-for-table.ts';
+import { parkForTable } from '../forwarding/park-for-table.ts';
 import { queueLocal } from '../commands/transactions/queue-commands.ts';
 import { NO_CLUSTER, validateCommand, rejectCommand } from './validate-command.ts';
-import { waitsForReplicaReads } from '../forwarding/replica-reads.ts';
-import { waitsForOtherDatabases } from '../forwarding/database-order.ts';
-import { waitsToLeaveMirror } from '../forwarding/bind-client.ts';
+import { parkForReplicaReads } from '../forwarding/replica-reads.ts';
+import { parkForOtherDatabases } from '../forwarding/database-order.ts';
+import { parkToLeaveMirror } from '../forwarding/bind-client.ts';
 import { addReadonlyErrors } from './reader-port.ts';
 
 /** Runs any command that the fast path did not handle, applying checks in the same order as Redis. */
@@ -120,21 +120,21 @@ function run(client: Client, scanner: RequestScanner, span: Span): Progress {
   const container = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   const id = resolveSubcommand(container, bytes, scanner);
   client.session.lastCommand = id;
-  if (waitsForOtherDatabases(client, id)) return 'parked';
+  if (parkForOtherDatabases(client, id)) return 'parked';
   if (id === COMMAND_ID.FLUSHDB || id === COMMAND_ID.FLUSHALL)
     client.context.counters[FLUSH_REQUESTS]!++;
-  if (waitsForReplicaReads(client, id) || waitsToLeaveMirror(client, id)) return 'parked';
+  if (parkForReplicaReads(client, id) || parkToLeaveMirror(client, id)) return 'parked';
   if ((client.session.slowPath & SLOW_PATH.NOTIFICATIONS) !== 0) {
     sendDeferredNotifications(client, container);
   }
   if (id < 0) {
     const discovered = lookupDiscoveredCommand(client, scanner, bytes, container);
-    if (discovered === 'waits') return 'parked';
+    if (discovered === 'parked') return 'parked';
     if (discovered !== null) return runDiscoveredCommand(client, scanner, span, discovered, rerun);
-    if (isUnservedName(client, scanner, bytes, container) && waitsForTable(client)) return 'parked';
+    if (isUnservedName(client, scanner, bytes, container) && parkForTable(client)) return 'parked';
   } else if (client.session.wantsMigrationNotifications && isFannedOut(id)) stopForwarding(client);
   const unavailable = isOptional(id) ? checkOptionalCommand(client, scanner, bytes, id) : null;
-  if (unavailable === 'waits') return 'parked';
+  if (unavailable === 'parked') return 'parked';
   const error = unavailable ?? validateCommand(client, scanner, bytes, container, id);
   if (error !== null) {
     // Redis reports this error at execution time, not when queueing.

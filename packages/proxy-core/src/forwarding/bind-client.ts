@@ -5,7 +5,7 @@ import { formatScriptRules } from '../backend/mirrored-users.ts';
 import { getBinding, type MirrorKind, type ScriptUser } from '../protocol/binding.ts';
 import type { Client } from '../request/context.ts';
 import { type Session, SLOW_PATH } from '../session/session.ts';
-import { waitsForReplies } from './command-order.ts';
+import { parkForReplies } from './command-order.ts';
 
 /** Commands that need no particular binding, or choose it themselves. */
 const NEUTRAL: ReadonlySet<number> = new Set([
@@ -41,7 +41,7 @@ export function bindForScript(client: Client, kind: MirrorKind | null): Buffer |
   const user = getScriptUser(client.session, kind);
   const error = user === null ? null : client.context.mirrors.check();
   if (error !== null) return error;
-  if (waitsForReplies(client)) return 'parked';
+  if (parkForReplies(client)) return 'parked';
   bindToUser(client, user);
   return null;
 }
@@ -66,14 +66,14 @@ export function bindToUser({ context, session }: Client, user: ScriptUser | null
  * Returns the client to the proxy's own user if a command in the slow path needs that. Parks the client and returns
  * `true` if it must first wait for its replies.
  */
-export function waitsToLeaveMirror(client: Client, id: number): boolean {
+export function parkToLeaveMirror(client: Client, id: number): boolean {
   const { session } = client;
   const { mirror } = session.binding;
   if (mirror === null) return false;
   // The replicas of an upstream get no mirrors.
   const mustLeave = (session.slowPath & (SLOW_PATH.REBIND | SLOW_PATH.ONLY_READS)) !== 0;
   if (!mustLeave && !mirror.isRetired && mayStay(session, id)) return false;
-  if (waitsForReplies(client)) return true;
+  if (parkForReplies(client)) return true;
   bindToUser(client, null);
   return false;
 }

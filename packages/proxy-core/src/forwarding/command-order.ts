@@ -28,10 +28,10 @@ export function needsOrderChecks(table: RoutingTable): boolean {
  * For a command that spans slots or servers, and whose parts are not ordered with the retries of other commands. Parks
  * the client and returns `true` if earlier commands are in flight and may be redirected.
  */
-export function waitsForEarlierCommands(client: Client): boolean {
+export function parkForEarlierCommands(client: Client): boolean {
   const { context, session } = client;
   const mayRedirect = needsOrderChecks(context.table) || forwardsToPeers(client);
-  return mayRedirect && session.transaction === null && waitsForReplies(client);
+  return mayRedirect && session.transaction === null && parkForReplies(client);
 }
 
 function forwardsToPeers({ context: { isStandalone, table } }: Client): boolean {
@@ -39,7 +39,7 @@ function forwardsToPeers({ context: { isStandalone, table } }: Client): boolean 
 }
 
 /** Parks the client and returns `true` if it has commands in flight. */
-export function waitsForReplies(client: Client): boolean {
+export function parkForReplies(client: Client): boolean {
   if (client.pendingReplies === 0) return false;
   client.park();
   client.afterReplies(() => client.unpark());
@@ -53,7 +53,7 @@ export function waitsForReplies(client: Client): boolean {
  * keys succeeds. So a command that shares a key with a multi-key command in flight waits, unless it has the same keys.
  * @param slot The slot of the keys, or a negative number if there is not exactly one.
  */
-export function waitsForKeyOrder(
+export function parkForKeyOrder(
   client: Client,
   { argStart, argEnd }: RequestScanner,
   bytes: Buffer,
@@ -63,7 +63,7 @@ export function waitsForKeyOrder(
   if (!needsOrderChecks(context.table) || session.transaction !== null) return false;
   if (client.pendingReplies === 0) session.slowPath &= ~SLOW_PATH.KEY_ORDER;
   const { count, indexes } = context.keys;
-  if (slot < 0 || count <= 0) return waitsForEarlierCommands(client);
+  if (slot < 0 || count <= 0) return parkForEarlierCommands(client);
   const earlier = (session.slowPath & SLOW_PATH.KEY_ORDER) === 0 ? undefined : inFlight.get(client);
   if (earlier === undefined && count === 1) return false;
   const commands = earlier ?? { byKey: new Map<string, readonly string[]>(), checkedCount: 0 };
@@ -71,7 +71,7 @@ export function waitsForKeyOrder(
     bytes.toString('latin1', argStart[index], argEnd[index]),
   );
   if (commands.checkedCount >= CHECKED_KEYS_MAX || overlaps(commands, keys)) {
-    return waitsForEarlierCommands(client);
+    return parkForEarlierCommands(client);
   }
   commands.checkedCount += count;
   if (count > 1) for (const key of keys) commands.byKey.set(key, keys);

@@ -6,7 +6,7 @@ import { COMMAND_ID, isForwarded, isScript } from '@undermoon/commands';
 import { usesDatabase } from '../protocol/binding.ts';
 import type { Client } from '../request/context.ts';
 import { SLOW_PATH } from '../session/session.ts';
-import { waitsForReplies } from './command-order.ts';
+import { parkForReplies } from './command-order.ts';
 
 /** Checks whether the client can change its database before its pending replies have arrived. */
 export function maySelectAtOnce({ session, watching, tracking }: Client): boolean {
@@ -16,14 +16,14 @@ export function maySelectAtOnce({ session, watching, tracking }: Client): boolea
 }
 
 /** Parks the client and returns `true` if a command in the slow path must wait for those in other databases. */
-export function waitsForOtherDatabases(client: Client, id: number): boolean {
+export function parkForOtherDatabases(client: Client, id: number): boolean {
   const { session } = client;
   if (client.pendingReplies === 0) {
     session.slowPath &= ~SLOW_PATH.DATABASE_ORDER;
     session.mayCrossDatabases = false;
   }
   if (id === COMMAND_ID.SELECT || staysInDatabase(id)) return false;
-  if ((session.slowPath & SLOW_PATH.DATABASE_ORDER) !== 0) return waitsForReplies(client);
+  if ((session.slowPath & SLOW_PATH.DATABASE_ORDER) !== 0) return parkForReplies(client);
   session.mayCrossDatabases = true;
   return false;
 }

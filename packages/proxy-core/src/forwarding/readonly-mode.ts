@@ -44,7 +44,7 @@ export function setReadonly(client: LocalClient, isReadonly: boolean): void {
  */
 export function findReadonlyTarget(client: Client, scanner: RequestScanner, bytes: Buffer): number {
   if (client.session.slowPath !== SLOW_PATH.READONLY) return -1;
-  // The last read was forwarded, and `waitsForReadRoutes` has to choose the routes again.
+  // The last read was forwarded, and `parkForReadRoutes` has to choose the routes again.
   if (client.context.isStandalone) return -1;
   const id = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   client.session.lastCommand = id;

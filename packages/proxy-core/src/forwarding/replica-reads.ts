@@ -6,7 +6,7 @@ import { COMMAND_FLAG, COMMAND_ID, hasFlag, isFannedOut, isScript } from '@under
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { Client } from '../request/context.ts';
 import { SLOW_PATH } from '../session/session.ts';
-import { waitsForReplies } from './command-order.ts';
+import { parkForReplies } from './command-order.ts';
 
 /** Cursors and access times are valid on one server only. Commands on a whole database use masters too. */
 const MASTER_READS: ReadonlySet<number> = new Set([
@@ -19,14 +19,14 @@ const MASTER_READS: ReadonlySet<number> = new Set([
 ]);
 
 /** Decides whether a command may use a replica. Parks the client and returns `true` if it must wait for earlier reads. */
-export function waitsForReplicaReads(client: Client, id: number): boolean {
+export function parkForReplicaReads(client: Client, id: number): boolean {
   const { session } = client;
   if ((session.slowPath & SLOW_PATH.READ_POLICY) === 0) return false;
   if (isReplicaRead(client, id)) {
     if (client.pendingReplies === 0 || session.isReader) session.slowPath |= SLOW_PATH.ONLY_READS;
     return false;
   }
-  if ((session.slowPath & SLOW_PATH.ONLY_READS) !== 0 && waitsForReplies(client)) return true;
+  if ((session.slowPath & SLOW_PATH.ONLY_READS) !== 0 && parkForReplies(client)) return true;
   session.slowPath &= ~SLOW_PATH.ONLY_READS;
   return false;
 }

@@ -11,25 +11,21 @@ import {
 import type { RequestScanner } from '@undermoon/resp';
 import { hasSlot } from '@undermoon/slots';
 import type { Client } from '../request/context.ts';
-import { waitsForReplies } from './command-order.ts';
+import { parkForReplies } from './command-order.ts';
 import { isPeerProxy } from './escaped-errors.ts';
 
 /**
  * Chooses the routes for the next command of a READONLY client. Commands in flight still need the previous routes, so
  * it may park the client instead and return `true`.
  */
-export function waitsForReadRoutes(
-  client: Client,
-  scanner: RequestScanner,
-  bytes: Buffer,
-): boolean {
+export function parkForReadRoutes(client: Client, scanner: RequestScanner, bytes: Buffer): boolean {
   const usual = client.context.getContext(client.session);
   const { syncing } = usual;
   const isForwarded =
     syncing !== null && hasSlot(syncing.slots, findReadSlot(client, scanner, bytes));
   const context = isForwarded ? syncing.forwardBy : usual;
   if (context === client.context) return false;
-  if (waitsForReplies(client)) return true;
+  if (parkForReplies(client)) return true;
   client.context = context;
   return false;
 }

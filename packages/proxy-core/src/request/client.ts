@@ -25,7 +25,7 @@ export type Progress = 'done' | 'parked' | 'paused';
 /** A client that is not being read because of output backpressure. */
 export interface PausedClient {
   /** Polled periodically. The client may resume reading during the call. */
-  isStillPaused(): boolean;
+  pollPaused(): boolean;
 }
 
 /** Passed to `Blocking.fail` to close the connection instead of replying, so that the client resends the command. */

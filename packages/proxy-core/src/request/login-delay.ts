@@ -27,7 +27,7 @@ const MONITORING: ReadonlySet<number> = new Set([
 ]);
 
 /** Parks the client and returns `true` if its command is a login that has to wait. It is then dispatched again. */
-export function delayLogin(client: Client, frame: CommandFrame, bytes: Buffer): boolean {
+export function parkForLogin(client: Client, frame: CommandFrame, bytes: Buffer): boolean {
   const { session, context } = client;
   if (context.loginThrottle.isEmpty || context.loginThrottle.mustClose(session)) return false;
   const user = findLoginUser(frame, bytes);

@@ -22,7 +22,7 @@ import type { Client } from '../../request/context.ts';
 import type { RetryBudget, Redirected } from '../../request/redirects.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { waitForReplicas } from './wait-command.ts';
-import { waitsForSlot, waitsForTable } from '../../forwarding/waits-for-table.ts';
+import { parkForSlot, parkForTable } from '../../forwarding/park-for-table.ts';
 import { sendAsking } from '../../backend/reply-text.ts';
 import { refreshTopology, reportDemotion } from '../../request/refresh-topology.ts';
 
@@ -44,7 +44,7 @@ function begin(client: Client, command: Buffer, slot: number, needsMaster: boole
   // The client half-closed its connection after this command; do not pop an element that it may never read.
   if (client.isEnding) return client.endAfterReplies();
   const { context } = client;
-  const mustWait = slot === SLOT_NONE ? waitsForTable(client) : waitsForSlot(client, slot);
+  const mustWait = slot === SLOT_NONE ? parkForTable(client) : parkForSlot(client, slot);
   if (mustWait) {
     client.whenUnparked(() => begin(client, command, slot, needsMaster), command);
     return;

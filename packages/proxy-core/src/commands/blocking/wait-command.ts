@@ -39,7 +39,7 @@ import { getServerKind } from '../../routing/backend-kind.ts';
 import { findLocalRanges } from '../../routing/departures.ts';
 import type { MasterChange } from '../../routing/master-changes.ts';
 import { SLOT_BLOCKED } from '../../routing/routing-table.ts';
-import { waitsForTable } from '../../forwarding/waits-for-table.ts';
+import { parkForTable } from '../../forwarding/park-for-table.ts';
 
 const LINE_END = '\r\n';
 
@@ -132,7 +132,7 @@ export function handlePeerWait(client: Client, all: readonly Buffer[]): void {
     isForwarded: true,
   };
   const begin = (): void => {
-    if (waitsForTable(client)) return client.whenUnparked(begin, encodeCommand(all));
+    if (parkForTable(client)) return client.whenUnparked(begin, encodeCommand(all));
     new WaitCall(client, client.context.getContext(STANDALONE), request, (reply) => reply).begin();
   };
   client.afterReplies(begin);

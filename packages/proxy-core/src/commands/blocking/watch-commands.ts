@@ -28,7 +28,7 @@ import { lossReply } from '../../backend/loss-reply.ts';
 import { sendAsking, sendTextCommand } from '../../backend/reply-text.ts';
 import { forwardOver } from '../../forwarding/forward-over.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
-import { waitsForSlots } from '../../forwarding/waits-for-table.ts';
+import { parkForSlots } from '../../forwarding/park-for-table.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { getServerKind } from '../../routing/backend-kind.ts';
@@ -65,7 +65,7 @@ export function endWatch(client: Client, isClean: boolean): void {
 
 function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<number>): void {
   const { context, session } = client;
-  if (waitsForSlots(client, slots)) {
+  if (parkForSlots(client, slots)) {
     client.whenUnparked(() => start(client, keys, slots));
     return;
   }

@@ -154,7 +154,7 @@ export class LoopClients implements ClientDirectory {
 
   tick(nowMs: number): void {
     for (const client of iterateSnapshot(this.#paused)) {
-      if (!client.isStillPaused()) this.#paused.delete(client);
+      if (!client.pollPaused()) this.#paused.delete(client);
     }
     if (this.#pause !== null && nowMs >= this.#pause.untilMs) this.unpause();
   }

@@ -20,7 +20,7 @@ import type { TopicKind } from '../../session/subscriptions.ts';
 import type { Span } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
 import { publish, publishForPeer, publishSharded } from './publish-command.ts';
-import { waitsForReceivers } from './receiver-count.ts';
+import { parkForReceivers } from './receiver-count.ts';
 import { checkSameShard } from '../../forwarding/shard-slots.ts';
 import { checkCommandSlot, checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { isReplicatedHere } from '../../request/routes.ts';
@@ -100,7 +100,7 @@ export function checkPubsubCommand(client: Client, id: number, slot: number): Bu
 }
 
 /** Parks the client until the receivers of PUBLISH or SPUBLISH are counted. Returns false if the command can run now. */
-export function waitsToPublish(
+export function parkToPublish(
   client: Client,
   id: number,
   { slot, args: [, channel] }: { readonly slot: number; readonly args: readonly Buffer[] },
@@ -109,7 +109,7 @@ export function waitsToPublish(
   const { slots, peerStart } = client.context.owners;
   const isSharded = id === COMMAND_ID.SPUBLISH;
   const isPublishedHere = isSharded ? (slots[slot] ?? -1) < peerStart : peerStart > 0;
-  return waitsForReceivers(client, [{ channel, isSharded }], isPublishedHere);
+  return parkForReceivers(client, [{ channel, isSharded }], isPublishedHere);
 }
 
 /** Runs a Pub/Sub command that has passed all checks. */

@@ -21,7 +21,7 @@ export type ReceiverCount = number | Buffer;
  */
 const remoteCounts = new WeakMap<Client, Map<string, ReceiverCount>>();
 
-/** Counts the receivers of a message. `waitsForReceivers` must have returned false for the current command. */
+/** Counts the receivers of a message. `parkForReceivers` must have returned false for the current command. */
 export function countReceivers(client: Client, destination: Destination): ReceiverCount {
   const remote =
     destination.remoteCount ?? remoteCounts.get(client)?.get(formatKey(destination)) ?? 0;
@@ -34,7 +34,7 @@ export function countReceivers(client: Client, destination: Destination): Receiv
  * their links to this one, and need no query unless a link has subscribed.
  * @returns Whether the client was parked. Its current command is then dispatched again.
  */
-export function waitsForReceivers(
+export function parkForReceivers(
   client: Client,
   destinations: readonly Destination[],
   isPublishedHere: boolean,
@@ -75,11 +75,11 @@ export function waitsForReceivers(
   return isParked;
 }
 
-/** Like `waitsForReceivers`, for EXEC. The counts stay with the transaction until its reply arrives. */
-export function waitsForQueuedReceivers(client: Client): boolean {
+/** Like `parkForReceivers`, for EXEC. The counts stay with the transaction until its reply arrives. */
+export function parkForQueuedReceivers(client: Client): boolean {
   const { transaction } = client.session;
   if (transaction === null || transaction.isAborted) return false;
-  if (waitsForReceivers(client, transaction.published, false)) return true;
+  if (parkForReceivers(client, transaction.published, false)) return true;
   for (const queued of transaction.published) {
     queued.remoteCount = remoteCounts.get(client)?.get(formatKey(queued)) ?? 0;
   }

@@ -40,7 +40,7 @@ export class FunctionLookup implements FunctionFinder {
   /** The clients parked until each server's lookup completes. */
   #waiting = new Map<BackendGroup, Client[]>();
 
-  isAwaited(client: Client, group: BackendGroup): boolean {
+  parkForLookup(client: Client, group: BackendGroup): boolean {
     if (this.#getFresh(client, group) !== undefined) return false;
     this.#waitFor(client, group);
     return true;

@@ -76,14 +76,14 @@ export function chooseScriptPath(
 }
 
 /** Parks the client, and returns `true`, if SCRIPT EXISTS must first look up any of its scripts. */
-export function isWaitingForScripts(
+export function parkForScripts(
   client: Client,
   id: number,
   scanner: RequestScanner,
   bytes: Buffer,
 ): boolean {
   if (id !== COMMAND_ID.SCRIPT_EXISTS) return false;
-  return client.context.scriptLookup.isAwaited(client, readDigests(scanner, bytes), null);
+  return client.context.scriptLookup.parkForLookup(client, readDigests(scanner, bytes), null);
 }
 
 /** Records the scripts that a queued SCRIPT command refers to. */

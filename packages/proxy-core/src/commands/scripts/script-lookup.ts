@@ -20,7 +20,7 @@ export class ScriptLookup implements ScriptFinder {
   /** The searches in flight, by digest. */
   readonly #searches = new Map<string, PeerSearch>();
 
-  isAwaited(client: Client, digests: readonly string[], group: BackendGroup | null): boolean {
+  parkForLookup(client: Client, digests: readonly string[], group: BackendGroup | null): boolean {
     const { context } = client;
     const { scripts, loop, servers } = context;
     const hosts = group === null ? servers : [group];

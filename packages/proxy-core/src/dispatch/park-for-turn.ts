@@ -9,11 +9,7 @@ const LIGHT_BYTES_MAX = 1024;
 const LIGHT_ARGS_MAX = 128;
 
 /** Parks the client and returns `true` if its `inputBytes` of commands have to wait for a later turn of the event loop. */
-export function waitsForTurn(
-  client: Client,
-  inputBytes: number,
-  input: 'new' | 'resumed',
-): boolean {
+export function parkForTurn(client: Client, inputBytes: number, input: 'new' | 'resumed'): boolean {
   const { session, context } = client;
   const { budget } = context.loop;
   const ifLong = input === 'new' ? budget.bulk : budget.resumed;
@@ -22,13 +18,13 @@ export function waitsForTurn(
   return budget.isSpent(queue) && deferInput(client, queue, inputBytes);
 }
 
-/** Like `waitsForTurn`, for a read that starts with a command. */
-export function readWaitsForTurn(client: Client, bytes: Buffer, length: number): boolean {
+/** Like `parkForTurn`, for a read that starts with a command. */
+export function parkReadForTurn(client: Client, bytes: Buffer, length: number): boolean {
   const { budget, scanner } = client.context.loop;
   const mayWait = length > LIGHT_BYTES_MAX && budget.isSpent(budget.bulk);
   const isSingle =
     mayWait && scanner.scan(bytes, 0, length) === length && scanner.argc <= LIGHT_ARGS_MAX;
-  return waitsForTurn(client, isSingle ? 0 : length, 'new');
+  return parkForTurn(client, isSingle ? 0 : length, 'new');
 }
 
 // Cold path: only while the event loop is overloaded.

@@ -1,36 +1,36 @@
 import { COMMAND_FAMILY, COMMAND_ID, FAMILY, isFannedOut } from '@undermoon/commands';
 import type { Client } from '../request/context.ts';
 import { isAnySlotBlocked } from './shard-slots.ts';
-import { waitsForEarlierCommands } from './command-order.ts';
+import { parkForEarlierCommands } from './command-order.ts';
 
 // Slots stay blocked until the next routing table arrives, which resumes the parked clients.
 
 /** Parks the client and returns `true` if any of the slots is blocked. Negative numbers are ignored. */
-export function waitsForSlots(client: Client, slots: Iterable<number>): boolean {
+export function parkForSlots(client: Client, slots: Iterable<number>): boolean {
   if (!isAnySlotBlocked(client.context, slots)) return false;
   client.context.park(client);
   return true;
 }
 
-/** Like `waitsForSlots`, for a single slot. */
-export function waitsForSlot(client: Client, slot: number): boolean {
-  return waitsForSlots(client, [slot]);
+/** Like `parkForSlots`, for a single slot. */
+export function parkForSlot(client: Client, slot: number): boolean {
+  return parkForSlots(client, [slot]);
 }
 
 /** Parks a keyless command and returns `true` while any slot is blocked, since the servers may be about to change. */
-export function waitsForTable(client: Client): boolean {
+export function parkForTable(client: Client): boolean {
   const { slots, table } = client.context;
   if (slots === table.slots) return false;
   client.context.park(client);
   return true;
 }
 
-/** Like `waitsForTable`, but only for commands that can go to all servers. */
-export function waitsForServers(client: Client, id: number): boolean {
+/** Like `parkForTable`, but only for commands that can go to all servers. */
+export function parkForServers(client: Client, id: number): boolean {
   if (!isServerWide(client, id)) return false;
   // The script that is to be killed may be the reason why the slots stay blocked.
   const isKill = id === COMMAND_ID.SCRIPT_KILL || id === COMMAND_ID.FUNCTION_KILL;
-  return (!isKill && waitsForTable(client)) || waitsForEarlierCommands(client);
+  return (!isKill && parkForTable(client)) || parkForEarlierCommands(client);
 }
 
 function isServerWide({ context }: Client, id: number): boolean {
