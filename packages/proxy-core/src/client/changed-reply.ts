@@ -33,6 +33,7 @@ export class ChangedReply {
     return end === bytes.length ? reply : Buffer.concat([reply, bytes.subarray(end)]);
   }
 
+  /** Discards the buffered bytes and returns their memory to the reply budget. */
   forget(): void {
     this.#buffered.discard();
   }

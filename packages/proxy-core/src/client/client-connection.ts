@@ -1,3 +1,14 @@
+// The input side of a client connection. Its base classes order the replies (`ClientReplies`) and write them
+// (`ClientSending`). The public members are documented on the interfaces in `request/`.
+//
+// Commands normally run straight from the read buffer. While the client is stalled, they wait in its query buffer. A
+// stalled client is in one of these states:
+//
+// - Parked: its next command cannot run yet, for example during a slot handover. `unpark` dispatches it again.
+// - Waiting for replies: `#afterReplies` runs once all pending replies have arrived, and then input continues.
+// - Paused by CLIENT PAUSE: `#afterReplies` has the command, and also waits for `release`.
+//
+// Invariant: commands run in the order of their arrival, and only under the event loop's `DispatchLock`.
 import { Buffer } from 'node:buffer';
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { Session } from '../session/session.ts';
@@ -32,7 +43,10 @@ const MANY_ARGUMENTS = 256;
 const MAX_UNAUTHENTICATED_ARGS = 10;
 const MAX_UNAUTHENTICATED_OUTPUT_BYTES = 65_536;
 
-/** The events that can make a client run commands, apart from new input. */
+/**
+ * The events that can make a client run commands, apart from new input: `unpark` was called, its last pending reply has
+ * arrived or its pause is over ('drained'), or it has closed its side of the socket ('ended').
+ */
 type ClientEvent = 'unparked' | 'drained' | 'ended';
 
 /**
@@ -49,6 +63,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   watching: Watching | null = null;
   pluginCall: PluginCall | null = null;
   isPaused = false;
+  /** Input that has not run yet, because it is incomplete or the client is stalled. `null` if there is none. */
   #queryBuffer: QueryBuffer | null = null;
   /** Created when reading first pauses. */
   #readAhead: ReadAhead | null = null;
@@ -58,17 +73,25 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   #afterReplies: (() => void) | null = null;
   /** True while the next command waits for `unpark`. */
   #isParked = false;
+  /** The action of `whenUnparked`, which resumes a command that is no longer in the input. Otherwise `null`. */
   #afterPark: (() => void) | null = null;
+  /** True if `endAfterReplies` was called while the client was parked. `#unpark` repeats that call. */
   #endsWhenUnparked = false;
   /** True if the client has closed its side while some of its commands still wait. */
   #endsAfterInput = false;
+  /** True while the parked command is a blocking one, which must not run if the client disconnects. */
   #cancelsOnDisconnect = false;
+  /** True once `holdInput` has delayed a command, which shows that the client pipelines. Never cleared. */
   #wasHeld = false;
+  /** True once input is discarded, and the connection stays open only for its pending replies. Never cleared. */
   #isEnding = false;
   /** True if the socket is gone, and the client remains only to run the commands that it has sent. */
   #isReset = false;
-  /** Reading pauses while the socket's write queue exceeds this size. */
+  /**
+   * Reading pauses while the socket's write queue exceeds this size. `pollPaused` raises it, and `onDrain` resets it.
+   */
   #pauseBytes: number;
+  /** The socket's unsent bytes at the previous `pollPaused`, or -1 if there was no poll since reading paused. */
   #unsentBefore = -1;
 
   constructor(context: ProxyContext, session: Session) {
@@ -85,6 +108,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     return this.#isParked || this.#afterReplies !== null;
   }
 
+  /** True if `#readAhead` may have commands that should run even after the socket has been reset. */
   get #hasHeldCommands(): boolean {
     const { isAuthenticated, isInternal } = this.session;
     return this.#readAhead?.isHolding === true && isAuthenticated && !isInternal;
@@ -139,10 +163,12 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   #handle(event: ClientEvent): void {
     if (event === 'unparked') this.#unpark();
     else if (event === 'ended') this.#endInput();
-    // A queued event can be out of date. Another one follows in that case.
+    // A 'drained' event that waited for the lock is ignored if the client has to wait again by now. The end of that
+    // wait raises a new event.
     else if (this.pendingReplies === 0 && !this.isPaused) this.#unstall();
   }
 
+  /** Continues with the parked command, and then with the checks and the shutdown that were put off while it waited. */
   #unpark(): void {
     this.#isParked = false;
     this.#cancelsOnDisconnect = false;
@@ -173,6 +199,8 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   replyDeferred(bytes: Buffer): void {
     if (this.isClosed) return;
     if (bytes === NO_REPLY) return this.destroy();
+    // Send the reply first. An action that was already waiting then waits again, because a large reply takes several
+    // turns.
     const before = this.#afterReplies ?? noop;
     const resume = (): void => this.afterReplies(before);
     this.#afterReplies = inOrder(() => this.replyShared(bytes), resume);
@@ -255,6 +283,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.context.loop.dispatchLock.enqueue(() => this.#read(copy, length));
   }
 
+  /** Runs the commands in new input and buffers the rest. Then writes the replies so far and applies the limits. */
   #read(buffer: Buffer, length: number): void {
     this.context.loop.wake?.();
     countRead(this.context, length, this.activeMs);
@@ -275,6 +304,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     }
     const { isInternal, isCounted } = this.session;
     if (!isInternal) this.context.counters[CLIENT_INPUT_BYTES]! += length;
+    // Only connections that are not internal count as clients, so equal flags mean that the count is out of date.
     if (isCounted === isInternal) countConnection(this);
     if (this.#queryBuffer !== null) this.#limitInput(this.#queryBuffer);
     this.context.loop.output.flush();
@@ -284,6 +314,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
       this.updateReading();
   }
 
+  /** Called when the socket's write queue is empty. Resumes everything that was waiting for the client to read. */
   onDrain(): void {
     this.#pauseBytes = this.context.options.outputPauseBytes;
     this.flushJoinedWrites();
@@ -293,6 +324,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (!this.isReading) this.updateReading();
   }
 
+  /** Called when the client has closed its side. The EOF is handled after any input that was read ahead. */
   onEnd(): void {
     if (this.#readAhead?.isHolding === true) this.#readAhead.addEnd();
     else this.#handleLocked('ended');
@@ -303,6 +335,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (!this.isReading) this.#readAhead?.setPaused(true, bytesMax);
   }
 
+  /** Handles the client's EOF. If buffered commands still have to run, it is called again when the client resumes. */
   #endInput(): void {
     if (this.#cancelsOnDisconnect) this.#isParked = false;
     if (this.blocked !== null) this.destroy();
@@ -315,7 +348,8 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   onClose(error: Error | null = null): void {
     if (this.isClosed) return;
     if (error !== null && this.#hasHeldCommands) {
-      // A client that writes and closes resets the connection at the first reply. Redis has run its commands by then.
+      // A client that writes its commands and closes the socket causes a reset as soon as a reply reaches it. Redis
+      // would have run all the commands by then, so treat the reset as an EOF and run the rest without a socket.
       this.transport = null;
       this.#isReset = true;
       this.onEnd();
@@ -346,6 +380,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     else this.updateReading();
   }
 
+  /** Ends the wait for replies: runs the action that was waiting, and then the buffered commands. */
   #unstall(): void {
     const action = this.#afterReplies;
     this.#afterReplies = null;
@@ -364,6 +399,9 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.updateReading();
   }
 
+  /**
+   * Writes the remaining output and ends the socket. If interceptors still hold output, `onReleased` calls it again.
+   */
   #finish(): void {
     this.flushPushes();
     this.context.loop.output.flush();
@@ -380,7 +418,8 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     const { queryBufferBytesMax, unauthenticatedBytesMax } = options;
     const bytesMax = Math.min(queryBufferBytesMax, unauthenticatedBytesMax);
     const { isAuthenticated, principal } = this.session;
-    // Commands may be pipelined behind a login. No more input is read while it waits or is verified.
+    // The small limits for unauthenticated clients do not apply while a login waits or is verified. Commands may be
+    // pipelined behind the login, and no more input is read meanwhile.
     const isTrusted =
       isAuthenticated ||
       (this.#isParked && !this.isReading) ||
@@ -394,6 +433,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     failProtocol(this, `Protocol error: ${error}`);
   }
 
+  /** Closes a client without any permissions if it has too much unread output. */
   #limitUnauthenticatedOutput(): void {
     // Without this, anyone could pin `output_bytes_max` per connection by never reading the error replies.
     if (this.session.principal.permissions !== 0) return;
@@ -402,6 +442,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.destroy();
   }
 
+  /** Runs the commands in `bytes[0, length)` as one measured batch. Returns the number of bytes consumed. */
   #dispatch(bytes: Buffer, length: number): number {
     let consumed = length;
     const { budget } = this.context.loop;
@@ -418,6 +459,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
       this.#cancelOnDisconnect(bytes, consumed, length);
     budget.charge(STEP_COST + consumed);
     this.meter.endBatch(this.pendingReplies, this.#isParked);
+    // Keep a copy of commands that may turn out slow, so that the slow log can name their client.
     const mayBeSlow = this.meter.mayBeSlow !== 0 || this.context.loop.scanner.argc > MANY_ARGUMENTS;
     if (mayBeSlow && consumed > 0 && !this.session.isInternal && !this.isClosed)
       (this.pendingInput ??= new PendingInput(this)).add(bytes, consumed);
@@ -434,10 +476,12 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     }
   }
 
+  /** Runs the complete commands in the query buffer and removes them from it. */
   #runBuffered(queryBuffer: QueryBuffer): void {
     const { scanner } = this.context.loop;
     if (!queryBuffer.resumeScan(scanner)) return;
     const consumed = this.#dispatch(queryBuffer.bytes, queryBuffer.length);
+    // A command such as QUIT has ended the connection, which drops the buffer.
     if (this.#queryBuffer !== queryBuffer) return;
     if (consumed === queryBuffer.length) this.#queryBuffer = null;
     else {
@@ -457,7 +501,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (transport === null && !this.#isReset) return;
     const queuedBytes = transport?.queuedBytes ?? 0;
     const { outputPauseBytes } = this.context.options;
-    // A client that sends nothing meanwhile need not be paused.
+    // During `holdInput`, reading pauses only once the client has actually sent another command.
     const isIdle = this.#afterReplies === endHold && !this.#isParked && this.#queryBuffer === null;
     // These waits can last indefinitely, and only a socket that is read reports a disconnect.
     const watchesForDisconnect =
@@ -497,12 +541,13 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
 function noop(): void {}
 
-/** Marks the wait of `holdInput`. */
+/** Does nothing. As the value of `#afterReplies`, it shows that the client waits only because of `holdInput`. */
 function endHold(): void {}
 
 function countRead({ counters, loop }: ProxyContext, length: number, activeMs: number): void {
   counters[CLIENT_READS]!++;
   counters[NET_INPUT_BYTES]! += length;
+  // `runningMs` changes once per tick, so this counts each client once per tick.
   if (activeMs !== loop.runningMs) counters[CLIENTS_ACTIVE]!++;
 }
 

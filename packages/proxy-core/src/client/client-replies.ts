@@ -26,7 +26,14 @@ const ERROR_MARKER = 0x2d;
 const SPLITS_BYTES_MAX = 1_048_576;
 const SPLIT_BYTES_MIN = SPLITS_BYTES_MAX / 256;
 
-/** Tracks a client's pending replies and delivers them in request order. */
+/**
+ * Tracks a client's pending replies and delivers them in request order. See `ClientBase` for the public members.
+ *
+ * While all pending replies come from one backend connection (`#source`), they are in order already and go straight to
+ * the output. As soon as there is a second source, which may be the proxy itself, a `ReplyOrder` sorts them until no
+ * reply is pending. A reply is "cut" while only its beginning has been passed on; nothing else may be written to the
+ * client until the rest has followed.
+ */
 export abstract class ClientReplies
   extends ClientSending
   implements Resender, DueOutput, PushTarget, TurnFlush
@@ -34,22 +41,27 @@ export abstract class ClientReplies
   tracking: ClientTracking | null = null;
   /** Created by the first command that may be slow. */
   protected pendingInput: PendingInput | null = null;
+  /** Number of commands without a complete reply, including `#deferred`. A split command counts once. */
   #pendingReplies = 0;
   /** Number of pending replies that the proxy itself will produce later. */
   #deferred = 0;
   /** Index of the shared backend connection in use. It does not change while replies are pending. */
   #connectionIndex = 0;
+  /** The connection that owes all pending replies. Meaningful only while some are pending and `#order` is `null`. */
   #source: BackendConnection | null = null;
+  /** Set while the pending replies have several sources. Cleared when the last one has arrived. */
   #order: ReplyOrder<BackendConnection> | null = null;
   /** Keeps the `ReplyOrder` while it is not in use. */
   #spareOrder: ReplyOrder<BackendConnection> | null = null;
-  /** When `flushTurn` is going to be called. */
+  /** When `flushTurn` is scheduled: not at all, within a few milliseconds, or at the end of this event loop turn. */
   #flush: 'never' | 'soon' | 'turn' = 'never';
   /** True if the client has sent more commands while replies were pending. */
   protected isOverlapping = false;
+  /** Number of backend connections that apply backpressure to this client. Each calls `onBackendDrain` once. */
   #fullBackends = 0;
   /** True if the output so far ends in the middle of a reply. Used only while there is no `ReplyOrder`. */
   #isCut = false;
+  /** Created by the first push frame, such as a Pub/Sub message. */
   #pushes: PushQueue | null = null;
 
   abstract readonly underlying: Client;
@@ -88,6 +100,7 @@ export abstract class ClientReplies
   }
 
   pushBehind(source: BackendConnection, frame: Uint8Array): void {
+    // If a reply from another connection is half written, the frame needs a `ReplyOrder` to wait behind it.
     const isElsewhere = this.#order === null && this.isMidReply && source !== this.#source;
     const isBetween = this.isMuted || this.isSendingInParts;
     const order = isElsewhere && !isBetween ? this.#enterOrder() : this.#order;
@@ -113,6 +126,7 @@ export abstract class ClientReplies
     return group.connection(protocol, this.#connectionIndex, binding, queue);
   }
 
+  /** Chooses the shared connection for the next batch: the session's usual one, unless that would delay the client. */
   #chooseIndex(group: BackendGroup, queue: number): number {
     const { lane, protocol, binding, usesReadQueue } = this.session;
     const index = lane % this.context.sharedConnectionCount;
@@ -154,6 +168,7 @@ export abstract class ClientReplies
   ): boolean {
     const isSingleSource = this.#pendingReplies === 0 || this.#source === backend;
     const order = this.#order;
+    // The backend may deliver these replies together with the previous ones only if no other reply belongs in between.
     const canMerge = order === null ? isSingleSource : order.continues(backend);
     if (!backend.request(this, count, canMerge, bytes, start, end, mayRunLua)) return false;
     this.#expect(backend, count, isSingleSource);
@@ -176,7 +191,8 @@ export abstract class ClientReplies
     const order = this.#order;
     if (order === null) return;
     order.endSplit();
-    // The parts of a reply are buffered until the slowest server has sent its own.
+    // The parts of a reply are buffered until the slowest server has sent its own. To bound that memory, stop taking
+    // commands once the split commands in flight are expected to need too much.
     const expectedBytes = order.splitCount * Math.max(order.mergedBytes, SPLIT_BYTES_MIN);
     if (expectedBytes > SPLITS_BYTES_MAX) this.underlying.holdInput();
     if (this.#pendingReplies > 0) return;
@@ -247,11 +263,14 @@ export abstract class ClientReplies
     const order = this.#order;
     // An error is always delivered on its own, but the rest of another reply can start with the same byte.
     if (bytes[start] === ERROR_MARKER && !(order === null ? this.#isCut : order.isCutAt(source))) {
+      // A split command counts as one error, however many of its parts fail.
       const merger = order?.findMerger(source) ?? null;
       if (merger?.hasFailed !== true) this.meter.countError(bytes, start, end, source);
       if (merger !== null) merger.hasFailed = true;
       checkForDemotion(this.context, source, bytes, start);
       checkForNoScript(this.context, source, bytes, start, end);
+      // The error may name the ACL user that the proxy created for the client's scripts, which the client does not
+      // know.
       if (completed === 1 && source.binding.mirror !== null) {
         const error = hideMirror(bytes, start, end);
         return this.#deliver(source, error, 0, error.length, 1);
@@ -260,6 +279,10 @@ export abstract class ClientReplies
     this.#deliver(source, bytes, start, end, completed);
   }
 
+  /**
+   * Passes reply bytes to the output or to the `ReplyOrder`, and applies the output limits.
+   * @param completed Number of backend replies that end within the bytes.
+   */
   #deliver(
     source: BackendConnection,
     bytes: Buffer,
@@ -314,6 +337,7 @@ export abstract class ClientReplies
     this.limitBuffered(order.bufferedBytes);
   }
 
+  /** Writes the replies that `#emit` has delayed. After a disconnect, frees them instead. */
   flushTurn(): void {
     this.#flush = 'never';
     if (this.isClosed) return this.#spareOrder?.discard();
@@ -358,6 +382,7 @@ export abstract class ClientReplies
     if (!this.isClosed) resendLost(this, source, units, failed);
   }
 
+  /** See `Resender.reassign`. A target that is a buffer is the error for a command that could not be resent. */
   reassign(
     source: BackendConnection,
     targets: readonly (readonly (BackendConnection | Buffer)[])[],
@@ -383,12 +408,16 @@ export abstract class ClientReplies
     this.resumeBackend();
     this.endChange();
     this.releaseServer();
-    // The client may have been closed in the middle of a call to the order.
+    // The `ReplyOrder` may be on the call stack, so its buffers are freed later, by `flushTurn`.
     if (this.#order !== null) this.context.loop.flushAtTurnEnd(this);
     this.#order = null;
     this.#pushes?.clear();
   }
 
+  /**
+   * Records that `completed` replies have arrived. After the last one, adapts the pipeline window and resumes the
+   * client.
+   */
   protected settle(completed: number, source: BackendConnection | null = null): void {
     this.#pendingReplies -= completed;
     this.meter.onReplies(completed, source);
@@ -404,6 +433,10 @@ export abstract class ClientReplies
     this.onRepliesDrained();
   }
 
+  /**
+   * Records that `backend` owes `count` more replies, and registers for its backpressure.
+   * @param isSingleSource True if no replies are pending, or `backend` is `#source`.
+   */
   #expect(backend: BackendConnection, count: number, isSingleSource: boolean): void {
     const order = this.#order;
     if (order === null && isSingleSource) {
@@ -413,6 +446,7 @@ export abstract class ClientReplies
     if (backend.isFull && backend.waitForDrain(this)) this.#fullBackends++;
   }
 
+  /** Switches to a `ReplyOrder`, which starts with the replies that `#source` still owes. */
   #enterOrder(): ReplyOrder<BackendConnection> {
     const order = (this.#spareOrder ??= new ReplyOrder(this.context.loop.arena.blocks, this));
     const expected = this.#pendingReplies - this.#deferred;

@@ -10,18 +10,31 @@ import { BACKEND_READ_BYTES, type Slab } from '../sockets/slab.ts';
 import { UNKNOWN_PEER, type Transport } from '../sockets/transport.ts';
 import { WriteJoiner } from './write-joiner.ts';
 
+/** Why replies do not go to the socket: CLIENT REPLY OFF, CLIENT REPLY SKIP, or a call of `changeReply`. */
 const MUTED = { OFF: 1, SKIP: 2, CHANGED: 4 } as const;
 
-/** Writes to one client and enforces its output buffer limits. Drops output while replies are turned off. */
+/**
+ * Writes to one client and enforces its output buffer limits. Output passes these stages:
+ *
+ * - `send` drops or transforms replies, and shows them to the reply hooks of plugins (the tap).
+ * - `transmit` queues output behind replies that an interceptor of a plugin still holds. Push frames enter here.
+ * - `#write` hands the bytes to the socket.
+ *
+ * Each stage returns `true` if the caller may reuse the memory, and `false` if the socket may still need it. Methods
+ * that mute replies flush the event loop's output first, so that earlier replies are not affected.
+ */
 export abstract class ClientSending implements LargeReplyTarget {
   context: ProxyContext;
   readonly session: Session;
   readonly meter: ClientMeter;
+  /** True once the proxy treats the client as gone. All further output is dropped. */
   isClosed = false;
   /** See `LimitedClient`. */
   replyBytes = 0;
   tap: ReplyTap | null = null;
+  /** The socket. `null` before `attach`, after a reset, and for a client that runs the calls of a plugin. */
   protected transport: Transport | null = null;
+  /** False while input from the client is paused. Only `updateReading` changes it. */
   protected isReading = true;
   /** The large reply that is currently being written in parts. */
   #large: LargeReply | null = null;
@@ -35,6 +48,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   #released: Promise<void> | null = null;
   /** Bit set of `MUTED`: the reasons why output is currently dropped or intercepted. */
   #muted = 0;
+  /** Collects the reply that is to be transformed. Set from `changeReply` until `endChange`. */
   #changed: ChangedReply | null = null;
   #peer = UNKNOWN_PEER;
   /** Set from a write that the socket has queued until it drains. */
@@ -86,6 +100,7 @@ export abstract class ClientSending implements LargeReplyTarget {
     return this.#large !== null;
   }
 
+  /** Size of the output that is in order and waits only for the socket. */
   protected get sendingBytes(): number {
     const queuedBytes = this.transport?.queuedBytes ?? 0;
     return queuedBytes + (this.#joiner?.length ?? 0) + (this.#large?.leftBytes ?? 0);
@@ -168,6 +183,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   }
 
   // Cold path: only with interceptors.
+  /** Queues output, whose bytes may still be a promise, behind all output that is held already. */
   #hold(output: HeldOutput): void {
     this.heldBytes += output.size;
     this.#released = this.#release(output);
@@ -175,6 +191,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   }
 
   // Cold path: only with interceptors.
+  /** Writes held output once its bytes are known and the output before it has been written. */
   async #release({ bytes, size }: HeldOutput): Promise<void> {
     const [output] = await Promise.all([bytes, this.#released]);
     this.heldBytes -= size;
@@ -187,6 +204,7 @@ export abstract class ClientSending implements LargeReplyTarget {
     const transport = this.transport;
     if (transport === null || this.isClosed) return true;
     this.#countOutput(bytes.length);
+    // Write the bytes unless the joiner collects them. A slab always goes to the socket, which has to release it.
     if (slab !== null || this.#joiner?.add(bytes) !== true) {
       this.#joiner?.flush();
       if (transport.write(bytes, slab)) return true;
@@ -256,7 +274,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   /** Throttles the backend to the client's speed when a reply is about to exceed the output buffer limit. */
   protected slowDown(server: Backpressure, partBytes: number): void {
     if (this.isClosed) return;
-    // Otherwise the other connection would count as congested for ever.
+    // Release the previous backend connection, which would otherwise count as congested for ever.
     if (this.#backpressure !== server) this.releaseServer();
     server.recordPartialReply(partBytes);
     this.#backpressure = server;
@@ -264,7 +282,7 @@ export abstract class ClientSending implements LargeReplyTarget {
     if (!this.dropsReplies) this.replyBytes += partBytes;
     if (this.replyBytes > limiter.checkBytes) limiter.checkOutput(this);
     const ownBytes = limiter.getOutputBytesMax(this.session);
-    // The next read must still fit.
+    // Pause the backend while its next read still fits within the limit, unless the shared budget has room for it.
     const marginBytes = Math.max(ownBytes / 8, BACKEND_READ_BYTES);
     const nearBytes = Math.max(1, ownBytes - marginBytes);
     if (this.isClosed || this.sendingBytes - this.sharedBytes < nearBytes) return;

@@ -9,8 +9,9 @@ import { CONTROL_CONNECTIONS, PEER_CONNECTIONS } from '../stats/loop-counters.ts
 import { isPeerProxy } from '../forwarding/escaped-errors.ts';
 
 /**
- * One event loop's connections to the control port. Whatever clients and strangers do, there is room for health checks
- * and leases: connections for forwarded commands may take only a share, and those without a system login give way.
+ * Limits one event loop's connections to the control port, so that there is always room for health checks and leases.
+ * Peers (other proxies that forward client commands) may take only a share of the connections. Strangers (connections
+ * without the control permission) are closed to make room.
  */
 export class ControlConnections implements ControlBudget {
   readonly #peers = new Set<Client>();
@@ -55,6 +56,7 @@ export class ControlConnections implements ControlBudget {
     if (this.#others.delete(client) || this.#peers.delete(client)) this.#recount();
   }
 
+  /** Moves the connections that have logged in as a peer to `#peers`, and publishes the counts to the other loops. */
   #recount(): void {
     for (const client of this.#others) {
       if (isPeerProxy(client) && this.#others.delete(client)) this.#peers.add(client);

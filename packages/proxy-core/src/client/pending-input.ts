@@ -1,3 +1,5 @@
+// A server's slow log names only the proxy's shared connection. To find the real client, the proxy keeps a copy of
+// commands that may be slow until their replies arrive. This is best effort: input beyond the limits is not kept.
 import type { Principal } from '../auth/principal.ts';
 import type { Block } from '../protocol/block-pool.ts';
 import type { Client } from '../request/context.ts';
@@ -14,13 +16,17 @@ const KEPT_BYTES_MAX = 16 * 1024 * 1024;
 
 const NOBODY: Principal = { user: null, permissions: 0 };
 
+/** Commands that one client sent together. The objects are reused through `freeBatches`. */
 class Batch {
+  /** The copied commands, or `null` if there are none. It has room for `capacity` bytes, and `length` are used. */
   block: Block | null = null;
   capacity = 0;
   length = 0;
+  /** When the first command was added, on the monotonic clock. */
   startMs: number = Number.NaN;
   /** The batch is complete when the client has had this many replies. */
   dueAt = 0;
+  /** The next batch in the client's queue or in the free list. */
   next: Batch | null = null;
   /** Who sent the commands. */
   principal: Principal = NOBODY;
@@ -28,8 +34,11 @@ class Batch {
   keyPrefix = '';
 }
 
+/** The head of this thread's list of unused batches. */
 let freeBatches: Batch | null = null;
+/** How often a new batch was needed. Only the first `BATCHES_MAX` are created. */
 let batchCount = 0;
+/** The sum of the lengths of all batches in use. */
 let keptBytes = 0;
 
 /** Keeps a client's input until it has its replies, and passes it to `SlowCallers` if they took long. */
@@ -37,8 +46,10 @@ export class PendingInput {
   readonly #client: Client;
   /** The batch whose commands have not all been sent, as in a transaction. */
   #open: Batch | null = null;
+  /** The oldest batch that waits for replies, or `null` if none does. `#last` is valid only while this is set. */
   #first: Batch | null = null;
   #last: Batch | null = null;
+  /** Number of replies so far, which `Batch.dueAt` is compared with. */
   #replied = 0;
 
   constructor(client: Client) {
@@ -76,6 +87,7 @@ export class PendingInput {
       this.#end(batch, this.#client.pendingReplies);
   }
 
+  /** Queues the open batch until `pendingReplies` more replies have arrived. */
   #end(batch: Batch, pendingReplies: number): void {
     this.#open = null;
     batch.dueAt = this.#replied + pendingReplies;
@@ -100,6 +112,7 @@ export class PendingInput {
     this.onReplies(this.#client.pendingReplies);
   }
 
+  /** Reports the batch if its replies were slow, and returns it to the free list. */
   #release(batch: Batch): void {
     const { loop, slowLog, clock } = this.#client.context;
     const { block } = batch;
@@ -128,13 +141,17 @@ export class PendingInput {
   }
 }
 
-/** A command that changes the sender waits for earlier replies, so it never follows a pending command of the same input. */
+/**
+ * Checks whether the session still has the batch's user, name and tenant. One check per dispatch is enough, because a
+ * command that changes them first waits for the earlier replies.
+ */
 function hasSameSender(batch: Batch, { principal, name, keyPrefix }: Session): boolean {
   return (
     batch.principal.user === principal.user && batch.name === name && batch.keyPrefix === keyPrefix
   );
 }
 
+/** Returns an empty batch, or `null` if `BATCHES_MAX` are in use. */
 function acquireBatch(startMs: number, session: Session): Batch | null {
   const batch = freeBatches ?? (batchCount++ < BATCHES_MAX ? new Batch() : null);
   if (batch === null) return null;

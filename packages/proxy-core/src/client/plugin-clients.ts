@@ -18,7 +18,9 @@ const CLOSED = errorReply('ERR call() failed because the proxy has closed or the
 export class PluginClients {
   /** The clients that wait for replies. An idle one holds no resources, so it need not be closed. */
   readonly busy: Set<Client> = new Set();
+  /** `null` after `destroy`. */
   #context: ProxyContext | null;
+  /** Number of calls without a reply, over all callers. */
   #pendingCount = 0;
 
   constructor(context: ProxyContext) {
@@ -34,6 +36,7 @@ export class PluginClients {
       if (scanner.scan(request, 0, request.length) < 0) return TOO_LARGE;
       if (!isCallable(resolveCommand(request, scanner))) return NOT_CALLABLE;
       if (this.#pendingCount >= PENDING_CALLS_MAX) return TOO_MANY;
+      // All calls of a caller share one client, which keeps them in order. Each call gets the user's current rules.
       if (cached?.isClosed !== false) cached = createClient(this.#context, caller);
       const client = cached;
       refreshClient(client, caller.principal);
@@ -57,6 +60,7 @@ export class PluginClients {
 class PluginClient extends ClientConnection {
   readonly replies = createTap(this.context);
 
+  /** Runs one encoded command as if it had come from a socket, and resolves with its reply. */
   request(bytes: Buffer): Promise<Buffer> {
     return new Promise((resolve) => {
       const onReply = (reply: Buffer | null): Buffer | null => {
@@ -80,7 +84,7 @@ class PluginClient extends ClientConnection {
 }
 
 function createClient({ options, getContext }: ProxyContext, caller: Caller): PluginClient {
-  // These routes reach the keys of other proxies, and exist even if that port is not open.
+  // Use the routes of the standalone port. They reach the keys of other proxies, and exist even if it is not open.
   const port = 'standalone';
   const principal = getAnonymousPrincipal(options);
   const session = new Session({ ...caller, id: 0, createdMs: 0, auth: options, port, principal });

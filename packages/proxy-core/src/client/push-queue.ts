@@ -11,6 +11,7 @@ const COMPACT_THRESHOLD = 1024;
 const PACK_THRESHOLD = 32;
 /** The cost of queueing a frame. See `TurnBudget`. */
 const FRAME_COST = 16;
+/** Replaces a written frame in the queue, so that the frame can be garbage collected. */
 const WRITTEN = new Uint8Array(0);
 
 export interface PushTarget {
@@ -29,13 +30,16 @@ export interface PushTarget {
  * takes much more memory than its length.
  */
 export class PushQueue implements OutputTarget, TurnFlush {
+  /** Total length of the frames that have not been written. */
   bufferedBytes = 0;
   readonly #loop: DataLoop;
   readonly #target: PushTarget;
+  /** The queue, oldest first. The entries before the index `#first` have been written. */
   #frames: Uint8Array[] = [];
   #first = 0;
   /** Number of frames added since the last packing, of which some may have been written. */
   #unpackedCount = 0;
+  /** True while a call of `flushTurn` is due, at the end of this turn or through the turn budget. */
   #isFlushScheduled = false;
   readonly #flushLater = (): void => this.flushTurn();
 
@@ -66,6 +70,8 @@ export class PushQueue implements OutputTarget, TurnFlush {
     const { bufferedBytes } = this;
     this.flush();
     budget.charge(STEP_COST + bufferedBytes - this.bufferedBytes);
+    // The remaining frames have to wait. Pack them into fewer buffers, because many small ones take far more memory
+    // than the output limits count.
     this.#unpackedCount = Math.min(this.#unpackedCount, this.#frames.length - this.#first);
     if (this.#unpackedCount < PACK_THRESHOLD) return;
     for (const frame of packToRetain(this.#frames.splice(-this.#unpackedCount)))

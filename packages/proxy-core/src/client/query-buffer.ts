@@ -13,11 +13,14 @@ const KEPT_BYTES_MAX = 131_072;
  * client announced a length.
  */
 export class QueryBuffer {
+  /** The input is `bytes[0, length)`, and starts at a command boundary. */
   bytes: Buffer;
   length = 0;
   /** Number of bytes that the scanner needs to make progress. */
   #neededBytes = 0;
+  /** Number of arguments that the last scan found missing, or -1 if no progress is saved. */
   #argsLeft = -1;
+  /** The offset at which the first missing argument starts. */
   #resumeOffset = 0;
 
   constructor(bytes: Buffer, start: number, end: number) {
@@ -66,7 +69,10 @@ export class QueryBuffer {
     this.#resumeOffset = scanner.resumeOffset;
   }
 
-  /** Returns `false` while the command is certainly incomplete. This keeps parsing linear in the command's length. */
+  /**
+   * Continues the scan of a large command where it stopped, which keeps parsing linear in the command's length.
+   * @returns `false` while the command is certainly incomplete, and `true` if the buffer is worth dispatching.
+   */
   resumeScan(scanner: RequestScanner): boolean {
     if (this.length < this.#neededBytes) return false;
     if (this.length < RESUME_BYTES_MIN || this.#argsLeft < 0) return true;

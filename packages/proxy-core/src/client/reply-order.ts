@@ -14,6 +14,7 @@ const BLOCK_OVERHEAD_BYTES = 64;
 /** A chunk of this size is worth a write of its own. */
 const STREAMED_BYTES_MIN = 8192;
 
+/** Consecutive replies from one source. A segment is in two lists: that of all segments, and its source's chain. */
 class Segment<Source> {
   /** The chain of the sender, or `null` for the proxy's own replies, which are complete from the start. */
   chain: Chain<Source> | null = null;
@@ -24,7 +25,9 @@ class Segment<Source> {
   /** The bytes that have not been emitted. For a split command, the push frames that follow its reply. */
   firstBlock: Block | null = null;
   lastBlock: Block | null = null;
+  /** The next segment in request order. */
   next: Segment<Source> | null = null;
+  /** The next segment of the same source. */
   nextInChain: Segment<Source> | null = null;
   /** Set if the segment stands for a split command. The segments of its parts follow it. */
   merger: ReplyMerger | null = null;
@@ -38,10 +41,11 @@ class Segment<Source> {
 
 /** The segments of one source. */
 interface Chain<Source> {
+  /** `null` if the chain is unused, and free for another source. */
   source: Source | null;
-  /** The first one that still expects replies. */
+  /** The first segment that still expects replies, and so receives the source's next bytes. `null` if none does. */
   open: Segment<Source> | null;
-  /** `null` once it has been emitted. */
+  /** The source's newest segment, or `null` once that has been emitted. */
   last: Segment<Source> | null;
 }
 
@@ -71,6 +75,7 @@ export class ReplyOrder<Source> {
   mergedBytes = 131_072;
   readonly #pool: BlockPool;
   readonly #output: DueOutput;
+  /** The oldest segment that has not been emitted completely. It and `#tail` are `null` if there is none. */
   #head: Segment<Source> | null = null;
   #tail: Segment<Source> | null = null;
   /** Searched linearly, which is faster than a map for the few sources that have replies pending. */
@@ -168,6 +173,7 @@ export class ReplyOrder<Source> {
     if (segment === null) throw new Error('unexpected reply from backend');
     if (segment.left < completed) throw new Error('a backend sent more replies than requested');
     const { split } = segment;
+    // A large chunk, or the rest of a reply that is half written, skips the buffer if its segment is at the head.
     const isStreamed = this.isCut || end - start >= STREAMED_BYTES_MIN;
     if (isStreamed) this.advance();
     segment.isCut = isCut;
@@ -213,6 +219,7 @@ export class ReplyOrder<Source> {
     for (let block = part.firstBlock; block !== null; block = block.next)
       chunks.push(block.bytes.subarray(block.start, block.end));
     const bytes = Buffer.concat(chunks);
+    // Keep the complete replies in front of the partial one.
     let completeEnd = 0;
     for (let pos = 0; pos >= 0; pos = scanReply(bytes, pos, bytes.length)) completeEnd = pos;
     this.#drain(part, null);
@@ -231,9 +238,11 @@ export class ReplyOrder<Source> {
     const chain = this.#findChain(source);
     const old: Segment<Source>[] = [];
     for (let open = chain?.open ?? null; open !== null; open = open.nextInChain) old.push(open);
+    // The first `keptCount` pending replies stay with `source`.
     let keptCount = old.reduce((sum, { left }) => sum + left, 0) - targets.length;
     if (chain === null || keptCount < 0)
       throw new Error('cannot reassign more replies than are pending');
+    // Rebuild the chain. Each segment keeps the replies that stay, and is followed by new segments for those that move.
     chain.source = chain.open = chain.last = null;
     let next = 0;
     let completed = 0;
@@ -244,6 +253,7 @@ export class ReplyOrder<Source> {
       segment.nextInChain = null;
       if (segment.left > 0) this.#link(source, segment);
       const moved = targets.slice(next, (next += movedCount)).flat();
+      // The drop in the number of expected replies. It is negative if a part was split further.
       const doneCount = movedCount - this.#insertTargets(segment, moved);
       if (segment.split === null) completed += doneCount;
       else if ((segment.split.left -= doneCount) === 0) completed++;
@@ -274,6 +284,7 @@ export class ReplyOrder<Source> {
     this.#head = this.#tail = null;
   }
 
+  /** Joins the replies to all parts of a split command, and emits the one reply that the client expects. */
   #merge(split: Segment<Source>, merger: ReplyMerger): void {
     const pool = this.#pool;
     let size = 0;
@@ -292,11 +303,15 @@ export class ReplyOrder<Source> {
     split.merger = null;
     this.splitCount--;
     this.mergedBytes = Math.max(size, this.mergedBytes - (this.mergedBytes >>> 3));
+    // A block with a negative `sizeIndex` is not reused by the pool, so the output may keep its bytes.
     this.#output.onDue(merged.bytes, merged.start, merged.end, merged.sizeIndex < 0);
     pool.release(merged);
   }
 
-  /** Removes a segment's blocks. `output` may close the client, so each one is unlinked first. */
+  /**
+   * Emits a segment's blocks, or drops them if `output` is `null`. Each block is unlinked first, because `output` may
+   * close the client.
+   */
   #drain(segment: Segment<Source>, output: DueOutput | null): void {
     for (let block = segment.firstBlock; block !== null; block = segment.firstBlock) {
       segment.firstBlock = block.next;
@@ -307,6 +322,7 @@ export class ReplyOrder<Source> {
     segment.lastBlock = null;
   }
 
+  /** Appends bytes to a segment without copying them. */
   #retain(segment: Segment<Source>, bytes: Uint8Array): void {
     const { length } = bytes;
     const block = new Block(
@@ -361,6 +377,7 @@ export class ReplyOrder<Source> {
     segment.chain = chain;
   }
 
+  /** Returns the chain of a source, or an unused chain if `source` is `null`. */
   #findChain(source: Source | null): Chain<Source> | null {
     const chains = this.#chains;
     for (let i = 0; i < chains.length; i++) if (chains[i]!.source === source) return chains[i]!;

@@ -14,7 +14,9 @@ export class WriteJoiner {
   /** Number of bytes that wait for `flush`. */
   length = 0;
   readonly #transport: Transport;
+  /** Has the waiting bytes. Allocated when the first write is joined. */
   #buffer: Buffer | null = null;
+  /** Number of writes since the socket became backlogged. */
   #writeCount = 0;
 
   constructor(transport: Transport) {

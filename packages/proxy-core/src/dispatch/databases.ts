@@ -1,3 +1,5 @@
+// Adapts commands and replies for a tenant: a client whose keys and channels are stored under a prefix that it never
+// sees.
 import type { Buffer } from 'node:buffer';
 import {
   COMMAND_ID,
@@ -22,8 +24,8 @@ import type { Client } from '../request/context.ts';
 import { recordRefusedSelect } from '../request/refused-select.ts';
 
 /**
- * Rewrites a command for the client's tenant, and leaves `scanner` positioned on the result.
- * The caller must release a `Block`.
+ * Adds the tenant's prefix to a command, and leaves `scanner` positioned on the result. If the result is a `Block`, the
+ * caller must return it to the pool.
  */
 export function rewriteForNamespace(
   client: Client,
@@ -73,6 +75,7 @@ export function getReplyTransform(
   const where = locateKeysInReply(id, prefix);
   if (where === null) return null;
   if (transaction === null) return (reply) => stripReplyPrefix(reply, where, prefix);
+  // The reply to a queued command arrives inside that of EXEC, so record its position for then.
   transaction.repliesWithKeys.set(transaction.count, where);
   return null;
 }

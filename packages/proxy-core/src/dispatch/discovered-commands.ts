@@ -31,7 +31,9 @@ const LIST = encodeCommand(['COMMAND', 'LIST']);
  * lost, because the server may restart with another version.
  */
 export class DiscoveredCommands implements ServerCommands {
+  /** The ids of the built-in commands that COMMAND does not list. */
   readonly hidden: ReadonlySet<number>;
+  /** Limits the number of known and of unknown names. 0 disables discovery. */
   readonly #max: number;
   readonly #logger: Logger;
   /** The commands of plugins, which are always known. */
@@ -39,13 +41,18 @@ export class DiscoveredCommands implements ServerCommands {
   readonly #known = new Map<string, DiscoveredCommand>();
   /** Names that no server knows, with the expiry time of each entry. */
   readonly #unknown = new Map<string, number>();
+  /** The cached replies to COMMAND in RESP2 and RESP3. Reset to `null` whenever a name is stored. */
   readonly #lists: (Buffer | null)[] = [null, null];
   /** The reply that a parked client is waiting for, kept until its command is dispatched again. */
   readonly #replies = new WeakMap<Client, { request: Buffer; reply: RespValue | null }>();
+  /**
+   * True once a server has answered COMMAND LIST, so that `discoverAll` has nothing to do. A failed lookup clears it.
+   */
   #isComplete = false;
   #hasLoggedFull = false;
   /** True if the last lookup got no usable reply. */
   #hasFailed = false;
+  /** No lookup is sent before this `DataLoop.runningMs`. See `RETRY_MS`. */
   #retryAtMs = -Infinity;
 
   constructor(
@@ -132,6 +139,9 @@ export class DiscoveredCommands implements ServerCommands {
     return (this.#lists[protocol - 2] ??= renderCommandList(protocol, this));
   }
 
+  /**
+   * Caches one server's answer for a name. `null` means unknown, and does not override a server that knows the command.
+   */
   #store(name: string, command: DiscoveredCommand | null, nowMs: number): void {
     this.#lists.fill(null);
     if (command !== null && this.#known.size - this.#custom.length < this.#max) {
@@ -174,7 +184,10 @@ export class DiscoveredCommands implements ServerCommands {
     });
   }
 
-  /** Calls `done` when all servers have replied, or when one has and the others are late. */
+  /**
+   * Sends a command to each server, and calls `done` when all have replied, or when one has and the others are late.
+   * @returns `false`, without calling `done`, if nothing could be sent.
+   */
   #queryServers(
     context: ProxyContext,
     command: Buffer,
@@ -182,6 +195,7 @@ export class DiscoveredCommands implements ServerCommands {
     onReply: (reply: RespValue) => void,
   ): boolean {
     const { clock, options } = context;
+    // `unanswered` counts the servers that have not replied, and `awaited` those of them that are not late yet.
     let [unanswered, awaited, hasReply, isDone] = [0, 0, false, false];
     const check = (): void => {
       if (isDone || (hasReply ? awaited : unanswered) > 0) return;
@@ -231,6 +245,7 @@ function getServersToQuery({ servers, table }: Routes): readonly BackendGroup[] 
   return own.length > 0 ? own : servers.slice(0, 1);
 }
 
+/** Checks whether a reply is a final answer, as opposed to a temporary error such as BUSY. */
 function isUsable(reply: RespValue): boolean {
   return reply.type !== 'error' || isRejected(err('ERROR_REPLY', reply.value));
 }

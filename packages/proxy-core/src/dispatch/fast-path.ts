@@ -1,3 +1,11 @@
+// The hot loop, through which every command passes. A command takes the fast path if it can go to a backend unchanged.
+// Any other goes through `dispatchOne` to the slow path.
+//
+// - A target is the index of a backend in `context.groups`. A negative target means that the fast path does not apply.
+// - A run is a sequence of consecutive commands for one shard, which is forwarded as one slice of the input.
+// - A head is the part of a command before its key. See `CommandHeads`.
+//
+// Invariant: the open run is forwarded before any later command is handled, so commands keep their order.
 import {
   findKeys,
   isArityOk,
@@ -60,10 +68,12 @@ const routed = { slot: -1 };
 // oxlint-disable-next-line max-lines-per-function -- the hot loop keeps its state in local variables
 export function dispatch(client: Client, bytes: Buffer, start: number, length: number): number {
   const { signal, loop, monitor, sampler } = client.context;
+  // Apply pending messages of the control plane, such as a new routing table, before anything is routed.
   if (signal.sequence[0] !== signal.seen) signal.drain();
   const { scanner, heads } = loop;
   const { session, meter } = client;
   let pos = start;
+  // The open run has the `runCount` commands in `bytes[runStart, pos)`.
   let runStart = start;
   let runCount = 0;
   let runTarget = -1;
@@ -81,6 +91,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
   let isHooked = usesPlugins(client);
   let isAccepting = client.isAccepting;
   while (pos < length && isAccepting) {
+    // Find the command's end and its target: by its cached head if possible, or else by a full scan.
     let target = -1;
     const rest = isBatchable ? heads.find(bytes, pos, length) : -1;
     if (rest >= 0) {
@@ -109,6 +120,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
         forwardRun(client, bytes, runStart, pos, runTarget, runSlot, runCount, mayRunLua);
       runCount = 0;
       runTarget = -1;
+      // If no reply is pending after all, because the run could not be sent, try the same command again.
       if (parkForAdmission(client, id)) break;
       continue;
     }
@@ -119,6 +131,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       target >= 0 &&
       !passesPlugins(client, id, { bytes, start: pos, end }, target, runCount === 0)
     ) {
+      // A plugin needs the slow path, which expects the scanner to have all arguments.
       scanner.scan(bytes, pos, length);
       isByHead = false;
       target = -1;
@@ -147,6 +160,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
         break;
       } else if (!dispatchOne(client, scanner, { bytes, start: pos, end })) break;
       if (line !== null) monitor.show(client, line);
+      // The command may have changed the client's state, as MULTI and AUTH do.
       isBatchable = canBatch(client);
       isHooked = usesPlugins(client);
       isAccepting = client.isAccepting;
@@ -216,6 +230,7 @@ function findLocalTarget(
   const id = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   client.session.lastCommand = id;
   if (id < 0 || !isArityOk(id, scanner.argc) || hasCursor(id)) return -1;
+  // Positive for a command with exactly one key, 0 for one without keys, and negative if the keys must be searched.
   const keyIndex = singleKeyIndex(id);
   const { slots, compression, loop } = client.context;
   if (compression !== null && usesStringValues(id)) return -1;
@@ -225,6 +240,7 @@ function findLocalTarget(
   }
   if (keyIndex === 0 || !isForwarded(id) || namesDatabase(id, scanner, bytes)) return -1;
   const { keys, table } = client.context;
+  // On a Redis Cluster upstream, commands with several keys need the checks of `forwarding/command-order.ts`.
   const isOrdered = needsOrderChecks(table);
   if (isOrdered && (isScript(id) ? client.session.isLastScriptChanged : scanner.argc > 2))
     return -1;
@@ -270,6 +286,7 @@ function dispatchOne(client: Client, scanner: RequestScanner, span: Span): boole
   else if (isHooked) isDone = runWithPlugins(client, scanner, span, denial, execute);
   else if (denial === null) isDone = execute(client, scanner, span, id);
   else refuse(client, scanner, span, denial);
+  // A parked command is counted when it is dispatched again.
   if (!isDone) counters[COMMANDS_PROCESSED]!--;
   client.meter.endCommand(isDone);
   return isDone;

@@ -19,6 +19,7 @@ export function classifyConnection(client: Client, id: number): void {
   if (id === COMMAND_ID.UMCTL) {
     if (!session.isInternal && client.meter.isUnused) session.setProbe(true);
   } else if ((session.slowPath & SLOW_PATH.PROBE) !== 0) session.setProbe(false);
+  // Only connections that are not internal count as clients, so equal flags mean that the count is out of date.
   if (session.isCounted === session.isInternal) countConnection(client);
 }
 

@@ -1,5 +1,6 @@
-// The fast path for commands that cannot be forwarded as a slice of the input, because they are prefixed, split,
-// queued or put in an envelope. It only recognizes the ordinary case: whatever has to wait or fails is left to `runAtServer`.
+// Shortcuts for key commands that cannot be forwarded as a slice of the input, because they are prefixed for a tenant,
+// split, queued in MULTI, or put in an envelope (see `peers/script-envelope.ts`). They handle only the ordinary case.
+// For a command that has to wait or fails, they return `false` before sending anything, and `runAtServer` takes over.
 import {
   COMMAND_FLAG,
   commandName,
@@ -36,6 +37,7 @@ import { namesDatabase } from './validate-command.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';
 import { recordWrite, recordWrites } from '../forwarding/record-writes.ts';
 
+/** The reasons for the slow path that this module can deal with. */
 const HANDLED_MODES = SLOW_PATH.NAMESPACE | SLOW_PATH.TRANSACTION;
 
 /** Authorizes, prefixes and forwards a single-key command of a tenant. Returns `false` for any other command. */
@@ -56,9 +58,11 @@ export function forwardPrefixed(
   const keyBytes = session.keyPrefixBytes.length + end - start;
   if (keyBytes > options.limits.bulkBytesMax || !isKeyAllowed(client, id, span.bytes, start, end))
     return false;
+  // The only key is argument 1.
   keys.count = 0;
   keys.add(1);
   const block = prefixKeys(span, scanner, keys, session.keyPrefixBytes, loop.arena.blocks);
+  // The bytes after the key are unchanged, so the prefixed key ends at the same distance from the end of the copy.
   const keyEnd = block.end - (span.end - end);
   const slot = getKeySlot(session, block.bytes, keyEnd - keyBytes, keyEnd);
   const target = slots[slot]!;
@@ -83,6 +87,7 @@ export function forwardKeyCommand(
   const { keys, slots, table } = context;
   const { bytes } = span;
   if ((session.slowPath & ~HANDLED_MODES) !== 0 || context.compression !== null) return false;
+  // `slots` differs from `table.slots` while any slot is blocked.
   if (id < 0 || singleKeyIndex(id) === 0 || !isForwarded(id) || slots !== table.slots) return false;
   if (locateKeysInReply(id, session.keyPrefix) !== null) return false;
   if (namesDatabase(id, scanner, bytes) || findKeys(id, bytes, scanner, keys) <= 0) return false;
@@ -101,7 +106,8 @@ export function forwardKeyCommand(
   const path = target < 0 ? 'slow' : chooseScriptPath(client, id, scanner, bytes, target);
   if (isScript(id)) session.isLastScriptChanged = path !== 'unchanged';
   if (path === 'slow') return false;
-  // See `parkForKeyOrder`, which lets a client that pipelines continue with other keys.
+  // A Redis Cluster node may refuse a multi-key command and run the next one, so the next one has to wait. A client
+  // that pipelines takes the slow path instead, where `parkForKeyOrder` lets commands for other keys continue.
   const mayBeOvertaken = keys.count > 1 && needsOrderChecks(table);
   if (mayBeOvertaken && !client.isAlone) return false;
   if (path === 'envelope')
@@ -111,7 +117,7 @@ export function forwardKeyCommand(
   return true;
 }
 
-/** Queues a command if that leaves the transaction with a single slot. */
+/** Queues a command that keeps the transaction in one slot and needs no further checks. Otherwise returns `false`. */
 function queueInSlot(
   client: Client,
   transaction: Transaction,

@@ -1,3 +1,4 @@
+// Keeps clients with long pipelines from monopolizing a turn (one iteration) of the event loop. See `TurnBudget`.
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { WorkQueue } from '../event-loop/turn-budget.ts';
 import { isPeerProxy } from '../forwarding/escaped-errors.ts';
@@ -28,6 +29,9 @@ export function parkReadForTurn(client: Client, bytes: Buffer, length: number): 
 }
 
 // Cold path: only while the event loop is overloaded.
+/**
+ * Parks the client until `queue` gets its time. Returns `false` for the control plane and plugins, which never wait.
+ */
 function deferInput(client: Client, queue: WorkQueue, inputBytes: number): boolean {
   const { session } = client;
   // Anyone can make a connection internal by sending UMCTL, so that alone is not enough.

@@ -3,6 +3,11 @@
 // Invariant: hooks run once per command. A command that has to wait stays in the client's input and is dispatched again.
 // Until it is done, `client.pluginCall` keeps its progress and `SLOW_PATH.PLUGIN` keeps it off the fast path. Everything
 // that happens later, such as CLIENT PAUSE, redirections and resending, is below this layer.
+//
+// A call (`PluginCall`) is one command's way through the hooks. Its `decision` is set once the command has been
+// rejected or answered. The tap (`ReplyTap`) matches the client's output to the calls that observe replies. It does so
+// by counting, so while a tap is attached, every command must announce its reply with `expect`; `null` means
+// unobserved.
 import {
   COMMAND_FLAG,
   COMMAND_ID,
@@ -97,10 +102,12 @@ export function passesPlugins(
   }
   if (client.context.plugins.pendingSetup !== null) return false;
   const isObserved = isTraced || type.hasReplyHook;
+  // A tap can be attached only while no earlier reply is outstanding. The slow path waits for that.
   if (isObserved && client.tap === null) {
     if (!isFirst || client.pendingReplies > 0 || client.dropsReplies) return false;
   }
   const call = beginCall(client, type, new LazyCommand(type, bytes, start, end, false), isTraced);
+  // A hook is still running, or has rewritten, answered or rejected the command.
   if (!call.isUnchanged) {
     client.session.slowPath |= SLOW_PATH.PLUGIN;
     return false;
@@ -175,6 +182,7 @@ function begin(client: Client, scanner: RequestScanner, span: Span): boolean {
     const isSetUp = client.context.plugins.pendingSetup === null;
     error = isSetUp ? findRedirect(client, scanner, span, found) : NOT_SET_UP;
   }
+  // No hooks run for the cluster's own commands, or for a command that is redirected or comes too early.
   const type = isSystem || error !== null ? { ...found, plugins: [] } : found;
   // UMCTL carries the credentials of a cluster's users.
   const isTraced = !isSystem && type.id !== COMMAND_ID.UMCTL && client.context.plugins.isTracing;
@@ -269,6 +277,7 @@ function resume(
 ): boolean {
   const span = runHooks(client, scanner, original, call);
   if (span === null || client.isClosed) return false;
+  // Either a hook has decided the reply, or the command, which may have been rewritten, is checked and run.
   let error = call.decision?.kind === 'error' ? call.decision.bytes : null;
   if (call.decision === null) error = checkResult(client, scanner, span, call);
   let run = call.decision === null ? execute : replyWith(call.decision.bytes);
@@ -305,6 +314,7 @@ function runHooks(
       call.decision = { kind: 'error', bytes: TOO_LARGE };
       continue;
     }
+    // A rewritten command may be of another type, for which the remaining plugins have other hooks.
     if (!call.needsType || call.decision !== null) return span;
     const found = findType(client, scanner, span.bytes);
     if (found === 'parked') return null;
@@ -314,7 +324,10 @@ function runHooks(
   }
 }
 
-/** Checks the command that the hooks have let continue. */
+/**
+ * Checks the command that the hooks have let continue, and authorizes it again if they have rewritten it.
+ * @returns The error reply, or `null` if it may run.
+ */
 function checkResult(
   client: Client,
   scanner: RequestScanner,
@@ -358,6 +371,7 @@ function chooseStep(
     if (client.session.transaction !== null) return queueCustom(call);
     return runOnce(client, call, () => call.runCustom());
   }
+  // After hooks have run, the proxy relays a command instead of replying with MOVED. See `plugin-redirects.ts`.
   const hasRunHooks = rewritten !== null || type.plugins.length > 0;
   if (ownReply === null && (!hasRunHooks || findRedirect(client, scanner, span, type) === null))
     return execute;
@@ -386,6 +400,7 @@ function runOnce(
   return null;
 }
 
+/** Returns the step that queues a plugin's own command in the open transaction, to run at EXEC. */
 function queueCustom(call: PluginCall): Execute {
   return (client, scanner, { bytes }) => {
     const args = copyArgs(scanner, bytes);
@@ -447,16 +462,19 @@ function send(client: Client, { scanner, span, observer, error, execute }: Reque
   return true;
 }
 
+/** Checks that CLIENT REPLY does not suppress the reply to the current command. */
 function hasReplies(client: Client): boolean {
   return !client.dropsReplies && (client.session.slowPath & SLOW_PATH.SKIP) === 0;
 }
 
+/** Checks whether the command gets exactly one reply, which the tap relies on. SUBSCRIBE gets one per channel. */
 function hasOneReply({ session }: Client, id: number): boolean {
   const isIrregular =
     SUBSCRIPTIONS.has(id) || id === COMMAND_ID.CLIENT_REPLY || id === COMMAND_ID.SYNC;
   return !isIrregular || session.transaction !== null;
 }
 
+/** Tells the tap what to do with the next reply. The result of a queued command is an element of the reply to EXEC. */
 function getExpectedReply(
   { session: { transaction } }: Client,
   id: number,

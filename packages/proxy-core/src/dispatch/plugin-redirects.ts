@@ -56,6 +56,7 @@ export function findRedirect(
   return error !== null && hasErrorCode(error, 'MOVED') ? error : null;
 }
 
+/** Returns the slot of a command that `call` could send, or a negative number if there is not exactly one. */
 function findSlot(
   client: Client,
   scanner: RequestScanner,

@@ -37,6 +37,7 @@ export function prefixKeys(
   let copied = start;
   for (let i = 0; i < keys.count; i++) {
     const index = keys.indexes[i] ?? 0;
+    // Copy up to the key's length line, and write a new length and the prefix. The key follows with the next copy.
     const headerStart = (argEnd[index - 1] ?? 0) + 2;
     if (headerStart < copied) throw new RangeError('the keys of the command are out of order');
     out.append(bytes, copied, headerStart);
@@ -104,6 +105,7 @@ export function prefixDiscoveredCommand(
   return encodeCommand(args);
 }
 
+/** Prefixes all arguments of SUBSCRIBE and its variants, or only the first one of PUBLISH and SPUBLISH. */
 function prefixChannels(id: number, args: readonly Buffer[], tenant: Tenant): Buffer {
   const last = SUBSCRIPTIONS.has(id) ? args.length : 1;
   return encodeCommand(
@@ -117,7 +119,7 @@ function prefixScan(bytes: Buffer, frame: CommandFrame, prefix: string): Buffer 
   const args = getArgViews(frame, bytes);
   const patterns = findOptionValues(['MATCH'], ['COUNT', 'TYPE'], bytes, frame);
   for (const index of patterns) args[index] = withPrefix(prefix, args[index]);
-  // If MATCH is given more than once, the last one wins.
+  // Add a MATCH for all of the tenant's keys. The client's own MATCH, now prefixed, comes later and so overrides it.
   return encodeCommand([...args.slice(0, 2), 'MATCH', `${prefix}*`, ...args.slice(2)]);
 }
 

@@ -45,6 +45,7 @@ function isExempt({ session }: Client, scanner: RequestScanner, bytes: Buffer): 
   return id >= 0 && hasFlag(id, COMMAND_FLAG.NO_AUTH);
 }
 
+/** Adds a parked client to its user's queue. The first client starts the timer, which runs until the queue is empty. */
 function enqueue(client: Client, usage: UserUsage, waitMs: number): void {
   const existing = queues.get(usage);
   if (existing !== undefined) {

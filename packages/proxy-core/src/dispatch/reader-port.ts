@@ -77,12 +77,14 @@ export function addReadonlyErrors(
   return runsScripts ? (reply) => translateErrors(inner?.(reply) ?? reply) : inner;
 }
 
+/** Applies `translateError` to a reply, or to each element of an array such as the reply to EXEC. */
 function translateErrors(reply: Buffer): Buffer {
   if (reply[0] !== ARRAY_MARKER || !reply.includes('-ERR ')) return translateError(reply);
   const header = reply.subarray(0, reply.indexOf('\n') + 1);
   return Buffer.concat([header, ...splitElements(reply).map(translateError)]);
 }
 
+/** Replaces the error for a write in a read-only script with READONLY. Other replies stay as they are. */
 function translateError(reply: Buffer): Buffer {
   if (!isError(reply)) return reply;
   const text = reply.toString('latin1').replace(SCRIPT_WRITE, String(REPLY_READONLY).trimEnd());

@@ -1,3 +1,10 @@
+// The slow path of EVAL, EVALSHA and FCALL. A script runs inside the server, beyond the proxy's checks, so two things
+// confine it:
+//
+// - A mirror is an ACL user on the server with the client's permissions. See `backend/mirrored-users.ts`.
+// - The guard is Lua code, wrapped around the script, that rejects keys outside the server's slots.
+//
+// Which of them a script needs depends on its facts: what a scan of its source has found. See `lua/script-policy.ts`.
 import { isFunctionCall, isScriptCall, isScriptText, SLOT_NONE } from '@undermoon/commands';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { replyAsync } from '../commands/fan-out/send-by-key.ts';
@@ -31,6 +38,7 @@ import { rejectCommand } from './validate-command.ts';
 const REPLY_NO_SCRIPT = errorReply(NO_SCRIPT);
 const REPLY_ONE_SHARD = errorReply(`ERR ${ONE_SHARD_ONLY}`);
 
+/** The code that a call runs. */
 interface Callee {
   /** `null` for an unknown digest, and for a function that is called as it is. */
   readonly script: Script | null;
@@ -62,7 +70,7 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
   if (isGuarded && script !== null && needsAllShards(client, locate(client, call), script))
     return reject(client, id, REPLY_ONE_SHARD);
   if (transaction !== null) return queueScript(client, call, { script, kind, slot });
-  // The server may have the script, but nothing tells what that needs.
+  // Without its source, the script cannot be confined, even if the server has it. NOSCRIPT makes the client send it.
   if (facts === null && (kind !== null || slots !== null))
     return reject(client, id, REPLY_NO_SCRIPT);
   const error = bindForScript(client, kind);
@@ -81,7 +89,7 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
   return 'done';
 }
 
-/** Returns 'parked' if the client was parked while the source is looked up. */
+/** Finds the script or function of a call. Returns 'parked' if the client was parked while the source is looked up. */
 function findCallee(
   client: Client,
   { scanner, span, id }: ScriptCall,
@@ -96,8 +104,9 @@ function findCallee(
 }
 
 /**
- * A function cannot be wrapped, so one that needs a wrapper runs as an equivalent script. Otherwise FCALL runs whatever
- * code has the name by then. That gives nothing to a client who replaces the library, which other users call anyway.
+ * Finds the callee of FCALL. A function cannot be wrapped, so one that needs a wrapper runs as an equivalent script.
+ * Any other is called by name, although its library may be replaced meanwhile. That gains an attacker nothing: whoever
+ * can replace a library already controls the code that other users call.
  */
 function findFunction(
   client: Client,
@@ -122,14 +131,16 @@ function toCallee(script: Script | null): Callee {
   return { script, facts: script?.facts ?? null };
 }
 
-/** A keyless script in a transaction runs on the server of the other commands. */
+/**
+ * Returns the call with its real target: a keyless script in a transaction runs on the server of the other commands.
+ */
 function locate({ context, session }: Client, call: ScriptCall): ScriptCall {
   const slot = session.transaction?.slot ?? SLOT_NONE;
   if (!call.isKeyless || slot === SLOT_NONE) return call;
   return { ...call, target: context.table.slots[slot] ?? 0 };
 }
 
-/** The call is wrapped when the transaction is sent. See `prepareScripts`. */
+/** Queues a call in the open transaction. It is wrapped only when the transaction is sent. See `prepareScripts`. */
 function queueScript(
   client: Client,
   call: ScriptCall,
@@ -141,6 +152,7 @@ function queueScript(
   if (error !== null) return reject(client, id, error);
   if (transaction !== null) {
     transaction.hasScripts = true;
+    // The whole transaction runs as one mirror, which must be the sandbox if any of its scripts needs that.
     if (transaction.mirrorKind !== 'sandbox') transaction.mirrorKind = kind;
   }
   if (script !== null && isScriptCall(id)) requireScript(client, script.digest);

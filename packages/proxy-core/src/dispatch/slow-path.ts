@@ -1,3 +1,8 @@
+// The slow path. The `runWith…` layers apply the state that concerns one command only: a transform of its reply, CLIENT
+// CACHING and CLIENT REPLY SKIP. Then `run` validates the command and calls the handler of its family.
+//
+// A command whose client is parked is dispatched again from the start, so each layer must then leave its state as it
+// was.
 import {
   COMMAND_FAMILY,
   COMMAND_ID,
@@ -69,11 +74,12 @@ export function deny(
   reply(client, session.lastCommand, denial);
   if (isSkipped) endSkipAfterReplies(client);
   if ((session.slowPath & SLOW_PATH.CACHING) !== 0) endCaching(client);
-  // The client gets another chance when it reconnects.
+  // The implicit login failed at the user's connection limit. Close the connection, so that a reconnect tries again.
   if (session.principal.loginError !== undefined) client.endAfterReplies();
 }
 
 // Cold path: only for replies that contain key names, and for scripts on the reader port.
+/** Runs a command whose reply passes through `change` before it is sent. */
 function runWithTransform(
   client: Client,
   scanner: RequestScanner,
@@ -92,6 +98,7 @@ function runWithTransform(
   return progress;
 }
 
+/** Runs a command, and then ends the effect of a preceding CLIENT CACHING. */
 function runWithCaching(client: Client, scanner: RequestScanner, span: Span): Progress {
   if ((client.session.slowPath & SLOW_PATH.CACHING) === 0)
     return runWithSkip(client, scanner, span);
@@ -102,6 +109,7 @@ function runWithCaching(client: Client, scanner: RequestScanner, span: Span): Pr
   return progress;
 }
 
+/** Runs a command, and drops its reply if it follows CLIENT REPLY SKIP. */
 function runWithSkip(client: Client, scanner: RequestScanner, span: Span): Progress {
   if ((client.session.slowPath & SLOW_PATH.SKIP) === 0) return run(client, scanner, span);
   client.beginSkip();
@@ -115,6 +123,7 @@ function runWithSkip(client: Client, scanner: RequestScanner, span: Span): Progr
   return progress;
 }
 
+/** Waits for any earlier commands that this one must not overtake, validates it, and calls its handler. */
 function run(client: Client, scanner: RequestScanner, span: Span): Progress {
   const { bytes } = span;
   const container = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);

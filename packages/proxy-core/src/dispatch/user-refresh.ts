@@ -27,7 +27,7 @@ export function refreshClient(client: Client, before: Principal = client.session
   else if (!isUnchanged) revokeBlocked(client);
 }
 
-/** Checks the state in which a client receives data without sending commands. */
+/** Checks whether the user's rules still allow the client's subscriptions, MONITOR and key tracking. */
 function mayKeepListening(client: Client): boolean {
   const { session, tracking } = client;
   const { acl, subscriptions } = session;

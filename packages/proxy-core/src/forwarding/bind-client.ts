@@ -1,5 +1,10 @@
-// Moves a client between bindings. It joins a mirror with a script, and stays as long as its commands reach the server as
-// they are and the mirror has them. Everything that the proxy emulates or sends for it runs as the proxy's own user.
+// Moves a client between bindings. A binding is the database and the user of a backend connection (see
+// `protocol/binding.ts`). That user is the proxy's own, or a mirror: an ACL user with the client's permissions, which
+// confines its scripts.
+//
+// A client switches to a mirror when it sends a script. Each switch waits for the pending replies, so the client stays
+// there as long as its commands are forwarded unchanged and the mirror may run them. Everything that the proxy emulates
+// runs as the proxy's own user.
 import { COMMAND_ID, isScript, singleKeyIndex } from '@undermoon/commands';
 import { formatScriptRules } from '../backend/mirrored-users.ts';
 import { getBinding, type MirrorKind, type ScriptUser } from '../protocol/binding.ts';
@@ -56,7 +61,9 @@ export function getScriptUser(session: Session, kind: MirrorKind | null): Script
   return { kind, name, rules: formatScriptRules(acl), tenant };
 }
 
-/** No replies may be pending. */
+/**
+ * Binds the client to the mirror of `user`, or to the proxy's own user if that is `null`. No replies may be pending.
+ */
 export function bindToUser({ context, session }: Client, user: ScriptUser | null): void {
   const { database } = session;
   session.bind(user === null ? getBinding(database) : context.mirrors.getBinding(database, user));
@@ -78,6 +85,7 @@ export function parkToLeaveMirror(client: Client, id: number): boolean {
   return false;
 }
 
+/** Checks whether a command on the slow path can run while the client is bound to a mirror. */
 function mayStay(session: Session, id: number): boolean {
   // A transaction gets its binding at EXEC.
   if (session.transaction !== null || NEUTRAL.has(id)) return true;

@@ -7,12 +7,15 @@ import type { RoutingTable } from '../routing/routing-table.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import { getTag } from '../routing/address-tag.ts';
 
-/** A pipeline that never drains is made to after this many keys, which also returns it to the fast path. */
+/**
+ * After this many keys, a client must wait for all its replies. That bounds `byKey`, and returns it to the fast path.
+ */
 const CHECKED_KEYS_MAX = 4096;
 
 interface MultiKeyCommands {
   /** Maps each key of a multi-key command in flight to all keys of that command. */
   readonly byKey: Map<string, readonly string[]>;
+  /** Number of keys that the client has sent since the first of these commands. */
   checkedCount: number;
 }
 
@@ -80,6 +83,7 @@ export function parkForKeyOrder(
   return false;
 }
 
+/** Checks whether `keys` shares a key with a multi-key command in flight, without being the same list of keys. */
 function overlaps({ byKey }: MultiKeyCommands, keys: readonly string[]): boolean {
   const other = byKey.get(keys[0] ?? '');
   if (other === undefined) return keys.some((key) => byKey.has(key));

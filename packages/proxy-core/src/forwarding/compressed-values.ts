@@ -55,6 +55,7 @@ export function compressCommand(
 ): CompressedCommand {
   if (use.isPartial) return { span, codec: null };
   const forReply = use.isRead ? codec : null;
+  // The command has no value among its arguments, as with GET.
   if (use.first === 0 && use.compared === undefined) return { span, codec: forReply };
   const bytes = encodeValues(span.bytes, frame, use, codec);
   return { span: { bytes, start: 0, end: bytes.length }, codec: forReply };

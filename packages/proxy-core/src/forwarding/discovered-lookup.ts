@@ -1,3 +1,5 @@
+// Reads the cache of discovered commands: those that only the servers know, such as the commands of modules. Nothing
+// here contacts a server. `container` is the id of the first argument in the command table, or negative if it has none.
 import {
   findCommonSlot,
   isForwarded,
@@ -92,6 +94,7 @@ export function getDiscoveredSlot(
   return isKnown ? findCommonSlot(bytes, scanner, keys) : SLOT_NONE;
 }
 
+/** Returns the description of the request's subcommand, or else `command`. Returns `null` for an unsafe name. */
 function findSubcommand(
   command: DiscoveredCommand,
   scanner: RequestScanner,

@@ -20,7 +20,7 @@ export function forwardRun(
 ): void {
   const { context } = client;
   const backend = client.getBackend(context.groups[target]!, slot);
-  // The reads among them are still served.
+  // While writes are refused for lack of a replica, send the commands one by one, so that the reads still succeed.
   if (count > 1 && backend.options.gate?.acks.refusesWrites === true)
     return forwardEach(client, { bytes, start, end }, target, slot);
   context.counters[COMMANDS_PROCESSED]! += count;

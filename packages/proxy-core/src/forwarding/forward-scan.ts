@@ -1,3 +1,5 @@
+// A scan cursor is valid only on the server that issued it. Cursors are therefore marked with their server, so that a
+// scan restarts instead of skipping keys after a failover or a migration.
 import { COMMAND_ID, readLowerCaseArg } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import type { BackendConnection } from '../backend/backend-connection.ts';
@@ -36,6 +38,7 @@ export function forwardScan(
   else client.reply(lossReply(backend, 'unreachable'));
 }
 
+/** Buffers one page of a scan. It marks the cursor of a local server, and follows the redirect of another proxy. */
 class ScanSink extends BufferingSink {
   readonly unitSize = 1;
   readonly #cursor: string;

@@ -26,12 +26,15 @@ export type SendPart = (backend: BackendConnection, part: Span) => boolean;
 
 const splitter = new CommandSplitter();
 
+/** Tells the splitter which keys of one client's command may share a part. */
 class ClientRoutes implements SplitRoutes {
   readonly slots: Int16Array;
   /** True once another proxy has been given a part with several slots. */
   hasPeerPart = false;
   readonly #client: Client;
+  /** The context whose routing table routes the parts. */
   readonly #by: ProxyContext;
+  /** True if a part for another proxy may span slots. The next command must then wait, which would slow a pipeline. */
   readonly #isAlone: boolean;
 
   constructor(client: Client, by: ProxyContext, maySpanSlots: boolean) {
@@ -45,6 +48,9 @@ class ClientRoutes implements SplitRoutes {
     return this.#by.groups[target]!.getShard(slot);
   }
 
+  /**
+   * Returns `true` if the backend needs a separate part for each slot. Sets `hasPeerPart` if another proxy does not.
+   */
   isSingleSlot(target: number, slot: number): boolean {
     if (readsBySlot(this.#client)) return true;
     const { table, groups, loop } = this.#by;
@@ -76,6 +82,7 @@ export function forwardSplit(
   const block = splitter.split(span.bytes, frame, context.keys, routes, merger, blocks);
   merger.timer = startCommandTimer(client, span, id);
   client.beginSplit(merger);
+  // The parts lie back to back in `block`. Consecutive parts for one destination are sent as one request.
   let { start } = block;
   let count = 0;
   let mayBeOvertaken = routes.hasPeerPart;
@@ -102,7 +109,10 @@ export function forwardSplit(
   if (mayBeOvertaken) client.holdInput();
 }
 
-/** The masters of one proxy can have their replicas on different proxies. */
+/**
+ * Checks whether each slot needs its own part, because it is read from a replica. The masters of one proxy can have
+ * their replicas on different proxies.
+ */
 function readsBySlot({ session, context }: Client): boolean {
   return session.isReader && context.readerGroups.length > 0;
 }

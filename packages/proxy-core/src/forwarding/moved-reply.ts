@@ -49,6 +49,7 @@ function checkSlotInTable(
   if (!isStandalone && table.clusterName === null && options.defaultRedirectionAddress !== null) {
     return movedReply(slot, Buffer.from(` ${options.defaultRedirectionAddress}\r\n`));
   }
+  // A proxy that has left its cluster sends cluster clients to a former peer, which knows the current owner.
   const former =
     isStandalone || table.formerPeer === null ? undefined : createPeerTarget(table.formerPeer);
   const peer = owner === SLOT_UNCOVERED ? former : table.peers[toPeerIndex(owner)];

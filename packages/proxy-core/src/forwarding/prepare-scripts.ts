@@ -1,5 +1,7 @@
 // Prepares the scripts among commands whose backend was not known when they were dispatched: those of a transaction, and
 // those that are resent or redirected. Nothing here can wait for a lookup, because later commands would overtake it.
+//
+// See `dispatch/send-script.ts` for how scripts are confined by a mirror and by the guard.
 import { Buffer } from 'node:buffer';
 import {
   commandName,
@@ -59,12 +61,13 @@ export function prepareScripts(
 }
 
 /**
- * Prepares a call that was wrapped for another server, or returns `null` if it was not. The slow log can reveal the wrapper's
- * arguments, so nothing is kept that could replace a check.
+ * Unwraps a call that was wrapped for another server, and wraps it for `route`. Returns `null` if it was not wrapped. A
+ * client could copy the wrapper's arguments from the slow log, so the slots and prefixes in them are never reused.
  */
 function rewrap(client: Client, { span, id }: ScannedCall, route: ScriptRoute): Buffer | null {
   const args = getArgViews(scanner, span.bytes);
   const { scripts } = client.context;
+  // The wrapper's arguments come last, and the very last one identifies the client's original script.
   const origin = scripts.wrapped.parseOrigin(args.at(-1)?.toString('latin1', 0, 128) ?? '');
   const count = WRAPPER_ARGUMENTS + (origin?.hasSource === true ? 1 : 0);
   if (origin === null || args.length < 3 + count) return null;
@@ -78,6 +81,9 @@ function rewrap(client: Client, { span, id }: ScannedCall, route: ScriptRoute): 
   return copyScriptCall(client, call, script, { ...route, nonce });
 }
 
+/**
+ * Returns a client's call in the form that `route` needs, or a failing command if the call cannot be confined there.
+ */
 function prepareCall(client: Client, call: ScannedCall, route: ScriptRoute): Buffer {
   const { context } = client;
   const { binding, options } = route.connection;
@@ -85,7 +91,8 @@ function prepareCall(client: Client, call: ScannedCall, route: ScriptRoute): Buf
   const user = binding.mirror?.user ?? null;
   const guard = getGuardMode(context, encodeGuardArgument(client, route));
   if (isFunctionCall(call.id)) {
-    // It needs no sandbox, or else it would be a script by now. Without a control password the guard is no boundary.
+    // A function that needs the sandbox was converted to a script at dispatch. Any other fails only if security depends
+    // on a wrapper here, which is not true of the guard without a control password.
     const needsWrapper =
       guard === 'all' || (user !== null && (user.kind !== 'strict' || user.tenant !== null));
     return needsWrapper ? encodeFailure(NOT_CALLED) : copyScriptCall(client, call, null, route);
@@ -106,6 +113,9 @@ export function findScript({ scripts }: ProxyContext, call: ScannedCall): Script
   return scripts.peek(digest) ?? new Script(digest, body);
 }
 
+/**
+ * Returns a command that makes the server reply with this error, so that the error keeps its place among the replies.
+ */
 function encodeFailure(text: string): Buffer {
   return encodeCommand(['EVAL', 'return {err=ARGV[1]}', '0', text]);
 }

@@ -57,6 +57,7 @@ export function findReadonlyTarget(client: Client, scanner: RequestScanner, byte
   const slot = database !== 0 ? databaseSlot : findCommonSlot(bytes, scanner, keys);
   if (slot < 0) return -1;
   const target = slots[slot]!;
+  // The replicas follow the masters in `groups`. A write for a replica is left to the slow path, which redirects it.
   if (target >= owners.localNodes.length && hasFlag(id, COMMAND_FLAG.WRITE)) return -1;
   if (target >= 0) recordWrite(client, id, slot);
   return target;
@@ -72,6 +73,7 @@ export function needsMaster(
   { bytes }: Span,
   id: number,
 ): boolean {
+  // These routes have no replicas.
   if (context.groups.length === context.owners.localNodes.length) return true;
   if (hasFlag(id, COMMAND_FLAG.WRITE)) return true;
   switch (id) {

@@ -1,3 +1,5 @@
+// Routes a client's commands again after their backend connection was lost, possibly to a new master.
+// `backend/resend-rules.ts` has already chosen those that are safe to resend. A unit is one command or one transaction.
 import { COMMAND_FLAG, findKeys, hasFlag, KeyPositions, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, RequestScanner } from '@undermoon/resp';
 import { uncheckedKeySlot } from '@undermoon/slots';
@@ -57,6 +59,8 @@ export function resendLost(
     const sent = splitAgain(resender, unit).map((bytes) =>
       resendUnit(resender, source, { ...unit, bytes }, router),
     );
+    // A sink that collects parts has no entry of its own in the client's reply order, so it is told of a failure
+    // directly.
     if (unit.sink.isPart !== true) targets.push(sent);
     else if (sent[0] instanceof Uint8Array) failed.push(toFailedReply(unit));
   }
@@ -75,6 +79,7 @@ function splitAgain(resender: Resender, { sink, bytes }: LostUnit<ReplySink>): r
   return plan.parts.map(({ command }) => command);
 }
 
+/** Sends a unit to the current owner of its slots. Returns the connection that will reply, or else the error reply. */
 function resendUnit(
   resender: Resender,
   source: BackendConnection,
@@ -141,6 +146,7 @@ interface Route {
   readonly slots: ReadonlySet<number>;
 }
 
+/** Finds the slots and the server of encoded commands, with its own scanner, because a dispatch may be in progress. */
 class Router {
   readonly #scanner: RequestScanner;
   readonly #keys = new KeyPositions();
@@ -157,6 +163,7 @@ class Router {
       pos = scanner.scan(bytes, pos, bytes.length);
       if (pos < 0) break;
       const id = resolveCommand(bytes, scanner);
+      // A database other than 0 lives in one slot, whatever the keys.
       if (binding.slot !== null && usesDatabase(id)) slots.add(binding.slot);
       else if (!this.#addKeySlots(context, id, bytes, slots)) continue;
       needsOwner ||= id < 0 || !hasFlag(id, COMMAND_FLAG.READONLY);

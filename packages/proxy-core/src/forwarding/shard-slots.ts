@@ -1,3 +1,5 @@
+// Finds the slot that routes a command. Database 0 is sharded by key, and every other database lives in one slot.
+// `SLOT_NONE` means that there are no keys, and `SLOTS_DIFFER` that no single slot can route them.
 import { COMMAND_ID, findCommonSlot, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { uncheckedKeySlot } from '@undermoon/slots';
@@ -107,6 +109,7 @@ export function areTogether({ table }: Routes, slots: Iterable<number>): boolean
 
 /** Checks whether any of these slots is blocked. */
 export function isAnySlotBlocked({ slots, table }: Routes, requested: Iterable<number>): boolean {
+  // `slots` is a copy of the table's array only while some slot is blocked.
   if (slots === table.slots) return false;
   for (const slot of requested) if (slots[slot] === SLOT_BLOCKED) return true;
   return false;

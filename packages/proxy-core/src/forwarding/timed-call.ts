@@ -1,3 +1,6 @@
+// Times a sample of the commands for the slow log and LATENCY. Commands are numbered by the counter
+// `COMMANDS_PROCESSED`. `slowLog.nextAt` is the number of the next one to time, or `Infinity` if the slow log is
+// disabled.
 import { COMMAND_ID } from '@undermoon/commands';
 import { redactArguments } from '../auth/redaction.ts';
 import { isHousekeeping } from '../protocol/housekeeping.ts';
@@ -26,6 +29,8 @@ export function forwardSampled(
       replyUnreachable(client, backend, count);
     return;
   }
+  // `number` is that of the command at `pos`. Each iteration forwards the commands before the next sample together, and
+  // then the sampled command with a sink of its own.
   let number = (counters[COMMANDS_PROCESSED] ?? 0) - count + 1;
   let pos = start;
   let left = count;
@@ -104,7 +109,10 @@ export function startFanOutTimer(client: Client, command: Buffer | null): TimedC
 }
 
 // Cold path: once per slow command.
-/** Other proxies forward the commands of their clients, which are timed where they run, along with their own. */
+/**
+ * Checks whether a command is the cluster's own, and so stays out of the slow log. The connection of another proxy
+ * carries both its own commands and those of its clients, so there the name and the keys decide.
+ */
 function isInternal(client: Client, args: readonly Uint8Array[]): boolean {
   if (!client.session.isInternal) return false;
   if (!isPeerProxy(client) || isHousekeeping(Buffer.from(args[0] ?? []).toString())) return true;
@@ -123,6 +131,7 @@ export class TimedCall implements ReplySink {
   readonly #user: string | undefined;
   readonly #atMs: number;
   readonly #startMs: number;
+  /** Microseconds until the first byte of the reply, or -1 until that has arrived. */
   #firstReplyUs = -1;
 
   /** @param args The command's arguments, or `null` to omit it from the slow log. */
@@ -154,6 +163,7 @@ export class TimedCall implements ReplySink {
     this.end();
   }
 
+  /** Stops the timer, and adds the command to the slow log if it was slow. */
   end(): void {
     const { session, peer, context } = this.#client;
     const durationUs = this.#elapsedUs();

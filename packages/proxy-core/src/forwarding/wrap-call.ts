@@ -2,6 +2,9 @@
 // own command, and learns its user from the binding of the link.
 //
 // EVALSHA stays a call by digest. Every other call carries its source, because its client does not expect NOSCRIPT.
+//
+// The wrapper is Lua code around the client's script. Its parts include the guard, which rejects keys outside the
+// server's slots. It gets the slots and the tenant's prefixes as extra arguments after those of the client.
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID, isFunctionCall, isScriptCall } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
@@ -58,6 +61,7 @@ export function encodeScriptCall(
   const user = connection.binding.mirror?.user ?? null;
   const slots = encodeGuardArgument(client, route);
   const mayWrap = script !== null && !connection.options.kind.confinesScripts;
+  // A bit set of the wrapper's parts that this call needs. With 0, the script runs unwrapped.
   const parts = mayWrap ? chooseParts(script.facts, user, getGuardMode(context, slots)) : 0;
   if (script === null || parts === 0) {
     if (isScriptCall(call.id))
@@ -79,6 +83,7 @@ export function encodeScriptCall(
   );
 }
 
+/** Returns the result of `encodeScriptCall` to the block pool, if it came from there. */
 export function releaseScriptCall({ context }: Client, call: ScannedCall, sent: Span): void {
   if (sent !== call.span && sent instanceof Block) context.loop.arena.blocks.release(sent);
 }
@@ -128,7 +133,9 @@ export function replaceScript(
   script: string | Buffer,
   extra: readonly (string | Buffer)[] = [],
 ): Block {
+  // The arguments after the script (the key count, keys and values) are copied as they are.
   const restStart = (scanner.argEnd[1] ?? 0) + CRLF.length;
+  // An upper bound, with room for the array header, the command name, and the framing of each new argument.
   let size = (6 + 2 * extra.length) * LINE_BYTES_MAX + script.length + span.end - restStart;
   for (const argument of extra) size += argument.length;
   const out = context.loop.arena.blocks.acquire(size);
@@ -143,7 +150,7 @@ export function replaceScript(
   return out;
 }
 
-/** A string must be ASCII. It is short, so a loop is faster than a native call. */
+/** Appends a bulk string. A `string` must be ASCII. Strings are short here, so a loop is faster than a native call. */
 function appendBulk(out: Block, value: string | Buffer): void {
   out.appendLine(BULK_MARKER, value.length);
   if (typeof value === 'string') {
