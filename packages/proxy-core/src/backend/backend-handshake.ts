@@ -38,7 +38,7 @@ export class BackendHandshake {
   failureReason = '';
   /** True if the server has rejected the MULTI that `checksMulti` added. */
   rejectsMulti = false;
-  /** True if the last of the logins has succeeded. */
+  /** True if the last of the logins has succeeded. On a connection to another proxy, that is the login as a peer. */
   hasLastLogin = false;
   /** The value of `#pendingReplies` when the reply to that MULTI is due, or -1. */
   readonly #multiAt: number;
@@ -46,11 +46,14 @@ export class BackendHandshake {
   readonly #noEvictAt: number;
   readonly #limits: ServerLimits | undefined;
   readonly #decoder = new ValueDecoder();
+  /** Number of replies still expected. It counts down, and so identifies the command that the next reply belongs to. */
   #pendingReplies: number;
   readonly #checksRole: boolean;
+  /** The `run_id` that the server must report. `undefined` accepts any server, and `null` none. */
   readonly #expectedRunId: string | null | undefined;
   /** Number of AUTH replies still expected. */
   #loginsLeft: number;
+  /** True once a login has succeeded, or from the start if none is required. */
   #isLoggedIn: boolean;
   readonly #isLastOptional: boolean;
 
@@ -154,11 +157,15 @@ export class BackendHandshake {
     if (isDone) this.#isLoggedIn = true;
   }
 
+  /** True if a rejected login is not fatal, because another has succeeded or is still to come. */
   get #mayLogIn(): boolean {
     return this.#isLoggedIn || this.#loginsLeft > 0;
   }
 
-  /** A user without permission to run INFO may still use the server. */
+  /**
+   * Checks whether the handshake tolerates this error as the next reply. MULTI, EXEC and an optional last command may
+   * fail, and a user without permission to run INFO may still use the server.
+   */
   #isAllowed(error: string): boolean {
     const pending = this.#pendingReplies;
     if (pending === this.#multiAt || pending === this.#multiAt - 1) return true;
@@ -166,6 +173,7 @@ export class BackendHandshake {
     return this.#isLastOptional || (this.#checksRole && error.startsWith('NOPERM'));
   }
 
+  /** Checks the `run_id` in the last reply, which is that to INFO if a run ID is expected. */
   #isExpected(reply: RespValue): boolean {
     if (this.#expectedRunId === undefined) return true;
     return (
@@ -180,7 +188,10 @@ export class BackendHandshake {
   }
 }
 
-/** The second part of a handshake, in which each step needs the replies to the previous one. */
+/**
+ * The second part of a handshake, which selects the connection's database and user. Each step needs the replies to the
+ * previous one. See `bind-steps.ts`.
+ */
 class BindHandshake {
   /** The commands to send next, or `null` while their replies are incomplete. */
   bytes: Buffer | null = null;
@@ -189,6 +200,7 @@ class BindHandshake {
   readonly #steps: Steps;
   readonly #decoder = new ValueDecoder();
   readonly #replies: RespValue[] = [];
+  /** Number of commands in the current step. It is complete when `#replies` has as many. */
   #expectedCount = 0;
 
   constructor(steps: Steps) {
@@ -247,7 +259,9 @@ export class HandshakeRunner {
   /** Why the last handshake that failed did so. */
   failureReason = '';
   readonly #options: HandshakeOptions;
+  /** The part of the handshake that is in progress, or `null` if none is. */
   #handshake: BackendHandshake | BindHandshake | null = null;
+  /** True from a failed handshake until one succeeds. */
   #hasLoggedFailure = false;
 
   constructor(options: HandshakeOptions) {
@@ -264,8 +278,8 @@ export class HandshakeRunner {
     const { address, protocol, logins, request, getExpectedRunId } = this.#options;
     const run = getExpectedRunId?.(address);
     const credentials = logins();
-    // Only a handshake can tell a rejected connection from a script that ran and returned the same error.
-    // A dedicated connection starts with CLIENT ID, which serves the same purpose.
+    // A server at `maxclients` sends an error on a new connection, which a script could also return. PING ensures that
+    // it arrives during a handshake. AUTH does the same, as does the CLIENT ID of a dedicated connection.
     const { isExternal, isDedicated } = this.#options;
     const needsPing = isExternal === true && isDedicated !== true && credentials.length === 0;
     const last = request ?? (needsPing ? ['PING'] : null);
@@ -282,6 +296,9 @@ export class HandshakeRunner {
     return handshake.bytes;
   }
 
+  /**
+   * Starts the second part. Returns its first commands, or `null` if the connection needs no other database or user.
+   */
   #beginBinding(): Buffer | null {
     const { binding } = this.#options;
     this.#handshake =

@@ -1,3 +1,9 @@
+// The connections that clients share. The pool has one group per backend, in which four things select a connection:
+//
+// - The binding: its database and its user, which may be a mirror of a client's user. See `protocol/binding.ts`.
+// - The queue, which separates commands that must not wait for each other. See `BackendGroup.getQueue`.
+// - The RESP version.
+// - The lane: an index that spreads clients over otherwise equal connections.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getOrCreate, iterateSnapshot } from '@undermoon/runtime';
 import { BackendConnection } from './backend-connection.ts';
@@ -43,14 +49,15 @@ export interface BackendPoolOptions extends Omit<
 }
 
 /**
- * The connections of one binding and queue. Entries are `null` until first used: creating a connection takes 0.1 ms, and clients
- * wait while a group is built.
+ * The connections of one binding and queue. Entries are `null` until first used: creating a connection takes 0.1 ms,
+ * and clients wait while a group is built.
  */
 class Lanes {
   readonly resp2: (BackendConnection | null)[];
   readonly resp3: (BackendConnection | null)[];
   readonly binding: Binding;
   readonly queue: number;
+  /** The `DataLoop.nowMs` of the last use. Not maintained for the default lanes, which are never closed as idle. */
   usedAtMs = 0;
 
   constructor(count: number, binding: Binding, queue: number) {
@@ -65,7 +72,10 @@ class Lanes {
   }
 }
 
-/** The shared connections to one backend: a fixed number per binding, queue and protocol version, each opened on first use. */
+/**
+ * The shared connections to one backend: a fixed number per binding, queue and protocol version, each opened on first
+ * use.
+ */
 export class BackendGroup {
   readonly address: NodeAddress;
   /** The address without its tag, for statistics and tracing. */
@@ -85,16 +95,20 @@ export class BackendGroup {
   isUnresponsive = false;
   /** True if the server replied BUSY when a client's PING last checked it. */
   wasBusy = false;
-  /** True if clients should not share a connection at the same time, because the server may close it for one of them. */
+  /**
+   * True if clients should not share a connection at the same time, because the server may close it for one of them.
+   */
   isolatesClients = false;
   /** Digests of the scripts that are known to be loaded on the server. */
   readonly scripts: Set<string> = new Set<string>();
+  /** The lanes of the main queue, in database 0 and as the proxy's own user. */
   readonly #default: Lanes;
   /** All other lanes, by binding and queue. They are closed when idle. */
   readonly #onDemand = new Map<Binding, Map<number, Lanes>>();
   readonly #limits: ConnectionLimits;
   readonly #loop: DataLoop;
   readonly #shared: Omit<BackendOptions, 'protocol' | 'binding'>;
+  /** True once the backend has left the routing table. New connections then reject all requests. */
   #isDraining = false;
 
   constructor(loop: DataLoop, address: NodeAddress, options: BackendPoolOptions) {
@@ -117,9 +131,9 @@ export class BackendGroup {
   }
 
   /**
-   * Returns the number of a command's queue. Replies on a connection arrive in order, so commands that must not wait for
-   * each other have separate queues, each with its own connections: those for different shards of another proxy, and
-   * those in the read queue (see `dispatch/admit-command.ts`).
+   * Returns the number of a command's queue. Replies on a connection arrive in order, so commands that must not wait
+   * for each other have separate queues, each with its own connections: those for different shards of another proxy,
+   * and those in the read queue (see `dispatch/admit-command.ts`).
    * @param slot Negative if the command is not for one shard. It is then not ordered with the commands that are.
    */
   getQueue(slot: number, isRead: boolean): number {
@@ -154,6 +168,7 @@ export class BackendGroup {
     return (protocol === 2 ? lanes.resp2 : lanes.resp3)[lane] ?? this.#open(lanes, protocol, lane);
   }
 
+  /** Returns the lanes of a binding and queue, creates them if necessary, and marks them as used. */
   #useLanes(binding: Binding, queue: number): Lanes {
     if (binding === DEFAULT_BINDING && queue === MAIN_QUEUE) return this.#default;
     const lanes = this.#onDemand.get(binding)?.get(queue) ?? this.#addLanes(binding, queue);
@@ -174,8 +189,8 @@ export class BackendGroup {
 
   // Cold path: only while a large reply is arriving, the server is unresponsive, or clients are isolated.
   /**
-   * Returns the index of a connection that is established, uncongested or at least not paused by a slow client, for
-   * when that with `index` is not. Falls back to `index`.
+   * Returns the lane to use if that with `index` is down, congested or must not be shared. It prefers a connection that
+   * is established, uncongested, or at least not paused by a slow client, and falls back to `index`.
    */
   findBetterIndex(protocol: 2 | 3, index: number, binding: Binding, queue: number): number {
     const lanes = this.#useLanes(binding, queue);
@@ -186,6 +201,7 @@ export class BackendGroup {
       return ready < 0 ? index : ready;
     }
     if (this.isolatesClients && binding.mirror === null) {
+      // Give the client a connection that nobody is using. An index past the end adds a lane.
       const idle = connections.findIndex((connection) => connection === null || isIdle(connection));
       if (idle >= 0) return idle;
       if (connections.length < ISOLATED_CONNECTIONS_MAX) return connections.length;
@@ -267,6 +283,9 @@ export class BackendGroup {
     return connections;
   }
 
+  /**
+   * Creates the connection of a lane. At the open file limit, returns one that rejects requests, and does not keep it.
+   */
   #open(lanes: Lanes, protocol: 2 | 3, index: number): BackendConnection {
     const { binding } = lanes;
     const connections = protocol === 2 ? lanes.resp2 : lanes.resp3;
@@ -295,7 +314,9 @@ export class BackendPool {
   readonly #loop: DataLoop;
   readonly #options: BackendPoolOptions;
   #groups = new Map<NodeAddress, BackendGroup>();
+  /** Connections to backends that have left the routing table. They are removed once no reply is pending. */
   #draining = new Set<BackendConnection>();
+  /** The servers that had slots at the last `useMasters`. */
   #masters: ReadonlySet<NodeAddress> = new Set();
 
   constructor(loop: DataLoop, options: BackendPoolOptions) {

@@ -23,10 +23,13 @@ export class Backpressure {
   readonly #clock: Clock;
   readonly #waitMs: number;
   readonly #connection: () => Pausable | null;
+  /** The socket that is paused, or `null` while reading continues. */
   #paused: Pausable | null = null;
+  /** When the current pause began, on the monotonic clock. */
   #sinceMs = 0;
   /** How long the current reply has kept the connection paused. */
   #spentMs = 0;
+  /** True if a pause has ended since the last `checkPaused`. */
   #wasPaused = false;
 
   /** @param connection Returns the current transport to the server. */
@@ -65,6 +68,7 @@ export class Backpressure {
     return this.#paused !== null;
   }
 
+  /** Resumes reading, and charges the pause to the current reply's time budget. */
   end(): void {
     const paused = this.#paused;
     if (paused === null) return;

@@ -1,4 +1,6 @@
-// The exchanges that give a connection its binding. They do no I/O, so the handshake and `rebind.ts` share them.
+// The exchanges that give a connection its binding: its database, and possibly a mirror as its user (an ACL user that
+// the proxy creates with a client's permissions; see `mirrored-users.ts`). They are generators without I/O, so the
+// handshake and `rebind.ts` share them.
 import { hashPassword } from '@undermoon/acl/internal';
 import { getReplyItems, getReplyText, omitEchoedArguments, type RespValue } from '@undermoon/resp';
 import { toServerDatabase } from '@undermoon/slots';
@@ -20,7 +22,10 @@ export interface BindTarget {
   readonly isExternal?: boolean;
 }
 
-/** What the proxy itself sends as a mirror, besides `READ_WRITE_PROBE`. The gate has checked the client's command, and scripts can call none of these. */
+/**
+ * What the proxy itself sends as a mirror, besides `READ_WRITE_PROBE`. The gate has checked the client's command, and
+ * scripts can call none of these.
+ */
 const PROXY_COMMANDS =
   '(~* resetchannels +eval +eval_ro +evalsha_ro +fcall +fcall_ro +multi +exec +asking +unwatch ' +
   '+script|load +script|exists +client|caching +client|tracking)';
@@ -65,8 +70,9 @@ function* selectDatabase(serverDatabase: number): Steps {
 }
 
 /**
- * Creates a mirror, or gives it the same rules again. A server rejects a rule for a command or category that it does not
- * have, so each name is first tried on a disabled user. The result is never remembered: it can change with a restart.
+ * Creates a mirror, or gives it the same rules again. A server rejects a rule for a command or category that it does
+ * not have, so each name is first tried on a disabled user. The result is never remembered: it can change with a
+ * restart.
  */
 export function* createMirror(
   target: BindTarget,
@@ -76,6 +82,8 @@ export function* createMirror(
   const limit = target.isExternal === true ? yield* readLoginLimits() : null;
   if (typeof limit === 'string') return limit;
   const rules = [...buildMirrorRules(user, database), PROXY_COMMANDS];
+  // Split the rules into ACL selectors: first the root rules, then each group in parentheses. On an upstream, each
+  // selector is reduced to the rights of the proxy's own login.
   const selectors = [
     rules.filter((rule) => !rule.startsWith('(')),
     ...rules.filter((rule) => rule.startsWith('(')).map((rule) => rule.slice(1, -1).split(' ')),
@@ -85,6 +93,7 @@ export function* createMirror(
   const probes = names.map((each) => ['ACL', 'SETUSER', probe, 'reset', `+${each}`]);
   const replies = yield [...probes, ['ACL', 'DELUSER', probe]];
   const unknown = new Set(names.filter((_, i) => isUnknownName(replies[i])));
+  // Put the rules together again, without the names that the server has rejected.
   const known = selectors.flatMap((selector, index) => {
     const kept = selector.filter((rule) => !unknown.has(getName(rule) ?? ''));
     return index === 0 ? kept : `(${kept.join(' ')})`;
@@ -130,15 +139,18 @@ export function checkSelect(error: string | null, serverDatabase: number): strin
   return explain(error, needed);
 }
 
+/** Marks an error as permanent and adds the reason. Success (`null`) and transient errors stay as they are. */
 function explain(error: string | null, reason: string): string | null {
   return error === null || TRANSIENT.test(error) ? error : `${NOT_BOUND}: ${reason}: ${error}`;
 }
 
+/** Returns `null` if the first reply is OK, or else an error text that is safe to show to a client. */
 function findError([reply]: readonly RespValue[]): string | null {
   if (reply?.type === 'error') return hideMirrorName(omitEchoedArguments(reply.value));
   return reply?.type === 'simple' && reply.value === 'OK' ? null : 'unexpected reply';
 }
 
+/** Returns the command or category of a rule such as `+get` or `-@admin`, or `null` for any other rule. */
 function getName(rule: string): string | null {
   return /^[+-]/.test(rule) ? rule.slice(1) : null;
 }

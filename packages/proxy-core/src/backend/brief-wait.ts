@@ -1,5 +1,6 @@
 // Commands that clients send when they connect must not hang on one shard. They wait only briefly for each server, and
-// then use what the others have sent. The wait counts from the oldest unanswered request, so only the first client pays.
+// then use what the others have sent. The wait counts from the oldest unanswered request, so only the first client
+// pays.
 import { type Clock, getOrCreate } from '@undermoon/runtime';
 
 /** Multiplies `briefWaitMs` where a reply without one server is less useful, or the command is not a health check. */

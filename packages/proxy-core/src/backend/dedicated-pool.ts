@@ -74,9 +74,11 @@ export class DedicatedConnection {
   isLost = false;
   /** True if the backend had slots when the connection was opened. */
   isToMaster = false;
+  /** The `DataLoop.nowMs` at which the connection was last released. */
   idleSinceMs = 0;
   /** The result of CLIENT ID, or `null` until it arrives. */
   #serverId: number | null = null;
+  /** The callback of `onceClientId` while the ID is unknown. Otherwise `null`. */
   #waiter: ((serverId: number) => void) | null = null;
 
   constructor(connection: BackendConnection, holder: DedicatedConnectionHolder) {
@@ -86,7 +88,10 @@ export class DedicatedConnection {
     this.holder = holder;
   }
 
-  /** Calls `callback` with the connection's CLIENT ID as soon as it is known. Passes 0 if it could not be fetched. Only one caller may wait. */
+  /**
+   * Calls `callback` with the connection's CLIENT ID as soon as it is known. Passes 0 if it could not be fetched. Only
+   * one caller may wait.
+   */
   onceClientId(callback: (serverId: number) => void): void {
     if (this.#serverId === null) this.#waiter = callback;
     else callback(this.#serverId);
@@ -114,9 +119,11 @@ export class DedicatedPool {
   refusedCount = 0;
   readonly #loop: DataLoop;
   readonly #options: DedicatedPoolOptions;
+  /** The connections that a holder is using. A pooled connection is either here or in `#idle`. */
   readonly #reserved = new Set<DedicatedConnection>();
   /** Ordered from least to most recently released. */
   readonly #idle = new Set<DedicatedConnection>();
+  /** One connection per server for the proxy's own short commands. See `control`. */
   readonly #controls = new Map<NodeAddress, BackendConnection>();
   /** The control connections that have skipped a backoff. A server at `maxclients` gets only one such attempt. */
   readonly #earlyRetries = new WeakSet<BackendConnection>();
@@ -126,6 +133,7 @@ export class DedicatedPool {
    */
   readonly #pings = new Map<NodeAddress, BackendConnection>();
   readonly #liveness: LivenessCheck;
+  /** The backends in the current routing table. Connections to others are closed once they are unused. */
   #addresses: ReadonlySet<NodeAddress> = new Set();
   /** When a new connection to each server last got its first reply. */
   readonly #openedAtMs = new Map<NodeAddress, number>();
@@ -167,7 +175,10 @@ export class DedicatedPool {
     return blocked.size;
   }
 
-  /** Reserves a connection as the proxy's own user, which may still be connecting. Returns `null` if the limit is reached. */
+  /**
+   * Reserves a connection as the proxy's own user, which may still be connecting. Returns `null` if the limit is
+   * reached.
+   */
   acquire(
     address: NodeAddress,
     protocol: 2 | 3,
@@ -222,7 +233,8 @@ export class DedicatedPool {
     const connection = this.#getAuxiliary(this.#controls, address);
     if (connection.state === 'ready') this.#earlyRetries.delete(connection);
     if (!this.#isBackingOffNeedlessly(connection)) return connection;
-    // It has neither a socket nor commands.
+    // Replace the connection to skip its backoff. The old one has neither a socket nor commands, so it needs no
+    // closing.
     this.#controls.delete(address);
     const retry = this.#getAuxiliary(this.#controls, address);
     this.#earlyRetries.add(retry);
@@ -259,6 +271,7 @@ export class DedicatedPool {
     return this.#getAuxiliary(this.#pings, address, { getExpectedRunId: null });
   }
 
+  /** Returns a server's entry in `#controls` or `#pings`, and creates it on first use. It needs no permit. */
   #getAuxiliary(
     connections: Map<NodeAddress, BackendConnection>,
     address: NodeAddress,
@@ -331,6 +344,7 @@ export class DedicatedPool {
     for (const address of this.#swept.late) late.add(address);
     this.#tickAuxiliary(this.#controls, late);
     this.#liveness.tick(this.#swept.blocked, late);
+    // The limit is shared by all event loops, so near it, idle connections give up their place sooner.
     const isCrowded = this.#countFree() < this.#idle.size && this.#options.hasOtherLoops;
     const idleMs = isCrowded ? CROWDED_IDLE_MS : this.#options.idleMs;
     for (const entry of this.#idle) {
@@ -352,9 +366,13 @@ export class DedicatedPool {
     this.#options.counters[DEDICATED_CONNECTIONS] = this.#reserved.size + this.#idle.size;
   }
 
+  /**
+   * Applies the timeouts to `#controls` or `#pings`, adds overdue proxies to `late`, and closes obsolete connections.
+   */
   #tickAuxiliary(connections: Map<NodeAddress, BackendConnection>, late: Set<NodeAddress>): void {
     for (const [address, connection] of Array.from(connections)) {
-      // Another proxy handles PING itself, so the connection may be dead, and the next probe needs a new one.
+      // Another proxy answers PING without its servers. If it does not, the socket may be dead, so close it and let the
+      // next probe open a new one.
       const { isAlwaysResponsive } = connection.options.kind;
       if (connections === this.#pings && isAlwaysResponsive)
         failIfSilent(connection, this.#options.timeouts.replyMs);
@@ -374,6 +392,7 @@ export class DedicatedPool {
     this.#pings.clear();
   }
 
+  /** Applies the timeouts to all reserved connections, and records in `#swept` which servers need a liveness probe. */
   #sweep(): void {
     const { blocked, late } = this.#swept;
     const { timeouts } = this.#options;
@@ -404,7 +423,10 @@ export class DedicatedPool {
     return [...this.#options.shared.connectionsTo(address), ...this.connectionsTo(address)];
   }
 
-  /** Holds the commands of a silent backend until it has been failed over, or that is no longer expected. */
+  /**
+   * Handles a backend that has answered no probe for `silentMs`. Its commands keep waiting while a failover may still
+   * rescue them. They time out once the backend has lost its slots, or after `giveUpMs`.
+   */
   #onSilent(address: NodeAddress, silentMs: number): void {
     const { timeouts, hasSlots } = this.#options;
     if (silentMs < timeouts.slotlessMs) return;
@@ -421,6 +443,7 @@ export class DedicatedPool {
     }
   }
 
+  /** Returns the matching connection that was released last, so that surplus ones stay idle and expire. */
   #newestIdle(address: NodeAddress, protocol: 2 | 3, binding: Binding): DedicatedConnection | null {
     let newest: DedicatedConnection | null = null;
     for (const entry of this.#idle) {
@@ -430,6 +453,7 @@ export class DedicatedPool {
     return newest;
   }
 
+  /** Closes the connection that has been idle longest. Returns `false` if none is idle. */
   #dropOldest(): boolean {
     for (const entry of this.#idle) {
       this.#idle.delete(entry);
@@ -439,6 +463,7 @@ export class DedicatedPool {
     return false;
   }
 
+  /** Opens and reserves a connection, and asks for its client ID, which CLIENT UNBLOCK needs. */
   #open(
     address: NodeAddress,
     own: Pick<BackendOptions, 'protocol' | 'binding'>,
@@ -476,7 +501,10 @@ function isWaiting({ holder, connection }: DedicatedConnection): boolean {
   return holder.isBlocking && connection.state === 'ready';
 }
 
-/** Checks whether a reply is overdue, and fails the connection if it has timed out. */
+/**
+ * Returns `true` if a reply is overdue, and fails the connection if it has timed out. A blocking command gets its own
+ * timeout in addition, and has no deadline if it may block indefinitely.
+ */
 function checkReplyDeadline(entry: DedicatedConnection): boolean {
   const { holder, connection } = entry;
   const extraMs = isWaiting(entry) ? (holder.timeoutMs ?? null) : 0;

@@ -6,16 +6,18 @@ import {
 } from './unacked-replies.ts';
 
 /**
- * The replies that one connection has received while its master had no permit. They are delivered when the permit returns,
- * or during the grace period of a demoted master once its replicas have confirmed them. See `ServerGate`.
+ * The replies that one connection has received while its master had no permit. They are delivered when the permit
+ * returns, or during the grace period of a demoted master once its replicas have confirmed them. See `ServerGate`.
  */
 export class HeldReplies implements AckWaiter {
   readonly #connection: HoldingConnection;
   readonly #deliver: (replies: Buffer) => void;
+  /** Copies of the socket's reads, oldest first. `#bytes` is their total size. */
   readonly #chunks: Buffer[] = [];
   #bytes = 0;
   /** The number of chunks that the probe in flight covers. */
   #sealedCount = 0;
+  /** True from `awaitAcks` until the probe of the replicas ends with `release` or `abort`. */
   #isAwaitingAcks = false;
 
   constructor(connection: HoldingConnection, deliver: (replies: Buffer) => void) {
@@ -50,6 +52,7 @@ export class HeldReplies implements AckWaiter {
     acks.cover(this);
   }
 
+  /** Marks the chunks so far as covered by the probe that is about to be sent. */
   seal(): void {
     this.#sealedCount = this.#chunks.length;
   }

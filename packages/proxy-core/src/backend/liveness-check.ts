@@ -8,8 +8,8 @@ import { sendTextCommand } from './reply-text.ts';
 /** Marks the PING that probes another proxy. */
 export const PROBE_MESSAGE = 'undermoon-probe';
 /**
- * The replies to PING while a script runs for longer than `busy-reply-threshold`, and while a proxy pauses its clients or
- * waits for its own server. That proxy applies the timeout itself.
+ * The replies to PING while a script runs for longer than `busy-reply-threshold`, and while a proxy pauses its clients
+ * or waits for its own server. That proxy applies the timeout itself.
  */
 const EXPLAINED_DELAY = /^(?:-BUSY |\+DELAYED)/;
 
@@ -17,6 +17,7 @@ const EXPLAINED_DELAY = /^(?:-BUSY |\+DELAYED)/;
 interface Watched {
   /** When the last probe was sent or completed. */
   sinceMs: number;
+  /** True while a PING is in flight. */
   isProbing: boolean;
   /** When the first probe since the last reply was sent, if it has timed out. */
   silentSinceMs: number | null;
@@ -56,6 +57,7 @@ export class LivenessCheck {
     const { timeouts, onSilent } = this.#options;
     for (const address of addresses) {
       const watched = getOrCreate(this.#watched, address, () => ({
+        // A server with overdue replies is probed at once, and one with blocked commands after `overdueMs`.
         sinceMs: late.has(address) ? -Infinity : nowMs,
         isProbing: false,
         silentSinceMs: null,
@@ -79,6 +81,7 @@ export class LivenessCheck {
     });
   }
 
+  /** Records the end of a probe. `loss` is `null` if the server has replied. */
   #onProbeResult(watched: Watched, loss: BackendLoss | null): void {
     const { timeouts, connectTimeoutMs, nowMs } = this.#options;
     // A connection that is refused or closed immediately shows that the host is up.

@@ -8,7 +8,8 @@ const HELLO = encodeCommand(['HELLO']);
 const renewing = new WeakSet<BackendConnection>();
 
 /**
- * Sends AUTH in the middle of a pipeline. HELLO reveals whether the server left out the reply: see `ScriptFences.check`.
+ * Sends AUTH in the middle of a pipeline. HELLO reveals whether the server left out the reply: see
+ * `ScriptFences.check`.
  * @returns `false`, without calling `callback`, if the server is unreachable.
  */
 export function logIn(

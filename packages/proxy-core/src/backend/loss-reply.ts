@@ -16,7 +16,8 @@ export function lossReply(source: BackendConnection, loss: BackendLoss): Buffer 
   const { gate, kind, isDedicated } = source.options;
   const address = removeTag(source.options.address);
   const isServerFull = !kind.speaksUmctl && source.rejection.startsWith(MAX_CLIENTS_ERROR);
-  // A shared connection can also fail commands that it had sent on an earlier socket.
+  // This error says that the command did not run. On a shared connection that is certain only for 'unreachable',
+  // because other commands may have been sent on an earlier socket.
   if (isServerFull && (isDedicated || loss === 'unreachable')) return serverFullReply(address);
   if (loss !== 'unreachable') return unknownOutcomeReply(address, loss);
   if (source.rejection.startsWith(NOT_BOUND)) return errorReply(source.rejection);

@@ -75,11 +75,14 @@ export class MirroredUsers {
   readonly #options: MirrorOptions;
   readonly #loopIndex: number;
   readonly #loopCount: number;
+  /** A random id in the names of this instance's mirrors, which tells them from those of other processes. */
   readonly #owner = randomBytes(6).toString('hex');
   #serialNumber = 0;
-  /** Oldest first. */
+  /** The mirrors that clients may start to use, by database and user, oldest first. */
   readonly #current = new Map<string, Entry>();
+  /** Retired mirrors that a connection or a command may still use, so that they must not be deleted yet. */
   #retired: Entry[] = [];
+  /** True if the next cleanup should search the servers for mirrors to delete. */
   #needsCleanup = false;
   #nextCleanupMs = 0;
 
@@ -139,12 +142,14 @@ export class MirroredUsers {
     this.#retired = kept;
   }
 
+  /** Retires the mirrors whose user has been deleted or has other rules now. */
   #retireOutdated(): void {
     const { users } = this.#options;
     this.#needsCleanup ||= users.list().some(({ acl }) => !acl.isUnrestricted);
     for (const [key, entry] of this.#current) {
       const { name, rules, tenant } = entry.mirror.user;
       const acl = users.get(name)?.acl;
+      // A tenant's rules can come from `authenticate` instead of the user table, so a missing user proves nothing.
       const mayBeGranted = acl === undefined && tenant !== null;
       if (rules !== null && !mayBeGranted && rules !== (acl && formatScriptRules(acl)))
         this.#retire(key, entry);
@@ -165,6 +170,7 @@ export class MirroredUsers {
     return `${MIRROR_PREFIX}${id}:${userName.replaceAll(/["']/g, '_')}`;
   }
 
+  /** Deletes the mirrors on a server that this event loop is responsible for and no longer uses. */
   #deleteStale(server: BackendConnection): void {
     sendTextCommand(server, ['ACL', 'USERS'], (reply) => {
       const entries = [...this.#current.values(), ...this.#retired];

@@ -25,8 +25,10 @@ export class Outage {
   readonly #limits: OutageLimits;
   /** When the outage began, or -1 if there is none. */
   #sinceMs = -1;
+  /** The earliest time of the next connection attempt. */
   #retryAtMs = 0;
   #failures = 0;
+  /** When the last connection was established. */
   #connectedAtMs = 0;
 
   constructor(limits: OutageLimits) {
@@ -73,11 +75,13 @@ export class Outage {
     this.#connectedAtMs = nowMs;
   }
 
+  /** Ends the outage. */
   onReply(): void {
     this.#sinceMs = -1;
     this.#failures = 0;
   }
 
+  /** Records the loss of an established connection. If it was healthy, the next attempt may start at once. */
   onBroken(nowMs: number): void {
     const wasHealthy = this.#sinceMs < 0 || nowMs - this.#connectedAtMs >= this.waitMs;
     if (!wasHealthy) {
@@ -89,6 +93,7 @@ export class Outage {
     this.#retryAtMs = nowMs;
   }
 
+  /** Records a failed connection attempt, and delays the next one. */
   onRefused(nowMs: number): void {
     this.#failures++;
     const delayMs = this.#limits.retryDelayMs * this.#failures;

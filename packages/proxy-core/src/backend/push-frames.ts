@@ -6,6 +6,7 @@ export const PUSH_MARKER = 0x3e;
 /** Reassembles the push frames that a server sends between replies. */
 export class PushFrames {
   #stream = new ReplyStream();
+  /** Copies of the chunks of the incomplete frame. `#bytes` is their total size. */
   #parts: Buffer[] = [];
   #bytes = 0;
   readonly #bytesMax: number;

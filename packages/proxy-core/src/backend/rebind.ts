@@ -1,6 +1,7 @@
 // Changes the binding of a dedicated connection in place, which keeps its watched and tracked keys.
 //
-// Invariant: no later command is written until the server has confirmed every step. If one fails, the connection closes.
+// Invariant: no later command is written until the server has confirmed every step. If one fails, the connection
+// closes.
 import { type Binding, buildBindCommand, type Mirror } from '../protocol/binding.ts';
 import { decodeValue } from '../protocol/decode-value.ts';
 import type { BackendConnection } from './backend-connection.ts';
@@ -21,14 +22,17 @@ const LOST = 'connection lost';
 /** Receives the error text, or `null` on success. */
 type Done = (error: string | null) => void;
 
-/** @param getControl Returns another connection to the same server, on which to create a mirror. */
+/**
+ * Sends the commands that switch a connection to the database and user of `to`. See `protocol/binding.ts`.
+ * @param getControl Returns another connection to the same server, on which to create a mirror.
+ */
 export function rebind(
   connection: BackendConnection,
   to: Binding,
   getControl: () => BackendConnection,
 ): void {
   const { binding: from, options } = connection;
-  // Even if it is closed, because the binding decides how a script is confined.
+  // Set the binding even on a closed connection, because callers read it to decide how a script is confined.
   connection.binding = to;
   if (from === to || connection.state === 'closed') return;
   const send = (args: readonly string[], explain: typeof checkBind): void =>
@@ -41,6 +45,7 @@ export function rebind(
   const { mirror } = to;
   const database = getServerDatabase(options, to.database);
   const selects = to.database !== from.database;
+  // Return to the proxy's own user if that is the goal, or for SELECT, which a mirror may not be allowed to run.
   if (from.mirror !== null && (mirror === null || selects))
     logInAs(options.logins()[0] ?? NO_LOGIN);
   if (selects) send(['SELECT', String(database)], (error) => checkSelect(error, database));
@@ -80,6 +85,7 @@ function confirm(
   if (!isStarted) done(LOST);
 }
 
+/** Creates a mirror over the control connection. Returns `false` if nothing could be sent. */
 function create(control: BackendConnection, mirror: Mirror, database: number, done: Done): boolean {
   // The set belongs to the socket, so it does not outlive a restart of the server.
   const { createdMirrors } = control;
@@ -89,6 +95,10 @@ function create(control: BackendConnection, mirror: Mirror, database: number, do
   });
 }
 
+/**
+ * Resumes `steps` with the replies in `texts`, sends the commands that it yields, and repeats that until it ends.
+ * @returns `false` if the commands could not be sent.
+ */
 function runSteps(
   connection: BackendConnection,
   steps: Steps,

@@ -1,8 +1,8 @@
 // The sender's half of the protocol that keeps a client's commands in order on a connection to another proxy.
 //
 // A proxy that has redirected a command keeps redirecting its slot on that connection, even if it gains the slot, until
-// it reads UMCTL FENCE (`forwarding/sticky-redirects.ts`). The sender sends that fence after it has seen a redirect, and
-// stops every client with commands in flight on the connection until that client has all its replies.
+// it reads UMCTL FENCE (`forwarding/sticky-redirects.ts`). The sender sends that fence after it has seen a redirect,
+// and stops every client with commands in flight on the connection until that client has all its replies.
 //
 // Invariant: no fence lies between two commands that one client has in flight. So if the first is redirected, the
 // second is too if it has the same slot, and `peers/ordered-retries.ts` resends them in order.

@@ -15,8 +15,12 @@
 // If the master has an AOF, the probe begins with a commit marker (see commit-marker.ts). A solo master sends only the
 // marker, and its replies do not wait for it.
 //
-// With `replicated_strict`, a write is sent only if a probe has succeeded recently. Otherwise it waits for one at the gate.
-// If none succeeds for `commandWaitMs`, writes fail without being sent, and probes continue until the replica is back.
+// With `replicated_strict`, a write is sent only if a probe has succeeded recently. Otherwise it waits for one at the
+// gate. If none succeeds for `commandWaitMs`, writes fail without being sent, and probes continue until the replica is
+// back.
+//
+// A needed replica is one that the master's permit lists (see `ServerPermit`). A master without any is solo. A strict
+// master is one with the durability `replicated_strict`.
 
 import type { Durability, NodeAddress } from '@undermoon/cluster-meta';
 import { NOOP_WRITE } from '@undermoon/migration/internal';
@@ -90,12 +94,14 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   readonly #gate: Gate;
   readonly #permit: PermitView;
   readonly #options: ReplicaAcksOptions;
+  /** The connection for probes, or `null` until one is sent. */
   #connection: BackendConnection | null = null;
   /** The replies that the current probe covers, and those that arrived after it was sent. */
   #covered: Round = { replies: [], sinceMs: 0 };
   #next: Round = { replies: [], sinceMs: 0 };
   /** The offset that the replica must reach for the covered replies, or `null` until the master has reported it. */
   #offset: number | null = null;
+  /** True while a call of `flushTurn` is due. */
   #isScheduled = false;
   /** For a strict master: the monotonic time at which the last successful probe ceases to be recent. */
   #confirmedUntilMs = -Infinity;
@@ -105,11 +111,15 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   #hasWarned = false;
   /** True if writes were acknowledged solo since the last commit marker was sent. */
   #isMarkerDue = false;
-  /** The commands that write a marker with this version, without and with a probe for this many replicas behind them. */
+  /**
+   * The commands that write a marker with this version, without and with a probe for this many replicas behind them.
+   */
   #commands = { version: -1, count: 0, alone: [] as Buffer[], probe: [] as Buffer[] };
   /** The replies to the probe that is in flight: the last is ROLE, and the one before is WAIT. */
   readonly #replies: string[] = [];
+  /** The part of the next reply that has arrived. */
   #partialReply = '';
+  /** Number of replies that the probe or marker in flight still expects. A new one is sent only at 0. */
   #pendingReplies = 0;
 
   constructor(loop: DataLoop, gate: Gate, permit: PermitView, options: ReplicaAcksOptions) {
@@ -135,6 +145,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     );
   }
 
+  /** True while a round is running or due. */
   get isWaiting(): boolean {
     return this.#covered.replies.length + this.#next.replies.length > 0;
   }
@@ -164,6 +175,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     this.#schedule();
   }
 
+  /** Starts the next round, or sends a commit marker that is due, unless the previous round is still running. */
   flushTurn(): void {
     this.#isScheduled = false;
     if (this.#pendingReplies > 0 || this.#covered.replies.length > 0) return;
@@ -173,7 +185,10 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     } else if (this.#isMarkerDue) this.#sendMarked('alone');
   }
 
-  /** Ends the wait for the reasons that the probe cannot see, and repeats a probe that the server rejected. */
+  /**
+   * Called by the gate every few milliseconds. Tracks how long a strict master has been without a successful probe, and
+   * keeps probing until one succeeds.
+   */
   poll(isDemoted: boolean): void {
     if (!this.#gate.isStrictMaster) this.#probingSinceMs = -1;
     else if (this.isWaiting && this.#probingSinceMs < 0)
@@ -182,6 +197,10 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     if (this.#probingSinceMs >= 0) this.checkReplicas();
   }
 
+  /**
+   * Ends the wait for reasons that a probe cannot see: the master was demoted, it has become solo, or the time is up.
+   * Otherwise repeats a probe that the server has rejected.
+   */
   #pollRounds(isDemoted: boolean): void {
     const oldest = this.#covered.replies.length > 0 ? this.#covered : this.#next;
     if (isDemoted) this.#endAll((unacked) => unacked.abort('lost'));
@@ -237,6 +256,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     this.#loop.flushAtTurnEnd(this);
   }
 
+  /** Sends the commit marker, if markers are enabled, either alone or followed by a probe. */
   #sendMarked(kind: 'probe' | 'alone'): void {
     const version = this.#permit.markerVersion;
     const count = Math.max(1, this.#permit.neededCount);
@@ -270,6 +290,10 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     return connection;
   }
 
+  /**
+   * Evaluates a complete probe. The round ends if the replicas have the offset, or if the server is no longer a master.
+   * After an error reply it stays open, and `poll` repeats the probe.
+   */
   #onProbeReply(): void {
     if (this.#covered.replies.length === 0) {
       this.#schedule();
@@ -278,7 +302,8 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     const replies = this.#replies;
     const [role = '', wait = ''] = [replies.at(-1), replies.at(-2)];
     const offset = MASTER_OFFSET.exec(replies.at(-PROBE_LENGTH) ?? '')?.[1];
-    // A frozen replica of an idle master has reached that offset, so a check needs it to get past the probe's own write.
+    // A probe without client replies checks that the replicas are alive. Even a frozen replica has the offset of an
+    // idle master, so require one byte more, which means that it has received the probe's own write.
     const isCheck =
       this.#covered.replies[0] === NO_REPLIES && MASTER_OFFSET.exec(role)?.[1] !== offset;
     if (offset !== undefined) this.#offset ??= Number(offset) + Number(isCheck);
@@ -291,6 +316,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     }
   }
 
+  /** Releases the covered replies, and resumes the writes that were waiting for a successful probe. */
   #onConfirmed(): void {
     const wasHolding = this.holdsWrites;
     if (this.#gate.isStrictMaster)
@@ -301,11 +327,14 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     if (wasHolding) this.#gate.wake();
   }
 
-  /** The next connection may reach a restarted server, whose offsets say nothing about the buffered replies. */
+  /**
+   * Fails all buffered replies. The next connection may reach a restarted server, whose offsets say nothing about them.
+   */
   #onMasterLost(loss: BackendLoss): void {
     this.#endAll((unacked) => unacked.abort(loss === 'timeout' ? 'timeout' : 'lost'));
   }
 
+  /** Makes the replies in `#next` the covered ones. `#covered` must be empty, and is reused as `#next`. */
   #beginRound(): void {
     [this.#covered, this.#next] = [this.#next, this.#covered];
     this.#offset = null;
@@ -319,6 +348,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     if (this.isWaiting) this.#schedule();
   }
 
+  /** Applies `end` to the replies of both the current and the next round. */
   #endAll(end: (unacked: AckWaiter) => void): void {
     this.#endRound(end);
     this.#beginRound();

@@ -14,7 +14,8 @@ export function checkDeadline(connection: BackendConnection, extraMs = 0): boole
     connection.abort('timeout', kind.isAlwaysResponsive);
     return false;
   }
-  // A command that has not been written can follow a failover, and its reply could not overtake the others anyway.
+  // Stop writing to an overdue proxy. Commands that were never written can be rerouted after a failover, and holding
+  // them costs little, because their replies could not overtake the overdue one.
   if (kind.isAlwaysResponsive && !isDedicated) connection.holdUntilReply();
   return true;
 }

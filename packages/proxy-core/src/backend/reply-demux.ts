@@ -37,6 +37,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   errorCount = 0;
   /** True if an error that may be a proxy's redirect has been delivered since the caller last reset it. */
   mayHaveRedirect = false;
+  /** Parses a reply that spans several reads. It is active until that reply is complete. */
   readonly #stream = new ReplyStream();
 
   /** True while a reply is partially delivered. */
@@ -69,6 +70,9 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   deliver(source: Source, buffer: Buffer, length: number): boolean {
     const { fences } = this;
     let pos = 0;
+    // A fence marks the end of a script's reply, which may be malformed (see `script-fences.ts`). For each fence,
+    // deliver the replies before the script as usual, and let `fences` check or repair the bytes from there to the
+    // fence.
     while (fences.pending.length > 0) {
       const fence = fences.pending[0]!;
       if (!fences.isReading)
@@ -120,6 +124,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
       if (allowed <= 0) return pos;
       const receiver = queue.headSink();
       if (receiver === null) return MALFORMED;
+      // Collect as many of this receiver's replies as possible for one call. An error is always delivered on its own.
       const start = pos;
       let left = queue.headCount();
       if (allowed < left) left = allowed;
@@ -130,6 +135,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
         left = 1;
         if (!stream.isActive && mayBeRedirect(buffer, pos, length)) this.mayHaveRedirect = true;
       }
+      // First continue the reply that began in an earlier read.
       if (stream.isActive) {
         const next = stream.feed(buffer, pos, length);
         if (next === MALFORMED) return MALFORMED;
@@ -153,7 +159,9 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
           isValid = false;
           break;
         }
+        // A chunk that is larger than a slab must belong to a single reply. See `onReplyBytes`.
         if ((next < 0 ? length : next) - start > SLAB_BYTES && pos > start) break;
+        // The reply is incomplete. Deliver its beginning now, and let the stream find its end in later reads.
         if (next < 0) {
           if (stream.feed(buffer, pos, length) === MALFORMED) return MALFORMED;
           pos = length;
@@ -174,7 +182,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   }
 }
 
-/** Judges the error at `start` by the part that has arrived. */
+/** Checks whether the error at `start` may be a proxy's redirect, judging by the part that has arrived. */
 function mayBeRedirect(buffer: Buffer, start: number, length: number): boolean {
   return (
     mayStartWith(MOVED_PREFIX, buffer, start, length) ||

@@ -73,6 +73,7 @@ export interface ResendPlan<Sink> {
   readonly again: readonly LostUnit<Sink>[];
 }
 
+/** One retained command, at `batch.bytes[start, end)`. */
 interface Frame {
   readonly start: number;
   readonly end: number;
@@ -80,8 +81,13 @@ interface Frame {
   readonly isReadOnly: boolean;
 }
 
+/**
+ * What happens to a unit. 'again': it is resent. 'never': it fails, and was certainly not executed. 'maybe': it fails,
+ * and may have been executed.
+ */
 type Outcome = 'again' | 'never' | 'maybe';
 
+/** A command or a transaction. `frames` has fewer than `count` entries if some commands were not retained. */
 interface Unit<Sink> {
   readonly sink: Sink;
   readonly count: number;
@@ -115,6 +121,7 @@ export function planResend<Sink extends OrderedSink>(
   return { failed, again };
 }
 
+/** Pairs the pending replies with the retained commands, groups them into units, and decides the outcome of each. */
 function readUnits<Sink extends OrderedSink>(
   runs: readonly PendingRun<Sink>[],
   remains: RetainedCommands,
@@ -135,6 +142,7 @@ function readUnits<Sink extends OrderedSink>(
     }
   }
   const [first] = units;
+  // A reply that the client has received in part cannot start again.
   if (rules.isCut && first !== undefined) units[0] = { ...first, outcome: 'maybe' };
   return units;
 }
@@ -157,6 +165,7 @@ function decideOutcome(last: Frame | undefined, isComplete: boolean, rules: Rese
   const { batch, end, isReadOnly } = last;
   const isSent = end <= batch.sentBytes;
   if (!isSent && !batch.wasSent) return isComplete && rules.waitMs > 0 ? 'again' : 'never';
+  // The command may have run, so only a read is repeated, and only within `waitMs` of its first loss.
   const isInTime = batch.lostAtMs < 0 || rules.nowMs - batch.lostAtMs < rules.waitMs;
   const isRepeated = isReadOnly && (rules.canRepeatReads || !isSent) && isInTime;
   return isRepeated && rules.waitMs > 0 ? 'again' : 'maybe';
@@ -182,6 +191,7 @@ function toLostUnit<Sink>(
   };
 }
 
+/** Appends a unit to `failed`, and merges it with the last entry if the sink and the kind of failure are the same. */
 function addFailed<Sink>(failed: FailedRun<Sink>[], { sink, count, outcome }: Unit<Sink>): void {
   const isNever = outcome === 'never';
   const last = failed.at(-1);
@@ -195,8 +205,10 @@ class FrameReader {
   readonly #scanner = new RequestScanner(PASS_THROUGH_LIMITS);
   readonly #batches: readonly CommandBatch[];
   readonly #discovered: DiscoveredByName;
+  /** The next command is in the batch with this index, at the offset `#pos`. */
   #index = 0;
   #pos = 0;
+  /** Number of commands in flight before the first retained one that `take` has yet to skip. */
   #unknownCount: number;
 
   constructor({ batches, repliedCount }: RetainedCommands, discovered: DiscoveredByName) {

@@ -14,8 +14,11 @@ export class RunQueue<Sink> {
   total = 0;
   #sinks: (Sink | null)[] = emptyRing<Sink>(INITIAL_CAPACITY);
   #counts = new Int32Array(INITIAL_CAPACITY);
+  /** The capacity minus 1. The capacity is a power of two, so `& mask` wraps an index around. */
   #mask = INITIAL_CAPACITY - 1;
+  /** The index of the oldest run in `#sinks` and `#counts`. */
   #head = 0;
+  /** Number of entries in use. */
   #runs = 0;
 
   /**

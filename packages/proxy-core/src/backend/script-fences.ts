@@ -28,6 +28,7 @@ const FENCE = encodeCommand([SECRET.toString()]);
 /** Follows the first fence of a connection, to find out whether the server's scripts need fences. */
 const PROBE = Buffer.concat([encodeCommand(['EVAL', "error('line\\r\\nbreak')", '0']), FENCE]);
 const PROBE_PASSED = 'line  break';
+/** Replaces each command of a transaction while the server rejects MULTI, so that none of them runs on its own. */
 const WITHHELD = encodeCommand([WITHHELD_COMMAND]);
 /** The RDB version and the checksum. */
 const DUMP_FOOTER_BYTES = 10;
@@ -47,7 +48,10 @@ const WRONG_PASSWORD = errorReply('WRONGPASS invalid username-password pair or u
 interface Fence {
   /** Number of replies on the connection before the bytes that the fence ends. */
   repliesBefore: number;
-  /** The command in front of the fence, or 'none' if its reply is forwarded as it arrives. AUTH and MULTI only get a check. */
+  /**
+   * The command in front of the fence, or 'none' if its reply is forwarded as it arrives. AUTH and MULTI only get a
+   * check.
+   */
   follows: 'script' | 'exec' | 'probe' | 'none' | 'auth' | 'multi';
 }
 
@@ -63,6 +67,7 @@ function hasEmptyDump(): boolean {
   return (SCANNER.argEnd[2] ?? 0) - (SCANNER.argStart[2] ?? 0) <= DUMP_FOOTER_BYTES;
 }
 
+/** Checks whether `part` is at `pos`. Comparing the argument count first rules out most commands without allocating. */
 function hasAt(bytes: Buffer, pos: number, part: Buffer): boolean {
   return bytes[pos + 1] === part[1] && part.equals(bytes.subarray(pos, pos + part.length));
 }
@@ -73,8 +78,17 @@ export class ScriptFences {
   readonly pending: Fence[] = [];
   /** True if the server rejected the last MULTI. It would run the commands of a transaction one by one. */
   rejectsMulti = false;
+  /**
+   * Whether the server removes line breaks from script errors. It is 'unknown' until `PROBE` is sent, and then 'unsafe'
+   * unless the reply shows that it does.
+   */
   #server: 'unknown' | 'unsafe' | 'safe' = 'unknown';
+  /**
+   * The transaction that the commands so far have left open. With 'needsFence', it contains Lua, so its EXEC gets a
+   * fence. With 'withheld', its commands are replaced by `WITHHELD`.
+   */
   #transaction: 'none' | 'open' | 'needsFence' | 'withheld' = 'none';
+  /** The bytes that have arrived in front of the oldest fence's reply. `#bufferedBytes` is their total size. */
   #parts: Buffer[] = [];
   #bufferedBytes = 0;
   /** The end of the buffered bytes, in which the reply to the fence may have started. */
@@ -121,6 +135,7 @@ export class ScriptFences {
     return parts === null ? null : Buffer.concat([...parts, bytes.subarray(copied, end)]);
   }
 
+  /** Updates `#transaction` for the next command. Returns `true` if a fence must follow that command. */
   #trackCommand(id: number): boolean {
     const transaction = this.#transaction;
     if (id === COMMAND_ID.EXEC || id === COMMAND_ID.DISCARD) {
@@ -172,6 +187,7 @@ export class ScriptFences {
     }
     const size = lineEnd + 1 - this.#tail.length;
     const all = this.isReading ? Buffer.concat([...this.#parts, bytes.subarray(0, size)]) : bytes;
+    // The reply to the fence is the line with the secret. Everything before that line belongs to the script.
     const fenceAt = all.lastIndexOf(LF, this.#bufferedBytes + secretAt - this.#tail.length) + 1;
     this.#parts = [];
     this.#bufferedBytes = 0;
@@ -180,7 +196,10 @@ export class ScriptFences {
     return replies === null ? null : { size, replies };
   }
 
-  /** Turns the bytes in front of the oldest fence into exactly one reply, or none if no client waits for them. */
+  /**
+   * Turns the bytes in front of the oldest fence into exactly one reply, or none if no client waits for them.
+   * @returns `null` if that is not safe, so that the connection must be closed.
+   */
   #repair(bytes: Buffer, hasPushes: boolean): Buffer | null {
     const follows = this.pending.shift()?.follows;
     if (follows === 'none') return bytes.length === 0 ? EMPTY : null;
@@ -195,12 +214,15 @@ export class ScriptFences {
     // An invalidation may be among the bytes, and must not be dropped unnoticed.
     if (hasPushes || bytes.length === 0) return null;
     if (bytes[0] !== ERROR_MARKER) return UNREADABLE_EXEC;
+    // Make the error a single line, by replacing all line breaks but the last with spaces.
     const line = bytes.subarray(0, -2).map((byte) => (byte === LF || byte === CR ? SPACE : byte));
     return Buffer.concat([line, bytes.subarray(-2)]);
   }
 }
 
-/** Checks whether `bytes` has only complete push frames from `start` on. An incomplete one would absorb later replies. */
+/**
+ * Checks whether `bytes` has only complete push frames from `start` on. An incomplete one would absorb later replies.
+ */
 function arePushes(bytes: Buffer, start: number): boolean {
   let pos = start;
   while (pos >= 0 && bytes[pos] === PUSH_MARKER) pos = scanReply(bytes, pos, bytes.length);

@@ -20,12 +20,16 @@ const COALESCE_THRESHOLD = 4;
 export class SentLog {
   readonly #arena: Arena;
   readonly #bytesMax: number;
-  /** The capacity is always a power of two. */
+  /** A ring buffer of batches, in four parallel arrays. Each batch has either a slab or an entry in `#copies`. */
   #slabs: (Slab | null)[] = Array.from({ length: INITIAL_CAPACITY }, () => null);
   #copies: (Buffer | null)[] = Array.from({ length: INITIAL_CAPACITY }, () => null);
+  /** The sequence number of each batch's last command. */
   #ends = new Float64Array(INITIAL_CAPACITY);
+  /** When a reply to each batch was first lost, or -1 if none was. */
   #lostAt = new Float64Array(INITIAL_CAPACITY);
+  /** The capacity minus 1. The capacity is a power of two, so `& mask` wraps an index around. */
   #mask = INITIAL_CAPACITY - 1;
+  /** The index of the oldest of the `#count` batches. */
   #head = 0;
   #count = 0;
   #bytes = 0;
@@ -113,6 +117,7 @@ export class SentLog {
         continue;
       }
       const bytes = this.#copies[index] ?? this.#slabs[index]!.view();
+      // Scan the batch up to the command, starting after the previous result if that is earlier in the same batch.
       const canResume = this.#found > before && this.#found < sequenceNumber;
       let start = 0;
       let end = canResume ? this.#foundEnd : 0;
@@ -152,6 +157,7 @@ export class SentLog {
     }
   }
 
+  /** Removes the oldest batch, and returns its slab to the arena. */
   #drop(): void {
     const head = this.#head;
     const slab = this.#slabs[head]!;

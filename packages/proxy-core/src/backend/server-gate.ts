@@ -1,3 +1,6 @@
+// Keeps a master that may have been replaced from serving clients. The control plane publishes a master's lease as a
+// permit with an expiry time (see `event-loop/server-permits.ts`), and the gate is open while that permit is valid. The
+// permit's term counts the server's changes of role, so the gate also notices a demotion that is already over.
 import type { Durability, Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import { iterateSnapshot } from '@undermoon/runtime';
 import type { DataLoop } from '../event-loop/data-loop.ts';
@@ -27,17 +30,25 @@ export class ServerGate implements ConnectionGate {
   readonly acks: ReplicaAcks;
   readonly refusal: ServerRefusal;
   durability: Durability = 'async';
+  /** The `DataLoop.runningMs` of the server's last reply on a shared connection, or -1 before the first. */
   repliedAtMs = -1;
   readonly #loop: DataLoop;
   readonly #address: NodeAddress;
   readonly #permit: PermitView;
   readonly #timeouts: BackendTimeouts;
+  /** The connections that hold commands or replies until the gate resumes or aborts them. */
   readonly #waiters = new Set<GateWaiter>();
   #listing: Listing = 'none';
+  /** The epoch of the routing table that `#listing` comes from. */
   #epoch = 0;
-  /** The master was yielded to another proxy, and must not be used before the table has this epoch. */
+  /**
+   * After the master was yielded to another proxy, the gate stays closed until the table has this epoch. Otherwise 0.
+   */
   #yieldedUntilEpoch = 0;
-  /** Keeps a former master closed after its permit is deleted or its fence is lifted, since a slow command may still reply. */
+  /**
+   * Keeps a former master closed after its permit is deleted or its fence is lifted, since a slow command may still
+   * reply.
+   */
   #isRetired = false;
   /** When the first connection began to wait, or -1 if the gate has been open since. */
   #closedSinceMs = -1;
@@ -47,6 +58,7 @@ export class ServerGate implements ConnectionGate {
   #term = 0;
   /** True if the previous poll has left replies waiting in the grace period. */
   #wasInGrace = false;
+  /** Cancels the next poll, or is `null` if none is scheduled. */
   #cancelPoll: (() => void) | null = null;
 
   constructor(loop: DataLoop, options: ServerGateOptions) {
@@ -98,8 +110,8 @@ export class ServerGate implements ConnectionGate {
   }
 
   /**
-   * Returns the part of a wait that counts toward its timeout. A server with a long queue replies too slowly to keep its
-   * lease. It then gets no new commands, so the wait restarts with each reply until the queue is empty.
+   * Returns the part of a wait that counts toward its timeout. A server with a long queue replies too slowly to keep
+   * its lease. It then gets no new commands, so the wait restarts with each reply until the queue is empty.
    */
   measureWaitMs(sinceMs: number): number {
     return this.#loop.runningMs - (this.isOpen ? sinceMs : Math.max(sinceMs, this.repliedAtMs));
@@ -122,6 +134,7 @@ export class ServerGate implements ConnectionGate {
     if (epoch > this.#epoch) this.#yieldedUntilEpoch = epoch;
   }
 
+  /** Applies a new routing table, in which the server has the role `listing`. */
   useTable({ epoch, config, fenced }: RoutingTable, listing: Listing): void {
     // Replies from a server that has left the table remain subject to its last durability.
     if (listing !== 'none') {
@@ -158,6 +171,9 @@ export class ServerGate implements ConnectionGate {
     this.#cancelPoll?.();
   }
 
+  /**
+   * Reads the permit, passes the result to everything that waits, and schedules the next poll if anything still does.
+   */
   readonly #poll = (): void => {
     const { isOpen } = this;
     const { term, isReplica } = this.#permit;
@@ -172,10 +188,12 @@ export class ServerGate implements ConnectionGate {
     if (this.#isAwaited || this.acks.isWaiting) this.startPolling();
   };
 
+  /** True while connections wait, and after they have timed out until the gate opens or the table routes elsewhere. */
   get #isAwaited(): boolean {
     return this.#closedSinceMs >= 0 || this.#waiters.size > 0;
   }
 
+  /** Decides for each waiting connection whether it resumes, fails or keeps waiting. */
   #pollWaiters(isOpen: boolean, isDemoted: boolean, isInGrace: boolean): void {
     const isRerouted = this.#listing === 'none' || this.isReplica;
     if (isOpen || isRerouted) this.#closedSinceMs = -1;
@@ -201,6 +219,7 @@ export class ServerGate implements ConnectionGate {
   /** Rejects the commands that were not sent, as Redis would. The others, such as the script, wait for it to end. */
   #onBusy(): void {
     if (this.#closedSinceMs < 0 || this.isOpen) return;
+    // Count as timed out during the aborts, so that the commands fail instead of being queued here again.
     this.#wasTimedOut = true;
     for (const waiter of Array.from(this.#waiters)) {
       if (this.#waiters.has(waiter) && waiter.sentCount === 0) waiter.abort('timeout');
@@ -239,6 +258,7 @@ export class ServerGates {
       else this.#former.delete(address);
       this.get(address).useTable(table, listing);
     }
+    // Keep the gates of only the most recent former servers.
     for (const oldest of [...this.#former].slice(0, -FORMER_ADDRESSES_MAX)) {
       this.#gates.get(oldest)?.destroy();
       this.#gates.delete(oldest);

@@ -51,10 +51,15 @@ export class ServerLimits {
   /** True if the server has `maxmemory-clients`. */
   evicts = false;
   readonly #onChange: () => void;
+  /** True if the server has a `client-output-buffer-limit` for normal clients. */
   #limitsOutput = false;
+  /** The server's `proto-max-bulk-len`, or `Infinity` if it is unknown. */
   #bulkBytesMax = Infinity;
+  /** The server's `client-query-buffer-limit`, or `Infinity` if it is unknown. */
   #queryBytesMax = Infinity;
+  /** When a connection last broke with commands in flight. */
   #lostAtMs = -Infinity;
+  /** When the limits were last due to be read. `#inputBytes` is the clients' total input at that time. */
   #readAtMs = -Infinity;
   #inputBytes = 0;
 
@@ -133,6 +138,7 @@ export class ServerLimits {
     return isIntact ? null : Buffer.concat(parts);
   }
 
+  /** Returns the replacement for the scanned command if one of its arguments is too large, or else `null`. */
   #checkArguments(): Buffer | null {
     for (let i = 0; i < SCANNER.argc; i++) {
       const size = (SCANNER.argEnd[i] ?? 0) - (SCANNER.argStart[i] ?? 0);

@@ -20,8 +20,10 @@ export interface ServerRefusalOptions {
  */
 export class ServerRefusal {
   readonly #options: ServerRefusalOptions;
+  /** The error that the server gave at `#seenAtMs`, or `null` if it gave none. */
   #reply: Buffer | null = null;
   #seenAtMs = 0;
+  /** The earliest time of the next PING, or `Infinity` while one is in flight. */
   #nextProbeAtMs = 0;
 
   constructor(options: ServerRefusalOptions) {
@@ -41,6 +43,7 @@ export class ServerRefusal {
     return false;
   }
 
+  /** Remembers the reply if it is a refusal, and otherwise forgets the last one. Returns `true` for BUSY. */
   #record(text: string | null): boolean {
     this.#reply = text !== null && REFUSAL.test(text) ? Buffer.from(`${text}\r\n`, 'latin1') : null;
     this.#seenAtMs = this.#options.nowMs();

@@ -60,7 +60,13 @@ export function containsWrite(bytes: Buffer, start: number, end: number): boolea
   return false;
 }
 
-/** Buffers the replies of one connection until the replica has acknowledged the corresponding writes. */
+/**
+ * Buffers the replies of one connection until the replicas have acknowledged the corresponding writes.
+ *
+ * A probe (see `replica-acks.ts`) confirms only the replies that arrived before it was sent, so there are two buffers.
+ * New replies collect in `#bytes`. When a probe starts, `seal` moves them to `#sealed`, and `release` delivers them
+ * when it has succeeded.
+ */
 export class UnackedReplies {
   readonly #acks: AckSource;
   readonly #connection: HoldingConnection;
@@ -72,11 +78,15 @@ export class UnackedReplies {
   /** For the statistics only: the writes that were sent since the last `seal`, and those before it. */
   #writeCount = 0;
   #sealedWriteCount = 0;
+  /** The first `#length` bytes are the replies that wait for the next probe. */
   #bytes: Buffer = Buffer.allocUnsafe(INITIAL_BYTES);
   #length = 0;
+  /** The first `#sealedLength` bytes are the replies that wait for the probe in flight. */
   #sealed: Buffer = Buffer.allocUnsafe(INITIAL_BYTES);
   #sealedLength = 0;
+  /** True while reading from the server is paused because too much is buffered. */
   #isPaused = false;
+  /** True if this object is registered for the next probe. Cleared by `seal`. */
   #isCovered = false;
 
   constructor(acks: AckSource, connection: HoldingConnection) {
@@ -93,7 +103,7 @@ export class UnackedReplies {
     return this.#lastWrite > this.#sentCount - this.#connection.pending;
   }
 
-  /** Records `count` commands that were sent. */
+  /** Records `count` commands that were sent. `isTracked` is false with `async` durability, where no write waits. */
   recordSent(bytes: Buffer, start: number, end: number, count: number, isTracked: boolean): void {
     this.#sentCount += count;
     if (isTracked && this.#scanForWrites(bytes, start, end)) this.#lastWrite = this.#sentCount;
@@ -180,6 +190,7 @@ export class UnackedReplies {
     let hasWrite = false;
     for (let position = start; position < end;) {
       position = scanner.scan(bytes, position, end);
+      // Treat what cannot be parsed as a write.
       if (position < 0) return (this.#hasQueuedWrite = true);
       const id = resolveCommand(bytes, scanner);
       if (id === COMMAND_ID.MULTI) this.#hasQueuedWrite = false;

@@ -16,7 +16,8 @@ export function unblockClient(
   reason: 'TIMEOUT' | 'ERROR',
   callback: TextCallback,
 ): void {
-  // One request is enough. The connection is intact, so the second caller may try again.
+  // Another CLIENT UNBLOCK is already waiting for the ID. Reply with "not unblocked", so that this caller may try
+  // again.
   if (dedicated.isIdAwaited) return callback(':0');
   dedicated.onceClientId((serverId) => {
     const hasMoved = dedicated.connection.options.canMove === true && pool.isReplaced(dedicated);

@@ -13,8 +13,10 @@ export interface WaitingBatch {
 
 /** The offline queue: commands for a server that is currently disconnected, in order. */
 export class WaitingCommands {
+  /** Total size of the waiting commands. */
   bytes = 0;
   #batches: WaitingBatch[] = [];
+  /** The index of the oldest batch that still waits. Those before it have expired. */
   #first = 0;
 
   get isEmpty(): boolean {
@@ -38,6 +40,7 @@ export class WaitingCommands {
     return oldest !== undefined && oldest.deadlineMs <= nowMs;
   }
 
+  /** Removes and returns the batches that have passed their deadline. */
   takeLate(nowMs: number): readonly WaitingBatch[] {
     const start = this.#first;
     while (this.isLate(nowMs)) this.#first++;

@@ -26,8 +26,8 @@ export interface PushTarget {
 
 /**
  * Queues Pub/Sub messages and other push frames for one client. They are written together at the end of the event
- * loop iteration, or of a later one under load, and never in the middle of a reply. All recipients share a frame, unless it has to wait and
- * takes much more memory than its length.
+ * loop iteration, or of a later one under load, and never in the middle of a reply. All recipients share a frame,
+ * unless it has to wait and takes much more memory than its length.
  */
 export class PushQueue implements OutputTarget, TurnFlush {
   /** Total length of the frames that have not been written. */

@@ -230,8 +230,8 @@ export class ReplyOrder<Source> {
 
   // Cold path: only after a lost connection.
   /**
-   * Replaces the last `targets.length` pending replies of `source`, each with another source or a ready-made reply. Only
-   * a part of a split command may be replaced with several.
+   * Replaces the last `targets.length` pending replies of `source`, each with another source or a ready-made reply.
+   * Only a part of a split command may be replaced with several.
    * @returns The number of the client's replies that this completes.
    */
   reassign(source: Source, targets: readonly (readonly (Source | Uint8Array)[])[]): number {

@@ -7,8 +7,8 @@ const JOINED_BYTES_MAX = 4096;
 const UNJOINED_WRITES = 8;
 
 /**
- * Joins the small writes to a backlogged socket. A queued write takes about 512 bytes beyond its length, so small replies
- * would otherwise take many times the memory that the output limits count.
+ * Joins the small writes to a backlogged socket. A queued write takes about 512 bytes beyond its length, so small
+ * replies would otherwise take many times the memory that the output limits count.
  */
 export class WriteJoiner {
   /** Number of bytes that wait for `flush`. */

@@ -1,8 +1,10 @@
-// Decides whether a client's next command may join those that it has in flight. Two things make it wait for their replies:
+// Decides whether a client's next command may join those that it has in flight. Two things make it wait for their
+// replies:
 //
 // - Its window is full. See `session/pipeline-window.ts`.
-// - It is a write, and the others are on the connections for reads. With `replicated_strict`, writes can wait for a replica
-//   for a long time, so reads have connections of their own. A read that follows a write in flight stays behind it.
+// - It is a write, and the others are on the connections for reads. With `replicated_strict`, writes can wait for a
+//   replica for a long time, so reads have connections of their own. A read that follows a write in flight stays behind
+//   it.
 //
 // Invariant: `session.usesReadQueue` changes only while nothing is in flight, so a client's commands run in order.
 import { COMMAND_ID } from '@undermoon/commands';

@@ -76,7 +76,10 @@ export function forwardPrefixed(
   return target >= 0;
 }
 
-/** Forwards or queues the authorized command that the scanner has just read. Returns `false` if the slow path must handle it. */
+/**
+ * Forwards or queues the authorized command that the scanner has just read. Returns `false` if the slow path must
+ * handle it.
+ */
 export function forwardKeyCommand(
   client: Client,
   scanner: RequestScanner,

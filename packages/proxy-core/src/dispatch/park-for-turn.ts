@@ -9,7 +9,9 @@ const LIGHT_BYTES_MAX = 1024;
 /** So is a single command with up to this many arguments, if it arrives in one read. */
 const LIGHT_ARGS_MAX = 128;
 
-/** Parks the client and returns `true` if its `inputBytes` of commands have to wait for a later turn of the event loop. */
+/**
+ * Parks the client and returns `true` if its `inputBytes` of commands have to wait for a later turn of the event loop.
+ */
 export function parkForTurn(client: Client, inputBytes: number, input: 'new' | 'resumed'): boolean {
   const { session, context } = client;
   const { budget } = context.loop;

@@ -1,8 +1,8 @@
 // Takes a command that has passed the gate through the plugins and the diagnostics channels.
 //
-// Invariant: hooks run once per command. A command that has to wait stays in the client's input and is dispatched again.
-// Until it is done, `client.pluginCall` keeps its progress and `SLOW_PATH.PLUGIN` keeps it off the fast path. Everything
-// that happens later, such as CLIENT PAUSE, redirections and resending, is below this layer.
+// Invariant: hooks run once per command. A command that has to wait stays in the client's input and is dispatched
+// again. Until it is done, `client.pluginCall` keeps its progress and `SLOW_PATH.PLUGIN` keeps it off the fast path.
+// Everything that happens later, such as CLIENT PAUSE, redirections and resending, is below this layer.
 //
 // A call (`PluginCall`) is one command's way through the hooks. Its `decision` is set once the command has been
 // rejected or answered. The tap (`ReplyTap`) matches the client's output to the calls that observe replies. It does so
@@ -379,7 +379,9 @@ function chooseStep(
   return runOnce(client, call, () => call.relay(Buffer.from(bytes.subarray(start, end))));
 }
 
-/** Runs a command outside the client's connection. Returns the step that sends its reply, or `null` until there is one. */
+/**
+ * Runs a command outside the client's connection. Returns the step that sends its reply, or `null` until there is one.
+ */
 function runOnce(
   client: Client,
   call: PluginCall,

@@ -1,8 +1,9 @@
 // Keeps redirections from running a command's hooks on two proxies.
 //
 // A command that this port would redirect gets MOVED before any hook runs. Once its hooks have run, it is no longer
-// redirected but sent like a plugin's `call`. Otherwise a plugin that rewrites keys would have the client bounce between
-// the proxy of the original key and that of the new one. So the first rule applies only where the second one can.
+// redirected but sent like a plugin's `call`. Otherwise a plugin that rewrites keys would have the client bounce
+// between the proxy of the original key and that of the new one. So the first rule applies only where the second one
+// can.
 import {
   COMMAND_FAMILY,
   COMMAND_FLAG,

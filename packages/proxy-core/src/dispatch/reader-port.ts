@@ -1,5 +1,5 @@
-// Keeps the clients of the reader port from writing. Any of their commands may run on a master, so this cannot be left to
-// the replicas.
+// Keeps the clients of the reader port from writing. Any of their commands may run on a master, so this cannot be left
+// to the replicas.
 import {
   COMMAND_FLAG,
   COMMAND_ID,
@@ -51,7 +51,9 @@ export function checkReaderCommand(
   return isWrite ? REPLY_READONLY : null;
 }
 
-/** Returns EVAL, EVALSHA or FCALL in its `_RO` form, with `scanner` positioned on it, or `null` for any other command. */
+/**
+ * Returns EVAL, EVALSHA or FCALL in its `_RO` form, with `scanner` positioned on it, or `null` for any other command.
+ */
 export function toReadOnlyCall(id: number, scanner: RequestScanner, span: Span): Span | null {
   const mayWrite = id === COMMAND_ID.EVAL || id === COMMAND_ID.EVALSHA || id === COMMAND_ID.FCALL;
   if (!mayWrite || !isArityOk(id, scanner.argc)) return null;

@@ -80,7 +80,8 @@ export function validateCommand(
   }
   const reason = getUnsupportedError(id);
   if (reason !== '' && isPassedThrough(client, id)) return null;
-  // A snapshot would contain all databases of the server. The usual reasons refer to a broker, which does not exist here.
+  // A snapshot would contain all databases of the server. The usual reasons refer to a broker, which does not exist
+  // here.
   if (context.options.upstream !== null && (reason !== '' || id === COMMAND_ID.SYNC)) {
     return errorReply(
       formatUnsupportedError(commandName(id), 'send it to an upstream server directly'),

@@ -17,7 +17,9 @@ export class IdleTicks {
   readonly #loop: DataLoop;
   readonly #owner: TickOwner;
   #timer: NodeJS.Timeout | undefined;
+  /** The result of `readActivity` at the last tick. */
   #activity = 0;
+  /** Number of ticks in a row without activity. From `ACTIVE_TICKS` on, the loop is idle and `DataLoop.wake` is set. */
   #quietTicks = 0;
   #sweepCount = 0;
 
@@ -37,6 +39,7 @@ export class IdleTicks {
     this.#loop.wake = null;
   }
 
+  /** Leaves the idle state, and ticks every `TICK_MS` again. */
   #resume(): void {
     this.stop();
     this.#timer = setInterval(this.#tick, TICK_MS);
@@ -57,6 +60,9 @@ export class IdleTicks {
     this.#owner.onTick();
   };
 
+  /**
+   * Updates the stale clocks when input reaches an idle event loop, and resumes ticking if the input was a client's.
+   */
   readonly #wake = (): void => {
     this.#loop.tick();
     // Only once the input has been handled is it known whether it came from the control plane.

@@ -21,6 +21,7 @@ export class LargeReply {
   readonly #target: LargeReplyTarget;
   readonly #bytes: Buffer;
   #sentBytes = 0;
+  /** True while the reply is in the event loop's queue, and false while it waits for its socket to drain. */
   #isQueued = false;
 
   constructor(queue: LargeReplies, target: LargeReplyTarget, bytes: Buffer) {
@@ -67,6 +68,7 @@ export class LargeReply {
  */
 export class LargeReplies implements TurnFlush {
   readonly #loop: TurnEnd;
+  /** The replies that can write their next part, oldest first. */
   readonly #ready: LargeReply[] = [];
 
   constructor(loop: TurnEnd) {

@@ -72,6 +72,7 @@ export class LoadWatch {
     return this.#connectionCount;
   }
 
+  /** Tells the batcher whether to pause in the next period. See `pause-policy.ts`. */
   #decidePausing(load: ClientLoad, pauses: number): void {
     const { busyShare, pausedMs } = this.#meter.next();
     const pauseMs = pauses > 0 ? pausedMs / pauses : 0;

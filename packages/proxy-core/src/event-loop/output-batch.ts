@@ -23,7 +23,9 @@ export interface OutputTarget {
  */
 export class ClientOutput {
   readonly #arena: Arena;
+  /** The pooled buffer with the current batch. It is replaced if a socket keeps it for a queued write. */
   #slab: Slab;
+  /** The client that the bytes in the slab belong to, or `null` after a flush. */
   #target: OutputTarget | null = null;
 
   constructor(arena: Arena) {
@@ -66,6 +68,7 @@ export class ClientOutput {
     this.#target = null;
     if (target === null || slab.length === 0) return;
     const view = slab.view();
+    // A backlogged socket gets a copy, so that a slow client does not tie up a whole slab for each small write.
     if (target.isBacklogged) target.send(copyToRetain(view), null);
     else if (!target.send(view, slab)) this.#slab = this.#arena.acquire();
     slab.length = 0;

@@ -23,11 +23,13 @@ const REQUESTS_MAX = 64;
  */
 export class RequestBatcher {
   readonly #clock: Clock;
+  /** The backend connections that have unwritten commands. */
   readonly #flushes = new FlushList();
   /** Number of requests added since the last poll. */
   #fresh = 0;
   /** Number of requests added before the last poll. */
   #older = 0;
+  /** Number of extra iterations, each of which polls the sockets, that the current batch has waited for. */
   #polls = 0;
   /** True if a client has connected since the last poll. */
   #isConnecting = false;
@@ -38,6 +40,9 @@ export class RequestBatcher {
   /** Number and total duration of the pauses so far. */
   pauses = 0;
   pausedMs = 0;
+  /**
+   * Decides at the end of an iteration whether to write the batch, or to wait one more iteration for further requests.
+   */
   readonly #onTurnEnd = (): void => {
     const count = this.#older + this.#fresh;
     const hasRoom = count < REQUESTS_MAX * this.#flushes.count;
@@ -80,12 +85,14 @@ export class RequestBatcher {
     this.#flushes.add(flush);
   }
 
+  /** Keeps the batch of `count` requests open for one more iteration. */
   #recheck(count: number): void {
     this.#older = count;
     this.#fresh = 0;
     setImmediate(this.#onTurnEnd);
   }
 
+  /** Blocks the thread for a fraction of a millisecond, which no timer can do, so that more requests arrive. */
   #pause(): void {
     const startMs = this.#clock.monotonicMs();
     // Each further connection costs its own system calls, so it is worth the wait for one more request.

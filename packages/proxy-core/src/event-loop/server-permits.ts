@@ -30,8 +30,12 @@ export interface ListedAck {
 /** The default limit of local servers, `localNodesMax`. */
 export const LOCAL_NODES_MAX = 64;
 
-// The memory is an array of Float64: the layout version, then one record per server.
+// The memory is an array of Float64: a version, then one record per server. The version changes whenever a record is
+// added or removed, which makes readers search for theirs again.
 const VERSION = 0;
+/**
+ * The first field of a record: the hash of the server's address, or `FREE`. The next constants are the other offsets.
+ */
 const KEY = 0;
 const UNTIL = 1;
 const NEEDED_COUNT = 2;
@@ -40,8 +44,9 @@ const TERM = 3;
 /** -1 if no commit markers are written. */
 const MARKER_VERSION = 4;
 /**
- * The keys of the needed replicas, with gaps. A key never moves, so a reader in another thread sees at least the
- * replicas that are needed both before and after a change. It is negative if the port alone does not identify it.
+ * The keys of the needed replicas (see `getReplicaKey`), with gaps. A key never moves, so a reader in another thread
+ * sees at least the replicas that are needed both before and after a change. A key is negated if another server of the
+ * shard has the same port.
  */
 const NEEDED = 5;
 const NEEDED_MAX = 8;
@@ -51,6 +56,7 @@ const PORT_COUNT = 65_536;
 const UNMATCHED = -1;
 /** The record of all servers that have no permit of their own. */
 const UNRESTRICTED = 1;
+/** The key of an unused record, or of an unused entry in `NEEDED`. */
 const FREE = 0;
 
 /**
@@ -62,6 +68,7 @@ export class ServerPermits {
   /** Pass this to the constructor in another thread. Only one thread may write. */
   readonly memory: Float64Array;
   readonly #fence = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+  /** The offset of each server's record. Only the writing thread has entries. */
   readonly #records = new Map<NodeAddress, number>();
 
   constructor(memory: Float64Array = allocate(LOCAL_NODES_MAX)) {
@@ -106,6 +113,7 @@ export class ServerPermits {
     return new PermitView(this.memory, hash(node));
   }
 
+  /** Publishes or frees a record. Readers see its fields before its key, and its key before the new version. */
   #setKey(record: number, key: number): void {
     this.#flush();
     this.memory[record + KEY] = key;
@@ -123,7 +131,9 @@ export class ServerPermits {
 export class PermitView {
   readonly #memory: Float64Array;
   readonly #key: number;
+  /** The version of the memory at which `#record` was found, or -1 before the first read. */
   #version = -1;
+  /** The offset of the server's record, or `UNRESTRICTED` if it has none. */
   #record = UNRESTRICTED;
   /** By index in `NEEDED`, the key of a replica that the master has listed under its address in the metadata. */
   readonly #listedKeys = new Float64Array(NEEDED_MAX);
@@ -173,8 +183,9 @@ export class PermitView {
   }
 
   /**
-   * If its proxy could not set `replica-announce-ip`, a replica may be listed under another host than in the metadata.
-   * In that case, every replica with its port must have the offset.
+   * Checks whether one needed replica has acknowledged the offset. If its proxy could not set `replica-announce-ip`, it
+   * may be listed under another host than in the metadata. It is then matched by its port, unless that is ambiguous or
+   * it was listed correctly before, and every replica with that port must have the offset.
    */
   #hasReached(index: number, signedKey: number, replicas: readonly ListedAck[]): boolean {
     const key = Math.abs(signedKey);
@@ -211,6 +222,7 @@ function allocate(serversMax: number): Float64Array {
   return memory;
 }
 
+/** Updates the `NEEDED` entries of a record in place. Replicas that stay needed keep their position. */
 function writeNeeded(
   stored: Float64Array,
   needed: readonly NodeAddress[],
@@ -223,6 +235,7 @@ function writeNeeded(
     // A removed replica may stay connected for a while, so a port that was shared remains ambiguous.
     return isPortShared || stored.includes(-key) ? -key : key;
   });
+  // If the replicas do not fit, fail safe: no write counts as replicated.
   const keys = signedKeys.length > NEEDED_MAX ? [UNMATCHED] : signedKeys;
   for (const [index, before] of stored.entries())
     stored[index] = keys.find((key) => Math.abs(key) === Math.abs(before)) ?? FREE;
@@ -234,6 +247,7 @@ function getReplicaKey(host: string, port: number): number {
   return ((hash(host) % 2 ** 36) + 1) * PORT_COUNT + port;
 }
 
+/** Returns the offset of the first record with this key, or `UNRESTRICTED` if there is none. */
 function findRecord(memory: Float64Array, key: number): number {
   for (let at = UNRESTRICTED + RECORD_LENGTH; at < memory.length; at += RECORD_LENGTH) {
     if (memory[at + KEY] === key) return at;

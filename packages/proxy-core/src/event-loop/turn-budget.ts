@@ -21,17 +21,26 @@ export class TurnBudget {
   readonly light: WorkQueue = { sliceMs: 25, waiting: [] };
   /** Pub/Sub messages. A long slice lets many of them share one write. */
   readonly pushes: WorkQueue = { sliceMs: 25, waiting: [] };
-  /** The rest of pipelines that have begun. Each of their commands may wait, and must not queue behind all of `bulk` again. */
+  /**
+   * The rest of pipelines that have begun. Each of their commands may wait, and must not queue behind all of `bulk`
+   * again.
+   */
   readonly resumed: WorkQueue = { sliceMs: 25, waiting: [] };
-  /** Long pipelines and large commands that have just arrived. The short slice keeps the queues at the servers short. */
+  /**
+   * Long pipelines and large commands that have just arrived. The short slice keeps the queues at the servers short.
+   */
   readonly bulk: WorkQueue = { sliceMs: 5, waiting: [] };
   readonly #queues = [this.light, this.pushes, this.resumed, this.bulk];
   readonly #clock: Pick<Clock, 'monotonicMs'>;
+  /** The cost that may still be charged before the clock is read again. */
   #untilCheck = COST_PER_CHECK;
   /** The first reading of the clock in this slice, or NaN. */
   #startMs = Number.NaN;
+  /** How long the current slice had lasted at the last reading of the clock. */
   #elapsedMs = 0;
+  /** True from scheduling `#endTurn` until it has finished. */
   #isScheduled = false;
+  /** True while deferred work runs, which must not be deferred again just because its queue is not empty. */
   #isRunningQueue = false;
   readonly #onTurnEnd = (): void => this.#endTurn();
 
@@ -75,6 +84,7 @@ export class TurnBudget {
     setImmediate(this.#onTurnEnd);
   }
 
+  /** Gives each queue its slice, and resets the budget for the next turn. */
   #endTurn(): void {
     this.#isRunningQueue = true;
     try {
@@ -88,6 +98,7 @@ export class TurnBudget {
     }
   }
 
+  /** Runs a queue's work until its slice is used up. Work that is added meanwhile waits for the next turn. */
   #runQueue({ sliceMs, waiting }: WorkQueue): void {
     if (waiting.length === 0) return;
     this.#startMs = Number.NaN;

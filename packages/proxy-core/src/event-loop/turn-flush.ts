@@ -10,6 +10,7 @@ export interface TurnEnd {
 
 /** A list of pending flushes that reuses its arrays to avoid allocations. */
 export class FlushList {
+  /** Number of pending flushes, which are the first entries of `#items`. */
   count = 0;
   #items: (TurnFlush | null)[] = [];
   #spare: (TurnFlush | null)[] = [];

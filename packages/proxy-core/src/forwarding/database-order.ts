@@ -1,7 +1,8 @@
-// Each database has its own backend connections, so commands in two databases can overtake each other, like those for two
-// shards. SELECT need not wait for replies as long as the client itself could not tell.
+// Each database has its own backend connections, so commands in two databases can overtake each other, like those for
+// two shards. SELECT need not wait for replies as long as the client itself could not tell.
 //
-// Invariant: while a client has commands in flight in several databases, each of them uses only keys of its own database.
+// Invariant: while a client has commands in flight in several databases, each of them uses only keys of its own
+// database.
 import { COMMAND_ID, isForwarded, isScript } from '@undermoon/commands';
 import { usesDatabase } from '../protocol/binding.ts';
 import type { Client } from '../request/context.ts';

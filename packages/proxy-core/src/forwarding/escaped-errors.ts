@@ -1,5 +1,5 @@
-// A script can return any error, including one that makes a proxy send the script again. So a proxy escapes such an error
-// from its own server when it replies to another proxy, and that proxy restores it for the client.
+// A script can return any error, including one that makes a proxy send the script again. So a proxy escapes such an
+// error from its own server when it replies to another proxy, and that proxy restores it for the client.
 import { Buffer } from 'node:buffer';
 import { PEER_USER } from '../auth/principal.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';

@@ -22,7 +22,9 @@ export function forwardOver(
   return true;
 }
 
-/** Forwards a command to the next proxy with a decremented hop limit. A redirect from there is returned to the sender. */
+/**
+ * Forwards a command to the next proxy with a decremented hop limit. A redirect from there is returned to the sender.
+ */
 export function forwardWithHops(
   client: Client,
   peer: BackendConnection,

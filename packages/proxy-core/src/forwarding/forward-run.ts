@@ -7,7 +7,9 @@ import { forwardSampled } from './timed-call.ts';
 import { findReadReplica } from './replica-reads.ts';
 import { findWatchConnection } from './server-connection.ts';
 
-/** Sends the `count` commands in `bytes[start, end)` to the server with index `target`. All are in the shard of `slot`. */
+/**
+ * Sends the `count` commands in `bytes[start, end)` to the server with index `target`. All are in the shard of `slot`.
+ */
 export function forwardRun(
   client: Client,
   bytes: Buffer,

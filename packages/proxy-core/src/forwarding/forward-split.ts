@@ -1,8 +1,8 @@
 // Sends a cross-slot command such as MGET as several commands, whose replies `ReplyOrder` merges.
 //
-// Invariant: no later command for its keys overtakes a part. A backend may turn a part away although it serves some of its keys:
-// a Redis Cluster node does so for several keys of a migrating slot, and another proxy for several slots of which one has
-// moved. The client's next command waits for such a part. All other parts are pipelined.
+// Invariant: no later command for its keys overtakes a part. A backend may turn a part away although it serves some of
+// its keys: a Redis Cluster node does so for several keys of a migrating slot, and another proxy for several slots of
+// which one has moved. The client's next command waits for such a part. All other parts are pipelined.
 import type { CommandFrame } from '@undermoon/commands';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { lossReply } from '../backend/loss-reply.ts';

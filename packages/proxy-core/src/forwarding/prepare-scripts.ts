@@ -1,5 +1,6 @@
-// Prepares the scripts among commands whose backend was not known when they were dispatched: those of a transaction, and
-// those that are resent or redirected. Nothing here can wait for a lookup, because later commands would overtake it.
+// Prepares the scripts among commands whose backend was not known when they were dispatched: those of a transaction,
+// and those that are resent or redirected. Nothing here can wait for a lookup, because later commands would overtake
+// it.
 //
 // See `dispatch/send-script.ts` for how scripts are confined by a mirror and by the guard.
 import { Buffer } from 'node:buffer';
@@ -34,7 +35,8 @@ const NOT_RESENT = 'TRYAGAIN the script did not run, and the proxy no longer has
 const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
 
 /**
- * Returns the commands with their scripts in the form that `connection` needs, and loads those that are called by digest.
+ * Returns the commands with their scripts in the form that `connection` needs, and loads those that are called by
+ * digest.
  * @param commands Complete commands, which must be sent on `connection` next.
  */
 export function prepareScripts(

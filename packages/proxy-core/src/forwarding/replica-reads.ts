@@ -18,7 +18,9 @@ const MASTER_READS: ReadonlySet<number> = new Set([
   COMMAND_ID.OBJECT_IDLETIME,
 ]);
 
-/** Decides whether a command may use a replica. Parks the client and returns `true` if it must wait for earlier reads. */
+/**
+ * Decides whether a command may use a replica. Parks the client and returns `true` if it must wait for earlier reads.
+ */
 export function parkForReplicaReads(client: Client, id: number): boolean {
   const { session } = client;
   if ((session.slowPath & SLOW_PATH.READ_POLICY) === 0) return false;

@@ -38,8 +38,8 @@ export function toRoutingSlot({ table }: Routes, slot: number): number {
 }
 
 /**
- * Returns the slot that routes the command whose keys are in `context.keys`, `SLOT_NONE` or `SLOTS_DIFFER`. Another proxy
- * may send a part of a split command with any slots of one local server.
+ * Returns the slot that routes the command whose keys are in `context.keys`, `SLOT_NONE` or `SLOTS_DIFFER`. Another
+ * proxy may send a part of a split command with any slots of one local server.
  */
 export function findRoutingSlot(
   client: Client,
@@ -63,7 +63,10 @@ export function findRoutingSlot(
   return target >= 0 && !getBackendKind(table, target).isSingleSlot ? slot : SLOTS_DIFFER;
 }
 
-/** Checks whether MGET and similar commands are split. A part is never split again, or proxies could wait for each other. */
+/**
+ * Checks whether MGET and similar commands are split. A part is never split again, or proxies could wait for each
+ * other.
+ */
 export function maySplitCommands(client: Client): boolean {
   return client.context.splitBy !== null && !isPeerProxy(client);
 }
@@ -82,7 +85,9 @@ export function getKeySlots(
   return slots;
 }
 
-/** Returns one of the command's slots if it can be split or one server or proxy has them all, or else `SLOTS_DIFFER`. */
+/**
+ * Returns one of the command's slots if it can be split or one server or proxy has them all, or else `SLOTS_DIFFER`.
+ */
 export function pickShardSlot(
   { context, session }: Client,
   id: number,

@@ -1,5 +1,6 @@
-// The receiver's half of the protocol in `backend/redirect-fence.ts`. While the routing table stays the same, a slot that
-// was redirected is redirected again anyway. So it is enough to remember the tables by which a peer was redirected.
+// The receiver's half of the protocol in `backend/redirect-fence.ts`. While the routing table stays the same, a slot
+// that was redirected is redirected again anyway. So it is enough to remember the tables by which a peer was
+// redirected.
 import { movedReply } from '../protocol/replies.ts';
 import type { Client } from '../request/context.ts';
 import { parseRedirection } from '../routing/read-redirection.ts';
@@ -29,8 +30,8 @@ export function recordRedirect(client: Client, error: Buffer): void {
 }
 
 /**
- * Returns a redirect to this proxy itself if it serves `slot` now, but may have redirected an earlier command for it that
- * the peer has yet to resend. Otherwise returns `null`.
+ * Returns a redirect to this proxy itself if it serves `slot` now, but may have redirected an earlier command for it
+ * that the peer has yet to resend. Otherwise returns `null`.
  */
 export function checkStickyRedirect(client: Client, slot: number): Buffer | null {
   if ((client.session.slowPath & SLOW_PATH.REDIRECTED) === 0) return null;

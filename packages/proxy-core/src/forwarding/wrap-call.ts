@@ -1,5 +1,5 @@
-// Gives a script call the form that its backend needs. Only a call for a server is wrapped: another proxy gets the client's
-// own command, and learns its user from the binding of the link.
+// Gives a script call the form that its backend needs. Only a call for a server is wrapped: another proxy gets the
+// client's own command, and learns its user from the binding of the link.
 //
 // EVALSHA stays a call by digest. Every other call carries its source, because its client does not expect NOSCRIPT.
 //

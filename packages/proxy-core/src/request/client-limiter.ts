@@ -49,6 +49,7 @@ export class ClientLimiter implements TurnFlush {
   checkBytes = 0;
   readonly #parts: LimiterParts;
   #limits: ClientLimits;
+  /** The `maxmemory` in bytes that a percentage in `maxmemory-clients` refers to, or 0 until it is known. */
   #maxmemory = 0;
   /** `maxmemory-clients` in bytes, or 0. */
   #memoryBytesMax = 0;
@@ -56,7 +57,9 @@ export class ClientLimiter implements TurnFlush {
   readonly #slow = new Map<LimitedClient, number>();
   /** The last known memory use of each client that counts. */
   readonly #memory = new Map<LimitedClient, number>();
+  /** True while a call of `flushTurn` is scheduled. */
   #isEvictionDue = false;
+  /** True if `maxmemory-clients` or a hard output limit is set, so that clients get smaller pipeline windows. */
   #limitsReplies = false;
 
   constructor(parts: LimiterParts) {
@@ -84,7 +87,7 @@ export class ClientLimiter implements TurnFlush {
     this.setLimits(this.#limits, clients);
   }
 
-  /** Another proxy needs no window, because it has applied one to each of its own clients. */
+  /** Returns the mode of a client's `PipelineWindow`. Another proxy needs none, because each of its clients has one. */
   getWindowMode(session: Session): WindowMode {
     if (isExempt(session)) return 'off';
     const isLimited = this.#limitsReplies || this.#parts.loop.hasEvictingServer;
@@ -161,6 +164,7 @@ export class ClientLimiter implements TurnFlush {
     counters[LARGEST_CLIENT] = 0;
   }
 
+  /** Evicts clients if necessary, and closes those that have been above the soft output limit for too long. */
   tick(): void {
     if (this.#memory.size > 0) this.flushTurn();
     for (const [client, sinceMs] of this.#slow) {
@@ -183,8 +187,10 @@ export class ClientLimiter implements TurnFlush {
     return session.subscriptions === null ? this.#limits.normalOutput : this.#limits.pubsubOutput;
   }
 
+  /** Recomputes the fields that are derived from `#limits` and `#maxmemory`. */
   #update(): void {
     const { maxmemoryClients: limit, normalOutput, pubsubOutput } = this.#limits;
+    // As in Redis, a negative limit is a percentage of `maxmemory`.
     const bytes = limit < 0 ? Math.floor((this.#maxmemory * -limit) / 100) : limit;
     this.#memoryBytesMax = bytes === 0 ? 0 : Math.max(bytes, MEMORY_LIMIT_MIN);
     this.#limitsReplies = limit !== 0 || normalOutput.hardBytes > 0;
@@ -233,7 +239,9 @@ export class ClientLimiter implements TurnFlush {
   }
 }
 
-/** The connections of other proxies and of plugins carry the commands of many clients. */
+/**
+ * Checks whether no limits apply. The connections of other proxies and of plugins carry the commands of many clients.
+ */
 function isExempt(session: Session): boolean {
   return session.isSystemUser || session.isPlugin;
 }

@@ -10,6 +10,7 @@ import type { CommandOwner } from '../backend/lost-replies.ts';
 import type { Waiting } from './waiting.ts';
 import type { Binding } from '../protocol/binding.ts';
 
+/** One encoded command, at `bytes[start, end)`. The buffer is usually reused, so copy the command to keep it. */
 export interface Span {
   readonly bytes: Buffer;
   readonly start: number;
@@ -24,7 +25,7 @@ export type Progress = 'done' | 'parked' | 'paused';
 
 /** A client that is not being read because of output backpressure. */
 export interface PausedClient {
-  /** Polled periodically. The client may resume reading during the call. */
+  /** Called periodically, and may resume reading. Returns `true` if the client has to be polled again. */
   pollPaused(): boolean;
 }
 
@@ -37,6 +38,7 @@ export interface Blocking {
   unblock(reason: 'TIMEOUT' | 'ERROR', callback: (isEnded: boolean) => void): void;
   /** Ends the command with an error reply, unless it has already got its result. Not every command supports this. */
   fail?(error: Buffer): void;
+  /** Abandons the command without a reply, because the client has disconnected. */
   cancel(): void;
 }
 
@@ -119,7 +121,9 @@ export interface ClientBase extends Waiting, ReplySink {
   holdInput(): void;
   /** If reading is paused, looks for the client's EOF in up to `bytesMax` of waiting input. */
   readAhead(bytesMax: number): void;
-  /** True if no reply is pending and `holdInput` has never delayed the client, so that it probably does not pipeline. */
+  /**
+   * True if no reply is pending and `holdInput` has never delayed the client, so that it probably does not pipeline.
+   */
   readonly isAlone: boolean;
   /**
    * Sends complete out-of-band frames at the end of this event loop iteration, never in the middle of a reply, and
@@ -146,11 +150,13 @@ export interface ClientBase extends Waiting, ReplySink {
   setReplies(mode: 'on' | 'off' | 'reset'): void;
   /** Drops the reply to the next command, unless replies are off. No replies may be pending. */
   skipNextReply(): void;
+  /** Drops all replies until `endSkip`, for the command that follows CLIENT REPLY SKIP. */
   beginSkip(): void;
   endSkip(): void;
   /** Transforms the reply to the current command once it is complete. No replies may be pending. */
   changeReply(change: (reply: Buffer) => Buffer): void;
   /** Cancels `changeReply`, e.g. because the command will be dispatched again. */
   endChange(): void;
+  /** Closes the connection at once, without its pending replies. */
   destroy(): void;
 }

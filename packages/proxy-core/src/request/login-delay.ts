@@ -1,8 +1,8 @@
 // Slows down password guessing. While an address has many failed logins, each of its logins waits before the password
 // is checked. Delaying only the failures would not help: a guesser does not have to wait for an error.
 //
-// System users never wait. A guesser on the same host must not delay lease renewals and health checks, and a coordinator
-// with a wrong password must get its error in time, or it reports this proxy as down.
+// System users never wait. A guesser on the same host must not delay lease renewals and health checks, and a
+// coordinator with a wrong password must get its error in time, or it reports this proxy as down.
 import type { Buffer } from 'node:buffer';
 import { argumentIs, COMMAND_ID, type CommandFrame, resolveCommand } from '@undermoon/commands';
 import { CONTROL_USER, isSystemUser, type Principal } from '../auth/principal.ts';
@@ -14,6 +14,7 @@ import type { Client, LocalClient } from './context.ts';
 const waited = new WeakSet<object>();
 /** Sessions of the control user whose login has been reported. */
 const reported = new WeakSet<object>();
+/** The commands that health checks and coordinators send all the time. See `reportOperatorLogin`. */
 const MONITORING: ReadonlySet<number> = new Set([
   COMMAND_ID.AUTH,
   COMMAND_ID.CLUSTER_INFO,

@@ -45,7 +45,7 @@ export function stopForwarding(client: Client): void {
   client.context = client.context.getContext(mode);
 }
 
-/** Starts and ends must alternate, because node-redis counts them. */
+/** Sends a notification, but never two starts in a row, because node-redis counts starts and ends. */
 function send(client: Client, { push, isStart }: Notification): void {
   if (isStart && client.session.isRelaxed) return;
   client.session.isRelaxed = isStart;

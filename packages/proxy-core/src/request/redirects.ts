@@ -33,6 +33,7 @@ export interface Repeated<Client> {
 export interface RetryBudget {
   /** Deadline on the monotonic clock. */
   readonly untilMs: number;
+  /** Number of redirections that have been followed so far. */
   hops: number;
   /** The last error of a Redis Cluster node. */
   cause?: string | undefined;

@@ -25,7 +25,9 @@ export function reportDemotion({ admin }: ProxyContext, address: string): void {
   admin.execute([REFRESH_TOPOLOGY, address], () => undefined);
 }
 
-/** Reports a demotion if the error at `start` is READONLY. A script can forge that, so the server is asked for its role. */
+/**
+ * Reports a demotion if the error at `start` is READONLY. A script can forge that, so the server is asked for its role.
+ */
 export function checkForDemotion(
   context: ProxyContext,
   source: BackendConnection,

@@ -1,5 +1,5 @@
-// Many clients ignore the reply to SELECT. If only the proxy refused it, an application that works with Redis would go on
-// in its former database, and read or flush the wrong keys.
+// Many clients ignore the reply to SELECT. If only the proxy refused it, an application that works with Redis would go
+// on in its former database, and read or flush the wrong keys.
 //
 // Invariant: a connection runs data commands only in the database that its client asked for last, or in 0 if it never
 // asked. A number that Redis would refuse too does not count, so that the proxy behaves the same.

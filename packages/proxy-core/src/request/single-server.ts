@@ -5,9 +5,13 @@ import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
 import { getFirstDatabase } from '../protocol/served-databases.ts';
 import type { LocalClient } from './context.ts';
 
+/** The empty prefix, which every key has. */
 const ALL_KEYS = new Uint8Array(0);
 
-/** The other rejected commands manage the server or change the state of a connection, which is shared. */
+/**
+ * The commands that the command table rejects but a single server can run, each with the condition for that. The other
+ * rejected commands manage the server or change the state of a shared connection.
+ */
 const CONDITIONS = new Map<number, (client: LocalClient) => boolean>([
   [COMMAND_ID.LATENCY_DOCTOR, isTransparent],
   [COMMAND_ID.LATENCY_GRAPH, isTransparent],
@@ -29,7 +33,9 @@ export function isPassedThrough(client: LocalClient, id: number): boolean {
   return CONDITIONS.get(id)?.(client) === true;
 }
 
-/** Like `isPassedThrough`, for a discovered command that has no keys or is an admin command. It may reach any database. */
+/**
+ * Like `isPassedThrough`, for a discovered command that has no keys or is an admin command. It may reach any database.
+ */
 export function isDiscoveredPassedThrough(
   client: LocalClient,
   { flags }: DiscoveredCommand,
@@ -41,7 +47,10 @@ export function isDiscoveredPassedThrough(
   return flags.has('admin') ? isModule && isUnrestricted : isModule || isUnrestricted;
 }
 
-/** Checks whether a command may take the number of a served database to the server. That must have confirmed its databases. */
+/**
+ * Checks whether a command such as MOVE may pass a database number to the server. `redisDatabases` is `Infinity` until
+ * the server has confirmed how many databases it has.
+ */
 export function mayNameDatabases(client: LocalClient): boolean {
   return isTransparent(client) && client.context.options.redisDatabases !== Infinity;
 }
@@ -53,6 +62,7 @@ export function hasAllDatabases(client: LocalClient): boolean {
   return isTransparent(client) && (options.servesAllDatabases || coversAll);
 }
 
+/** Checks whether the client sees the keys of one upstream server as they are, without a tenant's prefix. */
 function isTransparent({ context, session }: LocalClient): boolean {
   return context.table.isSingleServer && session.tenant === null;
 }

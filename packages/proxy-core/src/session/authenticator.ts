@@ -22,7 +22,9 @@ export type Authenticate<Data = unknown> = (
 
 export type Credentials = Omit<Login, 'signal'>;
 
-/** 'REJECTED': wrong credentials. 'FAILED': the callback threw or timed out. 'INVALID': it returned an invalid grant. */
+/**
+ * 'REJECTED': wrong credentials. 'FAILED': the callback threw or timed out. 'INVALID': it returned an invalid grant.
+ */
 export type LoginResult = Outcome<ParsedGrant, 'REJECTED' | 'FAILED' | 'INVALID'>;
 
 /** An event loop's access to `authenticate`. */
@@ -47,7 +49,7 @@ interface AuthenticatorOptions {
   readonly logger: Logger;
 }
 
-/** Anyone who can connect may be able to make the callback fail. */
+/** The minimum time between two logged failures, because anyone who can connect may be able to cause them. */
 const LOG_INTERVAL_MS = 1000;
 
 /** Runs `authenticate` for all event loops. The queue is bounded because a client has at most one login in flight. */
@@ -56,6 +58,7 @@ export class Authenticator<Data> implements LoginVerifier {
   readonly #options: AuthenticatorOptions;
   /** Functions that start the waiting logins, oldest first, by IP address. The addresses take turns. */
   readonly #queues = new Map<string, Set<() => void>>();
+  /** Number of logins that have started and not ended. At most `authenticateConcurrency`. */
   #runningCount = 0;
   #nextLogMs = -Infinity;
 
@@ -75,6 +78,7 @@ export class Authenticator<Data> implements LoginVerifier {
     const host = client.address.replace(/:\d+$/, '');
     const queue = this.#queues.get(host) ?? new Set();
     let state: 'queued' | 'running' | 'ended' = 'queued';
+    // Ends the login once, by its result, its timeout or an abort (`null`), and gives its place to the next one.
     const end = (result: LoginResult | null): void => {
       if (state === 'ended') return;
       if (state === 'running') this.#runningCount--;
@@ -103,6 +107,9 @@ export class Authenticator<Data> implements LoginVerifier {
     };
   }
 
+  /**
+   * Starts waiting logins up to the concurrency limit. An address that has had its turn moves to the end of the map.
+   */
   #startNext(): void {
     for (const [host, queue] of this.#queues) {
       if (this.#runningCount >= this.#options.authenticateConcurrency) return;
@@ -115,6 +122,7 @@ export class Authenticator<Data> implements LoginVerifier {
     }
   }
 
+  /** Calls `authenticate` and validates its grant. Never rejects, and keeps the password out of error messages. */
   async #run(login: Login, client: ClientInfo): Promise<LoginResult> {
     // The callback may close clients, which must not happen in the middle of their dispatch.
     await Promise.resolve();
@@ -141,7 +149,9 @@ export class Authenticator<Data> implements LoginVerifier {
   }
 }
 
-/** Applies to every client, so that the result of a login does not depend on the thread that serves it. */
+/**
+ * Clones a result as if it were sent to another thread, so that a login does not depend on the thread that serves it.
+ */
 function cloneResult(result: LoginResult): LoginResult {
   try {
     return structuredClone(result);

@@ -131,7 +131,7 @@ export function parseClientFilter(
       const ids = [parseInteger(value)];
       while (!Number.isNaN(parseInteger(args[i] ?? ''))) ids.push(Number(args[i++]));
       if (command === 'list' && option === 'id') {
-        // A single last argument is no option.
+        // A single remaining argument cannot be an option with its value, so it counts as an invalid ID.
         if (Number.isNaN(ids[0]) || i === args.length - 1)
           return err('REFUSED', 'ERR Invalid client ID');
       } else if (!ids.every((id) => id > 0)) return INVALID_ID;

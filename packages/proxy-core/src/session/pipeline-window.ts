@@ -1,5 +1,6 @@
 // Limits one client's commands in flight, like TCP's congestion window. Clients share their connections to a server, so
-// whatever one of them has sent delays all others. The server also buffers the replies, which count toward its `maxmemory`.
+// whatever one of them has sent delays all others. The server also buffers the replies, which count toward its
+// `maxmemory`.
 //
 // A client whose window is full waits for all its replies. Their time and size then determine the next window. Each
 // command has its own window size, because a million GETs say nothing about the cost of SINTER.
@@ -86,7 +87,10 @@ export class PipelineWindow {
   #mode: WindowMode = 'latency';
   /** One of `INITIAL_SIZES` until the window has been full, which it never is for most clients. */
   #sizes = INITIAL_SIZES.latency;
-  /** The command that found the window full, the number of replies that were pending, and when. `null` while it has room. */
+  /**
+   * The command that found the window full, the number of replies that were pending, and when. `null` while it has
+   * room.
+   */
   #full: { readonly id: number; readonly count: number; readonly atMs: number } | null = null;
 
   /** The last full window of the current pipeline. */

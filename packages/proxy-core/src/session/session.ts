@@ -97,7 +97,9 @@ export class Session {
   protocol: 2 | 3 = 2;
   /** A bit mask of `SLOW_PATH`. Commands can use the fast path only if it is 0. */
   slowPath = 0;
+  /** Set by READONLY, which lets a cluster client read from replicas. */
   isReadonly = false;
+  /** Set by CLIENT NO-EVICT, which exempts the client from `maxmemory-clients`. */
   isNoEvict = false;
   isNoTouch = false;
   /** What the client has declared with CLIENT CAPA, as letters. It only serves as a filter for CLIENT LIST and KILL. */
@@ -106,8 +108,11 @@ export class Session {
   wantsMigrationNotifications = false;
   /** Set while the client uses longer timeouts: it has been sent `SMIGRATING`, but not `SMIGRATED`. */
   isRelaxed = false;
+  /** The state of the `MOVING` notification, which asks a client to reconnect elsewhere. */
   moving: MovingState = 'off';
-  /** Set once the client has used WATCH or switched databases after its handshake, and may do so again at any moment. */
+  /**
+   * Set once the client has used WATCH or switched databases after its handshake, and may do so again at any moment.
+   */
   isStateful = false;
   /** The selected database. */
   database = 0;
@@ -168,13 +173,18 @@ export class Session {
   delayedCommand: readonly Buffer[] | null = null;
   /** The `data` of the grant that the client logged in with. */
   data: unknown = undefined;
+  /** The deferred maintenance notifications. Not `null` exactly while `SLOW_PATH.NOTIFICATIONS` is set. */
   #notifications: Notification[] | null = null;
+  /** Who the client is logged in as, with its permissions. Changed only by `logIn`. */
   #principal: Principal;
-  /** Where this connection is counted. */
+  /** The counters of the user whose connection limit this session counts toward, or `null` if there is none. */
   #usage: UserUsage | null = null;
+  /** True after `countAsHalfClosed`. The session then counts among its user's half-closed connections. */
   #isHalfClosed = false;
+  /** True after `close`. The session is then never counted again. */
   #isClosed = false;
   readonly #auth: AuthOptions;
+  /** The user that the client's TLS certificate names, if any. */
   #certificateName: string | undefined;
 
   constructor(options: {
@@ -236,6 +246,7 @@ export class Session {
   logIn(principal: Principal): void {
     const user = this.#findUser(principal);
     const rules = principal.grant?.rules ?? null;
+    // A principal whose user has been deleted, and that has no rules of its own, is logged out.
     const isUnknown =
       user === null && rules === null && principal.user !== null && !isSystemUser(principal.user);
     this.#principal = isUnknown ? getAnonymousPrincipal(this.#auth) : principal;
@@ -248,6 +259,7 @@ export class Session {
     this.data = grant?.data;
     const hasSameTenant = isSameTenant(this.tenant, grant?.tenant ?? null);
     this.#useTenant(grant?.tenant ?? null);
+    // The rules of a grant from `authenticate` replace those of the user. With all rights, `null` skips the checks.
     const granted = rules === null ? (user?.acl ?? null) : compileRules(rules);
     const acl = granted?.isUnrestricted === true && this.tenant === null ? null : granted;
     if (this.transaction !== null && acl !== this.acl) this.transaction.hasChangedRules = true;
@@ -259,6 +271,7 @@ export class Session {
     else this.slowPath |= SLOW_PATH.AUTHORIZE;
   }
 
+  /** Sets whether the connection has sent nothing but UMCTL, which keeps it out of the statistics. */
   setProbe(isProbe: boolean): void {
     if (isProbe) this.slowPath |= SLOW_PATH.PROBE;
     else this.slowPath &= ~SLOW_PATH.PROBE;
@@ -271,7 +284,8 @@ export class Session {
   }
 
   /**
-   * Frees the connection's place for another one of its user, who may have as many half-closed connections as open ones.
+   * Frees the connection's place for another one of its user, who may have as many half-closed connections as open
+   * ones.
    * @returns `false` if it has too many.
    */
   countAsHalfClosed(): boolean {
@@ -289,17 +303,28 @@ export class Session {
     this.abortLogin?.();
   }
 
-  /** At the connection limit the client stays connected, because it may be about to log in as another user. */
+  /**
+   * Logs in without AUTH, as on connect and RESET. At the user's connection limit the client stays connected but
+   * unauthenticated, because it may be about to log in as another user.
+   */
   #logInImplicitly(principal: Principal): void {
     const loginError = this.tryLogIn(principal);
     if (loginError !== null) this.logIn({ ...getAnonymousPrincipal(this.#auth), loginError });
   }
 
+  /**
+   * Returns the principal's entry in the user table, or `null`. The name in a grant with its own rules is only a label.
+   */
   #findUser({ user, grant }: Principal): ProxyUser | null {
     const isLabel = grant !== undefined && grant.rules !== null;
     return user === null || isLabel ? null : this.#auth.users.get(user);
   }
 
+  /**
+   * Moves this connection to the count of another user, or of none.
+   * @param connectionsMax That user's limit, or 0 for no limit.
+   * @returns `false`, without any change, if the limit is reached.
+   */
   #countIn(usage: UserUsage | null, connectionsMax: number): boolean {
     if (usage === this.#usage || this.#isClosed) return true;
     if (usage?.addConnection(connectionsMax, this.#isHalfClosed) === false) return false;
@@ -348,6 +373,7 @@ export class Session {
     return (this.slowPath & SLOW_PATH.SUBSCRIBER) !== 0;
   }
 
+  /** Switches to a database, and to the backend connections for it. */
   select(database: number): void {
     // Clients select their configured database before they ask for maintenance notifications, except for redis-py.
     const isConfigured = this.moving === 'off' || this.libraryName.startsWith('redis-py');
@@ -361,6 +387,7 @@ export class Session {
     if (database < getFirstDatabase(this.#auth)) this.refuseDatabase(database);
   }
 
+  /** Makes data commands fail until a SELECT succeeds. See `request/refused-select.ts`. */
   refuseDatabase(database: number): void {
     this.refusedDatabase = database;
     this.slowPath |= SLOW_PATH.NO_DATABASE;
@@ -377,7 +404,9 @@ export class Session {
     else this.slowPath |= SLOW_PATH.NAMESPACE;
   }
 
-  /** See `binding.ts` for when that is allowed. */
+  /**
+   * Sets the database and user of the client's backend connections. See `protocol/binding.ts` for when that is allowed.
+   */
   bind(binding: Binding): void {
     this.binding = binding;
     this.slowPath &= ~SLOW_PATH.REBIND;

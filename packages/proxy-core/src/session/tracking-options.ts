@@ -38,7 +38,7 @@ const DEFAULT_OPTIONS: TrackingOptions = {
   prefixes: [],
 };
 const SYNTAX = 'ERR syntax error';
-/** Every prefix is compared with all others. */
+/** Limits the prefixes of one client, because the check for overlaps takes quadratic time. */
 export const PREFIXES_MAX = 1024;
 const OTHER_MODE =
   'before disabling tracking for this client, and then re-enabling it with a different mode.';
@@ -158,6 +158,7 @@ function decodeLatin1(bytes: Buffer | undefined): string {
   return bytes === undefined ? '' : bytes.toString('latin1');
 }
 
+/** Returns Redis' error for options that conflict with each other or with the current ones, or '' if there is none. */
 function validateOptions(parsed: TrackingOptions, current: TrackingOptions | null): string {
   const { isBroadcast, isOptIn, isOptOut, prefixes } = parsed;
   if (!isBroadcast && prefixes.length > 0) {
@@ -176,6 +177,7 @@ function validateOptions(parsed: TrackingOptions, current: TrackingOptions | nul
   return isBroadcast ? findOverlap(prefixes, current?.prefixes ?? []) : '';
 }
 
+/** Returns the error for the first new prefix that overlaps another prefix, or '' if none does. */
 function findOverlap(prefixes: readonly string[], current: readonly string[]): string {
   for (const [i, prefix] of prefixes.entries()) {
     const old = current.find((other) => isOverlapping(prefix, other));
@@ -197,6 +199,10 @@ function formatOverlapError(prefix: string, what: string, other: string): string
   return `ERR Prefix '${a}' overlaps with ${what} '${b}'. Prefixes for a single client must not overlap.`;
 }
 
+/**
+ * Adds the new prefixes to the current ones. BCAST without a prefix stands for the empty prefix, which matches all
+ * keys.
+ */
 function mergeOptions(parsed: TrackingOptions, current: TrackingOptions | null): TrackingOptions {
   if (!parsed.isBroadcast) return { ...parsed, prefixes: [] };
   const added = parsed.prefixes.length === 0 ? [''] : parsed.prefixes;

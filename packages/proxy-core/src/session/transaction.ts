@@ -48,7 +48,10 @@ const INITIAL_BYTES = 256;
 const NO_SLOTS: readonly number[] = [];
 const STRING_OVERHEAD_BYTES = 48;
 
-/** An argument that is rarely read again. A short one is a Latin-1 string, which is much cheaper than a buffer of its own. */
+/**
+ * An argument that is rarely read again. A short one is a Latin-1 string, which is much cheaper than a buffer of its
+ * own.
+ */
 type StoredArgument = string | Buffer;
 
 /** The commands queued between MULTI and EXEC. Forwarded commands are stored as raw RESP, local ones as arguments. */
@@ -71,6 +74,7 @@ export class Transaction {
   readonly isPacked: boolean;
   /** Set if the keys may span several servers, each of which executes its part. */
   canBeSplit = false;
+  /** Set if a queued command, such as FLUSHALL, has to run on all servers. */
   isForAll = false;
   /** The database of the last SELECT that was queued for the server, or `null` if there is none. */
   database: number | null = null;
@@ -78,6 +82,7 @@ export class Transaction {
   isFlushingLater = false;
   /** Set if the client watches keys in another slot, which a peer may have on another of its servers. */
   watchesOtherSlot = false;
+  /** Set if a queued command may write, so that CLIENT PAUSE WRITE delays EXEC. */
   isWriting = false;
   /** Set if at least one command must run on a master. */
   needsMaster = false;
@@ -96,12 +101,16 @@ export class Transaction {
   readonly repliesWithKeys: Map<number, KeysInReply> = new Map();
   /** Forwarded commands whose reply is a subscriber count, which only the proxy can compute. */
   readonly published: QueuedPublish[] = [];
+  /** Set if SCRIPT FLUSH is queued, so that EXEC must also flush the scripts everywhere else. */
   isFlushingScripts = false;
   /** The digests of the scripts that the queued commands run. */
   readonly scripts: string[] = [];
   /** The script bodies in the queued commands. They are cached after EXEC. */
   readonly scriptTexts: Buffer[] = [];
-  /** The mirror that the queued scripts need. The whole transaction then runs as that. */
+  /**
+   * The kind of mirror (see `protocol/binding.ts`) that the queued scripts need, or `null` if they need none. The whole
+   * transaction then runs as that ACL user.
+   */
   mirrorKind: MirrorKind | null = null;
   /** The groups of the queued commands that a strict mirror can lack. See `lua/mirror-rules.ts`. */
   commandGroups = 0;
@@ -114,14 +123,18 @@ export class Transaction {
   readonly #ends: number[] = [];
   /** The slot or slots of each forwarded command. */
   readonly #commandSlots: (readonly number[] | number)[] = [];
+  /** The slots from `noteSlots`, until the next `queueForwarded` takes them. */
   #nextSlots: readonly number[] = NO_SLOTS;
   /** All slots of the transaction, or `null` while there is at most one. */
   #slots: Set<number> | null = null;
+  /** The forwarded commands, back to back in the first `#length` bytes. */
   #bytes: Buffer = Buffer.allocUnsafe(INITIAL_BYTES);
   #length = 0;
+  /** The memory of the copies that `retain` has made. */
   #localBytes = 0;
   /** The commands of a restricted user as it sent them, by position. */
   #originals: (readonly StoredArgument[] | undefined)[] | null = null;
+  /** The memory of `#originals`. It has the same limit as `byteLength`, but is not added to it. */
   #originalBytes = 0;
 
   constructor(limits: TransactionLimits, scope: TransactionScope = 'slot', isPacked = false) {
@@ -194,7 +207,10 @@ export class Transaction {
     return true;
   }
 
-  /** Adds a last command of the proxy's own. Its reply is dropped where those of `locals`, which must exist, are added. */
+  /**
+   * Appends a command of the proxy's own, whose reply the client does not get. The transaction must have `locals`,
+   * because the step that inserts their replies is the one that drops this reply.
+   */
   appendHidden(command: Buffer): void {
     this.#append(command, 0, command.length);
     this.forwardedCount++;

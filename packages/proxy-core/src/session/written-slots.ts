@@ -4,20 +4,26 @@ import { SLOT_COUNT, type SlotRanges, unionRanges } from '@undermoon/slots';
 /** Beyond this many slots or ranges, only the range that contains them all is kept. */
 const LISTED_MAX = 32;
 
-/** The slots that a connection has written to, for WAIT and WAITAOF. It may include other slots, but never lacks one. */
+/**
+ * The slots that a connection has written to, for WAIT and WAITAOF. It may include other slots, but never lacks one.
+ */
 export class WrittenSlots {
   /** The monotonic time of the first write that no WAIT has covered, or `Infinity` if there is none. */
   sinceMs: number = Infinity;
   /** True once a write was split, so that even a client of the cluster port may have written through other proxies. */
   hasSplit = false;
-  /** The slots in `[low, high]` are recorded already. */
+  /**
+   * All slots in `[low, high]` are recorded, so `add` can skip them. The range starts empty, and is the last written
+   * slot as long as `#listed` is in use.
+   */
   #low = 0;
   #high = -1;
-  /** `null` once there are too many. `[low, high]` then contains them all. */
+  /** The slots written since `sinceMs`, or `null` once there are too many. `[low, high]` then contains them all. */
   #listed: number[] | null = [];
   /** The slots of the writes before `sinceMs`, and the condition that the last WAIT has confirmed for them. */
   #earlier: SlotRanges = [];
   #confirmed = '';
+  /** True if `markLost` was called more recently than `confirm`. */
   #wasLost = false;
 
   /** True if every slot is recorded. */
@@ -48,6 +54,7 @@ export class WrittenSlots {
   /** Lists the slots that a WAIT must cover. `condition` is the command without its timeout. */
   listFor(condition: string): SlotRanges {
     const recent = this.listRecent();
+    // The earlier writes need no new check if the last WAIT has confirmed the same condition for them.
     const isEnough = recent.length > 0 && condition === this.#confirmed;
     return isEnough ? recent : unionRanges(this.#earlier, recent);
   }
@@ -64,6 +71,7 @@ export class WrittenSlots {
     this.#restart(true);
   }
 
+  /** Moves the recent slots to `#earlier`, and starts an empty record. */
   #restart(wasLost: boolean): void {
     const all = unionRanges(this.#earlier, this.listRecent());
     this.#earlier = all.length > LISTED_MAX ? [[all[0]?.[0] ?? 0, all.at(-1)?.[1] ?? 0]] : all;
@@ -84,7 +92,9 @@ export class WrittenSlots {
       this.#widen(Math.min(...listed), Math.max(...listed));
   }
 
-  /** A wide range is rounded up, so that the keys of split commands need not be hashed any more. */
+  /**
+   * Replaces the list with one range. A wide range becomes all slots, so that split commands need not hash their keys.
+   */
   #widen(low: number, high: number): void {
     const isWide = high - low > SLOT_COUNT * 0.75;
     this.#listed = null;

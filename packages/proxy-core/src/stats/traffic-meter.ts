@@ -1,4 +1,9 @@
-// Counts every request and error, and times a sample of the batches: reading the clock costs more than routing a command.
+// Counts every request and error, and times a sample of the batches: reading the clock costs more than routing a
+// command.
+//
+// A batch is the commands that are dispatched or sent together. A timed batch has a weight: the number of batches that
+// it stands for. Counters are flat arrays with one row of `ROW_LENGTH` numbers per command family or backend (see
+// `traffic-counters.ts`). A tick is 100 ms.
 import { COMMAND_ID, COMMAND_NAMES } from '@undermoon/commands';
 import type { Clock } from '@undermoon/runtime';
 import {
@@ -40,9 +45,14 @@ const BACKENDS_MAX = 2048;
 const TICKS_PER_SECOND = 10;
 /** A reply is slow after this many ticks. Unlike the clock, ticks are cheap enough to compare for every batch. */
 const SLOW_TICKS = 2;
-/** A slow reply also counts for the seconds that it was awaited, but too few of them to make one stall a problem. */
+/**
+ * A slow reply also counts for up to this many earlier seconds of its wait. The limit keeps a single stall from looking
+ * like a lasting problem.
+ */
 const EARLIER_SECONDS_MAX = 2;
+/** A bit for each family whose replies never count as slow. */
 const UNTIMED_FAMILIES = (1 << BLOCKING_FAMILY) | (1 << INTERNAL_FAMILY);
+/** The value of `#soleId` before a client's first command. It differs from the negative ids of unknown commands. */
 const NO_COMMAND = -100;
 /** Long enough for the name in `DENIED_COMMAND`. */
 const ERROR_TEXT_BYTES = 96;
@@ -61,8 +71,14 @@ type ReplySource = {
 
 /** Picks batches pseudo-randomly, at an interval that follows the load. */
 class BatchSampler {
+  /**
+   * The mean number of batches per sample. It doubles after every `SAMPLES_PER_TICK` samples, and halves in a quiet
+   * tick.
+   */
   #interval = 1;
+  /** Number of batches until the next sample. */
   #countdown = 1;
+  /** Number of samples in this tick. */
   #samples = 0;
   #random = 1;
 
@@ -83,7 +99,10 @@ class BatchSampler {
     this.#samples = 0;
   }
 
-  /** A fixed stride could keep picking the same client. This is xorshift32, because `Math.random` allocates. */
+  /**
+   * Draws the next countdown, with a mean of `#interval`. A fixed stride could keep picking the same client. The
+   * generator is xorshift32, because `Math.random` allocates.
+   */
   #draw(): void {
     let random = this.#random;
     random ^= random << 13;
@@ -102,6 +121,7 @@ class BatchTimer {
   startMs: number = Number.NaN;
   /** The batch is complete when the client has had this many replies. */
   dueAt = 0;
+  /** The next timer in the client's queue or in the free list. */
   next: BatchTimer | null = null;
 }
 
@@ -110,11 +130,15 @@ export class TrafficMeter implements TrafficCounters {
   readonly clients: Float64Array = createCounters(CLIENTS_LENGTH);
   readonly backends: Map<string, Float64Array> = new Map();
   readonly clock: Pick<Clock, 'monotonicMs'>;
+  /** The errors and slow replies of the last seconds. */
   readonly window: RecentCounts = new RecentCounts();
+  /** Number of ticks so far, which serves as a coarse clock. */
   ticks = 0;
   readonly #clientSampler = new BatchSampler();
   readonly #backendSampler = new BatchSampler();
+  /** The head of the list of unused timers. */
   #freeTimers: BatchTimer | null = null;
+  /** Number of timers that have been created. At most `TIMERS_MAX`. */
   #timerCount = 0;
   /** The number and total latency of the timed batches since the last call of `takeLatencyMs`. */
   #timedCount = 0;
@@ -125,6 +149,7 @@ export class TrafficMeter implements TrafficCounters {
   }
 
   // Cold path: once per backend connection.
+  /** Returns a backend's counters. Beyond `BACKENDS_MAX`, drops the row that was requested least recently. */
   getBackendRow(name: string): Float64Array {
     const row = this.backends.get(name) ?? createCounters(ROW_LENGTH);
     this.backends.delete(name);
@@ -155,6 +180,7 @@ export class TrafficMeter implements TrafficCounters {
   stop(timer: BatchTimer): void {
     const { counts, weight } = timer;
     const ms = this.clock.monotonicMs() - timer.startMs;
+    // A blocking command delays its whole batch on purpose, so such a batch is not recorded.
     const isBlocking = counts[BLOCKING_FAMILY]! > 0;
     for (let family = 0; family < counts.length; family++) {
       const count = counts[family]!;
@@ -185,6 +211,7 @@ export class TrafficMeter implements TrafficCounters {
   }
 
   // Cold path: once per second.
+  /** Starts the next second of `window`, with the request totals of each backend and, under '', of all clients. */
   #endSecond(): void {
     let total = 0;
     for (let family = 0; family < FAMILY_NAMES.length; family++)
@@ -201,13 +228,17 @@ export class TrafficMeter implements TrafficCounters {
   }
 }
 
-/** Measures the commands of one client. */
+/**
+ * Measures the commands of one client. Each dispatch calls `beginBatch`, then `count` for a command on the fast path or
+ * `beginCommand` and `endCommand` for one on the slow path, and finally `endBatch`. Replies are only counted, not
+ * matched to commands, so errors are attributed by what the client has in flight.
+ */
 export class ClientMeter {
   /** 1 if the current batch has a command in `MAY_BE_SLOW`. */
   mayBeSlow = 0;
   readonly #loop: TrafficMeter;
   readonly #counters: Float64Array;
-  /** A proxy that forwards commands has counted them already. */
+  /** Nothing is counted while the session is internal: a proxy that forwards commands has counted them already. */
   readonly #session: MeteredSession;
   /** A bit for each family that the client has sent since it last had no pending replies. */
   #families = 0;
@@ -215,6 +246,7 @@ export class ClientMeter {
   #soleId: number = NO_COMMAND;
   /** The family of the command that is running on the slow path, or -1. */
   #running = -1;
+  /** The id of the last command on the slow path. For a subcommand, it is the id of the container. */
   #runningId = -1;
   /** The subcommand of the last command on the slow path, or else `#runningId`. */
   #runningSubcommand = -1;
@@ -231,6 +263,7 @@ export class ClientMeter {
   #last: BatchTimer | null = null;
   /** The number of replies since the queue was last empty. */
   #replied = 0;
+  /** The monotonic time since which the client has been parked, or -1 if its last batch did not end that way. */
   #parkedAtMs = -1;
 
   constructor(loop: TrafficMeter, session: MeteredSession) {
@@ -249,6 +282,7 @@ export class ClientMeter {
     return (this.#loop.ticks - this.#awaitedSince) * (1000 / TICKS_PER_SECOND);
   }
 
+  /** Starts a batch, and a timer if the batch is sampled. */
   beginBatch(pendingReplies: number): void {
     if (pendingReplies === 0) this.#families = 0;
     this.mayBeSlow = 0;
@@ -277,7 +311,7 @@ export class ClientMeter {
     this.#runningSubcommand = subcommand < 0 ? id : subcommand;
   }
 
-  /** Counts that command, unless it will be dispatched again. */
+  /** Counts the command of `beginCommand`, unless it is not done and will be dispatched again. */
   endCommand(isDone: boolean): void {
     if (isDone && this.#running >= 0) {
       this.#add(this.#runningId, 1);
@@ -287,7 +321,10 @@ export class ClientMeter {
     this.#running = -1;
   }
 
-  /** The time for which a client is parked, as during a handover, is part of the latency of its next batch. */
+  /**
+   * Ends a batch, and queues its timer until the pending replies have arrived. The time for which a client is parked,
+   * as during a handover, is part of the latency of its next batch.
+   */
   endBatch(pendingReplies: number, isParked: boolean): void {
     this.#addRepeats();
     if (this.#awaited <= 0) {
@@ -306,6 +343,7 @@ export class ClientMeter {
     this.#last = timer;
   }
 
+  /** Records `count` replies, and stops the timers of the batches that they complete. */
   onReplies(count: number, source: ReplySource = null): void {
     if (this.#awaited > 0 && this.#loop.ticks - this.#awaitedSince >= SLOW_TICKS)
       this.#countSlow(count, source);
@@ -331,9 +369,11 @@ export class ClientMeter {
   }
 
   // Cold path: once per error reply.
+  /** Counts the error reply in `bytes[start, end)` by family, type and command, and adds it to the recent errors. */
   countError(bytes: Buffer, start: number, end: number, source: ReplySource = null): void {
     const families = this.#running < 0 ? this.#families : 1 << this.#running;
     if (this.#session.isInternal || (families & (1 << INTERNAL_FAMILY)) !== 0) return;
+    // If exactly one bit is set, its position is the family. Otherwise the family of the failed command is unknown.
     const isSingle = families !== 0 && (families & (families - 1)) === 0;
     const family = isSingle ? 31 - Math.clz32(families) : MIXED_FAMILY;
     this.#counters[family * ROW_LENGTH + ERRORS]!++;
@@ -348,7 +388,8 @@ export class ClientMeter {
     // Clients handle these by themselves, and health checks send PING without a password.
     if (type === 'MOVED' || type === 'ASK' || type === 'NOSCRIPT') return;
     if (type === 'NOAUTH' && this.#runningId === COMMAND_ID.PING) return;
-    // Only the proxy denies a command while it is dispatched. A script could forge the text.
+    // Trust the command name in a NOPERM error only during a dispatch, when the error is the proxy's own. A script
+    // could forge the text.
     const command = this.#running < 0 ? '' : (DENIED_COMMAND.exec(text)?.[1] ?? '');
     const user = this.#session.principal.user ?? '';
     const backend = source?.options.address ?? '';
@@ -382,6 +423,7 @@ export class ClientMeter {
     this.#repeats = 0;
   }
 
+  /** Counts `count` requests of the command `id`, and records that they are in flight. */
   #add(id: number, count: number): void {
     if (this.#session.isInternal) return;
     const family = getCommandFamily(id);
@@ -405,7 +447,9 @@ export class BackendMeter {
   /** The number of commands that the running timer stands for, or 0 if there is none. */
   #weight = 0;
   #startMs = Number.NaN;
+  /** The value of `#replied` at which the running timer stops. */
   #dueAt = 0;
+  /** Number of replies on the current socket. */
   #replied = 0;
   /** False while only the proxy's own commands are pending. */
   #hasClientCommands = false;
@@ -439,7 +483,7 @@ export class BackendMeter {
       this.#startMs = this.#loop.clock.monotonicMs();
       this.#dueAt = dueAt;
     }
-    // Dropping the samples that meet a running timer would hide stalls (coordinated omission).
+    // A sample that finds the timer running adds to its weight. Dropping it would hide stalls (coordinated omission).
     this.#weight += weight * count;
   }
 
@@ -482,7 +526,9 @@ export class BackendMeter {
     return 0;
   }
 
-  /** Called when the socket is lost. Commands that are resent keep their age until the next one has a reply. */
+  /**
+   * Called when the socket is lost. Commands that are resent keep their age until the first reply on the next socket.
+   */
   stop(): void {
     this.#replied = 0;
     this.#markedUntil = Math.min(this.#markedUntil, 1);
