@@ -104,6 +104,10 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
 
   /**
    * Delivers `buffer[from, length)`, but stops at the next reply once the connection has had `limit` replies.
+   *
+   * Each iteration makes one call to the next receiver. It continues a reply that began in an earlier read, and then
+   * adds as many of that receiver's replies as fit into a slab. An error or a larger reply is delivered on its own. The
+   * beginning of an incomplete reply is delivered at once, and `#stream` finds its end in later reads.
    * @returns The offset after the delivered bytes, or `MALFORMED`.
    */
   #distribute(source: Source, buffer: Buffer, from: number, length: number, limit: number): number {
@@ -124,7 +128,6 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
       if (allowed <= 0) return pos;
       const receiver = queue.headSink();
       if (receiver === null) return MALFORMED;
-      // Collect as many of this receiver's replies as possible for one call. An error is always delivered on its own.
       const start = pos;
       let left = queue.headCount();
       if (allowed < left) left = allowed;
@@ -135,7 +138,6 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
         left = 1;
         if (!stream.isActive && mayBeRedirect(buffer, pos, length)) this.mayHaveRedirect = true;
       }
-      // First continue the reply that began in an earlier read.
       if (stream.isActive) {
         const next = stream.feed(buffer, pos, length);
         if (next === MALFORMED) return MALFORMED;
@@ -159,9 +161,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
           isValid = false;
           break;
         }
-        // A chunk that is larger than a slab must belong to a single reply. See `onReplyBytes`.
         if ((next < 0 ? length : next) - start > SLAB_BYTES && pos > start) break;
-        // The reply is incomplete. Deliver its beginning now, and let the stream find its end in later reads.
         if (next < 0) {
           if (stream.feed(buffer, pos, length) === MALFORMED) return MALFORMED;
           pos = length;

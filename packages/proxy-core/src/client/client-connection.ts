@@ -10,6 +10,15 @@
 //
 // Invariant: commands run in the order of their arrival, and only under the event loop's `DispatchLock`.
 import { Buffer } from 'node:buffer';
+import {
+  BLOCKS,
+  COMMAND_ID,
+  findKeys,
+  isArityOk,
+  isDedicated,
+  resolveCommand,
+} from '@undermoon/commands';
+import { encodeCommand, splitInline } from '@undermoon/resp';
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { Session } from '../session/session.ts';
 import { PendingInput } from './pending-input.ts';
@@ -22,7 +31,6 @@ import { STEP_COST } from '../event-loop/turn-budget.ts';
 import type { PluginCall } from '../plugins/plugin-call.ts';
 import { QueryBuffer } from './query-buffer.ts';
 import { ReadAhead } from './read-ahead.ts';
-import { wouldBlock } from './would-block.ts';
 import {
   CLIENT_INPUT_BYTES,
   CLIENT_READS,
@@ -567,4 +575,20 @@ function inOrder(first: () => void, second: () => void): () => void {
     first();
     second();
   };
+}
+
+/** Checks whether the first command in `bytes[start, length)` is complete, and can block the client on a server. */
+function wouldBlock(client: Client, bytes: Buffer, start: number, length: number): boolean {
+  const { secondScanner: scanner, keys } = client.context;
+  const end = client.session.transaction === null ? scanner.scan(bytes, start, length) : -1;
+  if (end < 0) return false;
+  if (scanner.isInline) {
+    const args = splitInline(bytes, start, end) ?? [];
+    if (args.length === 0) return false;
+    const command = encodeCommand(args);
+    return wouldBlock(client, command, 0, command.length);
+  }
+  const id = scanner.argc === 0 ? -1 : resolveCommand(bytes, scanner);
+  if (id < 0 || id === COMMAND_ID.WATCH || !isArityOk(id, scanner.argc)) return false;
+  return isDedicated(id) || findKeys(id, bytes, scanner, keys) === BLOCKS;
 }
