@@ -37,6 +37,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   errorCount = 0;
   /** True if an error that may be a proxy's redirect has been delivered since the caller last reset it. */
   mayHaveRedirect = false;
+  /** Parses a reply that spans several reads. It is active until that reply is complete. */
   readonly #stream = new ReplyStream();
 
   /** True while a reply is partially delivered. */
@@ -69,6 +70,9 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   deliver(source: Source, buffer: Buffer, length: number): boolean {
     const { fences } = this;
     let pos = 0;
+    // A fence marks the end of a script's reply, which may be malformed (see `script-fences.ts`). For each fence,
+    // deliver the replies before the script as usual, and let `fences` check or repair the bytes from there to the
+    // fence.
     while (fences.pending.length > 0) {
       const fence = fences.pending[0]!;
       if (!fences.isReading)
@@ -100,6 +104,10 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
 
   /**
    * Delivers `buffer[from, length)`, but stops at the next reply once the connection has had `limit` replies.
+   *
+   * Each iteration makes one call to the next receiver. It continues a reply that began in an earlier read, and then
+   * adds as many of that receiver's replies as fit into a slab. An error or a larger reply is delivered on its own. The
+   * beginning of an incomplete reply is delivered at once, and `#stream` finds its end in later reads.
    * @returns The offset after the delivered bytes, or `MALFORMED`.
    */
   #distribute(source: Source, buffer: Buffer, from: number, length: number, limit: number): number {
@@ -174,7 +182,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   }
 }
 
-/** Judges the error at `start` by the part that has arrived. */
+/** Checks whether the error at `start` may be a proxy's redirect, judging by the part that has arrived. */
 function mayBeRedirect(buffer: Buffer, start: number, length: number): boolean {
   return (
     mayStartWith(MOVED_PREFIX, buffer, start, length) ||

@@ -1,20 +1,22 @@
-// Decides whether a client's next command may join those that it has in flight. Two things make it wait for their replies:
+// Decides whether a client's next command may join those that it has in flight. Two things make it wait for their
+// replies:
 //
 // - Its window is full. See `session/pipeline-window.ts`.
-// - It is a write, and the others are on the connections for reads. With `replicated_strict`, writes can wait for a replica
-//   for a long time, so reads have connections of their own. A read that follows a write in flight stays behind it.
+// - It is a write, and the others are on the connections for reads. With `replicated_strict`, writes can wait for a
+//   replica for a long time, so reads have connections of their own. A read that follows a write in flight stays behind
+//   it.
 //
 // Invariant: `session.usesReadQueue` changes only while nothing is in flight, so a client's commands run in order.
 import { COMMAND_ID } from '@undermoon/commands';
-import { mayWrite } from '../backend/unacked-replies.ts';
-import { waitsForReplies } from '../forwarding/command-order.ts';
+import { needsAck } from '../backend/unacked-replies.ts';
+import { parkForReplies } from '../forwarding/command-order.ts';
 import type { Client } from '../request/context.ts';
 import type { Session } from '../session/session.ts';
 
 /**
  * Chooses the queue for a command, or returns `false` if it has to wait.
  * @param inFlight The number of the client's commands that have been admitted and have no reply yet.
- * @param separatesReads True with `replicated_strict`.
+ * @param separatesReads The result of `hasReadQueue`.
  */
 export function admitCommand(
   session: Session,
@@ -22,7 +24,7 @@ export function admitCommand(
   inFlight: number,
   separatesReads: boolean,
 ): boolean {
-  const isRead = separatesReads && id !== COMMAND_ID.EXEC && !mayWrite(id);
+  const isRead = separatesReads && id !== COMMAND_ID.EXEC && !needsAck(id);
   if (inFlight > 0)
     return session.window.hasRoom(id, inFlight) && (isRead || !session.usesReadQueue);
   session.usesReadQueue = isRead;
@@ -35,5 +37,5 @@ export function parkForAdmission(client: Client, id: number): boolean {
   const { session, pendingReplies, context } = client;
   if (!session.window.hasRoom(id, pendingReplies))
     session.window.markFull(id, pendingReplies, context.clock.monotonicMs());
-  return waitsForReplies(client);
+  return parkForReplies(client);
 }

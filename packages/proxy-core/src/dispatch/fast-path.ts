@@ -1,3 +1,11 @@
+// The hot loop, through which every command passes. A command takes the fast path if it can go to a backend unchanged.
+// Any other goes through `dispatchOne` to the slow path.
+//
+// - A target is the index of a backend in `context.groups`. A negative target means that the fast path does not apply.
+// - A run is a sequence of consecutive commands for one shard, which is forwarded as one slice of the input.
+// - A head is the part of a command before its key. See `CommandHeads`.
+//
+// Invariant: the open run is forwarded before any later command is handled, so commands keep their order.
 import {
   findKeys,
   isArityOk,
@@ -20,6 +28,7 @@ import { usesStringValues } from '../protocol/compressed-arguments.ts';
 import { Block } from '../protocol/block-pool.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { hasCursor } from '../protocol/server-cursor.ts';
+import { hasReadQueue } from '../request/routes.ts';
 import { SLOT_BLOCKED } from '../routing/routing-table.ts';
 import { forwardRun } from '../forwarding/forward-run.ts';
 import { findRoutingSlot, getKeySlot } from '../forwarding/shard-slots.ts';
@@ -31,20 +40,20 @@ import { authorize, isAllowed, isKeyAllowed } from './gate.ts';
 import { classifyConnection } from './internal-traffic.ts';
 import { forwardKeyCommand, forwardPrefixed } from './key-commands.ts';
 import { passesPlugins, refuse, runWithPlugins, usesPlugins } from './plugin-path.ts';
-import { waitsForRate } from './rate-limit.ts';
+import { parkForRate } from './rate-limit.ts';
 import { sampleCommand } from './sample-command.ts';
 import { handleSlowPath } from './slow-path.ts';
 import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { logHttpRequest } from '../request/log-http-request.ts';
-import { delayLogin } from '../request/login-delay.ts';
+import { parkForLogin } from '../request/login-delay.ts';
 import { findReadonlyTarget } from '../forwarding/readonly-mode.ts';
 import { chooseScriptPath } from '../commands/scripts/script-calls.ts';
 import { STEP_COST } from '../event-loop/turn-budget.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';
-import { waitsForReadRoutes } from '../forwarding/syncing-replicas.ts';
-import { waitsForTurn } from './waits-for-turn.ts';
+import { parkForReadRoutes } from '../forwarding/syncing-replicas.ts';
+import { parkForTurn } from './park-for-turn.ts';
 import { recordWrite } from '../forwarding/record-writes.ts';
 import { toReadOnlyCall } from './reader-port.ts';
 
@@ -59,10 +68,12 @@ const routed = { slot: -1 };
 // oxlint-disable-next-line max-lines-per-function -- the hot loop keeps its state in local variables
 export function dispatch(client: Client, bytes: Buffer, start: number, length: number): number {
   const { signal, loop, monitor, sampler } = client.context;
+  // Apply pending messages of the control plane, such as a new routing table, before anything is routed.
   if (signal.sequence[0] !== signal.seen) signal.drain();
   const { scanner, heads } = loop;
   const { session, meter } = client;
   let pos = start;
+  // The open run has the `runCount` commands in `bytes[runStart, pos)`.
   let runStart = start;
   let runCount = 0;
   let runTarget = -1;
@@ -70,7 +81,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
   let runSlot = -1;
   /** Set if the run's target is a proxy with several shards. See `BackendGroup.shards`. */
   let runShards: Int16Array | null = null;
-  const separatesReads = client.context.table.config.durability === 'replicated_strict';
+  const separatesReads = hasReadQueue(client.context);
   /** True from the first script on. Earlier runs need not be searched for scripts again. */
   let mayRunLua = false;
   let end = 0;
@@ -80,6 +91,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
   let isHooked = usesPlugins(client);
   let isAccepting = client.isAccepting;
   while (pos < length && isAccepting) {
+    // Find the command's end and its target: by its cached head if possible, or else by a full scan.
     let target = -1;
     const rest = isBatchable ? heads.find(bytes, pos, length) : -1;
     if (rest >= 0) {
@@ -96,7 +108,11 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       if (target >= 0 && isScript(session.lastCommand)) mayRunLua = true;
     }
     const { slot } = routed;
-    const id = isByHead ? heads.id : target >= 0 ? session.lastCommand : findId(scanner, bytes);
+    const id = isByHead
+      ? heads.id
+      : target >= 0
+        ? session.lastCommand
+        : resolveCommand(bytes, scanner);
     // An inline command is admitted when it is dispatched again as a RESP array.
     const isInline = target < 0 && scanner.isInline;
     if (!isInline && !admitCommand(session, id, client.pendingReplies + runCount, separatesReads)) {
@@ -104,16 +120,18 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
         forwardRun(client, bytes, runStart, pos, runTarget, runSlot, runCount, mayRunLua);
       runCount = 0;
       runTarget = -1;
+      // If no reply is pending after all, because the run could not be sent, try the same command again.
       if (parkForAdmission(client, id)) break;
       continue;
     }
-    if (session.limitedUser !== null && waitsForRate(client, isByHead ? null : scanner, bytes))
+    if (session.limitedUser !== null && parkForRate(client, isByHead ? null : scanner, bytes))
       break;
     if (
       isHooked &&
       target >= 0 &&
       !passesPlugins(client, id, { bytes, start: pos, end }, target, runCount === 0)
     ) {
+      // A plugin needs the slow path, which expects the scanner to have all arguments.
       scanner.scan(bytes, pos, length);
       isByHead = false;
       target = -1;
@@ -142,11 +160,12 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
         break;
       } else if (!dispatchOne(client, scanner, { bytes, start: pos, end })) break;
       if (line !== null) monitor.show(client, line);
+      // The command may have changed the client's state, as MULTI and AUTH do.
       isBatchable = canBatch(client);
       isHooked = usesPlugins(client);
       isAccepting = client.isAccepting;
       if (target < 0 && isAccepting && end < length)
-        isAccepting = !waitsForTurn(client, length - end, 'resumed');
+        isAccepting = !parkForTurn(client, length - end, 'resumed');
     }
     if (target >= 0) meter.count(id);
     if (--sampler.countdown === 0) sampleCommand(client, bytes, pos, end);
@@ -157,10 +176,6 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
   if (isByHead) session.lastCommand = heads.id;
   if (end === MALFORMED) failProtocol(client, scanner.errorText);
   return pos;
-}
-
-function findId(scanner: RequestScanner, bytes: Buffer): number {
-  return scanner.argc === 0 ? -1 : resolveCommand(bytes, scanner);
 }
 
 /** Sends a protocol error after all pending replies and closes the connection. */
@@ -215,6 +230,7 @@ function findLocalTarget(
   const id = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   client.session.lastCommand = id;
   if (id < 0 || !isArityOk(id, scanner.argc) || hasCursor(id)) return -1;
+  // Positive for a command with exactly one key, 0 for one without keys, and negative if the keys must be searched.
   const keyIndex = singleKeyIndex(id);
   const { slots, compression, loop } = client.context;
   if (compression !== null && usesStringValues(id)) return -1;
@@ -224,6 +240,7 @@ function findLocalTarget(
   }
   if (keyIndex === 0 || !isForwarded(id) || namesDatabase(id, scanner, bytes)) return -1;
   const { keys, table } = client.context;
+  // On a Redis Cluster upstream, commands with several keys need the checks of `forwarding/command-order.ts`.
   const isOrdered = needsOrderChecks(table);
   if (isOrdered && (isScript(id) ? client.session.isLastScriptChanged : scanner.argc > 2))
     return -1;
@@ -249,8 +266,8 @@ function getHeadEnd({ argEnd }: RequestScanner): number {
 function dispatchOne(client: Client, scanner: RequestScanner, span: Span): boolean {
   if (scanner.isInline) return dispatchInline(client, span);
   if (scanner.argc === 0) return true;
-  if (delayLogin(client, scanner, span.bytes)) return false;
-  if (client.session.isReadonly && waitsForReadRoutes(client, scanner, span.bytes)) return false;
+  if (parkForLogin(client, scanner, span.bytes)) return false;
+  if (client.session.isReadonly && parkForReadRoutes(client, scanner, span.bytes)) return false;
   const container = lookupCommand(span.bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   const isHooked = usesPlugins(client);
   if (!isHooked && forwardPrefixed(client, scanner, span, container)) return true;
@@ -269,6 +286,7 @@ function dispatchOne(client: Client, scanner: RequestScanner, span: Span): boole
   else if (isHooked) isDone = runWithPlugins(client, scanner, span, denial, execute);
   else if (denial === null) isDone = execute(client, scanner, span, id);
   else refuse(client, scanner, span, denial);
+  // A parked command is counted when it is dispatched again.
   if (!isDone) counters[COMMANDS_PROCESSED]!--;
   client.meter.endCommand(isDone);
   return isDone;

@@ -1,11 +1,16 @@
-// Moves a client between bindings. It joins a mirror with a script, and stays as long as its commands reach the server as
-// they are and the mirror has them. Everything that the proxy emulates or sends for it runs as the proxy's own user.
+// Moves a client between bindings. A binding is the database and the user of a backend connection (see
+// `protocol/binding.ts`). That user is the proxy's own, or a mirror: an ACL user with the client's permissions, which
+// confines its scripts.
+//
+// A client switches to a mirror when it sends a script. Each switch waits for the pending replies, so the client stays
+// there as long as its commands are forwarded unchanged and the mirror may run them. Everything that the proxy emulates
+// runs as the proxy's own user.
 import { COMMAND_ID, isScript, singleKeyIndex } from '@undermoon/commands';
 import { formatScriptRules } from '../backend/mirrored-users.ts';
 import { getBinding, type MirrorKind, type ScriptUser } from '../protocol/binding.ts';
 import type { Client } from '../request/context.ts';
 import { type Session, SLOW_PATH } from '../session/session.ts';
-import { waitsForReplies } from './command-order.ts';
+import { parkForReplies } from './command-order.ts';
 
 /** Commands that need no particular binding, or choose it themselves. */
 const NEUTRAL: ReadonlySet<number> = new Set([
@@ -41,7 +46,7 @@ export function bindForScript(client: Client, kind: MirrorKind | null): Buffer |
   const user = getScriptUser(client.session, kind);
   const error = user === null ? null : client.context.mirrors.check();
   if (error !== null) return error;
-  if (waitsForReplies(client)) return 'parked';
+  if (parkForReplies(client)) return 'parked';
   bindToUser(client, user);
   return null;
 }
@@ -56,7 +61,9 @@ export function getScriptUser(session: Session, kind: MirrorKind | null): Script
   return { kind, name, rules: formatScriptRules(acl), tenant };
 }
 
-/** No replies may be pending. */
+/**
+ * Binds the client to the mirror of `user`, or to the proxy's own user if that is `null`. No replies may be pending.
+ */
 export function bindToUser({ context, session }: Client, user: ScriptUser | null): void {
   const { database } = session;
   session.bind(user === null ? getBinding(database) : context.mirrors.getBinding(database, user));
@@ -66,18 +73,19 @@ export function bindToUser({ context, session }: Client, user: ScriptUser | null
  * Returns the client to the proxy's own user if a command in the slow path needs that. Parks the client and returns
  * `true` if it must first wait for its replies.
  */
-export function waitsToLeaveMirror(client: Client, id: number): boolean {
+export function parkToLeaveMirror(client: Client, id: number): boolean {
   const { session } = client;
   const { mirror } = session.binding;
   if (mirror === null) return false;
   // The replicas of an upstream get no mirrors.
   const mustLeave = (session.slowPath & (SLOW_PATH.REBIND | SLOW_PATH.ONLY_READS)) !== 0;
   if (!mustLeave && !mirror.isRetired && mayStay(session, id)) return false;
-  if (waitsForReplies(client)) return true;
+  if (parkForReplies(client)) return true;
   bindToUser(client, null);
   return false;
 }
 
+/** Checks whether a command on the slow path can run while the client is bound to a mirror. */
 function mayStay(session: Session, id: number): boolean {
   // A transaction gets its binding at EXEC.
   if (session.transaction !== null || NEUTRAL.has(id)) return true;

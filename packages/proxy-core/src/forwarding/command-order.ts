@@ -1,5 +1,5 @@
-// A redirected command runs later than its place in the pipeline. These rules hold a client's command back while it could
-// overtake an earlier one that way. `peers/ordered-retries.ts` keeps the order among the retries.
+// A redirected command runs later than its place in the pipeline. These rules hold a client's command back while it
+// could overtake an earlier one that way. `peers/ordered-retries.ts` keeps the order among the retries.
 import type { RequestScanner } from '@undermoon/resp';
 import type { Client } from '../request/context.ts';
 import { getServerKind } from '../routing/backend-kind.ts';
@@ -7,12 +7,15 @@ import type { RoutingTable } from '../routing/routing-table.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import { getTag } from '../routing/address-tag.ts';
 
-/** A pipeline that never drains is made to after this many keys, which also returns it to the fast path. */
+/**
+ * After this many keys, a client must wait for all its replies. That bounds `byKey`, and returns it to the fast path.
+ */
 const CHECKED_KEYS_MAX = 4096;
 
 interface MultiKeyCommands {
   /** Maps each key of a multi-key command in flight to all keys of that command. */
   readonly byKey: Map<string, readonly string[]>;
+  /** Number of keys that the client has sent since the first of these commands. */
   checkedCount: number;
 }
 
@@ -28,10 +31,10 @@ export function needsOrderChecks(table: RoutingTable): boolean {
  * For a command that spans slots or servers, and whose parts are not ordered with the retries of other commands. Parks
  * the client and returns `true` if earlier commands are in flight and may be redirected.
  */
-export function waitsForEarlierCommands(client: Client): boolean {
+export function parkForEarlierCommands(client: Client): boolean {
   const { context, session } = client;
   const mayRedirect = needsOrderChecks(context.table) || forwardsToPeers(client);
-  return mayRedirect && session.transaction === null && waitsForReplies(client);
+  return mayRedirect && session.transaction === null && parkForReplies(client);
 }
 
 function forwardsToPeers({ context: { isStandalone, table } }: Client): boolean {
@@ -39,7 +42,7 @@ function forwardsToPeers({ context: { isStandalone, table } }: Client): boolean 
 }
 
 /** Parks the client and returns `true` if it has commands in flight. */
-export function waitsForReplies(client: Client): boolean {
+export function parkForReplies(client: Client): boolean {
   if (client.pendingReplies === 0) return false;
   client.park();
   client.afterReplies(() => client.unpark());
@@ -53,7 +56,7 @@ export function waitsForReplies(client: Client): boolean {
  * keys succeeds. So a command that shares a key with a multi-key command in flight waits, unless it has the same keys.
  * @param slot The slot of the keys, or a negative number if there is not exactly one.
  */
-export function waitsForKeyOrder(
+export function parkForKeyOrder(
   client: Client,
   { argStart, argEnd }: RequestScanner,
   bytes: Buffer,
@@ -63,7 +66,7 @@ export function waitsForKeyOrder(
   if (!needsOrderChecks(context.table) || session.transaction !== null) return false;
   if (client.pendingReplies === 0) session.slowPath &= ~SLOW_PATH.KEY_ORDER;
   const { count, indexes } = context.keys;
-  if (slot < 0 || count <= 0) return waitsForEarlierCommands(client);
+  if (slot < 0 || count <= 0) return parkForEarlierCommands(client);
   const earlier = (session.slowPath & SLOW_PATH.KEY_ORDER) === 0 ? undefined : inFlight.get(client);
   if (earlier === undefined && count === 1) return false;
   const commands = earlier ?? { byKey: new Map<string, readonly string[]>(), checkedCount: 0 };
@@ -71,7 +74,7 @@ export function waitsForKeyOrder(
     bytes.toString('latin1', argStart[index], argEnd[index]),
   );
   if (commands.checkedCount >= CHECKED_KEYS_MAX || overlaps(commands, keys)) {
-    return waitsForEarlierCommands(client);
+    return parkForEarlierCommands(client);
   }
   commands.checkedCount += count;
   if (count > 1) for (const key of keys) commands.byKey.set(key, keys);
@@ -80,6 +83,7 @@ export function waitsForKeyOrder(
   return false;
 }
 
+/** Checks whether `keys` shares a key with a multi-key command in flight, without being the same list of keys. */
 function overlaps({ byKey }: MultiKeyCommands, keys: readonly string[]): boolean {
   const other = byKey.get(keys[0] ?? '');
   if (other === undefined) return keys.some((key) => byKey.has(key));

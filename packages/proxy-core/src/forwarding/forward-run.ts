@@ -7,7 +7,9 @@ import { forwardSampled } from './timed-call.ts';
 import { findReadReplica } from './replica-reads.ts';
 import { findWatchConnection } from './server-connection.ts';
 
-/** Sends the `count` commands in `bytes[start, end)` to the server with index `target`. All are in the shard of `slot`. */
+/**
+ * Sends the `count` commands in `bytes[start, end)` to the server with index `target`. All are in the shard of `slot`.
+ */
 export function forwardRun(
   client: Client,
   bytes: Buffer,
@@ -20,7 +22,7 @@ export function forwardRun(
 ): void {
   const { context } = client;
   const backend = client.getBackend(context.groups[target]!, slot);
-  // The reads among them are still served.
+  // While writes are refused for lack of a replica, send the commands one by one, so that the reads still succeed.
   if (count > 1 && backend.options.gate?.acks.refusesWrites === true)
     return forwardEach(client, { bytes, start, end }, target, slot);
   context.counters[COMMANDS_PROCESSED]! += count;

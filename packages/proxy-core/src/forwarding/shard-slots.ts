@@ -1,3 +1,5 @@
+// Finds the slot that routes a command. Database 0 is sharded by key, and every other database lives in one slot.
+// `SLOT_NONE` means that there are no keys, and `SLOTS_DIFFER` that no single slot can route them.
 import { COMMAND_ID, findCommonSlot, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { uncheckedKeySlot } from '@undermoon/slots';
@@ -36,8 +38,8 @@ export function toRoutingSlot({ table }: Routes, slot: number): number {
 }
 
 /**
- * Returns the slot that routes the command whose keys are in `context.keys`, `SLOT_NONE` or `SLOTS_DIFFER`. Another proxy
- * may send a part of a split command with any slots of one local server.
+ * Returns the slot that routes the command whose keys are in `context.keys`, `SLOT_NONE` or `SLOTS_DIFFER`. Another
+ * proxy may send a part of a split command with any slots of one local server.
  */
 export function findRoutingSlot(
   client: Client,
@@ -61,7 +63,10 @@ export function findRoutingSlot(
   return target >= 0 && !getBackendKind(table, target).isSingleSlot ? slot : SLOTS_DIFFER;
 }
 
-/** Checks whether MGET and similar commands are split. A part is never split again, or proxies could wait for each other. */
+/**
+ * Checks whether MGET and similar commands are split. A part is never split again, or proxies could wait for each
+ * other.
+ */
 export function maySplitCommands(client: Client): boolean {
   return client.context.splitBy !== null && !isPeerProxy(client);
 }
@@ -80,7 +85,9 @@ export function getKeySlots(
   return slots;
 }
 
-/** Returns one of the command's slots if it can be split or one server or proxy has them all, or else `SLOTS_DIFFER`. */
+/**
+ * Returns one of the command's slots if it can be split or one server or proxy has them all, or else `SLOTS_DIFFER`.
+ */
 export function pickShardSlot(
   { context, session }: Client,
   id: number,
@@ -107,6 +114,7 @@ export function areTogether({ table }: Routes, slots: Iterable<number>): boolean
 
 /** Checks whether any of these slots is blocked. */
 export function isAnySlotBlocked({ slots, table }: Routes, requested: Iterable<number>): boolean {
+  // `slots` is a copy of the table's array only while some slot is blocked.
   if (slots === table.slots) return false;
   for (const slot of requested) if (slots[slot] === SLOT_BLOCKED) return true;
   return false;
