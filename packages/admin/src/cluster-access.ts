@@ -1,4 +1,4 @@
-import { findUnknownOption, type TlsOptions } from '@undermoon/runtime';
+import { findUnknownOption, isInstance, type TlsOptions } from '@undermoon/runtime';
 import { TlsContext } from '@undermoon/runtime/node';
 
 import { AdminError } from './errors.ts';
@@ -56,7 +56,7 @@ function loadCertificates(options: TlsOptions | undefined): TlsContext {
   try {
     return new TlsContext(options);
   } catch (cause) {
-    if (!(cause instanceof Error)) throw cause;
+    if (!isInstance(cause, Error)) throw cause;
     if (cause.message.startsWith('unknown option'))
       throw new AdminError('INVALID_OPTION', cause.message);
     throw new AdminError('INVALID_ARGUMENT', `tls: ${cause.message}`, { cause });

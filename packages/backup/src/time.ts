@@ -1,3 +1,4 @@
+import { isInstance } from '@undermoon/runtime';
 import { BackupError } from './errors.ts';
 
 /** Clocks that differ by more than this disagree. */
@@ -5,7 +6,8 @@ export const CLOCK_SKEW_MAX_MS = 5000;
 
 /** @throws BackupError INVALID_ARGUMENT */
 export function toTime(value: Date | number, label: string): number {
-  const time = value instanceof Date || typeof value === 'number' ? new Date(value).getTime() : NaN;
+  const time =
+    isInstance(value, Date) || typeof value === 'number' ? new Date(value).getTime() : NaN;
   if (!Number.isNaN(time)) return time;
   const expected = 'a valid Date, or milliseconds since the Unix epoch';
   throw new BackupError('INVALID_ARGUMENT', `${label}: expected ${expected}, got ${String(value)}`);

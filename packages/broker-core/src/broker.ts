@@ -9,7 +9,7 @@ import { joinHostPort, type ClusterName } from '@undermoon/cluster-meta';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { toBrokerUrl } from '@undermoon/broker-api/internal';
 import type { FastifyInstance } from 'fastify';
-import { getErrorCode, sleep } from '@undermoon/runtime';
+import { getErrorCode, isInstance, sleep } from '@undermoon/runtime';
 import type { Broker, BrokerEvents } from './api.ts';
 import type { ApplyContext } from './core/state/command.ts';
 import { emptyStore, type StoreState } from './core/state/model.ts';
@@ -221,7 +221,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     try {
       if (this.#hasPort) tls.checkCanAccept();
     } catch (cause) {
-      if (!(cause instanceof Error)) throw cause;
+      if (!isInstance(cause, Error)) throw cause;
       throw new BrokerError('INVALID_OPTION', cause.message, { cause });
     }
   }

@@ -1,6 +1,7 @@
 import { getAddressHost } from '@undermoon/cluster-meta';
 import type { Logger, OptionValues, TlsOptions } from '@undermoon/runtime';
 import { isLoopbackHost, loadControlPassword, Secret, TlsContext } from '@undermoon/runtime/node';
+import { isInstance } from '@undermoon/runtime';
 import type { Authorize } from './authorize.ts';
 import { BrokerError } from './errors.ts';
 import type { BROKER_OPTIONS } from './option-table.ts';
@@ -68,7 +69,7 @@ export function resolveSecurityOptions(
       tlsOptions: options.tls,
     };
   } catch (cause) {
-    if (!(cause instanceof Error)) throw cause;
+    if (!isInstance(cause, Error)) throw cause;
     throw new BrokerError('INVALID_OPTION', cause.message, { cause });
   }
 }

@@ -1,5 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { isDeepStrictEqual } from 'node:util';
 
 import {
   planAction,
@@ -10,6 +9,7 @@ import {
 } from '@undermoon/admin';
 import type { BrokerRouteName, ConsoleRequest, MonitorHost } from '@undermoon/broker-api';
 
+import { isDeepEqual } from '@undermoon/runtime/node';
 import type { Action, ActionKind, Confirmation, Operation, Preview } from './api-types.ts';
 import { ConsoleError, describeError } from './errors.ts';
 
@@ -153,7 +153,7 @@ export class Operations {
     // A measurement never repeats exactly, and the previewed moves are the ones that are carried out.
     if (action.kind === 'rebalance' && action.by !== 'slots') return;
     const current = await this.#plan(sender, action);
-    if (isDeepStrictEqual({ ...current, run: null }, { ...plan, run: null })) return;
+    if (isDeepEqual({ ...current, run: null }, { ...plan, run: null })) return;
     const message = 'the cluster has changed since the preview; preview the action again';
     throw new ConsoleError('PREVIEW_EXPIRED', message);
   }

@@ -2,7 +2,7 @@ import { hostname } from 'node:os';
 import type { BrokerTransportOptions } from '@undermoon/broker-api/client';
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock, Logger, OptionInput, Random, TlsOptions } from '@undermoon/runtime';
-import { OptionValidator, silentLogger } from '@undermoon/runtime';
+import { isInstance, OptionValidator, silentLogger } from '@undermoon/runtime';
 import {
   loadControlPassword,
   Secret,
@@ -99,7 +99,7 @@ function resolveSecurity(
       tls: new TlsContext(options.tls, logger),
     };
   } catch (error) {
-    if (!(error instanceof Error)) throw error;
+    if (!isInstance(error, Error)) throw error;
     throw new FailoverError('INVALID_OPTION', error.message, error);
   }
 }

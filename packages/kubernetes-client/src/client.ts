@@ -1,4 +1,9 @@
-import { getErrorMessage, rejectUnknownOptions, tryParseJson } from '@undermoon/runtime';
+import {
+  getErrorMessage,
+  isInstance,
+  rejectUnknownOptions,
+  tryParseJson,
+} from '@undermoon/runtime';
 import { Agent, request } from 'undici';
 import * as z from 'zod';
 import type { KubernetesConnection } from './connection.ts';
@@ -325,7 +330,7 @@ function parseErrorResponse(status: number, text: string): KubernetesError {
 
 function toError(error: unknown): KubernetesError {
   if (error instanceof KubernetesError) return error;
-  const isTimeout = error instanceof Error && /Timeout/.test(error.name);
+  const isTimeout = isInstance(error, Error) && /Timeout/.test(error.name);
   if (isTimeout) {
     const message = 'request to the API server timed out';
     return new KubernetesError(0, 'Timeout', message, { cause: error });

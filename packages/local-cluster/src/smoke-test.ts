@@ -1,5 +1,6 @@
 import type { Cluster } from 'ioredis';
 
+import { isInstance } from '@undermoon/runtime';
 import { LocalClusterError } from './errors.ts';
 import type { LocalCluster } from './local-cluster.ts';
 
@@ -26,7 +27,7 @@ export async function runSmokeTest(cluster: LocalCluster): Promise<void> {
   try {
     await checkCommands(client);
   } catch (error) {
-    if (!(error instanceof Error)) throw error;
+    if (!isInstance(error, Error)) throw error;
     const message = `a cluster client could not use the cluster: ${error.message}`;
     throw new LocalClusterError('SMOKE_TEST_FAILED', message, { cause: error });
   } finally {

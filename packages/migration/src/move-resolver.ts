@@ -2,10 +2,10 @@
 // proxy-core). The target's proxies must never get such entries from a source: they would execute them on any key. So
 // moves are rolled back here, on values that came from the source, and the results are imported like its other keys.
 import type { Buffer } from 'node:buffer';
-import { isDeepStrictEqual } from 'node:util';
 import { buildDump, readDumpElements } from '@undermoon/replication-stream';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { latin1KeySlot } from '@undermoon/slots';
+import { isDeepEqual } from '@undermoon/runtime/node';
 import { classifyInternalKey, isInternalKey, type ClientKey } from './cluster-keys.ts';
 import { quoteKey } from './error-replies.ts';
 import { createLeftOut, type LeftOut } from './left-out.ts';
@@ -198,7 +198,7 @@ export function hasSameElements(expected: Buffer, actual: Buffer): boolean {
   if (first.kind !== second?.kind) return false;
   if (first.kind === 'set')
     for (const { elements } of [first, second]) elements.sort((a, b) => a.compare(b));
-  return isDeepStrictEqual(first.elements, second.elements);
+  return isDeepEqual(first.elements, second.elements);
 }
 
 function formatId({ database, key }: ClientKey): string {

@@ -12,6 +12,13 @@ export function toBytes(name: string, value: string | Uint8Array): Uint8Array {
   throw invalidArgument(name, 'a string or a Buffer', value);
 }
 
+/** Checks for a Buffer or a Uint8Array. Unlike `instanceof`, this works across realms, as under Jest. */
+export function isBytes(value: unknown): value is Uint8Array {
+  return (
+    typeof value === 'object' && value !== null && Reflect.get(value, 'BYTES_PER_ELEMENT') === 1
+  );
+}
+
 export function checkString(name: string, value: unknown): void {
   if (typeof value !== 'string') throw invalidArgument(name, 'a string', value);
 }
@@ -22,8 +29,7 @@ export function checkInteger(name: string, value: unknown): void {
 
 /** Throws a TypeError unless the arguments are bytes and two offsets. Scanners call it outside their fast paths. */
 export function checkSpan(buf: unknown, pos: unknown, end: unknown): void {
-  if (!(ArrayBuffer.isView(buf) || buf instanceof Uint8Array))
-    throw invalidArgument('buf', 'a Buffer', buf);
+  if (!isBytes(buf)) throw invalidArgument('buf', 'a Buffer', buf);
   checkInteger('pos', pos);
   checkInteger('end', end);
 }

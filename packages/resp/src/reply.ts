@@ -1,4 +1,4 @@
-import { toBytes } from './arguments.ts';
+import { isBytes, toBytes } from './arguments.ts';
 import { RespProtocolError } from './errors.ts';
 import { PASS_THROUGH_LIMITS } from './limits.ts';
 import { scanReply } from './reply-scanner.ts';
@@ -73,7 +73,7 @@ export function decodeReply(input: string | Uint8Array): Reply {
 
 function writeReply(writer: RespWriter, reply: unknown): void {
   if (reply === null) writer.null();
-  else if (typeof reply === 'string' || reply instanceof Uint8Array) writer.bulk(reply);
+  else if (typeof reply === 'string' || isBytes(reply)) writer.bulk(reply);
   else if (typeof reply === 'boolean') writer.boolean(reply);
   else if (typeof reply === 'number') {
     if (Number.isSafeInteger(reply)) writer.integer(reply);
@@ -84,13 +84,13 @@ function writeReply(writer: RespWriter, reply: unknown): void {
   } else if (Array.isArray(reply)) {
     writer.array(reply.length);
     for (const item of reply) writeReply(writer, item);
-  } else if (reply instanceof Set) {
+  } else if (isInstance(reply, Set)) {
     writer.set(reply.size);
     for (const item of reply) writeReply(writer, item);
-  } else if (reply instanceof Map) {
+  } else if (isInstance(reply, Map)) {
     writer.map(reply.size);
     for (const entry of reply) for (const item of entry) writeReply(writer, item);
-  } else if (reply instanceof Error) {
+  } else if (isInstance(reply, Error)) {
     writer.error(ERROR_CODE.test(reply.message) ? reply.message : `ERR ${reply.message}`);
   } else if (typeof reply === 'object' && 'simple' in reply && typeof reply.simple === 'string') {
     writer.simple(reply.simple);
@@ -98,6 +98,14 @@ function writeReply(writer: RespWriter, reply: unknown): void {
     const hint = typeof reply === 'object' ? 'use a Map or an array' : 'use null for no value';
     throw new TypeError(`Cannot encode a value of type ${typeof reply} as a reply: ${hint}`);
   }
+}
+
+/** Checks for an instance of a built-in class from any realm. */
+function isInstance<T>(value: unknown, builtin: { name: string; prototype: T }): value is T {
+  return (
+    Object.prototype.isPrototypeOf.call(builtin.prototype, new Object(value)) ||
+    Object.prototype.toString.call(value) === `[object ${builtin.name}]`
+  );
 }
 
 function toReply(value: RespValue): Reply {

@@ -1,6 +1,8 @@
+import { isInstance } from './realms.ts';
+
 /** Returns the message of a thrown `Error`, or any other thrown value as a string. */
 export function getErrorMessage(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  return isInstance(error, Error) ? error.message : String(error);
 }
 
 /** Returns the `code` of a thrown value, such as `ENOENT`, or an empty string if it has none. */

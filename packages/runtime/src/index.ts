@@ -36,3 +36,4 @@ export { formatBytes, formatDuration, formatScaled, formatTime } from './units.t
 export { requireDefined } from './require-defined.ts';
 export { nameSome } from './name-some.ts';
 export { redactUrl } from './redact-url.ts';
+export { isInstance, isPlainObject } from './realms.ts';

@@ -1,3 +1,4 @@
+import { isInstance } from '@undermoon/runtime';
 import type { SettingDefinition } from './definition.ts';
 
 /** The placeholder that replaces secrets in output. */
@@ -9,7 +10,7 @@ const SHOWN_LENGTH_MAX = 60;
 export function formatRawValue(definition: SettingDefinition, raw: unknown): string {
   if (definition.secret === true) return 'a value that is not shown';
   if (typeof raw === 'string') return shorten(JSON.stringify(raw));
-  if (raw instanceof Date) return 'a date';
+  if (isInstance(raw, Date)) return 'a date';
   if (Array.isArray(raw)) return shorten(`the array ${JSON.stringify(raw)}`);
   const isScalar = typeof raw === 'number' || typeof raw === 'boolean' || typeof raw === 'bigint';
   return isScalar ? String(raw) : 'a table';

@@ -13,6 +13,7 @@ import {
 } from './package-graph.ts';
 import type { Problem } from './problem.ts';
 import { checkProxyConnections } from './proxy-connections.ts';
+import { checkRealms } from './realms.ts';
 import { checkTestName } from './test-names.ts';
 import { checkTestRejections } from './test-rejections.ts';
 import { checkTestSleeps } from './test-sleeps.ts';
@@ -37,7 +38,7 @@ export function checkRepository(repository: Repository): Problem[] {
       .flatMap((file) => checkTest(file, repository.read(file))),
     ...repository.files
       .filter(isSource)
-      .flatMap((file) => checkProxyConnections(file, repository.read(file))),
+      .flatMap((file) => checkSource(file, repository.read(file))),
     ...checkHotFileList(hotFiles, repository.files),
     ...hotFiles
       .filter((file) => repository.files.includes(file))
@@ -62,6 +63,10 @@ export function checkRepository(repository: Repository): Problem[] {
 
 function isCode(file: string): boolean {
   return /^(packages|apps|tools)\//.test(file);
+}
+
+function checkSource(file: string, source: string): Problem[] {
+  return [...checkProxyConnections(file, source), ...checkRealms(file, source)];
 }
 
 function checkTest(file: string, source: string): Problem[] {

@@ -4,6 +4,7 @@ import { checkHotFile, checkHotFileList } from './hot-files.ts';
 import { checkLockfile } from './lockfile.ts';
 import { checkMarkdownLinks } from './markdown-links.ts';
 import { renderProblem } from './problem.ts';
+import { checkRealms } from './realms.ts';
 import { checkTestName } from './test-names.ts';
 import { checkTestRejections } from './test-rejections.ts';
 import { checkTestSleeps } from './test-sleeps.ts';
@@ -176,4 +177,16 @@ it('rejects a connection of the proxy that does not start at a connector', () =>
   const source = 'const client = new RedisControlClient(options);';
   expect(checkProxyConnections('packages/proxy-core/src/member/probe.ts', source)).toHaveLength(1);
   expect(checkProxyConnections('packages/proxy-core/src/sockets/connector.ts', source)).toEqual([]);
+});
+
+describe('checkRealms', () => {
+  it.each([
+    ['error instanceof Error', 1],
+    ['bytes instanceof Uint8Array', 1],
+    ['isDeepStrictEqual(a, b)', 1],
+    ['prototype === Object.prototype', 1],
+    ['error instanceof SettingsError', 0],
+  ])('%s has %i problems', (source, count) => {
+    expect(checkRealms('packages/resp/src/a.ts', source)).toHaveLength(count);
+  });
 });

@@ -1,8 +1,7 @@
-import { isDeepStrictEqual } from 'node:util';
-
 import type { ClusterInfo, ShapeStatus } from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
 
+import { isDeepEqual } from '@undermoon/runtime/node';
 import { sleep } from '../abort.ts';
 import { retryWhileBrokerIsDown } from '../broker-retry.ts';
 import { AdminError } from '../errors.ts';
@@ -56,7 +55,7 @@ export async function followShape(
       if (desiredShards !== target.shards || desiredReplicas !== target.replicas) {
         throw new AdminError('MIGRATION_CANCELLED', 'the change was cancelled or replaced');
       }
-      if (!isDeepStrictEqual(status, previous)) emit({ type: 'shape', status });
+      if (!isDeepEqual(status, previous)) emit({ type: 'shape', status });
       previous = status;
       if (phase === 'migrating') migrationCount += await followMigrations(context);
       if (phase === 'cleanup') await followCleanup(context);

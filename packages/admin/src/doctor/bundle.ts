@@ -1,5 +1,5 @@
 import { TIMELINE_EVENTS_MAX } from '@undermoon/broker-api/internal';
-import { getErrorCode } from '@undermoon/runtime';
+import { getErrorCode, isInstance } from '@undermoon/runtime';
 
 import { runAbortable, type AdminOptions } from '../context.ts';
 import { getStatus } from '../status/get-status.ts';
@@ -80,8 +80,8 @@ export function collectBundle(options: BundleOptions): Promise<Bundle> {
 
 function formatMetadata(value: unknown): string {
   const toPlain = (_field: string, each: unknown): unknown => {
-    if (each instanceof Map) return Object.fromEntries(each);
-    return each instanceof Set ? [...each] : each;
+    if (isInstance(each, Map)) return Object.fromEntries(each);
+    return isInstance(each, Set) ? [...each] : each;
   };
   return JSON.stringify(value, toPlain, 2);
 }

@@ -1,5 +1,3 @@
-import { isDeepStrictEqual } from 'node:util';
-
 import type { ShapeStatus } from '@undermoon/broker-api/client';
 import {
   NO_PROGRESS,
@@ -9,6 +7,7 @@ import {
   type ProxyReport,
 } from '@undermoon/cluster-meta';
 
+import { isDeepEqual } from '@undermoon/runtime/node';
 import { sleep, throwIfAborted } from '../abort.ts';
 import { retryWhileBrokerIsDown } from '../broker-retry.ts';
 import { runAbortable, toClusterName, type ClusterOptions, type Context } from '../context.ts';
@@ -146,7 +145,7 @@ export async function followCleanup(context: ScalingContext): Promise<void> {
         .flatMap(({ address, cleanedKeyCount: deletedKeys }) =>
           deletedKeys === undefined ? [] : { address, deletedKeys },
         );
-      if (!isDeepStrictEqual(servers, previous)) {
+      if (!isDeepEqual(servers, previous)) {
         emit({ type: 'cleanup', servers });
         [previous, changedAt] = [servers, performance.now()];
       }

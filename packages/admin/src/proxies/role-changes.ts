@@ -1,5 +1,3 @@
-import { isDeepStrictEqual } from 'node:util';
-
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import {
   getReplicaState,
@@ -8,6 +6,7 @@ import {
   type NodeMeta,
 } from '@undermoon/cluster-meta';
 
+import { isDeepEqual } from '@undermoon/runtime/node';
 import { sleep, throwIfAborted } from '../abort.ts';
 import {
   checkNonNegative,
@@ -305,7 +304,7 @@ export function recoverMetadata(options: AdminOptions & ForceOption): Promise<Re
     const { failedAddresses } = await broker
       .recoverEpochs({ isForced: options.force === true })
       .catch(rethrowRejection);
-    const isChanged = !isDeepStrictEqual(before, await fetchRecoverableState(broker));
+    const isChanged = !isDeepEqual(before, await fetchRecoverableState(broker));
     return { epoch: await broker.epoch(), isChanged, unreachable: failedAddresses };
   });
 }

@@ -1,10 +1,9 @@
-import { isDeepStrictEqual } from 'node:util';
-
 import { explainServerTlsFailure, type Context } from '@undermoon/admin/internal';
 import { BrokerClientError, type BackupReport } from '@undermoon/broker-api/client';
 import { clusterConfigFields, type ClusterMeta } from '@undermoon/cluster-meta';
 import { getErrorMessage, type Logger } from '@undermoon/runtime';
 
+import { isDeepEqual } from '@undermoon/runtime/node';
 import { readManifest, type Archive } from '../archive/archive.ts';
 import {
   MANIFEST_NAME,
@@ -253,7 +252,7 @@ export class Archiver {
     if (cluster.epoch === this.#configEpoch) return cluster;
     const { users } = await broker.users(cluster.name);
     const config = { settings: Object.fromEntries(clusterConfigFields(cluster.config)), users };
-    if (!isDeepStrictEqual(config, this.#config)) this.#config = config;
+    if (!isDeepEqual(config, this.#config)) this.#config = config;
     this.#configEpoch = cluster.epoch;
     return cluster;
   }

@@ -1,5 +1,4 @@
 // The archiver's decisions, as pure functions of the metadata and of what the servers reported.
-import { isDeepStrictEqual } from 'node:util';
 
 import {
   type ClusterMeta,
@@ -8,6 +7,7 @@ import {
   type NodeMeta,
 } from '@undermoon/cluster-meta';
 import { subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
+import { isDeepEqual } from '@undermoon/runtime/node';
 
 /** How archivers appear in a server's `INFO replication`. */
 export const ANNOUNCED_HOST = 'undermoon-backup';
@@ -42,7 +42,7 @@ export interface Extent {
 export function mayHaveMovedData(before: ClusterMeta, after: ClusterMeta): boolean {
   if (after.epoch === before.epoch) return false;
   if (!before.nodes.some(({ sync }) => getSyncState(sync) === 'lagging')) return true;
-  return !isDeepStrictEqual(before.nodes.map(withoutRenewal), after.nodes.map(withoutRenewal));
+  return !isDeepEqual(before.nodes.map(withoutRenewal), after.nodes.map(withoutRenewal));
 }
 
 function withoutRenewal(node: NodeMeta): object {

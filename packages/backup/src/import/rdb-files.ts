@@ -12,7 +12,7 @@ import {
   type RdbFileItem,
 } from '@undermoon/migration/internal';
 import { listSlots, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
-import { getErrorMessage } from '@undermoon/runtime';
+import { getErrorMessage, isInstance } from '@undermoon/runtime';
 
 import type { DatabaseMap } from './import-options.ts';
 import { LibraryVersions } from './preflight.ts';
@@ -188,7 +188,7 @@ export async function visitItems(
     }
   } catch (error) {
     if (error instanceof AdminError) throw error;
-    const isFileError = error instanceof Error && 'syscall' in error;
+    const isFileError = isInstance(error, Error) && 'syscall' in error;
     throw wrapError(`Cannot read ${path}`, error, isFileError ? '' : `. ${OTHER_WAY}`);
   }
 }

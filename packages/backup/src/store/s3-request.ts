@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import { getErrorCode, getErrorMessage } from '@undermoon/runtime';
+import { getErrorCode, getErrorMessage, isInstance } from '@undermoon/runtime';
 import { AwsV4Signer } from 'aws4fetch';
 import type { S3Credentials } from './s3-credentials.ts';
 
@@ -71,7 +71,7 @@ async function sendOnce(
     return bytes;
   } catch (error) {
     if (error instanceof S3Error) throw error;
-    const cause = error instanceof Error ? (error.cause ?? error) : error;
+    const cause = isInstance(error, Error) ? (error.cause ?? error) : error;
     const reason = getErrorMessage(cause) || getErrorCode(cause);
     throw new S3Error(`the request to ${signed.url.origin} failed (${reason})`, { cause });
   } finally {

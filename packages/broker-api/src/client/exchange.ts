@@ -1,6 +1,6 @@
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
-import { explainTlsError, getErrorCode } from '@undermoon/runtime';
+import { explainTlsError, getErrorCode, isInstance } from '@undermoon/runtime';
 import { Agent, errors, type Dispatcher } from 'undici';
 import { isBrokerErrorCode } from '../codes.ts';
 import { formatMassFailure } from '../contract/failures.ts';
@@ -178,7 +178,7 @@ const TIMEOUT_CODES: ReadonlySet<string> = new Set([
 function connectionError(broker: string, exchange: ExchangeRequest, cause: unknown): Error {
   const context = `${exchange.method} ${exchange.path} at ${broker}`;
   const code = getErrorCode(cause);
-  if (TIMEOUT_CODES.has(code) || (cause instanceof Error && cause.name === 'TimeoutError')) {
+  if (TIMEOUT_CODES.has(code) || (isInstance(cause, Error) && cause.name === 'TimeoutError')) {
     return new BrokerClientError('BROKER_TIMEOUT', `${context}: timed out`, { broker, cause });
   }
   if (code === 'UND_ERR_RES_EXCEEDED_MAX_SIZE' || cause instanceof errors.HTTPParserError) {

@@ -1,4 +1,4 @@
-import { findUnknownOption, redactUrl, type TlsOptions } from '@undermoon/runtime';
+import { findUnknownOption, isInstance, redactUrl, type TlsOptions } from '@undermoon/runtime';
 import { Secret, TlsContext, type SecretSource } from '@undermoon/runtime/node';
 import type { Dispatcher } from 'undici';
 import type { MassFailure } from '../contract/failures.ts';
@@ -124,7 +124,7 @@ function loadCredentials({
       tls: tls instanceof TlsContext ? tls : new TlsContext(tls),
     };
   } catch (cause) {
-    if (!(cause instanceof Error)) throw cause;
+    if (!isInstance(cause, Error)) throw cause;
     throw new BrokerClientError('INVALID_OPTION', cause.message, { cause });
   }
 }

@@ -1,6 +1,7 @@
 import { Readable } from 'node:stream';
 import { admitRequest, ConnectionLimit } from '@undermoon/runtime/node';
 import type { FastifyInstance } from 'fastify';
+import { isInstance } from '@undermoon/runtime';
 
 /** The part of a public response that is in memory at a time. */
 const CHUNK_BYTES = 32 * 1024;
@@ -11,7 +12,7 @@ export function addAdmission(app: FastifyInstance, connectionsMax: number): Conn
   // Public files are shared between responses, but TLS keeps an encrypted copy of all that a client has not read.
   app.addHook('onSend', (request, reply, payload, done) => {
     const isPublic = request.routeOptions.config.access?.role === 'public';
-    const isLarge = payload instanceof Uint8Array && payload.length > CHUNK_BYTES;
+    const isLarge = isInstance(payload, Uint8Array) && payload.length > CHUNK_BYTES;
     if (!isPublic || !isLarge || request.method !== 'GET') return done(null, payload);
     reply.header('content-length', payload.length);
     done(null, Readable.from(splitIntoChunks(payload), { objectMode: false }));

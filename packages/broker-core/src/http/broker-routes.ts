@@ -1,6 +1,6 @@
 import { metaStoreToJson, type RunningBroker } from '@undermoon/broker-api';
 import { parseBrokerAddress, redactMetaStore } from '@undermoon/broker-api/internal';
-import { formatMetrics, METRICS_CONTENT_TYPE, ok } from '@undermoon/runtime';
+import { formatMetrics, isInstance, METRICS_CONTENT_TYPE, ok } from '@undermoon/runtime';
 import { PROCESS_METRICS } from '@undermoon/runtime/node';
 import { getUsers } from '../core/operations/user-ops.ts';
 import type { StoreError } from '../core/state/command.ts';
@@ -175,7 +175,7 @@ async function readiness({
 }
 
 function formatSaveFailure({ message, cause }: BrokerError): string {
-  const reason = cause instanceof Error ? cause.message : message;
+  const reason = isInstance(cause, Error) ? cause.message : message;
   return `the broker cannot save its metadata (${reason}); free up disk space or repair the disk`;
 }
 

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { BROKER_STATUS, type BrokerErrorCode } from '@undermoon/broker-api';
 import { isBrokerErrorCode } from '@undermoon/broker-api/internal';
 import type { FastifyReply } from 'fastify';
-import { getErrorCode } from '@undermoon/runtime';
+import { getErrorCode, isInstance } from '@undermoon/runtime';
 import type { StoreError } from '../core/state/command.ts';
 import { BrokerError } from '../errors.ts';
 
@@ -31,7 +31,7 @@ export function toApiError(error: unknown): StoreError {
     return apiError(error.code, error.message, error.field ?? undefined);
   }
   const code = FASTIFY_ERROR_CODES[getErrorCode(error)];
-  if (code !== undefined) return apiError(code, error instanceof Error ? error.message : code);
+  if (code !== undefined) return apiError(code, isInstance(error, Error) ? error.message : code);
   return apiError('INTERNAL', 'internal error; see the broker log for details');
 }
 

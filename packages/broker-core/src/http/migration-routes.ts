@@ -1,7 +1,7 @@
-import { isDeepStrictEqual } from 'node:util';
 import type { RouteRequest, StoredCluster } from '@undermoon/broker-api';
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { ok } from '@undermoon/runtime';
+import { isDeepEqual } from '@undermoon/runtime/node';
 import { apply } from '../core/operations/apply.ts';
 import { buildRebalancePlan } from '../core/operations/rebalance-plan.ts';
 import { planBetween } from '../core/operations/preview.ts';
@@ -75,7 +75,7 @@ export const MIGRATION_HANDLERS: RouteHandlers<'migrations'> = {
         isCancelled: () => context.isAbandoned() || context.isStopping(),
       });
       // Load that went to a new master was not measured, so its slots would look idle.
-      if (!isDeepStrictEqual(getLayout(cluster), getLayout(requireCluster(context, params.name)))) {
+      if (!isDeepEqual(getLayout(cluster), getLayout(requireCluster(context, params.name)))) {
         const message = `the masters or slots of cluster ${cluster.name} changed during the measurement; try again`;
         return { ok: false, code: 'STATS_UNAVAILABLE', message };
       }

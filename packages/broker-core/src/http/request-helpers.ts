@@ -1,4 +1,5 @@
 import type { FastifyRequest } from 'fastify';
+import { isInstance } from '@undermoon/runtime';
 import { BrokerError } from '../errors.ts';
 
 /** Parses a JSON body. As in undermoon 0.6.2, the content type is optional but must be JSON if present. */
@@ -14,7 +15,7 @@ export function decodeBody(request: FastifyRequest): unknown {
   try {
     return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes)) as unknown;
   } catch (cause) {
-    const isMalformed = cause instanceof SyntaxError || cause instanceof TypeError;
+    const isMalformed = isInstance(cause, SyntaxError) || isInstance(cause, TypeError);
     if (!isMalformed) throw cause;
     throw new BrokerError('INVALID_BODY', 'body: not valid UTF-8 JSON', { cause, field: '' });
   }

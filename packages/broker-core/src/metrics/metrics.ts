@@ -1,5 +1,5 @@
 import { serveMetrics, type MetricsServer } from '@undermoon/runtime/node';
-import { getErrorCode, type Logger } from '@undermoon/runtime';
+import { getErrorCode, isInstance, type Logger } from '@undermoon/runtime';
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import { BrokerError } from '../errors.ts';
 import { isShared, type MetaStorage } from '../persistence/meta-storage.ts';
@@ -100,7 +100,7 @@ export class BrokerMetrics {
     try {
       this.#server = await serveMetrics({ address, logger, collect: () => this.text() });
     } catch (cause) {
-      if (!(cause instanceof Error)) throw cause;
+      if (!isInstance(cause, Error)) throw cause;
       throw new BrokerError('LISTEN_FAILED', cause.message, { cause });
     }
   }

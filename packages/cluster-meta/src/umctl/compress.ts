@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { gunzipSync, gzipSync } from 'node:zlib';
+import { isInstance } from '@undermoon/runtime';
 import { quote } from '../quote.ts';
 import { ArgsError } from './arg-cursor.ts';
 
@@ -28,7 +29,7 @@ export function decompressJson(text: string, inflatedBytesMax: number): unknown 
   try {
     return JSON.parse(UTF8.decode(inflated));
   } catch (error) {
-    if (error instanceof SyntaxError || error instanceof TypeError) {
+    if (isInstance(error, SyntaxError) || isInstance(error, TypeError)) {
       throw new ArgsError('payload: not JSON in UTF-8');
     }
     throw error;
@@ -39,7 +40,7 @@ function inflate(packed: Uint8Array, inflatedBytesMax: number): Buffer {
   try {
     return gunzipSync(packed, { maxOutputLength: inflatedBytesMax });
   } catch (error) {
-    const code = error instanceof Error && 'code' in error ? String(error.code) : '';
+    const code = isInstance(error, Error) && 'code' in error ? String(error.code) : '';
     if (code === 'ERR_BUFFER_TOO_LARGE') {
       throw new ArgsError(`payload: inflates to more than ${inflatedBytesMax} bytes`);
     }

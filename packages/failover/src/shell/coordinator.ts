@@ -2,7 +2,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { BrokerClientError, createBrokerClient } from '@undermoon/broker-api/client';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { LinkReporter } from '@undermoon/broker-api/internal/http';
-import { formatMetrics, withDeadline } from '@undermoon/runtime';
+import { formatMetrics, isInstance, withDeadline } from '@undermoon/runtime';
 import { serveMetrics, type HealthReport, type MetricsServer } from '@undermoon/runtime/node';
 import { listBrokenClientLinks } from '../core/client-ports.ts';
 import { getStatus, type CoordinatorStatus } from '../core/status.ts';
@@ -205,7 +205,7 @@ class CoordinatorServer implements Coordinator {
     try {
       this.#metrics = await serveMetrics({ address, collect, checkHealth, logger });
     } catch (error) {
-      if (!(error instanceof Error)) throw error;
+      if (!isInstance(error, Error)) throw error;
       throw new FailoverError('LISTEN_FAILED', error.message, error);
     }
   }

@@ -86,7 +86,7 @@ export function sendOnce(
   args: readonly string[] | Buffer,
   callback?: (reply: string | null) => void,
 ): boolean {
-  const command = args instanceof Uint8Array ? args : encodeCommand(args);
+  const command = ArrayBuffer.isView(args) ? args : encodeCommand(args);
   const sink = callback === undefined ? IGNORED : new ReplyText(callback, true, NEVER_RESENT);
   return connection.request(sink, 1, false, command, 0, command.length);
 }

@@ -364,7 +364,7 @@ export abstract class ClientReplies
   ): void {
     const order = this.#order ?? this.#enterOrder();
     for (const [target] of targets) {
-      if (!(target instanceof Uint8Array)) continue;
+      if (!ArrayBuffer.isView(target)) continue;
       this.meter.countError(target, 0, target.length);
       recordRedirect(this.underlying, target);
     }

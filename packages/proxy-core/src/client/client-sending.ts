@@ -151,7 +151,7 @@ export abstract class ClientSending implements LargeReplyTarget {
     const output = tap.filter(bytes);
     if (tap.isIdle) this.tap = null;
     if (output === bytes) return this.transmit(bytes, slab);
-    if (!(output instanceof Uint8Array)) this.#hold(output);
+    if (!ArrayBuffer.isView(output)) this.#hold(output);
     else if (output.length > 0) this.transmit(output, null);
     return true;
   }

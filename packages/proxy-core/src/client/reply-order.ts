@@ -329,7 +329,7 @@ export class ReplyOrder<Source> {
     let expectedCount = 0;
     for (const target of targets) {
       segment = this.#insertAfter(segment, first.split);
-      if (target instanceof Uint8Array) this.#retain(segment, target);
+      if (ArrayBuffer.isView(target)) this.#retain(segment, target);
       else {
         segment.left = 1;
         expectedCount++;

@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer';
 import { closeSync, openSync, readSync } from 'node:fs';
 import { devNull } from 'node:os';
 import process from 'node:process';
+import { isInstance } from '@undermoon/runtime';
 import { fitOpenFiles, parseOpenFilesMax } from './open-files-limit.ts';
 import type { ProxyOptions } from '../options/options.ts';
 
@@ -20,7 +21,7 @@ export function readOpenFileLimit(): number {
     const length = readSync(limitsFile, bytes, 0, bytes.length, 0);
     return parseOpenFilesMax(bytes.toString('latin1', 0, length));
   } catch (error) {
-    if (error instanceof Error && 'code' in error) return Number.POSITIVE_INFINITY;
+    if (isInstance(error, Error) && 'code' in error) return Number.POSITIVE_INFINITY;
     throw error;
   }
 }
@@ -53,7 +54,7 @@ export function readResidentBytes(): number {
 }
 
 function isFileLimitError(error: unknown): boolean {
-  const code = error instanceof Error && 'code' in error ? error.code : null;
+  const code = isInstance(error, Error) && 'code' in error ? error.code : null;
   return code === 'EMFILE' || code === 'ENFILE';
 }
 

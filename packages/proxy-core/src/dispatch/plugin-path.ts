@@ -16,6 +16,7 @@ import {
   UNKNOWN_SUBCOMMAND,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
+import { isThenable } from '../plugins/hook-result.ts';
 import { isServiceProbe } from '../auth/authorize.ts';
 import { reportOperatorLogin } from '../request/login-delay.ts';
 import { reportDenial } from '../commands/local/report-denial.ts';
@@ -373,8 +374,8 @@ function runOnce(
 ): Execute | null {
   if (call.ownReply === null) {
     const reply = run();
-    call.ownReply = reply instanceof Promise ? 'pending' : reply;
-    if (reply instanceof Promise) {
+    call.ownReply = isThenable(reply) ? 'pending' : reply;
+    if (isThenable(reply)) {
       void reply.then((bytes) => {
         call.ownReply = bytes;
         return call.wake?.();

@@ -58,7 +58,7 @@ export function resendLost(
       resendUnit(resender, source, { ...unit, bytes }, router),
     );
     if (unit.sink.isPart !== true) targets.push(sent);
-    else if (sent[0] instanceof Uint8Array) failed.push(toFailedReply(unit));
+    else if (ArrayBuffer.isView(sent[0])) failed.push(toFailedReply(unit));
   }
   if (targets.some((sent) => sent.length > 1 || sent[0] !== source))
     resender.reassign(source, targets);

@@ -1,6 +1,5 @@
 // Finds the proxies that host the in-sync replicas of each shard, for the reader port. Only a master's proxy has that in
 // its metadata. An outdated route is harmless: a proxy rejects a read for which it has no readable server.
-import { isDeepStrictEqual } from 'node:util';
 import {
   getReplicaState,
   type NodeAddress,
@@ -10,6 +9,7 @@ import {
 import { getReplyText, type RespValue, type RespWriter } from '@undermoon/resp';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
 import { formatRanges, parseRanges } from '@undermoon/slots';
+import { isDeepEqual } from '@undermoon/runtime/node';
 import { findLocalRanges } from '../routing/departures.ts';
 import { getPeerAddresses, type ReaderRoute, type RoutingTable } from '../routing/routing-table.ts';
 import type { Connector } from '../sockets/connector.ts';
@@ -98,7 +98,7 @@ export class ReaderRoutes {
     const reply = await this.#calls.call(proxy, ['UMCTL', 'INSYNC']);
     if (!reply.ok || reply.value.type !== 'array' || !this.#routes.has(proxy)) return;
     const routes = reply.value.items.flatMap((item) => this.#parseRoute(item) ?? []);
-    if (isDeepStrictEqual(routes, this.#routes.get(proxy))) return;
+    if (isDeepEqual(routes, this.#routes.get(proxy))) return;
     this.#routes.set(proxy, routes);
     this.#onChange();
   }

@@ -1,11 +1,11 @@
 // Probes the other proxies, but only while Sentinel clients use this one. The coordinators' observations are not
 // enough, because a coordinator or the broker may have failed with the same host.
-import { isDeepStrictEqual } from 'node:util';
 import { isUnknownSubcommand, type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, type RespWriter } from '@undermoon/resp';
 import type { ControlResult } from '@undermoon/resp/node';
 import type { CancelTimer } from '@undermoon/runtime';
 import { getDatabaseSlot } from '@undermoon/slots';
+import { isDeepEqual } from '@undermoon/runtime/node';
 import { findSlotOwners } from '../control/cluster-view.ts';
 import type { ProxyControlOptions } from '../control/control-state.ts';
 import {
@@ -315,7 +315,7 @@ export class SentinelMonitor implements SentinelSource {
       if (waitMs > 0) this.#cancelWait = clock.after(waitMs, () => this.#flush());
       if (waitMs > 0 || view.candidates.length === 0) return;
     }
-    if (this.#view === null || !isDeepStrictEqual(view, this.#view)) this.#view = view;
+    if (this.#view === null || !isDeepEqual(view, this.#view)) this.#view = view;
     const waiting = [...this.#waiting];
     this.#waiting.clear();
     for (const callback of waiting) callback(this.#view);

@@ -1,8 +1,8 @@
-import { isDeepStrictEqual } from 'node:util';
 import { compileUser } from '@undermoon/acl';
 import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 import {
+  isDeepEqual,
   isLoopbackHost,
   loadControlPassword,
   Secret,
@@ -99,7 +99,7 @@ function findUpstreamLogin(
   const logins = upstream.seeds.map(({ address }) => findServerCredentials(upstream, address));
   const [first = null] = logins;
   // The login of one shard must not open the others.
-  if (logins.some((login) => !isDeepStrictEqual(login, first))) return NO_PASSWORDS;
+  if (logins.some((login) => !isDeepEqual(login, first))) return NO_PASSWORDS;
   if (first !== null)
     return {
       username: first.username ?? DEFAULT_USER,

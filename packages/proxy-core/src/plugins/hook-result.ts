@@ -1,6 +1,7 @@
 // Validates what plugins return, and encodes it.
 import type { Buffer } from 'node:buffer';
 import { encodeCommand, encodeReply, type Reply } from '@undermoon/resp';
+import { isInstance } from '@undermoon/runtime';
 import { isRedacted } from './command.ts';
 
 /** A plugin broke its contract. The message contains no data of the plugin, so clients may see it. */
@@ -51,7 +52,7 @@ export function encodeValue(value: unknown, protocol: 2 | 3): Buffer {
     // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- `encodeReply` validates the value.
     return encodeReply(value as Reply, protocol);
   } catch (error) {
-    throw error instanceof TypeError ? new InvalidResult(error.message) : error;
+    throw isInstance(error, TypeError) ? new InvalidResult(error.message) : error;
   }
 }
 
@@ -65,7 +66,7 @@ export function encodeArguments(args: unknown): Buffer {
 
 function parseArgument(arg: unknown): string | Uint8Array {
   if (typeof arg === 'string' || typeof arg === 'number') return String(arg);
-  if (!(arg instanceof Uint8Array)) {
+  if (!isInstance(arg, Uint8Array)) {
     throw new InvalidResult('the arguments of a command must be strings, numbers or Buffers');
   }
   if (isRedacted(arg)) throw new InvalidResult('a redacted argument cannot be sent');

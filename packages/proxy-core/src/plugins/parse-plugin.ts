@@ -1,6 +1,6 @@
 import { isCategory, isDiscoverableCommand } from '@undermoon/acl/internal';
 import { ACL_CATEGORY_NAMES, COMMAND_FLAG, COMMAND_NAMES, hasFlag } from '@undermoon/commands';
-import { findUnknownOption, suggestion } from '@undermoon/runtime';
+import { findUnknownOption, isPlainObject, suggestion } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
 import { type DiscoveredCommand, isCommandName } from '../protocol/discovered-command.ts';
 import type { CustomCommand, ProxyPlugin } from './api/plugin.ts';
@@ -196,8 +196,7 @@ function checkCategory(plugin: string, name: string): void {
 
 /** Instances of a class may have fields of their own. */
 function checkFields(plugin: string, value: object, known: readonly string[], path?: string): void {
-  const isPlain = Object.getPrototypeOf(value) === Object.prototype;
-  const message = isPlain ? findUnknownOption(value, known, path) : null;
+  const message = isPlainObject(value) ? findUnknownOption(value, known, path) : null;
   if (message !== null) fail(plugin, message);
 }
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 import { ReplyStream, scanReply } from '@undermoon/resp';
+import { isThenable } from './hook-result.ts';
 import { BufferedReply, type ReplyBudget } from '../protocol/buffered-reply.ts';
 import { REPLY_QUEUED } from '../protocol/replies.ts';
 
@@ -126,14 +127,14 @@ export class ReplyTap {
       const original = isComplete ? (whole ?? this.#takeBuffered()) : null;
       const reply = original === null ? null : this.#complete(original);
       if (whole !== null && reply === whole) continue;
-      if (reply instanceof Promise)
+      if (isThenable(reply))
         heldBytes += (original?.length ?? 0) + INTERCEPTION_BYTES - (pos - start);
       parts.push(bytes.subarray(copied, start), reply);
       copied = pos;
     }
     if (parts.length === 0) return output;
     const joined = join([...parts, bytes.subarray(copied)]);
-    return joined instanceof Promise ? { bytes: joined, size: bytes.length + heldBytes } : joined;
+    return isThenable(joined) ? { bytes: joined, size: bytes.length + heldBytes } : joined;
   }
 
   /** Ends all observers, which will get no reply. */
@@ -188,9 +189,7 @@ export class ReplyTap {
       return bytes;
     }
     if (observer === null) return bytes;
-    return bytes instanceof Promise
-      ? bytes.then((all) => observer.onReply(all))
-      : observer.onReply(bytes);
+    return isThenable(bytes) ? bytes.then((all) => observer.onReply(all)) : observer.onReply(bytes);
   }
 
   #filterExecReply(reply: Buffer): TappedReply {
@@ -216,7 +215,7 @@ export class ReplyTap {
 
 /** Concatenates output. The buffers are valid only during the call. */
 function join(parts: readonly TappedReply[]): Buffer | Promise<Buffer> {
-  if (!parts.some((part) => part instanceof Promise))
+  if (!parts.some((part) => isThenable(part)))
     return Buffer.concat(parts.filter((part) => Buffer.isBuffer(part)));
   const copies = parts.map((part) =>
     Promise.resolve(Buffer.isBuffer(part) ? Buffer.from(part) : part),

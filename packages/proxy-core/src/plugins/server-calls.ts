@@ -1,5 +1,6 @@
 import type { Buffer } from 'node:buffer';
 import { decodeReply, type Reply } from '@undermoon/resp';
+import { isInstance } from '@undermoon/runtime';
 import type { Session } from '../session/session.ts';
 import type { Call } from './api/plugin.ts';
 import { encodeArguments, encodeValue, isRecord, markHandled, ReplyError } from './hook-result.ts';
@@ -39,10 +40,10 @@ export class ServerCalls {
    */
   decode(bytes: Buffer): Reply {
     const decoded = decodeReply(bytes);
-    const value = decoded instanceof Error ? new ReplyError(decoded.message) : decoded;
+    const value = isInstance(decoded, Error) ? new ReplyError(decoded.message) : decoded;
     if (isRecord(value) && bytes[0] !== BULK_MARKER) ORIGINALS[this.#protocol].set(value, bytes);
     this.#last = { value, bytes };
-    if (value instanceof Error) throw value;
+    if (isInstance(value, Error)) throw value;
     return value;
   }
 

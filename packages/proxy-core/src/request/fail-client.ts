@@ -1,3 +1,4 @@
+import { isInstance } from '@undermoon/runtime';
 import type { Client } from './context.ts';
 
 /**
@@ -5,7 +6,7 @@ import type { Client } from './context.ts';
  * Otherwise one client could end the process, and with it the connections of all others.
  */
 export function failClient(client: Client, error: unknown): void {
-  const stack = error instanceof Error ? error.stack : String(error);
+  const stack = isInstance(error, Error) ? error.stack : String(error);
   client.context.logger.error(
     { client: client.peer, error: stack },
     'closed client after an internal error',

@@ -1,4 +1,4 @@
-import { type Clock, err, type Logger, type Outcome } from '@undermoon/runtime';
+import { type Clock, err, isInstance, type Logger, type Outcome } from '@undermoon/runtime';
 import { type Grant, type ParsedGrant, parseGrant } from '../auth/grant.ts';
 import type { ClientInfo } from '../client-info.ts';
 
@@ -128,7 +128,7 @@ export class Authenticator<Data> implements LoginVerifier {
       if (!parsed.ok) return err('INVALID', redact(parsed.message, password));
       return this.#options.threads > 1 ? cloneResult(parsed) : parsed;
     } catch (error) {
-      const text = error instanceof Error ? `${error.name}: ${error.message}` : 'not an Error';
+      const text = isInstance(error, Error) ? `${error.name}: ${error.message}` : 'not an Error';
       return err('FAILED', `authenticate threw: ${redact(text, password)}`);
     }
   }

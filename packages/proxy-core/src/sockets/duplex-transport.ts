@@ -1,4 +1,5 @@
 import type { Duplex } from 'node:stream';
+import { isInstance } from '@undermoon/runtime';
 import type { ParsedGrant } from '../auth/grant.ts';
 import { type Arena, READ_BYTES, type Slab } from './slab.ts';
 import { LINGER_MS, type Transport, type TransportHandler } from './transport.ts';
@@ -98,7 +99,7 @@ export class DuplexTransport implements Transport {
   }
 
   #fail(error: unknown): void {
-    this.#failure ??= error instanceof Error ? error : new Error(String(error));
+    this.#failure ??= isInstance(error, Error) ? error : new Error(String(error));
     this.#schedule();
   }
 
@@ -187,6 +188,7 @@ function readChunk(stream: Duplex): Buffer | null {
   const chunk: unknown = stream.read(isSplit ? READ_BYTES : undefined);
   if (chunk === null || Buffer.isBuffer(chunk)) return chunk;
   if (typeof chunk === 'string') return Buffer.from(chunk, readableEncoding ?? 'utf8');
-  if (chunk instanceof Uint8Array) return Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
+  if (isInstance(chunk, Uint8Array))
+    return Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
   throw new TypeError('the stream produced a chunk that is not a Buffer, Uint8Array or string');
 }

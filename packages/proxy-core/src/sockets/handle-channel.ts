@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import net from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
+import { isInstance } from '@undermoon/runtime';
 import { type ConnectionLabel, decodeLabel, encodeLabel } from '../routing/connection-label.ts';
 import { hasMethods, loadBinding } from './runtime-binding.ts';
 import type { AcceptedConnection } from './transport.ts';
@@ -229,7 +230,7 @@ function isPipeBinding(parts: Record<keyof PipeBinding, unknown>): parts is Pipe
     typeof parts.PipeConnectWrap === 'function' &&
     typeof parts.WriteWrap === 'function' &&
     typeof parts.ipc === 'number' &&
-    parts.streamBaseState instanceof Int32Array &&
+    isInstance(parts.streamBaseState, Int32Array) &&
     typeof parts.kReadBytesOrError === 'number' &&
     typeof parts.kArrayBufferOffset === 'number'
   );

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { openConnection } from '@undermoon/resp/node';
 import { getSystemErrorName } from 'node:util';
+import { isInstance } from '@undermoon/runtime';
 import {
   type RawContext,
   RawTransport,
@@ -135,7 +136,7 @@ function isBinding(parts: Record<keyof StreamBinding, unknown>): parts is Stream
   return (
     typeof parts.WriteWrap === 'function' &&
     typeof parts.ShutdownWrap === 'function' &&
-    parts.streamBaseState instanceof Int32Array &&
+    isInstance(parts.streamBaseState, Int32Array) &&
     typeof parts.kReadBytesOrError === 'number' &&
     typeof parts.kLastWriteWasAsync === 'number'
   );

@@ -1,5 +1,6 @@
 import { MessageChannel, type MessagePort, type Transferable, Worker } from 'node:worker_threads';
 import type { Logger } from '@undermoon/runtime';
+import { isInstance } from '@undermoon/runtime';
 import { TIMEOUT_MS_MAX } from '../plugins/parse-plugin.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { LoginVerifier } from '../session/authenticator.ts';
@@ -169,7 +170,7 @@ export class LoopThread {
       this.#worker.on('message', (report: MessageFromWorker) => this.#onMessage(report));
       let failure = new Error('the thread exited');
       this.#worker.on('error', (error) => {
-        failure = error instanceof Error ? error : new Error(String(error));
+        failure = isInstance(error, Error) ? error : new Error(String(error));
       });
       this.#worker.on('exit', () => {
         this.#closeMs = 0;

@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { isInstance } from '@undermoon/runtime';
 import { Crc64 } from './crc64.ts';
 import { REDIS_TYPES, VALKEY_TYPES } from './rdb-format.ts';
 import { lengthBytes, LZF, readLength, stringEnd } from './rdb-length.ts';
@@ -60,7 +61,7 @@ export function convertDump(
     return convertListpacks(converted.payload, isListpackPadded);
   } catch (error) {
     // Thrown by a read past the end, and by BigInt for a time that is not a number.
-    if (!(error instanceof RangeError || error instanceof SyntaxError)) throw error;
+    if (!(isInstance(error, RangeError) || isInstance(error, SyntaxError))) throw error;
     return { unsupported: 'a malformed value' };
   }
 }

@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { isInstance } from '@undermoon/runtime';
 import {
   buildPayload,
   decodeString,
@@ -42,7 +43,7 @@ export function readDumpElements(payload: Buffer): DumpElements | null {
   try {
     return { kind: found[0], elements: found[1](new ValueReader(payload.subarray(1))) };
   } catch (error) {
-    if (!(error instanceof RangeError)) throw error;
+    if (!isInstance(error, RangeError)) throw error;
     return null;
   }
 }

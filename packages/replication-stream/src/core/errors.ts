@@ -1,4 +1,4 @@
-import { CodedError } from '@undermoon/runtime';
+import { CodedError, isInstance } from '@undermoon/runtime';
 
 /**
  * The reason a stream ended or its input was rejected.
@@ -73,7 +73,7 @@ const TRANSIENT_REPLY = /max number of clients|BGSAVE failed/;
 
 /** Checks whether another attempt with the same options can succeed. */
 export function isTransient({ code, message, cause }: ReplicationError): boolean {
-  if (cause instanceof Error && 'code' in cause && TLS_MISMATCH.test(String(cause.code)))
+  if (isInstance(cause, Error) && 'code' in cause && TLS_MISMATCH.test(String(cause.code)))
     return false;
   return TRANSIENT_CODES.has(code) || (code === 'REFUSED' && TRANSIENT_REPLY.test(message));
 }

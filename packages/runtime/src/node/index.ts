@@ -29,3 +29,4 @@ export { listEngines, probeEngine } from './engines.ts';
 export type { Engine } from './engines.ts';
 export { Watchdog } from './watchdog.ts';
 export { listShellPath } from './shell-path.ts';
+export { isDeepEqual } from './deep-equal.ts';

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import type { RequestListener } from 'node:http';
+import { isInstance } from '../realms.ts';
 import type { Logger } from '../logger.ts';
 import { createPublicServer } from './admission.ts';
 import { invalidOption } from './invalid-option.ts';
@@ -34,7 +35,7 @@ export async function serveHttp(
   try {
     await once(server.listen(Number(port), host.replace(/^\[(.*)\]$/, '$1')), 'listening');
   } catch (cause) {
-    const reason = cause instanceof Error && 'code' in cause ? cause.code : cause;
+    const reason = isInstance(cause, Error) && 'code' in cause ? cause.code : cause;
     const message = `cannot listen on ${address} (${setting}): ${String(reason)}`;
     throw Object.assign(new Error(message, { cause }), { code: 'LISTEN_FAILED' });
   }

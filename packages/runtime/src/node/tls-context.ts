@@ -2,6 +2,7 @@ import type { Buffer } from 'node:buffer';
 import { X509Certificate } from 'node:crypto';
 import { isIP, Socket } from 'node:net';
 import tls from 'node:tls';
+import { isInstance } from '../realms.ts';
 import { type Logger, silentLogger } from '../logger.ts';
 import { rejectUnknownOptions } from '../nearest.ts';
 import type { TlsMode, TlsOptions } from '../tls-options.ts';
@@ -104,7 +105,7 @@ export class TlsContext {
       const finish = (result: tls.TLSSocket | Error): void => {
         if (!this.#handshakes.delete(socket)) return;
         clearTimeout(timer);
-        if (result instanceof Error) {
+        if (isInstance(result, Error)) {
           socket.destroy();
           reject(result);
         } else resolve(result);

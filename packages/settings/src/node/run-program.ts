@@ -1,7 +1,7 @@
 import { hostname } from 'node:os';
 import { fileURLToPath } from 'node:url';
 
-import { type Logger, unreachable } from '@undermoon/runtime';
+import { isInstance, type Logger, unreachable } from '@undermoon/runtime';
 import { cac } from 'cac';
 import { destination, pino, stdTimeFunctions } from 'pino';
 
@@ -120,7 +120,9 @@ async function run<D extends SettingDefinitions>(
       level: settings.values.log_level,
       timestamp: stdTimeFunctions.isoTime,
       // An Error has no enumerable message, and its other properties can hold a request with credentials.
-      serializers: { error: (error: unknown) => (error instanceof Error ? error.message : error) },
+      serializers: {
+        error: (error: unknown) => (isInstance(error, Error) ? error.message : error),
+      },
       formatters: { level: (label) => ({ level: label }) },
     },
     destination({ fd: 2, sync: true }),
@@ -131,7 +133,7 @@ async function run<D extends SettingDefinitions>(
     started = await createServer(settings, logger, version);
   } catch (error) {
     // Libraries reject invalid options with errors that have a code. Any other error is a bug.
-    if (!(error instanceof Error) || !('code' in error)) throw error;
+    if (!isInstance(error, Error) || !('code' in error)) throw error;
     printError(error.message);
     return EXIT_CODES.usage;
   }

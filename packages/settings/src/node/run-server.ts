@@ -1,4 +1,4 @@
-import { getErrorMessage, withDeadline, type Logger } from '@undermoon/runtime';
+import { getErrorMessage, isInstance, type Logger, withDeadline } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { EXIT_CODES } from '../cli/exit-codes.ts';
 import type { RunSwitches } from '../flags.ts';
@@ -191,7 +191,7 @@ function formatStartError(address: string | null, error: unknown): string {
   const isOtherAddress =
     message.startsWith('cannot listen on ') && !message.startsWith(`cannot listen on ${address}:`);
   let cause = error;
-  for (let depth = 0; depth < CAUSES_MAX && cause instanceof Error; depth++) {
+  for (let depth = 0; depth < CAUSES_MAX && isInstance(cause, Error); depth++) {
     const code: unknown = 'code' in cause ? cause.code : undefined;
     const reason = typeof code === 'string' ? REASONS.get(code) : undefined;
     if (reason !== undefined && isListenError(cause)) {

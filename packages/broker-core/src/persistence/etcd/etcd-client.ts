@@ -1,6 +1,6 @@
 import { parsePayload } from '@undermoon/broker-api';
 import { createConnector } from '@undermoon/broker-api/internal/http';
-import { type Clock, getErrorCode, sleep, type TlsOptions } from '@undermoon/runtime';
+import { type Clock, getErrorCode, isInstance, sleep, type TlsOptions } from '@undermoon/runtime';
 import { systemClock, TlsContext } from '@undermoon/runtime/node';
 import { Agent, request } from 'undici';
 import * as z from 'zod';
@@ -326,7 +326,7 @@ const RETRIED_STATUS: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 50
 const WRONG_MEMBER = /etcdserver: (?:not leader|rpc not supported for learner)/;
 
 function describeFailure(failure: unknown, endpoint: string): string {
-  if (!(failure instanceof Error)) return 'the client is closed';
+  if (!isInstance(failure, Error)) return 'the client is closed';
   // With TLS 1.3, a server rejects a client certificate by closing the connection after the handshake.
   const isTlsClosed = getErrorCode(failure) === 'UND_ERR_SOCKET' && endpoint.startsWith('https:');
   const hint = ' (etcd may require a trusted client certificate)';

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { isInstance } from '@undermoon/runtime';
 import { BrokerError, createTooNewError } from '../../errors.ts';
 
 /** A decoded metadata file. */
@@ -60,7 +61,7 @@ function parseJson(bytes: Buffer): unknown {
   try {
     return JSON.parse(bytes.toString()) as unknown;
   } catch (cause) {
-    if (!(cause instanceof SyntaxError)) throw cause;
+    if (!isInstance(cause, SyntaxError)) throw cause;
     throw damaged('is not valid JSON', cause);
   }
 }

@@ -1,5 +1,5 @@
 import { createConnector } from '@undermoon/broker-api/internal/http';
-import { explainTlsError, getErrorMessage } from '@undermoon/runtime';
+import { explainTlsError, getErrorMessage, isInstance } from '@undermoon/runtime';
 import type { TlsContext } from '@undermoon/runtime/node';
 import { Agent, errors, request } from 'undici';
 import { BrokerError } from '../../errors.ts';
@@ -114,7 +114,7 @@ function parseResponse(text: string): { readonly version: string | null; readonl
   try {
     value = JSON.parse(text);
   } catch (cause) {
-    if (!(cause instanceof SyntaxError)) throw cause;
+    if (!isInstance(cause, SyntaxError)) throw cause;
     throw new BrokerError('EXTERNAL', 'the external store did not respond with JSON', { cause });
   }
   if (typeof value !== 'object' || value === null) return { version: null, store: null };

@@ -3,7 +3,6 @@
 // Invariant: a write is confirmed only by a master that has it. In Redis, a failover ends the connection. Here the
 // connection survives, so each proxy on the way checks that the slots have kept their master since the write. If one
 // has changed, the new master's proxy must know that it took over from that master without loss.
-import { isDeepStrictEqual } from 'node:util';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand } from '@undermoon/resp';
 import type { CancelTimer } from '@undermoon/runtime';
@@ -16,6 +15,7 @@ import {
   subtractRanges,
 } from '@undermoon/slots';
 import { MARK_CHANNEL_PREFIX } from '@undermoon/migration/internal';
+import { isDeepEqual } from '@undermoon/runtime/node';
 import {
   getBulkPayload,
   REPLY_INVALID_SUBCOMMAND,
@@ -362,7 +362,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
     const isError = reply.startsWith('-');
     // A server that fails and keeps its slots may have restarted, so it is not asked again.
     const isOutdated =
-      (isError && this.#hasBlockedSlots) || !isDeepStrictEqual(this.#changes, this.#listChanges());
+      (isError && this.#hasBlockedSlots) || !isDeepEqual(this.#changes, this.#listChanges());
     if (!isOutdated || reply === MASTER_CHANGED || this.#isLastAttempt)
       return this.#end(toReply(this.#finish(isOutdated && !isError ? MASTER_CHANGED : reply)));
     this.#releaseConnections();

@@ -9,7 +9,6 @@
 // The proof ends when a free server gains keys or is flushed, because another application is then using it.
 // No proof counts for a server that works in a shard under another registration (server-claim.ts).
 
-import { isDeepStrictEqual } from 'node:util';
 import {
   type ClusterName,
   describeExistingData,
@@ -22,6 +21,7 @@ import {
 } from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
+import { isDeepEqual } from '@undermoon/runtime/node';
 import { INTERNAL_DATABASE } from '../../protocol/commit-marker.ts';
 import { findInfoField } from '../../protocol/info-field.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
@@ -235,7 +235,7 @@ export class Ownership {
     const valid = findValidMark(inventory);
     const mark = valid && { ...valid, limits: inventory.counts, runId: stored.runId };
     this.#remembered = { runId: stored.runId, mark };
-    if (stored.mark !== null && !isDeepStrictEqual(mark, stored.mark))
+    if (stored.mark !== null && !isDeepEqual(mark, stored.mark))
       await writeMark(this.#client, mark, this.#options.mayWrite);
   }
 
