@@ -1,3 +1,6 @@
 import { copySwaggerUi, lib } from '../../tsup.base.ts';
 
-export default lib({ entry: ['src/index.ts', 'src/etcd.ts'], onSuccess: copySwaggerUi });
+export default lib({
+  entry: ['src/index.ts', 'src/etcd.ts', 'src/internal.ts', 'src/core.ts'],
+  onSuccess: copySwaggerUi,
+});

@@ -1,3 +1,3 @@
 import { lib } from '../../tsup.base.ts';
 
-export default lib();
+export default lib({ entry: ['src/index.ts', 'src/internal.ts'] });

@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 import { createBrokerMonitor } from '@undermoon/admin';
-import { BROKER_OPTIONS, createBroker } from '@undermoon/broker-core';
+import { createBroker } from '@undermoon/broker-core';
+import { BROKER_OPTIONS } from '@undermoon/broker-core/internal';
 import { createConsole } from '@undermoon/console';
 import { toOptions, toTlsOptions } from '@undermoon/settings';
 import { runProgram } from '@undermoon/settings/node';

@@ -1,5 +1,6 @@
 #!/usr/bin/env node
-import { COORDINATOR_OPTIONS, createCoordinator, FailoverError } from '@undermoon/failover';
+import { createCoordinator, FailoverError } from '@undermoon/failover';
+import { COORDINATOR_OPTIONS } from '@undermoon/failover/internal';
 import { toOptions, toTlsOptions } from '@undermoon/settings';
 import { runProgram } from '@undermoon/settings/node';
 

@@ -1,4 +1,4 @@
-import { COORDINATOR_OPTIONS } from '@undermoon/failover';
+import { COORDINATOR_OPTIONS } from '@undermoon/failover/internal';
 import {
   TLS_SETTINGS,
   toSettings,

@@ -67,7 +67,7 @@ it.each([
   ['cluster scale demo --replicas 0', 'keeps a single copy'],
   ['cluster delete demo', 'Clients lose access to all keys'],
 ])('states the risk of "%s", and needs a confirmation', async (line, risk) => {
-  await broker.client.changeClusterConfig('demo', [['durability', 'async']]);
+  await broker.client.changeClusterConfig('demo', { durability: 'async' });
   await expectDryRun(line, risk);
   const before = await broker.client.metadata();
   const { code, stderr } = await run(`${line} --json`);

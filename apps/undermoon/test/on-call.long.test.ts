@@ -85,7 +85,7 @@ describe('with only a token', { timeout: 120_000 }, () => {
     const broker = cluster.brokerClient;
     const body = { rules: ['on', '>canary-password', '~canary:*', '&canary', '+get'] };
     await broker.call('setUser', { params: { name: 'demo', user: 'shop' }, body });
-    await broker.changeClusterConfig('demo', [['backup_archive_id', 'a1']]);
+    await broker.changeClusterConfig('demo', { backup_archive_id: 'a1' });
     await broker.reportBackup('demo', {
       archiveId: 'a1',
       location: 's3://id:canary@bucket/?signature=canary',

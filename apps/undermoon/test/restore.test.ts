@@ -496,7 +496,7 @@ it('restores settings and users, and never mixes compression strategies', async 
   await db0!.flushall();
   await configure('allow_all', null);
   await setUser({ ...admin, user: 'app', rules: ['>new', '~*', '&*', '+@all', '(~y +del)'] });
-  await cluster.brokerClient.changeClusterConfig('demo', [['backup_archive_id', 'other']]);
+  await cluster.brokerClient.changeClusterConfig('demo', { backup_archive_id: 'other' });
   for (const more of [{}, { settings: true, onConflict: 'skip' }] as const)
     await expect(restoreBackup({ ...restore, ...more })).rejects.toThrow('compression_strategy');
   expect(await restoreBackup({ ...restore, settings: true, users: true })).toMatchObject({

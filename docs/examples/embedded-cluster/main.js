@@ -8,7 +8,7 @@ import { startRedis } from './start-redis.js';
 
 const address = '127.0.0.1:0';
 const broker = await createBroker({ address, replacementDelayMs: 0 }).listen();
-const coordinator = await createCoordinator({ brokers: [broker.url] }).listen();
+const coordinator = await createCoordinator({ broker: broker.client }).listen();
 const hosts = [];
 for (const host of ['a', 'b', 'c']) {
   const redis = await startRedis();

@@ -1,3 +1,8 @@
+/**
+ * This entry point is experimental: it can change in any minor release.
+ * @experimental
+ * @packageDocumentation
+ */
 export type { Action, ActionFields, ActionPlan, ActionResult } from './actions/action.ts';
 export { planAction } from './actions/plan-action.ts';
 export { createClusterAccess } from './cluster-access.ts';

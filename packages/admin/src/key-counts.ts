@@ -1,5 +1,5 @@
 import type { NodeMeta } from '@undermoon/cluster-meta';
-import { parseKeyCounts, sumKeyCounts } from '@undermoon/slots';
+import { parseKeyCounts, sumKeyCounts } from '@undermoon/slots/internal';
 
 import type { ClusterAccess } from './cluster-access.ts';
 import { withProbe, type NodeAccess, type NodeProbe } from './node-probe.ts';

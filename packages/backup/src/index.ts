@@ -1,3 +1,8 @@
+/**
+ * This entry point is experimental: it can change in any minor release.
+ * @experimental
+ * @packageDocumentation
+ */
 export { BackupError } from './errors.ts';
 export type { BackupErrorCode } from './errors.ts';
 export type { LeftOut } from '@undermoon/migration';

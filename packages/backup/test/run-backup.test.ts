@@ -54,8 +54,10 @@ async function startCluster() {
     reportBackupCheck: async (_: string, check: BackupCheck) => void checks.push(check),
     cluster: async (name: string) => (name === cluster.name ? cluster : null),
     users: async () => ({ users: [] }),
-    changeClusterConfig: async (_: string, [[, id]]: [[string, string]]) =>
-      void (cluster.config.backupArchiveId = id),
+    changeClusterConfig: async (
+      _: string,
+      { backup_archive_id: id }: { backup_archive_id: string },
+    ) => void (cluster.config.backupArchiveId = id),
     reportBackup: async (_: string, report: BackupReport) => void reports.push(report),
   } as unknown as BrokerClient;
   const { location, objects } = createMemoryStore();

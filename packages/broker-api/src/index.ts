@@ -1,3 +1,8 @@
+/**
+ * This entry point is experimental: it can change in any minor release.
+ * @experimental
+ * @packageDocumentation
+ */
 export { BROKER_STATUS } from './codes.ts';
 export type { BrokerErrorCode } from './codes.ts';
 export type { BrokerConsole, ConsoleRequest, ConsoleResponse, ConsoleRoute } from './console.ts';

@@ -37,6 +37,7 @@ export interface CustomRouteBroker {
   /**
    * Applies a mutation, which is persisted, audited and published to watchers like any other. Fails with the error
    * codes of the HTTP API, including RETRY if the storage is shared and another broker is the leader.
+   * @experimental
    */
   readonly run: (command: StoreCommand) => Promise<StoreOutcome>;
 }

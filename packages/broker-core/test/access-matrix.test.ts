@@ -167,7 +167,7 @@ async function createCallers(
   await addProxies(client, 4);
   await client.createCluster(DEMO, { nodeNumber: 4 });
   await client.createCluster(OTHER, { nodeNumber: 4 });
-  await client.changeClusterConfig(DEMO, [['backup_archive_id', 'a1']]);
+  await client.changeClusterConfig(DEMO, { backup_archive_id: 'a1' });
   await ask('PUT', '/api/v3/clusters/users/demo/app', { rules: ['>app secret'] }, bearer(TOKEN));
   expect(JSON.stringify(await client.metadata())).toContain(PASSWORD_HASH);
   // These put the members into the lists of failures.

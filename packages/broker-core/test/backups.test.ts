@@ -13,7 +13,7 @@ const SNAPSHOT = { mode: 'snapshot', maxAgeMs: 25 * HOUR } as const;
 async function setUp(options?: BrokerOptions) {
   const running = await startBroker(options);
   const { client } = running;
-  const setArchive = (id: string) => client.changeClusterConfig(DEMO, [['backup_archive_id', id]]);
+  const setArchive = (id: string) => client.changeClusterConfig(DEMO, { backup_archive_id: id });
   await addProxies(client, 2);
   await client.createCluster(DEMO, { nodeNumber: 4 });
   await setArchive('a1');

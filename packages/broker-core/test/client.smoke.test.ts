@@ -68,7 +68,11 @@ describe('client requests', () => {
     expect((await client.cluster(DEMO))?.nodes.length).toBe(4);
     expect((await client.proxy(proxyAt(3)))?.clusterName).toBeNull();
     expect(await client.proxy(proxyAt(9))).toBeNull();
-    await client.changeClusterConfig(DEMO, [['migration_scan_count', '99']]);
+    await client.changeClusterConfig(DEMO, { migration_scan_count: 99 });
+    for (const changes of [[['durability', 'async']], new Map(), { backup_archive_id: undefined }])
+      await expect(client.changeClusterConfig(DEMO, changes as never)).rejects.toMatchObject({
+        code: 'INVALID_OPTION',
+      });
     expect((await client.proxy(proxyAt(1)))?.clusterConfig?.migration.scanCount).toBe(99);
     await client.reportFailure(proxyAt(1), 'coordinator/one two%');
     expect(await client.failures()).toEqual([proxyAt(1)]);
@@ -142,7 +146,7 @@ describe('client requests', () => {
       status: 400,
       broker: broker.address,
     });
-    await expect(client.changeClusterConfig(DEMO, [])).rejects.toMatchObject({
+    await expect(client.changeClusterConfig(DEMO, {})).rejects.toMatchObject({
       code: 'CLUSTER_NOT_FOUND',
       field: null,
     });

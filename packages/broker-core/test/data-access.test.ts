@@ -61,7 +61,7 @@ async function setUp() {
   await client.createCluster(DEMO, { nodeNumber: 4 });
   const body = { rules: ['>secret-password'] };
   await client.call('setUser', { params: { name: DEMO, user: 'app' }, body });
-  await client.changeClusterConfig(DEMO, [['backup_archive_id', 'a1']]);
+  await client.changeClusterConfig(DEMO, { backup_archive_id: 'a1' });
   const error = `ERR unknown command 'X.SET', with args beginning with: '${SECRETS.value}'`;
   await client.reportBackup(DEMO, { ...BACKUP_REPORT, error });
   const listReads = async (): Promise<string[]> => {

@@ -10,7 +10,8 @@ import { DEFAULT_CLUSTER_CONFIG, EPOCH_ZERO } from '@undermoon/cluster-meta';
 import { silentLogger, type Clock, type LogFields } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { createBroker, parseDump, type BrokerOptions, type MetaStorage } from '../src/index.ts';
+import { createBroker, type BrokerOptions, type MetaStorage } from '../src/index.ts';
+import { parseDump } from '../src/core.ts';
 import { addProxies, startBroker } from './http-fixture.ts';
 import { DEMO, EXPANDING_DUMP, proxyAt } from './store-fixture.ts';
 
@@ -161,7 +162,7 @@ describe('a broker', () => {
     const ready = await ask('GET', '/readyz');
     expect([ready.status, ready.json]).toMatchObject([503, { error: 'NOT_READY' }]);
     expect(await client.unreadiness()).toBe(
-      'the broker cannot save its metadata (disk full); free up disk space or repair the disk',
+      'the broker cannot save its metadata (disk full); make its storage writable again',
     );
     expect((await ask('GET', '/healthz')).status).toBe(200);
     isBroken = false;

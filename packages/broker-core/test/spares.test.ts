@@ -1,7 +1,7 @@
 import { findMisfit, type NodeAddress } from '@undermoon/cluster-meta';
 import { systemClock } from '@undermoon/runtime/node';
 import { expect, test } from 'vitest';
-import type { ServerProfile } from '../src/index.ts';
+import type { ServerProfile } from '../src/core.ts';
 import { SpareSurvey } from '../src/surveys/spare-survey.ts';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
 import {

@@ -91,7 +91,7 @@ describe('a long poll', () => {
     });
 
     // Changes between two polls are merged and none is lost.
-    await client.changeClusterConfig(DEMO, [['migration_scan_count', '3']]);
+    await client.changeClusterConfig(DEMO, { migration_scan_count: '3' });
     await client.removeProxy(address('10.0.0.4:6001'));
     expect(await client.watch(created)).toMatchObject({
       epoch: 7,

@@ -1,4 +1,4 @@
-import { uncheckedKeySlot } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import { argumentIs, integerArgument } from './command-argument.ts';
 import {
   checkCondition,

@@ -1,12 +1,15 @@
-import { fileURLToPath } from 'node:url';
-
 import type { BrokerConsole, ConsoleRoute } from '@undermoon/broker-api';
 import { API_PREFIX } from '@undermoon/broker-api/internal';
 import { findUnknownOption } from '@undermoon/runtime';
 
 import { API_ROUTES, handleApiRequest, startServices, type Services } from './api-routes.ts';
 import { ConsoleError } from './errors.ts';
-import { createStaticRoutes } from './static-routes.ts';
+import {
+  createStaticRoutes,
+  findWebDirectory,
+  hasPage,
+  MISSING_FILES_MESSAGE,
+} from './static-routes.ts';
 
 /** Options of `createConsole`. */
 export interface ConsoleOptions {
@@ -25,6 +28,7 @@ export function createConsole(options: ConsoleOptions = {}): BrokerConsole {
   const unknown = findUnknownOption(options, ['path', 'webDirectory']);
   if (unknown !== null) throw new ConsoleError('INVALID_OPTION', unknown);
   const prefix = toPrefix(options.path ?? '/');
+  const webDirectory = options.webDirectory ?? findWebDirectory('web');
   const controller = new AbortController();
   let services: Services | null = null;
   const apiRoutes = Object.entries(API_ROUTES).map(([name, route]): ConsoleRoute => {
@@ -37,10 +41,7 @@ export function createConsole(options: ConsoleOptions = {}): BrokerConsole {
     };
   });
   return {
-    routes: [
-      ...createStaticRoutes(prefix, options.webDirectory ?? findWebDirectory()),
-      ...apiRoutes,
-    ],
+    routes: [...createStaticRoutes(prefix, webDirectory), ...apiRoutes],
     listProblems: async (clusters) =>
       (await services?.collector.poller.listProblems(clusters)) ?? null,
     start: (host) => {
@@ -50,6 +51,7 @@ export function createConsole(options: ConsoleOptions = {}): BrokerConsole {
           'console: already used; create one for each broker',
         );
       }
+      if (!hasPage(webDirectory)) host.logger.warn({ webDirectory }, MISSING_FILES_MESSAGE);
       services = startServices(host, controller.signal);
     },
     getRedundancy: () => services?.collector.poller.getRedundancy() ?? [],
@@ -68,10 +70,4 @@ function toPrefix(path: string): string {
   if (isValid) return prefix;
   const message = `path: expected a path such as "/console" outside ${API_PREFIX}, got ${JSON.stringify(path)}`;
   throw new ConsoleError('INVALID_OPTION', message);
-}
-
-// This module runs from `src` or `dist` of this package, or from `dist` of undermoon-broker.
-function findWebDirectory(): string {
-  // `import.meta` is empty in a CommonJS bundle.
-  return import.meta.url ? fileURLToPath(new URL('../dist/web', import.meta.url)) : '';
 }

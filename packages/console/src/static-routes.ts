@@ -1,6 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import path from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { constants } from 'node:zlib';
 
 import type { ConsoleRequest, ConsoleResponse, ConsoleRoute } from '@undermoon/broker-api';
@@ -37,12 +38,12 @@ const CONTENT_TYPES: Readonly<Record<string, string>> = {
 };
 
 const PAGE = 'index.html';
+export const MISSING_FILES_MESSAGE =
+  'The files of the web console are missing. In a checkout, run "pnpm build". In a bundle, mark @undermoon/console as external, or copy its dist/web and set webDirectory.';
 const MISSING_FILES: ConsoleResponse = {
   status: 404,
   headers: { ...HEADERS, 'content-type': 'text/plain; charset=utf-8' },
-  body: Buffer.from(
-    'The files of the web console are missing. In a checkout, run "pnpm build". In a bundle, copy dist/web of @undermoon/console and set webDirectory.\n',
-  ),
+  body: Buffer.from(`${MISSING_FILES_MESSAGE}\n`),
 };
 
 type FileRequest = Pick<ConsoleRequest, 'originalUrl' | 'headers'>;
@@ -51,11 +52,21 @@ interface StaticRoute extends ConsoleRoute {
   readonly handle: (request: FileRequest) => Promise<ConsoleResponse>;
 }
 
+/** Finds a built page, from `src` or `dist` of this package or from `dist` of a command. Empty if unknown. */
+export function findWebDirectory(name: 'web' | 'upstream-web'): string {
+  // `import.meta` is empty in a CommonJS bundle.
+  return import.meta.url ? path.join(fileURLToPath(import.meta.url), '../../dist', name) : '';
+}
+
+export function hasPage(directory: string): boolean {
+  return directory !== '' && existsSync(path.join(directory, PAGE));
+}
+
 /** Creates one route per file of the page, so that no part of a URL ever becomes part of a file path. */
 export function createStaticRoutes(prefix: string, directory: string): StaticRoute[] {
   const names = existsSync(directory) ? readdirSync(directory) : [];
   const assets = names.filter((name) => /^[\w-]+\.\w+$/.test(name) && name !== PAGE);
-  const servePage = names.includes(PAGE)
+  const servePage = hasPage(directory)
     ? createFileHandler(path.join(directory, PAGE))
     : async () => MISSING_FILES;
   return [

@@ -1,6 +1,5 @@
 // undermoon-proxy bundles this module, so it must import nothing that needs zod or the broker's client.
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
-import { fileURLToPath } from 'node:url';
 
 import type { ConsoleResponse } from '@undermoon/broker-api';
 import { findUnknownOption, getErrorMessage, silentLogger, type Logger } from '@undermoon/runtime';
@@ -16,7 +15,7 @@ import {
 
 import type { UpstreamRoutes } from './api-types.ts';
 import { Document } from './document.ts';
-import { createStaticRoutes } from './static-routes.ts';
+import { createStaticRoutes, findWebDirectory } from './static-routes.ts';
 import { RANGES } from './track.ts';
 import type { ObservedProxy } from './upstream/proxy-link.ts';
 import { UpstreamCollector } from './upstream/upstream-collector.ts';
@@ -94,11 +93,7 @@ function loadToken({ address, token, logger }: UpstreamConsoleOptions): Secret |
 }
 
 function createResponder(collector: UpstreamCollector, token: Secret | null) {
-  // This module runs from `src` or `dist` of this package, or from `dist` of undermoon-proxy.
-  const files = createStaticRoutes(
-    '',
-    fileURLToPath(new URL('../dist/upstream-web', import.meta.url)),
-  );
+  const files = createStaticRoutes('', findWebDirectory('upstream-web'));
   const routes: {
     [R in keyof UpstreamRoutes]: (query: URLSearchParams) => Promise<UpstreamRoutes[R]['response']>;
   } = {

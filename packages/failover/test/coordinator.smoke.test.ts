@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import type { Logger } from '@undermoon/runtime';
 import { afterEach, describe, expect, test } from 'vitest';
+import { createBrokerClient } from '@undermoon/broker-api/client';
 import type { Coordinator, CoordinatorNotice, CoordinatorOptions } from '../src/index.ts';
 import { createCoordinator } from '../src/index.ts';
 import { ContractBroker } from './contract-broker.ts';
@@ -67,9 +68,8 @@ async function coordinator(
     metricsAddress: '127.0.0.1:0',
     brokers: [broker.address],
     tickMs: 200,
-    onEvent: notices.take,
     ...options,
-  });
+  }).on('notice', notices.take);
   cleanups.push(() => subject.close({ drainTimeoutMs: 0 }));
   await subject.listen();
   return { subject, notices };
@@ -337,22 +337,34 @@ describe('lifetime', () => {
     const lines: string[] = [];
     const write = (_: unknown, message: string): void => void lines.push(message);
     const logger: Logger = { debug: write, info: write, warn: write, error: write };
-    const { subject } = await coordinator(parts.broker, {
-      logger,
-      onEvent: () => {
-        throw new Error("a listener's defect");
-      },
+    const { subject } = await coordinator(parts.broker, { logger });
+    subject.on('metadata-pushed', () => {
+      throw new Error("a listener's defect");
     });
+    subject.once('metadata-pushed', ({ kind }) => lines.push(kind));
     const [peer] = parts.peers;
     await peer!.until(() => isCurrent(parts));
     expect(subject.status().proxies).toBe(4);
     // The proxy applies its metadata before the coordinator gets the reply and emits the notice.
-    await expect.poll(() => lines, { timeout: 50_000 }).toContain('onEvent failed');
+    await expect.poll(() => lines, { timeout: 50_000 }).toContain('event listener failed');
+    expect(lines.filter((line) => line === 'metadata-pushed')).toHaveLength(1);
     expect(lines).toContain('coordinator started');
   });
 });
 
 describe('options', () => {
+  test('takes the brokers from a client, and leaves it open', async () => {
+    const parts = await fleet();
+    await using broker = createBrokerClient({ brokers: [parts.broker.address] });
+    expect(() => createCoordinator({ broker, brokers: [] })).toThrow('brokers: remove it');
+    expect(() => createCoordinator({ broker: 'a:1' as never })).toThrow('use brokers');
+    await using subject = await createCoordinator({ broker }).listen();
+    await new Promise((resolve) => subject.once('metadata-pushed', resolve));
+    expect(() => subject.setBrokers([])).toThrow('in place of broker');
+    await subject.close();
+    expect(await broker.proxyAddresses()).toHaveLength(4);
+  });
+
   test.each<[CoordinatorOptions, string]>([
     [{ metricsAddress: 'nowhere' }, 'metricsAddress'],
     [{ brokers: ['a:1', 'b'] }, 'brokers[1]'],

@@ -1,3 +1,7 @@
+/**
+ * This entry point is stable: an export is deprecated for one minor release before it changes incompatibly.
+ * @packageDocumentation
+ */
 export type { ProcessExit, ProcessKind } from './child.ts';
 export type { CredentialFiles } from './credentials.ts';
 export { findDefaultEngine } from './default-engine.ts';
@@ -15,6 +19,3 @@ export type { ClientOptions } from './logins.ts';
 export type { ClusterSettings, LocalClusterOptions } from './options.ts';
 export type { ScaleTarget } from './shape.ts';
 export { startCluster } from './start-cluster.ts';
-export type { WorkloadReport } from './tour-workload.ts';
-export { runTour } from './tour.ts';
-export type { TourOptions, TourStep } from './tour.ts';

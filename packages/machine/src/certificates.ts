@@ -1,3 +1,8 @@
+/**
+ * This entry point is experimental: it can change in any minor release.
+ * @experimental
+ * @packageDocumentation
+ */
 import { createPrivateKey, KeyObject, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import type * as X509 from '@peculiar/x509';

@@ -1,3 +1,8 @@
+/**
+ * This entry point is experimental: it can change in any minor release.
+ * @experimental
+ * @packageDocumentation
+ */
 export { withArchive } from './archive.ts';
 export type { ArchiveOptions } from './archive.ts';
 export { recoverMachine } from './control-plane.ts';

@@ -108,7 +108,7 @@ it('makes the durability strict once there is a replica, and only once', async (
   expect((await readConfig(site)).durability).toBe('replicated');
   await site.join(token);
   expect((await readConfig(site)).durability).toBe('replicated_strict');
-  await site.cluster.broker.client.changeClusterConfig('demo', [['durability', 'replicated']]);
+  await site.cluster.broker.client.changeClusterConfig('demo', { durability: 'replicated' });
   await site.join(token);
   expect((await readConfig(site)).durability).toBe('replicated');
 });
@@ -149,9 +149,9 @@ it('refuses a machine that is too small, with fixes that work', async () => {
   await expect(site.join(token, tiny)).rejects.toThrow('the servers cannot be smaller');
   site.cluster.usedBytes = 2 ** 20;
   await expect(site.join(token, tiny)).rejects.toThrow('config set demo maxmemory 512mb"');
-  await site.cluster.broker.client.changeClusterConfig('demo', [
-    ['redis.maxmemory', String(GIB / 2)],
-  ]);
+  await site.cluster.broker.client.changeClusterConfig('demo', {
+    'redis.maxmemory': String(GIB / 2),
+  });
   await site.join(token, tiny);
   expect(tiny.state?.size.servers).toBe(2);
 });

@@ -55,7 +55,7 @@ it('admits three control machines when several join at once, and a successor at 
   site.machines.get(address)!.powerOff();
   await client.drainProxy(`${address}:6001`);
   site.etcd.put(getProgressKey(address), 'proof 3');
-  await client.changeClusterConfig('demo', [['redis.maxmemory-policy', 'allkeys-lru']]);
+  await client.changeClusterConfig('demo', { 'redis.maxmemory-policy': 'allkeys-lru' });
   await site.join(token, Object.assign(site.boot(address), { memoryBytes: 2 ** 35 }));
   expect(await client.drainedProxies()).toEqual([]);
   expect(site.etcd.get(getProgressKey(address))).toBeUndefined();

@@ -14,7 +14,7 @@ it('installs and upgrades a backup service, and renews certificates', async () =
     await expect(site.finish(install(own))).rejects.toMatchObject({ code: 'INVALID_OPTION' });
 
   const archiveId = '0'.repeat(32);
-  await client.changeClusterConfig('demo', [['backup_archive_id', archiveId]]);
+  await client.changeClusterConfig('demo', { backup_archive_id: archiveId });
   const report = (newestTime: number): Promise<void> => {
     const fixed = { archiveId, location, maxAgeMs: 60_000, periods: [], error: null };
     return client.reportBackup('demo', { ...fixed, mode: 'continuous', newestTime });

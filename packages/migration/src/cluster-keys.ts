@@ -1,5 +1,5 @@
 // Proxies act on the keys with the reserved prefix, so an import never writes one that a source has supplied.
-import { BOOKKEEPING_DATABASE } from '@undermoon/slots';
+import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 import { RECORD_KEY, WITNESS_PREFIX } from './migration-record.ts';
 
 /** A set of the running sources whose import into the cluster has started but not finished. */

@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
 import { convertDump } from '@undermoon/replication-stream';
 import { encodeCommand } from '@undermoon/resp';
-import { latin1KeySlot } from '@undermoon/slots';
+import { latin1KeySlot } from '@undermoon/slots/internal';
 import { ReplyReader } from './reply-reader.ts';
 import type { ServerLink } from './server-link.ts';
 

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { omitEchoedArguments } from '@undermoon/resp';
+import { omitEchoedArguments } from '@undermoon/resp/internal';
 import { ReplyReader } from './reply-reader.ts';
 
 /** Errors of a server that did not execute the command, but will once a script has ended or its data is loaded. */

@@ -1,3 +1,8 @@
+/**
+ * This entry point is experimental: it can change in any minor release.
+ * @experimental
+ * @packageDocumentation
+ */
 export type { ClientKey } from './cluster-keys.ts';
 export { KeyOwner, KeyOwners } from './key-owners.ts';
 export type { KeyDecision, KeyWrite } from './key-owners.ts';

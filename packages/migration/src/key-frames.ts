@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { uncheckedKeySlot } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import type { Batch } from './write-sequencer.ts';
 
 const BYTES = 4 * 1024;

@@ -4,7 +4,7 @@
 import type { Buffer } from 'node:buffer';
 import { buildDump, readDumpElements } from '@undermoon/replication-stream';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import { latin1KeySlot } from '@undermoon/slots';
+import { latin1KeySlot } from '@undermoon/slots/internal';
 import { isDeepEqual } from '@undermoon/runtime/node';
 import { classifyInternalKey, isInternalKey, type ClientKey } from './cluster-keys.ts';
 import { quoteKey } from './error-replies.ts';

@@ -6,12 +6,8 @@ import {
   type RdbEntry,
   type RdbItem,
 } from '@undermoon/replication-stream';
-import {
-  BOOKKEEPING_DATABASE,
-  databaseKeySlot,
-  type SlotRanges,
-  toClientDatabase,
-} from '@undermoon/slots';
+import type { SlotRanges } from '@undermoon/slots';
+import { BOOKKEEPING_DATABASE, databaseKeySlot, toClientDatabase } from '@undermoon/slots/internal';
 import { classifyInternalKey, isInternalKey } from './cluster-keys.ts';
 import type { DumpFormat } from './dump-format.ts';
 import { parseRecord, RECORD_KEY } from './migration-record.ts';

@@ -1,5 +1,6 @@
 import type { Buffer } from 'node:buffer';
-import { omitEchoedArguments, scanReply } from '@undermoon/resp';
+import { scanReply } from '@undermoon/resp';
+import { omitEchoedArguments } from '@undermoon/resp/internal';
 
 const DOLLAR = 36;
 const STAR = 42;

@@ -1,5 +1,5 @@
 import type { Buffer } from 'node:buffer';
-import { uncheckedKeySlot } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import { KeyFrames, createView } from './key-frames.ts';
 import { ScanPartitions, type ScanPartition } from './scan-partitions.ts';
 import { ReplyReader } from './reply-reader.ts';

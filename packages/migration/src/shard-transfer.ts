@@ -4,7 +4,8 @@
 import { parseInfo } from '@undermoon/resp';
 import { err, ok, sleep, type Clock, type Outcome } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { hasSlot, listDatabasesInSlots, SLOT_COUNT, toServerDatabase } from '@undermoon/slots';
+import { hasSlot, SLOT_COUNT } from '@undermoon/slots';
+import { listDatabasesInSlots, toServerDatabase } from '@undermoon/slots/internal';
 import { findUnresponsive, ServerLink } from './server-link.ts';
 import { SharedSource } from './shared-source.ts';
 import {

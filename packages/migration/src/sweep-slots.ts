@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { type Clock, err, ok, type Outcome, rejectUnknownOptions } from '@undermoon/runtime';
-import { getDatabaseSlot, listDatabasesInSlots, toServerDatabase } from '@undermoon/slots';
+import { getDatabaseSlot, listDatabasesInSlots, toServerDatabase } from '@undermoon/slots/internal';
 import { parseInfo } from '@undermoon/resp';
 import { createLatencyProbe } from './latency-probe.ts';
 import { RateController } from './rate-controller.ts';

@@ -1,7 +1,7 @@
 import type { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
 import { err, ok, type Clock, type Outcome } from '@undermoon/runtime';
-import { latin1KeySlot } from '@undermoon/slots';
+import { latin1KeySlot } from '@undermoon/slots/internal';
 import {
   WriteSequencer,
   type Batch,

@@ -6,7 +6,7 @@ import {
   locateKeys,
   resolveCommand,
 } from '@undermoon/commands';
-import { uncheckedKeySlot, latin1KeySlot } from '@undermoon/slots';
+import { uncheckedKeySlot, latin1KeySlot } from '@undermoon/slots/internal';
 import { NOT_STARTED, RecopyQueue } from './recopy-queue.ts';
 import {
   findKeyWrittenToDatabase,

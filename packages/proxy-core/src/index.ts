@@ -1,3 +1,7 @@
+/**
+ * This entry point is stable: an export is deprecated for one minor release before it changes incompatibly.
+ * @packageDocumentation
+ */
 export type { KeyStatsOptions, ProxyEvents, ProxyServer } from './api.ts';
 export type { NodeMetadata, ProxyMetadata, SlotMetadata } from './control/set-metadata.ts';
 export type { Grant } from './auth/grant.ts';

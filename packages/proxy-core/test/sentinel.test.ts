@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect as connectSocket, createServer, type Socket } from 'node:net';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
-import { getDatabaseSlot } from '@undermoon/slots';
+import { getDatabaseSlot } from '@undermoon/slots/internal';
 import { listenAsProxy, RawClient, startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { createSentinel } from 'redis';

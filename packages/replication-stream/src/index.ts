@@ -1,3 +1,8 @@
+/**
+ * This entry point is experimental: it can change in any minor release.
+ * @experimental
+ * @packageDocumentation
+ */
 export { readChanges } from './shell/read-changes.ts';
 export type { ChangeFeed } from './shell/read-changes.ts';
 export type { ChangeFeedOptions } from './change-options.ts';

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { escapeBytes } from './escape-bytes.ts';
 import * as resp from './index.ts';
 import { openConnection, RedisControlClient } from './node/index.ts';
 
@@ -6,7 +7,7 @@ const untyped = (value?: unknown): never => value as never;
 
 test('takes strings as bytes, and numbers as arguments', () => {
   expect(resp.decodeReply('$2\r\né\r\n')).toEqual(Buffer.from('é'));
-  expect(resp.escapeBytes('a\n')).toBe('a\\n');
+  expect(escapeBytes('a\n')).toBe('a\\n');
   expect(resp.parseInfo(Buffer.from('a:1\r\n')).get('a')).toBe('1');
   expect(new resp.RespWriter().raw('+OK\r\n').take().toString()).toBe('+OK\r\n');
   expect(resp.encodeCommand(['X', -1.5, 2n])).toEqual(resp.encodeCommand(['X', '-1.5', '2']));

@@ -1,3 +1,7 @@
+/**
+ * This entry point is stable: an export is deprecated for one minor release before it changes incompatibly.
+ * @packageDocumentation
+ */
 export { DEFAULT_RESP_LIMITS, PASS_THROUGH_LIMITS } from './limits.ts';
 export type { RespLimits } from './limits.ts';
 export { RespProtocolError } from './errors.ts';
@@ -8,7 +12,7 @@ export { isHttpCommand, splitInline } from './inline.ts';
 export { scanReply } from './reply-scanner.ts';
 export { ReplyStream } from './reply-stream.ts';
 export { ValueDecoder } from './value-decoder.ts';
-export { getReplyItems, getReplyText, omitEchoedArguments } from './resp-value.ts';
+export { getReplyItems, getReplyText } from './resp-value.ts';
 export type {
   BigNumberValue,
   BooleanValue,
@@ -30,5 +34,4 @@ export { decodeReply, encodeReply } from './reply.ts';
 export type { Reply, SimpleString } from './reply.ts';
 export { readCommands } from './read-commands.ts';
 export type { Command, CommandLimits } from './read-commands.ts';
-export { escapeByte, escapeBytes } from './escape-bytes.ts';
 export { parseInfo } from './info.ts';

@@ -4,7 +4,10 @@ export type ReservedLogKey = 'level' | 'time' | 'pid' | 'hostname' | 'program' |
 /** Structured fields of a log message. They must never contain secrets or user data. */
 export type LogFields = Readonly<Record<string, unknown> & Partial<Record<ReservedLogKey, never>>>;
 
-/** A structured logger, compatible with pino. Messages are constant strings; variable data goes into the fields. */
+/**
+ * A structured logger, compatible with pino. Messages are constant strings; variable data goes into the fields.
+ * Loggers that take the message first, such as winston's and Nest's, need a wrapper that swaps the arguments.
+ */
 export interface Logger {
   /** Logs details for troubleshooting. */
   debug(fields: LogFields, message: string): void;
@@ -34,5 +37,5 @@ export function findLoggerError(logger: unknown): string | null {
   );
   return isValid
     ? null
-    : 'logger: expected an object with debug, info, warn and error methods, such as console or pino()';
+    : 'logger: expected an object with debug, info, warn and error methods, such as console or pino(). Wrap any other logger in methods that take (fields, message)';
 }

@@ -1,12 +1,13 @@
 import { expect, test } from 'vitest';
 import * as slots from './index.ts';
+import * as internal from './internal.ts';
 
 test('hashes strings and whole buffers', () => {
   expect(slots.keySlot('foo')).toBe(12_182);
   expect(slots.keySlot(Buffer.from('{foo}bar'))).toBe(12_182);
   expect(slots.keySlot('éfoo!', 2, 5)).toBe(12_182);
   expect(slots.keySlot('')).toBe(0);
-  expect(slots.databaseKeySlot(0, 'é')).toBe(slots.keySlot(Buffer.from('é'), 0, 2));
+  expect(internal.databaseKeySlot(0, 'é')).toBe(slots.keySlot(Buffer.from('é'), 0, 2));
   expect(slots.crc16('123456789')).toBe(0x31c3);
 });
 
@@ -20,10 +21,10 @@ test.each<[(...args: never[]) => unknown, unknown[]]>([
   [slots.keySlot, [new DataView(new ArrayBuffer(1))]],
   [slots.stringKeySlot, [null]],
   [slots.crc16, [{}]],
-  [slots.databaseKeySlot, ['0', 'foo']],
-  [slots.getDatabaseSlot, []],
-  [slots.toServerDatabase, ['15']],
-  [slots.sumKeyCounts, ['db0:keys=1']],
+  [internal.databaseKeySlot, ['0', 'foo']],
+  [internal.getDatabaseSlot, []],
+  [internal.toServerDatabase, ['15']],
+  [internal.sumKeyCounts, ['db0:keys=1']],
   [slots.countSlots, ['0-5']],
   [slots.listSlots, [[['0', '5']]]],
   [slots.hasSlot, [[0, 5], 1]],

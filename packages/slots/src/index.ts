@@ -1,16 +1,9 @@
+/**
+ * This entry point is stable: an export is deprecated for one minor release before it changes incompatibly.
+ * @packageDocumentation
+ */
 export { crc16 } from './crc16.ts';
-export {
-  BOOKKEEPING_DATABASE,
-  databaseKeySlot,
-  getDatabaseSlot,
-  listDatabasesInSlots,
-  parseKeyCounts,
-  sumKeyCounts,
-  toClientDatabase,
-  toServerDatabase,
-} from './databases.ts';
-export { keySlot, stringKeySlot, uncheckedKeySlot } from './key-slot.ts';
-export { latin1KeySlot } from './name-slot.ts';
+export { keySlot, stringKeySlot } from './key-slot.ts';
 export { parseSlotId, SLOT_COUNT } from './slot-id.ts';
 export type { SlotId } from './slot-id.ts';
 export {

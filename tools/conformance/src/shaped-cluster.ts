@@ -57,7 +57,7 @@ export async function startShapedCluster(
   });
   try {
     if (durability !== undefined)
-      await cluster.brokerClient.changeClusterConfig(cluster.name, [['durability', durability]]);
+      await cluster.brokerClient.changeClusterConfig(cluster.name, { durability });
     await cluster.waitUntilHealthy({ timeoutMs: START_MS });
     const nodes = (await cluster.brokerClient.cluster(cluster.name))?.nodes ?? [];
     const masters = nodes.filter(({ slots }) => slots.length > 0);

@@ -7,7 +7,7 @@ export async function reportBackup(
   { brokerClient, name }: LocalCluster,
   maxAgeMs = HOUR_MS,
 ): Promise<void> {
-  await brokerClient.changeClusterConfig(name, [['backup_archive_id', 'test']]);
+  await brokerClient.changeClusterConfig(name, { backup_archive_id: 'test' });
   const now = Date.now();
   await brokerClient.reportBackup(name, {
     archiveId: 'test',

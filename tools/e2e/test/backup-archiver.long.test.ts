@@ -86,7 +86,7 @@ it('an archive belongs to one cluster and one key', async () => {
   const { periods } = await listBackups({ location: options.location, key: options.key });
   expect(periods).toMatchObject([{ to: time }]);
 
-  await running().brokerClient.changeClusterConfig(options.cluster, [['backup_archive_id', '']]);
+  await running().brokerClient.changeClusterConfig(options.cluster, { backup_archive_id: '' });
   await expect(initBackup(options)).resolves.toMatchObject({ isKeyNew: false });
   const namesake = await startIdleCluster({ spareProxies: 0 });
   onTestFinished(() => namesake.stop());

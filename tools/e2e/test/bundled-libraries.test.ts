@@ -20,14 +20,17 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { text } from 'node:stream/consumers';
 import { createBroker } from '@undermoon/broker-core';
+import { createConsole } from '@undermoon/console';
 import { createCoordinator } from '@undermoon/failover';
 import { createProxyServer } from '@undermoon/proxy-core';
 
 async function main() {
   const address = '127.0.0.1:0';
-  const broker = createBroker({ address });
+  const warnings = [];
+  const logger = { debug() {}, info() {}, error() {}, warn: (_, message) => warnings.push(message) };
+  const broker = createBroker({ address, logger, console: createConsole() });
   await broker.listen();
-  const coordinator = createCoordinator({ metricsAddress: address, brokers: [broker.address] });
+  const coordinator = createCoordinator({ metricsAddress: address, broker: broker.client });
   await coordinator.listen();
   const proxy = await createProxyServer({ address }).listen();
   proxy.setMetadata({
@@ -44,6 +47,8 @@ async function main() {
     uncaught: (await uncaught)[0].message,
     replies: await text(client.end('SET a compressed\\r\\nGET a\\r\\n')),
     threads: await createProxyServer({ address, threads: 2 }).listen().catch((error) => error.message),
+    page: await (await fetch(broker.url)).text(),
+    warnings: warnings.join(),
     signals: process.eventNames().filter((name) => String(name).startsWith('SIG')),
   };
   await Promise.all([proxy.close(), coordinator.close(), broker.close()]);
@@ -88,6 +93,8 @@ it.each(['esm', 'cjs'] as const)(
       uncaught: 'from a listener',
       replies: '+OK\r\n$10\r\ncompressed\r\n',
       threads: expect.stringContaining('Mark @undermoon/proxy-core as external') as unknown,
+      page: expect.stringContaining('files of the web console are missing') as unknown,
+      warnings: expect.stringContaining('files of the web console are missing') as unknown,
       signals: [],
     });
   },

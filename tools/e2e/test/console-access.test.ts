@@ -262,7 +262,7 @@ describe('with tokens', () => {
   });
 
   it('states what a failover can lose, and reports one that the broker blocks', async () => {
-    await broker.client.changeClusterConfig('red', [['durability', 'async']]);
+    await broker.client.changeClusterConfig('red', { durability: 'async' });
     for (const force of [false, true]) {
       const { json } = await call(broker, ADMIN, 'api/previews', {
         kind: 'failover',

@@ -93,9 +93,9 @@ it('shows traffic, keys and heat, and follows a scale-out', TIMEOUT, async () =>
   await waitFor<Api.SlowLog>('clusters/demo/slowlog', ({ notices }) => notices.length === 0);
 
   const setSpeed = (bytesPerSecond: number) =>
-    running().brokerClient.changeClusterConfig('demo', [
-      ['migration_fixed_bytes_per_second', `${bytesPerSecond}`],
-    ]);
+    running().brokerClient.changeClusterConfig('demo', {
+      migration_fixed_bytes_per_second: `${bytesPerSecond}`,
+    });
   await Promise.all(Array.from({ length: 500 }, (_, n) => client.set(`k${n}`, 'x'.repeat(10_000))));
   await setSpeed(1000);
   const preview = await start({ kind: 'scale', cluster: 'demo', shards: 4, replicas: 1 });

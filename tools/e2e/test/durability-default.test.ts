@@ -63,8 +63,8 @@ test.each([
 
   await client.createCluster('demo', { shards: 1, replicas: 0 });
   await expect(client.changeShape('demo', { replicas: 1 })).rejects.toMatchObject(error);
-  await client.changeClusterConfig('demo', [['durability', 'async']]);
+  await client.changeClusterConfig('demo', { durability: 'async' });
   await client.changeShape('demo', { replicas: 1 });
-  const raise = client.changeClusterConfig('demo', [['durability', 'replicated']]);
+  const raise = client.changeClusterConfig('demo', { durability: 'replicated' });
   await expect(raise).rejects.toMatchObject(error);
 });

@@ -103,9 +103,7 @@ it(
     expect(await listServers()).toHaveLength(8);
     await untilSetEverywhere('maxmemory', String(777 * 2 ** 20));
 
-    await cluster.brokerClient.changeClusterConfig(cluster.name, [
-      ['redis_locked', 'hz appendonly'],
-    ]);
+    await cluster.brokerClient.changeClusterConfig(cluster.name, { redis_locked: 'hz appendonly' });
     await expect(changeSettings({ ...admin, settings: { hz: '5' } })).rejects.toThrow(
       'hz is locked',
     );

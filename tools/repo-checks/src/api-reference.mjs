@@ -65,13 +65,14 @@ app.converter.on('createDeclaration', (context, reflection) => {
   const text = node === undefined ? null : describeOption(node);
   if (text !== null) reflection.comment = new Comment([{ kind: 'text', text }]);
 });
-// An interface that is inferred from a schema is shown with its fields, but without `extends output<typeof schema>`.
+// An interface that is inferred from a schema or an option table is shown with its fields, but without `extends`.
 app.converter.on('resolveBegin', (context) => {
   for (const reflection of Object.values(context.project.reflections)) {
     if (!reflection.isDeclaration()) continue;
     const [base] = reflection.extendedTypes ?? [];
     const isInferred =
-      base?.type === 'reference' && /^(?:output|RequestValue)$/.test(base.name.replace('z.', ''));
+      base?.type === 'reference' &&
+      /^(?:output|RequestValue|OptionInput)$/.test(base.name.replace('z.', ''));
     if (isInferred) delete reflection.extendedTypes;
   }
 });

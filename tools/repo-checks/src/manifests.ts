@@ -10,6 +10,9 @@ export interface Manifest {
   readonly type?: string;
   readonly engines?: { readonly node?: string };
   readonly files?: readonly string[];
+  readonly exports?: Readonly<Record<string, string | { readonly types?: string }>>;
+  readonly types?: string;
+  readonly typesVersions?: { readonly '*'?: Readonly<Record<string, readonly string[]>> };
   readonly repository?: unknown;
   readonly publishConfig?: { readonly access?: string };
   readonly dependencies?: Readonly<Record<string, string>>;
@@ -59,7 +62,7 @@ export function checkManifests(members: readonly Member[]): Problem[] {
 
 function checkPublished(member: Member): Problem[] {
   const { folder, name, manifest, hasReadme } = member;
-  const messages: string[] = [];
+  const messages = checkTypeFallbacks(manifest);
   const expectedName = folder === 'packages' ? `@undermoon/${name}` : name;
   if (manifest.name !== expectedName) messages.push(`name must be ${expectedName}`);
   if (!manifest.description) messages.push('description is missing');
@@ -74,6 +77,18 @@ function checkPublished(member: Member): Problem[] {
     messages.push('publishConfig.access must be public');
   if (!hasReadme) messages.push('README.md is missing');
   return messages.map((message) => problem(manifestPath(member), message));
+}
+
+/** With `module: commonjs`, TypeScript 5 ignores `exports`, and finds declarations only through these fields. */
+function checkTypeFallbacks({ exports = {}, types, typesVersions }: Manifest): string[] {
+  return Object.entries(exports).flatMap(([subpath, target]) => {
+    if (typeof target === 'string' || target.types === undefined) return [];
+    if (subpath === '.') return types === target.types ? [] : `types must be ${target.types}`;
+    const name = subpath.slice(2);
+    return typesVersions?.['*']?.[name]?.[0] === target.types
+      ? []
+      : `typesVersions must map ${name} to ${target.types}`;
+  });
 }
 
 /** Dependency versions belong in the catalog in pnpm-workspace.yaml. */

@@ -39,6 +39,8 @@ describe('checkManifests', () => {
     ['name must be @undermoon/resp', { name: 'resp' }],
     ['description is missing', { description: '' }],
     ['license must be Apache-2.0', { license: 'MIT' }],
+    ['types must be ./a.d.ts', { exports: { '.': { types: './a.d.ts' } } }],
+    ['typesVersions must map a to ./a.d.ts', { exports: { './a': { types: './a.d.ts' } } }],
     ['type must be module', { type: 'commonjs' }],
     ['engines.node must be >=20.19', { engines: { node: '>=22' } }],
     ['files must include dist', { files: ['src'] }],

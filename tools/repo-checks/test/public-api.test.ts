@@ -39,14 +39,31 @@ const entries = readdirSync(path.join(ROOT, 'packages')).flatMap((folder) => {
     .map(([subpath, target]) => ({
       specifier: manifest.name + subpath.slice(1),
       readme: read('packages', folder, 'README.md'),
+      stability: /This entry point is (stable|experimental):/.exec(
+        read('packages', folder, target['@undermoon/source']),
+      )?.[1],
       names: listExports(read('packages', folder, target['@undermoon/source'])).toSorted(),
     }));
 });
 
 it('has the recorded public API', async () => {
-  const sections = entries.map(({ specifier, names }) => `${[specifier, ...names].join('\n  ')}\n`);
+  const sections = entries.map(
+    ({ specifier, stability, names }) =>
+      `${[`${specifier} (${stability})`, ...names].join('\n  ')}\n`,
+  );
   await expect(sections.join('\n')).toMatchFileSnapshot('public-api.txt');
 });
+
+it.each(entries)(
+  '$specifier has the same stability in its doc comment, its README and the overview',
+  ({ specifier, stability, readme }) => {
+    expect(readme).toContain(`\`${specifier}\` is ${stability}.`);
+    const row = read('docs/libraries/overview.md')
+      .split('\n')
+      .find((line) => line.toLowerCase().startsWith(`| ${stability} `));
+    expect(row).toContain(`\`${specifier.replace('@undermoon/', '')}\``);
+  },
+);
 
 it('names every public value in its README or in a guide', () => {
   const guides = readdirSync(path.join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })

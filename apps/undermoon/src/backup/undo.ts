@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 
 import type { KeyFilterOptions, LogEntry, LogFilter, WriteSummary } from '@undermoon/backup';
-import { escapeBytes } from '@undermoon/resp';
+import { escapeBytes } from '@undermoon/resp/internal';
 import { formatTime } from '@undermoon/runtime';
 
 import { usage, type Invocation } from '../command-line.ts';

@@ -26,7 +26,7 @@ const EXPLANATIONS: Readonly<Partial<Record<BrokerClientError['code'], string>>>
     'the proxies have newer metadata than the broker, so nothing was changed. Run "undermoon recover" to see the conflicts',
   RETRY: 'the metadata was modified concurrently. Try again',
   PERSISTENCE_IO_ERROR:
-    'cannot write the metadata file, so nothing was changed. Check the free disk space on the broker',
+    'cannot save the metadata, so nothing was changed. Look for the cause in the log of the broker',
   TOKEN_NOT_FOUND: 'token not found. Run "undermoon token list" to see all tokens',
   TLS_REQUIRED:
     'it accepts only TLS. Use an https:// URL, and pass its CA with --tls-ca-file or UNDERMOON_TLS_CA_FILE',

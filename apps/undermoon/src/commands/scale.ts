@@ -239,7 +239,8 @@ async function manageMigrations(call: Call): Promise<number> {
     .map(([flag, field]) => [field, `${readBytesPerSecond(invocation, flag)}`] as const);
   const isDryRun = invocation.has('dry-run');
   const exitCode = kind === undefined ? 0 : await runAction(call, { kind, cluster });
-  if (changes.length > 0 && !isDryRun) await broker.changeClusterConfig(cluster, changes);
+  if (changes.length > 0 && !isDryRun)
+    await broker.changeClusterConfig(cluster, Object.fromEntries(changes));
   if (kind === undefined || !isDryRun) await listMigrations(call, cluster);
   return exitCode;
 }

@@ -1,4 +1,4 @@
-import type { TourStep, WorkloadReport } from '@undermoon/local-cluster';
+import type { TourStep, WorkloadReport } from '@undermoon/local-cluster/internal';
 import type { ClusterEvent } from '@undermoon/admin';
 import { unreachable, type Variants } from '@undermoon/runtime';
 

@@ -4,14 +4,13 @@ import { watchCluster } from '@undermoon/admin';
 import { CLUSTER_DEFAULTS } from '@undermoon/cluster-meta';
 import {
   LocalClusterError,
-  runTour,
   startCluster,
   type LocalCluster,
   type LocalClusterOptions,
   type LocalProcess,
   type ProcessExit,
-  type WorkloadReport,
 } from '@undermoon/local-cluster';
+import { runTour, type WorkloadReport } from '@undermoon/local-cluster/internal';
 
 import { CommandError } from '../errors.ts';
 import { withStopSignals } from '../stop-signals.ts';

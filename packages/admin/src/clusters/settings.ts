@@ -140,7 +140,7 @@ export function changeSettings(options: SettingsOptions): Promise<SettingsResult
     const fields = toFields(settings);
     // The broker's error would not name the accepted values.
     for (const field of fields) applyField(DEFAULT_CLUSTER_CONFIG, field);
-    await broker.changeClusterConfig(cluster, fields);
+    await broker.changeClusterConfig(cluster, Object.fromEntries(fields));
     const endAt = performance.now() + timeoutMs;
     for (;;) {
       const { snapshot } = await withMonitor(context, (monitor) =>

@@ -1,6 +1,7 @@
 import { BrokerClientError, type SlowCommand } from '@undermoon/broker-api/client';
 import { parseSlowEntries, type NodeAddress } from '@undermoon/cluster-meta';
-import { escapeBytes, getReplyText, type RespValue } from '@undermoon/resp';
+import { getReplyText, type RespValue } from '@undermoon/resp';
+import { escapeBytes } from '@undermoon/resp/internal';
 import { err, ok, type Outcome } from '@undermoon/runtime';
 
 import {

@@ -56,7 +56,7 @@ export function initBackup(options: InitBackupOptions): Promise<InitBackupResult
       if (!(await isArchiveOf(archive, cluster, access.servers))) checkArchiveId(archive, cluster);
       // No mark refers to this object. It lets `checkKey` reject another key before the first backup.
       await archive.write(`config/${createName(0)}`, { settings: {}, users: [] });
-      await broker.changeClusterConfig(cluster.name, [['backup_archive_id', manifest.id]]);
+      await broker.changeClusterConfig(cluster.name, { backup_archive_id: manifest.id });
     }
     return { archiveId: manifest.id, location: store.location, isKeyNew };
   });

@@ -6,7 +6,7 @@
 // replay that ignores such deletions after `settledOffset` still has the data. This holds however slow a server is.
 import { hasVectorWrites, type ClusterMeta, type NodeMeta } from '@undermoon/cluster-meta';
 import { formatDuration } from '@undermoon/runtime';
-import { parseKeyCounts, toClientDatabase } from '@undermoon/slots';
+import { parseKeyCounts, toClientDatabase } from '@undermoon/slots/internal';
 
 import type { MasterState } from '../archive/breaks.ts';
 import { findMissingSlots } from '../archive/periods.ts';

@@ -10,7 +10,8 @@ import { parseRecord, RECORD_KEY } from '@undermoon/migration/internal';
 import type { ReplicationStreamOptions } from '@undermoon/replication-stream';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
-import { BOOKKEEPING_DATABASE, type SlotRanges, unionRanges } from '@undermoon/slots';
+import { type SlotRanges, unionRanges } from '@undermoon/slots';
+import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 
 import { BackupError } from '../errors.ts';
 import { ANNOUNCED_HOST, type Sample } from './decisions.ts';

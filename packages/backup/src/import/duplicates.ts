@@ -2,7 +2,8 @@ import { AdminError } from '@undermoon/admin';
 import { throwIfAborted } from '@undermoon/admin/internal';
 import { isInternalKey, KeyTable, quoteKey } from '@undermoon/migration/internal';
 import { nameSome } from '@undermoon/runtime';
-import { hasSlot, intersectRanges, latin1KeySlot } from '@undermoon/slots';
+import { hasSlot, intersectRanges } from '@undermoon/slots';
+import { latin1KeySlot } from '@undermoon/slots/internal';
 
 import { ImportClient } from './import-client.ts';
 import type { DuplicatePolicy } from './import-options.ts';

@@ -23,7 +23,8 @@ import {
 import { buildRestorePayload, createLeftOut } from '@undermoon/migration/internal';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { intersectRanges, type SlotRanges, toServerDatabase } from '@undermoon/slots';
+import { intersectRanges, type SlotRanges } from '@undermoon/slots';
+import { toServerDatabase } from '@undermoon/slots/internal';
 
 import { DUPLICATE_ADVICE } from './duplicates.ts';
 import type { DuplicatePolicy } from './import-options.ts';

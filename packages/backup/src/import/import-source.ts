@@ -13,14 +13,8 @@ import {
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import { redactUrl } from '@undermoon/runtime';
-import {
-  getDatabaseSlot,
-  hasSlot,
-  normalizeRanges,
-  SLOT_COUNT,
-  type SlotRanges,
-  toClientDatabase,
-} from '@undermoon/slots';
+import { hasSlot, normalizeRanges, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+import { getDatabaseSlot, toClientDatabase } from '@undermoon/slots/internal';
 
 import type { DatabaseMap } from './import-options.ts';
 import { findClusterMasters } from './redis-cluster.ts';

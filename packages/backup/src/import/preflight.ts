@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 
 import { AdminError, type NodeAccess } from '@undermoon/admin';
 import { UNAVAILABLE_ERROR } from '@undermoon/migration/internal';
-import { toServerDatabase } from '@undermoon/slots';
+import { toServerDatabase } from '@undermoon/slots/internal';
 
 import { withClient, type ImportClient } from './import-client.ts';
 import type { ImportTarget } from './import-session.ts';

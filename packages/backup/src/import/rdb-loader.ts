@@ -11,7 +11,8 @@ import {
   quoteKey,
   type RdbFileItem,
 } from '@undermoon/migration/internal';
-import { getDatabaseSlot, latin1KeySlot, listSlots, SLOT_COUNT } from '@undermoon/slots';
+import { listSlots, SLOT_COUNT } from '@undermoon/slots';
+import { getDatabaseSlot, latin1KeySlot } from '@undermoon/slots/internal';
 
 import type { Duplicates, RankedSource } from './duplicates.ts';
 import { fetchDumpFormat, type ImportClient } from './import-client.ts';

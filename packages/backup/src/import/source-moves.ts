@@ -8,7 +8,8 @@ import {
 } from '@undermoon/migration';
 import { classifyInternalKey, JOURNAL_BYTES_MAX } from '@undermoon/migration/internal';
 import { getReplyText } from '@undermoon/resp';
-import { hasSlot, latin1KeySlot } from '@undermoon/slots';
+import { hasSlot } from '@undermoon/slots';
+import { latin1KeySlot } from '@undermoon/slots/internal';
 
 import { ImportClient } from './import-client.ts';
 import type { SourceServer } from './source-server.ts';

@@ -6,7 +6,8 @@ import { NodeProbe } from '@undermoon/admin/internal';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { describeError, TRANSIENT_ERROR } from '@undermoon/migration/internal';
 import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
-import { SLOT_COUNT, type SlotRanges, toServerDatabase } from '@undermoon/slots';
+import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+import { toServerDatabase } from '@undermoon/slots/internal';
 
 /** A source master and the slots that it owns. */
 export interface SourceServer {

@@ -3,14 +3,8 @@ import type { Buffer } from 'node:buffer';
 import type { NodeAccess } from '@undermoon/admin';
 
 import type { NodeMeta } from '@undermoon/cluster-meta';
-import {
-  getDatabaseSlot,
-  hasSlot,
-  keySlot,
-  listDatabasesInSlots,
-  SLOT_COUNT,
-  toServerDatabase,
-} from '@undermoon/slots';
+import { hasSlot, keySlot, SLOT_COUNT } from '@undermoon/slots';
+import { getDatabaseSlot, listDatabasesInSlots, toServerDatabase } from '@undermoon/slots/internal';
 import { parseInfo } from '@undermoon/resp';
 
 import { ImportClient } from './import-client.ts';

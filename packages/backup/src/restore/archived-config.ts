@@ -115,7 +115,7 @@ export async function checkRoles(
       if (!(error instanceof BrokerClientError && error.code === 'USER_NOT_FOUND')) throw error;
     });
   }
-  if (restores.settings) await broker.changeClusterConfig(cluster, []);
+  if (restores.settings) await broker.changeClusterConfig(cluster, {});
 }
 
 /** Returns how the result differs from the changes. */

@@ -17,7 +17,8 @@ import {
   readRdbFile,
 } from '@undermoon/migration/internal';
 import { openReplicationStream, type RdbEntry } from '@undermoon/replication-stream';
-import { databaseKeySlot, hasSlot, toClientDatabase } from '@undermoon/slots';
+import { hasSlot } from '@undermoon/slots';
+import { databaseKeySlot, toClientDatabase } from '@undermoon/slots/internal';
 
 import type { Mark } from '../archive/layout.ts';
 import { BackupError } from '../errors.ts';

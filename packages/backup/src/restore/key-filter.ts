@@ -1,7 +1,8 @@
 import { Buffer } from 'node:buffer';
 import { matchesGlob } from '@undermoon/acl/internal';
 
-import { getDatabaseSlot, unionRanges, type SlotRanges } from '@undermoon/slots';
+import { unionRanges, type SlotRanges } from '@undermoon/slots';
+import { getDatabaseSlot } from '@undermoon/slots/internal';
 
 import { ALL_SLOTS } from '../archive/periods.ts';
 import { BackupError } from '../errors.ts';

@@ -1,7 +1,8 @@
 import { Buffer } from 'node:buffer';
 import type { ClientKey } from '@undermoon/migration';
 
-import { SLOT_COUNT, toServerDatabase } from '@undermoon/slots';
+import { SLOT_COUNT } from '@undermoon/slots';
+import { toServerDatabase } from '@undermoon/slots/internal';
 
 import type { MemoryEstimate } from '../import/planned-import.ts';
 import type { RdbSummary } from '../import/rdb-files.ts';

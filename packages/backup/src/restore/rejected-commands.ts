@@ -7,7 +7,7 @@ import { KeyPositions } from '@undermoon/commands';
 import type { ClientKey, LeftOut } from '@undermoon/migration';
 import { createLeftOut, isInternalKey } from '@undermoon/migration/internal';
 import { parseInfo, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import { toClientDatabase } from '@undermoon/slots';
+import { toClientDatabase } from '@undermoon/slots/internal';
 
 import { findKeyIndexes } from '../search/command-decoder.ts';
 import { parseSelect } from '../search/shard-log.ts';

@@ -1,12 +1,7 @@
 import type { Buffer } from 'node:buffer';
 
-import {
-  databaseKeySlot,
-  hasSlot,
-  intersectRanges,
-  unionRanges,
-  type SlotRanges,
-} from '@undermoon/slots';
+import { hasSlot, intersectRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
+import { databaseKeySlot } from '@undermoon/slots/internal';
 
 import { ignoreUnreadable, type Archive } from '../archive/archive.ts';
 import { listKeyCounts, type KeyCount } from '../archive/key-counts.ts';

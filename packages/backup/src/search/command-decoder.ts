@@ -9,15 +9,8 @@ import {
   TAGGED_COMMANDS,
 } from '@undermoon/migration/internal';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import {
-  databaseKeySlot,
-  getDatabaseSlot,
-  hasSlot,
-  subtractRanges,
-  toClientDatabase,
-  unionRanges,
-  type SlotRanges,
-} from '@undermoon/slots';
+import { hasSlot, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
+import { databaseKeySlot, getDatabaseSlot, toClientDatabase } from '@undermoon/slots/internal';
 
 import { parseSelect, type LogPiece, type Shard, type Stop } from './shard-log.ts';
 

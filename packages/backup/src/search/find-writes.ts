@@ -1,10 +1,5 @@
-import {
-  databaseKeySlot,
-  listSlots,
-  subtractRanges,
-  unionRanges,
-  type SlotRanges,
-} from '@undermoon/slots';
+import { listSlots, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
+import { databaseKeySlot } from '@undermoon/slots/internal';
 
 import type { Archive } from '../archive/archive.ts';
 import { ALL_SLOTS } from '../archive/periods.ts';

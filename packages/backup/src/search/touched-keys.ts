@@ -3,7 +3,8 @@ import type { ClientKey } from '@undermoon/migration';
 
 import { quoteKey } from '@undermoon/migration/internal';
 import { nameSome } from '@undermoon/runtime';
-import { databaseKeySlot, hasSlot, unionRanges, type SlotRanges } from '@undermoon/slots';
+import { hasSlot, unionRanges, type SlotRanges } from '@undermoon/slots';
+import { databaseKeySlot } from '@undermoon/slots/internal';
 
 const NAMED_MAX = 10;
 

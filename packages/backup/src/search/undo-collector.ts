@@ -1,11 +1,7 @@
 import type { Buffer } from 'node:buffer';
 
-import {
-  databaseKeySlot,
-  getDatabaseSlot,
-  intersectRanges,
-  type SlotRanges,
-} from '@undermoon/slots';
+import { intersectRanges, type SlotRanges } from '@undermoon/slots';
+import { databaseKeySlot, getDatabaseSlot } from '@undermoon/slots/internal';
 
 import { SlotStops, type FoundWrite } from './slot-stops.ts';
 import { describeKeySet, KeySet, TouchedKeys } from './touched-keys.ts';

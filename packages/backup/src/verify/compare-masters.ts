@@ -10,7 +10,7 @@ import { openReplicationStream, type ReplicationStream } from '@undermoon/replic
 import { RedisControlClient } from '@undermoon/resp/node';
 import { getErrorMessage, sleep } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { toClientDatabase } from '@undermoon/slots';
+import { toClientDatabase } from '@undermoon/slots/internal';
 
 import type { Archive } from '../archive/archive.ts';
 import { getMasterOffset, type Mark } from '../archive/layout.ts';

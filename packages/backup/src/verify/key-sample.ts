@@ -6,7 +6,7 @@ import { isInternalKey } from '@undermoon/migration/internal';
 import { getReplyItems, getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { getErrorMessage } from '@undermoon/runtime';
-import { parseKeyCounts, toClientDatabase } from '@undermoon/slots';
+import { parseKeyCounts, toClientDatabase } from '@undermoon/slots/internal';
 
 import { digestKey, type KeyDigest } from '../import/key-digest.ts';
 /** What is read from one master at most. Values are read in pages, so no command takes long. */

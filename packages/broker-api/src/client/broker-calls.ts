@@ -12,7 +12,7 @@ import type {
 } from '@undermoon/cluster-meta';
 import type { BackupCheck, BackupReport, BackupStatus } from '../contract/backups.ts';
 import type { BrokerConfig, RunningBroker } from '../contract/broker.ts';
-import type { ClusterInfo, ClusterMemory, ConfigChanges } from '../contract/clusters.ts';
+import type { ClusterInfo, ClusterMemory } from '../contract/clusters.ts';
 import type { FailoverOptions, FailoversPayload, ResourceCheck } from '../contract/failures.ts';
 import type { MetaSnapshot } from '../contract/meta-store.ts';
 import type {
@@ -146,8 +146,14 @@ export interface ClusterCalls {
   changeShape(name: string, request: ShapeRequest): Promise<void>;
   /** Deletes a cluster and frees its proxies. Rejects with CLUSTER_NOT_FOUND. */
   deleteCluster(name: string): Promise<void>;
-  /** Sets configuration values of a cluster. Rejects with INVALID_CONFIG. */
-  changeClusterConfig(name: string, changes: ConfigChanges): Promise<void>;
+  /**
+   * Changes the given settings of a cluster, all or none, as in `{ durability: 'async', 'redis.hz': 20 }`. Rejects
+   * with INVALID_CONFIG for an unknown name or an invalid value, and with INVALID_OPTION for a wrong type.
+   */
+  changeClusterConfig(
+    name: string,
+    changes: Readonly<Record<string, string | number | boolean>>,
+  ): Promise<void>;
   /** Returns the backup status of every cluster that has a `backup_archive_id`. */
   backups(): Promise<readonly BackupStatus[]>;
   /**

@@ -1,5 +1,6 @@
-import { findUnknownOption } from '@undermoon/runtime';
+import { findUnknownOption, isPlainObject } from '@undermoon/runtime';
 import { truncateCheck, truncateReport } from '../contract/backups.ts';
+import type { ConfigChanges } from '../contract/clusters.ts';
 import { metaStoreSchema } from '../contract/meta-store.ts';
 import { dryRunResponseSchema } from '../contract/migrations.ts';
 import { REBALANCE_LIMITS } from '../contract/rebalance.ts';
@@ -20,13 +21,27 @@ import { BrokerExchange } from './exchange.ts';
 import { resolveClientOptions, type BrokerClientOptions } from './options.ts';
 import { RouteCalls } from './route-calls.ts';
 
+/** The options that say where the brokers are and how to log in to them. */
+export type BrokerAccess = Pick<
+  BrokerClientOptions,
+  'brokers' | 'token' | 'tls' | 'headers' | 'dispatcher'
+>;
+
+const accessByClient = new WeakMap<BrokerClient, BrokerAccess>();
+
+/** Returns the options for another client of the same brokers, or `null` unless `createBrokerClient` created `client`. */
+export function findBrokerAccess(client: BrokerClient): BrokerAccess | null {
+  const access = accessByClient.get(client);
+  return access === undefined ? null : { ...access, brokers: client.brokers };
+}
+
 /** Creates a broker client. It connects on first use. Throws INVALID_OPTION naming the invalid option. */
 export function createBrokerClient(options: BrokerClientOptions): BrokerClient {
   const resolved = resolveClientOptions(options);
   const exchange = new BrokerExchange(resolved);
   const list = new BrokerList(exchange, resolved.brokers);
   const api = new RouteCalls(list);
-  return {
+  const client: BrokerClient = {
     get brokers() {
       return list.brokers;
     },
@@ -41,6 +56,9 @@ export function createBrokerClient(options: BrokerClientOptions): BrokerClient {
     ...userCalls(api),
     ...proxyCalls(api),
   };
+  const { brokers, token, tls, headers } = resolved;
+  accessByClient.set(client, { brokers, token, tls, headers, dispatcher: options.dispatcher });
+  return client;
 }
 
 const WATCH_WAIT_MS = 10_000;
@@ -136,6 +154,21 @@ function checkNewCluster(options: unknown, extra: readonly unknown[] = []): void
   if (message !== null) throw new BrokerClientError('INVALID_OPTION', message);
 }
 
+function toConfigChanges(changes: unknown): ConfigChanges {
+  if (!isPlainObject(changes))
+    throw new BrokerClientError(
+      'INVALID_OPTION',
+      "changes: expected an object, such as { durability: 'async' }",
+    );
+  return Object.entries(changes).map(([field, value]) => {
+    if (['string', 'number', 'boolean'].includes(typeof value)) return [field, String(value)];
+    throw new BrokerClientError(
+      'INVALID_OPTION',
+      `${field}: expected a string, a number or a boolean`,
+    );
+  });
+}
+
 function clusterCalls(api: RouteCalls): ClusterCalls {
   const { call } = api;
   return {
@@ -152,8 +185,8 @@ function clusterCalls(api: RouteCalls): ClusterCalls {
     },
     changeShape: (name, body) => call('changeShape', { params: { name }, body }),
     deleteCluster: (name) => call('deleteCluster', { params: { name } }),
-    changeClusterConfig: (name, changes) =>
-      call('changeClusterConfig', { params: { name }, body: changes }),
+    changeClusterConfig: async (name, changes) =>
+      call('changeClusterConfig', { params: { name }, body: toConfigChanges(changes) }),
     backups: async () => (await call('backups')).backups,
     reportBackup: (name, report, sentAt = Date.now()) => {
       const body = { ...truncateReport(report), sentAt };

@@ -176,7 +176,7 @@ async function readiness({
 
 function formatSaveFailure({ message, cause }: BrokerError): string {
   const reason = isInstance(cause, Error) ? cause.message : message;
-  return `the broker cannot save its metadata (${reason}); free up disk space or repair the disk`;
+  return `the broker cannot save its metadata (${reason}); make its storage writable again`;
 }
 
 function notReady(message: string): StoreError {

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import type { StoredCluster } from '@undermoon/broker-api';
 import { fitsInMemory, isIdle } from '@undermoon/broker-api/internal';
 import { CLUSTER_DEFAULTS, parseClusterName } from '@undermoon/cluster-meta';
-import { omitEchoedArguments } from '@undermoon/resp';
+import { omitEchoedArguments } from '@undermoon/resp/internal';
 import { formatBytes, ok } from '@undermoon/runtime';
 import { listBackups } from '../core/operations/backup-ops.ts';
 import { listProxiesToCheckForBalance } from '../core/operations/drain-ops.ts';

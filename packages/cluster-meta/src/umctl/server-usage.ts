@@ -1,4 +1,4 @@
-import { sumKeyCounts } from '@undermoon/slots';
+import { sumKeyCounts } from '@undermoon/slots/internal';
 import type { ServerUsage } from './proxy-report.ts';
 
 /** Reads the fields of INFO. `save` is the value of that setting, or `null` if it is unknown. */

@@ -6,7 +6,7 @@ import {
   parseSlowEntries,
   type ProxyReport,
 } from '@undermoon/cluster-meta';
-import { escapeBytes } from '@undermoon/resp';
+import { escapeBytes } from '@undermoon/resp/internal';
 
 import type { History, HistoryRange, KeysView, SlowLog, UpstreamView } from '../api-types.ts';
 import { toKeysView } from '../keys-view.ts';

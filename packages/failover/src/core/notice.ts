@@ -2,10 +2,18 @@ import type { ClusterName, Epoch, NodeAddress, ServerHealth } from '@undermoon/c
 import type { Variants } from '@undermoon/runtime';
 
 /**
- * An event for operators. Each produces one log line and one call of the `onEvent` option. `code` fields contain
+ * An event for operators. The coordinator logs and emits each one. `code` fields contain
  * error codes of this package, the broker API or the operating system.
  */
 export type CoordinatorNotice = Variants<CoordinatorNotices>;
+
+/**
+ * The events of a coordinator. Each notice is emitted under its `kind`, and then as `notice`. A listener that throws
+ * or rejects is logged, and affects neither the coordinator nor other listeners.
+ */
+export type CoordinatorEvents = {
+  [Notice in CoordinatorNotice as Notice['kind']]: [notice: Notice];
+} & { notice: [notice: CoordinatorNotice] };
 
 /** The fields of a notice about a master and its replica. */
 export interface ShardNotice {

@@ -1,3 +1,4 @@
+import { EventEmitter } from 'node:events';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { BrokerClientError, createBrokerClient } from '@undermoon/broker-api/client';
 import type { BrokerClient } from '@undermoon/broker-api/client';
@@ -5,6 +6,7 @@ import { LinkReporter } from '@undermoon/broker-api/internal/http';
 import { formatMetrics, isInstance, withDeadline } from '@undermoon/runtime';
 import { serveMetrics, type HealthReport, type MetricsServer } from '@undermoon/runtime/node';
 import { listBrokenClientLinks } from '../core/client-ports.ts';
+import type { CoordinatorEvents, CoordinatorNotice } from '../core/notice.ts';
 import { getStatus, type CoordinatorStatus } from '../core/status.ts';
 import { FailoverError } from '../errors.ts';
 import {
@@ -22,7 +24,7 @@ import { ProxyGateway } from './proxy-gateway.ts';
 import { Runner } from './runner.ts';
 
 /** A coordinator. It has no persistent state, and any number of them can run concurrently. */
-export interface Coordinator extends AsyncDisposable {
+export interface Coordinator extends EventEmitter<CoordinatorEvents>, AsyncDisposable {
   /** Opens `metricsAddress`, if set, and starts monitoring. Rejects with LISTEN_FAILED, or CLOSED after `close`. */
   listen(): Promise<this>;
   /**
@@ -38,7 +40,10 @@ export interface Coordinator extends AsyncDisposable {
   readonly reporterId: string;
   /** The addresses of the brokers, in order of preference. */
   readonly brokers: readonly string[];
-  /** Replaces the list of brokers. They receive the same credentials. Throws INVALID_OPTION for a bad entry. */
+  /**
+   * Replaces the list of brokers. They receive the same credentials. Throws INVALID_OPTION for a bad entry, or if the
+   * coordinator was created with `broker`.
+   */
   setBrokers(brokers: readonly string[]): void;
   /** Returns what the coordinator currently knows about the broker and the proxies. */
   status(): CoordinatorStatus;
@@ -62,7 +67,7 @@ function withOwnErrors<T>(configureClient: () => T): T {
   }
 }
 
-class CoordinatorServer implements Coordinator {
+class CoordinatorServer extends EventEmitter<CoordinatorEvents> implements Coordinator {
   readonly #options: ResolvedOptions;
   readonly #client: BrokerClient;
   readonly #proxies: ProxyGateway;
@@ -75,28 +80,27 @@ class CoordinatorServer implements Coordinator {
   readonly #startedAt: number;
 
   constructor(options: ResolvedOptions) {
+    super();
     this.#options = options;
     this.#reporterId = options.reporterId ?? getDefaultReporterId(options.metricsAddress);
     this.#startedAt = options.clock.monotonicMs();
     const { clock, proxyTimeoutMs, brokerTimeoutMs, enableCompression } = options;
+    const { brokers, brokerToken: token, tls, headers, dispatcher } = options;
+    const access = options.clientAccess ?? { brokers, token, tls, headers, dispatcher };
+    // It always has a client of its own, because each request must identify the coordinator.
     this.#client = withOwnErrors(() =>
       createBrokerClient({
-        brokers: options.brokers,
+        ...access,
         timeoutMs: brokerTimeoutMs,
-        token: options.brokerToken,
-        tls: options.tls,
-        headers: options.headers,
-        dispatcher: options.dispatcher,
         acceptGzip: enableCompression,
         reporterId: () => this.reporterId,
         massFailure: () => this.#runner.state.detector.circuitBreaker,
       }),
     );
-    const { brokerToken: token, tls, headers, dispatcher } = options;
     const newerData = new NewerData(clock, options.logger);
     this.#links = new LinkReporter({
       clock,
-      client: { token, tls, headers, dispatcher },
+      client: access,
       getSource: () => ({
         kind: 'coordinator',
         name: this.reporterId,
@@ -117,6 +121,7 @@ class CoordinatorServer implements Coordinator {
     });
     this.#runner = new Runner({
       ...options,
+      onNotice: (notice) => this.#notify(notice),
       proxies: this.#proxies,
       broker: new BrokerGateway(this.#client, () => this.reporterId, newerData),
     });
@@ -135,6 +140,11 @@ class CoordinatorServer implements Coordinator {
   }
 
   setBrokers(brokers: readonly string[]): void {
+    if (this.#options.clientAccess !== null)
+      throw new FailoverError(
+        'INVALID_OPTION',
+        'setBrokers() needs the option brokers in place of broker',
+      );
     withOwnErrors(() => this.#client.setBrokers(brokers));
     this.#options.logger.info({ brokers }, 'broker list changed');
     this.#runner.dispatch({ kind: 'brokers-changed' });
@@ -195,6 +205,16 @@ class CoordinatorServer implements Coordinator {
     this.#phase = 'closed';
     // Closing cannot fail, and the caller does not wait for it.
     void this.#end();
+  }
+
+  /** Calls each listener separately, because an error in one must stop neither a failover nor the others. */
+  #notify(notice: CoordinatorNotice): void {
+    const { logger } = this.#options;
+    for (const listener of [...this.rawListeners(notice.kind), ...this.rawListeners('notice')]) {
+      new Promise((resolve) => resolve(Reflect.apply(listener, this, [notice]))).catch(
+        (error: unknown) => logger.error({ event: notice.kind, error }, 'event listener failed'),
+      );
+    }
   }
 
   async #serveMetrics(): Promise<void> {

@@ -22,7 +22,8 @@ export interface RunnerOptions extends Gateways {
   readonly settings: CoordinatorSettings;
   readonly proxyTimeoutMs: number;
   readonly brokerTimeoutMs: number;
-  readonly onEvent: (notice: CoordinatorNotice) => void;
+  /** Must not throw. */
+  readonly onNotice: (notice: CoordinatorNotice) => void;
 }
 
 /** The timeout of a multi-request read, as a multiple of the timeout of one request. */
@@ -214,11 +215,6 @@ export class Runner {
 
   #emitNotice(notice: CoordinatorNotice): void {
     this.#notices[notice.kind] = (this.#notices[notice.kind] ?? 0) + 1;
-    try {
-      this.#options.onEvent(notice);
-    } catch (error) {
-      // An error in a listener must not stop the failover of a cluster.
-      this.#options.logger.error({ event: notice.kind, error }, 'onEvent failed');
-    }
+    this.#options.onNotice(notice);
   }
 }

@@ -6,7 +6,8 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { Socket } from 'node:net';
 import { duplexPair } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import { createBroker, proxyView, type BackendStatus, type Broker } from '@undermoon/broker-core';
+import { createBroker, type Broker } from '@undermoon/broker-core';
+import { proxyView, type BackendStatus } from '@undermoon/broker-core/core';
 import { encodeProxyReport, getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
 import { getReplicaState, getSyncState, isShardMaster } from '@undermoon/cluster-meta';
 import type { Epoch, NodeAddress, NodeMeta, ProxyMeta, SyncRequest } from '@undermoon/cluster-meta';

@@ -130,7 +130,7 @@ export class Site {
       /undermoon cluster scale (\w+) --shards (\d+)(?: --replicas (\d))?/.exec(advice ?? '') ??
       assert.fail(`no command in: ${advice}`);
     const durability = /config set \w+ durability (\w+)/.exec(advice!)?.[1];
-    if (durability) await client.changeClusterConfig(name!, [['durability', durability]]);
+    if (durability) await client.changeClusterConfig(name!, { durability });
     await client.changeShape(name!, {
       shards: Number(shards),
       replicas: replicas === undefined ? undefined : Number(replicas),

@@ -376,11 +376,11 @@ async function executeBrokerStep(
     case 'create-cluster':
       return broker.createCluster(name, { ...step.size, durability: resource.spec.durability });
     case 'set-failover-max-loss':
-      return broker.changeClusterConfig(name, [['failover_max_loss', `${step.seconds}`]]);
+      return broker.changeClusterConfig(name, { failover_max_loss: `${step.seconds}` });
     case 'set-durability':
-      return broker.changeClusterConfig(name, [['durability', step.durability]]);
+      return broker.changeClusterConfig(name, { durability: step.durability });
     case 'lock-redis-settings':
-      return broker.changeClusterConfig(name, step.fields);
+      return broker.changeClusterConfig(name, Object.fromEntries(step.fields));
     case 'change-shape':
       await broker.changeShape(name, step.shape);
       return;
@@ -389,7 +389,7 @@ async function executeBrokerStep(
     case 'remove-free':
       return broker.deleteFreeNodes(name);
     case 'end-backup':
-      await broker.changeClusterConfig(name, [['backup_archive_id', '']]);
+      await broker.changeClusterConfig(name, { backup_archive_id: '' });
       return broker.revokeToken(ARCHIVER_TOKEN);
     default:
       return unreachable(step);

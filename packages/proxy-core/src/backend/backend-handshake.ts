@@ -4,9 +4,9 @@ import {
   RespProtocolError,
   type RespValue,
   getReplyText,
-  omitEchoedArguments,
   ValueDecoder,
 } from '@undermoon/resp';
+import { omitEchoedArguments } from '@undermoon/resp/internal';
 import type { Logger } from '@undermoon/runtime';
 import { type Binding, DEFAULT_BINDING } from '../protocol/binding.ts';
 import { bindConnection, type BindTarget, type Steps } from './bind-steps.ts';

@@ -1,7 +1,8 @@
 // The exchanges that give a connection its binding. They do no I/O, so the handshake and `rebind.ts` share them.
 import { hashPassword } from '@undermoon/acl/internal';
-import { getReplyItems, getReplyText, omitEchoedArguments, type RespValue } from '@undermoon/resp';
-import { toServerDatabase } from '@undermoon/slots';
+import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
+import { omitEchoedArguments } from '@undermoon/resp/internal';
+import { toServerDatabase } from '@undermoon/slots/internal';
 import { limitToLogin } from '../lua/login-limits.ts';
 import { buildMirrorRules } from '../lua/mirror-rules.ts';
 import { type Binding, buildBindCommand, type Mirror } from '../protocol/binding.ts';

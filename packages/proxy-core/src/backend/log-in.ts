@@ -1,4 +1,5 @@
-import { encodeCommand, omitEchoedArguments } from '@undermoon/resp';
+import { encodeCommand } from '@undermoon/resp';
+import { omitEchoedArguments } from '@undermoon/resp/internal';
 import type { BackendConnection } from './backend-connection.ts';
 import { type BackendCredentials, logHandshakeFailure } from './backend-handshake.ts';
 import { sendOnce } from './reply-text.ts';

@@ -7,7 +7,7 @@ import {
   SLOTS_DIFFER,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { uncheckedKeySlot } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import type { Client } from '../request/context.ts';
 
 const WRITES = Uint8Array.from(COMMAND_NAMES, (name, id) =>

@@ -1,6 +1,6 @@
 import { COMMAND_FLAG, findKeys, hasFlag, KeyPositions, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, RequestScanner } from '@undermoon/resp';
-import { uncheckedKeySlot } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import type { LostUnit } from '../backend/resend-rules.ts';
 import {
   execAbortReply,

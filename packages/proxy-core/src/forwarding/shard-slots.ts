@@ -1,6 +1,6 @@
 import { COMMAND_ID, findCommonSlot, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { uncheckedKeySlot } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import { usesDatabase } from '../protocol/binding.ts';
 import { getSplitRule } from '../protocol/split-command.ts';
 import { REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';

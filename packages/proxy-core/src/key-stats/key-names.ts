@@ -1,7 +1,7 @@
 // How stored keys are grouped and shown in key statistics.
 import { Buffer } from 'node:buffer';
 import type { KeyName } from '@undermoon/cluster-meta';
-import { escapeBytes } from '@undermoon/resp';
+import { escapeBytes } from '@undermoon/resp/internal';
 
 /** Longer names are truncated. */
 export const NAME_BYTES_MAX = 128;

@@ -1,7 +1,7 @@
 import type { KeyMemory, NodeAddress } from '@undermoon/cluster-meta';
-import { escapeBytes } from '@undermoon/resp';
+import { escapeBytes } from '@undermoon/resp/internal';
 import { type Clock, err, ok, type Outcome } from '@undermoon/runtime';
-import { databaseKeySlot } from '@undermoon/slots';
+import { databaseKeySlot } from '@undermoon/slots/internal';
 import { formatKeyName, type StoredKey } from './key-names.ts';
 import type { MemoryTally } from './memory-tally.ts';
 import type { MemoryScanner } from './memory-scanner.ts';

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer';
 import type { AclUser } from '@undermoon/acl';
 import type { KeyMemory, KeyUsage } from '@undermoon/cluster-meta';
-import { escapeBytes } from '@undermoon/resp';
+import { escapeBytes } from '@undermoon/resp/internal';
 import { findPrefixEnd, formatKeyId, parseKeyId, type StoredKey } from './key-names.ts';
 import { copyToRetain } from '../protocol/retained-memory.ts';
 

@@ -5,7 +5,7 @@ import {
   type KeyTraffic,
   mergeKeyTraffic,
 } from '@undermoon/cluster-meta';
-import { escapeBytes } from '@undermoon/resp';
+import { escapeBytes } from '@undermoon/resp/internal';
 import { SLOT_COUNT } from '@undermoon/slots';
 import { findPrefixEnd, formatKeyId, formatKeyName, NAME_BYTES_MAX } from './key-names.ts';
 import { type Access, SpaceSaving } from './space-saving.ts';

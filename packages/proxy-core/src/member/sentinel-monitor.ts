@@ -4,7 +4,7 @@ import { isUnknownSubcommand, type NodeAddress, parseNodeAddress } from '@underm
 import { getReplyText, type RespWriter } from '@undermoon/resp';
 import type { ControlResult } from '@undermoon/resp/node';
 import type { CancelTimer } from '@undermoon/runtime';
-import { getDatabaseSlot } from '@undermoon/slots';
+import { getDatabaseSlot } from '@undermoon/slots/internal';
 import { isDeepEqual } from '@undermoon/runtime/node';
 import { findSlotOwners } from '../control/cluster-view.ts';
 import type { ProxyControlOptions } from '../control/control-state.ts';

@@ -2,7 +2,8 @@
 import { Buffer } from 'node:buffer';
 import type { CommandFrame, KeyPositions } from '@undermoon/commands';
 import { scanReply } from '@undermoon/resp';
-import { uncheckedKeySlot, SLOT_COUNT } from '@undermoon/slots';
+import { SLOT_COUNT } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import { type Block, type BlockPool, LINE_BYTES_MAX } from './block-pool.ts';
 import { errorReply } from './replies.ts';
 

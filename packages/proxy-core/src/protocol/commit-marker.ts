@@ -7,7 +7,7 @@
 
 import { type CommitMarker, type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
-import { BOOKKEEPING_DATABASE } from '@undermoon/slots';
+import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 
 /** `BOOKKEEPING_DATABASE` as the argument of SELECT. */
 export const INTERNAL_DATABASE: string = `${BOOKKEEPING_DATABASE}`;

@@ -1,5 +1,5 @@
 import type { Buffer } from 'node:buffer';
-import { escapeBytes } from '@undermoon/resp';
+import { escapeBytes } from '@undermoon/resp/internal';
 import type { ClientInfo } from '../client-info.ts';
 import { isOutcomeUnknown } from '../commands/fan-out/send-by-key.ts';
 import type { ProxyOptions } from '../options/options.ts';

@@ -1,7 +1,8 @@
 import { parseServerUsage, type ServerState } from '@undermoon/cluster-meta';
 import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlResult } from '@undermoon/resp/node';
-import { countSlots, parseKeyCounts } from '@undermoon/slots';
+import { countSlots } from '@undermoon/slots';
+import { parseKeyCounts } from '@undermoon/slots/internal';
 import { UpstreamClients } from './server-identity.ts';
 import type { SourceContext, Topology } from './topology-source.ts';
 

@@ -1,4 +1,5 @@
-import { omitEchoedArguments, parseInfo } from '@undermoon/resp';
+import { parseInfo } from '@undermoon/resp';
+import { omitEchoedArguments } from '@undermoon/resp/internal';
 import { ReplicationError, type ReplicationErrorCode } from './errors.ts';
 
 /** A position in a server's replication history. */

@@ -81,9 +81,9 @@ export async function scale<T>(
   during: (destination: string) => Promise<T>,
 ): Promise<T> {
   const { cluster } = testbed;
-  await cluster.brokerClient.changeClusterConfig(cluster.name, [
-    ['migration_bytes_per_second', '200000'],
-  ]);
+  await cluster.brokerClient.changeClusterConfig(cluster.name, {
+    migration_bytes_per_second: '200000',
+  });
   const findDestination = async (): Promise<string | null> => {
     for (const { address } of await fetchMasters(testbed))
       if (await hasRecord(testbed, address, 'staged')) return address;

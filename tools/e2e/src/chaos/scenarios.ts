@@ -216,8 +216,9 @@ export const SCENARIOS: readonly Scenario[] = [
         brokers: [brokerAddress],
         brokerToken: TEST_BROKER_TOKEN,
         controlPassword: CONTROL_PASSWORD,
-        onEvent: ({ kind }) => void embeddedEvents.push(kind),
-      }).listen();
+      })
+        .on('notice', ({ kind }) => embeddedEvents.push(kind))
+        .listen();
     },
     async inject(stage) {
       embeddedEvents.length = 0;
@@ -230,7 +231,7 @@ export const SCENARIOS: readonly Scenario[] = [
         );
         return true;
       };
-      await until('onEvent gets failover-done', isReported, { timeoutMs: 5000 });
+      await until('the coordinator emits failover-done', isReported, { timeoutMs: 5000 });
     },
   },
   {

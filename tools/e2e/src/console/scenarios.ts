@@ -229,9 +229,9 @@ async function cancelScaleIn({ cluster, view }: Testbed): Promise<void> {
 }
 
 function setSpeed({ brokerClient, name }: LocalCluster, bytesPerSecond: number): Promise<unknown> {
-  return brokerClient.changeClusterConfig(name, [
-    ['migration_fixed_bytes_per_second', String(bytesPerSecond)],
-  ]);
+  return brokerClient.changeClusterConfig(name, {
+    migration_fixed_bytes_per_second: String(bytesPerSecond),
+  });
 }
 
 async function maintain({ cluster, view }: Testbed): Promise<void> {

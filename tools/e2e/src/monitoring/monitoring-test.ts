@@ -79,12 +79,12 @@ async function scaleOut(testbed: MonitoredCluster, promtool: string): Promise<vo
   const { brokerClient: broker, name } = cluster;
   for (let index = 0; index < 200; index += 1) await client.set(`bulk:${index}`, VALUE);
   // Slow enough to be scraped.
-  await broker.changeClusterConfig(name, [['migration_fixed_bytes_per_second', '200000']]);
+  await broker.changeClusterConfig(name, { migration_fixed_bytes_per_second: '200000' });
   await broker.changeShape(name, { shards: 4 });
   await waitForData(prometheus, (expr) => DURING_CHANGES.test(expr));
   await waitForData(prometheus, () => true);
   await lintMetrics(testbed, promtool);
-  await broker.changeClusterConfig(name, [['migration_fixed_bytes_per_second', '0']]);
+  await broker.changeClusterConfig(name, { migration_fixed_bytes_per_second: '0' });
   await waitForNone(prometheus, 'undermoon_broker_migrations > 0');
   await untilScaled(cluster);
 }

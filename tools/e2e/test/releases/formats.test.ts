@@ -104,13 +104,13 @@ describe.each(RELEASES)('the data of release %s', (release) => {
     const newer: unknown = addUnknownFields(JSON.parse(body), CLOSED);
     writeFileSync(path, formatStoreFile(JSON.stringify(newer)));
     await using broker = await startBroker({ kind: 'file', path });
-    await broker.client.changeClusterConfig('demo', [['redis.hz', '20']]);
+    await broker.client.changeClusterConfig('demo', { 'redis.hz': '20' });
     await broker.client.setUser('demo', 'app', { rules: ['+@write'] });
     const saved = readFileSync(path, 'utf8').replace(/.*\n/, '');
     expect(saved).toContain('"hz":"20"');
     expect(listUnknownFields(JSON.parse(saved))).toEqual(listUnknownFields(newer));
     await expect(
-      broker.client.changeClusterConfig('demo', [[`redis.${UNKNOWN_FIELD}`, '1']]),
+      broker.client.changeClusterConfig('demo', { [`redis.${UNKNOWN_FIELD}`]: '1' }),
     ).rejects.toMatchObject({ code: 'INVALID_CONFIG' });
   });
 
@@ -155,7 +155,7 @@ describe.each(RELEASES)('the data of release %s', (release) => {
       await writeEtcd(etcd, records);
       await using broker = await startBroker(storage);
       const change = (hz: number) =>
-        broker.client.changeClusterConfig('demo', [['redis.hz', `${hz}`]]);
+        broker.client.changeClusterConfig('demo', { 'redis.hz': `${hz}` });
       await change(20);
       const saved = await readEtcd(etcd);
       expect(listUnknownFields(saved)).toEqual(listUnknownFields(records));

@@ -73,6 +73,6 @@ it('names the components that cannot read a cluster, and still fails over the ot
     expect(await client.command('MSET', 'a', '1', 'b', '2')).toMatchObject({ value: 'OK' });
   }
 
-  await brokerClient.changeClusterConfig('other', [['durability', 'replicated']]);
+  await brokerClient.changeClusterConfig('other', { durability: 'replicated' });
   await expect.poll(listOutdated, SOON).toEqual([]);
 });

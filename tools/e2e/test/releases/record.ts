@@ -84,7 +84,7 @@ export async function recordRelease(folder: string): Promise<void> {
   };
   await runBackup({ ...archive, uploadIntervalMs: 1000, onRestorable, signal: stop.signal });
   await broker.createCluster('chunks', { nodeNumber: 4 });
-  await broker.changeClusterConfig(name, [['migration_bytes_per_second', '1']]);
+  await broker.changeClusterConfig(name, { migration_bytes_per_second: '1' });
   await broker.changeShape(name, { shards: 3 });
   while ((await broker.migrations(name)).migrations.length === 0) await broker.watch(null);
   await broker.pauseMigrations(name);

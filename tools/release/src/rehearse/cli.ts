@@ -9,6 +9,7 @@ import { listPublicPackages, reportFailure, type WorkspacePackage } from '../wor
 import { BUNDLED_SERVER_CHECKS } from './bundled-server.ts';
 import { COMMAND_CHECKS } from './commands.ts';
 import { checkInstallSize, type InstallSize, measureInstall } from './install-size.ts';
+import { checkIntegrations } from './integrations.ts';
 import { checkLibrary, listExamplePackages } from './libraries.ts';
 import { startRegistry } from './registry.ts';
 import { Sandbox } from './sandbox.ts';
@@ -41,7 +42,9 @@ function selectPackages(only: string | undefined): WorkspacePackage[] {
 async function rehearse(selected: readonly WorkspacePackage[]): Promise<void> {
   const libraries = selected.filter(({ name }) => !(name in COMMAND_CHECKS));
   const others = await Promise.all(libraries.map(listExamplePackages));
-  const packages = listPublicPackages([...selected.map(({ name }) => name), ...others.flat()]);
+  const names = selected.map(({ name }) => name);
+  const hasIntegrations = names.includes('@undermoon/proxy-core');
+  const packages = listPublicPackages(hasIntegrations ? undefined : [...names, ...others.flat()]);
   if (!values.packed) packTarballs(packages);
 
   const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-release-'));
@@ -73,6 +76,10 @@ async function rehearse(selected: readonly WorkspacePackage[]): Promise<void> {
       await checkBundledServer(sandbox);
       console.info('  also works with nothing but Node.js');
     });
+  }
+  if (hasIntegrations) {
+    const all = packages.filter(({ name }) => !(name in COMMAND_CHECKS));
+    await checkIntegrations(all, new Sandbox(directory, registry.url));
   }
   await registry.checkUplinkRequests();
 }

@@ -15,6 +15,17 @@ export async function listExamplePackages(library: WorkspacePackage): Promise<st
   return [...names];
 }
 
+/** Lists the import specifiers of an installed library. */
+export async function listEntryPoints(
+  { name }: WorkspacePackage,
+  { cwd }: Sandbox,
+): Promise<string[]> {
+  const manifest = await readFile(path.join(cwd, 'node_modules', name, 'package.json'), 'utf8');
+  return Object.keys((JSON.parse(manifest) as { exports: object }).exports)
+    .filter((entry) => entry !== './package.json')
+    .map((entry) => path.posix.join(name, entry));
+}
+
 /** Installs a library and runs the examples of its README. Returns the size of the library's own installation. */
 export async function checkLibrary(
   library: WorkspacePackage,
@@ -25,10 +36,7 @@ export async function checkLibrary(
   const installed = path.join(sandbox.cwd, 'node_modules', library.name);
 
   // Load every entry point now, because the examples' packages could hide an undeclared dependency.
-  const manifest = await readFile(path.join(installed, 'package.json'), 'utf8');
-  const imports = Object.keys((JSON.parse(manifest) as { exports: object }).exports)
-    .filter((entry) => entry !== './package.json')
-    .map((entry) => `import '${path.posix.join(library.name, entry)}';`);
+  const imports = (await listEntryPoints(library, sandbox)).map((entry) => `import '${entry}';`);
   await sandbox.run('node', ['--input-type=module', '--eval', imports.join('')]);
 
   const others = await listExamplePackages(library);

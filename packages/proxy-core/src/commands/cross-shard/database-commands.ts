@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { COMMAND_ID } from '@undermoon/commands';
 import { TAGGED_COMMANDS } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
-import { getDatabaseSlot } from '@undermoon/slots';
+import { getDatabaseSlot } from '@undermoon/slots/internal';
 import { groupBy, sleep } from '@undermoon/runtime';
 import { getKeySlot } from '../../forwarding/shard-slots.ts';
 import { stripKeyPrefix } from '../../protocol/namespaced-reply.ts';

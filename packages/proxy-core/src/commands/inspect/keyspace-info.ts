@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { toClientDatabase } from '@undermoon/slots';
+import { toClientDatabase } from '@undermoon/slots/internal';
 import type { ProxyContext } from '../../request/context.ts';
 
 const DATABASE_LINE = /^db(\d+)(:keys=(\d+).*\r\n)/gm;

@@ -7,7 +7,7 @@ import {
   isArityOk,
   resolveCommand,
 } from '@undermoon/commands';
-import { escapeByte } from '@undermoon/resp';
+import { escapeByte } from '@undermoon/resp/internal';
 import { redactArguments } from '../../auth/redaction.ts';
 import { type DiscoveredCommand, isDiscoveredArityOk } from '../../protocol/discovered-command.ts';
 

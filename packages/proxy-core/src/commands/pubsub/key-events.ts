@@ -3,7 +3,7 @@
 // second topic that receives at least the events it needs. Each event is translated, and only then matched.
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
-import { toServerDatabase } from '@undermoon/slots';
+import { toServerDatabase } from '@undermoon/slots/internal';
 import { matchesClientGlob } from '../../protocol/glob.ts';
 import { toClientChannel, toClientKey } from '../../protocol/tenant.ts';
 import type { Client } from '../../request/context.ts';

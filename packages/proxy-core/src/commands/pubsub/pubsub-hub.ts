@@ -1,6 +1,7 @@
 import { MARK_CHANNEL_PREFIX } from '@undermoon/migration/internal';
 import { RespWriter } from '@undermoon/resp';
-import { keySlot, latin1KeySlot } from '@undermoon/slots';
+import { keySlot } from '@undermoon/slots';
+import { latin1KeySlot } from '@undermoon/slots/internal';
 import {
   asPush,
   readMessagePayload,

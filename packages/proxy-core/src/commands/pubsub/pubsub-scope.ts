@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { WITNESS_PREFIX } from '@undermoon/migration/internal';
-import { getDatabaseSlot, latin1KeySlot, toClientDatabase } from '@undermoon/slots';
+import { getDatabaseSlot, latin1KeySlot, toClientDatabase } from '@undermoon/slots/internal';
 import type { RoutingTable } from '../../routing/routing-table.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
 import { isServedDatabase, type ServedDatabases } from '../../protocol/served-databases.ts';

@@ -1,5 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { latin1KeySlot } from '@undermoon/slots';
+import { latin1KeySlot } from '@undermoon/slots/internal';
 import { toPeerIndex, type RoutingTable, SLOT_UNCOVERED } from '../../routing/routing-table.ts';
 import type { Topic, TopicRegistry } from '../../session/topic-registry.ts';
 import type { BackendEndpoint } from '../../backend/backend-endpoint.ts';

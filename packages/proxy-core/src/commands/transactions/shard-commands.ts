@@ -1,7 +1,7 @@
 import { resolveCommand } from '@undermoon/commands';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import { uncheckedKeySlot } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import { groupBy } from '@undermoon/runtime';
 import { collectReplies, getFirstSplitKey, splitBySlot } from '../../protocol/split-command.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';

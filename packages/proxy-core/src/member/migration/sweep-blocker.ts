@@ -1,12 +1,7 @@
 import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
-import {
-  hasSlot,
-  keySlot,
-  listDatabasesInSlots,
-  type SlotRanges,
-  subtractRanges,
-} from '@undermoon/slots';
+import { hasSlot, keySlot, type SlotRanges, subtractRanges } from '@undermoon/slots';
+import { listDatabasesInSlots } from '@undermoon/slots/internal';
 import type { ServerAccess } from './record-store.ts';
 import type { TaskEnd } from './task-end.ts';
 import type { MigrationRecord } from './task-record.ts';

@@ -1,6 +1,6 @@
 import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
-import { parseKeyCounts, sumKeyCounts } from '@undermoon/slots';
+import { parseKeyCounts, sumKeyCounts } from '@undermoon/slots/internal';
 import {
   INTERNAL_DATABASE,
   parseMarker,

@@ -9,7 +9,7 @@ import {
 import { RECORD_KEY } from '@undermoon/migration/internal';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
-import { parseKeyCounts } from '@undermoon/slots';
+import { parseKeyCounts } from '@undermoon/slots/internal';
 import { COMMIT_KEY, INTERNAL_DATABASE } from '../../protocol/commit-marker.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
 import { parseHistory } from './history.ts';

@@ -4,7 +4,7 @@
 import type { ClusterName, Role } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
-import { BOOKKEEPING_DATABASE } from '@undermoon/slots';
+import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 import { isRejected } from '../../sockets/is-rejected.ts';
 import { OWNER_KEY, RESET_KEY } from './owner-mark.ts';
 import { requestInternal } from './server-queries.ts';

@@ -1,5 +1,6 @@
 import { type BrokerClient, createBrokerClient } from '@undermoon/broker-api/client';
-import { type Broker, createBroker, type BackendStatus } from '@undermoon/broker-core';
+import { type Broker, createBroker } from '@undermoon/broker-core';
+import type { BackendStatus } from '@undermoon/broker-core/core';
 import type { KubernetesConnection } from '@undermoon/kubernetes-client';
 import type { TlsOptions } from '@undermoon/runtime';
 import type { SecretSource } from '@undermoon/runtime/node';
