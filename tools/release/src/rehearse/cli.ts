@@ -59,6 +59,11 @@ async function rehearse(selected: readonly WorkspacePackage[]): Promise<void> {
   await publishTarballs(packages.slice(0, 1), npm);
   await publishTarballs(packages, npm);
 
+  if (hasIntegrations) {
+    const all = packages.filter(({ name }) => !(name in COMMAND_CHECKS));
+    await checkIntegrations(all, new Sandbox(directory, registry.url));
+  }
+
   printRow('', 'packages', 'MB', 'seconds');
   for (const pkg of selected) {
     await reportFailure(pkg.name, async () => {
@@ -76,10 +81,6 @@ async function rehearse(selected: readonly WorkspacePackage[]): Promise<void> {
       await checkBundledServer(sandbox);
       console.info('  also works with nothing but Node.js');
     });
-  }
-  if (hasIntegrations) {
-    const all = packages.filter(({ name }) => !(name in COMMAND_CHECKS));
-    await checkIntegrations(all, new Sandbox(directory, registry.url));
   }
   await registry.checkUplinkRequests();
 }
