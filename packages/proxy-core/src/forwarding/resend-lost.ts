@@ -2,7 +2,7 @@
 // `backend/resend-rules.ts` has already chosen those that are safe to resend. A unit is one command or one transaction.
 import { COMMAND_FLAG, findKeys, hasFlag, KeyPositions, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, RequestScanner } from '@undermoon/resp';
-import { uncheckedKeySlot } from '@undermoon/slots';
+import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import type { LostUnit } from '../backend/resend-rules.ts';
 import {
   execAbortReply,
@@ -62,7 +62,7 @@ export function resendLost(
     // A sink that collects parts has no entry of its own in the client's reply order, so it is told of a failure
     // directly.
     if (unit.sink.isPart !== true) targets.push(sent);
-    else if (sent[0] instanceof Uint8Array) failed.push(toFailedReply(unit));
+    else if (ArrayBuffer.isView(sent[0])) failed.push(toFailedReply(unit));
   }
   if (targets.some((sent) => sent.length > 1 || sent[0] !== source))
     resender.reassign(source, targets);
