@@ -1,22 +1,31 @@
 // For undermoon's own packages. These exports can change in any release.
-export { classifyInternalKey, isInternalKey, UNFINISHED_IMPORTS_KEY } from './cluster-keys.ts';
-export { withoutIdempotence } from './command-rewrites.ts';
-export { buildFormatProbe, detectDumpFormat } from './dump-format.ts';
-export type { DumpFormat } from './dump-format.ts';
+export {
+  classifyInternalKey,
+  isInternalKey,
+  UNFINISHED_IMPORTS_KEY,
+} from './import/cluster-keys.ts';
+export { withoutIdempotence } from './ordering/command-rewrites.ts';
+export { buildFormatProbe, detectDumpFormat } from './destination/dump-format.ts';
+export type { DumpFormat } from './destination/dump-format.ts';
 export {
   describeError,
   quoteKey,
   redactKeys,
   TRANSIENT_ERROR,
   UNAVAILABLE_ERROR,
-} from './error-replies.ts';
-export { KeyTable } from './key-table.ts';
-export { createLeftOut } from './left-out.ts';
-export { formatRecord, parseRecord, RECORD_KEY, WITNESS_PREFIX } from './migration-record.ts';
-export type { MigrationRecord, RecordEntry } from './migration-record.ts';
-export { hasSameElements, INTERNAL_KEYS_MAX, JOURNAL_BYTES_MAX } from './move-resolver.ts';
-export { buildRestorePayload, isPortableValue, readRdbFile } from './rdb-file.ts';
-export type { RdbFileItem } from './rdb-file.ts';
-export { MARK_CHANNEL_PREFIX } from './source-tail.ts';
-export { isNoopWrite, NOOP_WRITE } from './stream-effect.ts';
-export { TAGGED_COMMANDS } from './tagged-commands.ts';
+} from './protocol/error-replies.ts';
+export { KeyTable } from './import/key-table.ts';
+export { createLeftOut } from './import/left-out.ts';
+export {
+  formatRecord,
+  parseRecord,
+  RECORD_KEY,
+  WITNESS_PREFIX,
+} from './protocol/migration-record.ts';
+export type { MigrationRecord, RecordEntry } from './protocol/migration-record.ts';
+export { hasSameElements, INTERNAL_KEYS_MAX, JOURNAL_BYTES_MAX } from './import/move-resolver.ts';
+export { buildRestorePayload, isPortableValue, readRdbFile } from './import/rdb-file.ts';
+export type { RdbFileItem } from './import/rdb-file.ts';
+export { MARK_CHANNEL_PREFIX } from './source/source-tail.ts';
+export { isNoopWrite, NOOP_WRITE } from './ordering/stream-effect.ts';
+export { TAGGED_COMMANDS } from './protocol/tagged-commands.ts';

@@ -2,10 +2,10 @@ import { encodeCommand } from '@undermoon/resp';
 import { systemClock } from '@undermoon/runtime/node';
 import { startRedis } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';
-import { DestinationWriter } from '../src/destination-writer.ts';
-import { ServerLink } from '../src/server-link.ts';
+import { DestinationWriter } from '../src/destination/destination-writer.ts';
+import { ServerLink } from '../src/protocol/server-link.ts';
 import { DEFAULT_TRANSFER_LIMITS } from '../src/transfer-types.ts';
-import { WriteTranslator } from '../src/write-translator.ts';
+import { WriteTranslator } from '../src/destination/write-translator.ts';
 
 it('distrusts the multi-key writes that were in flight when a write failed', async () => {
   await using server = await startRedis();

@@ -1,7 +1,7 @@
 import { encodeCommand, getReplyText } from '@undermoon/resp';
 import { RawClient, startFaultRelay, type RedisServer } from '@undermoon/testkit';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { SlotTransfer } from '../src/slot-transfer.ts';
+import type { SlotTransfer } from '../src/transfer/slot-transfer.ts';
 import { CLOCK_WITHOUT_WATCHDOG, TransferFixture, fill, getAddress } from './transfer-fixture.ts';
 
 /** A key in one of the transferred slots. */

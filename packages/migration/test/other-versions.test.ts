@@ -1,7 +1,7 @@
 import { stringKeySlot } from '@undermoon/slots';
 import { findRedis7, findRedis8, findValkey, RawClient, startRedis } from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
-import { startSlotTransfer } from '../src/slot-transfer.ts';
+import { startSlotTransfer } from '../src/transfer/slot-transfer.ts';
 
 const ENGINES = { redis7: findRedis7(), redis8: findRedis8(), valkey: findValkey() };
 const SLOT = stringKeySlot('list');

@@ -8,8 +8,8 @@ import {
   type RedisServer,
 } from '@undermoon/testkit';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { SharedSource } from '../src/shared-source.ts';
-import type { SlotTransfer } from '../src/slot-transfer.ts';
+import { SharedSource } from '../src/source/shared-source.ts';
+import type { SlotTransfer } from '../src/transfer/slot-transfer.ts';
 import { findDifferences, scanKeys } from './compare-servers.ts';
 import { getAddress, TransferFixture, fill, isMoving } from './transfer-fixture.ts';
 import { RandomWriter, randomWrite } from './random-writes.ts';

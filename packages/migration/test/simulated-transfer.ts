@@ -1,7 +1,7 @@
 import { RequestScanner } from '@undermoon/resp';
 import { stringKeySlot } from '@undermoon/slots';
 import type { SeededRandom } from '@undermoon/testkit';
-import { WriteSequencer, type Batch } from '../src/write-sequencer.ts';
+import { WriteSequencer, type Batch } from '../src/ordering/write-sequencer.ts';
 import { FakeServer, type Value } from './fake-server.ts';
 
 type Values = ReadonlyMap<string, Value | null>;

@@ -16,7 +16,7 @@ import {
 } from '@undermoon/testkit';
 import { describe, expect, it, vi } from 'vitest';
 import type { TransferLimits } from '../src/transfer-types.ts';
-import { startSlotTransfer, type SlotTransfer } from '../src/slot-transfer.ts';
+import { startSlotTransfer, type SlotTransfer } from '../src/transfer/slot-transfer.ts';
 import { getAddress, TransferFixture, fill, isMoving } from './transfer-fixture.ts';
 import { RandomWriter, randomLargeWrite, randomWrite } from './random-writes.ts';
 

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { getReplyText } from '@undermoon/resp';
 import { type Interceptor, jumpingClock, RawClient, startFaultRelay } from '@undermoon/testkit';
 import { describe, expect, it, vi } from 'vitest';
-import type { SlotTransfer, SlotTransferOptions } from '../src/slot-transfer.ts';
+import type { SlotTransfer, SlotTransferOptions } from '../src/transfer/slot-transfer.ts';
 import {
   CLOCK_WITHOUT_WATCHDOG,
   getAddress,

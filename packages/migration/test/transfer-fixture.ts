@@ -9,7 +9,7 @@ import {
   startSlotTransfer,
   type SlotTransfer,
   type SlotTransferOptions,
-} from '../src/slot-transfer.ts';
+} from '../src/transfer/slot-transfer.ts';
 import { findDifferences, scanKeys } from './compare-servers.ts';
 
 const LAST_SLOT = 8191;

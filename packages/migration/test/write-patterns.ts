@@ -1,5 +1,5 @@
 import { expect, vi } from 'vitest';
-import type { SlotTransfer } from '../src/slot-transfer.ts';
+import type { SlotTransfer } from '../src/transfer/slot-transfer.ts';
 import { RandomWriter } from './random-writes.ts';
 import type { TransferFixture } from './transfer-fixture.ts';
 

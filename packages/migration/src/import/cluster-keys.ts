@@ -1,0 +1,38 @@
+// Proxies act on the keys with the reserved prefix, so an import never writes one that a source has supplied.
+import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
+import { RECORD_KEY, WITNESS_PREFIX } from '../protocol/migration-record.ts';
+
+/** A set of the running sources whose import into the cluster has started but not finished. */
+export const UNFINISHED_IMPORTS_KEY = 'undermoon:imports';
+
+/** A key as clients see it. */
+export interface ClientKey {
+  readonly database: number;
+  /** As latin1. */
+  readonly key: string;
+}
+
+/**
+ * What an internal key is for. `bookkeeping` never has the only copy of any data. A `journal` lists unfinished moves
+ * between slots, whose data is in `moving` keys. Nothing is known about `other` keys.
+ */
+export type InternalKeyKind = 'bookkeeping' | 'journal' | 'moving' | 'other';
+
+/** By the database of the server. */
+const BOOKKEEPING_KEYS: Readonly<Record<number, RegExp>> = {
+  0: new RegExp(`^(?:${WITNESS_PREFIX}|undermoon:(?:reading|import):|${UNFINISHED_IMPORTS_KEY}$)`),
+  [BOOKKEEPING_DATABASE]: new RegExp(`^(?:undermoon:(?:commit|owner|reset)|${RECORD_KEY})$`),
+};
+
+/** Checks whether a key has the prefix that proxies reserve for themselves. */
+export function isInternalKey(key: string): boolean {
+  return key.startsWith('undermoon:');
+}
+
+/** Classifies a key with the reserved prefix. `database` is the number on the server. */
+export function classifyInternalKey(database: number, key: string): InternalKeyKind {
+  if (BOOKKEEPING_KEYS[database]?.test(key) === true) return 'bookkeeping';
+  if (database !== 0) return 'other';
+  if (/^undermoon:journal:\{\d+\}$/.test(key)) return 'journal';
+  return key.startsWith('undermoon:moving:') ? 'moving' : 'other';
+}
