@@ -28,7 +28,9 @@ function preload(files: readonly string[]): Record<string, string> {
 }
 
 /** The timed and long tiers run the programs as users do. */
-const tunesPrograms = !/timed|long|drill/.test(process.env['UNDERMOON_TEST_TIERS'] ?? 'long');
+const tunesPrograms = !/timed|long|drill|browser/.test(
+  process.env['UNDERMOON_TEST_TIERS'] ?? 'long',
+);
 
 /**
  * Creates the vitest configuration of one package, or of the workspace.

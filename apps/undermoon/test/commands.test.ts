@@ -115,6 +115,24 @@ describe('a running cluster', () => {
     expect(end).toMatchObject({ code: 0, stderr: '' });
   });
 
+  it('shows every kind of port', () =>
+    eventually(async () => {
+      const { stdout } = await cli('cluster', 'info', 'demo');
+      const offsets = { cluster: 0, replica: 1800, standalone: 2600, sentinel: 3000, reader: 3400 };
+      for (const [kind, offset] of Object.entries(offsets)) {
+        expect(stdout).toMatch(new RegExp(`${kind} +${at(offset)} and ${at(offset + 1)}\n`));
+        expect(stdout).toContain(`redis-cli -h 127.0.0.1 -p ${PORT + offset}`);
+      }
+    }));
+
+  it('has a maxmemory confirmed only if it is below the memory in use', () =>
+    eventually(async () => {
+      const set = (...args: string[]) => cli('cluster', 'config', 'set', 'maxmemory', ...args);
+      expect((await set('512')).stderr).toMatch(/512 B is less than .*512mb\?.*--yes/s);
+      for (const size of ['512mb', '0'])
+        expect((await set(size, '--dry-run', '--json')).stdout).toContain('"dataLoss":null');
+    }));
+
   it('creates and deletes a second cluster', async () => {
     const proxies = [at(2), at(3)];
     const refused = await cli('cluster', 'create', 'two', '--shards', '2');
@@ -130,6 +148,7 @@ describe('a running cluster', () => {
       replicas: 1,
       proxies,
       keys: 0,
+      endpoints: expect.arrayContaining([expect.objectContaining({ kind: 'cluster' })]) as unknown,
     });
     // Through the proxy, which accepts the write only after it has emptied the joining server.
     await eventually(() => writeTo(at(2)));

@@ -43,6 +43,7 @@ it('changes all settings or none, and keeps them in a dump', async () => {
   expect(await run('cluster config unset demo hz durability', 2)).toMatch(
     /With replicated, .*no replica.*--yes/s,
   );
+  expect(await run('cluster config set demo maxmemory 1gb', 2)).toContain('unreachable master');
   const audit = await run('audit --cluster demo --command change-config --since 1h --json');
   expect(JSON.parse(audit)).toMatchObject({ detail: 'durability=replicated_strict redis.hz=20' });
 

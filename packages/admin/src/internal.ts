@@ -1,7 +1,9 @@
 // For undermoon's own packages. These exports can change in any release.
+export { addMissingHosts } from './actions/missing-hosts.ts';
 export { areReplicasInSync } from './actions/role-actions.ts';
 export { throwIfAborted, unlessAborted } from './abort.ts';
 export { DURABILITIES } from './clusters/create-cluster.ts';
+export { fetchEndpoints, listEndpoints, type Endpoint } from './clusters/endpoints.ts';
 export { fetchCluster } from './clusters/fetch-cluster.ts';
 export {
   checkNonNegative,

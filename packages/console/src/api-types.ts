@@ -289,6 +289,13 @@ export interface ClusterView {
   readonly summary: ClusterSummary;
   readonly problems: readonly ProblemView[];
   readonly shards: readonly ShardView[];
+  /** Where clients connect: each kind of port, with a shell command to try it. */
+  readonly endpoints: readonly {
+    readonly kind: string;
+    readonly purpose: string;
+    readonly addresses: readonly string[];
+    readonly command: string;
+  }[];
   /** The most frequent first. */
   readonly commands: readonly { readonly name: string; readonly perSecond: number }[];
   /** Running ones first, at most 100. */
@@ -333,6 +340,10 @@ export type Series = Readonly<
     | 'connections'
     // From 0 to 1.
     | 'hitRate'
+    // From 0 to 1: the busiest thread of a shard's master's proxy, or of any proxy for the total.
+    | 'proxyCpu'
+    // The share of one core that the busiest server uses.
+    | 'serverCpu'
     | 'evictionsPerSecond'
     | 'lagMs',
     readonly (number | null)[]

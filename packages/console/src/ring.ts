@@ -96,5 +96,7 @@ export function toSeries(track: Track, range: HistoryRange, positions: readonly 
     ),
     evictionsPerSecond: read('evictions'),
     lagMs: read('lag'),
+    proxyCpu: read('proxyCpu'),
+    serverCpu: read('serverCpu'),
   };
 }

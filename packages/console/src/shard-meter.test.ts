@@ -7,14 +7,24 @@ function measure(meter: ShardMeter, seconds: number, total: number, runId = 'a')
   const usage = {
     uptimeSeconds: seconds,
     hitsTotal: 3 * total,
+    cpuSeconds: seconds / 4,
     missesTotal: total,
     evictedKeysTotal: 2 * total,
   };
   const servers = ['master', 'replica'].map((address) => ({ address, runId, usage }));
   const master = { address: 'master', proxy: 'p', memoryBytes: 5, lagMs: 7, replication: {} };
-  const shard = { id: 4, master, replicas: [{ address: 'replica' }], traffic: { opsPerSecond: 1 } };
+  const shard = {
+    id: 4,
+    master,
+    replicas: [{ address: 'replica', lagMs: 7 }],
+    traffic: { opsPerSecond: 1 },
+  };
   const cluster = { traffic: null, memoryBytes: 5, shards: [shard] } as unknown as ClusterView;
-  const proxy = { address: 'p', clientCount: 9, report: { servers } } as unknown as ProxyStatus;
+  const proxy = {
+    address: 'p',
+    clientCount: 9,
+    report: { servers, busyShare: 0.5 },
+  } as unknown as ProxyStatus;
   return meter.measure(cluster, [proxy]).shards.get(4);
 }
 
@@ -22,7 +32,7 @@ it('derives rates from the counters, and none across a restart or a reset', () =
   const meter = new ShardMeter();
   const unknown = { hits: null, evictions: null };
   expect(measure(meter, 10, 100)).toMatchObject({ ...unknown, connections: 9, lag: 7 });
-  const rates = { hits: 60, misses: 20, evictions: 20 };
+  const rates = { hits: 60, misses: 20, evictions: 20, serverCpu: 0.25, proxyCpu: 0.5 };
   expect(measure(meter, 12, 120)).toMatchObject(rates);
   expect(measure(meter, 12, 120), 'the same report').toMatchObject(rates);
   expect(measure(meter, 13, 0)).toMatchObject(unknown);
@@ -37,4 +47,10 @@ it('lowers the minimum throughput of a shard that is down, and leaves the rest u
     opsLow: 0,
     errors: null,
   });
+});
+
+it('has no lag for a replica that is down, whatever its master reports', () => {
+  const shard = { id: 1, master: { lagMs: 0 }, replicas: [{ lagMs: null }], traffic: null };
+  const cluster = { traffic: null, shards: [shard] } as unknown as ClusterView;
+  expect(new ShardMeter().measure(cluster, []).total.lag).toBeNull();
 });

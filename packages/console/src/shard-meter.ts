@@ -8,7 +8,7 @@ import type { ServerUsage } from '@undermoon/cluster-meta';
 
 import type { Sample } from './track.ts';
 
-type Rates = Pick<Sample, 'hits' | 'misses' | 'evictions'>;
+type Rates = Pick<Sample, 'hits' | 'misses' | 'evictions' | 'serverCpu'>;
 
 /** A server's counters, and their rates since the previous reading. */
 export interface Reading {
@@ -33,7 +33,7 @@ export class ShardMeter {
     this.#readings = new Map();
     for (const { address, usage, runId } of proxies.flatMap(({ report }) => report?.servers ?? []))
       if (usage !== null) this.#readings.set(address, advance(previous.get(address), usage, runId));
-    const clientCounts = new Map(proxies.map(({ address, clientCount }) => [address, clientCount]));
+    const byAddress = new Map(proxies.map((proxy) => [proxy.address, proxy]));
     const shards = new Map<number, Sample>();
     for (const { id, master, replicas, traffic } of cluster.shards) {
       const rates = [master, ...replicas].map(({ address }) => this.#readings.get(address)?.rates);
@@ -42,26 +42,29 @@ export class ShardMeter {
       shards.set(id, {
         ...toTrafficFields(traffic, master.replication === null),
         memory: master.memoryBytes,
-        connections: clientCounts.get(master.proxy) ?? null,
+        connections: byAddress.get(master.proxy)?.clientCount ?? null,
         hits: sumKnown(lookups.map((each) => each?.hits)),
         misses: sumKnown(lookups.map((each) => each?.misses)),
         evictions: rates[0]?.evictions ?? null,
-        lag: master.lagMs,
+        lag: maxKnown(replicas.map(({ lagMs }) => lagMs)),
+        proxyCpu: byAddress.get(master.proxy)?.report?.busyShare ?? null,
+        serverCpu: maxKnown(rates.map((each) => each?.serverCpu)),
       });
     }
     const all = [...shards.values()];
-    const lags = all.flatMap(({ lag }) => lag ?? []);
     const total = {
       ...toTrafficFields(
         cluster.traffic,
         all.every(({ opsLow }) => opsLow === 0),
       ),
       memory: cluster.memoryBytes,
-      connections: sumKnown([...clientCounts.values()]),
+      connections: sumKnown(proxies.map(({ clientCount }) => clientCount)),
       hits: sumKnown(all.map(({ hits }) => hits)),
       misses: sumKnown(all.map(({ misses }) => misses)),
       evictions: sumKnown(all.map(({ evictions }) => evictions)),
-      lag: lags.length === 0 ? null : Math.max(...lags),
+      lag: maxKnown(all.map(({ lag }) => lag)),
+      proxyCpu: maxKnown(proxies.map(({ report }) => report?.busyShare)),
+      serverCpu: maxKnown(all.map(({ serverCpu }) => serverCpu)),
     };
     return { total, shards };
   }
@@ -100,7 +103,9 @@ export function advance(
   };
   // A negative value means that CONFIG RESETSTAT has reset the counters, or that the clock was set back.
   const isReset = Math.min(seconds, ...Object.values(rates)) < 0;
-  return { usage, runId, rates: isReset ? null : rates };
+  const serverCpu =
+    usage.cpuSeconds && before.cpuSeconds ? (usage.cpuSeconds - before.cpuSeconds) / seconds : null;
+  return { usage, runId, rates: isReset ? null : { ...rates, serverCpu } };
 }
 
 /** Adds up the known values, or returns `null` if there is none. */
@@ -108,4 +113,9 @@ export function sumKnown(values: readonly (number | null | undefined)[]): number
   let sum: number | null = null;
   for (const value of values) if (typeof value === 'number') sum = (sum ?? 0) + value;
   return sum;
+}
+
+function maxKnown(values: readonly (number | null | undefined)[]): number | null {
+  const known = values.filter((value) => typeof value === 'number');
+  return known.length === 0 ? null : Math.max(...known);
 }

@@ -25,6 +25,8 @@ const FIELDS = [
   ['misses', 'mean'],
   ['evictions', 'max'],
   ['lag', 'max'],
+  ['proxyCpu', 'max'],
+  ['serverCpu', 'max'],
 ] as const;
 
 // A value is stored as its logarithm in 16 bits. That keeps three digits from 0.001 to 10^13.
@@ -37,7 +39,7 @@ export type Field = (typeof FIELDS)[number][0];
 export type Sample = Readonly<Record<Field, number | null>>;
 
 /**
- * The chart data of a shard or a cluster, in 21 kB. Points are addressed by their position in a tier, whose times
+ * The chart data of a shard or a cluster, in 25 kB. Points are addressed by their position in a tier, whose times
  * `ClusterHistory` keeps.
  */
 export class Track {

@@ -13,6 +13,7 @@ import {
   getProxyHealth,
   isSpare,
   judgeCluster,
+  listEndpoints,
   selectVisibleProblems,
 } from '@undermoon/admin/internal';
 import { SLOT_COUNT } from '@undermoon/slots';
@@ -42,7 +43,8 @@ export function buildOverview(
   const proxies = frame.snapshot.proxies.filter(({ cluster }) => isVisible(scope, cluster));
   const problems = selectVisibleProblems(frame.problems, scope);
   const clusters = [...frame.clusters].filter(([name]) => isVisible(scope, name));
-  const severities = proxies.map((proxy) => getProxySeverity(proxy, problems));
+  const changing = findChangingClusters(frame);
+  const severities = proxies.map((proxy) => getProxySeverity(proxy, changing));
   return {
     time: frame.time,
     health: getHealth(problems),
@@ -76,7 +78,9 @@ export function listOperations(
 }
 
 /** Lists the proxies within the scope. */
-export function buildTopology({ time, snapshot, problems }: Frame, scope: Scope): Api.Topology {
+export function buildTopology(frame: Frame, scope: Scope): Api.Topology {
+  const { time, snapshot } = frame;
+  const changing = findChangingClusters(frame);
   const proxies = snapshot.proxies
     .filter(({ cluster }) => isVisible(scope, cluster))
     .map((proxy): Api.ProxyView => {
@@ -86,7 +90,7 @@ export function buildTopology({ time, snapshot, problems }: Frame, scope: Scope)
         host,
         zone,
         cluster,
-        health: getProxySeverity(proxy, problems),
+        health: getProxySeverity(proxy, changing),
         status: getProxyHealth(proxy),
         isSpare: isSpare(proxy),
         isDrained,
@@ -141,6 +145,7 @@ export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.Clust
       };
     }),
     migrations: cluster.migration?.migrations.slice(0, LIST_LENGTH_MAX) ?? [],
+    endpoints: listEndpoints(frame.snapshot.proxies, name),
     commands: cluster.monitored.commands,
     backup: findBackup(frame, name),
   };
@@ -252,11 +257,16 @@ function getServerState(node: NodeStatus, proxy: ProxyStatus | undefined): Api.S
   return node.isFull ? 'full' : 'ok';
 }
 
-function getProxySeverity(proxy: ProxyStatus, problems: readonly Problem[]): Api.Health {
+function findChangingClusters({ snapshot, problems }: Frame): ReadonlySet<string | null> {
+  return new Set(
+    snapshot.clusters.filter((name) => judgeCluster(problems, name).health === 'changing'),
+  );
+}
+
+function getProxySeverity(proxy: ProxyStatus, changing: ReadonlySet<string | null>): Api.Health {
   const status = getProxyHealth(proxy);
   if (status === 'ok' || status === 'drained') return 'ok';
-  const isChanging = judgeCluster(problems, proxy.cluster ?? '').health === 'changing';
-  if (isChanging && proxy.epoch !== null) return 'ok';
+  if (changing.has(proxy.cluster) && proxy.epoch !== null) return 'ok';
   const hasOutage = proxy.nodes.some(
     (node) => node.slotCount > 0 && isFailing(getServerState(node, proxy)),
   );

@@ -15,6 +15,8 @@ export function createSample(value: number | null): Sample {
     misses: null,
     evictions: null,
     lag: null,
+    proxyCpu: null,
+    serverCpu: null,
   };
 }
 

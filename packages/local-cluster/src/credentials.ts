@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 
 import { createAuthority, issueCertificate } from '@undermoon/machine/certificates';
@@ -28,15 +28,15 @@ export interface CredentialFiles {
   } | null;
 }
 
-/** Generates credentials in a new directory and, with `hasTls`, a CA and a certificate for `host`. */
+/** Generates credentials and, with `hasTls`, a CA and a certificate for `host`. Existing files are kept. */
 export async function generateCredentials(
   directory: string,
   { host, hasTls }: { readonly host: string; readonly hasTls: boolean },
 ): Promise<CredentialFiles> {
-  mkdirSync(directory, { mode: 0o700 });
+  mkdirSync(directory, { mode: 0o700, recursive: true });
   const write = (name: string, text: string): string => {
     const file = path.join(directory, name);
-    writeFileSync(file, text, { mode: 0o600 });
+    if (!existsSync(file)) writeFileSync(file, text, { mode: 0o600 });
     return file;
   };
   const writeCertificates = async (): Promise<CredentialFiles['tls']> => {

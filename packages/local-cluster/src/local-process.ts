@@ -11,7 +11,7 @@ export interface ProcessStartOptions {
   /** Overrides the cluster's settings for this start only. */
   readonly settings?: ProgramSettings;
   /**
-   * Lets a Redis server load the files it wrote before. By default it starts empty.
+   * Lets a Redis server load the files it wrote before. Default: the cluster's `keepData`.
    * The broker always keeps its metadata.
    */
   readonly keepData?: boolean;

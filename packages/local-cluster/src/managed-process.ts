@@ -1,11 +1,12 @@
 import { rmSync } from 'node:fs';
-import type { ConnectionOptions } from 'node:tls';
+import type { NodeAccess } from '@undermoon/admin';
 import { withProbe } from '@undermoon/admin/internal';
 
 import { getAddressPort } from '@undermoon/cluster-meta';
 
 import { readLogFile, type Child, type ProcessExit, type ProcessKind } from './child.ts';
 import { LocalClusterError } from './errors.ts';
+import { recordRunId } from './kept-cluster.ts';
 import type {
   LocalProcess,
   LocalProxy,
@@ -21,8 +22,9 @@ import type { Supervisor } from './supervisor.ts';
 /** State shared by all processes of a cluster. */
 export interface ProcessContext {
   readonly supervisor: Supervisor;
-  /** For connections to the Redis servers; `null` without TLS. */
-  readonly tls: ConnectionOptions | null;
+  /** For connections to the Redis servers. */
+  readonly access: NodeAccess;
+  readonly keepData: boolean;
   /** Time limit for one process to accept connections. */
   readonly timeoutMs: number;
   readonly onExit: (process: LocalProcess, child: Child, exit: ProcessExit) => void;
@@ -86,7 +88,7 @@ export class ManagedProcess implements LocalProcess {
 
   async start(options: ProcessStartOptions = {}): Promise<void> {
     rejectUnknownOptions(options, { settings: true, keepData: true });
-    const { settings = {}, keepData = false } = options;
+    const { settings = {}, keepData = this.#context.keepData } = options;
     if (this.#context.supervisor.signal.aborted) {
       throw new LocalClusterError(
         'INTERRUPTED',
@@ -110,9 +112,9 @@ export class ManagedProcess implements LocalProcess {
 
   async waitUntilListening(): Promise<void> {
     const child = this.#child;
-    const { supervisor, tls, timeoutMs } = this.#context;
+    const { supervisor, access, keepData, timeoutMs } = this.#context;
     const { name, address, printsReady } = child.spec;
-    await withProbe(address, { credentials: null, tls }, (probe) =>
+    await withProbe(address, { credentials: null, tls: access.tls }, (probe) =>
       waitUntilReady({
         deadline: { at: Date.now() + timeoutMs, limitMs: timeoutMs, signal: supervisor.signal },
         check: async () => {
@@ -123,6 +125,7 @@ export class ManagedProcess implements LocalProcess {
         },
       }),
     );
+    if (keepData && this.kind === 'redis') await recordRunId(child.spec, access);
   }
 
   #spawn(overrides: ProgramSettings): Child {

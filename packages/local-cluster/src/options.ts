@@ -73,10 +73,15 @@ export interface LocalClusterOptions {
   /** Settings of the programs and of Redis. */
   readonly settings?: ClusterSettings | undefined;
   /**
-   * Directory for data and logs. It is emptied at the start and kept afterwards.
+   * Directory for data and logs. Without `keepData`, it is emptied at the start. It is kept afterwards.
    * Default: a temporary directory, which `stop()` removes.
    */
   readonly directory?: string | undefined;
+  /**
+   * Keeps the keys, settings, users, credentials and ports in `directory`, and resumes from them at the next start, which
+   * needs the same shape and address options. Every write is synced to disk. Default: false.
+   */
+  readonly keepData?: boolean | undefined;
   /** Path of the Redis or Valkey server. Default: `UNDERMOON_ENGINE`, the first one in `PATH`, or the bundled Valkey. */
   readonly engine?: string | undefined;
   /** Environment of the processes, from which `UNDERMOON_*` variables are removed. Default: `process.env`. */
@@ -91,7 +96,7 @@ export interface LocalClusterOptions {
   readonly forceSignal?: AbortSignal | undefined;
   /** Called when a step of the start begins. */
   readonly onProgress?: ((message: string) => void) | undefined;
-  /** Called when `directory` has leftovers of a run that was killed. */
+  /** Called when `directory` has leftovers of a run that was killed, or a resumed cluster is not healthy. */
   readonly onWarning?: ((message: string) => void) | undefined;
   /** Called when a process exits after the start and before `stop()`, for whatever reason. */
   readonly onExit?: ((process: LocalProcess, exit: ProcessExit) => void) | undefined;
@@ -100,7 +105,16 @@ export interface LocalClusterOptions {
 const TEST_COORDINATOR_SETTINGS: ProgramSettings = { tick_ms: 250, balance_roles: false };
 
 /** Returns the caller's settings on top of those of the preset. */
-export function resolveSettings({ preset, settings = {} }: LocalClusterOptions): ClusterSettings {
+export function resolveSettings(options: LocalClusterOptions): ClusterSettings {
+  const { preset, keepData, directory } = options;
+  let { settings = {} } = options;
+  if (keepData) {
+    if (directory === undefined) throw invalid('directory', 'a path with options.keepData', null);
+    settings = {
+      ...settings,
+      redis: { appendonly: true, appendfsync: 'always', ...settings.redis },
+    };
+  }
   if (preset === 'production') return settings;
   return {
     ...settings,
@@ -145,6 +159,7 @@ const OPTION_NAMES: Readonly<Record<keyof LocalClusterOptions, true>> = {
   metricsPorts: true,
   settings: true,
   directory: true,
+  keepData: true,
   engine: true,
   env: true,
   smokeTest: true,

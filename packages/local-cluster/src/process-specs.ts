@@ -11,6 +11,7 @@ import {
 import type { ChildSpec, ProcessKind } from './child.ts';
 import { toRedisPortSettings, toSecuritySettings, type CredentialFiles } from './credentials.ts';
 import type { Engine } from './engine.ts';
+import { formatCleanRunArgs } from './kept-cluster.ts';
 import type { ProgramSettings } from './local-process.ts';
 import type { ClusterSettings } from './options.ts';
 import type { ClusterPlan, PlannedProcess, PlannedProxy } from './plan.ts';
@@ -144,6 +145,7 @@ function formatRedisArgs(
   const derived = deriveRedisSettings({ isPersistent: false, maxMemoryBytes, release });
   // The last flag wins, and an output limit for another class of clients leaves that for replicas in place.
   const flags = [...formatRedisFlags(derived), ...formatRedisFlags({ ...own, ...given })];
+  if (given['appendfsync'] === 'always') flags.push(...formatCleanRunArgs(dir));
   return credentialFiles === null ? flags : [credentialFiles.redisConfig, ...flags];
 }
 

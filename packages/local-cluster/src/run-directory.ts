@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { makeFolders } from '@undermoon/runtime/node';
@@ -6,6 +6,7 @@ import { getErrorCode } from '@undermoon/runtime';
 
 import { killProcessGroup } from './child.ts';
 import { LocalClusterError } from './errors.ts';
+import { KEPT_FILE } from './kept-cluster.ts';
 import { getProcessStartTime } from './process-identity.ts';
 import {
   createRunFile,
@@ -29,7 +30,7 @@ const MARKER_FILE = '.gitignore';
 const MARKER_TEXT = '# made by "undermoon up", which empties this folder at each start\n*\n';
 
 const OWN_ENTRY =
-  /^(?:redis-\d+|broker|credentials|logs|up\.sock|run\.json(?:\.\d+)?|\.gitignore)$/;
+  /^(?:redis-\d+|broker|credentials|logs|up\.sock|cluster\.json(?:\.new)?|run\.json(?:\.\d+)?|\.gitignore)$/;
 /** Redis writes its data to files that every user can read. */
 const DIRECTORY_MODE = 0o700;
 const GONE_DEADLINE_MS = 5000;
@@ -111,7 +112,7 @@ export class RunDirectory {
 }
 
 /**
- * Prepares a directory for a new run: kills what a crashed run left behind, and empties it.
+ * Prepares a directory for a new run: kills what a crashed run left behind, and empties it unless it keeps a cluster.
  * @throws LocalClusterError DIRECTORY_IN_USE, DIRECTORY_NOT_EMPTY or DIRECTORY_UNUSABLE
  */
 export async function claimRunDirectory({
@@ -135,13 +136,14 @@ export async function claimRunDirectory({
       `options.directory: ${directory} belongs to another user, who could replace the credentials; use your own directory`,
     );
   }
+  const isKept = names.includes(KEPT_FILE);
   if (names.length > 0) checkOwnership(directory, names);
   await cleanUpPreviousRun(directory, onWarning);
-  for (const name of names.filter((entry) => OWN_ENTRY.test(entry))) {
+  for (const name of isKept ? ['run.json'] : names) {
     rmSync(path.join(directory, name), { recursive: true, force: true });
   }
   writeFileSync(path.join(directory, MARKER_FILE), MARKER_TEXT);
-  mkdirSync(path.join(directory, 'logs'), DIRECTORY_MODE);
+  makeFolders(path.join(directory, 'logs'), DIRECTORY_MODE);
   return new RunDirectory(directory);
 }
 

@@ -10,7 +10,7 @@ import {
   type ClusterAccess,
   type Snapshot,
 } from '@undermoon/admin';
-import { withProbe } from '@undermoon/admin/internal';
+import { addMissingHosts, withProbe } from '@undermoon/admin/internal';
 import {
   BrokerClientError,
   createBrokerClient,
@@ -201,9 +201,11 @@ export class RunningCluster implements LocalCluster {
     await this.#addHosts(Math.max(needed, (await this.getMembers()).length) - usable.length);
     await this.#waitUntilHealthy(deadline);
     // The count is a lower bound, because the broker does not move every server that is in the way.
-    for (let extra = 0; extra < needed && (await this.#lacksServers(shape)); extra++) {
-      await this.#addHosts(1);
-    }
+    await addMissingHosts(
+      needed,
+      () => previewScaling({ ...this.adminOptions, cluster: this.name, ...shape }),
+      () => this.addHost(),
+    );
     await this.#migrate(shape, deadline);
     await this.#waitUntilHealthy(deadline);
   }
@@ -331,14 +333,6 @@ export class RunningCluster implements LocalCluster {
     const hosts = await this.#resources.startHosts(count);
     await this.register(hosts);
     return hosts;
-  }
-
-  /** Checks whether the broker needs more servers for a shape. Any other rejection is reported by the change itself. */
-  async #lacksServers(shape: ScaleTarget): Promise<boolean> {
-    return previewScaling({ ...this.adminOptions, cluster: this.name, ...shape }).then(
-      () => false,
-      (error: unknown) => error instanceof AdminError && error.code === 'INSUFFICIENT_SERVERS',
-    );
   }
 
   async #migrate(shape: ScaleTarget, deadline: Deadline): Promise<void> {

@@ -2,13 +2,14 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
-import { AdminError } from '@undermoon/admin';
+import { AdminError, createClusterAccess } from '@undermoon/admin';
 import { BrokerClientError } from '@undermoon/broker-api/client';
-import { isLoopbackHost, TlsContext } from '@undermoon/runtime/node';
+import { isLoopbackHost } from '@undermoon/runtime/node';
 
 import { generateCredentials, type CredentialFiles } from './credentials.ts';
 import { findEngine, type Engine } from './engine.ts';
 import { LocalClusterError } from './errors.ts';
+import { keepPlan, readKeptPlan } from './kept-cluster.ts';
 import type { LocalCluster, WaitOptions } from './local-cluster.ts';
 import { readLogins } from './logins.ts';
 import { ManagedProcess, ManagedProxy, type ProcessContext } from './managed-process.ts';
@@ -44,14 +45,15 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
   try {
     const prepared = await prepare(options, cleanups);
     const { plan, directory, engine, specs, brokerUrl, credentialFiles } = prepared;
-    const { peerOptions: tls } = new TlsContext({ caFile: credentialFiles?.tls?.caFile });
+    const logins = readLogins(brokerUrl, options.settings ?? {}, credentialFiles);
     const supervisor = supervise(directory, options, cleanups);
     // Until the cluster is ready, the exit of any process fails the start at once.
     const failure = new AbortController();
     let isReady = false;
     const context: ProcessContext = {
       supervisor,
-      tls,
+      access: createClusterAccess(logins.adminOptions).servers,
+      keepData: options.keepData ?? false,
       timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
       onExit: (process, child, exit) =>
         isReady ? options.onExit?.(process, exit) : failure.abort(child.createExitError()),
@@ -59,11 +61,13 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
     const count = plan.proxies.length;
     const servers = count * plan.serversPerProxy;
     options.onProgress?.(`starting ${servers} Redis servers, ${count} proxies and the broker`);
-    const broker = new ManagedProcess(context, specs.broker());
     const proxies = plan.proxies.map((planned) => spawnHost(planned, specs, context));
     const coordinators: ManagedProcess[] = [];
     const signals = [failure.signal, supervisor.signal, options.signal];
     const deadline = Date.now() + context.timeoutMs;
+    // A broker that already knows the hosts would report them as down while they start.
+    if (prepared.isResumed) await raceSignals(signals, waitUntilListening(proxies));
+    const broker = new ManagedProcess(context, specs.broker());
     await raceSignals(
       signals,
       Promise.all([broker.waitUntilListening(), waitUntilListening(proxies)]),
@@ -77,7 +81,7 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
       host: plan.host,
       brokerUrl,
       credentialFiles,
-      ...readLogins(brokerUrl, options.settings ?? {}, credentialFiles),
+      ...logins,
       directory: directory.path,
       engine,
       broker,
@@ -88,7 +92,13 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
       startHosts: (hostCount) => startHosts(hostCount, proxies, prepared, context),
       release,
     });
-    await raceSignals(signals, formCluster(cluster, plan, coordinators, options, deadline));
+    await raceSignals(
+      signals,
+      prepared.isResumed
+        ? resumeCluster(cluster, coordinators, options, deadline)
+        : formCluster(cluster, plan, coordinators, options, deadline),
+    );
+    if (options.keepData) keepPlan(directory.path, options, plan);
     isReady = true;
     return cluster;
   } catch (error) {
@@ -105,6 +115,8 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
 type Cleanup = () => void | Promise<void>;
 
 interface Prepared {
+  /** The directory has the cluster of an earlier run. */
+  readonly isResumed: boolean;
   readonly plan: ClusterPlan;
   readonly directory: RunDirectory;
   readonly engine: Engine;
@@ -125,13 +137,15 @@ async function prepare(options: LocalClusterOptions, cleanups: Cleanup[]): Promi
   const hasTls = options.secure ?? false;
   const ports = new PortReservations(host);
   cleanups.push(() => ports.release());
-  const plan = await planCluster(topology, (excluded) => ports.reserve(excluded));
+  const newPlan = await planCluster(topology, (excluded) => ports.reserve(excluded));
   const engine = await findEngine(options.engine, env);
   const root = path.resolve(options.directory ?? mkdtempSync(path.join(tmpdir(), 'undermoon-')));
   if (options.directory === undefined) {
     cleanups.push(() => rmSync(root, { recursive: true, force: true }));
   }
   const directory = await claimRunDirectory({ directory: root, onWarning });
+  const keptPlan = readKeptPlan(root, options);
+  const plan = keptPlan ?? newPlan;
   await checkFreePorts(host, plan.fixedPorts);
   const brokerUrl = `${hasTls ? 'https' : 'http'}://${plan.broker.address}`;
   directory.begin({ broker: brokerUrl, cluster: plan.cluster });
@@ -143,9 +157,15 @@ async function prepare(options: LocalClusterOptions, cleanups: Cleanup[]): Promi
   if (options.signal?.aborted || options.forceSignal?.aborted) throw createAbortError();
   const specs = createSpecFactory({ plan, directory, engine, settings, credentialFiles, env });
   const fixed = new Set(plan.fixedPorts.map(({ port }) => port));
-  const planHost: Prepared['planHost'] = (index) =>
-    planProxy(topology, index, () => ports.reserve(fixed));
-  return { plan, directory, engine, specs, brokerUrl, credentialFiles, planHost };
+  const proxies = [...plan.proxies];
+  const planHost: Prepared['planHost'] = async (index) => {
+    const proxy = await planProxy(topology, index, () => ports.reserve(fixed));
+    proxies.push(proxy);
+    if (options.keepData) keepPlan(root, options, { ...plan, proxies });
+    return proxy;
+  };
+  const isResumed = keptPlan !== null;
+  return { isResumed, plan, directory, engine, specs, brokerUrl, credentialFiles, planHost };
 }
 
 function supervise(
@@ -215,6 +235,25 @@ async function formCluster(
   if (!smokeTest) return;
   onProgress?.(`writing and reading ${SMOKE_TEST_KEY_COUNT} keys`);
   await runSmokeTest(cluster);
+}
+
+/** An unhealthy cluster only causes a warning, because it must be running to be repaired. */
+async function resumeCluster(
+  cluster: RunningCluster,
+  coordinators: readonly ManagedProcess[],
+  { onProgress, onWarning }: LocalClusterOptions,
+  deadline: number,
+): Promise<void> {
+  onProgress?.(`resuming the cluster in ${cluster.directory}`);
+  await Promise.all(coordinators.map((each) => each.waitUntilListening()));
+  if ((await cluster.getMembers()).length === 0)
+    return onWarning?.(
+      `cluster ${cluster.name} does not exist; "undermoon cluster create" creates it`,
+    );
+  await cluster.waitUntilHealthy(toWaitOptions(deadline)).catch((error: unknown) => {
+    if (!(error instanceof LocalClusterError && error.code === 'NOT_READY')) throw error;
+    onWarning?.(`cluster ${cluster.name} is running, but ${error.message}`);
+  });
 }
 
 function toWaitOptions(deadline: number): WaitOptions {

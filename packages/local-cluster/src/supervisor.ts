@@ -45,10 +45,11 @@ export class Supervisor {
     return child;
   }
 
-  /** Terminates all processes. Coordinators go first, so that they do not start a failover. */
+  /** Terminates all processes. Coordinators and the broker go first, so that they neither start a failover nor record an outage. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     await terminate([...this.#children].filter(({ spec }) => spec.kind === 'coordinator'));
+    await terminate([...this.#children].filter(({ spec }) => spec.kind === 'broker'));
     // Proxies need their servers until the last reply, and for the `close` hooks of plugins.
     await terminate([...this.#children].filter(({ spec }) => spec.kind === 'proxy'));
     await terminate([...this.#children]);

@@ -1,6 +1,8 @@
 import type { NodeMigration } from '@undermoon/admin';
 import {
   fetchCluster,
+  fetchEndpoints,
+  type Endpoint,
   formatSlots,
   formatSlotsWithMigrations,
   getNodeMigrations,
@@ -9,6 +11,7 @@ import {
 import type { ClusterInfo } from '@undermoon/broker-api/client';
 import { formatShape } from '@undermoon/broker-api/internal';
 import { clusterConfigFields, isShardMaster, type NodeMeta } from '@undermoon/cluster-meta';
+import { nameSome } from '@undermoon/runtime';
 
 import { usage, type Command } from '../command-line.ts';
 import { formatTable } from '../output/status-table.ts';
@@ -16,7 +19,7 @@ import { BROKER_FLAGS } from './broker-target.ts';
 import { runWithBroker, readClusterName, type Call } from './broker-call.ts';
 import { YES_FLAG } from './confirm.ts';
 import { NO_CLUSTERS, printJson, printText } from '../output/print.ts';
-import { DRY_RUN, runAction } from './run-action.ts';
+import { DRY_RUN, printResult, reviewAction, runAction } from './run-action.ts';
 import {
   DURABILITY_FLAG,
   NODES_FLAG,
@@ -41,7 +44,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
   {
     name: 'cluster info',
     args: ['[cluster]'],
-    summary: 'Show the shards and servers of a cluster.',
+    summary: 'Show the shards of a cluster, and where to connect.',
     flags: BROKER_FLAGS,
     examples: ['undermoon cluster info demo'],
     run: (invocation) => runWithBroker(invocation, showCluster),
@@ -104,10 +107,11 @@ function describeChange({ shape, isMigrating }: ClusterInfo): string | null {
   return `change to ${formatShape({ shards: shape.desiredShards, replicas: shape.desiredReplicas })}`;
 }
 
-async function showCluster({ broker, invocation }: Call): Promise<void> {
+async function showCluster({ admin, broker, invocation }: Call): Promise<void> {
   const name = readClusterName(invocation);
   const [info, meta] = await Promise.all([broker.clusterInfo(name), fetchCluster(broker, name)]);
   const { epoch, nodes, config } = meta;
+  const endpoints = await fetchEndpoints({ ...admin, cluster: name });
   if (invocation.has('json')) {
     // `clusterConfigFields` omits these if they have their default values.
     const { durability, failoverMaxLoss } = config;
@@ -116,7 +120,7 @@ async function showCluster({ broker, invocation }: Call): Promise<void> {
       failover_max_loss: `${failoverMaxLoss}`,
       ...Object.fromEntries(clusterConfigFields(config)),
     };
-    printJson({ ...info, epoch, config: settings, nodes: nodes.map(toNodeJson) });
+    printJson({ ...info, epoch, config: settings, nodes: nodes.map(toNodeJson), endpoints });
     return;
   }
   const rows = nodes.map((node) => {
@@ -131,17 +135,39 @@ async function showCluster({ broker, invocation }: Call): Promise<void> {
     `${name}: ${size}, epoch ${epoch}, durability ${config.durability}${progress}\n\n` +
       formatTable(['PROXY', 'REDIS', 'SHARD', 'ROLE', 'SLOTS'], rows),
   );
+  printEndpoints(endpoints);
 }
 
-function create(call: Call): Promise<number> {
-  const { invocation } = call;
+function printEndpoints(endpoints: readonly Endpoint[]): void {
+  const rows = endpoints.map(({ kind, purpose, addresses, command }) => [
+    kind,
+    `${nameSome(addresses)}\n${purpose}:\n  ${command}`,
+  ]);
+  printText(`\n${formatTable(['PORT', 'WHERE TO CONNECT'], rows)}`);
+}
+
+async function create(call: Call): Promise<number> {
+  const { admin, invocation } = call;
   const cluster = readClusterName(invocation);
   const size = readShapeFlags(invocation);
   if ((size.shards ?? size.nodes) === undefined)
     throw usage('cluster create requires --shards <number>');
   const durability = readDurability(invocation);
   const recreateLostShards = readRecreateFlag(invocation, size.replicas);
-  return runAction(call, { kind: 'create', cluster, ...size, durability, recreateLostShards });
+  const plan = await reviewAction(call, {
+    kind: 'create',
+    cluster,
+    ...size,
+    durability,
+    recreateLostShards,
+  });
+  if (plan === null) return 0;
+  const result = await plan.run(admin);
+  // The cluster exists, so a failed query must not fail the command.
+  const endpoints = await fetchEndpoints({ ...admin, cluster }).catch(() => null);
+  const code = printResult(invocation, { ...result, details: { ...result.details, endpoints } });
+  if (endpoints !== null && !invocation.has('json')) printEndpoints(endpoints);
+  return code;
 }
 
 function deleteCluster(call: Call): Promise<number> {

@@ -8,6 +8,7 @@ import {
 } from '@undermoon/admin';
 import { toAddress, toClusterName } from '@undermoon/admin/internal';
 import type { StoredProxy } from '@undermoon/broker-api/client';
+import { getOwner } from '@undermoon/broker-api/internal';
 import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 import { quoteForShell } from '@undermoon/runtime';
 
@@ -139,8 +140,8 @@ async function add({ admin, invocation }: Call): Promise<void> {
   });
   const { proxy, wasKnown, wasFailed, isReachable } = result;
   const { proxyAddress: address, nodeAddresses: redis, host } = proxy;
-  const owner = proxy.cluster ?? proxy.assignedTo;
-  if (options.cluster !== undefined && owner !== undefined && owner !== options.cluster) {
+  const owner = getOwner(proxy);
+  if (options.cluster !== undefined && owner !== null && owner !== options.cluster) {
     const message = `proxy ${address} is registered, but belongs to cluster ${owner}. To change this, run "undermoon proxy assign ${address} ${options.cluster}"`;
     throw new AdminError('REFUSED', message);
   }
@@ -219,7 +220,7 @@ function formatAddCommand(proxy: StoredProxy): string {
   const flags: [string, string | null][] = [
     ['redis', nodeAddresses.join(',')],
     ['host', host === getAddressHost(proxyAddress) ? null : host],
-    ['cluster', proxy.cluster ?? proxy.assignedTo ?? null],
+    ['cluster', getOwner(proxy)],
     ['zone', zone],
     ['weight', weight === WEIGHT_DEFAULT ? null : String(weight)],
     ['index', index === 0 ? null : String(index)],

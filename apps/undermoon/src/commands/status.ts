@@ -177,7 +177,9 @@ function formatMargin({ margin, clusters }: Status, { columns }: TextStyle): str
     .filter(({ kind, total }) => kind !== 'replica' || total > 0)
     .map(({ kind, up, total }) => `${kind === 'etcd' ? kind : `${kind}s`} ${up}/${total}`);
   return [
-    ...wrap('margin   ', margin.summary, columns),
+    ...`${margin.summary}.`
+      .split(/(?<=\.) /)
+      .flatMap((sentence, i) => wrap(i === 0 ? 'margin   ' : INDENT, sentence, columns)),
     ...wrap(INDENT, counts.join(', '), columns),
   ];
 }

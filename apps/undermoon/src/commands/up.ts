@@ -87,7 +87,11 @@ const UP_COMMAND: Command = {
     {
       name: 'dir',
       value: 'path',
-      doc: `Directory for data and logs; emptied on every start (default: ${DEFAULTS.dir})`,
+      doc: `Directory for data and logs; emptied on every start without --keep (default: ${DEFAULTS.dir})`,
+    },
+    {
+      name: 'keep',
+      doc: 'Keep keys, settings and users in --dir. The same command then resumes the cluster',
     },
     {
       name: 'engine',
@@ -109,6 +113,7 @@ const UP_COMMAND: Command = {
   examples: [
     'undermoon up',
     'undermoon up --shards 5 --replicas 2 --spare 0',
+    'undermoon up --keep',
     'undermoon up --secure',
     'undermoon up --tour',
     'undermoon up --json --port 21001 --broker-port 21999 --dir /tmp/demo',
@@ -138,7 +143,7 @@ export const UP_COMMANDS: readonly Command[] = [
   createLocalCommand('start', {
     summary: 'Bring back the processes of "undermoon up" that have exited.',
     details:
-      'Redis servers start empty, and sync from the other hosts. The command waits until the cluster is healthy.',
+      'Without --keep, Redis servers start empty and sync from the other hosts. The command waits until the cluster is healthy.',
   }),
   createLocalCommand('add', {
     summary: 'Add a spare host to the running "undermoon up".',
@@ -179,6 +184,8 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
       '--tour scales the cluster, but --nodes creates chunks, which need "undermoon cluster convert" first. Pass --shards instead',
     );
   }
+  if (invocation.has('keep') && (isTour || invocation.has('backup')))
+    throw usage('--keep cannot be combined with --tour or --backup, which need a new cluster');
   const hostsPerSpare = nodes === undefined ? 1 : 2;
   const spares = readInteger(invocation, 'spare', {
     min: 0,
@@ -197,6 +204,7 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
     port: port('port', DEFAULTS.port),
     brokerPort: port('broker-port', DEFAULTS.brokerPort),
     directory: invocation.text('dir') ?? DEFAULTS.dir,
+    keepData: invocation.has('keep'),
     engine: invocation.text('engine') ?? undefined,
     env: invocation.env,
   };

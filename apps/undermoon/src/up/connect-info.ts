@@ -97,7 +97,7 @@ function formatPrograms(
 /** Formats the examples for the ready message. They are not indented, so that they can be pasted into Python. */
 export function formatConnectInfo({ caFile, examples }: ConnectInfo): string[] {
   return [
-    `Clients need ${caFile === null ? 'a password. Traffic is not encrypted; add --secure for TLS' : 'TLS and a password'}. Every start generates new credentials.`,
+    `Clients need ${caFile === null ? 'a password. Traffic is not encrypted; add --secure for TLS' : 'TLS and a password'}. Every new cluster gets new credentials.`,
     ...Object.entries(examples).flatMap(([name, lines]) => ['', `# ${name}`, ...lines]),
     '',
   ];

@@ -55,14 +55,28 @@ export interface ReadyInfo {
   readonly engine: string;
   readonly engineFile: string;
   readonly dir: string;
+  /** True with `--keep`. */
+  readonly keepsData: boolean;
   readonly pid: number;
   readonly startedInMs: number;
+}
+
+/** Asks the broker for the shape, because a resumed cluster may have been scaled or deleted. */
+export async function fetchShape({
+  brokerClient,
+  name,
+}: LocalCluster): Promise<Pick<ReadyInfo, 'layout' | 'shards' | 'replicas'>> {
+  if ((await brokerClient.cluster(name)) === null)
+    return { layout: 'shards', shards: 0, replicas: 0 };
+  const { shape, nodeNumber } = await brokerClient.clusterInfo(name);
+  const { shards = nodeNumber / 2, replicas = 1 } = shape ?? {};
+  return { layout: shape ? 'shards' : 'chunks', shards, replicas };
 }
 
 /** Describes a cluster that has started. */
 export function createReadyInfo(
   cluster: LocalCluster,
-  shape: Pick<ReadyInfo, 'layout' | 'shards' | 'replicas'>,
+  shape: Pick<ReadyInfo, 'layout' | 'shards' | 'replicas' | 'keepsData'>,
   connect: ConnectInfo | null,
   backup: BackupInfo | null,
   startedInMs: number,
@@ -104,7 +118,8 @@ export function formatReadyMessage(
   members: readonly string[],
   self: string | null,
 ): string {
-  const seed = members[0] ?? '';
+  const [seed] = members;
+  if (seed === undefined) return `The broker is ready at ${info.broker}. Press Ctrl-C to stop.`;
   const spares = info.proxies
     .map(({ address }) => address)
     .filter((address) => !members.includes(address));
@@ -132,7 +147,7 @@ export function formatReadyMessage(
     `  coordinators  ${info.coordinators.map(({ address }) => address).join(' ')}`,
     `  metrics       ${info.broker}/api/v3/prometheus/targets (service discovery for Prometheus)`,
     `  servers       ${info.engine}`,
-    `  directory     ${info.dir} (logs in logs/, emptied on the next start)`,
+    `  directory     ${info.dir} (logs in logs/, ${info.keepsData ? 'the same command resumes it' : 'emptied on the next start; see --keep'})`,
     ...(self === null ? [] : formatNextSteps(info, seed, self)),
   ];
   return lines.join('\n');

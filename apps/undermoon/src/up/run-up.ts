@@ -1,7 +1,6 @@
 import type { Server } from 'node:net';
 
 import { watchCluster } from '@undermoon/admin';
-import { CLUSTER_DEFAULTS } from '@undermoon/cluster-meta';
 import {
   LocalClusterError,
   runTour,
@@ -18,7 +17,7 @@ import { withStopSignals } from '../stop-signals.ts';
 import { prepareConnectInfo } from './connect-info.ts';
 import type { UpEvent } from './events.ts';
 import { serveLauncher } from './launcher-server.ts';
-import { createReadyInfo } from './ready-info.ts';
+import { createReadyInfo, fetchShape } from './ready-info.ts';
 import type { Reporter } from './reporter.ts';
 
 /** The parsed arguments of `undermoon up`. */
@@ -43,6 +42,10 @@ const FLAGS: Readonly<Record<string, string>> = {
   port: '--port',
   brokerPort: '--broker-port',
   directory: '--dir',
+  keepData: '--keep',
+  spareProxies: '--spare',
+  durability: '--durability',
+  recreateLostShards: '--recreate-lost-shards',
   engine: '--engine',
 };
 
@@ -75,9 +78,8 @@ export async function runUp(request: UpRequest, reporter: Reporter): Promise<num
       const members = (await cluster.getMembers()).map(({ address }) => address);
       const files = cluster.credentialFiles;
       const connect = files === null ? null : prepareConnectInfo(cluster, files, self);
-      const { nodes = 0, shards = nodes / 2, replicas = CLUSTER_DEFAULTS.replicas } = options;
       const elapsedMs = Date.now() - startedAt;
-      const shape = { layout: nodes === 0 ? 'shards' : 'chunks', shards, replicas } as const;
+      const shape = { ...(await fetchShape(cluster)), keepsData: options.keepData ?? false };
       const info = createReadyInfo(cluster, shape, connect, backup?.info ?? null, elapsedMs);
       reporter.ready(info, members);
       const report = await watch(cluster, isTour, reporter, signal);

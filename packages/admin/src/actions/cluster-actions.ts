@@ -8,9 +8,9 @@ import { createCluster, previewCreation } from '../clusters/create-cluster.ts';
 import { fetchCluster } from '../clusters/fetch-cluster.ts';
 import { requireShape } from '../clusters/follow-shape.ts';
 import { previewScaling, scaleCluster } from '../clusters/scale-cluster.ts';
-import { changeSettings, planSettings } from '../clusters/settings.ts';
+import { changeSettings, checkMemoryLimit, planSettings } from '../clusters/settings.ts';
 import { checkShapeOptions } from '../clusters/shape-request.ts';
-import { runOperation } from '../context.ts';
+import { runOperation, type Context } from '../context.ts';
 import type { Action, ActionPlan } from './action.ts';
 import { describeChange, formatCommand } from './describe-change.ts';
 import { previewShape, START_HOSTS_STEP } from './missing-hosts.ts';
@@ -40,7 +40,7 @@ export async function planCreate(
       const { proxies, existingKeys: keys } = await createCluster({ ...admin, ...options });
       const warning = `Existing keys on its Redis servers: ${keys}. The proxies delete those that they know to be from another cluster. Before clients connect, check with DBSIZE, and delete the rest with FLUSHALL.`;
       return {
-        message: `Cluster ${cluster} was created. Clients can connect to ${proxies[0]} within seconds.`,
+        message: `Cluster ${cluster} was created. Clients can connect within seconds.`,
         warnings: keys ? [warning] : [],
         details: { created: cluster, ...size, proxies, keys },
       };
@@ -90,10 +90,12 @@ export async function planScale(
 }
 
 export async function planConfigure(
-  broker: BrokerClient,
+  context: Context,
   { cluster, settings }: Action<'configure'>,
 ): Promise<ActionPlan> {
-  const plan = planSettings((await fetchCluster(broker, cluster)).config, settings);
+  const basic = planSettings((await fetchCluster(context.broker, cluster)).config, settings);
+  const risks = [...basic.risks, ...(await checkMemoryLimit(context, cluster, basic))];
+  const plan = { ...basic, risks };
   const changes = plan.changes.map(
     ({ name, from, to }, i) =>
       `${name}${i === 0 ? ` of cluster ${cluster}` : ''} from ${from ?? 'unset'} to ${to ?? 'unset'}`,

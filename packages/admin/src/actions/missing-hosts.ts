@@ -38,13 +38,25 @@ export async function previewShape(
       const message = `this shape has ${serverCount} servers, and "undermoon up" adds hosts only for up to ${LOCAL_SERVERS_MAX}. For a larger cluster, start it with --shards and --replicas`;
       throw new AdminError('INSUFFICIENT_SERVERS', message, { cause: error });
     }
-    const startHosts = async (admin: AdminOptions): Promise<void> => {
-      for (let count = 0; count < serverCount; count++) {
-        if (!(await preview(admin).then(() => false, lacksServers))) return;
-        await askLauncher(launcherDirectory, 'add', admin.signal);
-      }
-    };
+    const startHosts = (admin: AdminOptions): Promise<void> =>
+      addMissingHosts(
+        serverCount,
+        () => preview(admin),
+        () => askLauncher(launcherDirectory, 'add', admin.signal),
+      );
     return { plan: null, startHosts };
+  }
+}
+
+/** Adds up to `countMax` hosts while `preview` lacks servers. Any other rejection is left to the change itself. */
+export async function addMissingHosts(
+  countMax: number,
+  preview: () => Promise<unknown>,
+  addHost: () => Promise<unknown>,
+): Promise<void> {
+  for (let count = 0; count < countMax; count++) {
+    if (!(await preview().then(() => false, lacksServers))) return;
+    await addHost();
   }
 }
 

@@ -13,7 +13,8 @@ export function planAction(
   options: AdminOptions & { readonly action: Action },
 ): Promise<ActionPlan> {
   const { action } = options;
-  return runAbortable(options, ['action'], async ({ broker, signal }) => {
+  return runAbortable(options, ['action'], async (context) => {
+    const { broker, signal } = context;
     switch (action.kind) {
       case 'create':
         return planCreate(broker, action);
@@ -35,7 +36,7 @@ export function planAction(
       case 'failover':
         return planFailover(broker, action);
       case 'configure':
-        return planConfigure(broker, action);
+        return planConfigure(context, action);
       case 'delete':
         return planDelete(broker, action);
       default:

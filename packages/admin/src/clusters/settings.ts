@@ -6,13 +6,14 @@ import {
   findConfigField,
   findRedisSettingName,
   findRedisSettingScope,
+  parseMemorySize,
   REDIS_FIELD_PREFIX,
   REDIS_SETTING_NAMES,
   REDIS_UNSET_FIELD,
   type ClusterConfig,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import { suggestion } from '@undermoon/runtime';
+import { formatBytes, suggestion } from '@undermoon/runtime';
 
 import { sleep, throwIfAborted } from '../abort.ts';
 import {
@@ -21,6 +22,7 @@ import {
   runOperation,
   toClusterName,
   type ClusterOptions,
+  type Context,
 } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { withMonitor } from '../monitor/cluster-monitor.ts';
@@ -123,6 +125,38 @@ export function planSettings(
       return findConfigField(name)?.isLegacy ? `Only undermoon 0.6 proxies read ${name}.` : [];
     }),
   };
+}
+
+/**
+ * Returns the risk of a new `maxmemory` that is below the memory in use, or may be. The text has no measured figure,
+ * because the console runs a plan only if it still equals its preview.
+ */
+export async function checkMemoryLimit(
+  context: Context,
+  cluster: string,
+  { changes }: SettingsPlan,
+): Promise<string[]> {
+  const { from, to } = changes.find(({ name }) => name === 'maxmemory') ?? {};
+  const limit = parseMemorySize(to ?? '');
+  // 0 means no limit.
+  if (!limit) return [];
+  const { snapshot } = await withMonitor(context, (monitor) => monitor.next({ skipProbes: true }));
+  const masters = snapshot.proxies
+    .flatMap((proxy) => (proxy.cluster === cluster ? proxy.nodes : []))
+    .filter(({ role, shard }) => role === 'master' && shard !== null);
+  // A master that does not reply may use as much as the previous limit allows.
+  const previous = parseMemorySize(from ?? '') || Infinity;
+  const above = masters.filter(({ memoryBytes }) => (memoryBytes ?? previous) > limit);
+  if (above.length === 0) return [];
+  const finding = above.some(({ memoryBytes }) => memoryBytes !== null)
+    ? 'is less than a master uses now. It will'
+    : 'may be less than an unreachable master uses. It would then';
+  const hint = /^\d{1,6}$/.test(to ?? '')
+    ? ` A number without a unit means bytes; did you mean ${to}mb?`
+    : '';
+  return [
+    `A maxmemory of ${formatBytes(limit)} ${finding} evict keys or reject writes, depending on maxmemory-policy.${hint}`,
+  ];
 }
 
 /**

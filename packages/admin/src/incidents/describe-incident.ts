@@ -1,7 +1,6 @@
 // Tells the story of one group of facts. It says that something is back only if an event says so.
-import { formatDuration } from '@undermoon/runtime';
+import { formatDuration, nameSome } from '@undermoon/runtime';
 
-import { nameFirst } from '../status/problem.ts';
 import { findEffect, isPlanned } from './effect.ts';
 import { getProblemText, isAftermath, isFailure, type Fact } from './facts.ts';
 import type { Incident } from './incident.ts';
@@ -27,10 +26,10 @@ export function describeIncident(group: readonly [Fact, ...Fact[]]): Incident {
   const end = effectEnd > -Infinity ? effectEnd : Math.min(replacedAt, causeEnd);
   const startedAt = Math.min(effectStart, ...faults.map(({ start }) => start));
   const hosts = listFaultyHosts(causes);
-  const { title, wentDown = false } = describeCause(causes, hosts, facts);
+  const { title, failed } = describeCause(causes, hosts, facts);
   const resolution = [
     ...describeSteps(facts),
-    ...describeOutcome(causes, facts, { wentDown, startedAt, causeEnd }),
+    ...describeOutcome(causes, facts, { failed, startedAt, causeEnd }),
   ].join('; ');
   const hasEffect = effect.outages.length + effect.failedCommands + effect.losses.length > 0;
   const isCritical = hasEffect || facts.some((fact) => isHarmful(fact, facts));
@@ -65,12 +64,12 @@ function losesCopy({ name }: Fact): boolean {
   return name === 'replica-out-of-sync' || PROBLEM_KINDS.get(name)?.losesCopy === true;
 }
 
-/** Returns the title of an incident, and whether its cause is a component that went down. */
+/** Returns the title of an incident, and the names of what went down if that is its cause. */
 function describeCause(
   causes: readonly Fact[],
   hosts: readonly string[],
   facts: readonly Fact[],
-): { title: string; wentDown?: true } {
+): { title: string; failed?: readonly string[] } {
   const [first] = causes;
   if (first === undefined) return { title: '' };
   const place = hosts.length === 0 ? '' : ` on host ${hosts.join(' and ')}`;
@@ -102,15 +101,19 @@ function describeCause(
   const nouns = new Set(parts.values());
   const hasProxy = specific.length > 0 ? nouns.has('proxy') : causes.some(isAftermath);
   if (hosts.length > 0 && (hasProxy || nouns.size > 1)) {
-    const what = names.length > 0 ? listNames(names) : `proxy ${first.subject}`;
+    const what = names.length > 0 ? nameSome(names) : `proxy ${first.subject}`;
     const verb = isMaintenance(causes) ? 'went down during maintenance' : 'failed';
-    return { title: `Host ${hosts.join(' and ')} ${verb} (${what})`, wentDown: true };
+    const failed = hosts.map((host) => `host ${host}`);
+    return { title: `${capitalize(nameSome(failed))} ${verb} (${what})`, failed };
   }
   const master = causes.find(({ event }) => event.master !== undefined)?.event.master;
   if (names.length === 0 && master === undefined)
-    return { title: `Proxy ${first.subject}${place} was reported as down`, wentDown: true };
-  const what = names.length > 0 ? listNames(names) : `master ${master}`;
-  return { title: `${capitalize(what)}${place} failed`, wentDown: true };
+    return {
+      title: `Proxy ${first.subject}${place} was reported as down`,
+      failed: [`proxy ${first.subject}`],
+    };
+  const failed = names.length > 0 ? names : [`master ${master}`];
+  return { title: `${capitalize(nameSome(failed))}${place} failed`, failed };
 }
 
 /** A broken link names the hosts at both ends. If its target has turned out to be down, the other end is not at fault. */
@@ -136,7 +139,7 @@ function describeSteps(facts: readonly Fact[]): string[] {
   ): string[] => {
     const events = facts.filter(({ name }) => name === kind).map(({ event }) => event);
     if (events.length === 0) return [];
-    const targets = listNames([...new Set(events.flatMap((event) => event[field] ?? []))]);
+    const targets = nameSome(events.flatMap((event) => event[field] ?? []));
     const actor = events.find((event) => event.actor !== null)?.actor;
     const by = actor && !isPlanned(facts) ? ` (by ${actor})` : '';
     return [`${verb} ${targets || 'other servers'}${by}`];
@@ -152,12 +155,12 @@ function describeSteps(facts: readonly Fact[]): string[] {
       ? ['the failover is blocked']
       : []),
     ...list('failover', 'failed over to', 'replica'),
-    ...(last(/^proxy-evacuated$/) ? ['its masters switched over to replicas'] : []),
-    ...list('shard-recreated', 'recreated on', 'server'),
-    ...list('proxy-replaced', 'it was replaced by', 'replacement'),
-    ...list('server-added', 'it was replaced by', 'server'),
+    ...(last(/^proxy-evacuated$/) ? ["the proxy's masters switched over to replicas"] : []),
+    ...list('shard-recreated', 'recreated empty on', 'server'),
+    ...list('proxy-replaced', 'brought in the spare proxy', 'replacement'),
+    ...list('server-added', 'started a new replica on', 'server'),
     ...(last(/^(?:spare-missing|proxy-re|server-added)/) === 'spare-missing'
-      ? ['no spare could replace it']
+      ? ['no spare was available']
       : []),
     ...remedies.slice(-1).map(({ event }) => {
       const text = getProblemText(event);
@@ -169,16 +172,25 @@ function describeSteps(facts: readonly Fact[]): string[] {
 function describeOutcome(
   causes: readonly Fact[],
   facts: readonly Fact[],
-  { wentDown, startedAt, causeEnd }: { wentDown: boolean; startedAt: number; causeEnd: number },
+  {
+    failed,
+    startedAt,
+    causeEnd,
+  }: { failed: readonly string[] | undefined; startedAt: number; causeEnd: number },
 ): string[] {
   if (causes.every(({ part }) => part === 'act')) return [];
+  // The steps before this name other servers, so "it" would seem to mean one of those.
+  const wentDown = failed !== undefined;
+  const names = failed ?? [...new Set(causes.filter(isFailure).map(({ subject }) => subject))];
+  const all = nameSome(names) || 'the affected component';
+  const some = names.length > 1 ? `at least one of ${all}` : all;
   const hasProblem = causes.some(({ name, end }) => isDownCode(name) && end === Infinity);
   if (causeEnd === Infinity) {
     const isDown = causes.some(
       (fact) => fact.end === Infinity && !/^proxy.failed$/i.test(fact.name),
     );
-    if (!wentDown && !hasProblem) return ['it has not ended'];
-    return [wentDown && isDown ? 'it is still down' : 'it is still out of service'];
+    if (!wentDown && !hasProblem) return ['the problem continues'];
+    return [`${some} is still ${wentDown && isDown ? 'down' : 'out of service'}`];
   }
   const after = `after ${formatDuration(Math.max(1000, Math.round((causeEnd - startedAt) / 1000) * 1000))}`;
   const removal = facts.findLast(({ name }) => name === 'proxy-removed')?.event;
@@ -190,19 +202,18 @@ function describeOutcome(
   const left = facts.find(({ part, end }) => part === 'symptom' && end === Infinity);
   const rest = left === undefined ? [] : [getProblemText(left.event)];
   if (removal !== undefined || final?.problem?.isRemoved)
-    return [`it was removed ${after}${removal?.actor ? ` (by ${removal.actor})` : ''}`, ...rest];
+    return [
+      `${some} was removed ${after}${removal?.actor ? ` (by ${removal.actor})` : ''}`,
+      ...rest,
+    ];
   const isBack = facts.some(({ name }) => name === 'proxy-recovered');
   if (!isBack && final?.kind === 'problem-changed') return [`another problem followed ${after}`];
   if (isBack || final !== undefined)
-    return [`it ${wentDown || isBack ? 'came back' : 'ended'} ${after}`, ...rest];
+    return [`${wentDown || isBack ? `${all} came back` : 'the problem ended'} ${after}`, ...rest];
   // `proxy-up` also follows a failover, so it means a false alarm only if the report was the only cause.
   const isWithdrawn =
     causes.every(({ name }) => name === 'proxy-down') && facts.at(-1)?.name === 'proxy-up';
   return isWithdrawn ? ['the report was withdrawn', ...rest] : rest;
-}
-
-function listNames(names: readonly string[]): string {
-  return names.length > 3 ? nameFirst(names.map((address) => ({ address }))) : names.join(', ');
 }
 
 function capitalize(text: string): string {

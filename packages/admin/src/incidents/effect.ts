@@ -158,7 +158,7 @@ function describeOutages(outages: readonly ShardOutage[]): string[] {
     const seconds = group.map((each) => Math.round((each.durationMs ?? 0) / 1000));
     const longest = Math.max(...seconds);
     const isInferred = group.some((each) => each.isInferred);
-    if (longest === 0) return `${subject} could not ${FAILURES[access]} until it was noticed`;
+    if (longest === 0) return `${subject} could not ${FAILURES[access]} for an unknown time`;
     const bound = Math.min(...seconds) < longest ? 'up to ' : isInferred ? 'at least ' : '';
     return `${subject} could not ${FAILURES[access]} for ${bound}${formatDuration(longest * 1000)}`;
   });

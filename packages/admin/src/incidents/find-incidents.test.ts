@@ -75,7 +75,7 @@ function tell(...parts: (TimelineEvent | TimelineEvent[])[]): string[] {
 }
 
 const DEAD_HOST =
-  'Host a failed (proxy a:1). Shard 1 of demo could not be read or written for 12 s. Failed over to ra:2; it was replaced by sa:1';
+  'Host a failed (proxy a:1). Shard 1 of demo could not be read or written for 12 s. Failed over to ra:2; started a new replica on sa:1';
 
 it('folds everything that follows from a dead host into one incident, which ends with the effect', () => {
   const errors = {
@@ -113,13 +113,13 @@ it('says that a host came back only if it did', () => {
   const end = (isRemoved: boolean) =>
     during(12, HOUR, 'PROXY_FAILED', 'a:1', { cluster: null, isRemoved }).slice(1);
   const dead = killHost(0, 'a', 1);
-  expect(tell(dead)).toEqual([`mitigated: ${DEAD_HOST}; it is still out of service.`]);
+  expect(tell(dead)).toEqual([`mitigated: ${DEAD_HOST}; host a is still out of service.`]);
   expect(tell(dead, end(false), at(HOUR, 'proxy-recovered', { proxy: 'a:1' }))).toEqual([
-    `resolved: ${DEAD_HOST}; it came back after 1 h.`,
+    `resolved: ${DEAD_HOST}; host a came back after 1 h.`,
   ]);
   expect(
     tell(dead, end(true), at(HOUR, 'proxy-removed', { proxy: 'a:1', actor: 'token:al' })),
-  ).toEqual([`resolved: ${DEAD_HOST}; it was removed after 1 h (by token:al).`]);
+  ).toEqual([`resolved: ${DEAD_HOST}; host a was removed after 1 h (by token:al).`]);
 });
 
 it('tells one host with several components as one incident, and two hosts as two', () => {
@@ -155,7 +155,7 @@ it('does not blame a host that has long been dead for what happens later', () =>
     at(2 * HOUR, 'server-added', { server: 'x:2', shard: 2 }),
   );
   expect(later).toEqual([
-    'ongoing: Demo has SHARD_UNAVAILABLE. Shard 1 of demo cannot be written. It has not ended.',
+    'ongoing: Demo has SHARD_UNAVAILABLE. Shard 1 of demo cannot be written. The problem continues.',
   ]);
 });
 
@@ -167,7 +167,7 @@ it('keeps an unrelated fault at the same time apart, and names what ended it', (
     at(59, 'config-changed', { actor: 'token:al', message: 'The limit was raised.' }),
   );
   expect(others).toEqual([
-    'resolved: Host b: b:2 has MEMORY_FULL. Shard 2 of demo could not be written for 58 s. The limit was raised (by token:al); it ended after 58 s.',
+    'resolved: Host b: b:2 has MEMORY_FULL. Shard 2 of demo could not be written for 58 s. The limit was raised (by token:al); the problem ended after 58 s.',
   ]);
 });
 
@@ -187,7 +187,7 @@ it('starts a new incident when a host with an old problem dies', () => {
   const old = during(0, HOUR, 'MEMORY_HIGH', 'a:2', { shards: [1], endsAs: 'problem-changed' });
   expect(tell(old, killHost(HOUR, 'a', 1))).toEqual([
     'resolved: Host a: a:2 has MEMORY_HIGH. No effect on clients. Another problem followed after 1 h.',
-    `mitigated: ${DEAD_HOST}; it is still out of service.`,
+    `mitigated: ${DEAD_HOST}; host a is still out of service.`,
   ]);
 });
 
@@ -204,14 +204,18 @@ it('infers an outage from a failover that no probe noticed, unless it was planne
 it('ends an incident without an effect when the server is replaced', () => {
   const down = during(0, null, 'REPLICA_UNREACHABLE', 'a:2', { shards: [1] });
   expect(tell(down)).toEqual([
-    'ongoing: Redis server a:2 on host a failed. No effect on clients. It is still down.',
+    'ongoing: Redis server a:2 on host a failed. No effect on clients. Redis server a:2 is still down.',
   ]);
   const repair = [
     at(90, 'server-removed', { server: 'a:2', shard: 1 }),
     at(90, 'server-added', { server: 'c:2', shard: 1 }),
   ];
   expect(findIncidents(toTimeline([down, repair]))).toMatchObject([
-    { state: 'mitigated', endedAt: 90_000, resolution: 'it was replaced by c:2; it is still down' },
+    {
+      state: 'mitigated',
+      endedAt: 90_000,
+      resolution: 'started a new replica on c:2; Redis server a:2 is still down',
+    },
   ]);
 });
 
@@ -224,7 +228,7 @@ it('dates an outage from the first failed command, which precedes the probes', (
     count: 9,
   };
   expect(tell(unavailable(11, 30, 1), at(36, 'commands-failed', { problem }))).toEqual([
-    expect.stringContaining('for 30 s; at least 9 commands failed. It ended after 30 s'),
+    expect.stringContaining('for 30 s; at least 9 commands failed. The problem ended after 30 s'),
   ]);
 });
 
@@ -262,7 +266,10 @@ it('folds in a switchover that precedes the problem of a closed port', () => {
     during(4, 30, 'PROXY_UNUSABLE', 'a:1'),
   ]);
   expect(findIncidents(events)).toMatchObject([
-    { events, resolution: 'its masters switched over to replicas; it ended after 26 s' },
+    {
+      events,
+      resolution: "the proxy's masters switched over to replicas; the problem ended after 26 s",
+    },
   ]);
 });
 

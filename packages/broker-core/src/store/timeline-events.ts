@@ -262,7 +262,7 @@ function describeProxyEvent(
     case 'proxy-readdressed':
       return { kind: 'proxy-updated', message: `${proxy} is now at ${event.proxyAddress}.` };
     case 'proxy-servers-changed':
-      return { kind: 'proxy-updated', message: `${proxy} has other Redis servers.` };
+      return { kind: 'proxy-updated', message: `${proxy} has a new list of Redis servers.` };
     case 'replica-address-changed':
       return { kind: 'proxy-updated', message: `${proxy} has a new replica address.` };
     case 'proxy-failed':
@@ -358,11 +358,11 @@ function describeShapeEvent(event: ClusterEvent): Draft | null {
     case 'shape-requested':
       return { kind, message: `Cluster ${name} is changing to ${formatShape(event)}.` };
     case 'shape-replanned': {
-      const message = `The change of cluster ${name} continues with other servers.`;
+      const message = `The scaling of cluster ${name} continues with other servers.`;
       return { kind, message, actor: null };
     }
     case 'shape-cancelled':
-      return { kind, message: `The change of cluster ${name} was cancelled.` };
+      return { kind, message: `The scaling of cluster ${name} was cancelled.` };
     case 'shape-reached':
       return { kind, message: `Cluster ${name} has ${formatShape(event)}.` };
     case 'shard-added':

@@ -87,6 +87,8 @@ export interface ServerUsage {
   readonly expiredKeysTotal: number;
   readonly hitsTotal: number;
   readonly missesTotal: number;
+  /** The CPU time of the thread that runs commands, or of the process if the server does not report that. */
+  readonly cpuSeconds?: number | undefined;
   readonly hasAof: boolean;
   /** The `save` setting, which is empty without snapshots. `null` if CONFIG GET is not allowed. */
   readonly save: string | null;
@@ -247,7 +249,15 @@ export interface ProxyReport {
   readonly metricsAddress?: NodeAddress | undefined;
   /** The address of the standalone port that clients are given. Absent without that port. */
   readonly standaloneAddress?: NodeAddress | undefined;
+  /** Like `standaloneAddress`, for the Sentinel port. */
+  readonly sentinelAddress?: NodeAddress | undefined;
+  /** Like `standaloneAddress`, for the reader port. */
+  readonly readerAddress?: NodeAddress | undefined;
+  /** The setting `client_host`, if it is set. */
+  readonly clientHost?: string | undefined;
   readonly threadCount: number;
+  /** The event loop utilization of its busiest thread over about the last second, from 0 to 1. */
+  readonly busyShare?: number | undefined;
   /** The resident memory of the proxy process. */
   readonly residentBytes: number;
   /** The user and system CPU time of the proxy process. */
@@ -358,6 +368,7 @@ const USAGE = objectOf<ServerUsage>({
   expiredKeysTotal: ['expired_keys', AMOUNT],
   hitsTotal: ['hits', AMOUNT],
   missesTotal: ['misses', AMOUNT],
+  cpuSeconds: ['cpu_seconds', omissible(AMOUNT)],
   hasAof: ['aof', BOOLEAN],
   save: ['save', nullable(TEXT)],
   databases: ['databases', omissible(AMOUNT)],
@@ -466,7 +477,11 @@ const REPORT = objectOf<ProxyReport>({
   coordinatorSeenMs: ['coordinator_seen_ms', nullable(AMOUNT)],
   metricsAddress: ['metrics_address', omissible(ADDRESS)],
   standaloneAddress: ['standalone_address', omissible(ADDRESS)],
+  sentinelAddress: ['sentinel_address', omissible(ADDRESS)],
+  readerAddress: ['reader_address', omissible(ADDRESS)],
+  clientHost: ['client_host', omissible(TEXT)],
   threadCount: ['threads', AMOUNT],
+  busyShare: ['busy_share', omissible(AMOUNT)],
   residentBytes: ['resident_bytes', AMOUNT],
   cpuSeconds: ['cpu_seconds', AMOUNT],
   kernelId: ['kernel_id', omissible(ID)],

@@ -14,6 +14,8 @@ export function parseServerUsage(
   const sizeBytes = read('repl_backlog_size');
   const time = Math.floor(read('server_time_usec') / 1000);
   const backlog = { sizeBytes, offset: read('master_repl_offset'), time };
+  const thread = fields.has('used_cpu_sys_main_thread') ? '_main_thread' : '';
+  const cpuSeconds = read(`used_cpu_sys${thread}`) + read(`used_cpu_user${thread}`);
   const limitedBy = findReachedLimit(fields);
   return {
     engine,
@@ -39,6 +41,7 @@ export function parseServerUsage(
       // Redis schedules another rewrite if it has no AOF yet, and persists nothing meanwhile.
       (fields.get('aof_last_bgrewrite_status') === 'err' && read('aof_rewrite_scheduled') === 1),
     ...(sizeBytes > 0 && time > 0 && { backlog }),
+    ...(cpuSeconds > 0 && { cpuSeconds }),
     ...(limitedBy && { limitedBy }),
     ...(hasVectorWrites(fields) && { hasVectorWrites: true }),
   };

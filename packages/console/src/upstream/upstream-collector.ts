@@ -120,6 +120,8 @@ export class UpstreamCollector {
       misses: sumKnown(readings.map(({ rates }) => rates?.misses)),
       evictions: null,
       lag: null,
+      proxyCpu: null,
+      serverCpu: null,
     };
     for (const range of RANGES) {
       const ring = this.#rings[range];

@@ -29,16 +29,7 @@ export function ClusterPage(props: {
     <>
       <PageHeader title={title}>
         {overview.clusters.length > 0 && (
-          <select
-            aria-label="Cluster"
-            value={cluster?.name ?? ''}
-            onChange={({ currentTarget }) => (location.hash = linkTo(view, currentTarget.value))}
-          >
-            {!cluster && <option value="">Choose a cluster</option>}
-            {overview.clusters.map(({ name }) => (
-              <option key={name}>{name}</option>
-            ))}
-          </select>
+          <ClusterSelect view={view} overview={overview} cluster={cluster} />
         )}
         {cluster && <HealthBadge health={cluster.health} />}
         <span class="grow" />
@@ -50,6 +41,26 @@ export function ClusterPage(props: {
         <NoCluster name={route.value.cluster} />
       )}
     </>
+  );
+}
+
+export function ClusterSelect(props: {
+  view: string;
+  overview: Overview;
+  cluster: ClusterSummary | undefined;
+}) {
+  const { view, overview, cluster } = props;
+  return (
+    <select
+      aria-label="Cluster"
+      value={cluster?.name ?? ''}
+      onChange={({ currentTarget }) => (location.hash = linkTo(view, currentTarget.value))}
+    >
+      {!cluster && <option value="">Choose a cluster</option>}
+      {overview.clusters.map(({ name }) => (
+        <option key={name}>{name}</option>
+      ))}
+    </select>
   );
 }
 

@@ -2,7 +2,7 @@ import { formatBytes, formatDuration, nameSome } from '@undermoon/runtime';
 import type { ClusterSummary, Health, Overview, ProblemView } from '../../src/api-types.ts';
 import { ActionButton, ClusterActions, CreateButton } from '../actions/action-button.tsx';
 import { getServerTime, usePoll } from '../api.ts';
-import { Badge, Card, Stat } from '../components/basics.tsx';
+import { Badge, Card, Command, Stat } from '../components/basics.tsx';
 import { Icon } from '../components/icon.tsx';
 import {
   HealthBadge,
@@ -24,7 +24,7 @@ import {
 import { SPANS_MS } from '../lib/periods.ts';
 import { toSparklinePath } from '../lib/scales.ts';
 import { linkTo } from '../route.ts';
-import { findCurrentCluster, NoCluster } from './cluster-page.tsx';
+import { ClusterSelect, findCurrentCluster, NoCluster } from './cluster-page.tsx';
 import { EntryList, listEntries } from './timeline.tsx';
 import { TotalChart } from './traffic.tsx';
 
@@ -111,6 +111,13 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
       <Notices tone="info" messages={clusters.flatMap(describeChange)} />
       {cluster ? <Totals overview={overview} /> : <NoCluster />}
       {cluster && !isStale && overview.margin && <Margin {...overview.margin} />}
+      {cluster && clusters.length > 1 && (
+        <div class="row">
+          <h2>Cluster</h2>
+          <ClusterSelect view="overview" overview={overview} cluster={cluster} />
+          <HealthBadge health={cluster.health} />
+        </div>
+      )}
       <div class="columns wide-first">
         {cluster && <TotalChart cluster={cluster.name} timeline={timeline.data} />}
         <Card
@@ -124,6 +131,7 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
           <Loaded from={timeline}>{() => <EntryList entries={recent} isBrief />}</Loaded>
         </Card>
       </div>
+      {cluster && <Endpoints key={cluster.name} name={cluster.name} />}
       {cluster && (
         <Card title="Clusters" aside={<CreateButton look="small" />}>
           <Table
@@ -135,6 +143,30 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
         </Card>
       )}
     </>
+  );
+}
+
+function Endpoints({ name }: { name: string }) {
+  const details = usePoll('GET api/clusters/:name', { name });
+  return (
+    <Card title="Connect" hint={name}>
+      <Loaded from={details}>
+        {({ endpoints }) =>
+          endpoints.map(({ kind, purpose, addresses, command }) => (
+            <div key={kind} class="endpoint">
+              <div>
+                <p>
+                  <strong>{capitalize(kind)} port</strong>{' '}
+                  <span title={addresses.join(' ')}>{nameSome(addresses)}</span>
+                </p>
+                <p class="muted">{purpose}</p>
+              </div>
+              <Command text={command} />
+            </div>
+          ))
+        }
+      </Loaded>
+    </Card>
   );
 }
 
@@ -229,7 +261,7 @@ function Problem({ problem }: { problem: ProblemView }) {
           )}
           {remediation !== null && (
             <>
-              <dt>Automatic</dt>
+              <dt>Now</dt>
               <dd>
                 <Message text={remediation} />
               </dd>
@@ -259,7 +291,11 @@ function Margin({ summary, components }: NonNullable<Overview['margin']>) {
     ));
   return (
     <Card title="Failure margin" aside={badges}>
-      <p class="margin">{capitalize(summary)}.</p>
+      <ul class="margin">
+        {summary.split('. ').map((sentence) => (
+          <li key={sentence}>{capitalize(sentence)}.</li>
+        ))}
+      </ul>
     </Card>
   );
 }

@@ -18,10 +18,12 @@ const CHARTS: (readonly [string, hint: string, keyof Series, typeof formatCount]
   ['Latency', '99th percentile', 'p99Ms', formatDuration],
   ['Errors', 'Per second', 'errorsPerSecond', formatCount],
   ['Memory', 'Masters', 'memoryBytes', formatBytes],
+  ['Proxy CPU', 'Busiest thread. Near 100%, add threads or proxies', 'proxyCpu', formatRatio],
+  ['Server CPU', 'Busiest server. Near 100%, add shards', 'serverCpu', formatRatio],
   ['Connections', 'To the proxy of each master', 'connections', formatCount],
   ['Hit rate', 'Reads that found their key', 'hitRate', formatRatio],
   ['Evictions', 'Keys per second', 'evictionsPerSecond', formatCount],
-  ['Replication lag', 'The slowest replica', 'lagMs', formatDuration],
+  ['Replication lag', 'The slowest running replica', 'lagMs', formatDuration],
 ];
 
 const ERROR_COLUMNS: Column<ErrorView>[] = [
@@ -96,7 +98,7 @@ export function TrafficCharts(props: {
                   series={toSeries(data, field)}
                   markers={markers.data ?? []}
                   format={format}
-                  max={field === 'hitRate' ? 1 : undefined}
+                  max={format === formatRatio ? 1 : undefined}
                 />
               )}
             </Loaded>
@@ -140,6 +142,8 @@ function toSeries({ shards, total, stepMs }: History, field: keyof Series) {
     values: series[field],
     ...(hasBand && { band: [series.highestOpsPerSecond, series.lowestOpsPerSecond] as const }),
   }));
+  // A proxy without a master belongs to no shard, but can serve clients.
+  if (field === 'proxyCpu') return [...lines, { label: 'Busiest proxy', values: total[field] }];
   if (field !== 'errorsPerSecond') return lines;
   // The errors that proxies return themselves, as during a failover, belong to no shard.
   return [...lines, { label: 'All clients', values: total[field], color: 'critical' }];

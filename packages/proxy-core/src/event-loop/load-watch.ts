@@ -2,8 +2,9 @@ import type { ClientLoad } from './client-load.ts';
 import { chooseConnectionCount, type ConnectionCountOptions } from './connection-count.ts';
 import { type Pausing, nextPausing, NOT_PAUSING } from './pause-policy.ts';
 import { TICK_MS } from './data-loop.ts';
-import { BusyMeter, type LoopTime } from './busy-meter.ts';
+import { BusyMeter, type BusyPeriod, type LoopTime } from './busy-meter.ts';
 import {
+  BUSY_SHARE,
   CLIENT_READS,
   CLIENTS_ACTIVE,
   COMMANDS_PROCESSED,
@@ -11,6 +12,9 @@ import {
   REQUEST_PAUSES,
 } from '../stats/loop-counters.ts';
 import type { RequestBatcher } from './request-batching.ts';
+
+/** The weight of the latest tick in `BUSY_SHARE`, which then mostly reflects the last second. */
+const TICK_WEIGHT = 0.2;
 
 /** A snapshot of the traffic counters. */
 interface Sample {
@@ -62,7 +66,10 @@ export class LoadWatch {
       reads: now.reads - before.reads,
       activeClients: Math.min(now.activeClients - before.activeClients, clientCount),
     };
-    if (this.#options.mayPause) this.#decidePausing(load, now.pauses - before.pauses);
+    const period = this.#meter.next();
+    const average = this.#counters[BUSY_SHARE] ?? 0;
+    this.#counters[BUSY_SHARE] = Math.max(0, average + TICK_WEIGHT * (period.busyShare - average));
+    if (this.#options.mayPause) this.#decidePausing(load, period, now.pauses - before.pauses);
     this.#counters[REQUEST_PAUSES] = now.pauses;
     this.#connectionCount = chooseConnectionCount(
       this.#connectionCount,
@@ -72,8 +79,7 @@ export class LoadWatch {
     return this.#connectionCount;
   }
 
-  #decidePausing(load: ClientLoad, pauses: number): void {
-    const { busyShare, pausedMs } = this.#meter.next();
+  #decidePausing(load: ClientLoad, { busyShare, pausedMs }: BusyPeriod, pauses: number): void {
     const pauseMs = pauses > 0 ? pausedMs / pauses : 0;
     const latencyMs = this.#options.takeLatencyMs();
     this.#pausing = nextPausing(this.#pausing, load, { busyShare, pauseMs, latencyMs });

@@ -91,6 +91,9 @@ export const INTERNAL_ERROR_REPLIES = 37;
 /** 1 while a command has waited long for a local server, or else 0. */
 export const HAS_LONG_QUEUE = 31;
 
+/** A moving average of the event loop's utilization, from 0 to 1. */
+export const BUSY_SHARE = 40;
+
 /** Includes padding, so that the counters of two event loops never share a cache line. */
 const COUNTER_COUNT = 48;
 

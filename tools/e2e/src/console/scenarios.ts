@@ -58,6 +58,8 @@ async function signIn({ cluster, view }: Testbed): Promise<void> {
   const bytes = await view.page.evaluate<number>(TRANSFERRED_BYTES);
   console.info(`the console loaded in ${Math.round(bytes / 1000)} kB`);
   assert.ok(bytes > 10_000 && bytes <= LOAD_BYTES_MAX);
+  const connect = view.page.getByRole('region', { name: 'Connect' });
+  await connect.getByText('--tls --cacert ca.crt sentinel get-master-addr-by-name shop').waitFor();
 }
 
 async function findKeys({ view }: Testbed): Promise<void> {
@@ -106,6 +108,13 @@ async function changeSettings({ cluster, view }: Testbed): Promise<void> {
   await view.confirm('Add Redis setting');
   await view.waitForSuccess('Change maxmemory-samples');
   assert.equal((await fetchConfig())?.redis?.['maxmemory-samples'], '7');
+
+  await view.openAction('Change maxmemory');
+  await dialog.getByLabel('Value').fill('512');
+  await preview();
+  await dialog.getByText('did you mean 512mb?').waitFor();
+  assert.ok(await dialog.getByRole('button', { name: 'Change', exact: true }).isDisabled());
+  await dialog.getByRole('button', { name: 'Cancel' }).click();
 
   await view.openAction('Reset durability');
   await view.confirm('Reset');
@@ -168,6 +177,12 @@ async function watchFailover({ cluster, traffic, view }: Testbed): Promise<void>
     .getByRole('group', { name: 'Legend of Errors' })
     .getByText('All clients')
     .waitFor();
+  for (const name of ['Legend of Proxy CPU', 'Legend of Server CPU'])
+    await view.page
+      .getByRole('group', { name })
+      .getByText(/[1-9]0?%/)
+      .first()
+      .waitFor();
   await view.page.getByRole('button', { name: '24 hours' }).click();
   const markers = view.page.getByRole('table', { name: 'Markers' });
   await markers.getByText(failover.message).waitFor();

@@ -127,6 +127,7 @@ function buildNode(
   const isRefused =
     existingData &&
     (own.state === 'not-reset' || isOccupied(existingData, sources.layout.clusters));
+  const replication = direct === undefined ? inferReplication(node, proxy) : direct.replication;
   const mode = isUnmanaged(own) ? 'unmanaged' : (own?.mode ?? null);
   return {
     address,
@@ -137,7 +138,7 @@ function buildNode(
     slotCount: countTaggedSlots(owned),
     migrations: getNodeMigrations(node.slots),
     ...(own && queried?.replication && { isCutOff: true }),
-    replication: direct === undefined ? inferReplication(node, proxy) : direct.replication,
+    replication,
     requiresAuth: direct?.requiresAuth ?? false,
     tlsProblem: direct?.tlsProblem ?? null,
     isOutOfSync: role === 'replica' && isOutOfSync(node, own, other),
@@ -157,7 +158,7 @@ function buildNode(
     maxMemoryBytes: usage === null || usage.maxBytes === 0 ? null : usage.maxBytes,
     evictsKeys: usage === null ? undefined : usage.evictionPolicy !== 'noeviction',
     keyCount: usage?.keyCount ?? null,
-    lagMs: (role === 'master' ? own : other)?.lagMs ?? null,
+    lagMs: replication && ((role === 'master' ? own : other)?.lagMs ?? null),
   };
 }
 

@@ -115,7 +115,7 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     'Restore the broker and its storage so that failover resumes, or start the proxies and Redis servers that are down',
 
   SHARD_UNAVAILABLE: ({ address, isPortDown, isTimeout, hasListedCause, rejection }, how) => {
-    if (hasListedCause) return 'Follow the fix of its cause';
+    if (hasListedCause) return 'Fix the likely cause, which is listed as a separate problem';
     const log = `its log${how.log('proxy', address)}`;
     const search = isPortDown
       ? `Check the firewall and the network for ${address}, the proxy's clients_max and open file limit, and ${log}`
@@ -243,6 +243,8 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     if (type === 'NOAUTH' || type === 'WRONGPASS')
       return `Give the clients a valid password, and check with "${cli} user list ${cluster}" that their user is enabled. ACL LOG on a proxy shows failed logins`;
     if (type === 'CROSSSLOT') return 'Give the keys of each command the same {hash tag}';
+    if (type === 'EXECABORT')
+      return 'Fix any other problem of the cluster first. A transaction is aborted when one of its commands is rejected, and the client gets the reason';
     if (type === 'OOM') return `Delete keys, or raise the limit${setMemory(cluster)}`;
     return isClientError
       ? 'Correct or roll back the application of these users, which gets the full error message'

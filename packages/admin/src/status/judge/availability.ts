@@ -26,6 +26,7 @@ import {
 } from '../snapshot.ts';
 import { isChunkSpare, listFreeServers, type FreeServer } from './spares.ts';
 import { findSyncFailures } from './sync-failures.ts';
+import { nameShards } from '../describe/shard-texts.ts';
 import type { Outage } from '../describe/fix-details.ts';
 
 /** What the system can do by itself. It affects only the advice, not which problems are found. */
@@ -37,6 +38,7 @@ interface FailoverConditions {
 
 interface ClusterConditions extends FailoverConditions {
   readonly layout: ShapeInfo['layout'];
+  readonly isStrict: boolean;
   readonly awaited: readonly AwaitedServer[];
   readonly freeServers: readonly FreeServer[];
   /** The shard of each of the cluster's Redis servers. */
@@ -72,6 +74,7 @@ export function findAvailabilityProblems(
     ...conditions,
     spares,
     layout: shape.layout,
+    isStrict: shape.isStrict,
     awaited: snapshot.awaited ?? [],
     freeServers: listFreeServers([...proxies, ...spares]),
     shards: new Map(
@@ -245,7 +248,7 @@ function assessOutage(
   conditions: ClusterConditions,
 ): Outage & Pick<Finding, 'remediation'> {
   const { address, isReported, isDrained, nodes } = proxy;
-  const { canFailOver, layout, shards, down } = conditions;
+  const { canFailOver, layout, down } = conditions;
   const isMasterLost = lost.some(({ role }) => role === 'master');
   const peers = lost.flatMap((node) => node.peers);
   const hasSpare = hasReplacement(lost, conditions);
@@ -256,22 +259,22 @@ function assessOutage(
   const wait = hasSpare && !isMasterLost ? describeWait(proxy, lost, conditions) : null;
   const shortcut = wait !== null && proxy.epoch === null && { replaceableProxy: address };
   if (!isMasterLost && layout === 'shards') {
-    const isProtected = lost.every((node) => hasInSyncReplica(shards.get(node.address)));
-    const state = isProtected
-      ? 'with fewer replicas'
-      : 'without a replica, and cannot be failed over';
     const repair =
-      hasSpare && !isDrained ? `. ${wait ?? 'If it stays down'}, a free server replaces it` : '';
-    const masters =
-      peers.length === 1 ? `Its master ${peers.join()} continues` : 'Its masters continue';
-    return { remediation: `${masters} ${state}${repair}`, needsSpare, ...shortcut };
+      hasSpare && !isDrained
+        ? `. ${wait ?? `If the ${proxy.epoch === null ? 'host' : 'server'} stays down`}, a spare replaces it`
+        : '';
+    return {
+      remediation: `${describeLostReplicas(lost, conditions)}${repair}`,
+      needsSpare,
+      ...shortcut,
+    };
   }
   if (!isMasterLost && nodes.some(({ role }) => role === 'master')) {
     // The proxy of a chunk is replaced only once it has no masters.
-    const remediation = `Its master ${peers.join()} continues without a replica, and cannot be failed over`;
+    const remediation = describeLostReplicas(lost, conditions);
     if (!hasSpare) return { remediation, needsSpare: true };
     return {
-      remediation: `${remediation}. ${wait ?? 'If it stays down'}, a spare replaces its proxy`,
+      remediation: `${remediation}. ${wait ?? 'If the server stays down'}, a spare replaces its proxy`,
       needsSpare,
       replaceableProxy: address,
     };
@@ -290,6 +293,22 @@ function assessOutage(
   return { remediation, needsSpare };
 }
 
+/** Says what the loss of these replicas means for their shards. They may be former masters that were just failed over. */
+function describeLostReplicas(
+  lost: readonly NodeStatus[],
+  { shards, down, isStrict }: ClusterConditions,
+): string {
+  const served = lost
+    .flatMap(({ address }) => shards.get(address) ?? [])
+    .filter(({ master }) => !down.has(master.address))
+    .toSorted((a, b) => a.id - b.id);
+  const alone = served.filter((shard) => !hasInSyncReplica(shard));
+  if (alone.length === 0) return `Clients can use ${nameShards(served)}, with fewer replicas`;
+  return isStrict
+    ? `Writes to ${nameShards(alone)} are rejected until a replica is in sync, because the durability is replicated_strict`
+    : `Clients can use ${nameShards(alone)}, but no replica is left to take over in another failure`;
+}
+
 /** Says how long the first of these servers keeps its place, or returns `null` if the broker awaits none. */
 function describeWait(
   { epoch }: ProxyStatus,
@@ -306,7 +325,7 @@ function describeWait(
     until === null
       ? `within ${Math.ceil(first.delayMs / 1000)} s of its failure`
       : `by ${formatTime(until * 1000, 'seconds')}`;
-  return `It keeps its place if it returns ${deadline}. Otherwise`;
+  return `The ${epoch === null ? 'host' : 'server'} keeps its place if it returns ${deadline}. Otherwise`;
 }
 
 function hasReplacement(
@@ -415,7 +434,7 @@ function findServerProblem(
   }
   const remediation =
     node.fullSync?.phase === 'queued'
-      ? 'It starts in its turn; shards with the fewest replicas go first'
+      ? 'Its full sync is queued; shards with the fewest replicas go first'
       : 'It is synchronizing with its master';
   return createFinding('REPLICA_OUT_OF_SYNC', 'warning', address, {
     message: isMasterDown
@@ -449,8 +468,8 @@ function findServingProblem(proxy: ProxyStatus, node: NodeStatus): Finding | nul
   const lease =
     peers.length === 0 ? '' : `no lease from the proxy of its replica ${replicas}, and `;
   return createFinding('MASTER_NOT_SERVING', 'critical', address, {
-    message: `Redis server ${address} is not serving: it has ${lease}no confirmation from the broker that it may serve solo`,
-    remediation: `Its proxy keeps requesting ${peers.length === 0 ? 'it' : 'both'}`,
+    message: `Redis server ${address} is not serving: it has ${lease}no confirmation from the broker that it may serve without a replica`,
+    remediation: `Its proxy keeps requesting ${peers.length === 0 ? 'the confirmation' : 'both'}`,
   });
 }
 

@@ -83,6 +83,6 @@ function findFileShortage(
 function describeRemediation(keepsMasters: boolean, hasSlots: boolean): string {
   if (!hasSlots) return 'It has no masters, and gets none until it has been usable for a while';
   return keepsMasters
-    ? 'Its masters stay, because another proxy has had the same problem, which may follow the clients'
+    ? 'Its masters stay, because another proxy has had the same problem, so the clients may be the cause'
     : 'Its masters move as soon as they have in-sync replicas on a usable proxy';
 }

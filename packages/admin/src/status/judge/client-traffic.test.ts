@@ -47,6 +47,7 @@ test.each([
   ['a short stall', { ...SLOW, counts: [900, 900, 900, 900, 0, 0, 0, 0] }, {}],
   ['errors that have stopped', { counts: [0, 0, 0, 900, 900, 900, 900, 900] }, {}],
   ['the errors of a known outage', { type: 'CLUSTERDOWN' }, { hasOutage: true }],
+  ['the transactions that a known outage aborts', { type: 'EXECABORT' }, { hasOutage: true }],
   ['the waits of a known outage', SLOW, { hasOutage: true }],
 ])('ignores %s', (_, row, options) => {
   expect(find(row, options)).toEqual([]);

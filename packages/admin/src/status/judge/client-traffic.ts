@@ -44,7 +44,10 @@ export function findTrafficProblems(
 ): Finding[] {
   const rows = listRows(proxies);
   const totals = rows.filter(({ type }) => type === 'all');
-  const failed = rows.filter((row) => isError(row) && (!hasOutage || CLIENT_ERROR.test(row.type)));
+  // An outage also aborts the transactions whose commands it rejects.
+  const isUnexplained = ({ type }: Row): boolean =>
+    !hasOutage || (CLIENT_ERROR.test(type) && type !== 'EXECABORT');
+  const failed = rows.filter((row) => isError(row) && isUnexplained(row));
   const errors = findExcess(failed, totals, COUNTS_MIN.errors);
   const slow = findExcess(
     rows.filter(({ type }) => type === 'slow'),

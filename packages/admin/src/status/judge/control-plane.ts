@@ -11,7 +11,7 @@ export function findControlPlaneProblems(snapshot: Snapshot): Finding[] {
   const massFailures = snapshot.massFailures.map(({ reporter, failing, targets }) =>
     createFinding('MASS_FAILURE', 'critical', reporter, {
       message: `coordinator ${reporter} cannot reach ${failing} of ${targets} proxies and may itself be partitioned`,
-      remediation: 'It fails over only the proxies whose partner responds',
+      remediation: 'It fails over a master only if it can reach the proxy of a replica',
     }),
   );
   return [

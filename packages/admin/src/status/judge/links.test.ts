@@ -150,7 +150,7 @@ it.each<[string, Cut[], string[]]>([
 
 it('does not count a spare whose Redis port is blocked', () => {
   expect(findMargin(cut([[A, 'redis', getServer(3, 'master')]]))?.summary).toBe(
-    `${SAFE}; no spare could replace host-1 or host-2`,
+    `${SAFE}. No spare could replace host-1 or host-2`,
   );
 });
 

@@ -18,7 +18,7 @@ it.each<[Parameters<typeof install>[0], string]>([
   [{ broker1: DOWN, broker2: { host: '10.0.0.3' } }, 'losing host-3 would leave no broker'],
   [{ coordinator1: DOWN, coordinator2: DOWN }, 'losing host-3 would leave too few coordinators'],
   [{ proxy2: { epoch: null } }, 'losing host-1 would leave a shard without an in-sync copy'],
-  [{ proxy3: { epoch: null } }, `${SAFE}; no spare could replace host-1 or host-2`],
+  [{ proxy3: { epoch: null } }, `${SAFE}. No spare could replace host-1 or host-2`],
 ])('judges %j', (changes, summary) => {
   expect(findMargin(install(changes))?.summary).toBe(summary);
 });
@@ -93,7 +93,7 @@ it.each([true, false])('names the Redis server that a spare lacks (failed: %s)',
 
 it('does not count a spare with an older Redis', () => {
   const newer = { usage: { version: '8.0.1' } };
-  expect(findMargin(install({}, newer))?.summary).toBe(`${SAFE}; no spare could replace host-2`);
+  expect(findMargin(install({}, newer))?.summary).toBe(`${SAFE}. No spare could replace host-2`);
   expect(findProblems(install({ proxy2: { nodes: [] } }, newer))).toContainEqual(
     expect.objectContaining({ code: 'SPARE_UNUSABLE', subject: '10.0.0.3:6001' }),
   );
@@ -104,8 +104,8 @@ it.each<[string | undefined, string[], string]>([
   [undefined, ['k n', 'k n'], 'losing host-1+host-2 would leave etcd without a quorum and a shard'],
   [undefined, ['k n1', 'k n2'], `${SAFE}; host-1 and host-2 are containers on one machine`],
   [undefined, ['k n1', 'k n2', 'k n3'], `${SAFE}; host-1, host-2 and host-3 are containers on`],
-  ['up', ['k n', 'k n'], `${SAFE}; the hosts are simulated on one machine`],
-  ['compose', ['k n1', 'k n2'], `${SAFE}; the hosts are simulated on one machine`],
+  ['up', ['k n', 'k n'], `${SAFE}. The hosts are simulated on one machine`],
+  ['compose', ['k n1', 'k n2'], `${SAFE}. The hosts are simulated on one machine`],
 ])('judges the installation %s with the kernels and networks %j', (installation, ids, summary) => {
   const snapshot = install();
   const proxies = snapshot.proxies.map((proxy, index) => {

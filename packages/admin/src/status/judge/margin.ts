@@ -36,7 +36,7 @@ export interface Margin {
   readonly risk: string | null;
   /** Any this many hosts can fail together without an outage, from 0 to 2. */
   readonly toleratedHostFailures: number;
-  /** The answer in words, including missing spares. It starts in lower case and has no final period. */
+  /** The answer, with one sentence for each finding, including missing spares. It starts in lower case and has no final period. */
   readonly summary: string;
   /** Without those that the installation does not use or the broker does not track. */
   readonly components: readonly ComponentMargin[];
@@ -97,10 +97,10 @@ export function findMargin(observed: Snapshot): Margin | null {
   const describe = (name: ClusterName): string => describeBareCluster(snapshot, name);
   const exposed = bare.filter((name) => !caches.includes(name));
   const risk =
-    [...exposed.map(describe), ...risks, ...describeLinkRisks(linkRisks)].join('; ') || null;
+    joinSentences([...exposed.map(describe), ...risks, ...describeLinkRisks(linkRisks)]) || null;
   notes.unshift(...describeSharedMachine(snapshot), ...caches.map(describe));
   if (risk !== null) {
-    return { risk, toleratedHostFailures: 0, summary: [risk, ...notes].join('; '), components };
+    return { risk, toleratedHostFailures: 0, summary: joinSentences([risk, ...notes]), components };
   }
   const copies = Math.min(...shards.map((shard) => listCopyHosts(shard).length));
   const hasThreeCopies = shards.length > 0 && copies > 2;
@@ -122,7 +122,11 @@ export function findMargin(observed: Snapshot): Margin | null {
     parts.push(
       `cluster ${strict.cluster} (replicated_strict) could then reject writes until a replica is in sync`,
     );
-  return { risk, toleratedHostFailures, summary: [...parts, ...notes].join('; '), components };
+  return { risk, toleratedHostFailures, summary: joinSentences([...parts, ...notes]), components };
+}
+
+function joinSentences([first = '', ...others]: readonly string[]): string {
+  return [first, ...others.map((text) => text.charAt(0).toUpperCase() + text.slice(1))].join('. ');
 }
 
 /** Says what it means that a cluster has no replicas. */
@@ -158,7 +162,7 @@ function describeLinkRisks(risks: readonly LinkRisk[]): string[] {
   const [first] = risks;
   if (first === undefined) return [];
   const others = risks.length > 1 ? nameAlternatives(risks.slice(1).map(({ host }) => host)) : null;
-  const rest = others === null ? '' : `, and losing ${others} is not safe either`;
+  const rest = others === null ? '' : `. Losing ${others} is not safe either`;
   return [`losing ${first.host} could ${first.consequence}${rest}`];
 }
 

@@ -260,7 +260,7 @@ describe('findProblems', () => {
   ])('says how long a dead replica keeps its place: %s', (until, deadline) => {
     const awaited = [{ node: address('h:12'), delayMs: 60_000, until }];
     const [problem] = findProblems({ ...withProxy(0, {}, 1, { replication: null }), awaited });
-    expect(problem?.remediation).toContain(`It keeps its place if it returns ${deadline}`);
+    expect(problem?.remediation).toContain(`keeps its place if it returns ${deadline}`);
   });
 
   it('says what a spare does for a dead replica', () => {

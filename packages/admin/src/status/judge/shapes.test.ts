@@ -74,7 +74,7 @@ it('names the command if only a spare of another cluster could repair a shard', 
 it('claims two hosts only while three copies are in sync and the control plane survives', () => {
   expect(findMargin(observe(TRIPLE, {}, 5))).toMatchObject({
     toleratedHostFailures: 2,
-    summary: expect.stringMatching(/^any two hosts can fail without an outage; no spare/) as string,
+    summary: expect.stringMatching(/^any two hosts can fail without an outage. No spare/) as string,
   });
   expect(findMargin(observe(TRIPLE))).toMatchObject({
     toleratedHostFailures: 1,
@@ -168,7 +168,7 @@ it('promises a repair only with a free server on a host that the shard does not 
   const getAdvice = (servers: number[]) =>
     findProblems(observe({ ...TRIPLE, servers }, { '3.1': { replication: null } }))[0]?.remediation;
   expect(getAdvice([3, 2, 2])).toBe('Its master 10.0.0.1:7001 continues with fewer replicas');
-  expect(getAdvice([2, 2, 2, 1])).toContain('a free server replaces it');
+  expect(getAdvice([2, 2, 2, 1])).toContain('a spare replaces it');
 });
 
 it('matches the shards of each host with free servers', () => {

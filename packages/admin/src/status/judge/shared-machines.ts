@@ -46,7 +46,7 @@ export function describeSharedMachine(snapshot: Snapshot): string[] {
     const hosts = snapshot.proxies.flatMap(({ host, report }) =>
       report?.kernelId === kernel ? host : [],
     );
-    return `${nameSome(hosts)} are containers on one machine, which must not fail`;
+    return `the hosts ${nameSome(hosts)} are containers on one machine, which must not fail`;
   });
 }
 
