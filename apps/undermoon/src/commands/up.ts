@@ -62,7 +62,7 @@ const UP_COMMAND: Command = {
       doc: `Time for which a failed server keeps its place before a spare replaces it (default: ${DEFAULTS.replacementDelay}; 0 with --tour)`,
     },
     { ...DURABILITY_FLAG, isAdvanced: true },
-    RECREATE_FLAG,
+    { ...RECREATE_FLAG, isAdvanced: true },
     NODES_FLAG,
     { name: 'cluster', value: 'name', doc: 'Cluster name (default: demo)' },
     {
@@ -87,11 +87,11 @@ const UP_COMMAND: Command = {
     {
       name: 'dir',
       value: 'path',
-      doc: `Directory for data and logs; emptied on every start without --keep (default: ${DEFAULTS.dir})`,
+      doc: `Directory for data and logs; emptied without --keep (default: ${DEFAULTS.dir})`,
     },
     {
       name: 'keep',
-      doc: 'Keep keys, settings and users in --dir. The same command then resumes the cluster',
+      doc: 'Keep keys, settings and users in --dir, and resume from there',
     },
     {
       name: 'engine',

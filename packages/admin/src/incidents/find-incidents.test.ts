@@ -75,7 +75,7 @@ function tell(...parts: (TimelineEvent | TimelineEvent[])[]): string[] {
 }
 
 const DEAD_HOST =
-  'Host a failed (proxy a:1). Shard 1 of demo could not be read or written for 12 s. Failed over to ra:2; started a new replica on sa:1';
+  'Host a failed (proxy a:1). Shard 1 of demo could not be read or written for 12 s. Failed over to ra:2; brought in the spare proxy sa:1';
 
 it('folds everything that follows from a dead host into one incident, which ends with the effect', () => {
   const errors = {
@@ -134,7 +134,7 @@ it('tells one host with several components as one incident, and two hosts as two
   ]);
   const incidents = findIncidents(events);
   expect(incidents).toMatchObject([
-    { title: 'Host a failed (proxy a:1 and 3 more)', effect: { outages: [{ shard: 1 }] } },
+    { title: 'Host a failed (proxy a:1, proxy a:5, broker b1 and 1 more)', effect: { outages: [{ shard: 1 }] } },
     { title: 'Host b failed (proxy b:1)', effect: { outages: [{ shard: 2 }] } },
   ]);
   expect(incidents.flatMap((each) => each.events)).toHaveLength(events.length);

@@ -39,7 +39,7 @@ it('counts a failed proxy as a risk only while it gives clients its old routes',
   for (const proxy3 of [failed, { isFailed: true, isClusterPortUp: true } as const])
     expect(findMargin(install({ proxy3 }))?.risk).toBeNull();
   expect(findMargin(install({ proxy3: { ...failed, isClusterPortUp: true } }))?.risk).toMatch(
-    /^losing host-1 could cause an outage for the clients of proxy .+ losing host-2 is not safe/,
+    /^losing host-1 could cause an outage for the clients of proxy .+ Losing host-2 is not safe/,
   );
 });
 
@@ -102,8 +102,8 @@ it('does not count a spare with an older Redis', () => {
 it.each<[string | undefined, string[], string]>([
   [undefined, ['k1 n', 'k2 n'], SAFE],
   [undefined, ['k n', 'k n'], 'losing host-1+host-2 would leave etcd without a quorum and a shard'],
-  [undefined, ['k n1', 'k n2'], `${SAFE}; host-1 and host-2 are containers on one machine`],
-  [undefined, ['k n1', 'k n2', 'k n3'], `${SAFE}; host-1, host-2 and host-3 are containers on`],
+  [undefined, ['k n1', 'k n2'], `${SAFE}. The hosts host-1 and host-2 are containers on one machine`],
+  [undefined, ['k n1', 'k n2', 'k n3'], `${SAFE}. The hosts host-1, host-2 and host-3 are containers on`],
   ['up', ['k n', 'k n'], `${SAFE}. The hosts are simulated on one machine`],
   ['compose', ['k n1', 'k n2'], `${SAFE}. The hosts are simulated on one machine`],
 ])('judges the installation %s with the kernels and networks %j', (installation, ids, summary) => {

@@ -265,7 +265,7 @@ describe('findProblems', () => {
 
   it('says what a spare does for a dead replica', () => {
     expect(findProblems(withProxy(0, {}, 1, { replication: null }))[0]?.remediation).toBe(
-      'Its master h:21 continues without a replica, and cannot be failed over. If it stays down, a spare replaces its proxy',
+      'In shard 2, the master is up, but no replica is left to take over in another failure. If the server stays down, a spare replaces its proxy',
     );
     const { proxies, ...rest } = failedOver();
     const [, masters, replicas] = proxies;

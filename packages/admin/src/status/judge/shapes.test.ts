@@ -167,7 +167,7 @@ it.each([
 it('promises a repair only with a free server on a host that the shard does not use', () => {
   const getAdvice = (servers: number[]) =>
     findProblems(observe({ ...TRIPLE, servers }, { '3.1': { replication: null } }))[0]?.remediation;
-  expect(getAdvice([3, 2, 2])).toBe('Its master 10.0.0.1:7001 continues with fewer replicas');
+  expect(getAdvice([3, 2, 2])).toBe('In shard 1, the master is up and another replica is in sync');
   expect(getAdvice([2, 2, 2, 1])).toContain('a spare replaces it');
 });
 
