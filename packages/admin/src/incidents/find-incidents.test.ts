@@ -134,7 +134,10 @@ it('tells one host with several components as one incident, and two hosts as two
   ]);
   const incidents = findIncidents(events);
   expect(incidents).toMatchObject([
-    { title: 'Host a failed (proxy a:1, proxy a:5, broker b1 and 1 more)', effect: { outages: [{ shard: 1 }] } },
+    {
+      title: 'Host a failed (proxy a:1, proxy a:5, broker b1 and 1 more)',
+      effect: { outages: [{ shard: 1 }] },
+    },
     { title: 'Host b failed (proxy b:1)', effect: { outages: [{ shard: 2 }] } },
   ]);
   expect(incidents.flatMap((each) => each.events)).toHaveLength(events.length);

@@ -374,7 +374,13 @@ export class ClusterMonitor {
   }
 
   async #refreshDeployment(): Promise<void> {
-    const periodMs = DEPLOYMENT_CYCLES * this.#state.roundsPerCycle * this.#intervalMs;
+    // A proxy that has just started gets its users within moments, and the warning must not outlast that.
+    const users = this.#state.deployment?.users ?? [];
+    const isBehind = users.some(({ status }) =>
+      status.proxies.some(({ state }) => state === 'behind'),
+    );
+    const periodMs =
+      (isBehind ? 1 : DEPLOYMENT_CYCLES) * this.#state.roundsPerCycle * this.#intervalMs;
     if (performance.now() < this.#deploymentAt + periodMs) return;
     this.#deploymentAt = performance.now();
     try {

@@ -122,6 +122,7 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
         {cluster && <TotalChart cluster={cluster.name} timeline={timeline.data} />}
         <Card
           title="Recent events"
+          hint={clusters.length > 1 ? 'All clusters' : ''}
           aside={
             <a class="link" href={linkTo('timeline')}>
               All events

@@ -10,6 +10,7 @@ export interface BusyPeriod {
   /** Fraction of the period that the loop was neither idle nor paused. */
   readonly busyShare: number;
   readonly pausedMs: number;
+  readonly periodMs: number;
 }
 
 /** Measures event loop utilization. Node.js counts batching pauses as active time, so they are subtracted. */
@@ -39,6 +40,6 @@ export class BusyMeter {
     const pausedMs = allPausedMs - this.#lastPausedMs;
     this.#last = time;
     this.#lastPausedMs = allPausedMs;
-    return { busyShare: periodMs > 0 ? (activeMs - pausedMs) / periodMs : 0, pausedMs };
+    return { busyShare: periodMs > 0 ? (activeMs - pausedMs) / periodMs : 0, pausedMs, periodMs };
   }
 }

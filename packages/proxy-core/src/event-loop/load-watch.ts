@@ -13,8 +13,8 @@ import {
 } from '../stats/loop-counters.ts';
 import type { RequestBatcher } from './request-batching.ts';
 
-/** The weight of the latest tick in `BUSY_SHARE`, which then mostly reflects the last second. */
-const TICK_WEIGHT = 0.2;
+/** The time constant of the moving average in `BUSY_SHARE`. */
+const BUSY_AVERAGE_MS = 500;
 
 /** A snapshot of the traffic counters. */
 interface Sample {
@@ -67,8 +67,9 @@ export class LoadWatch {
       activeClients: Math.min(now.activeClients - before.activeClients, clientCount),
     };
     const period = this.#meter.next();
+    const weight = Math.min(1, period.periodMs / BUSY_AVERAGE_MS);
     const average = this.#counters[BUSY_SHARE] ?? 0;
-    this.#counters[BUSY_SHARE] = Math.max(0, average + TICK_WEIGHT * (period.busyShare - average));
+    this.#counters[BUSY_SHARE] = Math.max(0, average + weight * (period.busyShare - average));
     if (this.#options.mayPause) this.#decidePausing(load, period, now.pauses - before.pauses);
     this.#counters[REQUEST_PAUSES] = now.pauses;
     this.#connectionCount = chooseConnectionCount(

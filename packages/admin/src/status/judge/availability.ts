@@ -303,7 +303,8 @@ function describeLostReplicas(
     .filter(({ master }) => !down.has(master.address))
     .toSorted((a, b) => a.id - b.id);
   const alone = served.filter((shard) => !hasInSyncReplica(shard));
-  if (alone.length === 0) return `In ${nameShards(served)}, the master is up and another replica is in sync`;
+  if (alone.length === 0)
+    return `In ${nameShards(served)}, the master is up and another replica is in sync`;
   return isStrict
     ? `Writes to ${nameShards(alone)} are rejected until a replica is in sync, because the durability is replicated_strict`
     : `In ${nameShards(alone)}, the master is up, but no replica is left to take over in another failure`;

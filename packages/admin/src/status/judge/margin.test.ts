@@ -102,8 +102,16 @@ it('does not count a spare with an older Redis', () => {
 it.each<[string | undefined, string[], string]>([
   [undefined, ['k1 n', 'k2 n'], SAFE],
   [undefined, ['k n', 'k n'], 'losing host-1+host-2 would leave etcd without a quorum and a shard'],
-  [undefined, ['k n1', 'k n2'], `${SAFE}. The hosts host-1 and host-2 are containers on one machine`],
-  [undefined, ['k n1', 'k n2', 'k n3'], `${SAFE}. The hosts host-1, host-2 and host-3 are containers on`],
+  [
+    undefined,
+    ['k n1', 'k n2'],
+    `${SAFE}. The hosts host-1 and host-2 are containers on one machine`,
+  ],
+  [
+    undefined,
+    ['k n1', 'k n2', 'k n3'],
+    `${SAFE}. The hosts host-1, host-2 and host-3 are containers on`,
+  ],
   ['up', ['k n', 'k n'], `${SAFE}. The hosts are simulated on one machine`],
   ['compose', ['k n1', 'k n2'], `${SAFE}. The hosts are simulated on one machine`],
 ])('judges the installation %s with the kernels and networks %j', (installation, ids, summary) => {

@@ -1,6 +1,6 @@
 import type { ControlMember } from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
-import { groupBy } from '@undermoon/runtime';
+import { groupBy, nameSome } from '@undermoon/runtime';
 
 import {
   findLinkRisks,
@@ -9,7 +9,6 @@ import {
   type LinkRisk,
 } from './link-margin.ts';
 import { findHostName, listBrokenLinks } from './links.ts';
-import { nameFirst } from '../problem.ts';
 import { sum } from '../collect/rates.ts';
 import { getShape, listServers, listShards, type Shard } from './shards.ts';
 import { nameShards } from '../describe/shard-texts.ts';
@@ -168,7 +167,7 @@ function describeLinkRisks(risks: readonly LinkRisk[]): string[] {
 
 function nameAlternatives(hosts: readonly string[]): string {
   if (hosts.length <= 2) return hosts.join(' or ');
-  return `any of ${nameFirst(hosts.map((address) => ({ address })))}`;
+  return `any of ${nameSome(hosts)}`;
 }
 
 function addRisks(component: ComponentMargin, risks: readonly LinkRisk[]): ComponentMargin {

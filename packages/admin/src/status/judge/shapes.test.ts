@@ -171,6 +171,12 @@ it('promises a repair only with a free server on a host that the shard does not 
   expect(getAdvice([2, 2, 2, 1])).toContain('a spare replaces it');
 });
 
+it('says that a strict shard without its replica rejects writes', () => {
+  const snapshot = observe({ ...RING, isStrict: true }, { '2.1': { replication: null } });
+  const problem = findProblems(snapshot).find(({ code }) => code === 'REPLICA_UNREACHABLE');
+  expect(problem?.remediation).toMatch(/^Writes to shard 1 are rejected/);
+});
+
 it('matches the shards of each host with free servers', () => {
   expect(listExposed(observe({ ...RING, servers: [3, 3, 3] }))).toEqual([]);
   expect(listExposed(observe({ ...RING, servers: [2, 2, 2, 2] }))).toEqual([]);
