@@ -98,6 +98,7 @@ describe('a running cluster', () => {
       engineFile: expect.any(String) as string,
       dir: path.join(sandbox.directory, '.undermoon'),
       pid: program.pid,
+      keepsData: false,
       startedInMs: ANY_NUMBER,
     });
     expect(filterRunning(listPids(info))).toHaveLength(15);

@@ -377,7 +377,7 @@ export class ClusterMonitor {
     // A proxy that has just started gets its users within moments, and the warning must not outlast that.
     const users = this.#state.deployment?.users ?? [];
     const isBehind = users.some(({ status }) =>
-      status.proxies.some(({ state }) => state === 'behind'),
+      status.version > 0 && status.proxies.some(({ state }) => state === 'behind'),
     );
     const periodMs =
       (isBehind ? 1 : DEPLOYMENT_CYCLES) * this.#state.roundsPerCycle * this.#intervalMs;

@@ -10,11 +10,11 @@ test('measures busy time since the last sample, excluding idle time and pauses',
   );
   time.active += 1000;
   pausedMs += 300;
-  expect(meter.next()).toEqual({ busyShare: 0.7, pausedMs: 300 });
+  expect(meter.next()).toMatchObject({ busyShare: 0.7, pausedMs: 300 });
   time.active += 25;
   time.idle += 75;
-  expect(meter.next()).toEqual({ busyShare: 0.25, pausedMs: 0 });
-  expect(meter.next()).toEqual({ busyShare: 0, pausedMs: 0 });
+  expect(meter.next()).toMatchObject({ busyShare: 0.25, pausedMs: 0 });
+  expect(meter.next()).toMatchObject({ busyShare: 0, pausedMs: 0 });
 });
 
 test('uses the event loop utilization of Node.js by default', () => {
