@@ -18,7 +18,7 @@ it.each<[Parameters<typeof install>[0], string]>([
   [{ broker1: DOWN, broker2: { host: '10.0.0.3' } }, 'losing host-3 would leave no broker'],
   [{ coordinator1: DOWN, coordinator2: DOWN }, 'losing host-3 would leave too few coordinators'],
   [{ proxy2: { epoch: null } }, 'losing host-1 would leave a shard without an in-sync copy'],
-  [{ proxy3: { epoch: null } }, `${SAFE}; no spare could replace host-1 or host-2`],
+  [{ proxy3: { epoch: null } }, `${SAFE}. No spare could replace host-1 or host-2`],
 ])('judges %j', (changes, summary) => {
   expect(findMargin(install(changes))?.summary).toBe(summary);
 });
@@ -39,7 +39,7 @@ it('counts a failed proxy as a risk only while it gives clients its old routes',
   for (const proxy3 of [failed, { isFailed: true, isClusterPortUp: true } as const])
     expect(findMargin(install({ proxy3 }))?.risk).toBeNull();
   expect(findMargin(install({ proxy3: { ...failed, isClusterPortUp: true } }))?.risk).toMatch(
-    /^losing host-1 could cause an outage for the clients of proxy .+ losing host-2 is not safe/,
+    /^losing host-1 could cause an outage for the clients of proxy .+ Losing host-2 is not safe/,
   );
 });
 
@@ -93,7 +93,7 @@ it.each([true, false])('names the Redis server that a spare lacks (failed: %s)',
 
 it('does not count a spare with an older Redis', () => {
   const newer = { usage: { version: '8.0.1' } };
-  expect(findMargin(install({}, newer))?.summary).toBe(`${SAFE}; no spare could replace host-2`);
+  expect(findMargin(install({}, newer))?.summary).toBe(`${SAFE}. No spare could replace host-2`);
   expect(findProblems(install({ proxy2: { nodes: [] } }, newer))).toContainEqual(
     expect.objectContaining({ code: 'SPARE_UNUSABLE', subject: '10.0.0.3:6001' }),
   );
@@ -102,10 +102,18 @@ it('does not count a spare with an older Redis', () => {
 it.each<[string | undefined, string[], string]>([
   [undefined, ['k1 n', 'k2 n'], SAFE],
   [undefined, ['k n', 'k n'], 'losing host-1+host-2 would leave etcd without a quorum and a shard'],
-  [undefined, ['k n1', 'k n2'], `${SAFE}; host-1 and host-2 are containers on one machine`],
-  [undefined, ['k n1', 'k n2', 'k n3'], `${SAFE}; host-1, host-2 and host-3 are containers on`],
-  ['up', ['k n', 'k n'], `${SAFE}; the hosts are simulated on one machine`],
-  ['compose', ['k n1', 'k n2'], `${SAFE}; the hosts are simulated on one machine`],
+  [
+    undefined,
+    ['k n1', 'k n2'],
+    `${SAFE}. The hosts host-1 and host-2 are containers on one machine`,
+  ],
+  [
+    undefined,
+    ['k n1', 'k n2', 'k n3'],
+    `${SAFE}. The hosts host-1, host-2 and host-3 are containers on`,
+  ],
+  ['up', ['k n', 'k n'], `${SAFE}. The hosts are simulated on one machine`],
+  ['compose', ['k n1', 'k n2'], `${SAFE}. The hosts are simulated on one machine`],
 ])('judges the installation %s with the kernels and networks %j', (installation, ids, summary) => {
   const snapshot = install();
   const proxies = snapshot.proxies.map((proxy, index) => {

@@ -74,7 +74,7 @@ it('names the command if only a spare of another cluster could repair a shard', 
 it('claims two hosts only while three copies are in sync and the control plane survives', () => {
   expect(findMargin(observe(TRIPLE, {}, 5))).toMatchObject({
     toleratedHostFailures: 2,
-    summary: expect.stringMatching(/^any two hosts can fail without an outage; no spare/) as string,
+    summary: expect.stringMatching(/^any two hosts can fail without an outage. No spare/) as string,
   });
   expect(findMargin(observe(TRIPLE))).toMatchObject({
     toleratedHostFailures: 1,
@@ -167,8 +167,14 @@ it.each([
 it('promises a repair only with a free server on a host that the shard does not use', () => {
   const getAdvice = (servers: number[]) =>
     findProblems(observe({ ...TRIPLE, servers }, { '3.1': { replication: null } }))[0]?.remediation;
-  expect(getAdvice([3, 2, 2])).toBe('Its master 10.0.0.1:7001 continues with fewer replicas');
-  expect(getAdvice([2, 2, 2, 1])).toContain('a free server replaces it');
+  expect(getAdvice([3, 2, 2])).toBe('In shard 1, the master is up and another replica is in sync');
+  expect(getAdvice([2, 2, 2, 1])).toContain('a spare replaces it');
+});
+
+it('says that a strict shard without its replica rejects writes', () => {
+  const snapshot = observe({ ...RING, isStrict: true }, { '2.1': { replication: null } });
+  const problem = findProblems(snapshot).find(({ code }) => code === 'REPLICA_UNREACHABLE');
+  expect(problem?.remediation).toMatch(/^Writes to shard 1 are rejected/);
 });
 
 it('matches the shards of each host with free servers', () => {
