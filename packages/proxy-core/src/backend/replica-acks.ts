@@ -26,10 +26,11 @@ import type { Durability, NodeAddress } from '@undermoon/cluster-meta';
 import { NOOP_WRITE } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
+import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { ListedAck, PermitView } from '../event-loop/server-permits.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
-import { buildMarkerCommand, INTERNAL_DATABASE } from '../protocol/commit-marker.ts';
+import { buildMarkerCommand } from '../protocol/commit-marker.ts';
 import { SOLO_WRITES } from '../stats/loop-counters.ts';
 import type { BackendConnection, ReplySink } from './backend-connection.ts';
 import type { BackendTimeouts } from './backend-timeouts.ts';
@@ -46,7 +47,7 @@ const NO_REPLIES: AckWaiter = { seal() {}, release() {}, abort() {} };
 const ROLE = encodeCommand(['ROLE']);
 /** The number of commands in a probe, after the marker. */
 const PROBE_LENGTH = 4;
-const SELECT_INTERNAL = encodeCommand(['SELECT', INTERNAL_DATABASE]);
+const SELECT_INTERNAL = encodeCommand(['SELECT', `${BOOKKEEPING_DATABASE}`]);
 /** The start of a master's reply to ROLE, and one replica in it: host, port and acknowledged offset. */
 const MASTER_OFFSET = /^\*3\r\n\$6\r\nmaster\r\n:(\d+)\r\n/;
 const REPLICA = /\*3\r\n\$\d+\r\n(.*)\r\n\$\d+\r\n(\d+)\r\n\$\d+\r\n(\d+)\r\n/g;

@@ -1,4 +1,5 @@
-// Combines concurrent changes of users and Redis settings, so that they need one round trip to the broker (group commit).
+// Combines concurrent changes of users and Redis settings, so that they need one round trip to the broker (group
+// commit).
 import {
   applyUserChange,
   type ClusterUser,
@@ -36,7 +37,7 @@ const CHANGES_MAX = 256;
 /** A batch ends once its rules have this length, because every heartbeat repeats it and the broker limits requests. */
 const RULES_LENGTH_MAX = 65_536;
 
-/** Applies the first of `changes` to `users`, in order. It takes at least one; the rest belong to a later batch. */
+/** Applies a prefix of `changes` to `users`, in order. It takes at least one; the rest belong to a later batch. */
 export function planBatch<T extends Change>(
   users: readonly ClusterUser[],
   changes: readonly T[],
@@ -51,7 +52,8 @@ export function planBatch<T extends Change>(
       continue;
     }
     const { set, remove } = diffUsers(batch.users, edited.value);
-    // The clients of a deleted user are disconnected only if the proxies see it disappear.
+    // A user that this batch deletes is created again only in the next. Its clients are disconnected only if the
+    // proxies see the user disappear.
     if (set.some(({ name }) => removed.has(name))) break;
     const applied = applyUserChange(batch.users, { set, remove });
     if (!applied.ok) {

@@ -22,6 +22,7 @@ export class ClosingPeers {
   readonly #calls: ProxyCalls;
   /** The time until which each proxy needs this one. */
   readonly #neededUntil = new Map<NodeAddress, number>();
+  /** The proxies that are told of this one's shutdown. Empty before `begin` and after `stop`. */
   #owners: readonly NodeAddress[] = [];
 
   constructor(options: { clock: Clock; peers: Connector; announceAddress: NodeAddress }) {
@@ -41,7 +42,8 @@ export class ClosingPeers {
   /** Asks the other proxies to keep serving this one for at most `durationMs`. */
   begin(table: RoutingTable, durationMs: number): void {
     this.#owners = getPeerAddresses(table.formerRoutes ?? table);
-    // Another proxy may be just about to stop. One without slots need not be in the table.
+    // Stay up briefly in any case, because another proxy may be about to stop. That includes proxies without slots,
+    // which the table may not list.
     if (this.#owners.length > 0 || table.localNodes.length > 0)
       this.#neededUntil.set(this.#self, this.#clock.monotonicMs() + SKEW_MS);
     void this.#announce(durationMs);
@@ -65,6 +67,7 @@ export class ClosingPeers {
     if (proxy === null || !(durationMs >= 0))
       return writeError(writer, 'ERR syntax error, expected UMCTL CLOSING <proxy> <milliseconds>');
     this.#neededUntil.delete(proxy);
+    // Reading `isNeeded` drops the expired entries before the size is checked.
     if (!this.isNeeded || this.#neededUntil.size < PEERS_MAX)
       this.#neededUntil.set(proxy, this.#clock.monotonicMs() + durationMs);
     writer.simple('OK');

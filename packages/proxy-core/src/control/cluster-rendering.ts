@@ -33,6 +33,7 @@ export function formatNodeLine(view: ClusterView, member: ClusterMember, selfId:
   return `${member.nodeId} ${address} ${flags}${failure} ${member.masterId ?? '-'} 0 0 ${view.epoch} ${link}`;
 }
 
+/** Renders CLUSTER SLOTS: for each range, its first and last slot, its master and its replicas. */
 export function renderSlots({ ranges }: ClusterView, protocol: RespProtocol): Buffer {
   // A node may have thousands of ranges, so encode it only once.
   const encoded = new Map<ClusterMember, Buffer>();
@@ -130,6 +131,7 @@ function writeNode(writer: RespWriter, { address, slots }: AddressSlots): void {
   for (const item of slots) writeSlots(writer, item);
 }
 
+/** Writes slot ranges for UMCTL INFO. Those that are migrating are preceded by the migration's epoch and addresses. */
 function writeSlots(writer: RespWriter, { ranges, tag }: TaggedSlots): void {
   const text = [ranges.length, ...ranges.map(([start, end]) => `${start}-${end}`)].join(' ');
   if (tag.kind === 'none') writer.array(1).bulk(text);

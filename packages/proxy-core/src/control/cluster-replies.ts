@@ -39,6 +39,7 @@ interface ReplyCache {
   /** See `findListedMasters`. */
   readonly masters: ReadonlyMap<NodeAddress, NodeAddress>;
   readonly rendered: Map<string, Buffer>;
+  /** `null` until a reply needs it. */
   view: ClusterView | null;
 }
 
@@ -47,9 +48,12 @@ export class ClusterReplies {
   readonly #self: NodeAddress;
   readonly #clientHost: string | null | undefined;
   readonly #replicaAddress: NodeAddress | null;
-  /** The roles of the local servers and the slots of the replicas among them, for routing tables that list no replicas. */
+  /**
+   * The roles of the local servers and the slots of the replicas among them, for routing tables that list no replicas.
+   */
   #roles: readonly ReplEntry[] = [];
   #replicas: ReplicaSlots | null = null;
+  /** `null` until the first reply, and after the roles or the replica slots have changed. */
   #cache: ReplyCache | null = null;
 
   constructor({ address, replicaAddress, clientHost }: OwnAddresses) {
@@ -108,7 +112,9 @@ export class ClusterReplies {
     return computeShardId(master ?? self);
   }
 
-  /** Returns the proxy that CLUSTER NODES lists as the master of a client's node, or `null` if that node is a master. */
+  /**
+   * Returns the proxy that CLUSTER NODES lists as the master of a client's node, or `null` if that node is a master.
+   */
   getMaster(table: RoutingTable, isReplicaPort: boolean): NodeAddress | null {
     return this.#resolveSelf(table, isReplicaPort).master;
   }
@@ -125,6 +131,9 @@ export class ClusterReplies {
     return this.#cache;
   }
 
+  /**
+   * Returns the node that a client on this port sees itself connected to, and that node's master if it is a replica.
+   */
   #resolveSelf(
     table: RoutingTable,
     isReplicaPort: boolean,

@@ -216,6 +216,7 @@ function splitByReplicas(
   members: ReadonlyMap<NodeAddress, ClusterMember>,
 ): readonly ReplicatedRange[] {
   const linksByOwner = groupBy(links, ({ master }) => members.get(master));
+  // Marks each slot at which the set of replicas may change. Ranges are cut there, and rejoined if it does not.
   const isBoundary = new Uint8Array(SLOT_COUNT + 1);
   for (const [start, end] of links.flatMap(({ shard }) => shard?.slots ?? [])) {
     isBoundary[start] = isBoundary[end + 1] = 1;

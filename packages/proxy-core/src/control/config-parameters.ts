@@ -76,6 +76,7 @@ export function createLiveParameters(
         write: (value) => change(value * unit),
         validate: setting === 'clientsMax' ? validateClientsMax : undefined,
       });
+      // `stored` is the cluster's value in the broker. While that is `undefined`, the proxy's `own` value applies.
       let own = initial[setting];
       let stored: string | undefined;
       const useStored = (text: string | undefined): void => {

@@ -5,7 +5,10 @@ import { type Clock, sleep } from '@undermoon/runtime';
 export const SPARE_HOLD_MS = 3000;
 /** The pause between a reply without new metadata and the spare's next request. */
 export const SPARE_POLL_INTERVAL_MS = 250;
-/** A spare that has not asked again this long after a reply counts as unreachable. It is below the timeouts of UMCTL INFOUSERS. */
+/**
+ * A spare that has not asked again this long after a reply counts as unreachable. This must be shorter than the
+ * timeouts of UMCTL INFOUSERS, whose reply waits for the spares.
+ */
 const SILENT_MS = 3 * SPARE_POLL_INTERVAL_MS;
 const CHECK_INTERVAL_MS = 10;
 
@@ -56,6 +59,7 @@ export class FollowingSpares {
     this.release();
   }
 
+  /** Checks whether a reachable spare still enforces users from before this epoch. */
   isAnyBehind(epoch: Epoch): boolean {
     this.#dropSilent();
     return [...this.#polls.values(), ...this.#held].some((poll) => poll.epoch < epoch);

@@ -81,6 +81,7 @@ export function createLimitParameters(
       const parsed = text === undefined ? null : parse(text);
       return parsed?.ok === true ? parsed.value : {};
     };
+    // The cluster's value in the broker, which overrides `own`, or `undefined` if it stores none.
     let stored: string | undefined;
     return {
       name,

@@ -4,6 +4,7 @@ import type { ProxyReport } from '@undermoon/cluster-meta';
 
 type MachineIdentity = Pick<ProxyReport, 'kernelId' | 'networkId'>;
 
+/** Cached after the first successful read. */
 let identity: MachineIdentity | undefined;
 
 /** Returns what reveals that two proxies run on one machine, whatever their addresses. It is empty without /proc. */

@@ -11,6 +11,7 @@ const RECOVERY_FILES = 16;
 
 /** `/proc/self/limits`. It stays open, because the limit is needed most when no file can be opened. */
 let limitsFile: number | undefined;
+/** The last result of `isOutOfFiles`. It stays true until `RECOVERY_FILES` can be opened, so that it does not flap. */
 let wasOutOfFiles = false;
 
 /** Returns the open file limit of this process, or `Infinity` if it cannot be read. */

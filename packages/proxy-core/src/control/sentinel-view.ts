@@ -31,7 +31,9 @@ export interface SentinelView {
   readonly problem: string | null;
   /** The proxies over which clients are spread. */
   readonly candidates: readonly NodeAddress[];
-  /** Proxies that are about to time out or accept no clients. They get no new clients, but keep those that they have. */
+  /**
+   * Proxies that are about to time out or accept no clients. They get no new clients, but keep those that they have.
+   */
   readonly suspects: readonly NodeAddress[];
   /** The address for each client group. It is a candidate if there are any. */
   readonly masters: readonly (NodeAddress | undefined)[];

@@ -26,11 +26,12 @@ export function findUpstreamValue(
     return [shared ?? [], raiseOutputLimits(current, value)].flat().join(' ') || null;
   const bytes = parseRequestLimit(value);
   if (!bytes.ok || bytes.value === Number(current)) return null;
-  // Only the server can apply it to APPEND, SETRANGE and SETBIT.
+  // This limit is lowered too, because only the server can apply it to APPEND, SETRANGE and SETBIT.
   if (canonical === 'proto-max-bulk-len') return value;
   return canonical === 'client-query-buffer-limit' && bytes.value > Number(current) ? value : null;
 }
 
+/** Returns an entry of `client-output-buffer-limit` for each class whose limits on the server are too low. */
 function raiseOutputLimits(currentText: string, requestedText: string): string[] {
   const [current, requested] = [parseOutputLimits(currentText), parseOutputLimits(requestedText)];
   if (!current.ok || !requested.ok) return [];

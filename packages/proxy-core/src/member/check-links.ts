@@ -1,4 +1,6 @@
-// The broker decides which links a proxy needs, because only it knows the spares and the servers of other proxies.
+// UMCTL CHECKLINKS tests whether this proxy can reach other proxies and servers, to reveal problems such as a firewall
+// before a failover depends on the link. The broker names the targets, because only it knows the spares and the servers
+// of other proxies.
 import type { Buffer } from 'node:buffer';
 import {
   encodeLinkCheck,
@@ -63,6 +65,7 @@ export function handleCheckLinks(
   });
 }
 
+/** Tests one link. Most error replies prove that it works, but a control port must also accept the command. */
 async function checkLink(state: ControlState, target: LinkTarget): Promise<LinkResult> {
   const { reply, ...measured } = await contact(state, target);
   const isDenied = target.port === 'control' ? isNotLegacy : isConnectionDenied;
@@ -70,6 +73,7 @@ async function checkLink(state: ControlState, target: LinkTarget): Promise<LinkR
   return { ...target, error: works ? null : toLinkError(reply), ...measured };
 }
 
+/** Sends a harmless command that suits the kind of port, over a new connection. */
 async function contact(state: ControlState, { port, name, address }: LinkTarget): Promise<Contact> {
   const { clock, peers, servers } = state.options;
   const connect = async (
@@ -94,9 +98,9 @@ async function contact(state: ControlState, { port, name, address }: LinkTarget)
     // Replicas log in with credentials that only their master's proxy has. QUIT needs none, and logs nothing.
     return connect(servers, ANONYMOUS, send('QUIT'));
   }
-  // Without a subcommand, it needs no login and is in no statistic.
+  // UMCTL without a subcommand needs no login, and appears in no statistics.
   if (port !== 'control') return connect(peers, ANONYMOUS, send('UMCTL'));
-  // It needs the same permission as a lease.
+  // UMCTL ENDPOINT needs the same permission as a lease request.
   const query = send('UMCTL', 'ENDPOINT');
   const direct = await connect(peers, {}, query);
   if (direct.reply.ok || direct.reply.code !== 'CONNECT_REFUSED') return direct;
@@ -113,11 +117,12 @@ function isNotLegacy(error: string): boolean {
   return !isUnknownSubcommand(error);
 }
 
-/** Any other error reply shows that the port is served. */
+/** Checks whether an error refuses the connection itself. Any other error reply shows that the port is served. */
 function isConnectionDenied(error: string): boolean {
   return /^DENIED|max number of clients|TLS required/.test(error);
 }
 
+/** Measures the clock of one of this proxy's servers, and checks its disk if it runs on the same host. */
 async function inspectServer(
   { options: { clock, announceAddress } }: ControlState,
   client: RedisControlClient,

@@ -13,9 +13,11 @@ const OUTAGES_MAX = 8;
 export class ClusterHistory {
   /** The console's charts, as last stored with UMCTL CHARTS. The proxy does not interpret them. */
   charts = '';
+  /** The latest outages that have ended, oldest first, or `undefined` if there has been none. */
   outages: ProxyReport['outages'];
+  /** The outage in progress, or `null` if there is none. */
   #current: (Outage & { readonly sampleCount: number }) | null = null;
-  /** A cluster or a proxy that is still starting has no outage. */
+  /** True once all slots have been available. Before that, the cluster or proxy is starting, which is not an outage. */
   #hasServed = false;
 
   /** Records the number of unavailable slots, which is `null` outside a cluster. `now` is in Unix milliseconds. */

@@ -1,4 +1,5 @@
-// A broker sends these before it registers or places a server, so the proxy may not know that server yet.
+// The UMCTL subcommands that inspect or erase Redis servers. A broker sends them before it registers or places a
+// server, so the proxy may not know that server yet.
 import type { Buffer } from 'node:buffer';
 import {
   describeExistingData,
@@ -24,7 +25,10 @@ const ERASE_TIMEOUT_MS = 4000;
 /** The commands with which replica-acks.ts waits for replicas. */
 const ACK_COMMANDS = [['SWAPDB', '0', '0'], ['WAIT', '1', '1'], ['ROLE']] as const;
 
-/** Handles UMCTL CHECKACKS: says why one of the given servers supports only `async` durability, or returns an empty string. */
+/**
+ * Handles UMCTL CHECKACKS: says why one of the given servers supports only `async` durability, or returns an empty
+ * string.
+ */
 export function handleCheckAcks(state: ControlState, call: ControlCall): Promise<Buffer> | void {
   return checkServers(state, call, findMissingCommand, ([reason = '']) => reason);
 }
@@ -43,7 +47,9 @@ async function findMissingCommand(
   return name && `server ${server} lacks or denies the command ${name}`;
 }
 
-/** Handles UMCTL RUNIDS: returns the run IDs of the given servers, separated by commas. One that is unknown is empty. */
+/**
+ * Handles UMCTL RUNIDS: returns the run IDs of the given servers, separated by commas. One that is unknown is empty.
+ */
 export function handleRunIds(state: ControlState, call: ControlCall): Promise<Buffer> | void {
   return checkServers(state, call, readRunId, (runIds) => runIds.join());
 }
@@ -60,6 +66,7 @@ export function handleCheckData(state: ControlState, call: ControlCall): Promise
     const { reportedServers } = state.replication;
     const ownership = state.replication.getOwnership(server);
     const found = data?.kind === 'unknown' ? (ownership?.existingData ?? data) : data;
+    // Remember that the broker was told of this data. If it places the server anyway, `Ownership` may erase it.
     if (found?.kind === 'unreleased' && !ownership?.isRefused) reportedServers.add(server);
     else reportedServers.delete(server);
     return found;
@@ -103,6 +110,7 @@ export function handleErase(
   });
 }
 
+/** Resolves to the reason why the server was not erased, or to `null` if it has no data to keep any more. */
 async function erase(
   state: ControlState,
   server: NodeAddress,
@@ -127,6 +135,7 @@ async function erase(
   return problem;
 }
 
+/** Resolves to the data that keeps a server from being used, or to `undefined` if there is none. */
 async function inspect(
   { replication, options }: ControlState,
   server: NodeAddress,

@@ -7,7 +7,7 @@ const FREE_BYTES_MIN = 32 * 1024 * 1024;
 const FREE_SHARE_MIN = 0.05;
 const WAIT_MS = 500;
 
-/** A file system that hangs must not occupy another thread of the pool with each check. */
+/** The checks in flight, by directory. They are shared, so that a file system that hangs occupies only one thread. */
 const pending = new Map<string, Promise<boolean | undefined>>();
 
 /** Checks whether a file system has almost no space left. */

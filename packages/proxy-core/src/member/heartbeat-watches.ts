@@ -6,11 +6,15 @@ interface Watch {
   readonly end: (hasChanged: boolean) => void;
 }
 
-/** The requests of idle coordinators that wait for the heartbeat to change. Their next probe finds any change that is missed. */
+/**
+ * Holds UMCTL WATCH requests, the long polls with which idle coordinators wait for the heartbeat to change. A missed
+ * change is harmless, because their next probe finds it.
+ */
 export class HeartbeatWatches {
   readonly #clock: Clock;
   readonly #encode: () => string;
   readonly #watches = new Set<Watch>();
+  /** True while a comparison is scheduled, so that several changes share it. */
   #isCheckDue = false;
   #isStopped = false;
 

@@ -1,5 +1,5 @@
-// Finds the proxies that host the in-sync replicas of each shard, for the reader port. Only a master's proxy has that in
-// its metadata. An outdated route is harmless: a proxy rejects a read for which it has no readable server.
+// Finds the proxies that host the in-sync replicas of each shard, for the reader port. Only a master's proxy has that
+// in its metadata. An outdated route is harmless: a proxy rejects a read for which it has no readable server.
 import {
   getReplicaState,
   type NodeAddress,
@@ -15,7 +15,9 @@ import { getPeerAddresses, type ReaderRoute, type RoutingTable } from '../routin
 import type { Connector } from '../sockets/connector.ts';
 import { ProxyCalls } from '../sockets/proxy-calls.ts';
 
-/** Other proxies may get new metadata later than this one, so the interval starts short after a change, and then grows. */
+/**
+ * Other proxies may get new metadata later than this one, so the interval starts short after a change, and then grows.
+ */
 const POLL = { minMs: 50, maxMs: 60_000, factor: 3, timeoutMs: 2000 } as const;
 
 /** Writes the reply to UMCTL INSYNC: for each local master, its slots and the proxies of its in-sync replicas. */
@@ -46,7 +48,9 @@ export class ReaderRoutes {
   readonly #options: ReaderRoutesOptions;
   readonly #onChange: () => void;
   readonly #calls: ProxyCalls;
+  /** The last reply of each proxy that is being polled. It is empty until that proxy has replied. */
   #routes = new Map<NodeAddress, readonly ReaderRoute[]>();
+  /** An object whose identity changes with the metadata, so that republishing a table does not restart the polling. */
   #version: unknown = null;
   #isStopped = false;
   #cancelTimer: CancelTimer = () => undefined;
@@ -67,7 +71,8 @@ export class ReaderRoutes {
       const proxies = [...own, ...getPeerAddresses(table)];
       this.#routes = new Map(proxies.map((proxy) => [proxy, this.#routes.get(proxy) ?? []]));
       this.#calls.retain(proxies);
-      // Every proxy asks every other. This keeps a large cluster, which is still applying the change, to 1,000 calls per second.
+      // Every proxy asks every other. This keeps a large cluster, which is still applying the change, to 1,000 calls
+      // per second.
       this.#schedule(Math.max(POLL.minMs, proxies.length ** 2));
     }
     const inZone = new Set(
@@ -103,7 +108,7 @@ export class ReaderRoutes {
     this.#onChange();
   }
 
-  /** Prefers a replica on this proxy's host. */
+  /** Parses one master of `writeInSync`. If this proxy has one of its replicas, the route names only this proxy. */
   #parseRoute(item: RespValue): ReaderRoute | null {
     const { announceAddress: self } = this.#options;
     const [ranges, ...rest] = item.type === 'array' ? item.items.map(getReplyText) : [];

@@ -1,7 +1,8 @@
 // Which proxy the Sentinels name for each group of clients. See docs/decisions/0044-sentinel.md.
 //
 // Invariant: a group moves only when its proxy has no slots and is not on standby, or when the cluster is scaled. Only
-// metadata changes an assignment, so proxies that disagree about each other's health cannot move a group back and forth.
+// metadata changes an assignment, so proxies that disagree about each other's health cannot move a group back and
+// forth.
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { computeNodeId } from '../control/cluster-view.ts';
 import { CLIENT_GROUPS } from '../control/sentinel-view.ts';
@@ -14,7 +15,10 @@ export interface Assignment {
   readonly epoch: number;
   /** How often groups have had to leave their proxy. A proxy that has restarted or was cut off has counted fewer. */
   readonly departures: number;
-  /** The most proxies that have had slots since the last slot migration. A return does not exceed it. */
+  /**
+   * The most proxies that have had slots since the last slot migration. Exceeding it counts as scaling, and rebalances
+   * the groups. A proxy that merely returns after a failure does not exceed it.
+   */
   readonly ownersMax: number;
   /** The proxies that have slots, or are on standby and still have groups, in the order that breaks ties. */
   readonly owners: readonly NodeAddress[];
@@ -48,7 +52,8 @@ export function advanceAssignment(before: Assignment, next: Ownership): Assignme
   const usable = new Set([...next.owners, ...kept]);
   const ids = new Map(Array.from(usable, (owner) => [computeNodeId(owner), owner]));
   const owners = [...ids.keys()].toSorted().flatMap((id) => ids.get(id) ?? []);
-  // Sentinels notice a failure before the failover, and have then already sent the clients to these.
+  // Prefer the previous owners for orphaned groups. Sentinels notice a failure before the failover, and have already
+  // sent the clients to those proxies.
   const remaining = before.owners.filter((owner) => usable.has(owner));
   const groups = reassignGroups(before.groups, remaining.length > 0 ? remaining : owners);
   const hasDeparture = before.groups.some((proxy) => proxy !== undefined && !usable.has(proxy));

@@ -42,6 +42,11 @@ type Decision = Pick<
   'problem' | 'candidates' | 'suspects' | 'masters' | 'readers' | 'sentinels' | 'databases'
 >;
 
+/**
+ * Chooses the addresses that this Sentinel gives to clients. Each client group keeps its assigned proxy while that is a
+ * candidate: it responds, has current metadata and is usable. Other groups are spread over the candidates. If this
+ * proxy is itself outdated or cut off, `problem` says so, and there are only fallbacks.
+ */
 export function decideMasters(observations: Observations): Decision {
   const { self, proxies, lastAddresses, assignment } = observations;
   const { owners, groups } = assignment;
@@ -104,7 +109,10 @@ function listFallbacks({ self, proxies, assignment, lastAddresses }: Observation
   return addresses.length === 0 && unreachable.length <= 1 && own !== undefined ? [own] : addresses;
 }
 
-/** A proxy that reaches no other one cannot tell who has failed, except by the leases of its masters. */
+/**
+ * Returns why this proxy seems to be cut off, or `null` if it does not. If it reaches no other proxy, only the leases
+ * of its own masters show which side has failed.
+ */
 function findPartition({ self, proxies, assignment, isServing }: Observations): string | null {
   const owners = new Set(assignment.owners);
   const others = [...proxies].filter(

@@ -44,6 +44,7 @@ const SUSPECT_LEAD_MS = 700;
 const FIRST_PROBE_WAIT_MS = 400;
 /** Time for the other proxies' next probe, and for their events to reach the clients. */
 const ANNOUNCE_MS = 800;
+/** Probing stops this long after the last lookup by a client. */
 const IDLE_MS = 60_000;
 const UNMANAGED_MS_MIN = 2000;
 const UNUSABLE_MS = 5000;
@@ -58,6 +59,7 @@ interface LocalState {
   readonly heartbeatAt: number | null;
 }
 
+/** The `PeerHealth` of a proxy that is being probed, and the state of its probe. */
 interface Peer {
   status: ProxyStatus | null;
   isSuspect: boolean;
@@ -66,25 +68,39 @@ interface Peer {
   cancel: CancelTimer;
 }
 
+/**
+ * Supplies the view from which the Sentinel port answers clients. To them, a proxy's standalone port is the master.
+ * Probes (UMCTL SENTINEL) show which proxies work. They also gossip the assignment of client groups to proxies (see
+ * sentinel-assignment.ts), so that all Sentinels give the same answer.
+ */
 export class SentinelMonitor implements SentinelSource {
   readonly #options: ProxyControlOptions;
   readonly #getState: () => LocalState;
   readonly #calls: ProxyCalls;
   readonly #peers = new Map<NodeAddress, Peer>();
+  /** The master names of databases that clients have asked any Sentinel for. */
   readonly #requested = new Set<string>();
+  /** The last known standalone address of each proxy, by its cluster address. It is kept while the proxy is down. */
   readonly #lastAddresses = new Map<NodeAddress, NodeAddress>();
   /** Lookups that wait for the first metadata or for first probes. */
   readonly #waiting = new Set<(view: SentinelView) => void>();
+  /** The monotonic time until which lookups wait for the first metadata. `-Infinity` once that has arrived. */
   #metadataDeadlineMs: number;
+  /** The last view that was handed out, or `null` if none was. The object is reused while its contents are the same. */
   #view: SentinelView | null = null;
   #cancelWait: CancelTimer = () => undefined;
   #table = EMPTY_TABLE;
   #assignment = NO_ASSIGNMENT;
+  /** False for a spare or a free proxy, which does not offer itself to clients. */
   #isMember = false;
+  /** True once this proxy has announced its shutdown. */
   #isLeaving = false;
   #isStopped = false;
+  /** When a client last asked for the view. Like the next two, it is a monotonic time, or `-Infinity` for never. */
   #usedAtMs = -Infinity;
+  /** When another proxy last probed this one. */
   #probedAtMs = -Infinity;
+  /** When a coordinator last reported that it cannot use this proxy as a client. */
   #unusableAtMs = -Infinity;
 
   constructor(options: ProxyControlOptions, getState: () => LocalState) {
@@ -96,6 +112,7 @@ export class SentinelMonitor implements SentinelSource {
     this.#calls = new ProxyCalls(options.clock, PROBE_TIMEOUT_MS_MIN, options.peers);
   }
 
+  /** Applies a routing table. The assignment starts over in another cluster, and after forced metadata. */
   onTable(table: RoutingTable): void {
     const served = table.formerRoutes ?? table;
     if (served.clusterName !== this.#table.clusterName) {
@@ -116,6 +133,7 @@ export class SentinelMonitor implements SentinelSource {
     this.#flush();
   }
 
+  /** Calls back with the view once it is reliable, and starts probing if necessary. Returns a function that cancels. */
   fetchView(names: readonly string[], callback: (view: SentinelView) => void): () => void {
     const wasInUse = this.#isInUse();
     this.#usedAtMs = this.#options.clock.monotonicMs();
@@ -162,6 +180,7 @@ export class SentinelMonitor implements SentinelSource {
     return [encodeAssignment(this.#assignment), ...this.#requested];
   }
 
+  /** Takes over another proxy's assignment if it has the longer history. */
   #adopt(encoded: string): void {
     const other = parseAssignment(encoded);
     // A member waits for its own metadata, which names the proxies to probe.
@@ -171,6 +190,7 @@ export class SentinelMonitor implements SentinelSource {
     if (this.#assignment !== before) this.#reconcile();
   }
 
+  /** Brings an assignment up to date with this proxy's routing table. */
   #advance(assignment: Assignment): Assignment {
     const { migrations, isSpare, meta } = this.#table;
     // A spare's epoch is not that of the cluster. It makes a first assignment, and then follows the members.
@@ -191,13 +211,17 @@ export class SentinelMonitor implements SentinelSource {
     this.#probeOnly(this.#isInUse() ? this.#listPeers() : []);
   }
 
-  /** A proxy that has just lost its slots is missing from the table until it has registered. */
+  /**
+   * Lists the proxies to probe. The assignment adds those that have just lost their slots, which are missing from the
+   * table until they have registered (see slotless-peers.ts).
+   */
   #listPeers(): NodeAddress[] {
     const peers = new Set([...getAllPeers(this.#table), ...this.#assignment.owners]);
     peers.delete(this.#options.announceAddress);
     return [...peers];
   }
 
+  /** Starts and stops probing loops, so that exactly these proxies have one. */
   #probeOnly(proxies: readonly NodeAddress[]): void {
     for (const [proxy, peer] of this.#peers) {
       if (proxies.includes(proxy)) continue;
@@ -214,6 +238,7 @@ export class SentinelMonitor implements SentinelSource {
     }
   }
 
+  /** Probes a proxy, records its health and schedules the next probe. It becomes suspect shortly before the timeout. */
   async #probe(proxy: NodeAddress, peer: Peer, isRetry = false): Promise<void> {
     const { clock } = this.#options;
     if (!this.#isInUse()) return this.#probeOnly([]);
@@ -247,6 +272,9 @@ export class SentinelMonitor implements SentinelSource {
     this.#flush();
   }
 
+  /**
+   * Parses a reply of `writeStatus`, and adopts the state that it shares. Returns `null` if the proxy is unavailable.
+   */
   #readStatus(reply: ControlResult): ProxyStatus | null {
     // A proxy of undermoon 0.6.2 lacks both the command and a standalone port.
     if (isRejected(reply) || (!reply.ok && isUnknownSubcommand(reply.message)))
@@ -267,6 +295,7 @@ export class SentinelMonitor implements SentinelSource {
     };
   }
 
+  /** Returns `null` if clients must not be sent to this proxy. */
   #getOwnStatus(): ProxyStatus | null {
     if (!this.#isMember || this.#isLeaving) return null;
     const { clock, clientAddresses } = this.#options;
@@ -296,6 +325,7 @@ export class SentinelMonitor implements SentinelSource {
     for (const name of added) if (valid.includes(name)) this.#requested.add(name);
   }
 
+  /** Answers the waiting lookups, unless the first metadata or the first probes are still worth waiting for. */
   #flush(): void {
     const { clock } = this.#options;
     this.#cancelWait();

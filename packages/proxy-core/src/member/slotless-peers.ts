@@ -24,9 +24,11 @@ export class SlotlessPeers {
   readonly #options: SlotlessPeersOptions;
   readonly #onChange: () => void;
   readonly #calls: ProxyCalls;
+  /** The registered proxies, each with the monotonic time at which it is dropped unless it registers again. */
   readonly #expiresAt = new Map<NodeAddress, number>();
   /** The proxies that this one registers with. */
   #owners: readonly NodeAddress[] = [];
+  /** `null` while no `#tick` is scheduled. */
   #cancelTimer: CancelTimer | null = null;
   #isStopped = false;
 
@@ -92,6 +94,7 @@ export class SlotlessPeers {
     );
   }
 
+  /** Drops the registrations that have expired, and renews those of this proxy. */
   #tick(): void {
     this.#cancelTimer = null;
     const { size } = this.#expiresAt;

@@ -5,18 +5,18 @@ import type { Client } from '../request/context.ts';
 
 const INVALID = errorReply('ERR invalid arguments for UMCTL BIND');
 /** Any database that the option `databases` can allow. A proxy without a standalone port has only one of its own. */
-const DATABASE = /^\d{1,4}$/;
+const DATABASE_PATTERN = /^\d{1,4}$/;
 
 /**
- * Handles `UMCTL BIND database [kind name rules [keyPrefix channelPrefix]]`, with which another proxy selects the database
- * of the commands that follow, and the user of their scripts. See `buildBindCommand`.
+ * Handles `UMCTL BIND database [kind name rules [keyPrefix channelPrefix]]`, with which another proxy selects the
+ * database of the commands that follow, and the user of their scripts. See `buildBindCommand`.
  */
 export function handleBind(client: Client, args: readonly Buffer[]): void {
   const { session } = client;
   const [, , number = '', ...fields] = args.map(String);
   const database = Number(number);
   const user = fields.length === 0 ? null : parseUser(fields);
-  if (!DATABASE.test(number) || user === undefined) return client.reply(INVALID);
+  if (!DATABASE_PATTERN.test(number) || user === undefined) return client.reply(INVALID);
   client.afterReplies(() => {
     session.select(database);
     session.bind(getBinding(database));
@@ -25,6 +25,7 @@ export function handleBind(client: Client, args: readonly Buffer[]): void {
   });
 }
 
+/** Parses the arguments after the database. Returns `undefined` if they are invalid. */
 function parseUser(fields: readonly string[]): ScriptUser | undefined {
   const [kind, name = '', rules = '', keyPrefix, channelPrefix = ''] = fields;
   if (kind !== 'strict' && kind !== 'sandbox') return undefined;

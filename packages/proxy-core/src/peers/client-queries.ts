@@ -45,6 +45,7 @@ export function queryClients<Kind extends ClientQueryKind>(
   createReply: (result: LoopResponse<Kind>) => Buffer,
 ): void {
   const isLocal = isInCluster(client) || listOtherProxies(client).length === 0;
+  // The result can arrive during this call or later. A client that has killed itself is ended in either case.
   let isAsync = false;
   let isKilled = false;
   replyWhenDone(client, (done) => {
@@ -114,6 +115,7 @@ export function handlePeerQuery(client: Client, args: readonly Buffer[]): void {
   else queryLoops(client, query, (response) => encodeClientResult(query.kind, response));
 }
 
+/** Receives one proxy's reply to UMCTL CLIENTS, and passes the result or the failure to the callback. */
 class PeerResultSink<Kind extends ClientQueryKind> extends BufferingSink {
   readonly isPart = true;
   readonly #peer: NodeAddress;
@@ -155,8 +157,9 @@ class PeerResultSink<Kind extends ClientQueryKind> extends BufferingSink {
   }
 
   /**
-   * A proxy without slots may stop or freeze at any time, and its registration outlasts it by a few seconds. A frozen
-   * one still has its clients, so a command that must act on them fails.
+   * Handles a proxy that has not replied. One without slots counts as having no clients, because it may stop at any
+   * time and stays registered for a few seconds. If it has timed out, it may only be frozen and still have clients, so
+   * a command that must act on them fails.
    */
   lose(loss: BackendLoss): void {
     const isGone =

@@ -81,9 +81,14 @@ export function sendToSlotOwner(
     sendToSlotOwner(client, binding, part.command, (reply) => collect(i, reply));
 }
 
+/**
+ * A command that a backend has redirected without executing it. `Redirects` chooses where it goes next. This object
+ * sends it there and receives the reply, which is either final and goes to `onReply`, or another redirect.
+ */
 class FollowedCommand extends BufferingSink implements Redirected<Client> {
   readonly isPart = true;
   readonly slots: readonly [number];
+  /** The number of replies to the current attempt: 1, or `ENVELOPE_SIZE` for a script inside MULTI … EXEC. */
   unitSize = 1;
   readonly retryBudget: RetryBudget;
   readonly #binding: Binding;
@@ -105,6 +110,10 @@ class FollowedCommand extends BufferingSink implements Redirected<Client> {
     this.#onReply = onReply;
   }
 
+  /**
+   * Sends the command in the form that the new backend needs: values are compressed for a local server, and a script is
+   * wrapped for a Redis Cluster node (see script-envelope.ts). `isAsking` puts ASKING before it.
+   */
   retry(group: BackendGroup, isAsking = false): void {
     const { client } = this;
     const backend = client.getBackendIn(group, this.slots[0], this.#binding);
@@ -191,7 +200,10 @@ const NO_CODEC_YET = errorReply(
   'TRYAGAIN the slot has migrated here and the compression codec is still loading',
 );
 
-/** Returns the slot of a command's database or keys, or a negative value if it has no keys or only a server can locate them. */
+/**
+ * Returns the slot of a command's database or keys, or a negative value if it has no keys or only a server can locate
+ * them.
+ */
 export function findCommandSlot(context: ProxyContext, binding: Binding, command: Buffer): number {
   const { keys, loop } = context;
   const { scanner } = loop;

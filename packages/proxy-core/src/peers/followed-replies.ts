@@ -26,6 +26,7 @@ const SINGLE_SLOT_MS = 10_000;
 interface QueuedReply {
   /** `null` while the redirected command is still in flight. */
   bytes: Buffer | null;
+  /** The number of replies that end in `bytes`. It is 0 for an incomplete part. */
   readonly count: number;
 }
 
@@ -40,10 +41,13 @@ export class FollowedReplies implements FollowingSink {
   readonly #client: Client;
   /** The parts of an incomplete error reply. It is buffered because it may turn out to be a redirect. */
   #errorParts: Buffer[] = [];
+  /** The replies from the first redirected command on, in order. It is empty while no redirect is being followed. */
   #queue: QueuedReply[] = [];
   /** Number of entries at the start of the queue that have been delivered. */
   #releasedCount = 0;
+  /** The size of the queued replies that have not been delivered. It counts against `outputBytesMax`. */
   #queuedBytes = 0;
+  /** `null` until the first retry. */
   #retries: OrderedRetries | null = null;
 
   constructor(client: Client) {
@@ -99,6 +103,7 @@ export class FollowedReplies implements FollowingSink {
   }
 
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
+    // If a part of a reply has already been passed on or queued, an error reply cannot simply take its place.
     const isPassedInPart = isCut && this.#errorParts.length === 0;
     this.#errorParts = [];
     if (this.isIdle) this.#client.onReplyLoss(source, count, loss, isPassedInPart);
@@ -109,12 +114,14 @@ export class FollowedReplies implements FollowingSink {
     }
   }
 
+  /** Handles a complete error reply: follows it if it is a redirect, and relays it otherwise. */
   #handleError(source: BackendConnection): void {
     const reply = Buffer.concat(this.#errorParts);
     this.#errorParts = [];
     const { context } = this.#client;
     const { kind } = source.options;
-    // The proxy has lost some of the slots, or has them on two servers, as after a failover.
+    // Another proxy replies CROSSSLOT to a part of a split command if it has lost some of the slots, or has them on two
+    // servers, as after a failover. The part is then retried slot by slot.
     const isRejectedPart =
       kind.speaksUmctl &&
       REPLY_CROSSSLOT.equals(reply) &&
@@ -127,6 +134,7 @@ export class FollowedReplies implements FollowingSink {
     this.take(source, reply, isFollowed ? { command, redirection } : null);
   }
 
+  /** Reserves the place of a redirected command's reply, and sends the command again once its order allows. */
   #follow(
     source: BackendConnection,
     error: Buffer,
@@ -137,7 +145,7 @@ export class FollowedReplies implements FollowingSink {
     const fill = this.#addPlaceholder(source);
     const onReply = (reply: Buffer, isFromPeer: boolean, isAbandoned = false): void =>
       fill(finish(isAbandoned ? reply : translateError(client, reply, isFromPeer), isFromPeer));
-    // A replica gets only reads, and the client's writes wait for them.
+    // A read that a replica has rejected needs no ordering, because the client's writes wait for it anyway.
     if (source.options.kind.fallsBackToMaster)
       return followCommand(client, source, request, onReply);
     const { command, redirection } = request;
@@ -168,7 +176,7 @@ export class FollowedReplies implements FollowingSink {
     (this.#retries ??= new OrderedRetries(this.#client, source)).add(retry);
   }
 
-  /** Returns the function that fills the placeholder. */
+  /** Reserves a place in the queue for a reply that will come later. Returns the function that fills it. */
   #addPlaceholder(source: BackendConnection): (reply: Buffer) => void {
     const placeholder: QueuedReply = { bytes: null, count: 1 };
     this.#queue.push(placeholder);
@@ -227,6 +235,7 @@ export class FollowedReplies implements FollowingSink {
     client.destroy();
   }
 
+  /** Delivers the queued replies up to the first placeholder that is still empty. */
   #release(source: BackendConnection): void {
     for (;;) {
       const { bytes = null, count = 0 } = this.#queue[this.#releasedCount] ?? {};
@@ -243,6 +252,7 @@ export class FollowedReplies implements FollowingSink {
   }
 }
 
+/** Collects the reply for a place that `FollowedReplies.reserve` has kept, such as that of a retried transaction. */
 class ReservedReply extends BufferingSink implements ReservedSink {
   readonly #onReply: ReplyCallback;
 
@@ -267,6 +277,7 @@ class ReservedReply extends BufferingSink implements ReservedSink {
   }
 }
 
+/** The `FollowedReplies` of one client, by connection. Those of closed connections are dropped when one is added. */
 export class PeerReplies {
   readonly #client: Client;
   readonly #byBackend = new Map<BackendConnection, FollowedReplies>();

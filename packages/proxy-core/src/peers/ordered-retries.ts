@@ -63,6 +63,7 @@ export class OrderedRetries {
     this.#source = source;
   }
 
+  /** Schedules a retry. If the client has other commands in flight, it waits until a PING behind them has returned. */
   add(retry: Retry): void {
     const { pendingReplies, hasSplits, context } = this.#client;
     if (this.#batch !== null) this.#batch.retries.push(retry);
@@ -88,7 +89,10 @@ export class OrderedRetries {
     else overtaking.addSlot(transactionSlot, retries.length);
   }
 
-  /** @param isLost Set if the connection broke. The later commands may then have run, or been rerouted. */
+  /**
+   * Starts the retries of a batch once its PING has returned, and fails those that were overtaken.
+   * @param isLost Set if the connection broke. All then fail, because later commands may have run or been rerouted.
+   */
   #start(batch: Batch, isLost: boolean): void {
     this.#batch = null;
     for (const [index, retry] of batch.retries.entries()) {
@@ -124,6 +128,7 @@ export class OrderedRetries {
     }
   }
 
+  /** Sends the current retry of a slot's queue, and the next one when its final reply has arrived. */
   #send(queue: SlotQueue, { slot, redirection, send, onReply }: Retry): void {
     const client = this.#client;
     const onDone: ReplyCallback = (reply, isFromPeer, isAbandoned = false) => {

@@ -26,9 +26,9 @@ export class Overtaking {
     for (let back = count - 1; back >= 0; back--) {
       const replied = source.copyRepliedCommand(back);
       const id = this.#scan(replied);
-      // Only a script can fail after it has written.
+      // A command that has failed had no effect, so it overtakes nothing. Only a script can fail after it has written.
       if (source.isError && !(id >= 0 && isScript(id))) continue;
-      // See `script-envelope.ts`.
+      // An EXEC ends a script's envelope, so the keys are those of the command before it. See `script-envelope.ts`.
       const command = id === COMMAND_ID.EXEC ? source.copyRepliedCommand(back + 1) : replied;
       this.addSlot(findCommandSlot(this.#context, source.binding, command), passedCount);
       if (!redirectsPerCommand) continue;

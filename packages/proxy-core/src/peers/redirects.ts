@@ -26,7 +26,9 @@ const HOPS_MAX = 3;
  */
 export class Redirects implements RedirectedCommands<Client> {
   readonly #replies = new WeakMap<Client, PeerReplies>();
+  /** The commands that the next `wake` routes by the routing table. */
   #waiting: Redirected<Client>[] = [];
+  /** The keyless commands that the next `wake` sends to the same backend again. */
   #repeated: Repeated<Client>[] = [];
 
   get hasWaiting(): boolean {
@@ -43,6 +45,7 @@ export class Redirects implements RedirectedCommands<Client> {
     return { untilMs: context.loop.runningMs + context.timeouts.deadlines.commandWaitMs, hops: 0 };
   }
 
+  /** Sends a command to the target of a redirect. It waits instead if that is unknown, or after `HOPS_MAX` hops. */
   follow(
     redirected: Redirected<Client>,
     source: { readonly address: string },
@@ -85,6 +88,7 @@ export class Redirects implements RedirectedCommands<Client> {
     }
   }
 
+  /** Routes a command by the current table. It keeps waiting while a slot is blocked, and fails at its deadline. */
   again(redirected: Redirected<Client>): void {
     const { client, retryBudget } = redirected;
     const context = getForwardingContext(client);
@@ -124,6 +128,7 @@ export class Redirects implements RedirectedCommands<Client> {
   }
 }
 
+/** Resends a command. For a client with CLIENT TRACKING, tracking is set up on the new backend first. */
 function retry(redirected: Redirected<Client>, group: BackendGroup, isAsking: boolean): void {
   const { tracking } = redirected.client;
   if (tracking === null) redirected.retry(group, isAsking);

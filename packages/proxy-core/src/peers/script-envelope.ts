@@ -100,6 +100,7 @@ export function forwardScript(
   else if (client.watching !== null && !isWatching) client.holdInput();
 }
 
+/** Sends MULTI, the script and EXEC as one request. Returns false if the connection does not accept it. */
 function sendInEnvelope(client: Client, backend: BackendConnection, span: Span): boolean {
   const { blocks } = client.context.loop.arena;
   const block = blocks.acquire(MULTI.length + span.end - span.start + EXEC.length);
@@ -115,12 +116,16 @@ function sendInEnvelope(client: Client, backend: BackendConnection, span: Span):
   return isSent;
 }
 
-/** Relays the script's reply if the whole envelope arrives at once and has run. Anything else is buffered and parsed. */
+/**
+ * Relays the script's reply if the whole envelope arrives at once and has run. Anything else is buffered and parsed.
+ */
 class ScriptReplies implements ReplySink {
   readonly owner: ReplySink['owner'];
   readonly unitSize = ENVELOPE_SIZE;
   readonly #client: Client;
+  /** The replies received so far, or `null` if nothing has had to be buffered. */
   #buffered: BufferedReply | null = null;
+  /** How many of the envelope's replies are not complete yet. */
   #awaitedCount = ENVELOPE_SIZE;
 
   constructor(client: Client) {
@@ -142,6 +147,7 @@ class ScriptReplies implements ReplySink {
     const execStart = start + BEFORE_EXEC.length;
     if (isWhole && startsWith(ONE_ELEMENT, bytes, execStart, end))
       return sink.relay(source, bytes, execStart + ONE_ELEMENT.length, end, 1);
+    // The first reply is that to MULTI.
     if (this.#buffered === null && source.isError) source.fences.rejectsMulti = true;
     this.#buffered ??= new BufferedReply(createReplyBudget(context));
     this.#buffered.add(bytes, start, end);

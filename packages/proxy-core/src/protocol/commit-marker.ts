@@ -7,10 +7,7 @@
 
 import { type CommitMarker, type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
-import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 
-/** `BOOKKEEPING_DATABASE` as the argument of SELECT. */
-export const INTERNAL_DATABASE: string = `${BOOKKEEPING_DATABASE}`;
 export const COMMIT_KEY = 'undermoon:commit';
 
 /** Checks for the marker without counting as a keyspace miss. */
@@ -22,10 +19,10 @@ export interface StoredMarker extends CommitMarker {
   readonly isAsync?: boolean;
 }
 
-/** Reads the marker. `INTERNAL_DATABASE` must be selected. */
+/** Reads the marker. `BOOKKEEPING_DATABASE` must be selected. */
 export const READ_MARKER: readonly string[] = ['XREVRANGE', COMMIT_KEY, '+', '-', 'COUNT', '1'];
 
-/** Builds the command that advances the marker. `INTERNAL_DATABASE` must be selected. */
+/** Builds the command that advances the marker. `BOOKKEEPING_DATABASE` must be selected. */
 export function buildMarkerCommand(
   master: NodeAddress,
   version: number,

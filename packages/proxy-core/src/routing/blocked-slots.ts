@@ -73,7 +73,10 @@ export function withBlockedSlots(slots: Int16Array, marks: SlotMarks): Int16Arra
   return fillMarked(slots.slice(), marks, SLOT_BLOCKED);
 }
 
-/** Fills ranges natively: clients are blocked meanwhile, and an unoptimized loop over all slots takes a millisecond. */
+/**
+ * Sets the marked slots of `target` to `value`. It fills whole ranges natively, because clients are blocked meanwhile
+ * and an unoptimized loop over all slots takes a millisecond.
+ */
 function fillMarked<T extends Int16Array | SlotMarks>(
   target: T,
   marks: SlotMarks,
@@ -105,6 +108,7 @@ function markChanged(marks: SlotMarks, from: SlotDestinations, to: SlotDestinati
   }
 }
 
+// The reserved destination IDs: a slot outside a cluster, one without an owner, and one whose master is in a handover.
 const NOWHERE = 0;
 const DOWN = 1;
 const AWAITED = 2;
@@ -113,8 +117,12 @@ const AWAITED = 2;
 class DestinationIds {
   readonly #localIds = new Map<NodeAddress, number>();
   readonly #peerIds = new Map<NodeAddress, number>();
+  /** The next unused ID. */
   #count = AWAITED + 1;
 
+  /**
+   * Translates each possible value of a table's `slots` to an ID. `lowest` shifts the negative values to index 0 on.
+   */
   of({
     clusterName,
     localNodes,

@@ -17,8 +17,9 @@ export function findDepartures(before: RoutingTable, after: RoutingTable): reado
 }
 
 /**
- * Lists the slots that `after` redirects to a different proxy than before, and that other proxies may still expect here.
- * After a slot handover, those are the local slots of both the previous `metadata` and the `table` that was in use.
+ * Lists the slots that `after` redirects to a different proxy than before, and that other proxies may still expect
+ * here. After a slot handover, those are the local slots of both the previous `metadata` and the `table` that was in
+ * use.
  */
 export function findNewDepartures(
   { metadata, table }: { readonly metadata: RoutingTable; readonly table: RoutingTable },
@@ -44,6 +45,7 @@ export function findPeerRanges({ slots, peers }: RoutingTable, proxy: NodeAddres
     .map(({ start, end }) => [start, end - 1]);
 }
 
+/** Groups the slots in `served` by the other proxy that owns them in `after`. Slots without one are left out. */
 function groupByPeer(served: SlotRanges, after: RoutingTable): readonly Departure[] {
   const byPeer = new Map<NodeAddress, SlotRange[]>();
   for (const { start, end, value } of getSlotRuns(after.slots)) {

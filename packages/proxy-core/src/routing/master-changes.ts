@@ -13,6 +13,7 @@ interface Segment {
   readonly owner: NodeAddress | null;
   readonly isLocal: boolean;
   readonly runId: string | null;
+  /** When the master last changed in a way that can lose writes, or `-Infinity` if it never has. */
   readonly changedMs: number;
   /** The last change from or to a local server. */
   readonly changedHereMs: number;
@@ -45,9 +46,14 @@ const NO_HISTORY: readonly Segment[] = [{ start: 0, end: SLOT_COUNT, ...NO_MASTE
  * migration does not count, because it takes all writes along.
  */
 export class MasterChanges {
+  /** The table that `#segments` reflects. */
   #table = EMPTY_TABLE;
+  /** Ordered by slot. Together they cover every slot exactly once. */
   #segments: readonly Segment[] = NO_HISTORY;
 
+  /**
+   * Records the changes in a new table. Segments are split where its owners change, and merged where they are alike.
+   */
   useTable(table: RoutingTable, nowMs: number): void {
     // The masters of another cluster, including that of the warm-up, say nothing about this one.
     if (table.clusterName !== this.#table.clusterName) this.#segments = NO_HISTORY;
@@ -80,6 +86,7 @@ export class MasterChanges {
     });
   }
 
+  /** Returns a segment's history under a new table, in whose `slots` it has `value`. Without an owner, it is kept. */
   #advance(before: Segment, table: RoutingTable, value: number, nowMs: number): Segment {
     const isLocal = value >= 0;
     const owner = isLocal ? table.localNodes[value] : table.peers[toPeerIndex(value)]?.address;
@@ -112,6 +119,7 @@ function isStillMaster(table: RoutingTable, { owner }: Segment): boolean {
   return getSlotRuns(table.slots).some(({ value }) => table.localNodes[value] === owner);
 }
 
+/** Checks whether a table lists a migration of the segment from its owner to `to`. */
 function hasMigration(
   { migrations }: RoutingTable,
   { owner, start }: Segment,

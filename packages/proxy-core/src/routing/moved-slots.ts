@@ -34,6 +34,7 @@ export function withMovedSlots(table: RoutingTable, moved: readonly MovedSlots[]
     else {
       let index = peers.findIndex(({ address }) => address === owner.address);
       if (index < 0) index = peers.push(createPeerTarget(owner.address)) - 1;
+      // This is how `RoutingTable.slots` encodes an index into `peers`.
       route(ranges, -2 - index);
     }
   }

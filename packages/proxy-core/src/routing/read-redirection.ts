@@ -57,6 +57,7 @@ export function parseRedirection(reply: Buffer, kind?: BackendKind): Redirection
   return target === '' || Number(slot) >= SLOT_COUNT ? null : { slot: Number(slot), target };
 }
 
+/** Parses the reply of a Redis Cluster node. An error from within a script is no redirect, since the script has run. */
 function parseNodeRedirection(reply: Buffer): Redirection | null {
   if (!isError(reply) || reply.includes(RAISED_IN_SCRIPT)) return null;
   const text = reply.toString('latin1');

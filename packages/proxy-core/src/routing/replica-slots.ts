@@ -30,8 +30,9 @@ export interface LocalReplica {
 }
 
 /**
- * Finds the slots that can be read from local replicas. Unless the metadata lists a replica with its slots, it maps slots
- * only to proxies, so `reports` supplies each proxy's UMCTL NODESLOTS reply. Reports from another epoch are ignored.
+ * Finds the slots that can be read from local replicas. Unless the metadata lists a replica with its slots, it maps
+ * slots only to proxies, so `reports` supplies each proxy's UMCTL NODESLOTS reply. Reports from another epoch are
+ * ignored.
  */
 export function findReplicaSlots(
   table: RoutingTable,
@@ -112,6 +113,7 @@ export function buildReadonlyTable(table: RoutingTable): RoutingTable {
  * are redirected to `self`, its cluster port.
  */
 export function buildReplicaPortTable(table: RoutingTable, self: NodeAddress): RoutingTable {
+  // The slot value of the peer that is appended below. See `RoutingTable.slots`.
   const own = -2 - table.peers.length;
   const slots = withValues(table.slots, (value) => (value >= 0 ? own : value));
   const peers = [...table.peers, createPeerTarget(self)];

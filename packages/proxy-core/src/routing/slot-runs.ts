@@ -89,8 +89,11 @@ function findRuns(slots: Int16Array): SlotRun[] {
 }
 
 /**
- * Clients wait while a routing table is built, and that happens too rarely for the code to be optimized: a loop over all
- * slots takes milliseconds. So this is a binary search with native comparisons. A run equals itself shifted by one slot.
+ * Returns the first index after `start` that has another value, or the array's length.
+ *
+ * Clients wait while a routing table is built, and that happens too rarely for the code to be optimized: a loop over
+ * all slots takes milliseconds. So this is a binary search with native comparisons. All values in a range are equal
+ * exactly if the range equals itself shifted by one slot, which is two bytes.
  */
 function findRunEnd(slots: Int16Array, start: number): number {
   if (slots[start + 1] !== slots[start]) return start + 1;

@@ -16,6 +16,7 @@ export interface AwaitedMastersOptions {
  */
 export class AwaitedMasters {
   readonly #options: AwaitedMastersOptions;
+  /** The monotonic time at which the wait for each master began. */
   readonly #since = new Map<NodeAddress, number>();
   #cancelTimer: CancelTimer = () => undefined;
 
@@ -24,7 +25,7 @@ export class AwaitedMasters {
   }
 
   /** Returns the routing table to use while exactly these masters are being handed over. */
-  tableOf(table: RoutingTable, masters: ReadonlySet<NodeAddress>): RoutingTable {
+  block(table: RoutingTable, masters: ReadonlySet<NodeAddress>): RoutingTable {
     const { clock, limitMs, onLate } = this.#options;
     const now = clock.monotonicMs();
     for (const master of this.#since.keys()) if (!masters.has(master)) this.#since.delete(master);

@@ -53,7 +53,10 @@ export function getStrictSince(
   return durability === 'replicated_strict' ? Math.min(before, at) : Infinity;
 }
 
-/** With `replicated`, writes wait until a renewal finds the replicas reported as down, so it renews more often. */
+/**
+ * Checks whether the broker lease should be renewed: after a third of its duration, or a tenth with `replicated`. In
+ * that mode, writes wait until a renewal finds the replicas reported as down.
+ */
 export function isRenewalDue(state: ShardState, at: number): boolean {
   const durationMs = getBrokerLeaseMs(getLeaseMs(state));
   const intervalMs = durationMs / (state.assignment.durability === 'replicated' ? 10 : 3);

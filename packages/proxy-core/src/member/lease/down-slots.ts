@@ -1,5 +1,6 @@
 /** Recent down-slot counts reported by coordinators. */
 export interface DownSlotReports {
+  /** The monotonic time at which the current round began. */
   readonly since: number;
   /** The lowest count in the current round. */
   readonly lowest: number;

@@ -1,5 +1,6 @@
-// UMCTL LEASE, on both sides. The requests for one proxy that arise together share a message, so the number of messages does
-// not grow with the number of shards. Each request is still decided on its own, and counts from before its first attempt.
+// UMCTL LEASE, on both sides. The requests for one proxy that arise together share a message, so the number of messages
+// does not grow with the number of shards. Each request is still decided on its own, and counts from before its first
+// attempt.
 
 import type { Buffer } from 'node:buffer';
 import { type NodeAddress, parseEpoch, parseNodeAddress } from '@undermoon/cluster-meta';
@@ -11,7 +12,9 @@ import type { Connector } from '../../sockets/connector.ts';
 import { parsePosition } from './peer-replies.ts';
 import type { LeaseReply, LeaseRequest } from './shard-state.ts';
 
-/** How long a batch waits for its slowest server. The rest is answered with `PENDING`, and requested again one by one. */
+/**
+ * How long a batch waits for its slowest server. The rest is answered with `PENDING`, and requested again one by one.
+ */
 const BATCH_WAIT_MS = 25;
 const ARGS_PER_REQUEST = 4;
 const NO_TERM = '-';
@@ -27,7 +30,9 @@ interface QueuedRequest {
 interface Pool {
   readonly leaseMs: number;
   readonly all: Set<RedisControlClient>;
+  /** The connections in `all` that have no message in flight. */
   readonly unused: RedisControlClient[];
+  /** The requests for the next message, which is sent in a microtask. */
   readonly queued: QueuedRequest[];
 }
 
@@ -64,6 +69,7 @@ export class LeaseClient {
     this.#pools.delete(proxy);
   }
 
+  /** Sends a batch as one message and resolves its requests. Those that are still pending are sent again singly. */
   async #send(proxy: NodeAddress, pool: Pool, batch: readonly QueuedRequest[]): Promise<void> {
     const args = ['UMCTL', 'LEASE'];
     for (const { request } of batch)
@@ -82,6 +88,7 @@ export class LeaseClient {
     });
   }
 
+  /** Sends a message on an idle or new connection. Resolves to one item per request, or to none if it fails. */
   async #call(
     address: NodeAddress,
     pool: Pool,

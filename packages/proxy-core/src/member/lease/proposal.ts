@@ -1,5 +1,8 @@
 // What a master proposes as the record of its shard. Every proposal is safe that names only replicas which are in the
 // record or have caught up. The rules here serve availability: they keep as many replicas promotable as possible.
+//
+// The record is the broker's `ShardSync`; see shard.ts for the protocol. A needed replica is lost once it has granted
+// no lease for a grace period. The master then proposes a record without it, so that it can keep serving.
 
 import {
   getBrokerLeaseMs,
@@ -22,7 +25,10 @@ import {
 
 type Proposal = SyncProposal & Pick<SyncRequest, 'successor'>;
 
-/** With the renewal interval, this adds up to two thirds of a lease, which leaves the rest for the broker. */
+/**
+ * The grace period as a fraction of the lease. With the renewal interval, it adds up to two thirds of a lease, which
+ * leaves a third for the broker to drop the replica before clients have to wait.
+ */
 const GRACE_FRACTION = 1 / 3;
 /** How long a new `async` master waits for its predecessor to follow, before it asks to serve solo. */
 const ASYNC_FOLLOW_WAIT_MS = 200;
@@ -37,7 +43,7 @@ export function chooseProposal(state: ShardState, at: number): Proposal | null {
     return { masterRunId, inSync, brokerLeaseMs, successor: takeover.ahead.node };
   }
   if (server.aheadReplica !== null) return proposeAheadReplica(sync, server.aheadReplica);
-  // The record must stay as it is until the wait is over, so that a restarted proxy would wait again.
+  // Propose nothing while the old master may hold a lease. The unchanged record makes a restarted proxy wait too.
   if (!isReadyMaster(state) || at < state.grantedUntil) return null;
   const needed = state.replicas.filter(({ isNeeded }) => isNeeded);
   const lost = needed.filter((replica) => isLost(state, replica, at));
@@ -71,7 +77,10 @@ export function isSameProposal(left: Proposal, right: Proposal): boolean {
   );
 }
 
-/** Returns when a replica has been unresponsive for too long. One that is attaching or known to be slow gets a full lease. */
+/**
+ * Returns when a replica has been unresponsive for too long. One that is attaching or known to be slow gets a full
+ * lease.
+ */
 export function getGraceEndsAt(
   state: ShardState,
   replica: WitnessLease & Partial<Replica>,
@@ -82,15 +91,18 @@ export function getGraceEndsAt(
 }
 
 /**
- * Returns `slowUntil` after a reply. On busy hosts, replicas would otherwise be dropped and added all the time, and each of
- * those changes adds to the load.
+ * Returns `slowUntil` after a reply. On busy hosts, replicas would otherwise be dropped and added all the time, and
+ * each of those changes adds to the load.
  */
 export function getSlowUntil(state: ShardState, { call, slowUntil }: Replica, at: number): number {
   const isLate = at - call.sentAt > (getLeaseMs(state) * GRACE_FRACTION) / 2;
   return isLate ? at + state.assignment.deadlines.serverBusyMs : slowUntil;
 }
 
-/** The master restarted with less data, so this replica has everything that is left. */
+/**
+ * Proposes the replica as the only one to promote, because the master has restarted with less data. Returns `null` if
+ * the record already names that process.
+ */
 function proposeAheadReplica(sync: ShardSync, ahead: InSyncReplica): Proposal | null {
   if (getReplicaRunId(sync, ahead.node) === ahead.runId) return null;
   // The master has given up its own broker lease, but has not waited for that of its predecessor.
@@ -98,6 +110,10 @@ function proposeAheadReplica(sync: ShardSync, ahead: InSyncReplica): Proposal | 
   return { masterRunId: null, inSync: [ahead], brokerLeaseMs: isWaiting ? sync.brokerLeaseMs : 0 };
 }
 
+/**
+ * Proposes a record without the `lost` replicas. If none would be left, the master asks to keep them as lagging under a
+ * broker lease, or else to serve solo. Returns `null` if it should wait.
+ */
 function proposeWithout(
   state: ShardState,
   lost: readonly Replica[],
@@ -125,6 +141,7 @@ function proposeWithout(
   return propose(state, members, isLagging);
 }
 
+/** Builds a proposal with `members` as the in-sync set. `isLagging` also requests a lease from the broker. */
 function propose(state: ShardState, members: readonly Replica[], isLagging: boolean): Proposal {
   const { assignment, server } = state;
   return {
@@ -152,6 +169,10 @@ function isLost(state: ShardState, replica: Replica, at: number): boolean {
     : state.sampledAt > -Infinity;
 }
 
+/**
+ * Checks whether a replica without a current lease is likely to grant one soon, and so deserves a grace period. That
+ * holds for an in-sync replica, and after a promotion for the servers that are about to follow the new master.
+ */
 function isLeaseExpected(
   { assignment, takeover, sampledAt }: ShardState,
   { peer, unansweredSince }: Replica,

@@ -41,6 +41,7 @@ export class ServerProbe {
   readonly #onUnreachable: (reason: string) => void;
   /** Stands in for the run ID of a server that reports none, since any new connection may lead to a new process. */
   #connectionId = randomBytes(20).toString('hex');
+  /** See `runId`. It is cleared when the connection is lost. */
   #runId: string | null = null;
 
   constructor(servers: Connector, options: ServerProbeOptions) {
@@ -60,7 +61,9 @@ export class ServerProbe {
     return this.#runId;
   }
 
-  /** Changes with every write, and with the state of replication and persistence. `null` if the sample cannot show that. */
+  /**
+   * Changes with every write, and with the state of replication and persistence. `null` if the sample cannot show that.
+   */
   get fingerprint(): string | null {
     if (!this.#text?.includes('rdb_changes_since_last_save:')) return null;
     return this.#text.replaceAll(DRIFTING_FIELDS, '');

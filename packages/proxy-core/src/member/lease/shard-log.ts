@@ -5,7 +5,9 @@ import { getServingMode, type ShardState } from './shard-state.ts';
 /** Logs each transition of a shard that an operator needs to know about, once. */
 export class ShardLog {
   readonly #logger: Logger;
+  /** The serving mode after the last step, or `null` before the first. */
   #mode: ServingMode | null = null;
+  /** True if the last change of mode was the expiry of a lease, so that its return is logged too. */
   #isExpired = false;
 
   constructor(logger: Logger) {

@@ -1,4 +1,6 @@
 // The state of one local Redis server in the failover protocol, and what follows from it. See shard.ts for the rules.
+//
+// A time of `-Infinity` means "never" for a past event, and "already expired" for a lease.
 
 import {
   getSyncState,
@@ -68,7 +70,9 @@ export interface LeaseGrant {
   readonly position: Position;
 }
 
-/** `resync` denies the lease because the replica has restarted or needs a full sync, and `null` for any other reason. */
+/**
+ * `resync` denies the lease because the replica has restarted or needs a full sync, and `null` for any other reason.
+ */
 export type LeaseReply = LeaseGrant | 'resync' | null;
 
 /** A recurring request, of which at most one is in flight. */
@@ -96,8 +100,8 @@ export interface ReplicaProgress {
   /** The replica process of the last grant, accepted or not, or `null` if it has needed a resync since. */
   readonly intactRunId: string | null;
   /**
-   * The first position sampled since the replica became needed and that process appeared. It covers every write that was
-   * acknowledged without it.
+   * The first position sampled since the replica became needed and that process appeared. It covers every write that
+   * was acknowledged without it.
    */
   readonly barrier: Position | null;
   /** The run ID of the replica, once it has reached the barrier. */
@@ -138,6 +142,7 @@ export interface ShardState {
   readonly proxy: NodeAddress;
   /** Unique to this instance of the state machine. Request IDs start with it. */
   readonly instanceId: string;
+  /** The ID for the next call or request. */
   readonly nextId: number;
   readonly assignment: ShardAssignment;
   /** The last master that the server was assigned to. After a promotion, it may have left the shard. */
@@ -163,8 +168,12 @@ export interface ShardState {
   readonly takeover: Takeover | null;
   /** The request that coordinators are to relay to the broker. */
   readonly request: SyncRequest | null;
+  /** When `request` was created. A lease from the broker counts from this time. */
   readonly requestedAt: number;
-  /** True while clients neither read nor write. Its leases are then renewed later, because a lapse would delay no command. */
+  /**
+   * True while clients neither read nor write. Its leases are then renewed later, because a lapse would delay no
+   * command.
+   */
   readonly isIdle: boolean;
   readonly calls: Readonly<Record<'sample' | 'yield', Call>>;
 }
@@ -198,7 +207,8 @@ export function getPermit(state: ShardState, at: number): Permit {
   }
   const needed = state.replicas.filter(({ isNeeded }) => isNeeded);
   const isSolo = needed.length === 0;
-  // While the record says `recreated`, a restarted proxy would empty the server again.
+  // A master serves once the old master's leases have expired, but not while the record says `recreated`, when a
+  // restarted proxy would empty the server again. A demoted master keeps what remains of its replicas' leases.
   const mayServe =
     role === 'master'
       ? isReadyMaster(state) && at >= state.grantedUntil && sync.isRecreated !== true
@@ -216,8 +226,8 @@ export function getPermit(state: ShardState, at: number): Permit {
 }
 
 /**
- * Checks whether a master that has yielded should wait for its commands in flight. The time counts from the start of the
- * fault, so a switchover outlasts a stall, and a failover does not wait a second time.
+ * Checks whether a master that has yielded should wait for its commands in flight. The time counts from the start of
+ * the fault, so a switchover outlasts a stall, and a failover does not wait a second time.
  */
 export function expectsReplies(state: ShardState, server: ServerHealth, at: number): boolean {
   const { deadlines } = state.assignment;
@@ -230,7 +240,10 @@ function listNodes(replicas: readonly Replica[]): NodeAddress[] {
   return replicas.map(({ peer }) => peer.nodeAddress);
 }
 
-/** Returns the lag of a master's slowest replica, or `null` if it has none. One that is out of sync counts only if all are. */
+/**
+ * Returns the lag of a master's slowest replica, or `null` if it has none. One that is out of sync counts only if all
+ * are.
+ */
 export function getShardLagMs({ assignment, replicas }: ShardState, at: number): number | null {
   if (assignment.role !== 'master' || replicas.length === 0) return null;
   const needed = replicas.filter(({ isNeeded }) => isNeeded);

@@ -5,6 +5,7 @@ export class ShardTimer {
   readonly #clock: Clock;
   readonly #now: () => number;
   readonly #dueAt = new Map<() => void, number>();
+  /** The earliest time in `#dueAt`, for which the timer is set, or `Infinity` if it is not set. */
   #firesAt = Infinity;
   #cancel: CancelTimer = () => undefined;
 

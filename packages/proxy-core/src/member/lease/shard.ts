@@ -3,9 +3,11 @@
 //
 // Needed    A master needs the replicas in its latest record and those that it may have proposed since, which is
 //           Kafka's maximal ISR. Only a newer record shrinks that set, never a timeout. A restarted proxy needs all.
-// Serving   It serves while it holds a lease from every needed replica, or from the broker. It is solo if it needs none.
-// Lease     It names the term. It counts from when the master sent the request, but for the grantor from when it replied,
-//           so it always expires at the master first. The master accepts it only while the lag is below one lease.
+// Serving   It serves while it holds a lease from every needed replica, or from the broker. It is solo if it needs
+//           none.
+// Lease     It names the term. It counts from when the master sent the request, but for the grantor from when it
+//           replied, so it always expires at the master first. The master accepts it only while the lag is below one
+//           lease.
 // Dropping  The master proposes a record without the replicas that grant no lease. See proposal.ts.
 // Lagging   If none does, it may ask the broker for a lease instead. See broker-lease.ts.
 // Adding    It first needs the replica, then waits for it to catch up, and only then proposes it.
@@ -112,7 +114,7 @@ export function createShard(
     grantedUntil: Math.max(grantedUntil, getBrokerFence(assignment, at)),
     brokerLeaseUntil: -Infinity,
     strictSince: getStrictSince(Infinity, assignment, at),
-    // A request of the previous process may still be in flight.
+    // All replicas start as needed, because a proposal of the previous proxy process may still be in flight.
     replicas: role === 'master' ? peers.map((peer) => createReplica(peer, leaseMs !== null)) : [],
     witness: createWitness(assignment, true),
     takeover: null,
@@ -193,6 +195,7 @@ export function isTakingOver(state: ShardState, at: number): boolean {
   return takeover.phase !== 'done' || at < takeover.startedAt + 3 * getLeaseMs(state);
 }
 
+/** Records an event in the state. A reply whose ID matches no call in flight is outdated, and is ignored. */
 function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardState {
   switch (event.kind) {
     case 'assigned': {
@@ -215,6 +218,7 @@ function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardStat
     case 'yield-replied': {
       if (event.id !== state.calls.yield.id || state.takeover === null) return state;
       const takeover = applyYieldReply(state.takeover, event.reply, at);
+      // An old master that has yielded no longer uses its lease, so there is no need to wait for the expiry.
       const grantedUntil = event.reply.kind === 'yielded' ? -Infinity : state.grantedUntil;
       const { calls } = endCall(state, 'yield');
       // The replica has usually caught up already, which only a new sample can show.
@@ -252,6 +256,10 @@ function isUnopposed(state: ShardState): boolean {
   return replicas.every(({ intactRunId }) => intactRunId !== null);
 }
 
+/**
+ * Applies new metadata. In the same role, the server keeps its leases and what it knows about its replicas. A promotion
+ * or demotion discards its samples, its calls in flight and its broker lease.
+ */
 function onAssigned(state: ShardState, assignment: ShardAssignment, at: number): ShardState {
   const { role, peers, sync } = assignment;
   const before = state.assignment;
@@ -295,8 +303,9 @@ function onAssigned(state: ShardState, assignment: ShardAssignment, at: number):
 }
 
 /**
- * Returns the replicas of a demoted master, whose leases start its grace period. If these have expired, it gets one only
- * while an in-sync successor is taking over. Otherwise nothing would confirm its replies, and clients would wait in vain.
+ * Returns the replicas of a demoted master, whose leases start its grace period. If these have expired, it gets one
+ * only while an in-sync successor is taking over. Otherwise nothing would confirm its replies, and clients would wait
+ * in vain.
  */
 function keepForGrace(state: ShardState, { sync }: ShardAssignment, at: number): Replica[] {
   const { until } = getPermit(state, at);
@@ -310,7 +319,7 @@ function keepForGrace(state: ShardState, { sync }: ShardAssignment, at: number):
 /** Applies a record to the set of needed replicas. */
 function updateNeeded(state: ShardState, before: ShardAssignment): ShardState {
   const { leaseMs, sync } = state.assignment;
-  // All requests so far are based on older versions, and can no longer take effect.
+  // A newer record invalidates all requests so far, so replicas that were only proposed are no longer needed.
   const isNewer = sync.version > before.sync.version || sync.requestId === state.request?.id;
   // The broker promotes any replica of an untracked shard, and the record is unknown to an unmanaged master.
   const needsAll = !sync.isTracked || before.leaseMs === null;
@@ -322,6 +331,10 @@ function updateNeeded(state: ShardState, before: ShardAssignment): ShardState {
   }, state);
 }
 
+/**
+ * Applies a sample of a server that is assigned as the master. If Redis still runs as a replica, this starts or
+ * advances the takeover. Otherwise the sampled position becomes a target by which the replicas' lag is measured.
+ */
 function onSample(state: ShardState, sample: ServerSample | null, at: number): ShardState {
   if (sample === null) return { ...state, sampledAt: -Infinity };
   const sampledAt = state.calls.sample.sentAt;
@@ -344,16 +357,19 @@ function onSample(state: ShardState, sample: ServerSample | null, at: number): S
   };
 }
 
+/** Adds a position of the master to a replica's backlog. It also becomes the barrier if there is no valid one. */
 function addSample(replica: Replica, position: Position, at: number): Replica {
   const barrier = replica.barrier?.history === position.history ? replica.barrier : position;
   return { ...replica, barrier, backlog: addPosition(replica.backlog, position, at) };
 }
 
+/** Drops all leases and progress, which hold for only one master process. Needed replicas stay needed. */
 function forgetReplicas(state: ShardState): ShardState {
   const replicas = state.replicas.map(({ peer, isNeeded }) => createReplica(peer, isNeeded));
   return { ...state, replicas, brokerLeaseUntil: -Infinity };
 }
 
+/** Begins to take over from the master that the server follows. The other in-sync replicas are its rivals. */
 function createTakeover(state: ShardState, { following }: ServerSample, at: number): Takeover {
   const { peers, sync } = state.assignment;
   const source = [state.formerMaster, ...peers].find((peer) => peer?.nodeAddress === following);
@@ -365,6 +381,10 @@ function createTakeover(state: ShardState, { following }: ServerSample, at: numb
   );
 }
 
+/**
+ * Applies the reply to a lease request. Before the promotion, it only reveals the position of a rival (see
+ * takeover.ts). Afterwards, a grant counts if the replica has the master's replication ID.
+ */
 function onLeaseReply(state: ShardState, replica: Replica, grant: LeaseReply): ShardState {
   const { server, takeover, assignment } = state;
   const reply = grant === 'resync' ? null : grant;
@@ -382,6 +402,10 @@ function onLeaseReply(state: ShardState, replica: Replica, grant: LeaseReply): S
   return withReplica(state, { ...replica, isAttaching, intactRunId });
 }
 
+/**
+ * Accepts a granted lease unless the replica lags too far behind. The replica is then needed, and may be proposed as in
+ * sync once it has reached its barrier. See `ReplicaProgress`.
+ */
 function onGrant(state: ShardState, replica: Replica, grant: LeaseGrant): ShardState {
   const { sentAt } = replica.call;
   const { runId, barrier, isNeeded } = replica;
@@ -438,7 +462,8 @@ function updateRequest(state: ShardState, at: number): ShardState {
   };
 }
 
-// Each of the next four functions returns the time at which a call is due, or `Infinity` if it is in flight or not needed.
+// Each of the next four functions returns the time at which a call is due, or `Infinity` if it is in flight or not
+// needed.
 
 function getYieldDueAt({ takeover, assignment, calls }: ShardState): number {
   const isWaiting = takeover?.phase === 'fencing' || takeover?.phase === 'catching-up';
@@ -473,7 +498,7 @@ function getLeaseDueAt(state: ShardState, replica: Replica, at: number): number 
   const { takeover } = state;
   const { id, sentAt } = replica.call;
   if (id !== null || state.assignment.role !== 'master') return Infinity;
-  // A denial tells the position of the rival.
+  // Ask each rival for a lease at once. It will deny the lease, but its reply contains its position.
   if (takeover?.phase === 'comparing')
     return takeover.rivals.includes(replica.peer.nodeAddress) ? -Infinity : Infinity;
   if (!usesLeases(state) || !isReadyMaster(state)) return Infinity;
@@ -488,7 +513,10 @@ function getLeaseDueAt(state: ShardState, replica: Replica, at: number): number 
   return isUrgent ? sentAt + TAKEOVER_POLL_MS.lease : getRoundAfter(state, sentAt);
 }
 
-/** Redis announces neither a replica's offset nor its link. So these are read again at once, and then ever more rarely. */
+/**
+ * Returns when to poll a replica's offset or link again, since Redis announces neither. The interval is 1 ms plus an
+ * eighth of the wait so far, up to `intervalMsMax`.
+ */
 function getRetryAt(sentAt: number, waitingSince: number, intervalMsMax: number): number {
   return (
     sentAt + (sentAt > waitingSince ? Math.min(1 + (sentAt - waitingSince) / 8, intervalMsMax) : 1)
@@ -500,7 +528,9 @@ function usesLeases({ assignment }: ShardState): boolean {
   return assignment.leaseMs !== null || assignment.durability !== 'async';
 }
 
-/** Returns the start of the next round of samples and renewals. All shards share these times, and thus their messages. */
+/**
+ * Returns the start of the next round of samples and renewals. All shards share these times, and thus their messages.
+ */
 function getRoundAfter(state: ShardState, at: number): number {
   const pace = state.isIdle ? 'idle' : 'steady';
   const rounds =
@@ -517,6 +547,7 @@ function isSteady(state: ShardState, replica: Replica): boolean {
   return unansweredSince === null || (call.id !== null && unansweredSince === call.sentAt);
 }
 
+/** Emits an effect for each sample, lease request and yield request that is due, and marks it as in flight. */
 function startCalls(before: ShardState, at: number): ShardStep {
   const { node: master, assignment, takeover } = before;
   let { nextId, calls } = before;

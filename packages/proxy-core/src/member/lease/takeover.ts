@@ -54,7 +54,9 @@ export type Takeover = TakeoverBase &
     | { readonly phase: 'fencing'; readonly replyDeadline: number }
     | {
         readonly phase: 'catching-up';
+        /** The old master's final position. */
         readonly target: Position;
+        /** The replica's position when it last advanced, at `progressAt`. `null` before the first sample. */
         readonly reached: Position | null;
         readonly progressAt: number;
         /** Time of the last sign of life from the old master: a reply, or progress of the replica. */
@@ -86,8 +88,8 @@ export function getTakeoverLimits(shard: {
   readonly sync: ShardSync;
 }): TakeoverLimits {
   const { silentMs, linkSilentMs, serverBusyMs } = shard.deadlines;
-  // In the replicated modes, a replica of the set has every acknowledged write. Catching up only spares the old master a
-  // full sync, which is not worth a wait for a link that was already lagging.
+  // In the replicated modes, a replica of the set has every acknowledged write. Catching up only spares the old master
+  // a full sync, which is not worth a wait for a link that was already lagging.
   const isComplete = shard.durability !== 'async' && shard.sync.inSync.length > 0;
   const linkMs = shard.sync.brokerLeaseMs > 0 ? 0 : linkSilentMs;
   return {
@@ -104,6 +106,10 @@ export function beginTakeover(base: TakeoverBase, heardAt: number): Takeover {
   return { ...base, phase: 'fencing', replyDeadline: source === null ? startedAt : waitUntil };
 }
 
+/**
+ * Applies a reply to UMCTL YIELD. While fencing, `busy` extends the wait for the old master's position, and
+ * `unavailable` ends it, which leaves only the wait for the lease. While catching up, a reply is a sign of life.
+ */
 export function applyYieldReply(takeover: Takeover, reply: YieldReply, at: number): Takeover {
   if (takeover.phase === 'done' || takeover.phase === 'comparing') return takeover;
   if (takeover.phase === 'catching-up') {
@@ -189,6 +195,7 @@ export function hasFailedOver(takeover: Takeover | null, { nodeAddress }: ReplPe
   return isSource && takeover.phase === 'done' && takeover.outcome !== 'caught-up';
 }
 
+/** Stops waiting for the old master. Unless the replica has caught up, it is first compared with any rivals. */
 function finish(
   { startedAt, source, rivals, limits }: Takeover,
   outcome: TakeoverOutcome,

@@ -1,6 +1,6 @@
 // A master without replicas can have a witness: a free server on another host, whose proxy grants leases like that of a
-// replica. The rules of shard.ts apply, except that there is nothing to catch up with. The broker recreates the shard only
-// on a witness that the master has confirmed, so that proxy can fence the master alone.
+// replica. The rules of shard.ts apply, except that there is nothing to catch up with. The broker recreates the shard
+// only on a witness that the master has confirmed, so that proxy can fence the master alone.
 
 import type { ReplEntry } from '@undermoon/cluster-meta';
 import {
@@ -36,6 +36,7 @@ export function assignWitness(state: ShardState, assignment: ShardAssignment): W
   return { ...witness, isNeeded: isRecorded || (witness.isNeeded && !isNewer) };
 }
 
+/** Ends the call. A grant extends the lease, and makes the witness needed because the master may now propose it. */
 export function applyWitnessReply(witness: WitnessLease, reply: LeaseReply): WitnessLease {
   const call = { ...witness.call, id: null };
   if (reply === null || reply === 'resync' || reply.leaseMs === 0) return { ...witness, call };

@@ -76,6 +76,10 @@ export class YieldedMasters {
     return withDeadline(clock, REPLY_TIMEOUT_MS, position, () => 'busy' as const);
   }
 
+  /**
+   * Waits until the event loops have received the replies to all commands sent to the master, and abandons those that
+   * are no longer expected. `leave` resolves to the number of pending replies; with `isNow`, it gives up on them.
+   */
   async #settle(master: NodeAddress, epoch: Epoch): Promise<void> {
     const { clock, logger, queryLoops, servers } = this.#options;
     const leave = (isNow: boolean): Promise<number> =>

@@ -30,16 +30,21 @@ export class Leftovers {
   readonly #context: MigrationContext;
   /** The slots that the metadata assigns to this server. */
   #own: SlotRanges = [];
+  /** The slots of all migrations that this proxy takes part in. They are never cleaned. */
   #moving: SlotRanges = [];
+  /** True while `#run` is in progress. */
   #isBusy = false;
+  /** True if the metadata or the record may have changed since the current pass began, so that another must follow. */
   #isStale = false;
   #isStopped = false;
   #hasStrayKeys = false;
   /** The slots to clean, and the end of their grace period. `null` once the metadata gives one of them back. */
   #target: { readonly ranges: SlotRanges; readonly dueAt: number } | null = null;
+  /** The scan that is deleting keys, or `null` if none is running. */
   #sweep: SlotSweep | null = null;
   /** The keys that earlier sweeps of the current cleanup have deleted. */
   #deletedCount = 0;
+  /** The error with which the server refused the last sweep, so that it is logged once. Otherwise `null`. */
   #lastRejection: string | null = null;
   #cancelTimer: CancelTimer = () => undefined;
 
@@ -88,7 +93,7 @@ export class Leftovers {
     this.#sweep?.stop();
   }
 
-  /** Never rejects: server failures are returned as results. */
+  /** Runs passes until one is up to date, and schedules another if work remains. Never rejects. */
   async #run(): Promise<void> {
     this.#isBusy = true;
     let isDone = true;
@@ -104,6 +109,10 @@ export class Leftovers {
     this.#cancelTimer = clock.after(graceMs > 0 ? graceMs : RETRY_MS, () => this.recheck());
   }
 
+  /**
+   * Removes ended migrations from the server's record. Slots that the server has `kept` are removed at once, and those
+   * that have `left` after their keys were deleted. Resolves to true if nothing remains to be done.
+   */
   async #pass(): Promise<boolean> {
     const store = this.#context.getStore(this.#server);
     const hasRecord = await store.mayExist();
@@ -140,6 +149,7 @@ export class Leftovers {
     this.#context.onRoutes();
   }
 
+  /** Resolves to true if the sweep has completed. Old transfers are ended first, so that they cannot add keys again. */
   async #deleteKeys(ranges: SlotRanges, isNeeded: () => boolean): Promise<boolean> {
     const { logger } = this.#context;
     const node = this.#server;

@@ -32,6 +32,7 @@ interface Prepared {
    * validate a different transfer.
    */
   readonly ticket: string;
+  /** True once old keys are deleted and the witness key is written, so that the transfer may begin. */
   readonly isClean: boolean;
 }
 
@@ -48,14 +49,21 @@ const FULL_SHARE = 0.95;
 const FULL_WAIT_MS = 60_000;
 
 /**
- * The destination side of a slot migration. Ownership is persisted on the destination server (see
- * `MigrationRecord`); this object caches it.
+ * The destination side of a slot migration. It answers three requests from the source (see task-source.ts):
+ *
+ * - `claim` asks who owns the slots. The reply `FREE` also invalidates the ticket of any earlier transfer.
+ * - `prepare` deletes old keys of the slots, and issues a ticket for a new transfer.
+ * - `take` is the handover. It succeeds only with that ticket, and if the server was neither restarted nor flushed.
+ *
+ * Ownership is persisted on the destination server (see `MigrationRecord`); this object caches it.
  */
 export class MigrationDestination {
   readonly end: TaskEnd;
+  /** Whether the server has taken the slots. `unknown` until its record has been read, and again after it restarts. */
   #ownership: 'unknown' | 'non-owner' | 'owner' = 'unknown';
   /** The run ID of the server process that is known to own the slots. */
   #run: string | null | undefined = undefined;
+  /** A message that names the replicas still behind `REPLICA_WAIT_MS` after the handover. `null` before then. */
   #replicaWait: string | null = null;
   /** True once the replicas have caught up. The source may then delete its keys. */
   #isSafe = false;
@@ -91,7 +99,9 @@ export class MigrationDestination {
     else void this.#loadOwnership(context.clock.monotonicMs());
   }
 
-  /** Overrides the owner of the slots, or `null` to follow the metadata. */
+  /**
+   * Overrides the owner of the slots, or `null` to follow the metadata. `open` blocks commands; `unknown` fails them.
+   */
   get owner(): MovedSlots['owner'] | null {
     if (this.#ownership === 'unknown') return { kind: this.#isWaitOver ? 'unknown' : 'open' };
     const { dstNodeAddress: address } = this.end.meta;
@@ -169,6 +179,10 @@ export class MigrationDestination {
     this.#cancelTimer();
   }
 
+  /**
+   * Reads from the record who owns the slots, and retries until that works. Clients have been blocked from `since`
+   * (monotonic), and get errors instead once `commandWaitMs` has passed.
+   */
   async #loadOwnership(since: number): Promise<void> {
     const record = await this.#store.read();
     if (this.#isStopped || this.#ownership !== 'unknown') return;
@@ -231,6 +245,7 @@ export class MigrationDestination {
     await this.#context.settle(null);
   }
 
+  /** Prepares the server in the background. After a failure, the source's next `prepare` starts over. */
   async #makeReady(prepared: Prepared): Promise<void> {
     await this.#waitForReplicas(prepared);
     if (this.#isStopped || this.#prepared !== prepared) return;
@@ -280,7 +295,10 @@ export class MigrationDestination {
     return 'different';
   }
 
-  /** Ends earlier transfers and deletes the keys that they left. */
+  /**
+   * Ends earlier transfers, records the new ticket, deletes the keys that they left, and writes the witness key.
+   * Resolves to false if a step fails or the attempt has been superseded.
+   */
   async #clearSlots(prepared: Prepared): Promise<boolean> {
     const { ranges, meta } = this.end;
     const server = meta.dstNodeAddress;
@@ -292,6 +310,7 @@ export class MigrationDestination {
       return false;
     }
     const { used, max } = memory.value;
+    // Measured before the sweep, which frees the memory that a failed transfer has filled.
     const isFilled = this.#hasWrittenWitness && used >= FULL_SHARE * max;
     if (this.#isStopped) return false;
     const staged = await this.#store.change((record, run) =>
@@ -354,6 +373,7 @@ export class MigrationDestination {
     return this.#ownership === 'owner' && !this.#isSafe ? this.#replicaWait : null;
   }
 
+  /** Starts to serve the slots, and to wait for the replicas, after which the broker may commit the migration. */
   #becomeOwner(): void {
     if (this.#ownership === 'owner' || this.#isStopped) return;
     this.#run = this.#context.getRunId(this.end.meta.dstNodeAddress);

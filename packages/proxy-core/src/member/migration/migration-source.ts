@@ -49,7 +49,13 @@ const STOP_DELAY_MS = 100;
 /** A stall is over once a transfer has run for this long. One that fails sooner must not make the status flap. */
 const RECOVERY_MS = 2000;
 
-/** The source side of a slot migration. Performs the effects of the state machine in task-source.ts. */
+/**
+ * The source side of a slot migration. Performs the effects of the state machine in task-source.ts.
+ *
+ * A transfer copies the keys and forwards new writes while clients keep using the source. The handover then blocks
+ * clients for a few milliseconds, flushes the last writes, and asks the destination to take the slots. Deferred values
+ * are large values whose writes cannot be replayed, so that they may have to be copied during the handover.
+ */
 export class MigrationSource {
   readonly end: TaskEnd;
   readonly #context: MigrationContext;
@@ -57,6 +63,7 @@ export class MigrationSource {
   readonly #prefix: string;
   readonly #peer: RedisControlClient;
   #state: SourceTask;
+  /** The latest transfer, or `null` before the first and after one has failed or was cancelled. */
   #transfer: SlotTransfer | null = null;
   #speed: TransferSpeed = {};
   /** Issued by the destination, and presented to it at the handover. */
@@ -65,7 +72,9 @@ export class MigrationSource {
   #isStopped = false;
   /** True once clients have been blocked for the maximum time without a reply from the destination. */
   #isWaitOver = false;
+  /** The monotonic time at which clients were last blocked, for the log. */
   #blockedSince = 0;
+  /** See `setMaxBlockingTime`. */
   #maxBlockingMs = 0;
   /** When a handover last failed to copy the deferred values, by the monotonic clock. */
   #longHandoverAt = -Infinity;
@@ -94,12 +103,15 @@ export class MigrationSource {
     });
   }
 
-  /** Overrides the owner of the slots, or `null` to follow the metadata. */
+  /**
+   * Overrides the owner of the slots, or `null` to follow the metadata. `open` blocks commands; `unknown` fails them.
+   */
   get owner(): MovedSlots['owner'] | null {
     if (isBlocking(this.#state)) return { kind: this.#isWaitOver ? 'unknown' : 'open' };
     if (this.#state.phase !== 'handed-over') return null;
     const { srcProxyAddress, dstProxyAddress: address } = this.end.meta;
-    // A proxy must not become its own peer. If the destination is local, it routes the slots for as long as it owns them.
+    // A proxy must not become its own peer. If the destination is local, it routes the slots for as long as it owns
+    // them.
     return address === srcProxyAddress ? { kind: 'unknown' } : { kind: 'proxy', address };
   }
 
@@ -159,7 +171,7 @@ export class MigrationSource {
     return phase !== 'resolving' && phase !== 'committing' && phase !== 'handed-over';
   }
 
-  /** Returns `null` if the slot owner is not known yet. */
+  /** Cancels the migration. Returns `committed` if it is too late, or `null` if the slot owner is not known yet. */
   cancel(): 'cancelled' | 'committed' | null {
     const step = cancelSource(this.#state);
     if (step === null) return null;
@@ -188,6 +200,7 @@ export class MigrationSource {
     if (before.phase !== state.phase) this.#report(before);
   }
 
+  /** Handles a change of phase. Routes are published again if clients must now be blocked, resumed or redirected. */
   #onPhase(before: SourceTask): void {
     const isHandedOver = this.#state.phase === 'handed-over';
     const isBlocked = isBlocking(this.#state);
@@ -249,6 +262,7 @@ export class MigrationSource {
     }
   }
 
+  /** Restarts the timer after which blocked clients get errors, if it is unknown who owns the slots. */
   #limitWait(): void {
     this.#cancelWait();
     this.#isWaitOver = false;
@@ -263,6 +277,7 @@ export class MigrationSource {
     );
   }
 
+  /** Sends a request to the destination, and passes its reply to the state machine. */
   async #call(verb: MigrationVerb): Promise<void> {
     const stateAtCall = this.#state;
     const { status, ticket, problem } = await (verb === 'prepare'
@@ -305,6 +320,7 @@ export class MigrationSource {
     return written.ok ? reply : { ...PENDING, problem: written.message };
   }
 
+  /** Copies the keys under the current ticket, and tells the state machine whether the handover can begin. */
   async #startTransfer(): Promise<void> {
     const { clock, logger, servers } = this.#context;
     const { meta, ranges: slots } = this.end;
@@ -353,6 +369,10 @@ export class MigrationSource {
     }
   }
 
+  /**
+   * Lets the destination catch up while clients are blocked, for at most `ms`. After repeated failures, an occasional
+   * long handover may take up to `#maxBlockingMs` to copy deferred values. A timeout resumes the transfer.
+   */
   async #finish(transfer: SlotTransfer, ms: number): Promise<void> {
     const { clock } = this.#context;
     const { attempt, failures } = this.#state;
@@ -401,13 +421,14 @@ export class MigrationSource {
     this.#context.reportStall(this.end, reason);
   }
 
+  /** Continues a transfer that `#catchUp` has suspended, without lifting an administrator's pause. */
   #resumeTransfer(transfer: SlotTransfer): void {
     transfer.resume();
     if (this.#state.isPaused) transfer.pause();
   }
 }
 
-/** Unlike the phase `blocking`, these phases have no time limit of their own. */
+/** Checks whether the destination may have taken the slots. Unlike `blocking`, these phases have no time limit. */
 function isOwnerUnknown({ phase }: SourceTask): boolean {
   return phase === 'resolving' || phase === 'committing';
 }
@@ -424,6 +445,7 @@ const NOTHING = { ticket: '', problem: '' } as const;
 const NO_REPLY: PeerReply = { ...NOTHING, status: 'no-reply' };
 const PENDING: PeerReply = { ...NOTHING, status: 'pending' };
 
+/** Parses a `MigrationReply`. `NOT_READY_FOR_SWITCHING` means that the destination's metadata lacks the migration. */
 function parsePeerReply(reply: ControlResult): PeerReply {
   if (!reply.ok) {
     const isPending = reply.message.startsWith('NOT_READY_FOR_SWITCHING');

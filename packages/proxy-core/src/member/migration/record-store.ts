@@ -8,7 +8,8 @@ import {
 import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlFailure, RedisControlClient } from '@undermoon/resp/node';
 import { ok, type Clock, type Outcome, err } from '@undermoon/runtime';
-import { buildMarkerCommand, INTERNAL_DATABASE as DATABASE } from '../../protocol/commit-marker.ts';
+import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
+import { buildMarkerCommand } from '../../protocol/commit-marker.ts';
 import { type ObservedRole, parseRoleReply } from '../replication/replication.ts';
 import { readServerRun } from '../replication/server-queries.ts';
 import type { Connectors } from '../../sockets/connector.ts';
@@ -31,9 +32,12 @@ const FUNCTIONS = `
   end`;
 const EVICTS = `${FUNCTIONS} return evicts() and 1 or 0`;
 /**
- * Compare-and-set of the record, so that a delayed command from an earlier proxy cannot interfere. The script
- * writes with DEL first, because Redis then lets it keep writing even when out of memory. Any further
- * arguments are the command that advances the commit marker, which thereby covers the transferred keys.
+ * Compare-and-set of the record, so that a delayed command from an earlier proxy cannot interfere. Returns 1 if it has
+ * written. It starts with DEL, because Redis then lets it keep writing even when out of memory.
+ *
+ * - KEYS: the record, and optionally the witness key, whose absence reveals a flush (see `findWitnessKey`).
+ * - ARGV: the expected record, the new record, and the flush count when the witness was written. Any further arguments
+ *   are the command that advances the commit marker, which thereby covers the transferred keys.
  */
 const REPLACE = `${FUNCTIONS}
   if (redis.call('GET', KEYS[1]) or evicts() and ARGV[1] or '') ~= ARGV[1] then return 0 end
@@ -41,7 +45,7 @@ const REPLACE = `${FUNCTIONS}
     redis.call('SELECT', '0')
     local isIntact = redis.call('DEL', KEYS[2]) == 1 or evicts() and flushes() == tonumber(ARGV[3])
     if not isIntact then return 0 end
-    redis.call('SELECT', '${DATABASE}')
+    redis.call('SELECT', '${BOOKKEEPING_DATABASE}')
   end
   redis.call('DEL', KEYS[1])
   redis.call('SET', KEYS[1], ARGV[2])
@@ -107,11 +111,11 @@ export class RecordStore {
     if (this.#cached !== null && this.#cached !== '') return true;
     const reply = await this.#client.call(['INFO', 'keyspace']);
     if (!reply.ok) return null;
-    if (!(getReplyText(reply.value) ?? '').includes(`db${DATABASE}:`)) return false;
+    if (!(getReplyText(reply.value) ?? '').includes(`db${BOOKKEEPING_DATABASE}:`)) return false;
     // That database usually has only the owner mark. Unlike a read, this counts no keyspace miss.
     const [selected, size] = await Promise.all([
       // The connection must stay in this database, where the record is read and written.
-      this.#client.request(['SELECT', DATABASE]),
+      this.#client.request(['SELECT', `${BOOKKEEPING_DATABASE}`]),
       this.#client.request(['MEMORY', 'USAGE', RECORD_KEY]),
     ]);
     return !(selected.ok && size.ok && size.value.type === 'null');
@@ -239,16 +243,17 @@ export class RecordStore {
     return ok({ record: next, isWritten: true });
   }
 
+  /** Makes the connection ready, unless it is: selects the record's database, and identifies the server process. */
   async #open(): Promise<Outcome<null, RecordErrorCode>> {
     if (this.#run !== '') return ok(null);
     const opened = await this.#client.connect();
     if (!opened.ok) return opened;
-    const selected = await this.#client.request(['SELECT', DATABASE]);
+    const selected = await this.#client.request(['SELECT', `${BOOKKEEPING_DATABASE}`]);
     if (!selected.ok) {
       const advice = selected.message.startsWith('ERR DB index') ? '. Set "databases 17"' : '';
       return err(
         selected.code,
-        `cannot select database ${DATABASE}, which slot migration needs: ${selected.message}${advice}`,
+        `cannot select database ${BOOKKEEPING_DATABASE}, which slot migration needs: ${selected.message}${advice}`,
       );
     }
     const run = await readServerRun(this.#client);

@@ -44,7 +44,11 @@ export interface SlotMigratorOptions extends ServerAccess {
   readonly onRoutes: () => void;
 }
 
-/** Runs all slot migrations whose source or destination is a local server. */
+/**
+ * Runs all slot migrations whose source or destination is a local server. For each migration in the metadata, it keeps
+ * a `MigrationSource` or `MigrationDestination` under its `TaskEnd.id`. Slots change hands before the broker knows of
+ * it, so their progress overrides the metadata in the routing table.
+ */
 export class SlotMigrator {
   readonly #options: SlotMigratorOptions;
   readonly #context: MigrationContext;
@@ -217,6 +221,10 @@ export class SlotMigrator {
     for (const store of this.#stores.values()) store.close();
   }
 
+  /**
+   * Returns the running source, or creates one. A new source must first ask the destination who owns the slots, unless
+   * this proxy knows that it has kept them: from the source of a replanned migration, or from its routing table.
+   */
   #getOrCreateSource(end: TaskEnd, before: ReadonlyMap<string, MigrationSource>): MigrationSource {
     const same = before.get(end.id);
     if (same !== undefined) return same;
@@ -231,6 +239,7 @@ export class SlotMigrator {
     return new MigrationSource(end, this.#context, isOwner, this.#prefix);
   }
 
+  /** Returns the running destination, or creates one. Slots stay taken when the broker replans their migration. */
   #getOrCreateDestination(
     end: TaskEnd,
     before: ReadonlyMap<string, MigrationDestination>,
@@ -247,6 +256,7 @@ export class SlotMigrator {
     return new MigrationDestination(end, this.#context, isOwner);
   }
 
+  /** Keeps one `Leftovers` per local master. `sources` are the servers whose handed-over slots were just committed. */
   #updateLeftovers(
     table: RoutingTable,
     ends: readonly TaskEnd[],
@@ -282,6 +292,7 @@ export class SlotMigrator {
     return existing;
   }
 
+  /** Returns the state that all transfers from one server share. */
   #getSharedSource(server: NodeAddress): SharedSource {
     const isTransferring = ({ end, isConfirmedOwner }: MigrationSource): boolean =>
       isConfirmedOwner && end.meta.srcNodeAddress === server;
@@ -295,6 +306,7 @@ export class SlotMigrator {
     return existing;
   }
 
+  /** See `MigrationContext.settle`. */
   async #settle(server: NodeAddress | null): Promise<boolean> {
     const ask = (target: NodeAddress | null): Promise<boolean> =>
       new Promise((resolve) => {
@@ -321,6 +333,7 @@ export class SlotMigrator {
     });
   }
 
+  /** Kills the connections named `um-copy-<ticket>` whose ticket is no longer current. Resolves to true on success. */
   async #endTransfers(server: NodeAddress): Promise<boolean> {
     const client = this.#options.servers.createClient({
       ...this.#options,

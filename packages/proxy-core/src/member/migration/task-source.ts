@@ -107,10 +107,12 @@ export function beginSource(isOwner: boolean): SourceStep {
   return isOwner ? prepare(state) : { state, effects: [{ kind: 'call', verb: 'claim' }] };
 }
 
+/** Checks whether commands for the slots must wait: during a handover, and while their owner is unknown. */
 export function isBlocking({ phase }: SourceTask): boolean {
   return phase === 'resolving' || phase === 'blocking' || phase === 'committing';
 }
 
+/** Handles one event according to the table at `SourceTask`. */
 export function stepSource(state: SourceTask, event: SourceEvent): SourceStep {
   if ('attempt' in event && event.attempt !== state.attempt) return { state, effects: [] };
   switch (event.kind) {
@@ -156,6 +158,7 @@ export function cancelSource(
   return { state: { ...state, phase: 'cancelled' }, effects, isCancelled: true };
 }
 
+/** Handles the destination's reply. It is ignored in the phases that have no request outstanding. */
 function onReply(state: SourceTask, status: PeerStatus): SourceStep {
   const { phase } = state;
   if (phase === 'copying' || phase === 'blocking' || phase === 'cancelled') {
@@ -177,6 +180,7 @@ function onReply(state: SourceTask, status: PeerStatus): SourceStep {
   return retry({ ...state, phase: 'resolving' });
 }
 
+/** Repeats the request or the handover of the current phase after a delay. */
 function onTimer(state: SourceTask): SourceStep {
   if (state.phase === 'resolving' || state.phase === 'handed-over')
     return { state, effects: [{ kind: 'call', verb: 'claim' }] };
@@ -184,6 +188,7 @@ function onTimer(state: SourceTask): SourceStep {
   return state.phase === 'copying' ? startHandover(state) : { state, effects: [] };
 }
 
+/** Blocks clients for the handover, with a longer time limit after each failure. A pause postpones it. */
 function startHandover(state: SourceTask): SourceStep {
   if (state.isPaused) return { state: { ...state, isCopied: true }, effects: [] };
   const next: SourceTask = { ...state, phase: 'blocking', isCopied: false };

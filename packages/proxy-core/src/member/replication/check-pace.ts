@@ -5,7 +5,9 @@ import type { NodeWorkerOptions } from './worker-options.ts';
 
 /** After a role change or a restart, a server is checked at this interval, because its shard is waiting for it. */
 const SETTLING = { intervalMs: 25, durationMs: 3000 } as const;
-/** Interval between checks of a replica that is catching up before its promotion, and of a master that expects a sync. */
+/**
+ * Interval between checks of a replica that is catching up before its promotion, and of a master that expects a sync.
+ */
 const TAKEOVER_INTERVAL_MS = 100;
 /** A healthy free server is checked this many times less often. A lost connection is still noticed at once. */
 const FREE_FACTOR = 3;
@@ -19,10 +21,14 @@ type PaceOptions = Pick<NodeWorkerOptions, 'clock' | 'checkIntervalMs' | 'retryM
 /** Chooses the time between the checks of one server. */
 export class CheckPace {
   readonly #options: PaceOptions;
+  /** The delay after the next failed check. It doubles with each failure, up to `checkIntervalMs`. */
   #retryMs: number;
+  /** The monotonic time at which the `SETTLING` period ends, or 0 if none has begun or it was cancelled. */
   #settlingUntil = 0;
+  /** With `#lookupCount`, the arguments of the last call of `trySkip`. */
   #fingerprint: string | null = null;
   #lookupCount = 0;
+  /** How many consecutive calls of `trySkip` have seen no change. */
   #quietCount = 0;
 
   constructor(options: PaceOptions) {
@@ -54,11 +60,11 @@ export class CheckPace {
   }
 
   /**
-   * Decides whether a healthy server is so idle that the check that is due can be left out.
-   * @param fingerprint What the samples for its leases show, or `null` if there is no recent one.
-   * @param lookupCount Its hits and misses at the last check, which keep it from being idle under reads.
+   * Records the server's activity when a check is due. Returns true if it is so idle that the check can be left out.
+   * @param fingerprint See `ServerProbe.fingerprint`. It changes with writes, and is `null` without a recent sample.
+   * @param lookupCount The server's hits and misses at the last check, which change with reads.
    */
-  maySkip(fingerprint: string | null, lookupCount: number): boolean {
+  trySkip(fingerprint: string | null, lookupCount: number): boolean {
     const isSame =
       fingerprint !== null &&
       fingerprint === this.#fingerprint &&
@@ -69,13 +75,17 @@ export class CheckPace {
     return this.isIdle && this.#quietCount % IDLE_FACTOR !== 1;
   }
 
-  /** True if a settled server has shown no change in the last two calls of `maySkip`. */
+  /** True if a settled server has shown no change in the last two calls of `trySkip`. */
   get isIdle(): boolean {
     const isSettled = this.#options.clock.monotonicMs() >= this.#settlingUntil + IDLE_AFTER_MS;
     return isSettled && this.#quietCount > 1;
   }
 
-  /** Returns the delay after any other check. */
+  /**
+   * Returns the delay after a check that found the server unhealthy.
+   * @param isAwaited Clients are waiting for the server's promotion.
+   * @param isQueued The server is waiting for its turn to begin a full sync.
+   */
   onUnhealthy({ leaseMs }: NodeAssignment, isAwaited: boolean, isQueued: boolean): number {
     const { clock, checkIntervalMs } = this.#options;
     let delayMs = this.#retryMs;

@@ -5,9 +5,11 @@ import { isRejected } from '../../sockets/is-rejected.ts';
 /**
  * Finds out whether a restarted master has all data of the process in the shard's record. Only the supervisor that saw
  * that process exit can know, and says so by starting the server with the ACL user `undermoon-clean-<its run ID>`.
- * This decides whether the restart is reported as a possible data loss, and whether it waits for an out-of-sync replica.
+ * This decides whether the restart is reported as a possible data loss, and whether it waits for an out-of-sync
+ * replica.
  */
 export class CleanRestart {
+  /** The last answer, with the run IDs of the recorded and the current process that it is about. `null` until then. */
   #checked: { recorded: string; current: string; isClean: boolean } | null = null;
 
   /** Asks the connected process, `current`, unless the answer is known. Never rejects. */

@@ -11,7 +11,10 @@ import type { ConfigSource } from '../../control/config-table.ts';
 import { findInfoField } from '../../protocol/info-field.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
 
-/** The values at which a limit does not affect the proxy's connections. A higher size does not either. */
+/**
+ * The values to which limits are lifted on the server, so that they cannot hit the proxy's connections. 0 means
+ * unlimited. A size that is already higher is left alone.
+ */
 const LIFTED = new Map([
   ['client-query-buffer-limit', 2 ** 30],
   ['maxmemory-clients', 0],
@@ -30,6 +33,7 @@ export interface ClientLimitOptions {
   readonly config?: ConfigSource;
 }
 
+/** A parameter of the server that must be set to the value `lifted`. */
 interface Lift {
   readonly name: string;
   readonly lifted: string;
@@ -37,11 +41,17 @@ interface Lift {
   readonly found: string | null;
 }
 
-/** Moves the client limits that are set directly on a server to the proxy, because they would hit shared connections. */
+/**
+ * Moves the client limits that are set directly on a server to the proxy, because they would hit shared connections.
+ */
 export class ClientLimitMover {
   readonly #client: RedisControlClient;
   readonly #options: ClientLimitOptions;
+  /** `known` once the limits have been read and moved on this connection. `rejected` if the server denies CONFIG. */
   #state: 'unknown' | 'known' | 'rejected' = 'unknown';
+  /**
+   * With `#inputBytes`, the server's counters at the last check. While they stand still, nobody has sent CONFIG SET.
+   */
   #connectionCount = 0;
   #inputBytes = 0;
 
@@ -113,6 +123,7 @@ function planOutputLifts(text: string): readonly Lift[] {
   return lifts;
 }
 
+/** Checks whether a limit is stricter than the proxy needs. A size of 0 means unlimited. */
 function isBelow(limit: OutputLimit | undefined, needed: Omit<OutputLimit, 'softMs'>): boolean {
   const { hardBytes = 0, softBytes = 0 } = limit ?? {};
   return (

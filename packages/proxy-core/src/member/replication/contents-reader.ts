@@ -1,20 +1,15 @@
 import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
-import { parseKeyCounts, sumKeyCounts } from '@undermoon/slots/internal';
-import {
-  INTERNAL_DATABASE,
-  parseMarker,
-  PROBE_MARKER,
-  READ_MARKER,
-} from '../../protocol/commit-marker.ts';
+import { BOOKKEEPING_DATABASE, parseKeyCounts, sumKeyCounts } from '@undermoon/slots/internal';
+import { parseMarker, PROBE_MARKER, READ_MARKER } from '../../protocol/commit-marker.ts';
 import { findInfoField } from '../../protocol/info-field.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
 import { parseHistory, type ServerContents } from './history.ts';
 import type { NodeAssignment } from './replication.ts';
-import { requestInternal } from './server-queries.ts';
+import { countInternalKeys, requestInternal } from './server-queries.ts';
 
 /** Not a transaction, since a server that is above `maxmemory` queues no commands. */
-const MARKER_COMMANDS = [['SELECT', INTERNAL_DATABASE], READ_MARKER, ['SELECT', '0']];
+const MARKER_COMMANDS = [['SELECT', `${BOOKKEEPING_DATABASE}`], READ_MARKER, ['SELECT', '0']];
 
 type Assignment = Pick<NodeAssignment, 'leaseMs' | 'durability'>;
 
@@ -24,13 +19,17 @@ interface Sample {
   readonly info: string | null;
 }
 
-/** Samples the data set of a server. Its INFO is the only one that a check needs. */
+/**
+ * Samples the data set of a server: its key count, replication history and commit marker (see commit-marker.ts). The
+ * rest of a check reuses the text of INFO that is read here.
+ */
 export class ContentsReader {
   readonly #client: RedisControlClient;
+  /** True once INFO has shown Redis 8 or later on this connection. */
   #isRedis8 = false;
   /** True from when a probe has found no marker until INFO shows that there may be one. */
   #isMarkerAbsent = false;
-  /** The keys of the proxies at the last sample. A single one that stays is the owner mark. */
+  /** The number of keys in `BOOKKEEPING_DATABASE` at the last sample. */
   #internalKeyCount = 0;
 
   constructor(client: RedisControlClient) {
@@ -70,7 +69,8 @@ export class ContentsReader {
     const text = info ?? '';
     this.#isRedis8 ||= Number.parseInt(findInfoField(text, 'redis_version') ?? '', 10) >= 8;
     const databases = parseInfo(text.slice(Math.max(0, text.indexOf('# Keyspace'))));
-    const count = Number(/\d+/.exec(databases.get(`db${INTERNAL_DATABASE}`) ?? '')?.[0] ?? 0);
+    const count = countInternalKeys(text);
+    // A single key that was there before is the owner mark. Any other key may be a commit marker.
     if (info === null || withMarker || count > Math.min(1, this.#internalKeyCount))
       this.#isMarkerAbsent = false;
     this.#internalKeyCount = count;

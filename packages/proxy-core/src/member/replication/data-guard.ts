@@ -45,7 +45,16 @@ export interface DataGuardOptions extends MasterGuardOptions, ReplicaLoginOption
 
 const NOT_RESET_MESSAGE = 'cannot reset a server that is joining a cluster; not using it';
 
-/** Verifies that a server has the right data before clients use it as a master, and before a replica syncs from it. */
+/**
+ * Verifies that a server has the right data before clients use it as a master, and before a replica syncs from it. It
+ * covers two hazards:
+ *
+ * - A server joins a shard with keys from an earlier use. It must be reset, that is, emptied. `KeyOrigin` says whether
+ *   a reset is due, and `Ownership` whether it is allowed.
+ * - A master restarts with less data than its replica. `MasterGuard` decides whether the new process is trusted.
+ *
+ * The assignment can change during any `await`. `this.#desired !== desired` detects that, and abandons the work.
+ */
 export class DataGuard {
   readonly #options: DataGuardOptions;
   readonly #client: RedisControlClient;
@@ -54,13 +63,17 @@ export class DataGuard {
   readonly #login: ReplicaLogin;
   readonly #restart = new CleanRestart();
   readonly #onChange: () => void;
+  /** The server's latest assignment. */
   #desired: NodeAssignment;
+  /** Whose keys the server has. `#resolveOrigin` adds what the current slots reveal about them. */
   #origin: KeyOrigin;
+  /** The newest epoch at the time of the last assignment. */
   #epoch: Epoch;
   /** The connected server process: `null` if it does not report its run ID, `busy` if it has not replied yet. */
   #process: ServerRun | null | 'busy' = 'busy';
   /** False while `#process` is that of an earlier connection. */
   #isConnected = false;
+  /** The result of `#describeTrust` when `#onChange` was last called, or at the start. */
   #lastTrust: string;
   /** The replica that has taken over this master, once it has requested credentials. */
   #successor: NodeAddress | null = null;
@@ -225,7 +238,10 @@ export class DataGuard {
     this.#isConnected = false;
   }
 
-  /** Finds out whether the server has joined its shard without a reset. It must precede `reset` and `check`. */
+  /**
+   * Finds out, once per proxy process, whether the server has joined its shard without the reset that was due. An
+   * earlier proxy leaves a mark in that case (see server-reset.ts). This must precede `reset` and `check`.
+   */
   async readResetMark(): Promise<void> {
     if (this.#process === 'busy') this.#process = await readServerRun(this.#client);
     const [run, desired] = [this.#process, this.#desired];
@@ -240,6 +256,7 @@ export class DataGuard {
     if (isUnused && desired.leaseMs !== null && desired.clusterName !== null) {
       const joining = { runId: this.runId, clusterName: desired.clusterName };
       const isMarked = await hasResetMark(this.#client, joining);
+      // Without a mark, a server of a new shard still needs a reset if it has other data. `null` means unknown.
       const isDue =
         isMarked === false && this.#isUnchecked ? await this.#ownership.hasOtherData() : isMarked;
       if (isDue === null || this.#desired !== desired) return;
@@ -250,9 +267,9 @@ export class DataGuard {
   }
 
   /**
-   * Resets a server that is joining a cluster, if it needs that. Until then it is neither served nor replicated. A
-   * replica must have its credentials or be queued for them, which shows that it is not the only copy. Resolves to false if it must be tried
-   * again.
+   * Resets a server that is joining a cluster, if it needs that. Until then it is neither served nor replicated. Call
+   * this for a replica only once its master has issued or queued its credentials, which shows that the replica does not
+   * have the only copy. Resolves to false if the reset must be tried again.
    */
   async reset(settings: ServerSettings, { keyCount }: ServerContents): Promise<boolean> {
     const [client, run, desired] = [this.#client, this.#process, this.#desired];
@@ -260,13 +277,14 @@ export class DataGuard {
     this.#origin = { ...this.#resolveOrigin(), mayBeOwn: false };
     if (!this.#origin.mustEmpty) return true;
     const joining = { runId: this.runId, clusterName: desired.clusterName };
-    if (!(await this.#ownership.mayErase())) {
-      // A restarted proxy would take this master for one of undermoon 0.6, and serve its keys.
+    if (!(await this.#ownership.checkErasable())) {
+      // Leave a mark that the reset is due. Otherwise a restarted proxy would take this master for one of undermoon
+      // 0.6, and serve its keys.
       if (this.#ownership.existingData?.kind === 'foreign') await createResetUser(client, joining);
       return false;
     }
     if (this.#desired !== desired) return false;
-    // A reset that fails halfway may have deleted the proof.
+    // Remember that erasing is allowed, because a reset that fails halfway may delete the owner mark that proves it.
     this.#ownership.admit(this.runId);
     // The former cluster's settings go first, because they can make the server reject writes.
     const isFromOtherCluster = ![null, desired.clusterName].includes(this.#origin.cluster);
@@ -308,7 +326,10 @@ export class DataGuard {
     return true;
   }
 
-  /** Checks a master for data loss. */
+  /**
+   * Checks a master for data loss, and issues credentials for its replicas. A demoted master issues them only to its
+   * successor, which may still have to catch up.
+   */
   async check({
     observed,
     ...input
@@ -324,6 +345,7 @@ export class DataGuard {
         await this.#masterGuard.issueSuccessorCredentials(desired, client, run, this.#successor);
       return;
     }
+    // The data cannot be trusted while a reset is due, or may turn out to be.
     if (this.#origin.freeUntil !== null || this.#origin.mustEmpty || !this.#hasReadResetMark)
       return;
     if (this.#ownership.isUnproven) return;
@@ -378,6 +400,7 @@ export class DataGuard {
     );
   }
 
+  /** Returns a text that changes whenever the servable process or the replica that is ahead of it does. */
   #describeTrust(): string {
     return `${this.servableRunId} ${this.getTrust(this.runId ?? '').aheadReplica?.runId}`;
   }

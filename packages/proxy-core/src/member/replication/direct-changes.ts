@@ -20,7 +20,9 @@ export interface DirectChangeOptions {
 
 /** What is known since the server was first seen in its current role, on the current connection. */
 interface Baseline {
+  /** The cluster, shard, role and master, joined for comparison. */
   readonly assignment: string;
+  /** The server's command counters as of `sampledAt` (monotonic), or `null` before the first sample. */
   calls: Record<'flushall' | 'flushdb' | 'scripts', number> | null;
   keyCount: number;
   sampledAt: number;
@@ -32,8 +34,11 @@ export class DirectChangeWatch {
   changes: readonly DirectChange[] | undefined;
   readonly #client: RedisControlClient;
   readonly #options: DirectChangeOptions;
+  /** The cluster to which `changes` belong, or `null` while the server is free. */
   #cluster: string | null = null;
+  /** `null` until the server has been seen in its assigned role. No change is reported before then. */
   #baseline: Baseline | null = null;
+  /** The last result of `countFlushRequests`: how many flushes this proxy has received from clients. */
   #flushRequests = 0;
   /** Set while a flush that the proxy has received may still run. */
   #expected: { readonly until: number; hasRun: boolean } | null = null;
@@ -69,7 +74,7 @@ export class DirectChangeWatch {
     }
   }
 
-  /** Never rejects. */
+  /** Reports flushes in the server's command statistics that no client, script or migration explains. Never rejects. */
   async #checkFlushes(baseline: Baseline, keyCount: number): Promise<void> {
     const now = this.#options.clock.monotonicMs();
     const hasShrunk = keyCount < baseline.keyCount / 2;
@@ -103,6 +108,7 @@ export class DirectChangeWatch {
     }
   }
 
+  /** Starts to expect a flush on the server if a client has sent one to the proxy since the last call. */
   #noteRequests(now: number): void {
     const count = this.#options.countFlushRequests?.() ?? 0;
     if (count !== this.#flushRequests)
@@ -110,7 +116,7 @@ export class DirectChangeWatch {
     this.#flushRequests = count;
   }
 
-  /** The migration of a database replays the flushes of its source. */
+  /** Checks whether a migration may be writing to the server. It would replay the flushes of its source. */
   async #isReceivingKeys(): Promise<boolean> {
     const reply = await this.#client.request(['CLIENT', 'LIST']);
     return !reply.ok || (getReplyText(reply.value) ?? '').includes(' name=um-copy-');
@@ -126,6 +132,7 @@ export class DirectChangeWatch {
   }
 }
 
+/** Sums the calls of some commands in INFO commandstats. `names` is a regular expression. */
 function countCalls(stats: string, names: string, includesFailed = false): number {
   const lines = new RegExp(
     String.raw`^cmdstat_(?:${names}):calls=(\d+)(?:.*failed_calls=(\d+))?`,

@@ -1,6 +1,11 @@
 // A Redis master outlives a proxy that crashes. No client reaches it then, but it still expires keys, and one deletion
-// after the failover costs it a full sync. So its successor's proxy takes over the job of `WritePause`, until the server
-// has become a replica. This is not needed for safety, so the promotion proceeds if anything fails or is slow.
+// after the failover costs it a full sync. So its successor's proxy takes over the job of `WritePause`, until the
+// server has become a replica. This is not needed for safety, so the promotion proceeds if anything fails or is slow.
+//
+// The two classes send the same command under different rules. `WritePause` acts on a local server, whose role its
+// worker observes and changes, and renews for as long as the metadata requires. This class acts on another host's
+// server over a connection of its own. It must read the role before each renewal, gives up at the first failure, and
+// has a time limit.
 
 import {
   DEFAULT_REPLACEMENT_DELAY_MS,
@@ -29,7 +34,9 @@ export class FormerMaster {
   readonly #successor: RedisControlClient;
   readonly #options: NodeWorkerOptions;
   readonly #getDesired: () => NodeAssignment;
+  /** The last connection to a former master, or `null` if there has been none. Destroying it ends the renewals. */
   #client: RedisControlClient | null = null;
+  /** The last takeover that `pause` has handled, so that each gets only one attempt. */
   #takeover: Takeover | null = null;
 
   /** `getDesired` returns the assignment of the successor. */
@@ -67,6 +74,7 @@ export class FormerMaster {
     this.#client?.destroy();
   }
 
+  /** Pauses the former master, and resolves to true once the successor has reached its offset. */
   async #catchUp(client: RedisControlClient, address: NodeAddress): Promise<boolean> {
     const [own, opened] = await Promise.all([read(this.#successor), client.connect()]);
     if (!opened.ok || own?.following !== address || !own.isLinked) return false;
@@ -80,7 +88,10 @@ export class FormerMaster {
     return false;
   }
 
-  /** Never reconnects, because the next connection may lead to another process. */
+  /**
+   * Renews the pause until the server has become a replica or the time is up. It never reconnects, because the next
+   * connection may lead to another process.
+   */
   async #keepPaused(client: RedisControlClient, address: NodeAddress): Promise<void> {
     const { clock, deadlines } = this.#options;
     const startMs = clock.monotonicMs();
@@ -99,6 +110,7 @@ export class FormerMaster {
     client.destroy();
   }
 
+  /** Checks whether the metadata still expects this server to become a replica of the successor. */
   #isAwaited(address: NodeAddress): boolean {
     const desired = this.#getDesired();
     const isManagedMaster = desired.role === 'master' && desired.leaseMs !== null;

@@ -4,7 +4,10 @@ import { findInfoField } from '../../protocol/info-field.ts';
 
 /** A sample of a server's data set. */
 export interface ServerContents {
-  /** The keys in all client databases. `null` if any part of the sample is unknown, for example while the server is loading. */
+  /**
+   * The keys in all client databases. `null` if any part of the sample is unknown, for example while the server is
+   * loading.
+   */
   readonly keyCount: number | null;
   /** True while the server is loading its data set from disk. */
   readonly isLoading: boolean;

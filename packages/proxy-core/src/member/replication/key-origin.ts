@@ -1,3 +1,7 @@
+// Decides whether a server must be emptied before it takes up an assignment. Keys from an earlier use must not reappear
+// in another cluster or shard, but a server that returns to its own shard may have the only copy of the data. These
+// functions tell the two apart from the sequence of assignments. `DataGuard` performs the reset.
+
 import {
   type ClusterName,
   type Epoch,
@@ -23,8 +27,9 @@ export interface KeyOrigin {
    */
   readonly mayBeOwn?: boolean;
   /**
-   * For a master that has rejoined its former cluster, may be new, or was promoted with `mayBeOwn`, the last epoch in
-   * which it cannot have taken slots. Its slots then show whether it needs its keys. `null` once that is resolved.
+   * Set while it is undecided whether a master keeps its keys: it has rejoined its former cluster, may be new, or was
+   * promoted with `mayBeOwn`. The value is the last epoch in which it cannot have taken slots. `resolveOrigin` decides
+   * by the master's slots, and sets this to `null`.
    */
   readonly freeUntil: Epoch | null;
 }
@@ -75,15 +80,18 @@ export function updateOrigin(
   const isMaster = to.role === 'master';
   const kept = { cluster: to.clusterName, mustEmpty: false, freeUntil: null };
   const [state, { version }] = [getServerState(to), to.sync ?? UNTRACKED];
-  // A new shard is untracked. Any other may come from restored metadata, and the keys may then be the shard's own.
+  // If the broker's record vouches for the server, the keys are the shard's own, even if this proxy has not seen the
+  // server in that shard. That happens when the broker's metadata is restored from a backup.
   const isRecorded = state !== 'untracked' && state !== 'out-of-sync';
-  // A new cluster may have the name of a deleted one.
-  const isNamesake =
+  // A cluster can be deleted and created again under the same name. Only its ID shows that the keys are from the
+  // deleted cluster, so that the server must be treated like one that comes from another cluster.
+  const isNameReused =
     to.sync?.isNew === true &&
     before.clusterId &&
     to.clusterId &&
     before.clusterId !== to.clusterId;
-  if (to.clusterName === cluster && !isNamesake) {
+  if (to.clusterName === cluster && !isNameReused) {
+    // The server stays in the cluster of its keys, or returns to it.
     const [wasFree, isMoved] = [from.clusterName === null, hasChangedShard(from, to)];
     if (isMaster) {
       if (wasFree || (isMoved && state === 'untracked')) return { ...kept, freeUntil: lastEpoch };
@@ -93,12 +101,14 @@ export function updateOrigin(
     if (isOtherShard && !isRecorded) return { ...kept, mustEmpty: true, mayBeOwn: true };
     return before.mustEmpty ? before : kept;
   }
-  // A coordinator may skip the push that frees a server. Roles that are set by hand only rename the cluster.
+  // From here on, the server is joining another cluster. It may never have been seen free, because a coordinator can
+  // skip that push. Only for roles without a lease, such as those set by hand, does a direct change mean a rename.
   if (to.leaseMs === null && from.clusterName !== null && !before.mustEmpty) return kept;
   const foreign = { cluster, mustEmpty: true, freeUntil: null };
   if (cluster !== null) return foreign;
   // The proxy has restarted, and does not remember whose keys they are.
   if (isRecorded) return kept;
+  // A reset that was already certain for this cluster remains due.
   if (before.mustEmpty && before.mayBeOwn !== true && from.clusterName === to.clusterName)
     return foreign;
   if (!isMaster && to.leaseMs === null) return kept;

@@ -24,6 +24,7 @@ export class KvrocksGuard {
   readonly #client: RedisControlClient;
   readonly #createClient: (address: NodeAddress) => RedisControlClient;
   readonly #server: Pick<RoleReader, 'isKvrocks'>;
+  /** True once both ends of the current replication link were found to have `use-rsid-psync yes`. */
   #isLinkVerified = false;
 
   constructor(
@@ -59,7 +60,7 @@ export class KvrocksGuard {
   }
 
   /** Checks whether the server would get all data of `master` if it followed it now. */
-  async mayFollow(master: NodeAddress): Promise<boolean> {
+  async checkMaster(master: NodeAddress): Promise<boolean> {
     if (this.#server.isKvrocks === false) return true;
     return this.#check(master, async (link) => {
       const safety = await this.#checkSettings(link);
@@ -67,6 +68,9 @@ export class KvrocksGuard {
     });
   }
 
+  /**
+   * Runs `check` on a temporary connection to the master, and updates `blockReason`. Resolves to true if it is safe.
+   */
   async #check(
     master: NodeAddress,
     check: (link: RedisControlClient) => Promise<Safety>,

@@ -67,14 +67,20 @@ export class MasterGuard {
   readonly #startedAt: number;
   /** The run ID of the trusted process, or `null` if none is known. */
   #trustedRunId: string | null = null;
+  /** True once this proxy has enabled the user that marks the trusted process. See `getMarkerUser`. */
   #hasMarkerUser = false;
   /** True if the server has no ACL support or does not let the proxy create users. */
   #isUnsupported = false;
+  /** The result of the last comparison with the replicas. It is `SERVE` unless a restarted process is blocked. */
   #verdict = SERVE;
+  /** The replicas' ACL users on the trusted process, or `null` until they are first needed. */
   #users: ReplicaUsers | null = null;
-  /** For the replicas that the trusted process has locked out. */
+  /** For each replica that the trusted process has locked out, the last write that it can have. See `Cutoff`. */
   #cutoffs = new Map<NodeAddress, Cutoff | undefined>();
-  /** The process that was last compared with the replicas. */
+  /**
+   * The process that was last compared with the replicas, and the findings. `runId` is empty before the first
+   * comparison. See `StartedMaster` for `seenAt` and `isDisputed`.
+   */
   #comparison = {
     runId: '',
     seenAt: 0,
@@ -188,7 +194,8 @@ export class MasterGuard {
     if (this.#trustedRunId !== run.id || this.#isUnsupported) return;
     const replicas = listPeerServers(desired);
     const missing = replicas.filter((replica) => !isReplicaConnected(desired, replica, observed));
-    // A replica is locked out only further down, so `contents` is newer than that.
+    // Keep the first cutoff of each locked-out replica in this term. Lockouts happen at the end of a check, so
+    // `contents` was read after those seen here, and covers every write that these replicas have.
     const cutoff = observed.kind === 'master' ? findCutoff(desired, master.contents) : undefined;
     const lockedOut = missing.filter((replica) => this.#users?.isLockedOut(replica));
     this.#cutoffs = new Map(
@@ -221,6 +228,11 @@ export class MasterGuard {
     return this.#users;
   }
 
+  /**
+   * Trusts or blocks a process that this proxy does not trust yet. Its marker user, `name`, holds any earlier decision:
+   * enabled means trusted, and disabled means rejected. Unless it is enabled, the process is compared with the
+   * replicas.
+   */
   async #checkNewProcess(
     desired: NodeAssignment,
     name: string,
@@ -251,7 +263,10 @@ export class MasterGuard {
     this.#verdict = verdict;
   }
 
-  /** Resolves to `null` if the check must be repeated. */
+  /**
+   * Fetches the state of each replica from its proxy, and applies the rule in restarted-master.ts. Resolves to `null`
+   * if the check must be repeated.
+   */
   async #compareWithReplicas(
     desired: NodeAssignment,
     {
@@ -311,6 +326,7 @@ export class MasterGuard {
     return verdict;
   }
 
+  /** Lets any process serve, because the server denies the ACL commands on which the guard relies. */
   #disableGuard({ nodeAddress: node }: ReplEntry, reason: string): void {
     if (!this.#isUnsupported) this.#options.logger.warn({ node, reason }, UNSUPPORTED_MESSAGE);
     this.#isUnsupported = true;

@@ -77,6 +77,7 @@ export function nextAction(check: RoleCheck): RoleStep {
   return change !== null && check.results['log-in'] === true ? change : WAIT;
 }
 
+/** Lists the steps that must precede a change, in order. Credentials are kept up to date even without a change. */
 function listPreparations(check: RoleCheck, change: RoleChange | null): Preparation[] {
   const { desired, observed } = check;
   const mustReset = desired.role === 'replica' && check.mustReset;

@@ -9,8 +9,8 @@ import {
 import { RECORD_KEY } from '@undermoon/migration/internal';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
-import { parseKeyCounts } from '@undermoon/slots/internal';
-import { COMMIT_KEY, INTERNAL_DATABASE } from '../../protocol/commit-marker.ts';
+import { BOOKKEEPING_DATABASE, parseKeyCounts } from '@undermoon/slots/internal';
+import { COMMIT_KEY } from '../../protocol/commit-marker.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
 import { parseHistory } from './history.ts';
 import { findOtherClaim, type Registration } from './server-claim.ts';
@@ -28,6 +28,7 @@ const REPLICATING = /^(?:master_link_status:up|slave\d+:.*\bport=[1-9])/m;
 /** Counts that never increase on a server without clients. */
 type Counts = readonly [keys: number, libraries: number, flushCalls: number];
 
+/** The value of `OWNER_KEY`. It is valid only while none of the server's `Counts` exceeds its `limits`. */
 export interface OwnerMark {
   readonly cluster: ClusterName;
   readonly clusterId?: string | undefined;
@@ -69,7 +70,7 @@ export async function readInventory(
     const page = await client.request(['SCAN', '0', 'COUNT', '1000']);
     if (!page.ok) return 'unknown';
     keyCount = getReplyItems(getReplyItems(page.value)[1]).length;
-  } else if (info.has(`db${INTERNAL_DATABASE}`)) {
+  } else if (info.has(`db${BOOKKEEPING_DATABASE}`)) {
     const [[, own], [, value]] = await Promise.all([
       requestInternal(client, ['EXISTS', ...OWN_KEYS]),
       requestInternal(client, ['GET', OWNER_KEY]),
@@ -94,6 +95,7 @@ export async function readInventory(
   };
 }
 
+/** Takes the inventory of a server that denies INFO, by selecting each database until the index is out of range. */
 async function countWithoutInfo(client: RedisControlClient): ReturnType<typeof readInventory> {
   let keyCount = 0;
   for (let database = 0; database < DATABASES_MAX; database++) {
@@ -135,11 +137,13 @@ export async function hasMark(client: RedisControlClient, mark: OwnerMark): Prom
   return toText(value) === formatMark(mark);
 }
 
+/** The format is `<cluster>[/<ID>] member|released [<keys> <libraries> <flush calls> <run ID>]`. */
 function formatMark({ cluster, clusterId, isReleased, limits, runId }: OwnerMark): string {
   const owner = clusterId === undefined ? cluster : `${cluster}/${clusterId}`;
   return [owner, isReleased ? 'released' : 'member', ...limits, runId].join(' ').trimEnd();
 }
 
+/** Reverses `formatMark` for the process `runId`. Returns `null` if the text is not a mark. */
 function parseMark(text: string, runId: string): OwnerMark | null {
   const [owner = '', state, keys, libraries, flushCalls, countedRunId] = text.split(' ');
   const [, name, clusterId] = /^([^/]+)(?:\/([\w-]{1,128}))?$/.exec(owner) ?? [];
@@ -158,6 +162,7 @@ function parseMark(text: string, runId: string): OwnerMark | null {
   );
 }
 
+/** Checks whether a command has succeeded or was denied for good, so that a retry would change nothing. */
 function isConclusive(reply: ControlResult): boolean {
   return reply.ok || isRejected(reply);
 }

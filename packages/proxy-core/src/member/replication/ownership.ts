@@ -8,6 +8,9 @@
 //
 // The proof ends when a free server gains keys or is flushed, because another application is then using it.
 // No proof counts for a server that works in a shard under another registration (server-claim.ts).
+//
+// `ExistingData` describes what stands in the way: `foreign` data has no valid mark, `unreleased` data has the mark of
+// a cluster that the server was not seen to leave, and a `duplicate` server is in use under another registration.
 
 import {
   type ClusterName,
@@ -22,7 +25,6 @@ import {
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
 import { isDeepEqual } from '@undermoon/runtime/node';
-import { INTERNAL_DATABASE } from '../../protocol/commit-marker.ts';
 import { findInfoField } from '../../protocol/info-field.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
 import type { MasterUse } from './key-origin.ts';
@@ -36,6 +38,7 @@ import {
   type ObservedRole,
 } from './replication.ts';
 import { formatClaim, type Registration } from './server-claim.ts';
+import { countInternalKeys } from './server-queries.ts';
 
 export interface OwnershipOptions {
   readonly logger: Logger;
@@ -68,14 +71,19 @@ export class Ownership {
   #desired: NodeAssignment;
   /** True from when the server was accepted into its cluster until it leaves, even if it restarts. */
   #isAdmitted: boolean;
+  /** True if this proxy process has ever seen the server outside a cluster. */
   #hasBeenFree: boolean;
   /** True if the server may have been promoted without ever having had its shard's data. */
   #needsProof: boolean;
-  /** The name of the current connection. */
+  /** The claim that is set as the name of the current connection, or empty if none is. See server-claim.ts. */
   #claim = '';
   readonly #registration: Registration;
+  /** Overrides the stored mark while the same process runs. `null` if only the stored mark counts. */
   #remembered: RememberedMark | null = null;
-  /** The state of a master when its mark was last known to exist. */
+  /**
+   * The state of a master when its mark was last known to exist. `stamp` changes with the cluster, the process and each
+   * eviction. An empty stamp forces the next check to look for the mark.
+   */
   #marked = { stamp: '', internalKeyCount: 0 };
 
   constructor(first: NodeAssignment, client: RedisControlClient, options: OwnershipOptions) {
@@ -87,7 +95,8 @@ export class Ownership {
     const isRecorded = ['in-sync', 'lagging'].includes(getServerState(first));
     this.#isAdmitted = !this.#hasBeenFree && (first.leaseMs === null || isRecorded);
     const { requestId, masterRunId, formerlyInSync } = first.sync ?? UNTRACKED;
-    // A recovery leaves a similar record, but it names no process and no server.
+    // A forced failover can promote a server that never had the data. It leaves a record without in-sync replicas or a
+    // request. So does the recovery of a broker, but that record names no process and no server.
     const isForced =
       getServerState(first) === 'out-of-sync' &&
       requestId === null &&
@@ -134,12 +143,15 @@ export class Ownership {
     if (cluster === null) return;
     this.#isAdmitted = true;
     this.existingData = undefined;
-    // This is only read once the server has left.
+    // The remembered mark is read only once the server has left the cluster, so it already says `released`.
     this.#remembered = { runId, mark: { cluster, clusterId, isReleased: true, limits: [] } };
   }
 
-  /** Checks the server's current data. Resolves to false if that must be kept, or cannot be read. */
-  async mayErase(): Promise<boolean> {
+  /**
+   * Reads the server's data and updates `existingData`. Resolves to true if the data may be erased, and to false if it
+   * must be kept or cannot be judged yet.
+   */
+  async checkErasable(): Promise<boolean> {
     if (this.#isAdmitted) return true;
     const desired = this.#desired;
     const inventory = await this.#read(this.#client);
@@ -195,6 +207,7 @@ export class Ownership {
     await this.#updateClaim();
   }
 
+  /** Names the connection while the server works in a managed shard, so that other proxies leave the server alone. */
   async #updateClaim(): Promise<void> {
     const { clusterName, leaseMs } = this.#desired;
     const isClaimed = this.#isAdmitted && clusterName !== null && leaseMs !== null;
@@ -204,12 +217,13 @@ export class Ownership {
     if (reply.ok || isRejected(reply)) this.#claim = claim;
   }
 
-  /** Writes the mark of a serving master, and again whenever its INFO shows that it may have been evicted or flushed. */
+  /**
+   * Writes the mark of a serving master, and again whenever its INFO shows that it may have been evicted or flushed.
+   */
   async #markMaster(cluster: ClusterName, info: string): Promise<void> {
     const { clusterId } = this.#desired;
     const stamp = `${cluster} ${clusterId} ${findInfoField(info, 'run_id')} ${findInfoField(info, 'evicted_keys')}`;
-    const keyspace = findInfoField(info, `db${INTERNAL_DATABASE}`) ?? '';
-    const count = Number(/\d+/.exec(keyspace)?.[0] ?? 0);
+    const count = countInternalKeys(info);
     const mayBeGone = stamp !== this.#marked.stamp || count < this.#marked.internalKeyCount;
     const mark = { cluster, clusterId, isReleased: false, limits: [] };
     // A needless write would move the replication offset, and block this connection during a CLIENT PAUSE.
@@ -218,7 +232,10 @@ export class Ownership {
     this.#marked = { stamp, internalKeyCount: Math.max(1, count) };
   }
 
-  /** Stores the current counts of a free master in its mark, or deletes the mark if another application has used the server. */
+  /**
+   * Stores the current counts of a free master in its mark, or deletes the mark if another application has used the
+   * server.
+   */
   async #watchFree(info: string): Promise<void> {
     const desired = this.#desired;
     if (!HAS_DATA.test(info)) {
@@ -245,7 +262,7 @@ export class Ownership {
     return typeof stored === 'string' ? stored : withRemembered(stored, remembered);
   }
 
-  /** A coordinator of undermoon 0.6.2 sends no cluster ID. */
+  /** Checks whether the data is from the assigned cluster. Under undermoon 0.6.2, only the name can be compared. */
   #isOwn(data: ExistingData): boolean {
     const { clusterName, clusterId, leaseMs } = this.#desired;
     return data.cluster === clusterName && (leaseMs === null || data.clusterId === clusterId);
@@ -258,11 +275,15 @@ export class Ownership {
     const isNewMaster = role === 'master' && getServerState(this.#desired) === 'untracked';
     if (data.kind === 'duplicate' || (data.isReplicating && isNewMaster)) return true;
     if (clusterName === null || leaseMs === null || this.#isOwn(data)) return false;
-    // Only the broker knows whether a cluster of another name still exists, so it must have placed the server knowingly.
+    // Only the broker knows whether a cluster of another name still exists, so it must have placed the server
+    // knowingly.
     return data.cluster === clusterName || this.#options.reportedServers?.has(data.server) !== true;
   }
 
-  /** Recognizes a member that has evicted the mark, cannot store one, or has older data, after its proxy has restarted. */
+  /**
+   * Checks whether data without a mark is nevertheless a copy of the shard's, by the broker's record or by a
+   * replication ID that it shares with the master. The mark may have been evicted, or never stored.
+   */
   async #isUnmarkedCopy({ history }: Inventory): Promise<boolean> {
     if (wasInSync(this.#desired)) return true;
     if (this.#hasBeenFree) return false;
@@ -274,8 +295,9 @@ export class Ownership {
   }
 
   /**
-   * A master is emptied while it owns slots only if its shard is recreated or its cluster is new. In the second case,
-   * unreleased data under the same name is from a cluster that the broker has lost.
+   * Returns `owner` if the server's slots forbid erasing data of its own cluster, and `new` if they do not. A reset is
+   * due for a master with slots only if its shard is recreated or its cluster is new. In the second case, unreleased
+   * data under the same name is from a cluster that the broker has lost, and must be kept.
    */
   #getUse(): MasterUse {
     const { role, nodeAddress, sync } = this.#desired;
@@ -283,6 +305,7 @@ export class Ownership {
     return this.#options.getMasterUse(nodeAddress, EPOCH_ZERO);
   }
 
+  /** Sets `existingData`, and logs a warning when that makes the server unusable. */
   #report(data: ExistingData | undefined): void {
     const wasRefused = this.isRefused;
     this.existingData = data;
@@ -318,10 +341,12 @@ function wasInSync(desired: NodeAssignment): boolean {
   return isRecorded || desired.sync?.formerlyInSync?.includes(desired.nodeAddress) === true;
 }
 
+/** Returns the mark, or `null` if there is none or the counts show that another application has used the server. */
 function findValidMark({ mark, counts }: Inventory): OwnerMark | null {
   return counts.every((count, index) => count <= (mark?.limits[index] ?? count)) ? mark : null;
 }
 
+/** Corrects the stored mark with what this proxy remembers about the server. */
 function withRemembered(stored: Inventory, remembered: RememberedMark | null): Inventory {
   if (remembered === null) return stored;
   if (remembered.runId === stored.runId) return { ...stored, mark: remembered.mark };

@@ -20,17 +20,21 @@ export interface ReplicaLoginOptions {
 }
 
 /**
- * Configures a replica with credentials that only the current process of its master accepts. Until they are
- * available, the replica keeps its data and waits.
+ * Configures a replica with credentials that only the current process of its master accepts (see `MasterGuard`). Until
+ * they are available, the replica keeps its data and waits. Once connected, it is locked out: it gets invalid
+ * credentials, which leave the link up but keep it from reconnecting by itself to a master that has restarted empty.
  */
 export class ReplicaLogin {
   readonly #options: ReplicaLoginOptions;
   /** The server's original credentials, or `null` if unknown. */
   #original: ReplicationUser | null = null;
+  /** The user name and password that this proxy last set, joined by a space. Empty if it has set none. */
   #applied = '';
   /** The last of `adopt` and `release` that has completed, so that neither is repeated at every check. */
   #handover: 'adopted' | 'released' | null = null;
+  /** True once `#announce` has completed on the current connection. */
   #isAnnounced = false;
+  /** The reason that `#warnOnce` last logged. */
   #lastReason = '';
 
   constructor(options: ReplicaLoginOptions) {
@@ -105,6 +109,7 @@ export class ReplicaLogin {
     return this.#setCredentials(client, { username: INVALID_USER, password });
   }
 
+  /** Sets `masteruser` and `masterauth` unless they are current, and saves the server's own values for `#restore`. */
   async #setCredentials(client: RedisControlClient, user: ReplicationUser): Promise<void> {
     const { username, password } = user;
     const applied = `${username} ${password}`;

@@ -39,12 +39,16 @@ export interface ReplicaRoutesOptions {
 export class ReplicaRoutes {
   readonly #options: ReplicaRoutesOptions;
   readonly #pollers = new Map<NodeAddress, SlotsPoller>();
+  /** The slots of each master, as its proxy last reported them with UMCTL NODESLOTS. */
   #slotsByProxy = new Map<NodeAddress, NodeSlots>();
+  /** The local replicas and their masters, by the replica's address. */
   #following = new Map<NodeAddress, LocalReplica>();
   /** Replicas that are being promoted. They remain readable until the next routing table. */
   #promoted: ReadonlySet<NodeAddress> = new Set();
   #syncedReplicas: readonly NodeAddress[] = [];
+  /** The latest routing table, without replica slots. */
   #table: RoutingTable = EMPTY_TABLE;
+  /** The replica slots that were last published, or `null` if there are none. */
   #replicas: ReplicaSlots | null = null;
   #isRunning = false;
 
@@ -54,6 +58,7 @@ export class ReplicaRoutes {
 
   /** Accepts a new routing table and publishes it with the replica slots. */
   setTable(table: RoutingTable): void {
+    // Keep the reports that arrived ahead of this table, and whatever still holds of the others.
     const known = new Map<NodeAddress, NodeSlots>();
     for (const [proxy, reported] of this.#slotsByProxy) {
       const isCurrent = reported.epoch === table.epoch && reported.epoch !== this.#table.epoch;
@@ -114,6 +119,7 @@ export class ReplicaRoutes {
     return findReplicaSlots(this.#table, synced, this.#slotsByProxy);
   }
 
+  /** Publishes the table again if the readable slots have changed. */
   #update(): void {
     const replicas = this.#computeReplicaSlots();
     if (isSameReplicas(replicas, this.#replicas)) return;
@@ -121,6 +127,10 @@ export class ReplicaRoutes {
     this.#options.onTable({ ...this.#table, replicas });
   }
 
+  /**
+   * Runs one poller for each proxy that has the master of a local replica, unless the metadata lists that replica's
+   * shard itself. All other pollers are stopped.
+   */
   #pollAll(): void {
     const isMember = this.#table.clusterName !== null && this.#isRunning;
     const followed = isMember ? [...this.#following.values()] : [];
@@ -156,9 +166,12 @@ class SlotsPoller {
   readonly #options: ReplicaRoutesOptions;
   readonly #client: RedisControlClient;
   readonly #onSlots: (reported: NodeSlots) => void;
+  /** Polling ends with a reply for this epoch or a later one. `null` before the first call of `want`. */
   #requestedEpoch: Epoch | null = null;
+  /** True while a request is in flight. */
   #isBusy = false;
   #isStopped = false;
+  /** The delay before the next attempt. It doubles up to `checkIntervalMs`. */
   #retryMs: number;
   #cancelTimer: CancelTimer = () => undefined;
 

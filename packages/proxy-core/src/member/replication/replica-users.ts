@@ -35,7 +35,7 @@ export class ReplicaUsers {
   readonly runId: string;
   readonly #client: RedisControlClient;
   readonly #logins = new Map<NodeAddress, Login>();
-  /** The replicas at the last search for the users of others. */
+  /** The replicas of the last successful `retain`, joined by spaces, or `null` if it has to run again. */
   #retained: string | null = null;
 
   constructor(client: RedisControlClient, runId: string) {
@@ -113,6 +113,7 @@ export class ReplicaUsers {
     }
   }
 
+  /** Creates or updates a user. With `null`, it cannot log in, but stays connected. Resolves to true on success. */
   async #setPassword(name: string, password: string | null): Promise<boolean> {
     const rules = ['on', ...REPLICA_PERMISSIONS, 'resetpass'];
     if (password !== null) rules.push(`>${password}`);

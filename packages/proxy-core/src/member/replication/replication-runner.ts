@@ -60,8 +60,9 @@ const RETIRE_MS = 1000;
 const REVOKED = { until: 0, isReplica: true } as const;
 
 /**
- * Manages the local servers: one `NodeWorker` each, which reconciles the server's role with the metadata and runs
- * the failover protocol of its shard.
+ * Manages the local servers: one `NodeWorker` each, which reconciles the server's role with the metadata and runs the
+ * failover protocol of its shard. Most methods pass a question on to the worker of one server. See replication.ts for
+ * the terms.
  */
 export class ReplicationRunner {
   /** The servers that had `unreleased` data at the broker's last check before they joined a shard. */
@@ -71,15 +72,18 @@ export class ReplicationRunner {
   /** Servers that have left a managed shard. They have no permit until no routing table sends clients to them. */
   readonly #retired = new Set<NodeAddress>();
   #cancelRetire: CancelTimer = () => undefined;
+  /** The roles of the last UMCTL SETREPL, in its order. */
   #entries: readonly ReplEntry[] = [];
   /** Masters before replicas, each in metadata order. */
   #sorted: readonly ReplEntry[] = [];
   /** The servers that heartbeats describe. */
   #reported: readonly ReplEntry[] = [];
+  // These four are added to each worker's role. See `NodeAssignment` for their meaning.
   #leaseMs: number | null = null;
   #durability: Durability | null = null;
   #maxLossMs = 0;
   #witnessLeaseMs = 0;
+  /** The cluster's Redis settings, kept for workers that are created later. */
   #redisSettings: RedisSettings = {};
   /** The last cluster whose settings were applied. */
   #settingsOwner: string | null = null;
@@ -90,7 +94,8 @@ export class ReplicationRunner {
   constructor(options: ReplicationRunnerOptions) {
     const { clock } = options;
     let time = startElapsed(clock.monotonicMs(), clock.now());
-    // In phase with the wall clock, like the other periodic tasks. See `getAlignedDelayMs`.
+    // The shards' clock starts at the wall clock's fraction of a second. Lease renewals then coincide with the other
+    // periodic tasks, and the process wakes up less often. See `getAlignedDelayMs`.
     const startedAt = time.wallMs % 1000;
     const origin = elapsedMs(time) - startedAt;
     const now = (): number => {
@@ -367,11 +372,13 @@ export class ReplicationRunner {
     const isReady = isYielded ? !isAwaited : shard === null || mayBeReplicated(shard.state, term);
     if (!isReady) return undefined;
     const credentials = worker.guard.requestCredentials(replica, isYielded);
+    // A check issues missing credentials. Existing ones are withheld while a full sync has to wait for its turn.
     if (credentials === undefined) worker.check();
     else if (turn !== undefined) return worker.pacer.admit(replica, turn) ?? credentials;
     return credentials;
   }
 
+  /** Creates, updates and stops workers, so that each entry has exactly one, with the current assignment. */
   #syncWorkers(): void {
     if (!this.#isRunning) return;
     const entries = new Map(this.#entries.map((entry) => [entry.nodeAddress, entry]));
@@ -411,11 +418,13 @@ export class ReplicationRunner {
     this.#limitDedicated();
   }
 
+  /** Calls a listener now, or once at the end of `apply` if that is running. */
   #notify(listener: (() => void) | undefined): void {
     if (this.#deferred === null) listener?.();
     else if (listener !== undefined) this.#deferred.add(listener);
   }
 
+  /** Lowers the limit of dedicated connections to what the `maxclients` of every server in use allows. */
   #limitDedicated(): void {
     const shortfalls = [...this.#workers.values()]
       .filter(({ desired }) => desired.clusterName !== null)
@@ -424,12 +433,15 @@ export class ReplicationRunner {
     this.#options.onServerCount?.(shortfalls.length);
   }
 
-  /** Roles arrive before routing, so a master that has been replaced would otherwise serve again in between. */
+  /**
+   * Revokes the permit of a server that has left its shard. Deleting the permit would lift all restrictions: roles
+   * arrive before routing, so a master that has been replaced would serve again in between.
+   */
   #retire({ desired: { nodeAddress, leaseMs } }: NodeWorker): void {
     const { permits } = this.#options;
     if (leaseMs === null) return permits.delete(nodeAddress);
     this.#retired.add(nodeAddress);
-    // Replies that are still held back must not be released as if the master were solo.
+    // No server acknowledges as its own replica, so this keeps holding back the replies that wait for replicas.
     permits.set(nodeAddress, { ...REVOKED, neededReplicas: [nodeAddress] });
   }
 

@@ -1,3 +1,13 @@
+// The assigned and the observed role of a local Redis server, and how they compare. Terms used in this folder:
+//
+// - Free: the server is in no cluster.
+// - Managed: the roles came with a lease duration. Those from a coordinator of undermoon 0.6.2 are unmanaged.
+// - Record: the broker's `ShardSync`, which names the master's process and the replicas that may be promoted.
+// - Process, or run: one lifetime of a Redis server, identified by its `run_id`.
+// - Partner: the proxy of another server of the same shard.
+// - Permit: until when the data path may use a server as a master. See `Permit`.
+// - Yield: a master stops serving at the request of its successor. See takeover.ts.
+
 import {
   type BackendStatus,
   type Durability,
@@ -94,6 +104,7 @@ function parseReplica(reply: RespValue): ObservedReplica {
   return { host: getReplyText(host) ?? '', port: numberAt(port), offset: numberAt(offset) };
 }
 
+/** Returns -1 if the value is missing or not an integer. */
 function numberAt(value: RespValue | undefined): number {
   const number = Number(getReplyText(value) ?? -1);
   return Number.isSafeInteger(number) ? number : -1;

@@ -116,7 +116,9 @@ export function isAsyncMarkerDue(
   return !marker.isAsync || marker.master !== nodeAddress || marker.version !== sync.version;
 }
 
-/** With `async`, an AOF that has keys does not wait for a replica that is behind, unless it ends in a replicated mode. */
+/**
+ * With `async`, an AOF that has keys does not wait for a replica that is behind, unless it ends in a replicated mode.
+ */
 function mayResumeAlone({ durability, sync, contents, isDisputed }: StartedMaster): boolean {
   const { hasAof, keyCount, marker } = contents;
   if (durability !== 'async' || isDisputed || (marker !== null && !marker.isAsync)) return false;
@@ -151,6 +153,7 @@ function hasAllWritesOf(master: StartedMaster): boolean {
   if (durability !== 'replicated' || master.isDisputed || !hasAof || !marker || !peer) return false;
   if (sync.requestId === null || getReplicaState(sync, peer.address) !== 'out-of-sync')
     return false;
+  // After a clean restart, the master has lost nothing. Otherwise its AOF must reach the replica's cutoff.
   if (master.isCleanRestart === true) return true;
   if (peer.cutoff?.term !== sync.term) return false;
   const order = compareMarkers(marker, peer.cutoff.marker);
@@ -200,6 +203,7 @@ function compareRecency(a?: BackendStatus | null, b?: BackendStatus | null): num
   return byMarker || byOffset || (a.keyCount ?? 0) - (b.keyCount ?? 0);
 }
 
+/** Applies rules 1 and 2 at the top of this file. Returns `null` if a newer sample of the replica is needed. */
 function compareWithReplica(
   master: StartedMaster,
   replica: BackendInfo | null,
@@ -214,6 +218,7 @@ function compareWithReplica(
   if (status.downForMs > 0) return UNREACHABLE;
   if (status.isLoading) return null;
   const recordedRunId = getReplicaRunId(sync, replica.nodeAddress);
+  // The replica still runs the process for which the broker's record vouches.
   const isKept = status.runId !== null && status.runId === recordedRunId;
   if (isKept && getReplicaState(sync, replica.nodeAddress) !== 'lagging') return IN_SYNC;
   if (isKept && isEmpty(contents)) return KEPT_AHEAD;
@@ -230,7 +235,11 @@ function isEmpty({ keyCount, marker }: Pick<ServerContents, 'keyCount' | 'marker
   return keyCount === 0 && marker === null;
 }
 
-/** Without `wasInSync`, the replica's data may be from its time in another shard. */
+/**
+ * Compares two servers that both have data: by commit marker if the master has an AOF, and otherwise by replication
+ * history. Without `wasInSync`, the replica's data may be from another shard. It then wins only with evidence that the
+ * data is from this shard, and is otherwise at most a `RIVAL`.
+ */
 function compareData(
   { nodeAddress, contents }: StartedMaster,
   replica: BackendStatus,

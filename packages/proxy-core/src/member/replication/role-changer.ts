@@ -5,6 +5,7 @@ import { buildRoleCommand, type RoleChange } from './replication.ts';
 export class RoleChanger {
   /** True while a command is in flight. */
   isChanging = false;
+  /** Falls back to SLAVEOF for good once the server has rejected REPLICAOF as unknown. */
   #command: 'REPLICAOF' | 'SLAVEOF' = 'REPLICAOF';
 
   /** Never rejects. */

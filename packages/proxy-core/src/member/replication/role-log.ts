@@ -4,8 +4,10 @@ import type { ObservedRole, ReplicationHealth, RoleChange } from './replication.
 
 /** Logs the health of one server, and why its role cannot be set, once per change rather than on every check. */
 export class RoleLog {
+  /** The health that was last logged, or `null` before the first observation. */
   lastHealth: ReplicationHealth | null = null;
   readonly #logger: Logger;
+  /** The failure that was last logged. Empty after a success. */
   #lastFailure = '';
 
   constructor(logger: Logger) {

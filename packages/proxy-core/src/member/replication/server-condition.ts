@@ -16,7 +16,9 @@ export class ConditionWatch {
   isLoginRejected = false;
   readonly #client: RedisControlClient;
   readonly #clock: Clock;
+  /** What the last PING revealed, or `undefined` if it got none of the errors in `CONDITIONS`. */
   #condition: ServerCondition | undefined;
+  /** The monotonic time at which `#condition` last changed. */
   #since = 0;
 
   constructor(client: RedisControlClient, clock: Clock) {

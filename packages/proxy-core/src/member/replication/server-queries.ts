@@ -1,7 +1,9 @@
 import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
-import { buildMarkerCommand, INTERNAL_DATABASE } from '../../protocol/commit-marker.ts';
+import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
+import { buildMarkerCommand } from '../../protocol/commit-marker.ts';
+import { findInfoField } from '../../protocol/info-field.ts';
 import type { NodeAssignment } from './replication.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
 
@@ -49,10 +51,16 @@ export function requestInternal(
   command: readonly string[],
 ): Promise<[ControlResult, ControlResult, ControlResult]> {
   return Promise.all([
-    client.request(['SELECT', INTERNAL_DATABASE]),
+    client.request(['SELECT', `${BOOKKEEPING_DATABASE}`]),
     client.request(command),
     client.request(['SELECT', '0']),
   ]);
+}
+
+/** Returns the number of the proxy's own keys on a server, given the text of its INFO. */
+export function countInternalKeys(info: string): number {
+  const keyspace = findInfoField(info, `db${BOOKKEEPING_DATABASE}`) ?? '';
+  return Number(/\d+/.exec(keyspace)?.[0] ?? 0);
 }
 
 /** Logs an error if a server that is reached over TLS would connect to its master's TLS port in plaintext. */

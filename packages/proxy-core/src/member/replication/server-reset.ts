@@ -9,6 +9,7 @@ import { isRejected } from '../../sockets/is-rejected.ts';
 import { OWNER_KEY, RESET_KEY } from './owner-mark.ts';
 import { requestInternal } from './server-queries.ts';
 
+/** Matches INFO keyspace of a server whose only keys may be the reset mark and the owner mark. */
 const ONLY_INTERNAL_KEYS = new RegExp(
   String.raw`^# Keyspace\s+db${BOOKKEEPING_DATABASE}:keys=[12],\S*\s*$`,
 );
@@ -29,7 +30,8 @@ const FLUSHES = [
 
 /**
  * Stops a replica's replication, because only a master can be flushed. Resolves to false if the server is still
- * loading, for example the snapshot of its former shard, or does not reply. Its reset has not failed then, but must wait.
+ * loading, for example the snapshot of its former shard, or does not reply. Its reset has not failed then, but must
+ * wait.
  */
 export async function detachServer(client: RedisControlClient, role: Role): Promise<boolean> {
   const reply = await client.request(role === 'replica' ? ['REPLICAOF', 'NO', 'ONE'] : ['DBSIZE']);
@@ -42,7 +44,8 @@ export async function detachServer(client: RedisControlClient, role: Role): Prom
  * @returns The reason why the server must not be used, or `null` if it is empty.
  */
 export async function emptyServer(client: RedisControlClient): Promise<string | null> {
-  // An administrator may have deleted the other keys, because FLUSHALL is not allowed.
+  // If FLUSHALL is not allowed, an administrator may have deleted the clients' keys by hand. Delete the proxy's marks
+  // separately, so that the server then counts as empty.
   const keyspace = await client.request(['INFO', 'keyspace']);
   if (keyspace.ok && ONLY_INTERNAL_KEYS.test(getReplyText(keyspace.value) ?? ''))
     await requestInternal(client, ['DEL', RESET_KEY, OWNER_KEY]);

@@ -20,9 +20,11 @@ import { readConfig } from './server-queries.ts';
 interface Attempt {
   readonly value: string;
   readonly at: number;
+  /** The server's error reply, or `null` if it has accepted the value. */
   readonly error: string | null;
   /** The server's own spelling of the value, such as `1048576` for `1mb`. `null` if it has not reported one. */
   readonly expected: string | null;
+  /** The value at the last `refresh`. A difference from `expected` is drift. */
   actual: string | null;
 }
 
@@ -39,24 +41,27 @@ export class ServerSettings {
   sentCount = 0;
   readonly #client: RedisControlClient;
   readonly #options: { readonly clock: Clock; readonly logger: Logger };
-  readonly #mayChange: () => Promise<boolean>;
+  readonly #checkChangeable: () => Promise<boolean>;
+  /** The stored settings, which are those in the broker's metadata, as far as they apply to servers. */
   #desired: RedisSettings = {};
+  /** The last attempt for each setting, by name. A desired setting without one is due. */
   readonly #attempts = new Map<string, Attempt>();
   /** The parameters that a cluster can change, as they were when this proxy first saw the process. */
   #originals: ReadonlyMap<string, string> | null = null;
+  /** The end of the task queue. Tasks run one at a time, so that a read never overlaps a change. */
   #queue: Promise<unknown> = Promise.resolve();
   /** The calls of `set` and `reapply` that have not started, by their arguments. */
   readonly #queuedSets = new Map<string, Promise<ControlResult<RedisSettings>>>();
   readonly #queuedReads = new Map<string, Promise<void>>();
 
-  /** `mayChange` guards every change, because a setting such as `maxmemory` can delete keys. */
+  /** `checkChangeable` guards every change, because a setting such as `maxmemory` can delete keys. */
   constructor(
     client: RedisControlClient,
     options: { readonly clock: Clock; readonly logger: Logger },
-    mayChange: () => Promise<boolean>,
+    checkChangeable: () => Promise<boolean>,
   ) {
     this.#client = client;
-    this.#mayChange = mayChange;
+    this.#checkChangeable = checkChangeable;
     this.#options = options;
   }
 
@@ -94,7 +99,10 @@ export class ServerSettings {
     for (const name of names) this.#attempts.delete(name);
   }
 
-  /** Sends those of these stored settings again that the server does not have, and any that are due. Never rejects. */
+  /**
+   * Sends the named settings again if the server's values differ from the stored ones, and any that are due. Never
+   * rejects.
+   */
   async reapply(names: readonly string[]): Promise<void> {
     await this.#enqueueShared(this.#queuedReads, names, async () => {
       const stored = names.filter((name) => this.#attempts.has(name));
@@ -111,7 +119,7 @@ export class ServerSettings {
   /** Sends the settings that are due. Resolves when none are left or the server does not reply. Never rejects. */
   apply(): Promise<void> {
     return this.#enqueue(async () => {
-      if (!this.isDue || !(await this.#mayChange())) return;
+      if (!this.isDue || !(await this.#checkChangeable())) return;
       while (this.isDue) if (!(await this.#send(this.#listDue()))) return;
     });
   }
@@ -123,7 +131,7 @@ export class ServerSettings {
   restore(): Promise<string | null> {
     this.forget();
     return this.#enqueue(async () => {
-      // Settings that were in flight have been recorded since.
+      // Forget again, because the tasks ahead in the queue may have recorded new attempts.
       this.forget();
       if (this.#originals === null) return null;
       const current = await this.#readAll();
@@ -157,12 +165,12 @@ export class ServerSettings {
   }
 
   /**
-   * Runs a client's CONFIG SET. Resolves to the stored settings that it has only spelled differently, such as `1gb` for
-   * `1024mb`, which the server decides.
+   * Runs a client's CONFIG SET. Resolves to the stored settings whose values the client has only spelled differently,
+   * such as `1gb` for `1024mb`, so that the broker need not store them again. Reading them back reveals that.
    */
   set(args: readonly string[]): Promise<ControlResult<RedisSettings>> {
     return this.#enqueueShared(this.#queuedSets, args, async () => {
-      if (this.#client.isConnected && !(await this.#mayChange())) return ok({});
+      if (this.#client.isConnected && !(await this.#checkChangeable())) return ok({});
       await this.#saveOriginals();
       const reply = await this.#client.request(['CONFIG', 'SET', ...args]);
       if (!reply.ok) return reply;
@@ -200,6 +208,7 @@ export class ServerSettings {
     );
   }
 
+  /** Lists the settings whose desired value has not been sent, or was rejected long enough ago for a retry. */
   #listDue(): Setting[] {
     const retryBefore = this.#options.clock.monotonicMs() - RETRY_REJECTED_MS;
     return Object.entries(this.#desired).filter(([name, value]) => {
@@ -208,7 +217,7 @@ export class ServerSettings {
     });
   }
 
-  /** Resolves to false if the server did not reply. */
+  /** Sends settings, and records an `Attempt` for each. Resolves to false if the server did not reply. */
   async #send(settings: readonly Setting[]): Promise<boolean> {
     await this.#saveOriginals();
     // One atomic command, so that a new `maxmemory` never meets the old eviction policy.

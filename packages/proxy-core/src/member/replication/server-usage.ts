@@ -25,12 +25,16 @@ export class UsageCache {
   readonly #client: RedisControlClient;
   readonly #address: string;
   readonly #options: UsageOptions;
+  /** The server's hits and misses without those of the proxy itself. Empty if they are not corrected. */
   #lookups: Partial<ServerUsage> = {};
+  /** The last text of INFO, or `null` if there has been none on this connection. */
   #info: string | null = null;
   /** Parsed on demand, because reports can be rarer or more frequent than checks. */
   #parsed: ServerUsage | null = null;
+  /** The values of `CONFIG_NAMES`, as read at the monotonic time `#configAt`. */
   #config: Record<string, string> = {};
   #configAt = -Infinity;
+  /** `ServerSettings.sentCount` at that time. A change means that `#config` may be outdated. */
   #sentCount = 0;
 
   constructor(client: RedisControlClient, address: string, options: UsageOptions) {

@@ -18,8 +18,11 @@ interface Attempts {
   total: number;
   /** The number of other replication clients that were past their snapshot at the last sample. */
   streamingCount: number;
+  /** The full syncs that these replicas have begun. */
   count: number;
+  /** How many of those have not led to a connected replica. It never decreases. */
   failedCount: number;
+  /** The monotonic time until which the replicas get no password. */
   pausedUntil: number;
 }
 
@@ -30,6 +33,7 @@ interface Attempts {
 export class SyncBackoff {
   readonly #node: string;
   readonly #options: { readonly clock: Clock; readonly logger: Logger };
+  /** `null` unless the server is a master with replicas that are out of sync. */
   #attempts: Attempts | null = null;
 
   constructor(node: string, options: { readonly clock: Clock; readonly logger: Logger }) {
@@ -102,6 +106,7 @@ export class SyncBackoff {
     this.#options.logger.warn(fields, 'full sync of the replica keeps failing; backing off');
   }
 
+  /** Returns the time since the last pause ended: negative during a pause, and `Infinity` if no sync is tracked. */
   #getMsSincePause(): number {
     return this.#options.clock.monotonicMs() - (this.#attempts?.pausedUntil ?? -Infinity);
   }

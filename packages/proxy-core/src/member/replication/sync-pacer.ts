@@ -1,6 +1,10 @@
 // Paces full syncs. A replica needs new credentials from its master's proxy for every connection, so every sync passes
 // through that request, whatever has caused it. Pacing only delays the reply, and safety does not depend on it.
 // See docs/decisions/0046-paced-full-syncs.md.
+//
+// A turn is the permission to run one full sync. The replica's proxy takes a turn in its `incoming` queue
+// (`beginRequest`), and the master's proxy one in its `outgoing` queue (`admit`). If either has none to give, the
+// replica is queued with a rank, and asks again. Shards with fewer copies get a lower rank, and go first.
 
 import type { FullSync, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
 import { findObservedReplica } from '../../stats/proxy-role.ts';
@@ -41,6 +45,7 @@ export class SyncPacer {
   readonly #host: SyncHost;
   readonly #now: () => number;
   #desired: ReplEntry;
+  /** The server's last INFO, or `null` before the first check and while the server is down. */
   #sample: SyncSample | null = null;
   /** For a master, the turns that each replica has had since it was last in sync. */
   readonly #turnCounts = new Map<NodeAddress, number>();
@@ -108,6 +113,7 @@ export class SyncPacer {
     this.#hasAof = false;
   }
 
+  /** Reports the progress of this server's syncs to the queues, and releases the turns of those that have ended. */
   observe(observed: ObservedRole, sample: SyncSample): void {
     const [{ outgoing, incoming }, at] = [this.#host, this.#now()];
     this.#sample = sample;
@@ -162,6 +168,9 @@ export class SyncPacer {
     return { position: { history, offset }, hasTurn };
   }
 
+  /**
+   * Records the master's reply. A queued replica gives its turn back, so that it blocks no other sync while it waits.
+   */
   endRequest(
     { hasTurn }: TurnRequest,
     reply: Queued | { readonly kind: 'user' | 'none' | 'later' },
@@ -187,7 +196,9 @@ export class SyncPacer {
     return this.#replicas.filter((other) => other !== replica && hasCopy(other)).length;
   }
 
-  /** Returns `undefined` if the replica is not connected. */
+  /**
+   * Returns true if the replica has its snapshot, false while it waits for it, and `undefined` if it is not connected.
+   */
   #isOnline(replica: NodeAddress): boolean | undefined {
     return findObservedReplica(this.#sample?.replicas ?? [], replica, this.#desired.peers.length)
       ?.isOnline;

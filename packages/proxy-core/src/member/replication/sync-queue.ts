@@ -22,9 +22,9 @@ interface Turn {
 }
 
 /**
- * Decides when a full sync may start, for one direction of one proxy. A sync needs a turn at both of its ends, and holds
- * none while it waits for the other. It yields only to running syncs and to lower ranks, which are the same at both
- * ends, so there is no deadlock. Running syncs are observed on the servers, so a restarted proxy counts them too.
+ * Decides when a full sync may start, for one direction of one proxy. A sync needs a turn at both of its ends, and
+ * holds none while it waits for the other. It yields only to running syncs and to lower ranks, which are the same at
+ * both ends, so there is no deadlock. Running syncs are observed on the servers, so a restarted proxy counts them too.
  */
 export class SyncQueue {
   readonly #limit: number;

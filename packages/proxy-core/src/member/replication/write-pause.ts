@@ -30,6 +30,7 @@ export class WritePause {
   #pause: { epoch: Epoch } | null = null;
   /** True if the server has rejected that pause. UNPAUSE could then only end one of an administrator. */
   #isRejected = false;
+  /** The last call of `mutePings`. Calls are chained, because each reads the setting and then writes it. */
   #pings = Promise.resolve();
   #cancelTimer: CancelTimer = () => undefined;
 
@@ -84,7 +85,8 @@ export class WritePause {
 
   async #renew(): Promise<void> {
     const pause = this.#pause;
-    // It outlasts a stall of this proxy. Commands wait longer, so a pause that is left behind fails none.
+    // The pause must outlast a stall of this proxy. Clients' commands may wait longer than this, so none fails if the
+    // proxy leaves a pause behind.
     const pauseMs = Math.max(PAUSE_MS_MIN, this.#options.deadlines.current.silentMs);
     const isSupported = await this.#send('PAUSE', `${pauseMs}`, 'WRITE');
     if (this.#pause !== pause) return;
