@@ -79,7 +79,15 @@ function isReadOnly({ context }: Client, command: Buffer): boolean {
   return id >= 0 && hasFlag(id, COMMAND_FLAG.READONLY);
 }
 
-/** A blocking command in flight on a dedicated connection. */
+/**
+ * A blocking command in flight on a dedicated connection.
+ *
+ * If its slot moves, the command has to leave the old server without losing an element. Closing the connection could
+ * discard one that was just popped, so the proxy sends CLIENT UNBLOCK … ERROR and awaits the reply. A result goes to
+ * the client as usual. An error proves that nothing was popped, so the command is retried or redirected.
+ *
+ * Invariant: a command that may have popped an element is never sent again.
+ */
 class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Redirected<Client> {
   readonly owner = null;
   readonly client: Client;
@@ -89,12 +97,18 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   readonly #command: Buffer;
   readonly #needsMaster: boolean;
   readonly #startedAtMs: number;
+  /** The connection of the current attempt. `null` between attempts and after the end. */
   #reservation: DedicatedConnection | null = null;
   /** Replaces the server's error reply once the slot is no longer served by that server. */
   #redirection: Buffer | null = null;
+  /** When `#redirection` was set, in `loop.runningMs` time. `onTick` limits the wait for the reply from then on. */
   #redirectedAtMs = 0;
-  /** The connection on which CLIENT UNBLOCK found no blocked command. It uses another one, so it can arrive first. */
-  #missed: DedicatedConnection | null = null;
+  /**
+   * The connection on which CLIENT UNBLOCK found no blocked command, or `null`. CLIENT UNBLOCK travels on a different
+   * connection and can overtake the command, so `onTick` repeats it.
+   */
+  #unblockMissedOn: DedicatedConnection | null = null;
+  /** True once the backend has answered CLIENT UNBLOCK with an error, which shortens the wait in `onTick`. */
   #isUnblockRejected = false;
   /** The reply after `fail`. The command is not retried. */
   #failure: Buffer | null = null;
@@ -102,11 +116,15 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   #isSuspended = false;
   /** The chunks of the server's error reply received so far. */
   #error: Buffer[] = [];
+  /** True if the reply is an error that may lead to a retry or redirect, and is therefore collected in `#error`. */
   #isBuffering = false;
+  /** True once the first byte of the reply to the current attempt has arrived. */
   #isStarted = false;
   /** The connection on which the client expects the reply. Retries may use other connections. */
   #replyConnection: BackendConnection | null = null;
+  /** Limits how long redirects are followed. Resetting it to `null` restarts the deadline. */
   #retryBudget: RetryBudget | null = null;
+  /** When the command was last resent, in `loop.runningMs` time, or 0 if it never was. */
   #retriedAtMs = 0;
   /** The upstream master that ended the command to become a replica, and how long to wait for its successor. */
   #demoted: { readonly address: string; readonly untilMs: number } | null = null;
@@ -158,7 +176,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     if (this.#reservation === null || this.#redirection !== null) return;
     this.#redirection = error;
     this.#redirectedAtMs = this.client.context.loop.runningMs;
-    this.#endForRedirection(this.#reservation);
+    this.#interrupt(this.#reservation);
   }
 
   /** Called when the client disconnects. Closing the connection also cancels the command on the server. */
@@ -167,6 +185,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.#reservation = null;
   }
 
+  /** Interrupts the command if its slot is being handed over or has a new owner. */
   onTableChange(): void {
     const { context } = this.client;
     if (this.#reservation === null || this.#redirection !== null) return;
@@ -190,9 +209,10 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     if (isSame && !this.#isSuspended) return;
     this.#redirection = error ?? errorReply('TRYAGAIN the slot has moved to another server');
     this.#redirectedAtMs = context.loop.runningMs;
-    this.#endForRedirection(this.#reservation);
+    this.#interrupt(this.#reservation);
   }
 
+  /** Follows up on an interrupted command: repeats a CLIENT UNBLOCK that missed, and finally closes the connection. */
   onTick(): void {
     const { loop, timeouts, dedicated, options } = this.client.context;
     if (this.#redirection === null || this.#reservation === null) return;
@@ -205,8 +225,8 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
       : replyMs;
     if (loop.runningMs - this.#redirectedAtMs >= waitMs) {
       closeConnection(this.client, this.#reservation, this);
-    } else if (this.#missed === this.#reservation && !this.#isStarted) {
-      this.#endForRedirection(this.#reservation);
+    } else if (this.#unblockMissedOn === this.#reservation && !this.#isStarted) {
+      this.#interrupt(this.#reservation);
     }
   }
 
@@ -249,6 +269,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.reject(reportsLoss ? lossReply(source, loss) : this.#redirection);
   }
 
+  /** Sends the command to `group` with the rest of its timeout. If that is still the demoted master, it waits. */
   retry(group: BackendGroup, isAsking = false): void {
     if (this.#failure !== null) return this.reject(this.#failure);
     const { context } = this.client;
@@ -307,6 +328,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
       this.reject(localRedirect ?? error);
       return;
     }
+    // Reset the state of this attempt, and route the command again.
     this.#error = [];
     this.#isStarted = false;
     this.#redirection = null;
@@ -328,13 +350,14 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.#reservation = null;
   }
 
-  #endForRedirection(reservation: DedicatedConnection): void {
+  /** Ends the command on its server with CLIENT UNBLOCK, or closes the connection if it has not got there. */
+  #interrupt(reservation: DedicatedConnection): void {
     const drop = (): void => {
       if (reservation !== this.#reservation) return;
       this.#reservation = null;
       closeConnection(this.client, reservation, this);
     };
-    this.#missed = null;
+    this.#unblockMissedOn = null;
     const { state, isHeld, sentCount } = reservation.connection;
     // The command has not reached the server yet.
     if (state !== 'ready' || (isHeld && sentCount === 0)) drop();
@@ -347,7 +370,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
           kind.speaksUmctl &&
           this.#failure === null &&
           dedicated.control(address).hasFailedToConnect;
-        if (text === ':0' || isLinkDown) this.#missed = reservation;
+        if (text === ':0' || isLinkDown) this.#unblockMissedOn = reservation;
         else if (loss === 'unreachable') drop();
         else if (text?.startsWith('-') === true) this.#isUnblockRejected = true;
       });

@@ -48,6 +48,7 @@ export function shortenTimeout(command: Buffer, frame: CommandFrame, elapsedMs: 
   return encodeCommand(copyArgs(frame, command).with(timeout.index, left));
 }
 
+/** Returns the index and the unit of the timeout argument, or `null` if the command has none. */
 function findTimeout(bytes: Buffer, frame: CommandFrame): { index: number; unitMs: number } | null {
   const id = lookupCommand(bytes, frame.argStart[0] ?? 0, frame.argEnd[0] ?? 0);
   const last = frame.argc - 1;

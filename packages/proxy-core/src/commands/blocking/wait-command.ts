@@ -66,13 +66,14 @@ interface WaitRequest {
   /** The client's command. */
   readonly args: readonly Buffer[];
   readonly timeoutMs: number | null;
-  /** Empty for all servers of the port. */
+  /** The slots whose masters are asked. Empty for all servers of the port. */
   readonly slots: SlotRanges;
   /** The slots that must have kept their master since the monotonic time `sinceMs`. */
   readonly recent: SlotRanges;
   readonly sinceMs: number;
   /** The changes since then that the proxies before this one have seen. */
   readonly changes: readonly MasterChange[];
+  /** How many more times the request may be forwarded to another proxy. */
   readonly hopsLeft: number;
   /** Another proxy has sent it, so all of its slots must be reachable from here. */
   readonly isForwarded: boolean;
@@ -91,9 +92,11 @@ export function waitForReplicas(client: Client, command: Buffer, timeoutMs: numb
   const { context, session } = client;
   const { writes, databaseSlot } = session;
   const args = splitElements(command).map(getBulkPayload);
+  // The condition is the command without its timeout, such as "wait 1". `counts` are the acknowledgements it asks for.
   const condition = args.slice(0, -1).join(' ').toLowerCase();
   const counts = args.slice(1, -1).map((arg) => Number(String(arg)));
   const hasDemand = counts.some((count) => count > 0);
+  // Records in the session whether the writes are confirmed or possibly lost, and returns the client's reply.
   const finish = (reply: string): string => {
     if (reply === MASTER_CHANGED) {
       writes.markLost();
@@ -167,6 +170,7 @@ function canConfirm({ owners, clock }: ProxyContext, request: WaitRequest): bool
     subtractRanges(slots, findLocalRanges(owners, [...masters, ...proxies])).length === 0;
   if (request.isForwarded && !isServedBy(servers, request.slots)) return false;
   const writtenAt = clock.now() - (clock.monotonicMs() - request.sinceMs);
+  // A server has the write if it took over from `from`, and that predecessor was already the master at the time.
   return request.changes.every(({ slots, from }) => {
     const successors = servers.filter((server) => {
       const predecessor = predecessors.get(server);
@@ -230,15 +234,19 @@ function markOffset(connection: BackendConnection, onError: (reply: string) => v
 class WaitCall implements Blocking, DedicatedConnectionHolder {
   readonly isBlocking = true;
   readonly timeoutMs: number | null;
+  /** One connection for each part of the current attempt, in the same order. Empty between attempts. */
   reservations: DedicatedConnection[] = [];
   readonly #client: Client;
   readonly #routes: ProxyContext;
   readonly #request: WaitRequest;
   readonly #finish: (reply: string) => string;
+  /** The monotonic time at which the client's timeout ends. Infinite if it has none. */
   readonly #endAtMs: number;
+  /** The replies to the current attempt so far, in order of arrival. */
   #replies: string[] = [];
-  /** The changes by which the current attempt was planned. */
+  /** The master changes that were known when the current attempt began. Any further change outdates its result. */
   #changes: readonly MasterChange[] = [];
+  /** True after CLIENT UNBLOCK or `cancel`. An outdated result is then not retried. */
   #isLastAttempt = false;
   #cancelRetry: CancelTimer | null = null;
 
@@ -291,6 +299,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
     );
   }
 
+  /** Starts another attempt with the rest of the timeout, once none of the slots is blocked for a handover. */
   #retry(): void {
     const { clock } = this.#routes;
     this.#cancelRetry = clock.after(RETRY_MS, () => {
@@ -355,6 +364,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
     for (const reservation of reservations) dedicated.drop(reservation, this.#client.isClosed);
   }
 
+  /** Collects one reply. After the last one, answers the client or, if the masters have changed, tries again. */
   #onReply(part: string): void {
     this.#replies.push(part);
     if (this.#client.isClosed || this.#replies.length < this.reservations.length) return;

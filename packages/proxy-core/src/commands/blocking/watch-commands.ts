@@ -54,7 +54,10 @@ export function watch(
   client.afterReplies(() => start(client, keys, slots));
 }
 
-/** Returns the session to the shared connections. No replies may be pending. */
+/**
+ * Returns the session to the shared connections. No replies may be pending.
+ * @param isClean True if EXEC has already cleared the watch on the server, so that no UNWATCH is needed.
+ */
 export function endWatch(client: Client, isClean: boolean): void {
   const { watching, session } = client;
   if (watching === null) return;
@@ -63,6 +66,7 @@ export function endWatch(client: Client, isClean: boolean): void {
   watching.end(isClean);
 }
 
+/** Begins a watch, or adds keys to the existing one. All watched keys must be on one server. */
 function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<number>): void {
   const { context, session } = client;
   if (parkForSlots(client, slots)) {
@@ -85,6 +89,7 @@ function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<numbe
     return;
   }
   const existing = client.watching;
+  // EXEC fails anyway after a broken watch, so further keys need not be watched.
   if (existing?.isBroken === true) client.reply(REPLY_OK);
   else if (existing instanceof Watch && (existing.address === group.address || existing.isAsking))
     existing.add(keys, slots);
@@ -104,12 +109,19 @@ function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<numbe
   }
 }
 
+/**
+ * A client's WATCH, which needs a dedicated connection because Redis keeps watched keys per connection. Whenever a
+ * change could go undetected, the watch becomes broken, and EXEC returns null as if a key had changed.
+ */
 class Watch implements Watching, DedicatedConnectionHolder {
   readonly isBlocking = false;
   readonly #client: Client;
   readonly slots = new Set<number>();
+  /** True once the watch has followed ASK to a Redis Cluster node that is importing the slot. */
   isAsking = false;
+  /** The connection that watches the keys. `null` before `begin`, and after `end` or `cancel`. */
   #reservation: DedicatedConnection | null = null;
+  /** True once the server may miss a change, for example because a slot has moved. It is never reset. */
   #isOutdated = false;
 
   constructor(client: Client) {
@@ -171,9 +183,9 @@ class Watch implements Watching, DedicatedConnectionHolder {
     let remaining = parts.length;
     const failures: (string | null)[] = [];
     const onReply = (text: string | null): void => {
-      if (this.#isFailure(text)) failures.push(text);
+      if (this.#recordPeerReply(text)) failures.push(text);
       if (--remaining === 0)
-        this.#onPeerReply(connection, failures.length === 0 ? '+OK' : failures[0]);
+        this.#replyToClient(connection, failures.length === 0 ? '+OK' : failures[0]);
     };
     this.#client.expectReplies(connection);
     for (const part of parts) sendTextCommand(connection, ['WATCH', ...part], onReply, false);
@@ -200,7 +212,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
         return;
       }
       this.#isOutdated ||= to !== null;
-      this.#onPeerReply(source, to === null ? text : '+OK');
+      this.#replyToClient(source, to === null ? text : '+OK');
     };
     // The key may not have migrated yet, and then the importing node does not see its changes.
     if (this.isAsking && source === connection) this.#isOutdated = true;
@@ -208,6 +220,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
     sendTextCommand(connection, ['WATCH', ...keys], onReply, false);
   }
 
+  /** Switches to a connection to the importing node. Returns `false` if the watch stays where it is. */
   #moveTo(group: BackendGroup): boolean {
     const former = this.#reservation;
     // A tracking client lends its connections to one holder at a time.
@@ -253,17 +266,19 @@ class Watch implements Watching, DedicatedConnectionHolder {
   }
 
   /**
-   * Checks whether a peer's reply to WATCH (`null` if the connection was lost) is an error to report. A redirect is
-   * not reported; it invalidates the watch so that EXEC fails.
+   * Handles a peer's reply to WATCH (`null` if the connection was lost). A redirect invalidates the watch, so that EXEC
+   * fails.
+   * @returns `true` for any other failure, which has to be reported to the client.
    */
-  #isFailure(text: string | null): boolean {
+  #recordPeerReply(text: string | null): boolean {
     if (text === null) return true;
     const isRedirected = parseRedirection(Buffer.from(`${text}\r\n`, 'latin1')) !== null;
     this.#isOutdated ||= isRedirected;
     return text.startsWith('-') && !isRedirected;
   }
 
-  #onPeerReply(connection: BackendConnection, text: string | null = null): void {
+  /** Answers the client's WATCH. `text` is `null` if the connection was lost. */
+  #replyToClient(connection: BackendConnection, text: string | null = null): void {
     const client = this.#client;
     // After a failover EXEC fails anyway, and the client then retries its transaction.
     const reply = text === null ? REPLY_OK : Buffer.from(`${text}\r\n`, 'latin1');

@@ -114,6 +114,7 @@ async function combineWithRetry(
   return nextCopies === null ? reply : combineWithRetry(client, command, nextCopies);
 }
 
+/** Copies the remote keys into the slot of `home`, runs the command on the copies, and deletes them. */
 async function copyAndRun(
   client: Client,
   home: Buffer,

@@ -112,7 +112,10 @@ async function fetchUsedDatabases(client: Client): Promise<ReadonlySet<number> |
   );
 }
 
-/** Deletes the keys that `client` has in the database of `sender`. */
+/**
+ * Deletes the keys that `client` has in the database of `sender`. Tenants share their databases, so a tenant's keys are
+ * found by scanning for its prefix.
+ */
 async function flushDatabase(
   client: Client,
   sender: Client,
@@ -175,7 +178,7 @@ async function scanPages(
   return null;
 }
 
-/** The owner of a blocked slot is unknown until the handover ends. */
+/** Waits until no slot is blocked, because the owner of a blocked slot is unknown until its handover ends. */
 async function waitForHandover({ context }: Client): Promise<void> {
   while (context.slots !== context.table.slots) await sleep(context.clock, BLOCKED_RETRY_MS);
 }
@@ -195,6 +198,7 @@ async function sendToAll(
   return plan.merge(plan.parts, await fetchReplies(client, plan.parts));
 }
 
+/** Deletes keys with the command `name`. Resolves with the first error reply, or `null` on success. */
 async function unlink(
   client: Client,
   name: string,

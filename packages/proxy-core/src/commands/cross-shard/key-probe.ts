@@ -24,6 +24,7 @@ const BATCH_KEYS_MAX = 512;
 const PART_COUNT = 8;
 /** The delay before a link that has never worked is tried again. */
 const RETRY_MS = 10_000;
+/** A link is closed after this long without a probe. */
 const UNUSED_MS = 15_000;
 
 /** Keys that one command can check. */
@@ -66,6 +67,7 @@ async function probeKeys(connection: BackendConnection, keys: readonly Buffer[])
   });
   const count = reply.startsWith(':') ? Number(reply.slice(1)) : null;
   connection.meter.countOwnLookups(count ?? 0, -(count ?? keys.length));
+  // Another proxy replies with the states themselves. A server replies with the number of keys that exist.
   if (reply.startsWith('+') && reply.length === 1 + keys.length) return reply.slice(1);
   if (speaksUmctl || count === null) return KEY_STATE.UNKNOWN.repeat(keys.length);
   if (count === 0) return KEY_STATE.ABSENT.repeat(keys.length);
@@ -109,8 +111,8 @@ export class ProbeLinks {
     this.#onChange = onChange;
   }
 
-  /** Checks whether probes of a server can be tracked. If not, it tries to make that possible for later ones. */
-  canTrack({ address }: BackendGroup): boolean {
+  /** Opens the tracking link to a server if necessary. Returns whether the link is ready for tracked probes. */
+  prepareTracking({ address }: BackendGroup): boolean {
     const link = this.#use(address, true);
     return link.connection !== null && link.hasWorked;
   }
@@ -138,6 +140,7 @@ export class ProbeLinks {
     return this.#untracked.size + this.#tracked.size;
   }
 
+  /** Returns the link to `address`. A closed link is replaced at once if it had worked, or else after `RETRY_MS`. */
   #use(address: NodeAddress, isTracked: boolean): ProbeLink {
     const { runningMs } = this.#context.loop;
     const links = isTracked ? this.#tracked : this.#untracked;
@@ -156,6 +159,7 @@ export class ProbeLinks {
 class ProbeLink implements DedicatedConnectionHolder {
   readonly isBlocking = false;
   readonly openedMs: number;
+  /** When the link was last needed, in `loop.runningMs` time. */
   usedMs = 0;
   /** True once the server has accepted CLIENT TRACKING or, on a link without it, a probe. */
   hasWorked = false;

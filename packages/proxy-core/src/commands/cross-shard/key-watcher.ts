@@ -35,6 +35,7 @@ const RETAIN_MS = 10_000;
 const STALLED_MS = 250;
 const SWEEP_MS = 1000;
 
+/** A key that blocked commands (its waiters) are waiting for. All times are monotonic. */
 class WatchedKey {
   readonly key: Buffer;
   readonly name: string;
@@ -44,9 +45,11 @@ class WatchedKey {
   readonly waiters = new Map<KeyWaiter, AwaitedKeys>();
   /** When a waiter last arrived or left. */
   usedMs = 0;
+  /** When the next check is due. 0 means as soon as a waiter is idle. */
   dueMs = 0;
   /** When the last check or poll that found nothing began. */
   emptyMs = Number.NEGATIVE_INFINITY;
+  /** True from `#check` until `#settle` has finished. A key has at most one check at a time. */
   isChecking = false;
   /** True if it may have changed since the last check began. */
   isDirty = false;
@@ -54,7 +57,7 @@ class WatchedKey {
   isDrained = false;
   /** True if its next change will be reported. */
   isTracked = false;
-  /** Earlier checks do not track it. */
+  /** Checks use CLIENT TRACKING from this time on. */
   trackFromMs = 0;
   /** The number of notifications since it last had data or, for a stream, lost a waiter. */
   futileCount = 0;
@@ -70,6 +73,7 @@ class WatchedKey {
     return this.waiters.size >= SHARED.waiters;
   }
 
+  /** True if the last check still stands, so that a new waiter can rely on the next check instead of polling. */
   get isUnchanged(): boolean {
     return this.isDrained && (this.isTracked || this.isShared);
   }
@@ -99,9 +103,12 @@ export class KeyWatcher implements KeyWatching {
   readonly #streams = new Map<string, WatchedKey>();
   /** The keys that may need a check before their waiters poll again. */
   readonly #scheduled = new Set<WatchedKey>();
+  /** Created on first use, and reset to `null` when the last link has been closed. */
   #ownLinks: ProbeLinks | null = null;
+  /** The single timer for the earliest check in `#scheduled`, or `null` if none is set. */
   #timer: { readonly atMs: number; readonly cancel: CancelTimer } | null = null;
   #sweptMs = 0;
+  /** The age from which new keys are tracked. It only grows: see `DELAY_PER_ABANDONED_KEY_MS`. */
   #trackAfterMs = TRACK_AFTER_MS;
 
   /** @param getContext Returns the context of the standalone port. */
@@ -189,6 +196,7 @@ export class KeyWatcher implements KeyWatching {
     this.#timer = null;
   }
 
+  /** Handles an invalidation by checking the named keys at once, or all keys if `names` is `null`. */
   #onChange(names: readonly string[] | null): void {
     const changed = [this.#popKeys, this.#streams].flatMap((keys) =>
       names === null ? [...keys.values()] : names.flatMap((name) => keys.get(name) ?? []),
@@ -232,6 +240,7 @@ export class KeyWatcher implements KeyWatching {
     this.#check(due);
   }
 
+  /** Starts a check of those keys that need one, in batches per server. Each check ends in `#settle`. */
   #check(keys: readonly WatchedKey[]): void {
     for (const key of keys) this.#scheduled.delete(key);
     const startMs = this.#clock.monotonicMs();
@@ -243,7 +252,7 @@ export class KeyWatcher implements KeyWatching {
     const byAge = groupBy(needed, ({ trackFromMs }) => startMs >= trackFromMs);
     for (const [mayTrack, aged] of byAge) {
       for (const { group, items } of batchKeys(this.#getContext(), aged)) {
-        const isTracked = mayTrack && group !== undefined && this.#links.canTrack(group);
+        const isTracked = mayTrack && group !== undefined && this.#links.prepareTracking(group);
         // A probe tells nothing about a stream. It only starts tracking it.
         const probed = items.filter(({ isStream }) => isTracked || !isStream);
         for (const key of items)
@@ -278,6 +287,7 @@ export class KeyWatcher implements KeyWatching {
     else {
       if (!key.isStream) key.isDrained = false;
       if (!key.isStream && state === KEY_STATE.PRESENT) key.futileCount = 0;
+      // Readers at different positions of a stream get different results, so each position has its own queue.
       const queues = groupBy(key.waiters.keys(), (one) =>
         key.waiters.get(one)?.getPosition?.(key.name),
       );

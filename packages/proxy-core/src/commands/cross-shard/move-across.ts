@@ -130,6 +130,7 @@ function moveElement(
   pollAcross(client, timeout, { keys: [source], maySkipPoll: true, poll, timeoutReply });
 }
 
+/** Emulates SMOVE. The SCARD calls find keys of the wrong type before anything has changed. */
 async function moveMember(client: Client, keys: MovedKeys, member: Buffer): Promise<Buffer> {
   const { source, destination, temporary } = keys;
   const size = await sendByKey(client, source, ['SCARD', source]);

@@ -83,8 +83,13 @@ export class MoveJournal implements Moves<Client> {
     return (this.#ownClient ??= this.#createClient());
   }
 
+  /**
+   * Runs the four steps of a move, where `take` is step 2 and `store` is step 3. Resolves with the reply to `take` or,
+   * after an attempt to roll back, with the error of the step that failed.
+   */
   async run(caller: Client, move: Move, { take, store }: MoveSteps<Client>): Promise<Buffer> {
-    // The steps use other connections than the caller, whose earlier commands may still be queued on its own.
+    // The steps use other connections than the caller. A round trip on the caller's connections ensures that its
+    // earlier commands for these keys have run.
     for (const key of [move.source, move.destination]) {
       if (caller.pendingReplies <= 1) break;
       const reply = await sendByKey(caller, key, ['EXISTS', key]);
@@ -106,6 +111,7 @@ export class MoveJournal implements Moves<Client> {
     const result = await rollBack(client, move);
     if (result === 'done' || (result === 'absent' && !isOutcomeUnknown(taken))) this.#end(lease);
     else {
+      // The temporary key may exist. Let the lease expire, so that a later poll repeats the rollback.
       this.#leases.delete(lease);
       lease.journal.isInUse = true;
     }
@@ -161,7 +167,7 @@ export class MoveJournal implements Moves<Client> {
     return reply;
   }
 
-  /** Also adds the entry again if it was lost, for example in a failover. */
+  /** Increments the lease's counter. This also adds the entry again if it was lost, for example in a failover. */
   async #renew(lease: Lease): Promise<void> {
     lease.renewedMs = Number.POSITIVE_INFINITY;
     await this.#send(lease.journal, 'HINCRBY', lease.entry, '1');
@@ -169,19 +175,23 @@ export class MoveJournal implements Moves<Client> {
     lease.renewedMs = this.#client.context.loop.runningMs;
   }
 
+  /** Runs step 4. If the temporary key cannot be deleted, the next renewal tries again. */
   async #complete(lease: Lease, temporary: Buffer): Promise<void> {
     const reply = await sendByKey(this.#client, temporary, ['UNLINK', temporary]);
     if (isError(reply)) lease.leftover = temporary;
     else this.#end(lease);
   }
 
-  /** Nothing waits for this: an entry that remains expires like any other. */
+  /** Deletes the journal entry without awaiting the reply: an entry that remains expires like any other. */
   #end(lease: Lease): void {
     this.#leases.delete(lease);
     void this.#send(lease.journal, 'HDEL', lease.entry);
   }
 
-  /** @param target The index of the journal's server or proxy. */
+  /**
+   * Reads a journal, and rolls back the moves whose counters have stopped changing.
+   * @param target The index of the journal's server or proxy.
+   */
   async #poll(journal: Journal, target: number): Promise<void> {
     const { seen: before } = journal;
     const seen = new Map<string, { counter: string; polls: number }>();
@@ -217,8 +227,9 @@ export class MoveJournal implements Moves<Client> {
   }
 
   /**
-   * Asks whether the journal must be read, in ways that no statistic counts. Resolves with the reply, or with `null` if
-   * the server or proxy is down.
+   * Asks whether the journal must be read, in ways that no statistic counts.
+   * @returns The reply (`$-1`: the journal does not exist; `+OK`: its own proxy polls it), `null` if the server or
+   * proxy is down, or an empty string if the journal is to be read without asking.
    */
   #probe({ key, isInUse }: Journal, target: number): Promise<string | null> | '' {
     const { groups, dedicated } = this.#client.context;
@@ -240,6 +251,7 @@ export function handleJournalQuery(client: Client): void {
   client.reply(client.context.moves.isEnabled ? REPLY_OK : REPLY_NOT_POLLING);
 }
 
+/** Names a journal with the first numeric hash tag that falls into its range of slots. */
 function createJournal(index: number): Journal {
   for (let tag = 0; ; tag++) {
     const name = `undermoon:journal:{${tag}}`;

@@ -39,7 +39,9 @@ export class PollingCall implements Blocking, KeyWaiter {
   readonly #command: PolledCommand;
   /** `woken` is about to poll, and `retrying` waits for a blocked slot. */
   #state: 'idle' | 'woken' | 'polling' | 'retrying' | 'ended' = 'idle';
+  /** The registration with the key watcher. `null` if the command polls only once, or has ended. */
   #watch: KeyWatch | null = null;
+  /** The monotonic time at which the command times out. Infinite if it waits forever. */
   #untilMs = 0;
   #cancelTimer: CancelTimer | null = null;
   /** The callers of `wake` that wait for the next poll. */
@@ -96,6 +98,7 @@ export class PollingCall implements Blocking, KeyWaiter {
   }
 
   fail(reply: Buffer): void {
+    // A poll in flight may pop an element, which must reach the client. Its result takes precedence.
     if (this.#state === 'polling') this.#unblockReply = reply;
     else this.#finish(reply);
   }
@@ -128,6 +131,11 @@ export class PollingCall implements Blocking, KeyWaiter {
     else void this.#poll();
   }
 
+  /**
+   * Sleeps until the key watcher wakes the call or the timeout ends. A last poll precedes the timeout reply, unless the
+   * keys are known to be empty.
+   * @param polledMs When the last poll began, or negative infinity if it was skipped.
+   */
   #wait(polledMs: number): void {
     const { clock, table, owners } = this.#client.context;
     const remainingMs = Math.max(0, Math.ceil(this.#untilMs - clock.monotonicMs()));

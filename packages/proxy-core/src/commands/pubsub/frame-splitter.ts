@@ -17,7 +17,9 @@ export class FrameSplitter {
   readonly #bytesMax: number;
   readonly #handler: FrameHandler;
   readonly #stream = new ReplyStream();
+  /** The start of a frame that spans several reads. `null` between frames, and once the frame is too large. */
   #partial: Buffer | null = null;
+  /** The number of bytes received of that frame. It keeps counting beyond the size limit. */
   #length = 0;
 
   constructor(bytesMax: number, handler: FrameHandler) {

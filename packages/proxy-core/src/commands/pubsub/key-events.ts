@@ -14,7 +14,9 @@ import type { SubscriberLinks } from './subscriber-links.ts';
 
 interface Subscription {
   readonly client: Client;
+  /** The channel or pattern that the client has subscribed to. */
   readonly topic: Topic<Client>;
+  /** The channel or pattern on which the servers publish the events for `topic`. */
   readonly source: Topic<Client>;
   /** Equal for subscriptions that receive the same messages. */
   readonly view: string;
@@ -94,6 +96,7 @@ function findSource({ context, session }: Client, topic: Topic<Client>): string 
     return `__key${type}@${serverDatabase}__:${type === 'space' ? session.keyPrefix : ''}${rest}`;
   }
   if (topic.kind === 'channel') return null;
+  // Any other pattern can match notifications only if the text before its first wildcard is compatible with "__key".
   const [head = ''] = name.split(/[*?[\\]/, 1);
   if (!head.startsWith('__key') && !'__key'.startsWith(head)) return null;
   // Translation changes nothing after the last colon of a channel.

@@ -95,6 +95,7 @@ class PublishReply implements ReplySink {
   readonly #client: Client;
   readonly #count: ReceiverCount;
   readonly #isSharded: boolean;
+  /** Whether the server's reply is an error, which is passed on unchanged. `null` until its first byte arrives. */
   #isError: boolean | null = null;
   /**
    * An upstream server's count, which includes its other subscribers but counts this proxy's only once. The larger of
@@ -139,7 +140,7 @@ class PublishReply implements ReplySink {
     else this.#client.onReplyLoss(source, count, loss, isCut && this.#isError === true);
   }
 
-  /** The integer reply may arrive in parts. */
+  /** Adds the digits of one chunk to `#serverCount`. The integer reply may arrive in several chunks. */
   #readServerCount(bytes: Buffer, start: number, end: number): void {
     for (let i = start; i < end; i++) {
       const digit = (bytes[i] ?? 0) - DIGIT_ZERO;

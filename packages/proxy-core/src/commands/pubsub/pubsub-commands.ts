@@ -136,7 +136,10 @@ export function runPubsub(
   }
 }
 
-/** Handles UMCTL PUBSUB from other proxies. */
+/**
+ * Handles UMCTL PUBSUB from other proxies. LINK marks the connection as a peer's subscriber link, which only gets the
+ * messages of this proxy's servers. PUBLISH publishes for a peer that has no servers.
+ */
 export function handlePeerPubsub(client: Client, scanner: RequestScanner, { bytes }: Span): 'done' {
   const isLink = scanner.argc === 3 && argumentIs('LINK', bytes, scanner, 2);
   const isPublish = scanner.argc === 5 && argumentIs('PUBLISH', bytes, scanner, 2);

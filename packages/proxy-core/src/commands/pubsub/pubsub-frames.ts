@@ -54,6 +54,8 @@ export function parseSubscriptionCommand(
  * as a confirmation or a reply to PING.
  */
 export function readMessage(bytes: Buffer, start: number, out: MessageParts): boolean {
+  // The element count, and the length and first letter of the type, identify a message without decoding it: `*3 $7
+  // message`, `*4 $8 pmessage` or `*3 $8 smessage`.
   const size = bytes[start + 1];
   const length = bytes[start + LENGTH_AT];
   if (bytes[start] !== ARRAY || bytes[start + LENGTH_AT + 1] !== CR) return false;

@@ -71,21 +71,31 @@ export function getPubsubOptions(
   };
 }
 
-/** Pub/Sub state and message delivery for the clients of one event loop. */
+/**
+ * Pub/Sub state and message delivery for the clients of one event loop.
+ *
+ * A topic is a channel, a pattern or a shard channel. However many clients want a topic, the loop subscribes to it once
+ * per link (a subscriber connection to a server or another proxy), and copies each message to those clients. A topic's
+ * `members` are ordinary clients, and its `links` are other proxies that subscribe through this one.
+ */
 export class PubsubHub implements Pubsub, LinkListener {
   readonly #options: PubsubHubOptions;
   readonly #counters: Float64Array;
+  /** The topics of this event loop, with their subscribers. */
   readonly book: TopicRegistry<Client> = new TopicRegistry<Client>();
   readonly #links: SubscriberLinks<Client>;
   readonly #keyEvents: KeyEvents;
   /** The total number of subscriptions, and the number of clients that have any. */
   #subscriptionCount = 0;
   #clientCount = 0;
+  /** Determines where to subscribe. */
   #table: RoutingTable = EMPTY_TABLE;
+  /** Determines where to publish, by indexes into `#groups`. `null` until the first `useTable`. */
   #routes: RoutingTable | null = null;
   #groups: readonly BackendGroup[] = [];
   /** Index of the local server on which messages are published. */
   #publishIndex = 0;
+  /** The one link to a Redis Cluster whose messages are delivered. `null` until the first message. */
   #busSource: SubscriberLink | null = null;
 
   constructor(loop: DataLoop, options: PubsubHubOptions, counters: Float64Array) {
@@ -161,6 +171,8 @@ export class PubsubHub implements Pubsub, LinkListener {
       this.#keyEvents.add(client, topic);
       return topic;
     });
+    // The client is confirmed after the servers have confirmed, so that it gets what is published from then on.
+    // `#confirm` pushes the confirmations, and the empty reply only ends the wait.
     const isWaiting = this.#links.awaitConfirmations(topics, () => {
       this.#confirm(client, kind, names, topics);
       client.replyDeferred(EMPTY);
@@ -215,6 +227,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     this.#links.destroy();
   }
 
+  /** Delivers a message or keyspace notification from a link to the subscribers that may see it. */
   onMessage(link: SubscriberLink, bytes: Buffer, { start, end, parts }: MessageSpan): void {
     const { kind } = parts;
     const channel = bytes.toString('latin1', parts.channelStart, parts.channelEnd);
@@ -228,13 +241,14 @@ export class PubsubHub implements Pubsub, LinkListener {
     const payload = isEvent ? readMessagePayload(bytes, parts, end) : '';
     const event = isEvent ? parseKeyEvent(channel, payload, this.#options) : null;
     const { sharesMessages } = link.options.kind;
-    if (sharesMessages && !isEvent && kind !== 'shard' && !this.#isBusSource(link)) return;
+    if (sharesMessages && !isEvent && kind !== 'shard' && !this.#claimBusSource(link)) return;
     // During a migration, a Redis Cluster node executes commands for slots that it does not own yet.
     const isServed = event !== null && (sharesMessages || isServedKey(event, address, this.#table));
     if (isEvent && !isPeer && !isServed) return;
     const frames = new SharedFrame(bytes, start, end);
     const isInternal = event?.key.startsWith(RESERVED_KEY_PREFIX) === true;
     if (event !== null) this.#keyEvents.deliver(topic, event);
+    // A notification can be passed on untranslated only if clients know its database by the same number as the server.
     const hasClientNumber = event?.database === 0 || this.#options.upstream !== null;
     const isForeignEvent = isEvent && isPeer;
     for (const client of topic.members) {
@@ -244,6 +258,7 @@ export class PubsubHub implements Pubsub, LinkListener {
       const frame = frames.viewAs(client.session.tenant)?.encodeFor(client);
       if (frame !== undefined) client.push(frame);
     }
+    // Never relay between proxies: each has its own link to the proxy that the message came from.
     if (isPeer) return;
     for (const client of topic.links) client.push(frames.encodeFor(client));
   }
@@ -289,10 +304,11 @@ export class PubsubHub implements Pubsub, LinkListener {
   }
 
   /**
-   * Checks whether published messages are taken from this link. Every node of a Redis Cluster delivers all of them, so
-   * only one link counts, until it fails. The others are already subscribed and take over without a gap.
+   * Makes `link` the source of published messages unless a working link already is, and returns whether `link` is the
+   * source. Every node of a Redis Cluster delivers all messages, so only one link counts, until it fails. The others
+   * are already subscribed and take over without a gap.
    */
-  #isBusSource(link: SubscriberLink): boolean {
+  #claimBusSource(link: SubscriberLink): boolean {
     if (this.#busSource?.isReady !== true) this.#busSource = link;
     return this.#busSource === link;
   }
@@ -345,6 +361,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     client.flushPushes();
   }
 
+  /** Ends one confirmed subscription, without notifying the client. */
   #end(client: Client, subscriptions: Subscriptions, kind: TopicKind, name: string): void {
     subscriptions.delete(kind, name);
     const topic = this.book.find(kind, name);
@@ -353,6 +370,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     this.#leave(client, topic);
   }
 
+  /** Releases the client's reference to a topic, confirmed or not. The last release unsubscribes on the links. */
   #leave(client: Client, topic: Topic<Client>): void {
     this.#subscriptionCount--;
     this.#keyEvents.remove(client, topic);
@@ -393,7 +411,7 @@ export class PubsubHub implements Pubsub, LinkListener {
 class SharedFrame {
   readonly #frame: Buffer;
   #push: Buffer | null = null;
-  /** By the channel prefix of the tenant. */
+  /** The cached results of `viewAs`, by the channel prefix of the tenant. `null` until a tenant needs one. */
   #views: Map<string, SharedFrame | null> | null = null;
 
   constructor(bytes: Buffer, start: number, end: number) {

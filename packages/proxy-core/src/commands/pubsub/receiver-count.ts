@@ -86,6 +86,7 @@ export function parkForQueuedReceivers(client: Client): boolean {
   return false;
 }
 
+/** Returns the number of receivers outside this event loop. Those on this loop are counted anew for each message. */
 function getRemoteCount(
   client: Client,
   destination: Destination,

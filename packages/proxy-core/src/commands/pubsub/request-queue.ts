@@ -12,6 +12,7 @@ export class RequestQueue<Request> {
   #requests: Request[] = [];
   /** The index of the oldest pending request. */
   #first = 0;
+  /** The total number of replies so far. It never decreases. */
   #repliedCount = 0;
   #waiters: Waiter[] = [];
 

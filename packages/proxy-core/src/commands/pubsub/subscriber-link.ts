@@ -86,7 +86,10 @@ interface SubscriptionRequest extends TopicName {
  */
 type State = 'connecting' | 'handshake' | 'ready' | 'down' | 'closed';
 
-/** A subscriber connection to one Redis server or to another proxy. */
+/**
+ * A subscriber connection to one Redis server or to another proxy, shared by the clients of an event loop. It
+ * reconnects by itself, but does not remember its subscriptions: the owner repeats them in `onReady`.
+ */
 export class SubscriberLink implements ConnectHandler, TurnFlush {
   readonly options: LinkOptions;
   /** The number of topics that need this link, and the time since which there have been none. */
@@ -97,21 +100,31 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   readonly #parts = new MessageParts();
   readonly #decoder = new ValueDecoder();
   #state: State = 'down';
+  /** `null` in the states `down` and `closed`. */
   #transport: Transport | null = null;
+  /** Set only in the state `handshake`. */
   #handshake: BackendHandshake | null = null;
   #splitter: FrameSplitter;
+  /** The commands that are written together at the end of this event loop turn. */
   #unsent: Command[] = [];
   /** Input that waits for a later turn of the event loop. Reading is paused meanwhile. */
   #deferred: Buffer | null = null;
+  /** The requests that await a confirmation, one for each channel or pattern. */
   readonly #pending = new RequestQueue<SubscriptionRequest>();
   /** The requests that the server has rejected because of a slow script, by topic. They are sent again. */
   readonly #retries = new Map<string, SubscriptionRequest>();
+  /** True from a failure until the link is ready or `retryNow` is called. Subscribers do not wait for it meanwhile. */
   #hasFailed = false;
+  /** True if a handshake was rejected since the link was last ready, so that repeats are not logged. */
   #isRejected = false;
+  /** The number of consecutive failures, up to `BACKOFF_EXPONENT_MAX`. */
   #failures = 0;
+  /** When to reconnect in the state `down`, in `loop.nowMs` time. */
   #retryAtMs = 0;
   #readySinceMs = 0;
+  /** When the current silence began (the last read, connect or PING), in `loop.runningMs` time. */
   #lastReadMs = 0;
+  /** True while a PING awaits its reply. */
   #isPinged = false;
   /** The password of `expiringLogin` that was sent last. */
   #password: string | undefined;
@@ -136,7 +149,8 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     if (this.#state !== 'ready') return;
     const { kind, name } = topic;
     const command = getSubscriptionCommand(kind, isOn).toUpperCase();
-    // Another proxy needs a round trip to its servers for each command, while the later subscriptions wait.
+    // Consecutive names for another proxy are joined into one command, because that proxy needs a round trip to its
+    // servers for each command, while the later subscriptions wait.
     const mayJoin = this.options.kind.speaksUmctl && kind !== 'shard';
     const last = this.#unsent.at(-1);
     const args =
@@ -168,6 +182,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     if (this.#state === 'down') this.#connect();
   }
 
+  /** Reconnects after the backoff, repeats requests that got BUSY, and detects a silent connection. */
   tick(): void {
     const { runningMs } = this.#loop;
     if (this.#state === 'down' && this.#loop.nowMs >= this.#retryAtMs) this.#connect();
@@ -288,6 +303,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     this.#transport = this.#loop.connect(getConnectTarget(this.options), this);
   }
 
+  /** Returns `false` if the handshake was rejected. */
   #onHandshakeBytes(handshake: BackendHandshake, bytes: Buffer): boolean {
     if (!handshake.accept(bytes)) {
       if (!this.#isRejected) logHandshakeFailure(this.options, handshake.failureReason);
@@ -349,8 +365,9 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     return true;
   }
 
+  /** Attributes an error reply to the AUTH, PING or subscription that caused it. Returns `false` if there is none. */
   #onError(text: string): boolean {
-    // The previous login stays in effect.
+    // The AUTH of `#renewLogin` has failed. The previous login stays in effect.
     if (text.startsWith('WRONGPASS')) return true;
     const isBusy = text.startsWith('BUSY ');
     // PING is sent only while nothing is pending, so its reply comes first.
@@ -387,6 +404,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     if (wasStable && this.#transport === null) this.#connect();
   }
 
+  /** Closes the socket, resets the state of the connection, and releases everyone who awaits confirmations. */
   #drop(): void {
     const transport = this.#transport;
     this.#transport = null;

@@ -52,6 +52,7 @@ export class SubscriberLinks<S> implements LinkOwner {
   #peerCount = 0;
   /** True if some shard channel currently has no owner. */
   #hasUnassigned = false;
+  /** When `tick` last retried the shard channels without an owner. */
   #assignedAtMs = 0;
 
   constructor(
@@ -78,14 +79,14 @@ export class SubscriberLinks<S> implements LinkOwner {
   /** Applies a new routing table. The caller must then reconcile all shard channels. */
   useTable(table: RoutingTable): void {
     this.#table = table;
-    const own = this.#targets(false);
-    const peers = this.#targets(true);
+    const own = this.#listTargets(false);
+    const peers = this.#listTargets(true);
     const current = new Set([...own, ...peers]);
     for (const [address, link] of Array.from(this.#links)) {
-      if (!current.has(address)) this.#end(address, link);
+      if (!current.has(address)) this.#closeLink(address, link);
     }
-    if (this.#ownCount > 0) for (const address of own) this.#link(address, false);
-    if (this.#peerCount > 0) for (const address of peers) this.#link(address, true);
+    if (this.#ownCount > 0) for (const address of own) this.#ensureLink(address, false);
+    if (this.#peerCount > 0) for (const address of peers) this.#ensureLink(address, true);
   }
 
   /** Subscribes or unsubscribes on the links to match the current interest in `topic`. */
@@ -98,7 +99,7 @@ export class SubscriberLinks<S> implements LinkOwner {
     if (isSubscribedLocally !== topic.isSubscribedLocally) {
       topic.isSubscribedLocally = isSubscribedLocally;
       if (isSubscribedLocally && this.#ownCount === 0) {
-        for (const address of this.#targets(false)) this.#link(address, false);
+        for (const address of this.#listTargets(false)) this.#ensureLink(address, false);
       }
       this.#ownCount += isSubscribedLocally ? 1 : -1;
       this.#setSubscribedOnAll(topic, isSubscribedLocally, false);
@@ -107,7 +108,7 @@ export class SubscriberLinks<S> implements LinkOwner {
     if (isSubscribedOnPeers === topic.isSubscribedOnPeers) return;
     topic.isSubscribedOnPeers = isSubscribedOnPeers;
     if (isSubscribedOnPeers && this.#peerCount === 0) {
-      for (const address of this.#targets(true)) this.#link(address, true);
+      for (const address of this.#listTargets(true)) this.#ensureLink(address, true);
     }
     this.#peerCount += isSubscribedOnPeers ? 1 : -1;
     this.#setSubscribedOnAll(topic, isSubscribedOnPeers, true);
@@ -133,6 +134,7 @@ export class SubscriberLinks<S> implements LinkOwner {
         owners.has(address) ||
         (link.options.kind.speaksUmctl ? isSubscribedOnPeers : isSubscribedLocally);
       if (isInvolved && this.#table?.isSingleServer === true) link.retryNow();
+      // If the wait gets a time limit below, `end` is replaced by the function that ends that limited wait.
       let end = onConfirmed;
       if (!isInvolved || !link.awaitConfirmations(() => end())) continue;
       remaining++;
@@ -147,7 +149,7 @@ export class SubscriberLinks<S> implements LinkOwner {
     for (const [address, link] of Array.from(this.#links)) {
       link.tick();
       if (link.topicCount > 0) link.idleSinceMs = nowMs;
-      else if (nowMs - link.idleSinceMs >= this.#options.idleMs) this.#end(address, link);
+      else if (nowMs - link.idleSinceMs >= this.#options.idleMs) this.#closeLink(address, link);
     }
     if (!this.#hasUnassigned || nowMs - this.#assignedAtMs < SHARD_RETRY_MS) return;
     this.#hasUnassigned = false;
@@ -157,7 +159,7 @@ export class SubscriberLinks<S> implements LinkOwner {
   }
 
   destroy(): void {
-    for (const [address, link] of this.#links) this.#end(address, link);
+    for (const [address, link] of this.#links) this.#closeLink(address, link);
   }
 
   onReady(link: SubscriberLink): void {
@@ -200,7 +202,8 @@ export class SubscriberLinks<S> implements LinkOwner {
     this.#listener.onLost();
   }
 
-  #targets(isPeer: boolean): readonly NodeAddress[] {
+  /** Lists the other proxies if `isPeer` is set, and otherwise the local servers. */
+  #listTargets(isPeer: boolean): readonly NodeAddress[] {
     const table = this.#table;
     if (table === null) return [];
     return isPeer ? table.peers.map(({ address }) => address) : table.localNodes;
@@ -230,7 +233,7 @@ export class SubscriberLinks<S> implements LinkOwner {
     topic.owner = target;
     if (target === null) return;
     const isPeer = !(this.#table?.localNodes.includes(target) ?? false);
-    this.#setSubscribed(this.#link(target, isPeer), topic, true);
+    this.#setSubscribed(this.#ensureLink(target, isPeer), topic, true);
   }
 
   #findOwner(name: string): NodeAddress | null {
@@ -241,7 +244,8 @@ export class SubscriberLinks<S> implements LinkOwner {
     return table.peers[toPeerIndex(value)]?.address ?? null;
   }
 
-  #link(address: NodeAddress, isPeer: boolean): SubscriberLink {
+  /** Returns the link to `address`. A new link subscribes to the existing topics in `onReady`. */
+  #ensureLink(address: NodeAddress, isPeer: boolean): SubscriberLink {
     const existing = this.#links.get(address);
     if (existing !== undefined) return existing;
     const options = { ...this.#options, ...this.#options.getEndpoint(address), address };
@@ -252,7 +256,7 @@ export class SubscriberLinks<S> implements LinkOwner {
     return link;
   }
 
-  #end(address: NodeAddress, link: SubscriberLink): void {
+  #closeLink(address: NodeAddress, link: SubscriberLink): void {
     this.#links.delete(address);
     link.destroy();
   }

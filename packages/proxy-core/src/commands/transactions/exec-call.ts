@@ -1,3 +1,7 @@
+// Reads a backend's replies to a transaction and builds the client's reply to EXEC. The server's array passes through
+// unchanged, unless the proxy has to correct PUBLISH counts, decompress values, or insert the replies of local commands
+// (queued commands that the proxy runs itself, after the server has run the others).
+
 import { resolveCommand } from '@undermoon/commands';
 import { encodeCommand, scanReply } from '@undermoon/resp';
 import { findDenial, getRequiredPermissions } from '../../auth/authorize.ts';
@@ -39,7 +43,10 @@ const REPLY_TOO_LARGE = errorReply(
 export interface ExecOwner extends Pick<ReplySink, 'onReplyBytes' | 'onReplyLoss'> {
   /** Called when another proxy owns the keys. Nothing was executed. */
   onRedirected(source: BackendConnection, redirection: Redirection): void;
-  /** Called when nothing was executed because the server is unreachable or the routing table has changed. See `replan`. */
+  /**
+   * Called when nothing was executed because the server is unreachable or the routing table has changed.
+   * @returns `true` if the owner takes over and either routes the transaction again or answers the client.
+   */
   onUnsent(): boolean;
 }
 
@@ -58,18 +65,23 @@ export class ExecCall implements ReplySink {
   readonly unitSize: number;
   readonly #client: Client;
   readonly #transaction: Transaction;
-  readonly #owner: ExecOwner;
+  readonly #execOwner: ExecOwner;
   readonly #form: ExecForm;
   /** The number of replies still expected before that of EXEC. */
   #queuedLeft: number;
   /** The first error among those replies, without the leading '-'. */
   #error = '';
+  /** True while incoming bytes are appended to `#error`. A reply can arrive in several chunks. */
   #isInError = false;
+  /** True if the next byte is the first of a reply line. */
   #isLineStart = true;
   /** The number of reply lines read so far. */
   #lines = 0;
+  /** Which reply was the first error: 0 for MULTI, n for the nth queued command, or -1 if there was none. */
   #errorLine = -1;
+  /** True if the reply to EXEC is collected in `#buffered` to be rewritten, instead of being streamed. */
   #isBuffering = false;
+  /** True once the first byte of the reply to EXEC has arrived, which decides `#isBuffering`. */
   #isStarted = false;
   readonly #buffered: Buffer[] = [];
   readonly #timed: TimedCall | null;
@@ -79,18 +91,18 @@ export class ExecCall implements ReplySink {
     this.#form = form;
     this.owner = client.owner;
     this.#transaction = transaction;
-    this.#owner = owner;
+    this.#execOwner = owner;
     this.#timed = startExecTimer(client);
     this.#queuedLeft = form === 'packed' ? 0 : transaction.forwardedCount + 1;
     this.unitSize = this.#queuedLeft + 1;
   }
 
   replan(): boolean {
-    return this.#owner.onUnsent();
+    return this.#execOwner.onUnsent();
   }
 
   sendPacked(peer: BackendConnection): boolean {
-    const call = new ExecCall(this.#client, this.#transaction, 'packed', this.#owner);
+    const call = new ExecCall(this.#client, this.#transaction, 'packed', this.#execOwner);
     const { packed } = this.#transaction;
     return peer.request(call, 1, false, packed, 0, packed.length);
   }
@@ -115,7 +127,7 @@ export class ExecCall implements ReplySink {
       this.#isBuffering = isError || isComposed;
     }
     if (!this.#isBuffering) {
-      this.#owner.onReplyBytes(source, bytes, start, end, completed);
+      this.#execOwner.onReplyBytes(source, bytes, start, end, completed);
       if (completed > 0) this.#timed?.end();
     } else {
       this.#buffered.push(Buffer.from(bytes.subarray(start, end)));
@@ -126,11 +138,12 @@ export class ExecCall implements ReplySink {
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
     const queued = Math.min(this.#queuedLeft, count);
     this.#queuedLeft -= queued;
+    // The client expects only the reply to EXEC, so the loss of the earlier replies is not reported.
     if (queued === count) return;
     const { database } = this.#transaction;
     if (database !== null) recordRefusedSelect(this.#client, database);
     const isPartlyForwarded = isCut && this.#isStarted && !this.#isBuffering;
-    this.#owner.onReplyLoss(source, 1, loss, isPartlyForwarded);
+    this.#execOwner.onReplyLoss(source, 1, loss, isPartlyForwarded);
     this.#timed?.end();
   }
 
@@ -152,11 +165,13 @@ export class ExecCall implements ReplySink {
     }
   }
 
+  /** Handles the complete, buffered reply to EXEC. */
   #deliver(source: BackendConnection): void {
     const reply = Buffer.concat(this.#buffered);
+    // The reply is an error, or a null (`*-1` in RESP2) because a watched key has changed.
     if (reply[0] !== ARRAY_MARKER || reply[1] === ERROR_MARKER) {
       const redirection = this.#findRedirection(source, reply);
-      if (redirection !== null) this.#owner.onRedirected(source, redirection);
+      if (redirection !== null) this.#execOwner.onRedirected(source, redirection);
       else if (this.#form === 'packed') this.#forward(source, translatePackedError(source, reply));
       else this.#forward(source, this.#toClientError(reply));
       return;
@@ -173,7 +188,7 @@ export class ExecCall implements ReplySink {
   }
 
   #forward(source: BackendConnection, reply: Buffer): void {
-    this.#owner.onReplyBytes(source, reply, 0, reply.length, 1);
+    this.#execOwner.onReplyBytes(source, reply, 0, reply.length, 1);
     this.#timed?.end();
   }
 
@@ -184,6 +199,7 @@ export class ExecCall implements ReplySink {
     return parseRedirection(reply, options.kind) ?? this.#errorRedirection(options.kind);
   }
 
+  /** Explains a failed EXEC with the first error before it, which the client has not seen. */
   #toClientError(reply: Buffer): Buffer {
     if (this.#errorLine < 0) return reply;
     if (this.#errorLine === 0) return createMultiRejectedReply(this.#error);
@@ -329,6 +345,8 @@ function assembleReply(
       );
     }
   };
+  // A completion is the proxy's follow-up to a forwarded command. It has no element of its own, but its error replaces
+  // the element of that command.
   transaction.locals.forEach(({ index, isCompletion = false }, i) => {
     const localReply = localReplies[i] ?? Buffer.alloc(0);
     passElements(isCompletion ? index + 1 : index);

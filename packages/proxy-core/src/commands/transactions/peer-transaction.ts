@@ -72,6 +72,10 @@ function queueLater(client: Client, commands: PackedCommands, runner: CommandRun
   void queueInParts(client, commands, runner);
 }
 
+/**
+ * Queues a long transaction, one part per event loop turn, while the client is parked. If a command has to wait, for
+ * example for a blocked slot, queueing starts over when that wait ends.
+ */
 async function queueInParts(
   client: Client,
   commands: PackedCommands,
@@ -121,6 +125,7 @@ function queueFrom(
   return true;
 }
 
+/** Executes the queued transaction, or replies with the error that aborted it. */
 function execQueued(client: Client, commands: PackedCommands, runner: CommandRunner): Progress {
   const { session } = client;
   const { transaction } = session;

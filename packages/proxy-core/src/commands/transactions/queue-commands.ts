@@ -1,3 +1,8 @@
+// Queues commands between MULTI and EXEC. The proxy replies QUEUED itself and sends nothing until EXEC. A command is
+// either forwarded (a server will run it) or local (the proxy will run it).
+//
+// A mirror is an ACL user that the proxy creates on the servers to restrict scripts. See `lua/mirror-rules.ts`.
+
 import {
   copyArgs,
   COMMAND_FAMILY,
@@ -65,6 +70,7 @@ function isValidFlush({ bytes, start, end }: Span): boolean {
   return /^\*2\r|^\*3\r\n(?:.*\r\n){5}a?sync\r\n$/i.test(bytes.toString('latin1', start, end));
 }
 
+/** Queues a command for a server, records how it affects the routing of EXEC, and replies to the client. */
 export function queueForwarded(client: Client, id: number, span: Span, slot: number): void {
   const { transaction } = client.session;
   const isQueued = transaction?.queueForwarded(span.bytes, span.start, span.end, slot) === true;
@@ -105,7 +111,10 @@ export function queueSelect(
   return true;
 }
 
-/** A transaction with a script runs as one mirror, which must have all of its commands. */
+/**
+ * Records which permissions the command needs. A transaction with a script runs entirely as one mirror, so that user
+ * must be allowed to run all of its commands.
+ */
 function noteCommandGroups({ session }: Client, transaction: Transaction, id: number): void {
   transaction.commandGroups |= getGroupsById(id);
   if (isBeyondMirrors(id, session.tenant)) transaction.commandBeyondMirrors = id;
@@ -114,7 +123,10 @@ function noteCommandGroups({ session }: Client, transaction: Transaction, id: nu
   if ((transaction.commandGroups & removed) !== 0) transaction.mirrorKind = 'sandbox';
 }
 
-/** A server would reject only its own part of the transaction, and the other parts would run. */
+/**
+ * Returns an error if the transaction has both a script and a command that no mirror may run. The proxy must check
+ * this, because a server would reject only its own part of the transaction, and the other parts would run.
+ */
 function checkMirror({ mirrorKind, commandBeyondMirrors, isAborted }: Transaction): Buffer | null {
   if (mirrorKind === null || commandBeyondMirrors < 0 || isAborted) return null;
   const name = `${commandName(commandBeyondMirrors)} in MULTI with a script`;
@@ -159,6 +171,10 @@ export function queueLocal(client: Client, args: readonly Buffer[], reply: Queue
   replyQueued(client, client.session.transaction?.queueLocal(args, reply) === true);
 }
 
+/**
+ * Replies QUEUED, or aborts the transaction with an error. Commands inside UMCTL TRANSACTION get no reply.
+ * @param isQueued False if the command exceeded the size limits of the transaction.
+ */
 function replyQueued(client: Client, isQueued: boolean, rejection: Buffer | null = null): void {
   const { transaction } = client.session;
   const error = isQueued ? rejection : createTooLargeError(client);

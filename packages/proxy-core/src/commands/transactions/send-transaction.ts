@@ -57,6 +57,7 @@ interface Route {
   readonly group: BackendGroup;
   readonly backend: BackendConnection;
   readonly owner: ExecOwner;
+  /** True if ASKING must precede the transaction, because a Redis Cluster node is still importing its slot. */
   readonly isAsking: boolean;
 }
 
@@ -68,6 +69,7 @@ export function isPacked(transaction: Transaction, { options }: BackendConnectio
   return options.kind.speaksUmctl && (transaction.hasSeveralSlots || transaction.watchesOtherSlot);
 }
 
+/** Writes the whole transaction to `backend`. Returns `false` if the connection does not accept it. */
 function send(
   client: Client,
   transaction: Transaction,
@@ -131,6 +133,7 @@ class FollowedExec implements Redirected<Client>, ExecOwner {
   #output: ReplySink | null;
   /** Same as `#output` if the transaction was pipelined and has been redirected. */
   #reserved: ReservedSink | null = null;
+  /** Limits how long redirects are followed. `null` until the first retry needs it. */
   #retryBudget: RetryBudget | null = null;
 
   constructor(client: Client, transaction: Transaction, replyConnection: BackendConnection) {
@@ -180,6 +183,7 @@ class FollowedExec implements Redirected<Client>, ExecOwner {
     else if (!client.isClosed) client.context.redirects.follow(this, source.options, redirection);
   }
 
+  /** Retries a pipelined transaction, after reserving the position of its reply among the client's other replies. */
   #retryInOrder(source: BackendConnection, redirection: Redirection): void {
     const { client } = this;
     if (client.isClosed) return;
@@ -206,7 +210,10 @@ class FollowedExec implements Redirected<Client>, ExecOwner {
     return true;
   }
 
-  /** A WATCH behind a pipelined transaction belongs to the next one. */
+  /**
+   * True if this transaction depends on a WATCH. A pipelined transaction never does: if the client is watching keys by
+   * now, it does so for its next transaction.
+   */
   get #isWatched(): boolean {
     return this.#output === this.client && this.client.watching !== null;
   }

@@ -1,3 +1,7 @@
+// MULTI, EXEC and DISCARD. Backend connections are shared, so the proxy queues the commands itself
+// (`queue-commands.ts`). EXEC sends them to one backend (`send-transaction.ts`) or divides them among several
+// (`split-exec.ts`).
+
 import { COMMAND_ID, SLOT_NONE } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import {
@@ -108,15 +112,16 @@ export function exec(client: Client): void {
   const error = checkExec(client, transaction);
   if (error !== null) rejectExec(client, error);
   else if (transaction.forwardedCount > 0 || client.watching !== null) {
-    // An earlier reply from another proxy may still be waiting for a redirected command.
+    // EXEC first waits for the client's pending replies if it could get out of order with them: when it needs the
+    // connections of another server user, may be redirected, or may run in several parts.
     const { table } = client.context;
     const kind = getBackendKind(table, table.slots[transaction.slot] ?? 0);
-    const isLate =
+    const mustAwaitReplies =
       !isBoundFor(session, transaction.mirrorKind) ||
       (mayBeRedirected(client, transaction) && !canPipeline(client, transaction, kind)) ||
       isCrossShard(client, transaction) ||
       (transaction.canBeSplit && client.watching !== null);
-    if (!isLate) return execOn(client, transaction);
+    if (!mustAwaitReplies) return routeExec(client, transaction);
     // The transaction runs as the user that it was authorized for, even if that is deleted while it waits.
     const user = getScriptUser(session, transaction.mirrorKind);
     client.afterReplies(() => execLate(client, transaction, user));
@@ -139,7 +144,7 @@ function execLate(client: Client, transaction: Transaction, user: ScriptUser | n
   // The client's rules may have changed since `user` was determined.
   if (user !== null && user.rules !== getScriptUser(session, user.kind)?.rules)
     session.slowPath |= SLOW_PATH.REBIND;
-  execOn(client, transaction);
+  routeExec(client, transaction);
 }
 
 function rejectExec(client: Client, error: Buffer): void {
@@ -147,6 +152,7 @@ function rejectExec(client: Client, error: Buffer): void {
   if (client.watching !== null) client.afterReplies(() => endWatch(client, false));
 }
 
+/** Checks whether the transaction's backend can answer with a redirect, as proxies and Redis Cluster nodes do. */
 function mayBeRedirected({ context, watching }: Client, { slot }: Transaction): boolean {
   const { table } = context;
   if (watching === null)
@@ -164,7 +170,7 @@ function spansServers({ context }: Client, { slots }: Transaction): boolean {
  * server, which cannot interpret that port's SCAN cursors.
  */
 function isCrossShard(client: Client, transaction: Transaction): boolean {
-  // It has one server, and must reach that as it is.
+  // A transaction with SELECT is only queued for a single upstream server, and must not be split.
   if (transaction.database !== null) return false;
   const { servers, isStandalone } = client.context;
   const isForAll =
@@ -172,7 +178,8 @@ function isCrossShard(client: Client, transaction: Transaction): boolean {
   return isForAll || spansServers(client, transaction);
 }
 
-function execOn(client: Client, transaction: Transaction): void {
+/** Sends a transaction that has passed `checkExec`, whole or in parts. */
+function routeExec(client: Client, transaction: Transaction): void {
   const { watching } = client;
   // The peer may have the keys on several of its servers.
   const maySpanPeerServers =
@@ -198,6 +205,7 @@ function execLocally(client: Client, transaction: Transaction): void {
   );
 }
 
+/** Returns the error with which EXEC fails under the current routing table, or `null` if it can run. */
 function checkExec(client: Client, transaction: Transaction): Buffer | null {
   if (transaction.scope === 'slot' && transaction.hasSeveralSlots) return REPLY_CROSSSLOT;
   const { slot, slots, needsMaster } = transaction;
@@ -221,7 +229,7 @@ function checkExec(client: Client, transaction: Transaction): Buffer | null {
  */
 function getAbortReply({ context }: Client, { error }: Transaction): Buffer {
   const isBusy = error?.toString('latin1').startsWith('-BUSY ') === true;
-  const isRunning = isBusy && context.servers.some(({ isUnresponsive: isSilent }) => isSilent);
+  const isRunning = isBusy && context.servers.some(({ isUnresponsive }) => isUnresponsive);
   return error !== null && isRunning ? execAbortReply(error) : REPLY_EXECABORT;
 }
 
