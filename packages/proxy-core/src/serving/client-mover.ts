@@ -53,25 +53,26 @@ export class ClientMover {
     const request = await this.#move(true);
     if (request === null) return;
     // Repeating the request also reaches connections that were still in their handshake.
-    while (!signal.aborted && (await this.#count(request)) > 0) {
+    while (!signal.aborted && (await this.#askLoops(request)) > 0) {
       await sleep(this.#options.clock, POLL_INTERVAL_MS);
     }
   }
 
+  /** Has every event loop send `MOVING`. Returns the request so that it can be repeated, or `null` if none was made. */
   async #move(isClosing: boolean): Promise<LoopRequest<'move'> | null> {
     const { fetchTargets, announced } = this.#options;
-    if ((await this.#count({ kind: 'movable' })) === 0) return null;
+    if ((await this.#askLoops({ kind: 'movable' })) === 0) return null;
     const table = this.#table;
     const others = await fetchTargets(table, isClosing ? CLOSING_LOOKUP_MS : LOOKUP_MS);
     // The clients that are connected now belong to another cluster.
     if (getServedCluster(table) !== getServedCluster(this.#table)) return null;
     const targets = others.length === 0 && isClosing && announced !== null ? [announced] : others;
     const request = { kind: 'move', id: randomInt(1, 2 ** 31), targets, isClosing } as const;
-    await this.#count(request);
+    await this.#askLoops(request);
     return request;
   }
 
-  #count(request: LoopRequest<'move' | 'movable'>): Promise<number> {
+  #askLoops(request: LoopRequest<'move' | 'movable'>): Promise<number> {
     return new Promise((resolve) => this.#options.queryLoops(request, resolve));
   }
 }

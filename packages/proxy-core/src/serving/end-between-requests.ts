@@ -31,6 +31,10 @@ export function endBetweenRequests(
   check();
 }
 
+/**
+ * Returns how long after the start of the shutdown the client may stay: 0 to end it now, or infinity while it is in the
+ * middle of a request.
+ */
 function getWaitMs(client: Client): number {
   const { port, isAuthenticated, transaction } = client.session;
   if (port === 'control' || !isAuthenticated || client.blocked !== null || client.isPaused)

@@ -170,7 +170,7 @@ function canConfirm({ owners, clock }: ProxyContext, request: WaitRequest): bool
     subtractRanges(slots, findLocalRanges(owners, [...masters, ...proxies])).length === 0;
   if (request.isForwarded && !isServedBy(servers, request.slots)) return false;
   const writtenAt = clock.now() - (clock.monotonicMs() - request.sinceMs);
-  // A server has the write if it took over from `from`, and that predecessor was already the master at the time.
+  // A server has the write if it took over from `from`, and that predecessor had not restarted since the write.
   return request.changes.every(({ slots, from }) => {
     const successors = servers.filter((server) => {
       const predecessor = predecessors.get(server);

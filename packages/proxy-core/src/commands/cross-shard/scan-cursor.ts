@@ -18,7 +18,7 @@ interface ScanCursor {
 
 const POSITION_BITS = 14n;
 const POSITION_MASK = (1n << POSITION_BITS) - 1n;
-/** Position 0 is that of the cursor 0. */
+/** Nodes have the positions 1 to this number. Position 0 is reserved for the cursor 0, which starts and ends a scan. */
 const POSITION_COUNT = Number(POSITION_MASK);
 const CURSOR_MAX = (1n << 64n) - 1n;
 const WIDE_MARK = 1n << (64n + POSITION_BITS);

@@ -85,6 +85,7 @@ async function replaceAll(
   return ONE;
 }
 
+/** Sets the keys slot by slot if none exists. If a slot fails, deletes the keys that may already have been set. */
 async function setAll(
   client: Client,
   slots: readonly Pairs[],

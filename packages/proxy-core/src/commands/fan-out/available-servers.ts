@@ -59,7 +59,7 @@ function startQuery(client: LocalClient, group: BackendGroup, commands: readonly
     commands.map((command) => ({ target: 0, command })),
     commands.map(() => connection),
   );
-  // Callers that do not wait would be exempt from backpressure.
+  // A full connection gets no time limit. Otherwise clients could keep adding commands to it without backpressure.
   const inTime = connection.isFull
     ? replies
     : waitBriefly(clock, connection, options.briefWaitMs, replies);
@@ -70,6 +70,7 @@ function isUsable(replies: Replies | null): replies is Replies {
   return replies !== null && !replies.some(isUnavailable);
 }
 
+/** Resolves with the first usable replies, however late. If there are none, resolves with those of the first query. */
 function awaitFirstUsable(queries: readonly Query[]): Promise<Replies> {
   return new Promise((resolve) => {
     const checked = queries.map(async (query) => {

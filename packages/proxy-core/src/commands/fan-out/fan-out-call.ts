@@ -26,6 +26,7 @@ export class FanOutCall {
   readonly #replies: Buffer[] = [];
   /** The memory budget shared by the replies to all parts. It equals the client's output limit. */
   readonly budget: ReplyBudget;
+  /** The number of parts without a final reply. `#finish` is called when it reaches 0. */
   #remaining: number;
 
   /** @param connections One per part. Defaults to the client's usual connections to the servers of its port. */
@@ -158,6 +159,7 @@ export function fetchReplies(
   });
 }
 
+/** Buffers the reply to one part, and passes it to the `FanOutCall` when it is complete. */
 class PartSink extends BufferingSink {
   readonly isPart = true;
   readonly isInternal: boolean;

@@ -1,3 +1,6 @@
+// Clients see one configuration, but a parameter can belong to the proxy, to its Redis servers, or to both. This file
+// does the servers' part of CONFIG, and leaves the proxy's part to the admin handler.
+
 import {
   checkRedisSettingValue,
   findLockReason,
@@ -54,6 +57,7 @@ export function handleServerConfig(
   if (id === COMMAND_ID.CONFIG_RESETSTAT) return resetStats(client, scanner, span);
   if (id !== COMMAND_ID.CONFIG_SET) return false;
   const { hasBroker, isSpare } = client.context.table;
+  // The first case: every parameter is one that the servers or the broker store.
   const args = readServerArgs(scanner, span, (name, value) => {
     const stored = findRedisSettingName(name);
     const isReplicaLimit =
@@ -142,6 +146,7 @@ function encodeConfigSet(args: ConfigArgs): Buffer {
   return encodeCommand(['CONFIG', 'SET', ...args]);
 }
 
+/** Has the admin handler store the settings in the broker, from where they reach the whole cluster. */
 function storeInBroker(client: Client, args: ConfigArgs): void {
   const timed = startFanOutTimer(client, encodeConfigSet(args));
   client.deferReply();
@@ -194,7 +199,7 @@ function setWithUpstream(client: Client, scanner: RequestScanner, span: Span): b
   return true;
 }
 
-/** Resolves to the server's error, or `null` if it has all that the parameters need. */
+/** Sets the values that the upstream server needs for these parameters. Resolves to its error, or `null` on success. */
 async function updateUpstream(client: Client, pairs: readonly Pair[]): Promise<Buffer | null> {
   const reply = await refreshLimits(client);
   if (Buffer.isBuffer(reply)) return reply;

@@ -28,8 +28,10 @@ export class CommandMonitor implements Monitoring, TurnFlush {
   readonly #servers = new Map<NodeAddress, ScriptMonitor>();
   /** The number of MONITOR clients across all event loops. */
   #count = 0;
+  /** The lines of this turn that `flushTurn` has yet to broadcast. `#bytes` is their total size. */
   #lines: Buffer[] = [];
   #bytes = 0;
+  /** Where the lines are broadcast. `null` until the first line. */
   #loops: AllLoops | null = null;
 
   constructor(loop: TurnEnd) {
@@ -94,7 +96,7 @@ export class CommandMonitor implements Monitoring, TurnFlush {
   }
 
   show(client: Client, line: Buffer): void {
-    // Known only now, because the command may have changed it.
+    // This is checked after the command has run, because the command itself may have marked the session as internal.
     if (client.session.isInternal) return;
     if (this.#lines.length === 0) this.#loop.flushAtTurnEnd(this);
     this.#loops = client.context.loops;

@@ -22,7 +22,7 @@ const SERVER_SECTIONS: readonly string[] = [
   'ERRORSTATS',
   'LATENCYSTATS',
 ];
-/** What clients request when they connect or check health. */
+/** The sections that clients request when they connect or check health. These wait less long for a slow server. */
 const HEALTH_CHECKS: ReadonlySet<string> = new Set([
   'DEFAULT',
   'SERVER',
@@ -119,7 +119,7 @@ function countDistinctTopics({ context }: LocalClient, callback: (counts: Fields
   }
 }
 
-/** Returns the requested sections. The set is empty for a bare INFO. */
+/** Returns the requested sections, with '' for any that is not in `NAMES`. The set is empty for a bare INFO. */
 function parseSections(args: readonly Buffer[]): ReadonlySet<string> {
   const names = args.slice(1).map((arg) => arg.toString('latin1', 0, 32).toUpperCase());
   return new Set(names.map((name) => (NAMES.includes(name) ? name : '')));

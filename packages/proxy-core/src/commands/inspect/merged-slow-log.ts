@@ -43,6 +43,7 @@ export function mergeSlowLogs(
       if (isInternal(entry)) continue;
       const key = JSON.stringify(args);
       const same = ownByArgs.get(key) ?? [];
+      // Skip the proxy's entries that are too new. The next one is the same call if its time is close enough.
       let position = positions.get(key) ?? 0;
       while ((same[position]?.second ?? 0) > second + MATCH_TOLERANCE_SECONDS) position++;
       const isDuplicate = (same[position]?.second ?? -Infinity) >= second - MATCH_TOLERANCE_SECONDS;
@@ -53,6 +54,7 @@ export function mergeSlowLogs(
   return entries.toSorted((a, b) => b.second - a.second);
 }
 
+/** Checks whether a server's entry is for a command that undermoon has sent for its own purposes. */
 function isInternal({ args, client, clientName }: SlowEntry): boolean {
   return (
     isHousekeeping(args[0] ?? '') ||

@@ -35,8 +35,9 @@ const PAUSED = 'commands wait for the end of CLIENT PAUSE';
 /** Resolves to the reply, or to an error that stands for a lost or late one. */
 type Send = (connection: BackendConnection, args: readonly string[]) => Promise<string>;
 
+/** The reply for each port, from the start of a probe until `CACHE_MS` after its end. */
 const results = new WeakMap<ProxyContext, Promise<Buffer>>();
-/** These are still busy with an earlier probe. Sending more would let their queues grow. */
+/** The connections that have not answered an earlier probe. They get no further one, so their queues cannot grow. */
 const awaited = new WeakSet<BackendConnection>();
 
 /** Handles UMCTL PROBE. With `PORT`, it shows only that this port serves clients. */
@@ -100,7 +101,10 @@ async function probeBackend(
   return { slots: slots.slice(0, RANGES_MAX), isPeer, readError, writeError };
 }
 
-/** Returns what a command would wait for in the proxy. A probe must not, or the clients' time limit would start early. */
+/**
+ * Returns why a client's command would be held in the proxy, or `null` if it would be sent. The probe itself must not
+ * be held, because that would start the clients' time limit early.
+ */
 function findBlocker(
   { slots, table, directory }: ProxyContext,
   connection: BackendConnection,
@@ -117,6 +121,7 @@ function findBlocker(
   return toError(lossReply(connection, 'unreachable').toString('latin1'));
 }
 
+/** Resolves with the reason why a write would fail, or `null` if none was found. Replicas are not tested. */
 async function probeWrite(
   { dedicated, directory }: ProxyContext,
   { options: { gate } }: BackendConnection,
@@ -153,6 +158,7 @@ function request(connection: BackendConnection, args: readonly string[]): Promis
   });
 }
 
+/** Returns the text of an error reply with its addresses removed, or `null` for any other reply. */
 function toError(reply: string): string | null {
   if (!reply.startsWith('-')) return null;
   return reply

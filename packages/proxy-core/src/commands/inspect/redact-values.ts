@@ -35,6 +35,7 @@ export function redactValues(args: readonly string[], findDiscovered: FindDiscov
   });
 }
 
+/** Returns the indexes of the arguments that may be shown: the command, its subcommand and its keys. */
 function findNames(args: readonly string[], findDiscovered: FindDiscovered): number[] {
   if (args.length === 0) return [];
   const bytes = encodeCommand(args.map((arg) => Buffer.from(arg, 'latin1')));

@@ -34,7 +34,7 @@ export function addShardField(table: RoutingTable, server: NodeAddress, info: st
 }
 
 /**
- * Combines the shards that a client can write to. There are as many replicas as each of them has, and offsets are summed.
+ * Combines the shards that a client can write to. The replica count is the lowest of any shard, and offsets are summed.
  * @param slot The slot of the client's database, or a negative number for all shards.
  */
 export function mergeShards(fields: Fields, slot: number): Replication {

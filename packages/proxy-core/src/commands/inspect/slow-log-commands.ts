@@ -74,6 +74,7 @@ function querySlowLogs(
     const visible = showsInternalKeys ? own : withoutHiddenKeys(client, own);
     const merged = mergeSlowLogs(visible, replies);
     const entries = merged.slice(0, Math.min(count, slowLog.settings.entriesMax));
+    // A server sees only the proxy as its client, so the event loops are asked who really sent each command.
     loops.query({ kind: 'slow-callers', entries }, (found) => {
       const byId = new Map(found.map((entry) => [entry.id, entry]));
       const named = entries.map((entry) => byId.get(entry.id) ?? entry);

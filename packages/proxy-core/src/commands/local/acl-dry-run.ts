@@ -29,7 +29,7 @@ interface DryRun {
   readonly discoveryName: string | null;
 }
 
-/** Handles ACL DRYRUN with the checks of the gate. It records nothing in ACL LOG. */
+/** Handles ACL DRYRUN with the same checks that authorize real commands. It records nothing in ACL LOG. */
 export function aclDryRun(client: LocalClient, userName: Buffer, args: readonly Buffer[]): void {
   const { context } = client;
   const bytes = encodeCommand(args);
@@ -52,6 +52,7 @@ function buildReply(client: LocalClient, dryRun: DryRun): Buffer {
   const { userName, args, bytes, frame, id, discoveryName } = dryRun;
   const user = context.options.users.get(userName.toString());
   if (user === null) return createNotFoundError('User', userName);
+  // `undefined` means that no discovery is needed, and `null` that the servers do not know the command.
   const command =
     discoveryName === null
       ? undefined

@@ -105,6 +105,7 @@ export function checkQueuedLogin(
     : null;
 }
 
+/** Checks whether the application that embeds the proxy takes part in this client's logins. See `grant-login.ts`. */
 function usesGrants({ context, session }: LocalClient): boolean {
   return context.options.hasAuthenticate || session.pinned !== null;
 }
@@ -119,6 +120,7 @@ function logInWithGrants(
   const [command] = args;
   const { options } = client.context;
   const user = credentials.user.toString('latin1', 0, USER_BYTES_MAX);
+  // Failed logins are throttled. Without a turn, the attempt fails and its password is not checked.
   const hasTurn = takeLoginTurn(client, user);
   const run = (done: (error: string | null) => void): void => {
     const portError = checkLoginPort(client, command, credentials.user);
@@ -189,6 +191,7 @@ function logIn(
   return rejectLogin(client, command, credentials.user);
 }
 
+/** Applies the protocol and name of an accepted HELLO, and returns its reply. */
 function completeHello(client: LocalClient, request: HelloRequest): Buffer {
   const { session } = client;
   if (session.protocol !== request.protocol) {

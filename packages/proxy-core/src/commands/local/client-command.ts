@@ -110,7 +110,7 @@ function setInfo(
   }
 }
 
-/** A Valkey command. Its only capability concerns redirects from replicas, which the proxy never sends. */
+/** Handles Valkey's CLIENT CAPA. Its only capability concerns redirects from replicas, which the proxy never sends. */
 function declareCapabilities(client: LocalClient, names: readonly string[]): void {
   if (names.some((name) => name.toLowerCase() === 'redirect')) client.session.capabilities = 'r';
   client.reply(REPLY_OK);

@@ -24,9 +24,11 @@ export class LoopClients implements ClientDirectory {
   readonly #clients: Client[] = [];
   /** Clients whose next command is blocked by CLIENT PAUSE. */
   readonly #blocked = new Set<Client>();
+  /** The CLIENT PAUSE in effect, or `null`. While it is set, every client has `SLOW_PATH.PAUSE`. */
   #pause: ClientPause | null = null;
+  /** The clients from `watchPaused`. Each is polled on every tick until its `pollPaused` returns `false`. */
   readonly #paused = new Set<PausedClient>();
-  /** The clients that have closed their side, in that order. */
+  /** The clients that have closed their sending side, oldest first. */
   readonly halfClosed: Set<Client> = new Set();
   clientsMax: number;
   /** The idle timeout. 0 disables it. */
@@ -143,6 +145,9 @@ export class LoopClients implements ClientDirectory {
     this.#paused.add(client);
   }
 
+  /**
+   * Removes a client in constant time by moving the last one into its place. `listIndex` always is a client's index.
+   */
   #remove(client: Client): void {
     const { listIndex: index } = client;
     if (this.#clients[index] !== client) return;

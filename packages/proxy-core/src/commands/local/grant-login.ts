@@ -1,4 +1,5 @@
-// Logs clients in with grants, which come from `authenticate` or `ProxyServer.handle`.
+// Logs clients in with grants. A grant is the identity that the embedding application gives a connection: a user, and
+// optionally ACL rules, a key prefix and an expiry time. It comes from `authenticate` or `ProxyServer.handle`.
 import { isUtf8 } from 'node:buffer';
 import { err, ok, type Outcome } from '@undermoon/runtime';
 import type { ParsedGrant } from '../../auth/grant.ts';
@@ -64,6 +65,7 @@ export function verifyLogin(
     const principal = result.ok ? admit(client, result.value) : result;
     if (principal.ok) {
       const error = switchPrincipal(client, principal.value);
+      // RESET returns to the pinned principal. It must not bring back the grant that this login has replaced.
       if (error === null && session.pinned !== null) session.pinned = LOGGED_OUT;
       done(error);
     } else if (principal.code === 'REJECTED') reject();

@@ -21,7 +21,8 @@ export function ping(client: LocalClient, args: readonly Buffer[]): void {
     client.reply(arityReply('ping'));
     return;
   }
-  // Another proxy would take a connection with a paused or queued command for dead. See `LivenessCheck`.
+  // Tell a probing proxy that commands are paused or queued here, or it would take its silent connections for dead. See
+  // `LivenessCheck`.
   if (
     client.session.principal.user === PEER_USER &&
     String(args[1]) === PROBE_MESSAGE &&

@@ -19,7 +19,7 @@ const REASONS: ReadonlyMap<string, Denial['reason']> = new Map([
 /** Commands that can have credentials at any position after their subcommand. */
 const OPAQUE_COMMAND = /^(?:umctl|umforward|sentinel)$/i;
 
-/** The scanners of the event loop are in use while a command is refused. */
+/** A separate scanner, because those of the event loop are in use while a command is refused. */
 const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
 
 /**
@@ -41,7 +41,10 @@ export function reportDenial(
     report(client, args, { reason, error, plugin, username: undefined }, call?.original);
 }
 
-/** Monitoring that has no password tries the proxies first, and then asks the broker. */
+/**
+ * Checks for a UMCTL status query. Monitoring without a password tries these on the proxies before it asks the broker,
+ * so their refusal is routine.
+ */
 function isStatusQuery([name, subcommand]: readonly Buffer[]): boolean {
   const permission = getSubcommandPermission(String(subcommand).toLowerCase());
   return String(name).toUpperCase() === 'UMCTL' && permission === PERMISSION.STATUS;

@@ -19,6 +19,10 @@ const EMPTY = Buffer.alloc(0);
 /** The databases that a server has accepted, for each event loop. */
 const CONFIRMED = new WeakMap<ProxyContext['loop'], Set<number>>();
 
+/**
+ * Handles SELECT, which only changes the session: later commands use backend connections of that database. The first
+ * use of a database on an event loop is tested on a server, which may have fewer databases.
+ */
 export function select(client: LocalClient, args: readonly Buffer[]): void {
   const [, arg = EMPTY] = args;
   const database = parseDatabase(client, arg);
@@ -43,6 +47,7 @@ function isUsable(client: LocalClient, database: number): boolean {
   return getConfirmed(client).has(database) && !mayLoseDatabase(client);
 }
 
+/** Switches once the earlier replies have arrived. An unconfirmed database is first tested with DBSIZE. */
 function confirmAndSwitch(client: LocalClient, database: number): void {
   client.session.mayCrossDatabases = false;
   if (isUsable(client, database)) {
@@ -55,14 +60,14 @@ function confirmAndSwitch(client: LocalClient, database: number): void {
       recordRefusedSelect(client, database);
       return reply;
     }
-    // Any other failure may pass, and a client would continue in its former database.
+    // Switch despite any other error. It may be temporary, and a client that ignored it would use the wrong database.
     if (!isError(reply)) getConfirmed(client).add(database);
     return switchDatabase(client, database);
   };
   replyAsync(client, probe.then(onReply));
 }
 
-/** The client's reply must be deferred. */
+/** Selects the database, or ends a connection that could lose it. Returns the reply, which must have been deferred. */
 function switchDatabase(client: LocalClient, database: number): Buffer {
   if (mayLoseDatabase(client)) {
     // The commands that follow would run in the wrong database, on this connection and on the next one.
@@ -73,7 +78,7 @@ function switchDatabase(client: LocalClient, database: number): Buffer {
   return REPLY_OK;
 }
 
-/** Checks whether `MOVING` has crossed this SELECT, and the client may connect again without it. */
+/** Checks whether the client has been told to reconnect (`MOVING`), and its library may not repeat this SELECT. */
 function mayLoseDatabase({ session }: LocalClient): boolean {
   return session.moving === 'sent' && !keepsDatabaseWhenMoved(session.libraryName);
 }

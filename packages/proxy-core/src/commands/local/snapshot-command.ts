@@ -53,6 +53,7 @@ class SnapshotTunnel implements ConnectHandler, Blocking {
   readonly #transport: Transport;
   readonly #handshake: BackendHandshake;
   readonly #backpressure: Backpressure;
+  /** True once SYNC has been sent. From then on, all bytes go to the client unparsed. */
   #isStreaming = false;
 
   constructor(client: Client, options: BackendOptions) {

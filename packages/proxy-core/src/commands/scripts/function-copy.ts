@@ -79,7 +79,7 @@ export class FunctionCopy {
     return dump !== null;
   }
 
-  /** Never resolves if the server is removed in the meantime. */
+  /** Waits before the next attempt. Never resolves if the server is removed in the meantime. */
   #pause(server: NodeAddress): Promise<void> {
     const { clock, replicationCheckIntervalMs } = this.#options;
     return new Promise((resolve) => {

@@ -16,6 +16,7 @@ const CACHE_TTL_MS = 1000;
 /** Cache TTL after a failed lookup. */
 const RETRY_MS = 100;
 
+/** Scripts that run in place of a function that cannot be converted, and only return an error. */
 const UNKNOWN = createScript(Buffer.from("return {err='ERR Function not found'}"));
 const UNREADABLE = createScript(
   Buffer.from(
@@ -25,6 +26,7 @@ const UNREADABLE = createScript(
 
 /** The cached result of FUNCTION LIST for one server. */
 interface CacheEntry {
+  /** The raw reply, kept so that an unchanged list is not parsed again. `null` if the connection failed. */
   readonly text: string | null;
   readonly untilMs: number;
   /** `null` if the lookup failed or the reply was truncated. */
@@ -33,7 +35,10 @@ interface CacheEntry {
   readonly converted: Map<string, string>;
 }
 
-/** Fetches a server's functions on demand and caches them briefly. */
+/**
+ * Fetches a server's functions on demand and caches them briefly. The proxy needs the source to decide whether an FCALL
+ * can be forwarded as it is, or must be converted to a script that can be wrapped in checks.
+ */
 export class FunctionLookup implements FunctionFinder {
   hasConverted = false;
   #cache = new WeakMap<BackendGroup, CacheEntry>();
@@ -42,7 +47,7 @@ export class FunctionLookup implements FunctionFinder {
 
   parkForLookup(client: Client, group: BackendGroup): boolean {
     if (this.#getFresh(client, group) !== undefined) return false;
-    this.#waitFor(client, group);
+    this.#parkUntilListed(client, group);
     return true;
   }
 
@@ -55,7 +60,7 @@ export class FunctionLookup implements FunctionFinder {
     const found = entry?.functions?.get(name);
     if (entry === undefined || found === undefined) return entry?.functions ? UNKNOWN : UNREADABLE;
     this.hasConverted = true;
-    // A call that is resent also finds its source there.
+    // The converted script goes into the script cache, where a call that is resent also finds its source.
     const { scripts } = client.context;
     const cached = scripts.get(entry.converted.get(name) ?? '');
     if (cached !== null) return cached;
@@ -75,7 +80,8 @@ export class FunctionLookup implements FunctionFinder {
     this.#waiting = new Map();
   }
 
-  #waitFor(client: Client, group: BackendGroup): void {
+  /** Parks the client until FUNCTION LIST has returned. Concurrent clients share one request per server. */
+  #parkUntilListed(client: Client, group: BackendGroup): void {
     client.park();
     const others = this.#waiting.get(group);
     if (others !== undefined) {

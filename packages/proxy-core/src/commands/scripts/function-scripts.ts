@@ -14,7 +14,7 @@ interface KnownFunction {
   readonly flags: string;
   /** The source of its library, without the shebang line. */
   readonly code: Buffer;
-  /** Those of its library. */
+  /** The result of analyzing the whole library, since the function can call any code in it. */
   readonly facts: ScriptFacts;
 }
 
@@ -88,12 +88,15 @@ const SIMPLE_FIELD = String.raw`\w+\s*=\s*(?:'[\w-]*'|"[\w-]*"|\{[\s,]*(?:(?:'[\
 /** Matches a `register_function` call up to its callback, which the server invokes with the client's keys. */
 const CALLBACK = String.raw`${REGISTRATION}(?:\(\s*(?:'\w+'|"\w+")\s*,\s*|(?:\(\s*)?\{\s*(?:${SIMPLE_FIELD})*callback\s*=\s*)`;
 const INLINE_CALLBACK = new RegExp(String.raw`(${CALLBACK})function\s*\(\s*(?:keys|KEYS)\b`, 'g');
+/** Matches the mentions of a function's name that only register it, and so cannot call it. */
 const NAMED = new RegExp(
   String.raw`(?:${CALLBACK})\w+(?=\s*[,)}])|\bfunction_name\s*=\s*(?:'\w+'|"\w+")`,
   'g',
 );
+/** Matches the definition of a named function whose first parameter is `keys`. */
 const WITH_KEYS = /\bfunction\s+(\w+)\s*\(\s*(?:keys|KEYS)\b/g;
 
+/** Checks whether the source shows that a library accesses only the keys passed to FCALL. In doubt, it is `false`. */
 function isDeclaringLibrary(code: Buffer): boolean {
   if (code.length > ANALYZED_BYTES_MAX) return false;
   const text = stripCommentsAndStrings(code.toString('latin1'));

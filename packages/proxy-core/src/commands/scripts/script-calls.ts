@@ -1,3 +1,9 @@
+// Decides what a script call needs before it can be forwarded. A server runs a script's commands without the proxy
+// seeing them, so two mechanisms restrict them:
+//
+// - A mirror is an ACL user on the server that carries the client's permissions (`lua/mirror-rules.ts`).
+// - The guard is Lua code around the script that rejects keys of other shards (`lua/script-guard.ts`).
+
 import {
   COMMAND_ID,
   isFunctionCall,
@@ -72,6 +78,7 @@ export function chooseScriptPath(
   if (facts === null) return kind === null && guard === 'none' ? path : 'slow';
   // Another proxy wraps scripts itself. See `sendScript` for functions.
   if (group.isProxy && !isFunctionCall(id)) return path;
+  // `chooseParts` returns the parts of the Lua wrapper that the script needs. 0 means that it needs no wrapper.
   return chooseParts(facts, session.binding.mirror?.user ?? null, guard) === 0 ? path : 'slow';
 }
 

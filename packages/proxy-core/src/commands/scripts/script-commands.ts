@@ -1,3 +1,6 @@
+// SCRIPT and FUNCTION, which have to act on several servers as if they were one. The proxy caches script sources, so
+// that it can load a script into any server that lacks it. Functions are changed on all servers of the port.
+
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_NONE } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
@@ -231,6 +234,7 @@ function mergeExists(
   return Buffer.from(`*${lines.length}\r\n${lines.join('')}`);
 }
 
+/** Handles SCRIPT KILL and FUNCTION KILL. It is unknown where the script runs, so every candidate gets the command. */
 function kill(client: Client, args: readonly Buffer[]): void {
   const { dedicated, servers, owners, isStandalone } = client.context;
   // READONLY clients run scripts on the replicas, whose proxies may have no slots.
@@ -254,7 +258,7 @@ async function sendKill(
   const command = encodeCommand(args);
   const parts = connections.map((_, target) => ({ target, command }));
   const replies = await fetchReplies(client, parts, connections);
-  // Other proxies decide for their own servers.
+  // An FCALL that the proxy has converted to a script needs SCRIPT KILL. Other proxies handle this for their servers.
   const inScript = connections.filter(
     ({ options }, i) => !options.kind.speaksUmctl && NEEDS_SCRIPT_KILL.test(String(replies[i])),
   );
@@ -336,7 +340,7 @@ function createParts({ context }: Client, args: readonly Buffer[]): readonly Fan
   return context.servers.map((_, target) => ({ target, command }));
 }
 
-/** Forwards a query about functions to the first server with slots. That of a new shard may not have them yet. */
+/** Forwards a query about functions to the first server with slots, because a new shard may not have them yet. */
 function sendToFirst(client: Client, args: readonly Buffer[]): void {
   const { servers, owners } = client.context;
   const group = servers.find((_, target) => owners.slots.includes(target)) ?? servers[0];

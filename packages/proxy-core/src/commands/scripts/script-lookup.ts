@@ -76,6 +76,7 @@ export class ScriptLookup implements ScriptFinder {
     );
   }
 
+  /** Starts or joins the search for a script, and calls `done` once the cache has it or marks it as missing. */
   #search(context: ProxyContext, digest: string, done: () => void): void {
     const { scripts, loop, options } = context;
     const running = this.#searches.get(digest);
@@ -107,12 +108,16 @@ export class ScriptLookup implements ScriptFinder {
  * the timeout expires.
  */
 class PeerSearch {
+  /** The callbacks of all lookups that share this search. */
   readonly waiting: (() => void)[] = [];
   readonly #context: ProxyContext;
   readonly #digest: string;
   readonly #onEnd: (body: Buffer | null) => void;
+  /** The proxies that have not been asked yet. */
   #peers: NodeAddress[] = [];
+  /** The number of proxies whose reply is pending, at most `PEER_CONCURRENCY`. */
   #inFlight = 0;
+  /** True once `#onEnd` has been called. Later replies are ignored. */
   #isEnded = false;
   #cancelTimeout: CancelTimer = () => undefined;
 

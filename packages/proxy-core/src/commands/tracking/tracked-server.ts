@@ -33,15 +33,19 @@ export class TrackedServer implements DedicatedConnectionHolder {
   readonly #client: Client;
   readonly #events: TrackedServerEvents;
   #options: TrackingOptions;
+  /** The connection for the client's commands. `null` before the start, after a loss and after the end. */
   #data: DedicatedConnection | null = null;
+  /** The RESP3 connection that receives the invalidations. `null` without REDIRECT, and after a loss. */
   #mailbox: DedicatedConnection | null = null;
   /** The current or most recent `data` connection. */
   #last: BackendConnection | null = null;
   /** The BCAST prefixes already registered on `data`. */
   #prefixes: readonly string[] = [];
+  /** The blocking command or WATCH that is using `data`, or `null`. Ticks and table changes are passed on to it. */
   #borrower: DedicatedConnectionHolder | null = null;
   /** `off` is retried automatically. `failed` is final, and the caller must end tracking. */
   #state: 'off' | 'starting' | 'on' | 'failed' | 'retired' = 'off';
+  /** The monotonic time before which a lost connection is not reopened. */
   #retryAtMs = 0;
   /** The client ID of `mailbox` on the server, or 0. */
   #redirect = 0;
@@ -103,6 +107,7 @@ export class TrackedServer implements DedicatedConnectionHolder {
     return this.#data;
   }
 
+  /** Ends a loan. With `isBroken`, the connection is closed and treated as lost. */
   takeBack(holder: DedicatedConnectionHolder, isBroken: boolean): void {
     if (this.#borrower !== holder) return;
     this.#borrower = null;
@@ -121,7 +126,7 @@ export class TrackedServer implements DedicatedConnectionHolder {
       sendTextCommand(connection, command);
   }
 
-  speak(protocol: 2 | 3): void {
+  setProtocol(protocol: 2 | 3): void {
     if (this.#data === null) return;
     this.#data.protocol = protocol;
     sendTextCommand(this.#data.connection, ['HELLO', String(protocol)]);
@@ -163,6 +168,7 @@ export class TrackedServer implements DedicatedConnectionHolder {
     this.#handleLoss(reservation, wasReady ? nowMs : nowMs + options.backendRetryDelayMs);
   }
 
+  /** Forgets a lost connection and schedules a retry. If tracking was on, the client's whole cache is invalidated. */
   #handleLoss(reservation: DedicatedConnection, retryAtMs: number): void {
     if (reservation === this.#data) {
       this.#data = null;
@@ -220,6 +226,7 @@ export class TrackedServer implements DedicatedConnectionHolder {
     });
   }
 
+  /** Sends CLIENT TRACKING on `data`. `redirect` is the server's client ID of the mailbox, or 0 without one. */
   #enableTracking(
     data: DedicatedConnection,
     redirect: number,

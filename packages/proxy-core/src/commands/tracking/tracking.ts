@@ -32,20 +32,24 @@ import { TrackedServer, type TrackedServerEvents, type TrackingOutcome } from '.
  */
 export class Tracking implements ClientTracking, TrackedServerEvents {
   isRedirectBroken = false;
+  /** True from CLIENT CACHING until the end of the command or transaction that it applies to. */
   #isCaching = false;
   /** The server for which `trackAll` is running. */
   #trackedInFull: NodeAddress | null = null;
   readonly #client: Client;
   #options: TrackingOptions;
+  /** The last routing table seen. `onTableChange` compares it with the next one to find slots that have moved. */
   #table: RoutingTable;
   /** The routing table for split commands, or `null` if commands are not split. */
   #splitTable: RoutingTable | null;
   readonly #servers = new Map<NodeAddress, TrackedServer>();
   /** Invalidations buffered until the current reply is complete. */
   readonly #buffered: InvalidationBacklog;
+  /** True between `hold` and `release`, while a push would overtake a reply that the proxy is still assembling. */
   #isBuffering = false;
   /** Invalidations for the redirect target, buffered while an earlier batch is in flight. */
   readonly #redirectBacklog: InvalidationBacklog;
+  /** True until every invalidation of the current batch has been handed to the redirect target's event loop. */
   #isRedirectInFlight = false;
   /** True if all keys were invalidated and the client has sent nothing to a server since. */
   #isCacheFlushed = false;
@@ -94,7 +98,10 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     }
   }
 
-  /** One of several servers counts as `lost` if it is late, and its start continues like a reconnect. */
+  /**
+   * Enables tracking on one server. If it is one of several and does not reply in time, `done` gets `lost`, and the
+   * start continues in the background like a reconnect.
+   */
   #startServer(group: BackendGroup, done: (outcome: TrackingOutcome) => void): void {
     const { clock, groups, options } = this.#client.context;
     const server = this.#getServer(group.address);
@@ -151,7 +158,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
   }
 
   setProtocol(protocol: 2 | 3): void {
-    for (const server of this.#servers.values()) server.speak(protocol);
+    for (const server of this.#servers.values()) server.setProtocol(protocol);
   }
 
   hold(): void {
@@ -235,6 +242,10 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     return server;
   }
 
+  /**
+   * Delivers an invalidation to the redirect target or the client. RESP2 without REDIRECT cannot receive any.
+   * @param source The connection whose earlier replies the push must follow, or `null` if there is none.
+   */
   #notify(source: BackendConnection | null, payload: InvalidationPayload): void {
     const { session } = this.#client;
     if (this.#isEnded) return;
@@ -250,7 +261,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
       this.#buffered.add(payload, 3);
       return;
     }
-    if (isAllKeys(payload) && this.#isDuplicateFlush()) return;
+    if (isAllKeys(payload) && this.#deduplicateFlush()) return;
     const frame = encodeInvalidation(payload, { protocol: 3, isSubscriber: false });
     if (frame === null) return;
     if (source === null) client.push(frame);
@@ -258,10 +269,11 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
   }
 
   /**
-   * Deduplicates invalidations of all keys: every server reports a FLUSHALL, but the client expects one push. BCAST
-   * is exempt, because the client may cache keys read on other connections.
+   * Records an invalidation of all keys. Every server reports a FLUSHALL, but the client expects one push. BCAST is
+   * exempt, because the client may cache keys read on other connections.
+   * @returns `true` if the push is redundant and must be dropped.
    */
-  #isDuplicateFlush(): boolean {
+  #deduplicateFlush(): boolean {
     const { pendingReplies: pending, watching } = this.#client;
     if (this.#isCacheFlushed) return true;
     // During WATCH, commands bypass this class, so their reads would not reset the flag.
