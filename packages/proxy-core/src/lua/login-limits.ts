@@ -12,8 +12,8 @@ export interface LoginRules {
 }
 
 /**
- * Returns a function that limits the rules of a selector to the commands of a login, or `null` if the login lacks access
- * to some keys. Key patterns cannot be intersected.
+ * Returns a function that limits the rules of a selector to the commands of a login, or `null` if the login lacks
+ * access to some keys. Key patterns cannot be intersected.
  */
 export function limitToLogin(
   login: LoginRules,
@@ -31,7 +31,10 @@ export function limitToLogin(
   };
 }
 
-/** Returns the commands of the command table that `rules` allow. Rules for names that only the server knows have no effect on them. */
+/**
+ * Returns the commands of the command table that `rules` allow. Rules for names that only the server knows have no
+ * effect on them.
+ */
 function listAllowed(rules: readonly string[]): ReadonlySet<number> {
   const known = rules.filter((rule) => /^[+-]/.test(rule) && parseDefinition(rule).ok);
   const isAllowed = compileNameCheck(known.join(' '));

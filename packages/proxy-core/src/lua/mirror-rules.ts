@@ -1,5 +1,8 @@
-// The ACL rules of the mirrors. A strict mirror lacks every command with which a script could pass the server's check
-// although the gate would deny it. A sandbox mirror has them, and `wrapper/check-access.lua` checks their arguments.
+// The ACL rules of the mirrors. A mirror is a user that the proxy creates on the servers, so that they enforce a
+// client's permissions on its scripts. The gate is the proxy's own authorization of client commands.
+//
+// A strict mirror lacks every command with which a script could pass the server's check although the gate would deny
+// it. A sandbox mirror has those commands, and `wrapper/check-access.lua` checks their arguments.
 import { type AclUser, parseDefinition, type Selector } from '@undermoon/acl';
 import { describeSelector } from '@undermoon/acl/internal';
 import {
@@ -57,8 +60,8 @@ const DENIED = ['@admin', 'select', 'flushall', 'trimslots', ...UNSUPPORTED_COMM
 );
 
 /**
- * Every selector has this command, to test for full access to a key. The gate demands the same access for a client's own
- * EVALSHA, so that can run as the mirror.
+ * Every selector has this command, to test for full access to a key. The gate demands the same access for a client's
+ * own EVALSHA, so that can run as the mirror.
  */
 export const READ_WRITE_PROBE = 'evalsha';
 
@@ -115,7 +118,9 @@ export function isInMirror(user: ScriptUser, id: number): boolean {
   return TENANT_SCRIPT_COMMANDS.includes(id) && (getGroupsById(id) & removed) === 0;
 }
 
-/** Checks whether even a sandbox mirror lacks a forwarded command. `id` is negative if that is not in the command table. */
+/**
+ * Checks whether even a sandbox mirror lacks a forwarded command. `id` is negative if that is not in the command table.
+ */
 export function isBeyondMirrors(id: number, tenant: Tenant | null): boolean {
   if (id < 0 || isScript(id)) return false;
   if (hasFlag(id, COMMAND_FLAG.ADMIN) || id === COMMAND_ID.SELECT) return true;
@@ -165,7 +170,9 @@ function listCommands(selector: Selector, user: ScriptUser): readonly string[] {
   ];
 }
 
-/** Allows those of the given commands that `rules` allow. A category could include commands that only the server knows. */
+/**
+ * Allows those of the given commands that `rules` allow. A category could include commands that only the server knows.
+ */
 function listOneByOne(rules: string, ids: readonly number[]): readonly string[] {
   return ids.filter(compileNameCheck(rules)).map((id) => `+${commandName(id)}`);
 }

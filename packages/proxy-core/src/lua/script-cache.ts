@@ -38,8 +38,11 @@ export interface ScriptCacheLimits {
 export class ScriptCache {
   readonly wrapped: WrappedScripts;
   readonly #limits: ScriptCacheLimits;
+  /** The sum of `getSize` over `#run` and `#loaded`. */
   #bytes = 0;
+  /** The scripts that were only run with EVAL, by digest, oldest first. */
   readonly #run = new Map<string, Script>();
+  /** The scripts that were loaded or fetched by digest, least recently used first. No script is in both maps. */
   readonly #loaded = new Map<string, Script>();
   /** Negative cache: digests that no proxy knew, with their expiry times, in order of expiry. */
   readonly #missing = new Map<string, number>();
@@ -148,6 +151,7 @@ export class ScriptCache {
     return (this.#missing.get(digest) ?? 0) > nowMs;
   }
 
+  /** Adds a script to `store` unless it is too large, and evicts the oldest scripts if the cache is then full. */
   #keep(store: Map<string, Script>, script: Script): Script {
     const { bytesMax } = this.#limits;
     const trimmedBytes = bytesMax * TRIMMED_SHARE;

@@ -1,5 +1,5 @@
-// What the text of a script tells about it. Only the word check is a security boundary: a script that hides the name of a
-// command gets a mirror that denies it.
+// What the text of a script tells about it. Only the word check (see `UNSAFE_WORD`) is a security boundary: a script
+// that hides the name of a command gets a mirror that denies it. `mirror-rules.ts` explains mirrors.
 import type { Buffer } from 'node:buffer';
 import { COMMAND_NAMES } from '@undermoon/commands';
 import { getCommandGroups, GROUP } from './mirror-rules.ts';
@@ -12,7 +12,9 @@ import {
 } from './script-text.ts';
 
 export interface ScriptFacts {
-  /** True if the script can reach neither the global table nor the settings of the interpreter that all scripts share. */
+  /**
+   * True if the script can reach neither the global table nor the settings of the interpreter that all scripts share.
+   */
   readonly passesWordCheck: boolean;
   readonly usesDeclaredKeysOnly: boolean;
   /** False if the script has no way to choose the text of an error reply, and so cannot imitate a redirect. */
@@ -21,6 +23,7 @@ export interface ScriptFacts {
   readonly commandGroups: number;
 }
 
+/** The worst case, assumed for a script that is too long to analyze. -1 has the bits of all groups. */
 const UNKNOWN: ScriptFacts = {
   passesWordCheck: false,
   usesDeclaredKeysOnly: false,
@@ -33,11 +36,11 @@ const API_MEMBERS = `call pcall error_reply status_reply sha1hex log setresp acl
 
 /**
  * Matches what a script outside the sandbox must not name. Lua resolves a global only by its name or through the global
- * table, and every way to that table is listed. The other globals are read-only and keep no state, apart from the seed of
- * `math.random`.
+ * table, and every way to that table is listed. The other globals are read-only and keep no state, apart from the seed
+ * of `math.random`.
  *
- * The code must also be printable ASCII, so that `script-text.ts` finds the same comments and strings as Lua. Lua takes a
- * NUL byte after a digit for an exponent mark, and the first `-` of what looks like a comment for its sign.
+ * The code must also be printable ASCII, so that `script-text.ts` finds the same comments and strings as Lua. Lua takes
+ * a NUL byte after a digit for an exponent mark, and the first `-` of what looks like a comment for its sign.
  */
 const UNSAFE_WORD = new RegExp(
   [
@@ -49,9 +52,9 @@ const UNSAFE_WORD = new RegExp(
 );
 
 /**
- * Matches the ways in which a script that passes the word check can choose an error. It must raise one, or return a table
- * with the field `err`. To get such a table, it must name that field, assign to a computed key, catch an error, or call a
- * function that takes the keys from data.
+ * Matches the ways in which a script that passes the word check can choose an error. It must raise one, or return a
+ * table with the field `err`. To get such a table, it must name that field, assign to a computed key, catch an error,
+ * or call a function that takes the keys from data.
  */
 const ERROR_SOURCE = new RegExp(
   [

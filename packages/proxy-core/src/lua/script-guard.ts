@@ -1,4 +1,5 @@
-// What the proxy has to know about the guard of database 0 (`wrapper/create-guard.lua`), and which scripts need none.
+// The guard (`wrapper/create-guard.lua`) stops a script in database 0 when it uses a key outside its server's slots.
+// This file has what the proxy must know about the guard, and finds the scripts that need none.
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID, lookupCommand, singleKeyIndex } from '@undermoon/commands';
 import { SLOT_COUNT } from '@undermoon/slots';
@@ -34,8 +35,8 @@ const FIRST_KEYS: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * Returns the slot of the first key if the reply says that a guarded script without declared keys aborted because that key is on
- * another server, or `null` for any other reply.
+ * Returns the slot of the first key if the reply says that a guarded script without declared keys aborted because that
+ * key is on another server, or `null` for any other reply.
  */
 export function parseNonLocalSlot(reply: Buffer): number | null {
   if (reply[0] !== 0x2d) return null;
@@ -63,6 +64,7 @@ export function usesDeclaredKeysOnly(body: Buffer): boolean {
   if (body.length > ANALYZED_BYTES_MAX) return false;
   const used = new Set<string>();
   const named = new Set<string>();
+  // Remove every use of `redis` and `KEYS` that is known to be safe. The script passes if nothing suspect remains.
   const rest = stripCommentsAndStrings(body.toString('latin1', findCodeStart(body)))
     .replace(CALL, (call, _quote, name: string, key: string | undefined, end: string) => {
       const id = lookupCommand(Buffer.from(name), 0, name.length);

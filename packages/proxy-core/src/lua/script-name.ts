@@ -3,7 +3,9 @@ import { type CommandFrame, readLowerCaseArg } from '@undermoon/commands';
 import { startsWith } from '../protocol/reserved-names.ts';
 
 const DIGEST_LENGTH = 40;
-/** A direct-mapped cache. Comparing bytes is cheaper than creating a string, which every map would then have to hash. */
+/**
+ * A direct-mapped cache. Comparing bytes is cheaper than creating a string, which every map would then have to hash.
+ */
 const recentDigests = Array.from({ length: 256 }, () => '0'.repeat(DIGEST_LENGTH));
 
 /** Returns the digest or the function name of a call, in lower case. */

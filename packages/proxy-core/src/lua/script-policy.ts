@@ -1,5 +1,5 @@
-// How a script is confined. The client's proxy chooses the mirror, and the proxy that sends the call to a server chooses
-// the wrapper.
+// How a script is confined. The client's proxy chooses the mirror, and the proxy that sends the call to a server
+// chooses the wrapper.
 //
 // Invariant: `chooseParts` is safe for any mirror. So it does not matter which proxy has chosen that, or when.
 import { isFunctionCall } from '@undermoon/commands';
@@ -51,8 +51,8 @@ export function chooseParts(facts: ScriptFacts, user: ScriptUser | null, guard: 
 }
 
 /**
- * Checks whether a call for a Redis Cluster node needs the envelope of `peers/script-envelope.ts`. A function always does,
- * because its library can be replaced at any time.
+ * Checks whether a call for a Redis Cluster node needs the envelope of `peers/script-envelope.ts`. A function always
+ * does, because its library can be replaced at any time.
  * @param facts `null` if the source is unknown, or if the script is wrapped.
  */
 export function needsEnvelope(id: number, facts: ScriptFacts | null): boolean {

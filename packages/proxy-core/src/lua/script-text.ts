@@ -61,6 +61,7 @@ export function avoidTailCalls(source: string): string {
   const code = blankCommentsAndStrings(source);
   const tokens = new RegExp(String.raw`\b(return\s+)${getCallPattern(code)}\s*\(|[()]`, 'g');
   const suffix = /\s*[.:[({"]/y;
+  // One entry per open parenthesis: the offset of the call if it follows `return`, and otherwise `null`.
   const starts: (number | null)[] = [];
   const edits: [offset: number, text: string][] = [];
   for (const { 0: token, 1: keyword, index } of code.matchAll(tokens)) {

@@ -1,6 +1,6 @@
-// Scripts cannot share code on a server, so each one that contains the wrapper costs tens of kilobytes there. A script therefore
-// starts as an argument of a shared runner, which compiles it on every call. It gets its own copy of the wrapper once that
-// has cost enough, which a script with values in its text never does.
+// Scripts cannot share code on a server, so each one that contains the wrapper costs tens of kilobytes there. A script
+// therefore starts as an argument of a shared runner, which compiles it on every call. It gets its own copy of the
+// wrapper once that has cost enough, which a script with values in its text never does.
 import { Buffer } from 'node:buffer';
 import type { Script } from './script.ts';
 import { ANALYZED_BYTES_MAX } from './script-guard.ts';
@@ -22,8 +22,8 @@ export const WRAPPER_ARGUMENTS = 4;
 interface WrapperText {
   readonly text: Buffer;
   /**
-   * The text for SCRIPT LOAD, which differs by a final line break. Servers may evict a script that has first arrived with
-   * EVAL, even if it is loaded later.
+   * The text for SCRIPT LOAD, which differs by a final line break. Servers may evict a script that has first arrived
+   * with EVAL, even if it is loaded later.
    */
   readonly loadedText: Buffer;
   /** That of `loadedText`. */
@@ -38,8 +38,9 @@ export interface WrappedScript extends WrapperText {
 }
 
 interface Usage {
+  /** What the script's calls through the runner have cost so far. See `COMPILED_BYTES_MAX`. */
   compiledBytes: number;
-  /** By the bit set of parts. */
+  /** The copies of the script with their own wrapper, by the bit set of `PART`. */
   readonly inline: Map<number, WrappedScript>;
 }
 
@@ -48,13 +49,15 @@ export class WrappedScripts {
   readonly #bytesMax: number;
   readonly #hash: (text: Buffer) => string;
   readonly #secret: string;
+  /** The size of all scripts with their own wrapper since the last `clear`. */
   #bytes = 0;
   #usages = new WeakMap<Script, Usage>();
   readonly #runners = new Map<string, WrapperText>();
 
   /**
    * @param bytesMax The total size of the scripts with their own wrapper, at which all start again.
-   * @param secret Random letters and digits. They tell a wrapped call from a client's own, whose last argument can be any text.
+   * @param secret Random letters and digits. They tell a wrapped call from a client's own, whose last argument can be
+   * any text.
    */
   constructor(bytesMax: number, hash: (text: Buffer) => string, secret: string) {
     this.#secret = secret;

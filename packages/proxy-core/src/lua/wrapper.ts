@@ -96,7 +96,10 @@ function getShadowedNames(parts: number): string {
   return (parts & PART.SANDBOX) === 0 ? API_NAMES : SANDBOX_NAMES;
 }
 
-/** Joins Lua code into one line, and replaces its upper-case names. A file becomes a function, or nil if it is not needed. */
+/**
+ * Joins Lua code into one line, and replaces its upper-case names. A file becomes a function, or nil if it is not
+ * needed.
+ */
 function fillIn(code: string, parts: number): string {
   const has = (part: number): boolean => (parts & part) !== 0;
   const include = (file: string, isNeeded = true): string =>

@@ -1,12 +1,14 @@
 // A binding is the state that a backend connection gives to its commands: a database, and the proxy's user or a mirror.
 //
-// Invariant: a client's commands in flight have one binding per database. So those in a database stay in order, and one that
-// is resent or redirected has the binding of the connection that it was first sent on.
+// Invariant: a client's commands in flight have one binding per database. So those in a database stay in order, and one
+// that is resent or redirected has the binding of the connection that it was first sent on.
 import { COMMAND_FAMILY, COMMAND_ID, FAMILY } from '@undermoon/commands';
 import { getDatabaseSlot } from '@undermoon/slots/internal';
 import type { Tenant } from './tenant.ts';
 
-/** A `strict` mirror confines scripts by its rules alone. A `sandbox` mirror has more commands, which a wrapper checks. */
+/**
+ * A `strict` mirror confines scripts by its rules alone. A `sandbox` mirror has more commands, which a wrapper checks.
+ */
 export type MirrorKind = 'strict' | 'sandbox';
 
 /** Everything that determines the rules of a mirror, apart from its database. */

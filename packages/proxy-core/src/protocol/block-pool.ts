@@ -83,8 +83,11 @@ export class Block {
 export class BlockPool {
   readonly #memory: Buffer;
   readonly #words: DataView;
+  /** The offset of the pool in `#memory`. Negative if there is no room for one. */
   readonly #base: number;
+  /** The head of the free list for each size. */
   readonly #free: (Block | null)[] = Array.from({ length: SIZE_COUNT }, () => null);
+  /** For each size, how much of its region has been turned into blocks. It never decreases. */
   readonly #usedBytes = new Int32Array(SIZE_COUNT);
 
   /** Uses the last `POOL_BYTES` of `memory`. Without it, every block is allocated, and need not be released. */
@@ -97,6 +100,7 @@ export class BlockPool {
   /** Returns an empty block with room for `size` bytes. */
   acquire(size: number): Block {
     if (size > 1 << (SIZE_BITS_MIN + SIZE_COUNT - 1)) return new Block(Buffer.allocUnsafe(size));
+    // The index of the smallest power of two that fits.
     const index = size <= 1 << SIZE_BITS_MIN ? 0 : 32 - Math.clz32(size - 1) - SIZE_BITS_MIN;
     const block = this.#free[index]!;
     if (block === null) return this.#create(index, size);

@@ -13,6 +13,7 @@ export class ReplyBudget {
   readonly #ownBytes: number;
   readonly #shared: SharedReplyBudget;
   #usedBytes = 0;
+  /** What has been taken from the shared budget: the usage beyond `#ownBytes`, unless the budget is exceeded. */
   #borrowedBytes = 0;
   #isExceeded = false;
 

@@ -1,4 +1,5 @@
-// Splits MGET, MSET, DEL and similar commands into parts, and merges the replies to those. No object is created per key.
+// Splits MGET, MSET, DEL and similar commands into parts, and merges the replies to those. No object is created per
+// key.
 import { Buffer } from 'node:buffer';
 import type { CommandFrame, KeyPositions } from '@undermoon/commands';
 import { scanReply } from '@undermoon/resp';
@@ -46,19 +47,24 @@ class Part {
   /** The end of the command. It starts where the previous part ends. */
   end = 0;
   keyCount = 0;
+  /** The slot of its first key. */
   slot = 0;
+  /** The ends of its list of keys, as positions among the keys of the command. */
   firstKey = 0;
   lastKey = 0;
   next: Part | null = null;
-  /** Set on the first part of each destination only. */
+  /** The last part with the same destination. It is valid only on the first part of each destination. */
   lastOfDestination: Part = this;
+  /** True if the destination gets one part per slot. It is valid only on the first part of each destination. */
   isSingleSlot = false;
 }
 
 /** Its fields describe only the last command, so one splitter serves all clients. */
 export class CommandSplitter {
+  /** Reused for every command. Only the first `#partCount` belong to the current one. */
   readonly #parts: Part[] = [new Part()];
   #partCount = 0;
+  /** For each key, the next key of the same part, or `NONE`. */
   #nextKeys = new Int32Array(KEPT_KEYS_MAX);
   // Indexes into `#parts`. They are never cleared: an entry counts only if its part refers back to it (a sparse set).
   readonly #bySlot = new Uint16Array(SLOT_COUNT);
@@ -134,11 +140,13 @@ export class CommandSplitter {
     }
   }
 
+  /** Returns the part that takes the keys of `slot`, and starts a new one if necessary. */
   #getPart(slot: number, routes: SplitRoutes): Part {
     const parts = this.#parts;
     const count = this.#partCount;
     const target = Math.max(NONE, routes.slots[slot]!);
     const shard = target < 0 ? NONE : (routes.getShard?.(target, slot) ?? NONE);
+    // A destination below `SLOT_COUNT` is a shard, named by its first slot. The numbers from there on are backends.
     const destination = shard < 0 ? SLOT_COUNT + target + 1 : shard;
     const firstIndex = this.#byDestination[destination]!;
     const first =
@@ -217,6 +225,8 @@ export class ReplyMerger {
     const marker = isSum ? INTEGER_MARKER : ARRAY_MARKER;
     const elementCount = isSum ? 0 : positions.length;
     const spans = elementCount > KEPT_KEYS_MAX ? new Int32Array(2 * elementCount) : ELEMENT_SPANS;
+    // `total` sums the integers, or the lengths of the arrays. For arrays, the span of each element is recorded too, so
+    // that the elements can then be copied in the order of the client's keys.
     let total = 0;
     for (let pos = start; pos < end;) {
       if (bytes[pos] !== marker) return pickReply(bytes, pos, end, pool);

@@ -211,6 +211,7 @@ function findSearchStart(
   return 0;
 }
 
+/** Adds the keys of one specification, starting at argument `first`. Returns `false` if the arguments do not fit it. */
 function addFound(
   find: DiscoveredKeySpec['find'],
   first: number,

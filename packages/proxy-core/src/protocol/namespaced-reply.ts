@@ -43,7 +43,10 @@ export function locateKeysInReply(id: number, prefix: string): KeysInReply | nul
   return prefix === '' && where !== 'list' && where !== 'page' ? null : where;
 }
 
-/** Strips a tenant's prefix from the keys in a reply, and removes internal keys and those of other tenants from key lists. */
+/**
+ * Strips a tenant's prefix from the keys in a reply, and removes internal keys and those of other tenants from key
+ * lists.
+ */
 export function stripReplyPrefix(reply: Buffer, where: KeysInReply, prefix: string): Buffer {
   if (isError(reply)) return stripErrorPrefix(reply, prefix);
   switch (where) {

@@ -1,5 +1,5 @@
-// A small Buffer is a view of Node's shared pool, and a substring is a view of its parent. Each keeps all of that memory
-// alive, so whatever a cache, log or queue holds for an unlimited time gets memory of its own here.
+// A small Buffer is a view of Node's shared pool, and a substring is a view of its parent. Each keeps all of that
+// memory alive, so whatever a cache, log or queue holds for an unlimited time gets memory of its own here.
 import { Buffer } from 'node:buffer';
 
 /** What a buffer with its own memory takes beyond its length, on the heap and in the allocator. */

@@ -7,7 +7,9 @@ export interface ServedDatabases {
   readonly upstream: { readonly database: number } | null;
 }
 
-/** Returns the lowest database that clients can select. It is 0, unless the upstream URL limits the proxy to another. */
+/**
+ * Returns the lowest database that clients can select. It is 0, unless the upstream URL limits the proxy to another.
+ */
 export function getFirstDatabase({ upstream }: Partial<Pick<ServedDatabases, 'upstream'>>): number {
   return upstream?.database ?? 0;
 }

@@ -1,7 +1,7 @@
 // A cursor is valid only on the server that returned it, because each has its own hash seed. So the proxy marks it with
 // that server, and starts the iteration over if another one gets it: a scan may repeat elements, but must not miss any.
 //
-//   bit 52: set      bit 51 … 36: hash of the server's address, or 0 for any server      bit 35 … 0: the server's cursor
+//   bit 52: set   bit 51 … 36: hash of the server's address, or 0 for any server   bit 35 … 0: the server's cursor
 //
 // Redis ignores the bits above the size of its hash table, so a marked cursor is forwarded unchanged, and also works in
 // scripts. It fits a JavaScript number. The cursors of Kvrocks are larger, and stay as they are.
@@ -25,6 +25,7 @@ export function hasCursor(id: number): boolean {
 export function markPage(cursor: string, reply: Buffer, address: string): Buffer {
   const [head, next] = PAGE_HEAD.exec(reply.toString('latin1', 0, 24)) ?? [];
   if (head === undefined || Number(next) >= CURSOR_LIMIT) return reply;
+  // Compare the upper bits of the client's cursor with those that stand for this server.
   const own = MARK + (1 + stringKeySlot(address)) * CURSOR_LIMIT;
   const given = Number(cursor) - (Number(cursor) % CURSOR_LIMIT);
   if (given > MARK && given < 2 * MARK && given !== own) return RESTART_PAGE;

@@ -4,7 +4,9 @@ import type { Clock } from '@undermoon/runtime';
 import type { Client } from '../request/context.ts';
 
 const CHECK_INTERVAL_MS = 10;
-/** Some clients write each command of a pipeline separately, so only a pause shows where it ends. Busy ones never pause. */
+/**
+ * Some clients write each command of a pipeline separately, so only a pause shows where it ends. Busy ones never pause.
+ */
 const PAUSE_WAIT_MS = 100;
 
 /** Keeps serving each client until it pauses, for at most `graceMs`, and closes it after its pending replies. */

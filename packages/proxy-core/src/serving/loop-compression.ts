@@ -9,7 +9,9 @@ export class LoopCompression {
   current: Compression | null = null;
   readonly #logger: Logger;
   readonly #onLoaded: () => void;
+  /** `null` until it has loaded. It is kept when compression is disabled again. */
   #codec: ValueCodec | null = null;
+  /** Why the last attempt to load the codec failed, or `null`. */
   #failure: string | null = null;
   #isLoading = false;
 

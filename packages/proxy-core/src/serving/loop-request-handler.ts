@@ -130,7 +130,7 @@ function releaseMaster(
   { epoch, isNow }: LoopRequest<'leave'>,
 ): number {
   if (isNow) gate.closeUntil(epoch);
-  // Commands that wait for the permit have not reached the master, and are redirected with the next table.
+  // Commands that are held until the lease permits this master have not reached it. The next table redirects them.
   const busy = connections.filter(
     ({ state, isHeld, sentCount, pending }) =>
       state === 'ready' && (isHeld ? sentCount : pending) > 0,

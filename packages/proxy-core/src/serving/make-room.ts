@@ -1,7 +1,7 @@
 // Decides who gives way when connections run short: clients that have closed their side, and those that do not log in.
 //
-// A client that has timed out and closed looks like one that has half-closed and waits for its replies, as `nc` does. So
-// both are served until their place is needed. Each new client that does not fit then replaces the oldest of them.
+// A client that has timed out and closed looks like one that has half-closed and waits for its replies, as `nc` does.
+// So both are served until their place is needed. Each new client that does not fit then replaces the oldest of them.
 import { UNAUTHENTICATED_CONNECTIONS_MAX } from '@undermoon/runtime/node';
 import type { LoopClients } from '../commands/local/client-directory.ts';
 import type { ProxyContext } from '../request/context.ts';

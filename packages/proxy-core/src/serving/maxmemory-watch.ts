@@ -9,6 +9,7 @@ const INTERVAL_MS = 1000;
 export class MaxmemoryWatch {
   readonly #onValue: (bytes: number) => void;
   #dueAtMs = -Infinity;
+  /** The loop's input counter at the last query, or -1 before the first. If it is unchanged, there was no traffic. */
   #inputBytes = -1;
 
   /** @param onValue Receives the sum over the masters, or 0 if one of them has no limit. */

@@ -13,17 +13,20 @@ const GRACE_PERIOD_MS = 5000;
 const NO_MOVE_ID = 0;
 
 /**
- * Sends `SMIGRATING` and `SMIGRATED` to the cluster clients of one event loop that opted in, when slots leave this proxy
- * through a migration or a change of master. Their commands are then forwarded for a grace period, because a client
- * that gets a redirect instead may close its connection to this proxy and lose the commands in flight on it.
+ * Sends `SMIGRATING` and `SMIGRATED` to the cluster clients of one event loop that opted in, when slots leave this
+ * proxy through a migration or a change of master. Their commands are then forwarded for a grace period, because a
+ * client that gets a redirect instead may close its connection to this proxy and lose the commands in flight on it.
  */
 export class MigrationNotifier {
   readonly #contexts: () => PortContexts;
   readonly #clients: () => Iterable<Client>;
+  /** The table against which departures are found. It lags behind while departed slots are still blocked. */
   #table = EMPTY_TABLE;
   /** The local masters that have served clients. If they are blocked, they are leaving rather than arriving. */
   #established: readonly NodeAddress[] = [];
+  /** The slots that are about to leave this proxy, for which clients get `SMIGRATING`. */
   #leaving: SlotRanges = [];
+  /** The slots that have left with the latest table, and their new owners. `prepare` sets them for `notify`. */
   #departures: readonly Departure[] = [];
   /** The end of the grace period on the loop's clock, or 0 if none is running. */
   #untilMs = 0;
@@ -109,6 +112,7 @@ export class MigrationNotifier {
     return this.#table.epoch * SLOT_COUNT + (ranges[0]?.[0] ?? 0);
   }
 
+  /** Ends the grace period, if one is running. */
   #end(): void {
     if (this.#untilMs === 0) return;
     this.#untilMs = 0;
@@ -118,6 +122,7 @@ export class MigrationNotifier {
     for (const { session } of this.#clients()) session.drainNotifications();
   }
 
+  /** Gives each client the context that matches the current value of `isForwarding`. */
   #route(): void {
     const contexts = this.#contexts();
     for (const client of this.#clients()) client.context = contexts.of(client.session);

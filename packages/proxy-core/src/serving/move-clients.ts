@@ -46,6 +46,7 @@ function canMove({ session, tracking }: Client): boolean {
   return !hasState && !session.isStateful;
 }
 
+/** Returns the `MOVING` push for a client, or `null` if it has nowhere to go yet. */
 function findPush(client: Client, { id, targets, isClosing }: MoveRequest): Buffer | null {
   // Until this proxy stops listening, a client that reconnects to its configured address may only come back.
   if (client.session.moving === 'reconnect') {

@@ -55,6 +55,7 @@ async function load(): Promise<Zstd> {
   return zstd;
 }
 
+/** Implements `ValueCodec.decode`. If the frame does not declare its size, it retries with growing buffers. */
 function decode(zstd: Zstd, stored: Uint8Array, bytesMax: number): Uint8Array | string {
   if (!MAGIC.every((byte, i) => stored[i] === byte)) return stored;
   const declaredSize = readContentSize(stored);

@@ -75,8 +75,8 @@ export interface Connectors {
  *
  * A Unix socket is only a shortcut to a server's address. Its file can be deleted while the server runs, or be left
  * over from an earlier run. Then connections go to the address, and only a refusal there shows that the process has
- * ended. A socket that may lead to another server is not used, because that server would be given the role, and could lose
- * its data.
+ * ended. A socket that may lead to another server is not used, because that server would be given the role, and could
+ * lose its data.
  */
 export class Connector {
   /** Only control connections check sockets, so worker threads must be given the results. */
@@ -84,6 +84,7 @@ export class Connector {
   readonly #options: ConnectorOptions;
   readonly #log: ThrottledLog;
   readonly #socketLog: ThrottledLog;
+  /** The latest check by server address. A socket that has not been checked may be used. */
   readonly #sockets = new Map<string, SocketCheck>();
 
   constructor(options: ConnectorOptions) {

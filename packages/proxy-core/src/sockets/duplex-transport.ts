@@ -38,13 +38,18 @@ export class DuplexTransport implements Transport {
   #queue: Uint8Array[] = [];
   /** The part of `queuedBytes` that the stream is writing. There is one write at a time. */
   #writingBytes = 0;
+  /** True from the stream's write callback until `#pump` has accounted for that write. */
   #isWritten = false;
+  /** True while a call of `#pump` is pending. */
   #isScheduled = false;
   #isPaused = false;
+  /** True after `end`. The stream is ended once the queue is empty. */
   #isEnding = false;
   #hasPeerEnded = false;
   #isClosed = false;
+  /** The first error. The next `#pump` closes the connection with it. */
   #failure: Error | null = null;
+  /** Set once the stream has been ended. It closes the connection if the peer does not. */
   #linger: NodeJS.Timeout | undefined;
 
   constructor({ stream, peer }: HandedStream, handler: TransportHandler, arena: Arena) {

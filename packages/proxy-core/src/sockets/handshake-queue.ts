@@ -4,7 +4,10 @@ const STARTS_PER_TURN = 2;
 export const RUNNING_HANDSHAKES_MAX = 1024;
 /** A handshake that has run for this long gives way if all places are taken and others wait. */
 const STALLED_AFTER_MS = 2000;
-/** An address with fewer running handshakes than this may use as many places again, so it need not wait for a stall to end. */
+/**
+ * An address with fewer running handshakes than this may start one even if all places are taken, up to twice
+ * `RUNNING_HANDSHAKES_MAX` in total. So it need not wait for another address's stalled handshakes.
+ */
 const FAIR_SHARE = 8;
 
 export interface QueuedHandshake {
@@ -87,6 +90,7 @@ export class HandshakeQueue {
     return null;
   }
 
+  /** Returns whether `host` may start a handshake now, after evicting a stalled one if necessary. */
   #makeRoom(host: string): boolean {
     const [oldest] = this.#running;
     if (oldest === undefined || this.#running.size < RUNNING_HANDSHAKES_MAX) return true;

@@ -68,12 +68,18 @@ export class RawTransport implements Transport {
   #droppedBytes = 0;
   readonly #context: RawContext;
   readonly #handler: TransportHandler;
+  /** `null` before `start`, and once closing has begun. */
   #handle: StreamHandle | null = null;
+  /** A request whose write completed synchronously, which the next write reuses. */
   #spare: WriteRequest | null = null;
+  /** True after `destroy`. The handler gets no further events. */
   #isDropped = false;
+  /** True after `end`. */
   #isEnding = false;
+  /** True once the write side has been shut down, which follows all queued writes. */
   #isShutDown = false;
   #hasPeerEnded = false;
+  /** The error for `onClose`, or `null` for an orderly close. */
   #failure: Error | null = null;
   #linger: NodeJS.Timeout | null = null;
   /** The socket used for connecting, until its handle is taken over. */
@@ -187,6 +193,7 @@ export class RawTransport implements Transport {
     if (!this.#isDropped) this.#handler.onClose(failure);
   }
 
+  /** Handles a read. `count` is the number of bytes at the start of the arena, or a negative libuv error code. */
   onReadable(count: number): void {
     if (this.#handle === null) return;
     if (count > 0) this.#handler.onBytes(this.#context.arena.memory, count);

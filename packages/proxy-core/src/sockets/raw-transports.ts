@@ -181,10 +181,10 @@ export async function tryRawTransports(arena: Arena): Promise<TransportFactory |
   const binding = findBinding();
   if (binding === null) return null;
   const transports = new RawTransports({ binding, arena });
-  return (await isWorking(transports)) ? transports : null;
+  return (await runSelfTest(transports)) ? transports : null;
 }
 
-async function isWorking(transports: RawTransports): Promise<boolean> {
+async function runSelfTest(transports: RawTransports): Promise<boolean> {
   const server = net.createServer({ pauseOnConnect: true, noDelay: true });
   const open: Transport[] = [];
   try {

@@ -58,8 +58,8 @@ export class Slab {
 }
 
 /**
- * The memory of one event loop. The read buffer, the slabs and the blocks are parts of one large buffer, so that copies between
- * them are fast.
+ * The memory of one event loop. The read buffer, the slabs and the blocks are parts of one large buffer, so that copies
+ * between them are fast.
  *
  * ```text
  *   [ read buffer | slab 0 | slab 1 | … | slab 31 | blocks ]      further slabs are allocated separately
@@ -77,6 +77,7 @@ export class Arena {
   readonly #free: Slab[] = [];
   /** Free slabs that were allocated outside the arena. */
   readonly #freeOutside: Slab[] = [];
+  /** The number of slabs in `memory` that have never been handed out. */
   #unused = ARENA_SLABS;
 
   /** Returns an empty slab, allocating one outside the arena if all are in use. */

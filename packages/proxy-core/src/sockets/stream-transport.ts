@@ -14,9 +14,11 @@ import {
 
 const EMPTY = new Uint8Array(0);
 
+/** A transport over a `net.Socket`. The factory that creates it arranges how its input reaches the handler. */
 class SocketTransport implements Transport {
   readonly #socket: net.Socket;
   readonly #reportDrain: () => void;
+  /** True after `destroy`. The handler gets no further events. */
   #isDropped = false;
   #linger: NodeJS.Timeout | null = null;
 

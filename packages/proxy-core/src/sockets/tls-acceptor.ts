@@ -84,10 +84,13 @@ interface Negotiation {
   readonly socket: net.Socket;
   readonly isRawHandle: boolean;
   readonly onSecure: ((socket: TLSSocket) => void) | undefined;
+  /** The ClientHello so far, which is handed to TLS when the handshake begins. */
   readonly input: Buffer[];
+  /** The writes that wait until the protocol is known. */
   readonly output: Buffer[];
   readonly peer: string;
   timer: NodeJS.Timeout | null;
+  /** True if `end` was called. The connection is ended after `output` has been written. */
   isEnding: boolean;
 }
 
@@ -96,7 +99,9 @@ class NegotiatedTransport implements Transport, QueuedHandshake {
   readonly host: string;
   readonly #shared: Shared;
   readonly #handler: TransportHandler;
+  /** `null` once the negotiation has succeeded or failed. */
   #negotiation: Negotiation | null;
+  /** `null` until the negotiation has succeeded. It is never set at the same time as `#negotiation`. */
   #transport: Transport | null = null;
 
   constructor(
@@ -170,6 +175,7 @@ class NegotiatedTransport implements Transport, QueuedHandshake {
     this.#transport?.destroy();
   }
 
+  /** Starts the TLS handshake. The queue calls this when it is the connection's turn. */
   begin(): void {
     if (this.#negotiation === null) return;
     const { socket, input } = this.#negotiation;

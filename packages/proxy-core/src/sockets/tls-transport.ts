@@ -31,10 +31,13 @@ export class TlsTransport implements Transport {
   #tcp: { readonly writeQueueSize: number } | null = null;
   /** Bytes that wait for the current write. */
   #queue: Uint8Array[] = [];
+  /** True until Node.js completes the current write, even if `write` has already reported it as done. */
   #isWriting = false;
   /** The part of `queuedBytes` that belongs to the current write. */
   #writingBytes = 0;
+  /** True after `end`. The socket is shut down after the last write. */
   #isEnding = false;
+  /** True after `destroy`. The handler gets no further events. */
   #isDropped = false;
   #failure: Error | null = null;
   #linger: NodeJS.Timeout | null = null;

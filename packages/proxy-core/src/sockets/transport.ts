@@ -79,7 +79,10 @@ export interface TransportFactory {
   acceptPerTurn(server: net.Server, count: number): Promise<void>;
   /** Takes over an accepted connection and starts reading. */
   accepted(connection: AcceptedConnection, handler: TransportHandler): Transport;
-  /** Opens a plaintext connection; see `DataLoop.connect`. Calls the handler's `onConnect` on success and `onClose` on failure. */
+  /**
+   * Opens a plaintext connection; see `DataLoop.connect`. Calls the handler's `onConnect` on success and `onClose` on
+   * failure.
+   */
   connect(target: SocketTarget, handler: ConnectHandler): Transport;
 }
 

@@ -12,7 +12,7 @@ import type { SourceContext } from './topology-source.ts';
 const POLL = { intervalMs: 2000, debounceMs: 250 };
 /** A load balancer with two servers picks the same one this many times in a row once in a million checks. */
 const CONFIRMATIONS = 20;
-/** Evidence that an address with several servers also produces counts only twice in this time: there and back. */
+/** Limits moves on weak evidence, which a load balancer could also produce, to two in this time: there and back. */
 const DAMPING_MS = 600_000;
 
 interface Server {
@@ -35,13 +35,19 @@ export class AddressFollower {
   readonly #onMove: () => void;
   readonly #poller: Poller;
   #witness: RedisControlClient;
+  /** The new connection of the current check, or `null` between checks. After a move, it becomes the witness. */
   #probe: RedisControlClient | null = null;
   /** The last run ID that the witness reported. */
   #runId: string | undefined;
+  /** Increases with each move, and is the tag of `address`. */
   #generation = 1;
+  /** The monotonic times of the latest moves that count against `DAMPING_MS`. */
   #dampedAtMs: readonly number[] = [];
+  /** False once the witness has reconnected by itself, which it may do once per check. */
   #mayReconnect = true;
+  /** False for good once the server has denied INFO. */
   #allowsInfo = true;
+  /** True from a report of the data path that its server is a replica, until the next move. */
   #isReportedDemoted = false;
 
   constructor(context: SourceContext, address: NodeAddress, onMove: () => void) {
@@ -98,6 +104,10 @@ export class AddressFollower {
     this.#onMove();
   }
 
+  /**
+   * Compares the server behind a new connection (`found`) with the one behind the witness (`held`).
+   * @returns The reason for switching to the new server, for the log, or `null` to keep the open connections.
+   */
   async #findReasonToMove(found: Server): Promise<string | null> {
     const held = await this.#identify(this.#witness, !found.isMaster);
     if (held === null) return null;
@@ -123,13 +133,13 @@ export class AddressFollower {
     const recent = this.#dampedAtMs.filter((atMs) => nowMs - atMs < DAMPING_MS);
     if (recent.length >= 2) return null;
     const isOther = !isSame && found.runId !== undefined && held.runId !== undefined;
-    if (!isDemoted && !(isOther && (await this.#leadsOnlyTo(found)))) return null;
+    if (!isDemoted && !(isOther && (await this.#confirmSoleServer(found)))) return null;
     this.#dampedAtMs = [...recent, nowMs];
     return isDemoted ? 'demoted' : 'replaced';
   }
 
   /** Rules out round-robin DNS and load balancing. */
-  async #leadsOnlyTo({ runId }: Server): Promise<boolean> {
+  async #confirmSoleServer({ runId }: Server): Promise<boolean> {
     const records = await new Promise<readonly dns.LookupAddress[] | null>((resolve) => {
       dns.lookup(getAddressHost(this.#seed), { all: true }, (error, all) =>
         resolve(error ? null : all),
@@ -154,6 +164,7 @@ export class AddressFollower {
     return server === 'timeout' ? null : server;
   }
 
+  /** Asks a server for its role and run ID. Returns `null` for any failure other than a timeout. */
   async #identify(
     client: RedisControlClient,
     needsReplication = false,

@@ -35,6 +35,7 @@ export function applyView(
   claims: Claims,
 ): readonly ClusterNode[] {
   const viewEpoch = Math.max(0, ...view.map(({ epoch }) => epoch));
+  // First, take from each known master the slots that it has given up, or that a higher epoch has claimed.
   const kept = masters.map((master) => {
     const contested = subtractRanges(master.slots, getSlots(view, master.address));
     if (contested.length === 0) return master;
@@ -53,6 +54,7 @@ export function applyView(
     }
     return { ...master, slots: subtractRanges(master.slots, lost) };
   });
+  // Then give the slots that are left without an owner to the nodes that have them in the view.
   const covered = kept.reduce<SlotRanges>((all, { slots }) => unionRanges(all, slots), []);
   const next = new Map(kept.filter(hasSlots).map((master) => [master.address, master]));
   for (const node of view) {

@@ -26,11 +26,14 @@ export class ClusterSource implements TopologySource {
   readonly #unreachable = new Set<NodeAddress>();
   /** Masters that lost their slots while unreachable. They are left out, so that no client keeps waiting for them. */
   readonly #replaced = new Set<NodeAddress>();
+  /** The masters and their slots as confirmed so far. See `cluster-owners.ts`. */
   #masters: readonly ClusterNode[] = [];
   /** The last view that was used. Its nodes take the place of seeds that have left the cluster. */
   #view: ClusterView = [];
   #onTopology: (topology: Topology) => void = () => undefined;
+  /** The number of checks so far, which rotates the node that is asked first. */
   #turn = 0;
+  /** True if the last check failed, so that an outage is logged only once. */
   #isFailing = false;
 
   constructor(context: SourceContext) {
@@ -89,6 +92,7 @@ export class ClusterSource implements TopologySource {
     return null;
   }
 
+  /** Lists the nodes in the order in which to ask them: the working ones in rotation, then the seeds and the rest. */
   #listCandidates(): readonly NodeAddress[] {
     const known = [...this.#view, ...this.#masters];
     const working = this.#view
@@ -130,6 +134,7 @@ export class ClusterSource implements TopologySource {
     return parseClusterView(getReplyText(nodes.value) ?? '', slots.value, address);
   }
 
+  /** Stores the result of a check, and publishes the topology. */
   #use(view: ClusterView, masters: readonly ClusterNode[]): void {
     if (this.#poller.isStopped) return;
     for (const { address } of this.#masters.filter(hasSlots)) {

@@ -14,6 +14,7 @@ const INTERVAL_MS_MAX = 3_600_000;
 export class LoginRefresher {
   onChange: (login: RedisCredentials) => void = () => undefined;
   readonly #options: ProxyOptions;
+  /** Aborts the latest call of the callback. `null` before the first call and after `stop`. */
   #call: AbortController | null = null;
   #cancelTimer: CancelTimer | null = null;
 

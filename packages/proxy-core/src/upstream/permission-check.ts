@@ -89,7 +89,10 @@ function listProbes(options: SourceContext['options'], topology: Topology): read
   return lists.join().split(/,\s*/);
 }
 
-/** ACL DRYRUN is an admin command, but a server also checks what it queues. The transaction is never executed. */
+/**
+ * Returns the ACL rules that the login lacks, by queueing the probes in a transaction that is never executed. A server
+ * checks the permissions of what it queues, whereas ACL DRYRUN would need admin rights.
+ */
 async function listMissingRules(
   client: RedisControlClient,
   probes: readonly string[],

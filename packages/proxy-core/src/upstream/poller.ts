@@ -14,6 +14,7 @@ export class Poller {
   readonly #check: () => Promise<void>;
   /** `null` before `start` and during a check. */
   #cancelTimer: CancelTimer | null = null;
+  /** True from `request` until the next check begins. That check is scheduled with the shorter delay. */
   #isRequested = false;
 
   constructor(clock: Clock, delays: PollDelays, check: () => Promise<void>) {

@@ -43,8 +43,10 @@ export class ReplicaSelector implements TopologySource {
   readonly #source: TopologySource;
   readonly #clients: UpstreamClients;
   readonly #poller: Poller;
+  /** The latest topology of the wrapped source, with all replicas. */
   #reported: Topology = { kind: 'servers', masters: [] };
   #samples = new Map<NodeAddress, Sample>();
+  /** The replicas that were published last. `nearest` stays with them unless another server is clearly closer. */
   #selected = new Set<NodeAddress>();
   #onTopology: (topology: Topology) => void = () => undefined;
 
@@ -135,6 +137,7 @@ export class ReplicaSelector implements TopologySource {
     this.#onTopology({ ...this.#reported, masters });
   }
 
+  /** Returns the replicas that serve a shard's reads. An empty list means that the master does. */
   #select(master: NodeAddress, replicas: readonly NodeAddress[]): readonly NodeAddress[] {
     const usable = findFreshestReplicas(
       this.#samples.get(master),

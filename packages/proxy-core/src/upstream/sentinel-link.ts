@@ -34,7 +34,9 @@ interface Failover {
   readonly from: NodeAddress;
   /** Monotonic time at which the proxy learned of it. */
   readonly sinceMs: number;
-  /** True if the Sentinel has seen the master down. It stays true, because the failover continues if the master returns. */
+  /**
+   * True if the Sentinel has seen the master down. It stays true, because the failover continues if the master returns.
+   */
   wasMasterDown: boolean;
 }
 
@@ -53,7 +55,7 @@ export class SentinelLink {
   report: SentinelReport | null = null;
   /** Why the last poll failed. */
   problem = '';
-  /** It is kept while the Sentinel is unreachable, because the failover may continue. */
+  /** The failover in progress, or `null`. It is kept while the Sentinel is unreachable, because it may continue. */
   failover: Failover | null = null;
   /** The other Sentinels that the last poll listed. */
   others: readonly NodeAddress[] = [];
@@ -63,7 +65,9 @@ export class SentinelLink {
   readonly #options: LinkOptions;
   readonly #client: RedisControlClient;
   readonly #subscriber: RedisControlClient;
+  /** The number of events about this master so far. A poll during which it changes may be outdated. */
   #eventCount = 0;
+  /** The poll in flight, which concurrent callers share, or `null`. */
   #polling: Promise<void> | null = null;
   #cancelTimer: CancelTimer | null = null;
   #isStopped = false;

@@ -38,11 +38,15 @@ export class SentinelSource implements TopologySource {
   readonly #links = new Map<NodeAddress, SentinelLink>();
   /** `null` until `start` has succeeded. */
   #onTopology: ((topology: Topology) => void) | null = null;
+  /** The last master that has confirmed its role. `null` until the first has. */
   #master: SentinelMaster | null = null;
+  /** The master before `#master`, if any. It stays fenced, because it may still acknowledge writes. */
   #formerMaster: NodeAddress | null = null;
+  /** The successor that is being verified, or `null`. While there is one, `#master` gets no new commands. */
   #candidate: Candidate | null = null;
   /** Monotonic time at which a Sentinel last reported the candidate, or else the master. */
   #confirmedMs = 0;
+  /** Whether the last topology held commands. It serves only to log changes. */
   #isHolding = false;
   #isStopped = false;
   #cancelHoldTimer: CancelTimer | null = null;
@@ -122,7 +126,10 @@ export class SentinelSource implements TopologySource {
     this.#onTopology(this.#buildTopology());
   }
 
-  /** A candidate stays one when its Sentinel becomes unreachable, so the replaced master is not used again. */
+  /**
+   * Updates and returns the candidate according to the latest reports. A candidate remains when its Sentinel becomes
+   * unreachable, so that the replaced master is not used again.
+   */
   #updateCandidate(): Candidate | null {
     if (this.#isStopped) return null;
     const reports = [...this.#links.values()].flatMap(({ report }) => report ?? []);
@@ -184,6 +191,7 @@ export class SentinelSource implements TopologySource {
     this.#candidate = null;
   }
 
+  /** Returns the current topology. During a failover it holds all slots, and sets a timer for the end of the hold. */
   #buildTopology(): Topology {
     const { clock, logger, upstreamHoldMs } = this.#context.options;
     const master = this.#master?.address;

@@ -305,8 +305,8 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   }
 
   /**
-   * Handles an error reply or a command that was never sent. Nothing was popped. Cluster clients are redirected; on the standalone
-   * port the proxy retries on the new owner.
+   * Handles an error reply or a command that was never sent. Nothing was popped. Cluster clients are redirected; on the
+   * standalone port the proxy retries on the new owner.
    */
   #handleError(source: BackendConnection): void {
     if (this.#failure !== null) return this.reject(this.#failure);
@@ -321,10 +321,9 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
       reportDemotion(this.client.context, address);
     }
     const peerRedirect = kind.redirects ? parseRedirection(error, kind) : null;
-    if (
-      !this.#isSuspended &&
-      (!isStandalone || (localRedirect === null && peerRedirect === null))
-    ) {
+    const isRedirected = localRedirect !== null || peerRedirect !== null;
+    const shouldRetry = this.#isSuspended || (isStandalone && isRedirected);
+    if (!shouldRetry) {
       this.reject(localRedirect ?? error);
       return;
     }

@@ -77,10 +77,8 @@ function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<numbe
   // The routing table may have changed while earlier replies were pending.
   const isSingleSlot =
     getServerKind(context.table).isSingleSlot && client.watching?.isBroken === false;
-  const error = areTogether(
-    context,
-    isSingleSlot ? [...slots, ...(client.watching?.slots ?? [])] : slots,
-  )
+  const checkedSlots = isSingleSlot ? [...slots, ...(client.watching?.slots ?? [])] : slots;
+  const error = areTogether(context, checkedSlots)
     ? checkSlotServed(context, slot, false)
     : REPLY_CROSS_SHARD_TRANSACTION;
   const group = context.groups[context.table.slots[slot] ?? 0];

@@ -48,8 +48,8 @@ export function runDatabaseCommand(client: Client, id: number, args: readonly Bu
 }
 
 /**
- * Checks whether FLUSHALL goes to the servers as it is, because the client may empty all that they have. An upstream that
- * denies or has renamed the command can then refuse it.
+ * Checks whether FLUSHALL goes to the servers as it is, because the client may empty all that they have. An upstream
+ * that denies or has renamed the command can then refuse it.
  */
 export function forwardsFlushAll({ context, session }: Client): boolean {
   return context.options.servesAllDatabases && session.tenant === null;
@@ -90,7 +90,9 @@ export async function flushOtherDatabases(
   return replies.find((reply) => isError(reply)) ?? REPLY_OK;
 }
 
-/** Returns the databases that have keys, or an error reply. For a cluster client, only those that its node serves count. */
+/**
+ * Returns the databases that have keys, or an error reply. For a cluster client, only those that its node serves count.
+ */
 async function fetchUsedDatabases(client: Client): Promise<ReadonlySet<number> | Buffer> {
   const reader = client.context.createInternalClient(0);
   await waitForHandover(reader);

@@ -1,10 +1,10 @@
 // Lets all emulated blocking commands of an event loop share one check per key.
 //
-// A check consumes nothing. Unless it finds the key absent, the waiters are woken in the order of their arrival and poll
-// for themselves, until one finds nothing. So only a client's own poll pops an element or produces an error.
+// A check consumes nothing. Unless it finds the key absent, the waiters are woken in the order of their arrival and
+// poll for themselves, until one finds nothing. So only a client's own poll pops an element or produces an error.
 //
-// Invariant: a key with an idle waiter is being checked, or has a check scheduled. CLIENT TRACKING only brings that check
-// forward, so a lost notification delays a waiter by one interval at most.
+// Invariant: a key with an idle waiter is being checked, or has a check scheduled. CLIENT TRACKING only brings that
+// check forward, so a lost notification delays a waiter by one interval at most.
 import { groupBy, withDeadline, type CancelTimer, type Clock } from '@undermoon/runtime';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { ProxyContext } from '../../request/context.ts';

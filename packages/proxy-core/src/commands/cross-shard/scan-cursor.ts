@@ -52,9 +52,11 @@ export interface ScanStep {
 }
 
 /**
- * Decodes a cursor over the owners of `slots`, which are scanned in the order of their lowest slots. Positions are offset
- * by a hash of the layout. After a change, a position is almost certainly out of range, and the scan starts over.
- * @param getNode Names the node that has a target. Targets with the same name count as one, and unnamed ones are skipped.
+ * Decodes a cursor over the owners of `slots`, which are scanned in the order of their lowest slots. Positions are
+ * offset by a hash of the layout. After a change, a position is almost certainly out of range, and the scan starts
+ * over.
+ * @param getNode Names the node that has a target. Targets with the same name count as one, and unnamed ones are
+ * skipped.
  * @param tracksSlots `false` ignores slots that move between the same nodes.
  * @returns `null` if the cursor is invalid.
  */

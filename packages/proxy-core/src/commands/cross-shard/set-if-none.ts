@@ -67,7 +67,9 @@ function countExisting(client: Client, slots: readonly Pairs[]): Promise<Buffer[
   );
 }
 
-/** Overwrites the keys if all exist. Old values cannot be restored, so only the first slot can still fail the condition. */
+/**
+ * Overwrites the keys if all exist. Old values cannot be restored, so only the first slot can still fail the condition.
+ */
 async function replaceAll(
   client: Client,
   slots: readonly Pairs[],

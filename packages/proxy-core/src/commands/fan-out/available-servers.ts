@@ -41,8 +41,8 @@ export async function fetchFromAny(
 }
 
 /**
- * Sends a command to every server, and resolves with the replies of those that are available in time. If there are none,
- * it resolves with the first reply that does arrive, or with an error.
+ * Sends a command to every server, and resolves with the replies of those that are available in time. If there are
+ * none, it resolves with the first reply that does arrive, or with an error.
  */
 export async function fetchFromAvailable(client: Client, command: Buffer): Promise<Replies> {
   const queries = client.context.servers.map((group) => startQuery(client, group, [command]));

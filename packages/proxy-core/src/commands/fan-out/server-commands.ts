@@ -7,7 +7,9 @@ import type { Client } from '../../request/context.ts';
 const { DBSIZE, FLUSHALL, FLUSHDB, RANDOMKEY } = COMMAND_ID;
 const WITHOUT_PATTERN: ReadonlySet<number> = new Set([DBSIZE, FLUSHALL, FLUSHDB, RANDOMKEY]);
 
-/** Checks whether a command that would go to all servers in database 0 goes to the one that has the client's database. */
+/**
+ * Checks whether a command that would go to all servers in database 0 goes to the one that has the client's database.
+ */
 export function isForDatabaseSlot({ session }: Client, id: number): boolean {
   return session.database !== 0 && usesDatabase(id);
 }

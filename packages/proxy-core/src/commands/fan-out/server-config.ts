@@ -128,7 +128,9 @@ function readServerArgs(
   return args;
 }
 
-/** Replies with an error and returns `true` if the cluster has locked one of the parameters, or cannot take its value. */
+/**
+ * Replies with an error and returns `true` if the cluster has locked one of the parameters, or cannot take its value.
+ */
 function rejectIfInvalid(client: Client, args: ConfigArgs): boolean {
   const { redisLocked } = client.context.table.config;
   for (const [i, name] of args.entries()) {
@@ -173,8 +175,8 @@ function setOnServers(client: Client, command: Buffer): void {
 }
 
 /**
- * Sets parameters of the proxy after the single upstream server has accepted its part of the command. Returns `false` if
- * there is neither a client limit nor a parameter of the server among them.
+ * Sets parameters of the proxy after the single upstream server has accepted its part of the command. Returns `false`
+ * if there is neither a client limit nor a parameter of the server among them.
  */
 function setWithUpstream(client: Client, scanner: RequestScanner, span: Span): boolean {
   const args =
@@ -263,7 +265,8 @@ function fetchFromAll(
 
 /**
  * Passes the command and the replies of the servers to the admin handler.
- * @param isRequired Fails the command if a server is unavailable. One that rejects CONFIG, as managed services do, is skipped.
+ * @param isRequired Fails the command if a server is unavailable. One that rejects CONFIG, as managed services do, is
+ * skipped.
  */
 function replyAfterServers(
   client: Client,

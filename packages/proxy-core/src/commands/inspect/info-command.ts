@@ -43,8 +43,8 @@ const DISTINCT_COUNTS = [
 const NAMES: readonly string[] = [...SERVER_SECTIONS, 'REPLICATION', ...ALL_SECTIONS, DEFAULT];
 
 /**
- * Handles INFO, merging in the servers' data where the requested sections need it. No replies may be pending, because the
- * servers are queried on other connections than the client's.
+ * Handles INFO, merging in the servers' data where the requested sections need it. No replies may be pending, because
+ * the servers are queried on other connections than the client's.
  */
 export function handleInfo(client: LocalClient, args: readonly Buffer[]): void {
   const { context, session } = client;

@@ -59,7 +59,8 @@ function isInternal({ args, client, clientName }: SlowEntry): boolean {
   return (
     isHousekeeping(args[0] ?? '') ||
     isHousekeeper(clientName) ||
-    // Redis shows the caller of a script's command as "?:0" or not at all. The script of a client has an entry of its own.
+    // Redis shows the caller of a script's command as "?:0" or not at all. The script of a client has an entry of its
+    // own.
     ((client === '' || client.startsWith('?')) && /^(?:SCAN|MEMORY|TYPE)$/.test(args[0] ?? '')) ||
     args.some((arg) => RESERVED_NAME.test(arg))
   );

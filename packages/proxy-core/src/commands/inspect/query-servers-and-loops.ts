@@ -15,7 +15,8 @@ type Done = (reply: Buffer) => void;
 /**
  * Queries all servers and all event loops of the proxy, and replies with the combined result. Uses the control
  * connections, which slow commands cannot block.
- * @param buildReply Receives the server replies grouped by server, in command order. Returns the reply, or passes it to `done`.
+ * @param buildReply Receives the server replies grouped by server, in command order. Returns the reply, or passes it to
+ * `done`.
  */
 export function queryServersAndLoops<Kind extends LoopKind>(
   client: LocalClient,

@@ -1,6 +1,6 @@
-// INFO replication and ROLE for clients that see one server. Clients act on them: Redisson confirms a lock with WAIT for
-// `connected_slaves` replicas, and Lettuce reads from the listed addresses. So these are always addresses of this proxy,
-// which has all keys, and never those of one shard's servers.
+// INFO replication and ROLE for clients that see one server. Clients act on them: Redisson confirms a lock with WAIT
+// for `connected_slaves` replicas, and Lettuce reads from the listed addresses. So these are always addresses of this
+// proxy, which has all keys, and never those of one shard's servers.
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
 import { formatRanges, hasSlot, parseRanges } from '@undermoon/slots';
@@ -121,7 +121,9 @@ export function writeRole(writer: RespWriter, client: LocalClient, fields: Field
     writer.array(3).bulk(host).bulk(`${port}`).bulk(`${replica.offset}`);
 }
 
-/** Returns the reader port's master, or the standalone port's replica, which is that port itself without a reader port. */
+/**
+ * Returns the reader port's master, or the standalone port's replica, which is that port itself without a reader port.
+ */
 function findCounterpart({ options, addresses }: ProxyContext, isReader: boolean) {
   const kind = isReader || addresses.readerAddress === null ? 'standalone' : 'reader';
   const announced =

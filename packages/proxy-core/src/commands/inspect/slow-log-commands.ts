@@ -92,7 +92,10 @@ function findCallers(client: LocalClient, json: string): void {
   );
 }
 
-/** Handles UMCTL SLOWLOG ENTRIES [n] and CALLERS, and GET [n] and RESET in the format of undermoon 0.6, oldest entry first. */
+/**
+ * Handles UMCTL SLOWLOG ENTRIES [n] and CALLERS, and GET [n] and RESET in the format of undermoon 0.6, oldest entry
+ * first.
+ */
 export function umctlSlowLog(client: LocalClient, args: readonly Buffer[]): void {
   const [, , name, given = EMPTY] = args;
   const subcommand = String(name).toUpperCase();

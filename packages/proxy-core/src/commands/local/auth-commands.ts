@@ -93,7 +93,10 @@ export function hello(client: LocalClient, args: readonly Buffer[]): void {
   else client.afterReplies(() => client.reply(completeHello(client, request)));
 }
 
-/** Returns the error for a command that could change the tenant, or inherit the upstream's login, in the middle of a transaction. */
+/**
+ * Returns the error for a command that could change the tenant, or inherit the upstream's login, in the middle of a
+ * transaction.
+ */
 export function checkQueuedLogin(
   client: LocalClient,
   id: number,

@@ -56,8 +56,8 @@ function encodePong(client: LocalClient, [, message]: readonly Buffer[]): Buffer
 }
 
 /**
- * Pings the servers, and calls `callback` with the first BUSY error, or with `null` if none arrives in time. A server that is
- * running a script replies immediately. One that does not reply must not make the proxy look dead as well.
+ * Pings the servers, and calls `callback` with the first BUSY error, or with `null` if none arrives in time. A server
+ * that is running a script replies immediately. One that does not reply must not make the proxy look dead as well.
  */
 function checkBusy(
   { context }: LocalClient,

@@ -99,7 +99,9 @@ export function checkPubsubCommand(client: Client, id: number, slot: number): Bu
   );
 }
 
-/** Parks the client until the receivers of PUBLISH or SPUBLISH are counted. Returns false if the command can run now. */
+/**
+ * Parks the client until the receivers of PUBLISH or SPUBLISH are counted. Returns false if the command can run now.
+ */
 export function parkToPublish(
   client: Client,
   id: number,

@@ -1,5 +1,5 @@
-// The number that PUBLISH and SPUBLISH return. On the standalone port it covers the whole cluster. Receivers are counted
-// before the message is sent, because a subscriber may unsubscribe as soon as it has the message.
+// The number that PUBLISH and SPUBLISH return. On the standalone port it covers the whole cluster. Receivers are
+// counted before the message is sent, because a subscriber may unsubscribe as soon as it has the message.
 import { ok } from '@undermoon/runtime';
 import { errorReply } from '../../protocol/replies.ts';
 import { queryPeers, type QueryOutcome } from '../../peers/client-queries.ts';
@@ -30,8 +30,8 @@ export function countReceivers(client: Client, destination: Destination): Receiv
 
 /**
  * Parks the client while receivers on other event loops and proxies are counted.
- * @param isPublishedHere Whether the messages go to a server of this proxy. Other proxies then only receive them through
- * their links to this one, and need no query unless a link has subscribed.
+ * @param isPublishedHere Whether the messages go to a server of this proxy. Other proxies then only receive them
+ * through their links to this one, and need no query unless a link has subscribed.
  * @returns Whether the client was parked. Its current command is then dispatched again.
  */
 export function parkForReceivers(

@@ -31,7 +31,10 @@ interface CacheEntry {
   readonly untilMs: number;
   /** `null` if the lookup failed or the reply was truncated. */
   readonly functions: KnownFunctions | null;
-  /** The digest of the equivalent script by function name. Each script has the whole library, so only the script cache keeps it. */
+  /**
+   * The digest of the equivalent script by function name. Each script has the whole library, so only the script cache
+   * keeps it.
+   */
   readonly converted: Map<string, string>;
 }
 

@@ -57,7 +57,10 @@ export function convertFunctionToScript({ name, flags, code }: KnownFunction): B
   ]);
 }
 
-/** Gives the library a `redis.register_function` that collects its callbacks. `findKeyspaceUse` matches the last two lines. */
+/**
+ * Gives the library a `redis.register_function` that collects its callbacks. `findKeyspaceUse` matches the last two
+ * lines.
+ */
 const LIBRARY_START = joinLua(`
 local functions_of_library = {}
 local api_of_library = { register_function = function(name, callback)

@@ -44,8 +44,8 @@ export function findMirrorKind(client: Client, facts: ScriptFacts | null): Mirro
 }
 
 /**
- * Returns how the fast path can forward a command to server `target`. It is left to the slow path if its script is unknown,
- * needs a wrapper there, or cannot use the client's current binding.
+ * Returns how the fast path can forward a command to server `target`. It is left to the slow path if its script is
+ * unknown, needs a wrapper there, or cannot use the client's current binding.
  */
 export function chooseScriptPath(
   client: Client,
@@ -112,7 +112,9 @@ export function requireScript(client: Client, digest: string): void {
     transaction.scripts.push(digest);
 }
 
-/** Returns the script whose source is argument `index`, and caches it. In a transaction, that is deferred until EXEC. */
+/**
+ * Returns the script whose source is argument `index`, and caches it. In a transaction, that is deferred until EXEC.
+ */
 export function cacheScriptSource(
   client: Client,
   scanner: RequestScanner,

@@ -39,11 +39,8 @@ export function toClientKeys(
   const keys = new Set<string>();
   for (const element of splitElements(stored)) {
     const key = toClientKey(tenant, getBulkPayload(element).toString('latin1'));
-    if (
-      key !== null &&
-      (prefixes.length === 0 || prefixes.some((prefix) => key.startsWith(prefix)))
-    )
-      keys.add(key);
+    if (key === null) continue;
+    if (prefixes.length === 0 || prefixes.some((prefix) => key.startsWith(prefix))) keys.add(key);
   }
   return keys.size === 0 ? null : encodeCommand([...keys].map((key) => Buffer.from(key, 'latin1')));
 }

@@ -90,8 +90,8 @@ export class TrackedServer implements DedicatedConnectionHolder {
   }
 
   /**
-   * Returns the connection for commands, with the client's binding, or `null` if there has never been one. It rejects commands while the
-   * server is unreachable.
+   * Returns the connection for commands, with the client's binding, or `null` if there has never been one. It rejects
+   * commands while the server is unreachable.
    */
   connection(): BackendConnection | null {
     if (this.#data === null && this.#client.context.clock.monotonicMs() >= this.#retryAtMs) {

@@ -92,7 +92,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     for (const group of groups) {
       this.#startServer(group, (outcome) => {
         // An unreachable server is not a failure; it is retried later.
-        if (outcome !== 'lost' && worst !== 'full') worst = outcome === 'on' ? worst : outcome;
+        if (outcome !== 'on' && outcome !== 'lost' && worst !== 'full') worst = outcome;
         if (--remaining === 0) done(worst);
       });
     }

@@ -213,7 +213,9 @@ export function queueKeyless(
   } else queueLocal(client, args, findExecError(id));
 }
 
-/** Flushes the client's database in the transaction, and the others, which the transaction cannot see, before its reply. */
+/**
+ * Flushes the client's database in the transaction, and the others, which the transaction cannot see, before its reply.
+ */
 function queueFlushAll(client: Client, args: readonly Buffer[]): void {
   if (!hasValidFlushMode(args)) return queueLocal(client, args, REPLY_SYNTAX);
   const { transaction, databaseSlot } = client.session;

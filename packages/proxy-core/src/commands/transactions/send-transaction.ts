@@ -121,8 +121,9 @@ function request(
 }
 
 /**
- * Delivers the reply to a transaction and follows its redirects. A backend runs either all of it or, if it redirects any
- * command, none of it. A transaction for a local server can be redirected too, once it has been resent to another proxy.
+ * Delivers the reply to a transaction and follows its redirects. A backend runs either all of it or, if it redirects
+ * any command, none of it. A transaction for a local server can be redirected too, once it has been resent to another
+ * proxy.
  */
 class FollowedExec implements Redirected<Client>, ExecOwner {
   readonly client: Client;
@@ -188,7 +189,8 @@ class FollowedExec implements Redirected<Client>, ExecOwner {
     const { client } = this;
     if (client.isClosed) return;
     const { redirects } = client.context;
-    // Retries are ordered per slot, so one with several slots could pass the client's other retries, or fall behind them.
+    // Retries are ordered per slot, so one with several slots could pass the client's other retries, or fall behind
+    // them.
     const mayReorder = this.#transaction.hasSeveralSlots && client.pendingReplies > 1;
     const start = (output: ReservedSink, usesTable: boolean): void => {
       this.#output = this.#reserved = output;

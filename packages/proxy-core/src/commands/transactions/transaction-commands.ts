@@ -106,7 +106,8 @@ export function exec(client: Client): void {
     return;
   }
   session.endTransaction();
-  // The backend connection is shared. It returns to its database inside the transaction, so all SELECTs run or none does.
+  // The backend connection is shared. It returns to its database inside the transaction, so all SELECTs run or none
+  // does.
   if (transaction.database !== null)
     transaction.appendHidden(encodeCommand(['SELECT', `${session.database}`]));
   const error = checkExec(client, transaction);

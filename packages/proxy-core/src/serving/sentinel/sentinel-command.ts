@@ -37,7 +37,10 @@ const MASTERS: SentinelCommand = {
       resolveMasters(view, session.peer).map((master) => describeMaster(view, master)),
     ),
 };
-/** Must not list standalone ports: StackExchange.Redis 2.8.58 never fails over to a server that it saw as a second master. */
+/**
+ * Must not list standalone ports: StackExchange.Redis 2.8.58 never fails over to a server that it saw as a second
+ * master.
+ */
 const REPLICAS = withMaster(({ session, writer }, view, master) => {
   // Some clients always take the first one.
   const readers = rankProxies(view.readers, session.peer);

@@ -32,12 +32,14 @@ export class SentinelConnection implements TransportHandler {
   readonly session: SentinelSession;
   readonly #host: SentinelHost;
   readonly #transport: Transport;
+  /** The bytes that have been received but not yet parsed. */
   #input = EMPTY;
   #hasInputEnded = false;
   /** Set while the current command waits for a view or for its login delay. */
   #cancelWait: CancelTimer | null = null;
   /** The rest of the current command, once it has waited. */
   #continuation: (() => void) | null = null;
+  /** What the client has been told about the masters. `null` while it has no subscriptions. */
   #watch: SubscriberWatch | null = null;
   /** A view whose events have yet to be sent. */
   #newView: SentinelView | null = null;

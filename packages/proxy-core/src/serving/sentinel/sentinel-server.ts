@@ -38,7 +38,9 @@ export class SentinelServer {
   /** The connections that wait for their turn, in order. */
   readonly #ready = new Set<SentinelConnection>();
   #isScheduled = false;
+  /** True while a view for the subscribers is being fetched. */
   #isPolling = false;
+  /** `null` while no tick is scheduled. Ticks stop after the last connection has closed. */
   #cancelTick: CancelTimer | null = null;
   #nextId = 1;
 
@@ -122,6 +124,7 @@ export class SentinelServer {
     });
   }
 
+  /** Polls for events and, if the connections buffer too much, closes those that exceed an equal share. */
   #tick(): void {
     const { clock } = this.#options;
     this.#cancelTick = this.#connections.size > 0 ? clock.after(TICK_MS, () => this.#tick()) : null;
