@@ -48,8 +48,8 @@ export function runDatabaseCommand(client: Client, id: number, args: readonly Bu
 }
 
 /**
- * Checks whether FLUSHALL goes to the servers as it is, because the client may empty all that they have. An upstream that
- * denies or has renamed the command can then refuse it.
+ * Checks whether FLUSHALL goes to the servers as it is, because the client may empty all that they have. An upstream
+ * that denies or has renamed the command can then refuse it.
  */
 export function forwardsFlushAll({ context, session }: Client): boolean {
   return context.options.servesAllDatabases && session.tenant === null;
@@ -90,7 +90,9 @@ export async function flushOtherDatabases(
   return replies.find((reply) => isError(reply)) ?? REPLY_OK;
 }
 
-/** Returns the databases that have keys, or an error reply. For a cluster client, only those that its node serves count. */
+/**
+ * Returns the databases that have keys, or an error reply. For a cluster client, only those that its node serves count.
+ */
 async function fetchUsedDatabases(client: Client): Promise<ReadonlySet<number> | Buffer> {
   const reader = client.context.createInternalClient(0);
   await waitForHandover(reader);
@@ -112,7 +114,10 @@ async function fetchUsedDatabases(client: Client): Promise<ReadonlySet<number> |
   );
 }
 
-/** Deletes the keys that `client` has in the database of `sender`. */
+/**
+ * Deletes the keys that `client` has in the database of `sender`. Tenants share their databases, so a tenant's keys are
+ * found by scanning for its prefix.
+ */
 async function flushDatabase(
   client: Client,
   sender: Client,
@@ -175,7 +180,7 @@ async function scanPages(
   return null;
 }
 
-/** The owner of a blocked slot is unknown until the handover ends. */
+/** Waits until no slot is blocked, because the owner of a blocked slot is unknown until its handover ends. */
 async function waitForHandover({ context }: Client): Promise<void> {
   while (context.slots !== context.table.slots) await sleep(context.clock, BLOCKED_RETRY_MS);
 }
@@ -195,6 +200,7 @@ async function sendToAll(
   return plan.merge(plan.parts, await fetchReplies(client, plan.parts));
 }
 
+/** Deletes keys with the command `name`. Resolves with the first error reply, or `null` on success. */
 async function unlink(
   client: Client,
   name: string,

@@ -18,7 +18,7 @@ interface ScanCursor {
 
 const POSITION_BITS = 14n;
 const POSITION_MASK = (1n << POSITION_BITS) - 1n;
-/** Position 0 is that of the cursor 0. */
+/** Nodes have the positions 1 to this number. Position 0 is reserved for the cursor 0, which starts and ends a scan. */
 const POSITION_COUNT = Number(POSITION_MASK);
 const CURSOR_MAX = (1n << 64n) - 1n;
 const WIDE_MARK = 1n << (64n + POSITION_BITS);
@@ -52,9 +52,11 @@ export interface ScanStep {
 }
 
 /**
- * Decodes a cursor over the owners of `slots`, which are scanned in the order of their lowest slots. Positions are offset
- * by a hash of the layout. After a change, a position is almost certainly out of range, and the scan starts over.
- * @param getNode Names the node that has a target. Targets with the same name count as one, and unnamed ones are skipped.
+ * Decodes a cursor over the owners of `slots`, which are scanned in the order of their lowest slots. Positions are
+ * offset by a hash of the layout. After a change, a position is almost certainly out of range, and the scan starts
+ * over.
+ * @param getNode Names the node that has a target. Targets with the same name count as one, and unnamed ones are
+ * skipped.
  * @param tracksSlots `false` ignores slots that move between the same nodes.
  * @returns `null` if the cursor is invalid.
  */

@@ -67,7 +67,9 @@ function countExisting(client: Client, slots: readonly Pairs[]): Promise<Buffer[
   );
 }
 
-/** Overwrites the keys if all exist. Old values cannot be restored, so only the first slot can still fail the condition. */
+/**
+ * Overwrites the keys if all exist. Old values cannot be restored, so only the first slot can still fail the condition.
+ */
 async function replaceAll(
   client: Client,
   slots: readonly Pairs[],
@@ -85,6 +87,7 @@ async function replaceAll(
   return ONE;
 }
 
+/** Sets the keys slot by slot if none exists. If a slot fails, deletes the keys that may already have been set. */
 async function setAll(
   client: Client,
   slots: readonly Pairs[],

@@ -74,6 +74,7 @@ function querySlowLogs(
     const visible = showsInternalKeys ? own : withoutHiddenKeys(client, own);
     const merged = mergeSlowLogs(visible, replies);
     const entries = merged.slice(0, Math.min(count, slowLog.settings.entriesMax));
+    // A server sees only the proxy as its client, so the event loops are asked who really sent each command.
     loops.query({ kind: 'slow-callers', entries }, (found) => {
       const byId = new Map(found.map((entry) => [entry.id, entry]));
       const named = entries.map((entry) => byId.get(entry.id) ?? entry);
@@ -91,7 +92,10 @@ function findCallers(client: LocalClient, json: string): void {
   );
 }
 
-/** Handles UMCTL SLOWLOG ENTRIES [n] and CALLERS, and GET [n] and RESET in the format of undermoon 0.6, oldest entry first. */
+/**
+ * Handles UMCTL SLOWLOG ENTRIES [n] and CALLERS, and GET [n] and RESET in the format of undermoon 0.6, oldest entry
+ * first.
+ */
 export function umctlSlowLog(client: LocalClient, args: readonly Buffer[]): void {
   const [, , name, given = EMPTY] = args;
   const subcommand = String(name).toUpperCase();

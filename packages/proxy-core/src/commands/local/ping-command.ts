@@ -21,7 +21,8 @@ export function ping(client: LocalClient, args: readonly Buffer[]): void {
     client.reply(arityReply('ping'));
     return;
   }
-  // Another proxy would take a connection with a paused or queued command for dead. See `LivenessCheck`.
+  // Tell a probing proxy that commands are paused or queued here, or it would take its silent connections for dead. See
+  // `LivenessCheck`.
   if (
     client.session.principal.user === PEER_USER &&
     String(args[1]) === PROBE_MESSAGE &&
@@ -55,8 +56,8 @@ function encodePong(client: LocalClient, [, message]: readonly Buffer[]): Buffer
 }
 
 /**
- * Pings the servers, and calls `callback` with the first BUSY error, or with `null` if none arrives in time. A server that is
- * running a script replies immediately. One that does not reply must not make the proxy look dead as well.
+ * Pings the servers, and calls `callback` with the first BUSY error, or with `null` if none arrives in time. A server
+ * that is running a script replies immediately. One that does not reply must not make the proxy look dead as well.
  */
 function checkBusy(
   { context }: LocalClient,

@@ -99,7 +99,9 @@ export function checkPubsubCommand(client: Client, id: number, slot: number): Bu
   );
 }
 
-/** Parks the client until the receivers of PUBLISH or SPUBLISH are counted. Returns false if the command can run now. */
+/**
+ * Parks the client until the receivers of PUBLISH or SPUBLISH are counted. Returns false if the command can run now.
+ */
 export function parkToPublish(
   client: Client,
   id: number,
@@ -136,7 +138,10 @@ export function runPubsub(
   }
 }
 
-/** Handles UMCTL PUBSUB from other proxies. */
+/**
+ * Handles UMCTL PUBSUB from other proxies. LINK marks the connection as a peer's subscriber link, which only gets the
+ * messages of this proxy's servers. PUBLISH publishes for a peer that has no servers.
+ */
 export function handlePeerPubsub(client: Client, scanner: RequestScanner, { bytes }: Span): 'done' {
   const isLink = scanner.argc === 3 && argumentIs('LINK', bytes, scanner, 2);
   const isPublish = scanner.argc === 5 && argumentIs('PUBLISH', bytes, scanner, 2);

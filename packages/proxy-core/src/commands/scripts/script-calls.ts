@@ -1,3 +1,9 @@
+// Decides what a script call needs before it can be forwarded. A server runs a script's commands without the proxy
+// seeing them, so two mechanisms restrict them:
+//
+// - A mirror is an ACL user on the server that carries the client's permissions (`lua/mirror-rules.ts`).
+// - The guard is Lua code around the script that rejects keys of other shards (`lua/script-guard.ts`).
+
 import {
   COMMAND_ID,
   isFunctionCall,
@@ -38,8 +44,8 @@ export function findMirrorKind(client: Client, facts: ScriptFacts | null): Mirro
 }
 
 /**
- * Returns how the fast path can forward a command to server `target`. It is left to the slow path if its script is unknown,
- * needs a wrapper there, or cannot use the client's current binding.
+ * Returns how the fast path can forward a command to server `target`. It is left to the slow path if its script is
+ * unknown, needs a wrapper there, or cannot use the client's current binding.
  */
 export function chooseScriptPath(
   client: Client,
@@ -72,6 +78,7 @@ export function chooseScriptPath(
   if (facts === null) return kind === null && guard === 'none' ? path : 'slow';
   // Another proxy wraps scripts itself. See `sendScript` for functions.
   if (group.isProxy && !isFunctionCall(id)) return path;
+  // `chooseParts` returns the parts of the Lua wrapper that the script needs. 0 means that it needs no wrapper.
   return chooseParts(facts, session.binding.mirror?.user ?? null, guard) === 0 ? path : 'slow';
 }
 
@@ -105,7 +112,9 @@ export function requireScript(client: Client, digest: string): void {
     transaction.scripts.push(digest);
 }
 
-/** Returns the script whose source is argument `index`, and caches it. In a transaction, that is deferred until EXEC. */
+/**
+ * Returns the script whose source is argument `index`, and caches it. In a transaction, that is deferred until EXEC.
+ */
 export function cacheScriptSource(
   client: Client,
   scanner: RequestScanner,
