@@ -3,14 +3,13 @@ import type { Server } from 'node:net';
 import { watchCluster } from '@undermoon/admin';
 import {
   LocalClusterError,
-  runTour,
   startCluster,
   type LocalCluster,
   type LocalClusterOptions,
   type LocalProcess,
   type ProcessExit,
-  type WorkloadReport,
 } from '@undermoon/local-cluster';
+import { runTour, type WorkloadReport } from '@undermoon/local-cluster/internal';
 
 import { CommandError } from '../errors.ts';
 import { withStopSignals } from '../stop-signals.ts';

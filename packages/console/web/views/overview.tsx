@@ -94,20 +94,9 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
           <EntryList entries={pinned} />
         </Card>
       )}
-      {clusters.map(
-        ({ name, migration }) =>
-          migration && (
-            <div key={name} class="card migrating">
-              <a class="link strong" href={linkTo('migrations', name)}>
-                {name} is migrating slots
-              </a>
-              <Progress label={`Migration of ${name}`} done={migration.done} />
-              <span class="muted">
-                <TimeLeft migration={migration} />
-              </span>
-            </div>
-          ),
-      )}
+      {clusters.map((each) => (
+        <Migration key={each.name} {...each} />
+      ))}
       <Notices tone="info" messages={clusters.flatMap(describeChange)} />
       {cluster ? <Totals overview={overview} /> : <NoCluster />}
       {cluster && !isStale && overview.margin && <Margin {...overview.margin} />}
@@ -144,6 +133,21 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
         </Card>
       )}
     </>
+  );
+}
+
+function Migration({ name, migration }: ClusterSummary) {
+  if (migration === null) return null;
+  return (
+    <div class="card migrating">
+      <a class="link strong" href={linkTo('migrations', name)}>
+        {name} is migrating slots
+      </a>
+      <Progress label={`Migration of ${name}`} done={migration.done} />
+      <span class="muted">
+        <TimeLeft migration={migration} />
+      </span>
+    </div>
   );
 }
 

@@ -1,4 +1,5 @@
-import { encodeCommand, omitEchoedArguments } from '@undermoon/resp';
+import { encodeCommand } from '@undermoon/resp';
+import { omitEchoedArguments } from '@undermoon/resp/internal';
 import type { BackendConnection } from './backend-connection.ts';
 import { type BackendCredentials, logHandshakeFailure } from './backend-handshake.ts';
 import { sendOnce } from './reply-text.ts';
@@ -8,7 +9,8 @@ const HELLO = encodeCommand(['HELLO']);
 const renewing = new WeakSet<BackendConnection>();
 
 /**
- * Sends AUTH in the middle of a pipeline. HELLO reveals whether the server left out the reply: see `ScriptFences.check`.
+ * Sends AUTH in the middle of a pipeline. HELLO reveals whether the server left out the reply: see
+ * `ScriptFences.check`.
  * @returns `false`, without calling `callback`, if the server is unreachable.
  */
 export function logIn(

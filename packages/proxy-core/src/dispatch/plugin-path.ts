@@ -1,8 +1,13 @@
 // Takes a command that has passed the gate through the plugins and the diagnostics channels.
 //
-// Invariant: hooks run once per command. A command that has to wait stays in the client's input and is dispatched again.
-// Until it is done, `client.pluginCall` keeps its progress and `SLOW_PATH.PLUGIN` keeps it off the fast path. Everything
-// that happens later, such as CLIENT PAUSE, redirections and resending, is below this layer.
+// Invariant: hooks run once per command. A command that has to wait stays in the client's input and is dispatched
+// again. Until it is done, `client.pluginCall` keeps its progress and `SLOW_PATH.PLUGIN` keeps it off the fast path.
+// Everything that happens later, such as CLIENT PAUSE, redirections and resending, is below this layer.
+//
+// A call (`PluginCall`) is one command's way through the hooks. Its `decision` is set once the command has been
+// rejected or answered. The tap (`ReplyTap`) matches the client's output to the calls that observe replies. It does so
+// by counting, so while a tap is attached, every command must announce its reply with `expect`; `null` means
+// unobserved.
 import {
   COMMAND_FLAG,
   COMMAND_ID,
@@ -16,6 +21,7 @@ import {
   UNKNOWN_SUBCOMMAND,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
+import { isThenable } from '../plugins/hook-result.ts';
 import { isServiceProbe } from '../auth/authorize.ts';
 import { reportOperatorLogin } from '../request/login-delay.ts';
 import { reportDenial } from '../commands/local/report-denial.ts';
@@ -23,7 +29,7 @@ import { SUBSCRIPTIONS } from '../commands/pubsub/pubsub-commands.ts';
 import { queueLocal } from '../commands/transactions/queue-commands.ts';
 import { abandon } from '../commands/transactions/transaction-commands.ts';
 import { isUnservedName } from '../forwarding/discovered-lookup.ts';
-import { waitsForTable } from '../forwarding/waits-for-table.ts';
+import { parkForTable } from '../forwarding/park-for-table.ts';
 import { type CommandType, LazyCommand } from '../plugins/command.ts';
 import { PluginCall } from '../plugins/plugin-call.ts';
 import {
@@ -97,10 +103,12 @@ export function passesPlugins(
   }
   if (client.context.plugins.pendingSetup !== null) return false;
   const isObserved = isTraced || type.hasReplyHook;
+  // A tap can be attached only while no earlier reply is outstanding. The slow path waits for that.
   if (isObserved && client.tap === null) {
     if (!isFirst || client.pendingReplies > 0 || client.dropsReplies) return false;
   }
   const call = beginCall(client, type, new LazyCommand(type, bytes, start, end, false), isTraced);
+  // A hook is still running, or has rewritten, answered or rejected the command.
   if (!call.isUnchanged) {
     client.session.slowPath |= SLOW_PATH.PLUGIN;
     return false;
@@ -162,19 +170,20 @@ export function endPluginCalls(client: Client): void {
 /** Starts a call if the command concerns a plugin or a channel. Returns `false` if the client was parked. */
 function begin(client: Client, scanner: RequestScanner, span: Span): boolean {
   const found = findType(client, scanner, span.bytes);
-  if (found === 'waits') return false;
+  if (found === 'parked') return false;
   if (found === null || isServiceProbe(found.id, span.bytes, scanner)) return true;
   // Without a control password, the control plane does not log in.
   const isControl = found.id === COMMAND_ID.UMCTL && client.session.port === 'control';
   const isSystem = client.session.isSystemUser || isControl;
   if (isSystem) reportOperatorLogin(client, found.id);
   const isForPlugins = !isSystem && (found.plugins.length > 0 || found.info?.isCustom === true);
-  if (isForPlugins && waitsForSetup(client)) return false;
+  if (isForPlugins && parkForSetup(client)) return false;
   let error: Buffer | null = null;
   if (isForPlugins) {
     const isSetUp = client.context.plugins.pendingSetup === null;
     error = isSetUp ? findRedirect(client, scanner, span, found) : NOT_SET_UP;
   }
+  // No hooks run for the cluster's own commands, or for a command that is redirected or comes too early.
   const type = isSystem || error !== null ? { ...found, plugins: [] } : found;
   // UMCTL carries the credentials of a cluster's users.
   const isTraced = !isSystem && type.id !== COMMAND_ID.UMCTL && client.context.plugins.isTracing;
@@ -187,10 +196,10 @@ function begin(client: Client, scanner: RequestScanner, span: Span): boolean {
 }
 
 /** Parks the client and returns `true` while a `setup` hook is running, or may be about to get its servers. */
-function waitsForSetup(client: Client): boolean {
+function parkForSetup(client: Client): boolean {
   const { plugins, loop } = client.context;
   if (plugins.pendingSetup === null) return false;
-  if (!plugins.isServing) return waitsForTable(client);
+  if (!plugins.isServing) return parkForTable(client);
   client.park();
   void plugins.pendingSetup.then((isSetUp) => {
     if (isSetUp) client.unpark();
@@ -218,12 +227,12 @@ function createCommand({ session }: Client, type: CommandType, span: Span): Lazy
   return new LazyCommand(type, span.bytes, span.start, span.end, session.transaction !== null);
 }
 
-/** Returns `null` for a command that is bound to be rejected, and 'waits' if the client was parked for a lookup. */
+/** Returns `null` for a command that is bound to be rejected, and 'parked' if the client was parked for a lookup. */
 function findType(
   client: Client,
   scanner: RequestScanner,
   bytes: Buffer,
-): CommandType | null | 'waits' {
+): CommandType | null | 'parked' {
   const { plugins } = client.context;
   const container = lookupCommand(bytes, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
   const id = resolveSubcommand(container, bytes, scanner);
@@ -232,11 +241,11 @@ function findType(
     return isValid ? plugins.getType(id) : null;
   }
   const info = lookupDiscoveredCommand(client, scanner, bytes, container);
-  if (info === 'waits') return info;
+  if (info === 'parked') return info;
   if (info !== null) {
     return isDiscoveredArityOk(info, scanner.argc) ? plugins.createType(info.name, id, info) : null;
   }
-  if (isUnservedName(client, scanner, bytes, container) && waitsForTable(client)) return 'waits';
+  if (isUnservedName(client, scanner, bytes, container) && parkForTable(client)) return 'parked';
   const words = id === UNKNOWN_SUBCOMMAND ? [0, 1] : [0];
   const name = words.map((index) => readLowerCaseArg(bytes, scanner, index)).join('|');
   return plugins.createType(name.slice(0, NAME_LENGTH_MAX), id, null);
@@ -269,6 +278,7 @@ function resume(
 ): boolean {
   const span = runHooks(client, scanner, original, call);
   if (span === null || client.isClosed) return false;
+  // Either a hook has decided the reply, or the command, which may have been rewritten, is checked and run.
   let error = call.decision?.kind === 'error' ? call.decision.bytes : null;
   if (call.decision === null) error = checkResult(client, scanner, span, call);
   let run = call.decision === null ? execute : replyWith(call.decision.bytes);
@@ -296,7 +306,7 @@ function runHooks(
   for (;;) {
     call.advance();
     if (call.isWaiting && call.decision === null) {
-      waitFor(client, call);
+      parkForCall(client, call);
       return null;
     }
     const { rewritten } = call;
@@ -305,16 +315,20 @@ function runHooks(
       call.decision = { kind: 'error', bytes: TOO_LARGE };
       continue;
     }
+    // A rewritten command may be of another type, for which the remaining plugins have other hooks.
     if (!call.needsType || call.decision !== null) return span;
     const found = findType(client, scanner, span.bytes);
-    if (found === 'waits') return null;
+    if (found === 'parked') return null;
     // A command that is bound to be rejected skips the remaining plugins.
     const type = found ?? { ...call.type, info: null, plugins: [] };
     call.continueAs(type, createCommand(client, type, span));
   }
 }
 
-/** Checks the command that the hooks have let continue. */
+/**
+ * Checks the command that the hooks have let continue, and authorizes it again if they have rewritten it.
+ * @returns The error reply, or `null` if it may run.
+ */
 function checkResult(
   client: Client,
   scanner: RequestScanner,
@@ -336,7 +350,7 @@ function checkResult(
 }
 
 /** Parks the client until the call makes progress. */
-function waitFor(client: Client, call: PluginCall): void {
+function parkForCall(client: Client, call: PluginCall): void {
   client.park();
   call.wake = () => {
     call.wake = null;
@@ -358,6 +372,7 @@ function chooseStep(
     if (client.session.transaction !== null) return queueCustom(call);
     return runOnce(client, call, () => call.runCustom());
   }
+  // After hooks have run, the proxy relays a command instead of replying with MOVED. See `plugin-redirects.ts`.
   const hasRunHooks = rewritten !== null || type.plugins.length > 0;
   if (ownReply === null && (!hasRunHooks || findRedirect(client, scanner, span, type) === null))
     return execute;
@@ -365,7 +380,9 @@ function chooseStep(
   return runOnce(client, call, () => call.relay(Buffer.from(bytes.subarray(start, end))));
 }
 
-/** Runs a command outside the client's connection. Returns the step that sends its reply, or `null` until there is one. */
+/**
+ * Runs a command outside the client's connection. Returns the step that sends its reply, or `null` until there is one.
+ */
 function runOnce(
   client: Client,
   call: PluginCall,
@@ -373,8 +390,8 @@ function runOnce(
 ): Execute | null {
   if (call.ownReply === null) {
     const reply = run();
-    call.ownReply = reply instanceof Promise ? 'pending' : reply;
-    if (reply instanceof Promise) {
+    call.ownReply = isThenable(reply) ? 'pending' : reply;
+    if (isThenable(reply)) {
       void reply.then((bytes) => {
         call.ownReply = bytes;
         return call.wake?.();
@@ -382,10 +399,11 @@ function runOnce(
     }
   }
   if (call.ownReply !== 'pending') return replyWith(call.ownReply);
-  waitFor(client, call);
+  parkForCall(client, call);
   return null;
 }
 
+/** Returns the step that queues a plugin's own command in the open transaction, to run at EXEC. */
 function queueCustom(call: PluginCall): Execute {
   return (client, scanner, { bytes }) => {
     const args = copyArgs(scanner, bytes);
@@ -447,16 +465,19 @@ function send(client: Client, { scanner, span, observer, error, execute }: Reque
   return true;
 }
 
+/** Checks that CLIENT REPLY does not suppress the reply to the current command. */
 function hasReplies(client: Client): boolean {
   return !client.dropsReplies && (client.session.slowPath & SLOW_PATH.SKIP) === 0;
 }
 
+/** Checks whether the command gets exactly one reply, which the tap relies on. SUBSCRIBE gets one per channel. */
 function hasOneReply({ session }: Client, id: number): boolean {
   const isIrregular =
     SUBSCRIPTIONS.has(id) || id === COMMAND_ID.CLIENT_REPLY || id === COMMAND_ID.SYNC;
   return !isIrregular || session.transaction !== null;
 }
 
+/** Tells the tap what to do with the next reply. The result of a queued command is an element of the reply to EXEC. */
 function getExpectedReply(
   { session: { transaction } }: Client,
   id: number,

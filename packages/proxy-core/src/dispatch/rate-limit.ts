@@ -14,7 +14,7 @@ const queues = new WeakMap<UserUsage, Set<Client>>();
  * Counts a command. Parks the client and returns `true` if it has to wait.
  * @param scanner The scanner that has just read the command, or `null` if it was matched by its cached head.
  */
-export function waitsForRate(
+export function parkForRate(
   client: Client,
   scanner: RequestScanner | null,
   bytes: Buffer,
@@ -45,6 +45,7 @@ function isExempt({ session }: Client, scanner: RequestScanner, bytes: Buffer): 
   return id >= 0 && hasFlag(id, COMMAND_FLAG.NO_AUTH);
 }
 
+/** Adds a parked client to its user's queue. The first client starts the timer, which runs until the queue is empty. */
 function enqueue(client: Client, usage: UserUsage, waitMs: number): void {
   const existing = queues.get(usage);
   if (existing !== undefined) {

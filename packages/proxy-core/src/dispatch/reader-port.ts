@@ -1,5 +1,5 @@
-// Keeps the clients of the reader port from writing. Any of their commands may run on a master, so this cannot be left to
-// the replicas.
+// Keeps the clients of the reader port from writing. Any of their commands may run on a master, so this cannot be left
+// to the replicas.
 import {
   COMMAND_FLAG,
   COMMAND_ID,
@@ -51,7 +51,9 @@ export function checkReaderCommand(
   return isWrite ? REPLY_READONLY : null;
 }
 
-/** Returns EVAL, EVALSHA or FCALL in its `_RO` form, with `scanner` positioned on it, or `null` for any other command. */
+/**
+ * Returns EVAL, EVALSHA or FCALL in its `_RO` form, with `scanner` positioned on it, or `null` for any other command.
+ */
 export function toReadOnlyCall(id: number, scanner: RequestScanner, span: Span): Span | null {
   if (id < 0 || !isWritingScript(commandName(id)) || !isArityOk(id, scanner.argc)) return null;
   const [, ...args] = getArgViews(scanner, span.bytes);
@@ -76,12 +78,14 @@ export function addReadonlyErrors(
   return runsScripts ? (reply) => translateErrors(inner?.(reply) ?? reply) : inner;
 }
 
+/** Applies `translateError` to a reply, or to each element of an array such as the reply to EXEC. */
 function translateErrors(reply: Buffer): Buffer {
   if (reply[0] !== ARRAY_MARKER || !reply.includes('-ERR ')) return translateError(reply);
   const header = reply.subarray(0, reply.indexOf('\n') + 1);
   return Buffer.concat([header, ...splitElements(reply).map(translateError)]);
 }
 
+/** Replaces the error for a write in a read-only script with READONLY. Other replies stay as they are. */
 function translateError(reply: Buffer): Buffer {
   if (!isError(reply)) return reply;
   const text = reply.toString('latin1').replace(SCRIPT_WRITE, String(REPLY_READONLY).trimEnd());

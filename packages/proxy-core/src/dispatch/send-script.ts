@@ -1,3 +1,10 @@
+// The slow path of EVAL, EVALSHA and FCALL. A script runs inside the server, beyond the proxy's checks, so two things
+// confine it:
+//
+// - A mirror is an ACL user on the server with the client's permissions. See `backend/mirrored-users.ts`.
+// - The guard is Lua code, wrapped around the script, that rejects keys outside the server's slots.
+//
+// Which of them a script needs depends on its facts: what a scan of its source has found. See `lua/script-policy.ts`.
 import { isFunctionCall, isScriptCall, isScriptText, SLOT_NONE } from '@undermoon/commands';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { replyAsync } from '../commands/fan-out/send-by-key.ts';
@@ -10,11 +17,11 @@ import {
 } from '../commands/scripts/script-calls.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import { bindForScript, getScriptUser } from '../forwarding/bind-client.ts';
-import { needsOrderChecks, waitsForEarlierCommands } from '../forwarding/command-order.ts';
+import { needsOrderChecks, parkForEarlierCommands } from '../forwarding/command-order.ts';
 import { forwardOne } from '../forwarding/forward-run.ts';
 import { getGuardMode, getGuardSlots } from '../forwarding/own-slots.ts';
 import { NO_SCRIPT } from '../forwarding/prepare-scripts.ts';
-import { waitsForTable } from '../forwarding/waits-for-table.ts';
+import { parkForTable } from '../forwarding/park-for-table.ts';
 import { encodeScriptCall, releaseScriptCall, replaceScript } from '../forwarding/wrap-call.ts';
 import type { Script } from '../lua/script.ts';
 import type { ScriptFacts } from '../lua/script-facts.ts';
@@ -31,6 +38,7 @@ import { rejectCommand } from './validate-command.ts';
 const REPLY_NO_SCRIPT = errorReply(NO_SCRIPT);
 const REPLY_ONE_SHARD = errorReply(`ERR ${ONE_SHARD_ONLY}`);
 
+/** The code that a call runs. */
 interface Callee {
   /** `null` for an unknown digest, and for a function that is called as it is. */
   readonly script: Script | null;
@@ -52,23 +60,23 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
     slots ?? (call.isKeyless && context.servers.length > 1 ? '' : null),
   );
   const callee = findCallee(client, call, group, guard);
-  if (callee === 'waits') return 'parked';
+  if (callee === 'parked') return 'parked';
   const { script, facts } = callee;
   const kind = findMirrorKind(client, facts);
   const isGuarded =
     facts === null ? guard !== 'none' : (chooseParts(facts, null, guard) & PART.GUARD) !== 0;
   // The script may access undeclared keys, whose slots could be in a handover.
-  if (isGuarded && waitsForTable(client)) return 'parked';
+  if (isGuarded && parkForTable(client)) return 'parked';
   if (isGuarded && script !== null && needsAllShards(client, locate(client, call), script))
     return reject(client, id, REPLY_ONE_SHARD);
   if (transaction !== null) return queueScript(client, call, { script, kind, slot });
-  // The server may have the script, but nothing tells what that needs.
+  // Without its source, the script cannot be confined, even if the server has it. NOSCRIPT makes the client send it.
   if (facts === null && (kind !== null || slots !== null))
     return reject(client, id, REPLY_NO_SCRIPT);
   const error = bindForScript(client, kind);
   if (error !== null) return error === 'parked' ? error : reject(client, id, error);
   if (isGuarded && call.isKeyless) {
-    if (waitsForEarlierCommands(client)) return 'parked';
+    if (parkForEarlierCommands(client)) return 'parked';
     replyAsync(client, runKeyless(client, call, script));
     return 'done';
   }
@@ -81,34 +89,35 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
   return 'done';
 }
 
-/** Returns 'waits' if the client was parked while the source is looked up. */
+/** Finds the script or function of a call. Returns 'parked' if the client was parked while the source is looked up. */
 function findCallee(
   client: Client,
   { scanner, span, id }: ScriptCall,
   group: BackendGroup,
   guard: GuardMode,
-): Callee | 'waits' {
+): Callee | 'parked' {
   const { scripts, scriptLookup } = client.context;
   if (isScriptText(id)) return toCallee(cacheScriptSource(client, scanner, span.bytes, 1));
   const name = readScriptName(span.bytes, scanner);
   if (isFunctionCall(id)) return findFunction(client, group, name, guard);
-  return scriptLookup.isAwaited(client, [name], group) ? 'waits' : toCallee(scripts.get(name));
+  return scriptLookup.parkForLookup(client, [name], group) ? 'parked' : toCallee(scripts.get(name));
 }
 
 /**
- * A function cannot be wrapped, so one that needs a wrapper runs as an equivalent script. Otherwise FCALL runs whatever
- * code has the name by then. That gives nothing to a client who replaces the library, which other users call anyway.
+ * Finds the callee of FCALL. A function cannot be wrapped, so one that needs a wrapper runs as an equivalent script.
+ * Any other is called by name, although its library may be replaced meanwhile. That gains an attacker nothing: whoever
+ * can replace a library already controls the code that other users call.
  */
 function findFunction(
   client: Client,
   group: BackendGroup,
   name: string,
   guard: GuardMode,
-): Callee | 'waits' {
+): Callee | 'parked' {
   const { context, session } = client;
   const { functions } = context;
   if (!needsMirror(client) && guard === 'none') return toCallee(null);
-  if (functions.isAwaited(client, group)) return 'waits';
+  if (functions.parkForLookup(client, group)) return 'parked';
   const facts = functions.getFacts(client, group, name);
   const user = getScriptUser(session, findMirrorKind(client, facts));
   // The mirror of a transaction is not known before EXEC, and neither is its server.
@@ -122,14 +131,16 @@ function toCallee(script: Script | null): Callee {
   return { script, facts: script?.facts ?? null };
 }
 
-/** A keyless script in a transaction runs on the server of the other commands. */
+/**
+ * Returns the call with its real target: a keyless script in a transaction runs on the server of the other commands.
+ */
 function locate({ context, session }: Client, call: ScriptCall): ScriptCall {
   const slot = session.transaction?.slot ?? SLOT_NONE;
   if (!call.isKeyless || slot === SLOT_NONE) return call;
   return { ...call, target: context.table.slots[slot] ?? 0 };
 }
 
-/** The call is wrapped when the transaction is sent. See `prepareScripts`. */
+/** Queues a call in the open transaction. It is wrapped only when the transaction is sent. See `prepareScripts`. */
 function queueScript(
   client: Client,
   call: ScriptCall,
@@ -141,6 +152,7 @@ function queueScript(
   if (error !== null) return reject(client, id, error);
   if (transaction !== null) {
     transaction.hasScripts = true;
+    // The whole transaction runs as one mirror, which must be the sandbox if any of its scripts needs that.
     if (transaction.mirrorKind !== 'sandbox') transaction.mirrorKind = kind;
   }
   if (script !== null && isScriptCall(id)) requireScript(client, script.digest);

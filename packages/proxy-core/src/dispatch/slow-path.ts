@@ -1,3 +1,8 @@
+// The slow path. The `runWith…` layers apply the state that concerns one command only: a transform of its reply, CLIENT
+// CACHING and CLIENT REPLY SKIP. Then `run` validates the command and calls the handler of its family.
+//
+// A command whose client is parked is dispatched again from the start, so each layer must then leave its state as it
+// was.
 import {
   COMMAND_FAMILY,
   COMMAND_ID,
@@ -29,12 +34,12 @@ import type { Progress, Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { recordRefusedSelect } from '../request/refused-select.ts';
 import { endCaching } from '../commands/tracking/tracking-commands.ts';
-import { waitsForTable } from '../forwarding/waits-for-table.ts';
+import { parkForTable } from '../forwarding/park-for-table.ts';
 import { queueLocal } from '../commands/transactions/queue-commands.ts';
 import { NO_CLUSTER, validateCommand, rejectCommand } from './validate-command.ts';
-import { waitsForReplicaReads } from '../forwarding/replica-reads.ts';
-import { waitsForOtherDatabases } from '../forwarding/database-order.ts';
-import { waitsToLeaveMirror } from '../forwarding/bind-client.ts';
+import { parkForReplicaReads } from '../forwarding/replica-reads.ts';
+import { parkForOtherDatabases } from '../forwarding/database-order.ts';
+import { parkToLeaveMirror } from '../forwarding/bind-client.ts';
 import { addReadonlyErrors } from './reader-port.ts';
 
 /** Runs any command that the fast path did not handle, applying checks in the same order as Redis. */
@@ -69,11 +74,12 @@ export function deny(
   reply(client, session.lastCommand, denial);
   if (isSkipped) endSkipAfterReplies(client);
   if ((session.slowPath & SLOW_PATH.CACHING) !== 0) endCaching(client);
-  // The client gets another chance when it reconnects.
+  // The implicit login failed at the user's connection limit. Close the connection, so that a reconnect tries again.
   if (session.principal.loginError !== undefined) client.endAfterReplies();
 }
 
 // Cold path: only for replies that contain key names, and for scripts on the reader port.
+/** Runs a command whose reply passes through `change` before it is sent. */
 function runWithTransform(
   client: Client,
   scanner: RequestScanner,
@@ -92,6 +98,7 @@ function runWithTransform(
   return progress;
 }
 
+/** Runs a command, and then ends the effect of a preceding CLIENT CACHING. */
 function runWithCaching(client: Client, scanner: RequestScanner, span: Span): Progress {
   if ((client.session.slowPath & SLOW_PATH.CACHING) === 0)
     return runWithSkip(client, scanner, span);
@@ -102,6 +109,7 @@ function runWithCaching(client: Client, scanner: RequestScanner, span: Span): Pr
   return progress;
 }
 
+/** Runs a command, and drops its reply if it follows CLIENT REPLY SKIP. */
 function runWithSkip(client: Client, scanner: RequestScanner, span: Span): Progress {
   if ((client.session.slowPath & SLOW_PATH.SKIP) === 0) return run(client, scanner, span);
   client.beginSkip();
@@ -115,26 +123,27 @@ function runWithSkip(client: Client, scanner: RequestScanner, span: Span): Progr
   return progress;
 }
 
+/** Waits for any earlier commands that this one must not overtake, validates it, and calls its handler. */
 function run(client: Client, scanner: RequestScanner, span: Span): Progress {
   const { bytes } = span;
   const container = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   const id = resolveSubcommand(container, bytes, scanner);
   client.session.lastCommand = id;
-  if (waitsForOtherDatabases(client, id)) return 'parked';
+  if (parkForOtherDatabases(client, id)) return 'parked';
   if (id === COMMAND_ID.FLUSHDB || id === COMMAND_ID.FLUSHALL)
     client.context.counters[FLUSH_REQUESTS]!++;
-  if (waitsForReplicaReads(client, id) || waitsToLeaveMirror(client, id)) return 'parked';
+  if (parkForReplicaReads(client, id) || parkToLeaveMirror(client, id)) return 'parked';
   if ((client.session.slowPath & SLOW_PATH.NOTIFICATIONS) !== 0) {
     sendDeferredNotifications(client, container);
   }
   if (id < 0) {
     const discovered = lookupDiscoveredCommand(client, scanner, bytes, container);
-    if (discovered === 'waits') return 'parked';
+    if (discovered === 'parked') return 'parked';
     if (discovered !== null) return runDiscoveredCommand(client, scanner, span, discovered, rerun);
-    if (isUnservedName(client, scanner, bytes, container) && waitsForTable(client)) return 'parked';
+    if (isUnservedName(client, scanner, bytes, container) && parkForTable(client)) return 'parked';
   } else if (client.session.wantsMigrationNotifications && isFannedOut(id)) stopForwarding(client);
   const unavailable = isOptional(id) ? checkOptionalCommand(client, scanner, bytes, id) : null;
-  if (unavailable === 'waits') return 'parked';
+  if (unavailable === 'parked') return 'parked';
   const error = unavailable ?? validateCommand(client, scanner, bytes, container, id);
   if (error !== null) {
     // Redis reports this error at execution time, not when queueing.

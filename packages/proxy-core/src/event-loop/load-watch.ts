@@ -80,6 +80,7 @@ export class LoadWatch {
     return this.#connectionCount;
   }
 
+  /** Tells the batcher whether to pause in the next period. See `pause-policy.ts`. */
   #decidePausing(load: ClientLoad, { busyShare, pausedMs }: BusyPeriod, pauses: number): void {
     const pauseMs = pauses > 0 ? pausedMs / pauses : 0;
     const latencyMs = this.#options.takeLatencyMs();

@@ -44,7 +44,7 @@ export function setReadonly(client: LocalClient, isReadonly: boolean): void {
  */
 export function findReadonlyTarget(client: Client, scanner: RequestScanner, bytes: Buffer): number {
   if (client.session.slowPath !== SLOW_PATH.READONLY) return -1;
-  // The last read was forwarded, and `waitsForReadRoutes` has to choose the routes again.
+  // The last read was forwarded, and `parkForReadRoutes` has to choose the routes again.
   if (client.context.isStandalone) return -1;
   const id = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   client.session.lastCommand = id;
@@ -57,6 +57,7 @@ export function findReadonlyTarget(client: Client, scanner: RequestScanner, byte
   const slot = database !== 0 ? databaseSlot : findCommonSlot(bytes, scanner, keys);
   if (slot < 0) return -1;
   const target = slots[slot]!;
+  // The replicas follow the masters in `groups`. A write for a replica is left to the slow path, which redirects it.
   if (target >= owners.localNodes.length && hasFlag(id, COMMAND_FLAG.WRITE)) return -1;
   if (target >= 0) recordWrite(client, id, slot);
   return target;
@@ -72,6 +73,7 @@ export function needsMaster(
   { bytes }: Span,
   id: number,
 ): boolean {
+  // These routes have no replicas.
   if (context.groups.length === context.owners.localNodes.length) return true;
   if (hasFlag(id, COMMAND_FLAG.WRITE)) return true;
   switch (id) {
