@@ -5,7 +5,8 @@
 export function buildSlowScript(durationMs: number): string {
   return [
     "local function now() local t = redis.call('TIME') return t[1] + t[2] / 1e6 end",
-    "if rawget(_G, 'os') then now = os.clock end",
+    // In the proxy's sandbox, `_G` is a view, in which `rawget` finds nothing.
+    'pcall(function() now = _G.os.clock end)',
     `local start = now() repeat until now() - start > ${durationMs / 1000} return 'done'`,
   ].join(' ');
 }
