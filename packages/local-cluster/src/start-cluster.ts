@@ -92,12 +92,10 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
       startHosts: (hostCount) => startHosts(hostCount, proxies, prepared, context),
       release,
     });
-    await raceSignals(
-      signals,
-      prepared.isResumed
-        ? resumeCluster(cluster, coordinators, options, deadline)
-        : formCluster(cluster, plan, coordinators, options, deadline),
-    );
+    const ready = prepared.isResumed
+      ? resumeCluster(cluster, coordinators, options, deadline)
+      : formCluster(cluster, plan, coordinators, options, deadline);
+    await raceSignals(signals, ready);
     if (options.keepData) keepPlan(directory.path, options, plan);
     isReady = true;
     return cluster;

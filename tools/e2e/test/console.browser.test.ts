@@ -79,6 +79,7 @@ async function runScenarios<Testbed extends { readonly view: ConsolePage }>(
   }
 }
 
+/* oxlint-disable vitest/expect-expect -- the assertions are in the scenarios */
 describe.skipIf(CHROMIUM === '')('the web console', { timeout: 900_000 }, () => {
   test('shows a proxy in upstream mode', testUpstream);
   test('changes the shape of a cluster', testShapes);
