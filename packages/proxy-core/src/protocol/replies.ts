@@ -121,7 +121,7 @@ export function isError(reply: Uint8Array): boolean {
  * Checks whether an error reply starts with an error code. All Redis errors do, but some undermoon 0.6 errors do
  * not.
  */
-export function hasErrorCode(reply: Buffer): boolean {
+export function hasAnyErrorCode(reply: Buffer): boolean {
   return /^-[A-Z]+ /.test(reply.toString('latin1', 0, ERROR_CODE_BYTES_MAX));
 }
 

@@ -10,7 +10,7 @@ import { WITHHELD_COMMAND } from '../../protocol/withheld-command.ts';
 import { decompressReply } from '../../protocol/compressed-arguments.ts';
 import { parseSubscriptionCommand } from '../pubsub/pubsub-frames.ts';
 import { type Redirection, parseRedirection } from '../../routing/read-redirection.ts';
-import { errorReply, execAbortReply, hasErrorCode } from '../../protocol/replies.ts';
+import { errorReply, execAbortReply, hasAnyErrorCode } from '../../protocol/replies.ts';
 import type { Transaction } from '../../session/transaction.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import { captureReply } from './captured-client.ts';
@@ -239,7 +239,7 @@ export function createMultiRejectedReply(replies: string): Buffer {
 export function translatePackedError({ options }: BackendConnection, reply: Buffer): Buffer {
   if (reply[0] !== ERROR_MARKER) return reply;
   if (parseRedirection(reply) !== null) return REPLY_MOVING;
-  if (hasErrorCode(reply)) return reply;
+  if (hasAnyErrorCode(reply)) return reply;
   const reason = `proxy ${options.address} only supports single-slot transactions`;
   return errorReply(`EXECABORT Transaction discarded because of: CROSSSLOT ${reason}`);
 }

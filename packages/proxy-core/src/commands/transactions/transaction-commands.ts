@@ -266,11 +266,10 @@ function execWatched(client: Client, transaction: Transaction, watching: Watchin
     transaction.slot !== SLOT_NONE &&
     [...watching.slots].some((slot) => slot !== transaction.slot);
   const { connection } = watching;
-  if (sendOrReject(client, transaction, connection)) {
-    // An older proxy that does not support UMCTL TRANSACTION keeps watching, so it needs an UNWATCH.
-    const isClean = !isPacked(transaction, connection);
-    client.afterReplies(() => endWatch(client, isClean));
-  }
+  const isSent = sendOrReject(client, transaction, connection);
+  // An older proxy that does not support UMCTL TRANSACTION keeps watching, so it needs an UNWATCH.
+  const isClean = isSent && !isPacked(transaction, connection);
+  client.afterReplies(() => endWatch(client, isClean));
 }
 
 function execOnServer(client: Client, transaction: Transaction): void {
