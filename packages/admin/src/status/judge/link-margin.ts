@@ -77,12 +77,15 @@ export function withoutCutOffSpares(snapshot: Snapshot): Snapshot {
 }
 
 /**
- * Lists the hosts on which other hosts reach neither etcd nor some other port. Such a host is probably cut off, and its
- * links show that seconds before the leader marks its members as down.
+ * Lists the hosts that are to blame for broken links to both etcd and some other port. Such a host is probably cut off,
+ * and its links show that seconds before the leader marks its members as down.
  */
 export function listCutOffHosts(snapshot: Snapshot): string[] {
   const remote = listBrokenLinks(snapshot).filter(({ from, to }) => from.host !== to.host);
-  return [...groupBy(remote, ({ to }) => to.host)].flatMap(([host, links]) => {
+  const blamed = findLinkFaults(remote).flatMap(({ culprit, links }) =>
+    links.map(({ from, to, port }) => ({ host: (culprit === 'source' ? from : to).host, port })),
+  );
+  return [...groupBy(blamed, ({ host }) => host)].flatMap(([host, links]) => {
     const ports = new Set(links.map(({ port }) => port));
     return ports.has('etcd') && ports.size > 1 ? host : [];
   });

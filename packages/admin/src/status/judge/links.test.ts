@@ -229,3 +229,13 @@ it.each([
   expect(findProblems(snapshot)).toMatchObject([{ code: 'DISK_FULL', hosts: [`host-${host}`] }]);
   expect(findMargin(snapshot)?.summary).toContain(summary);
 });
+
+it('counts a host that reaches no other as cut off, and not those others', () => {
+  const cuts = [2, 3].flatMap((host): Cut[] => [
+    ['broker1', 'etcd', `etcd${host}`],
+    ['coordinator1', 'broker', `broker${host}`],
+  ]);
+  const margin = findMargin(cut(cuts))!;
+  expect(margin.components).toContainEqual(expect.objectContaining({ kind: 'etcd', up: 2 }));
+  expect(margin.summary).not.toContain(SAFE);
+});
