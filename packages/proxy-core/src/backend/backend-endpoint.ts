@@ -10,7 +10,7 @@ export interface BackendEndpoint {
   readonly connector: Connector;
   /** Returns the current credentials, at least one of which must be accepted. Empty if no password is required. */
   readonly logins: () => readonly BackendCredentials[];
-  /** Set if the login expires. It is updated in place. */
+  /** The login, if its password expires and has to be renewed on open connections. It is updated in place. */
   readonly expiringLogin?: BackendCredentials | null;
   readonly kind: BackendKind;
   /** Set in upstream mode: the server has other clients too, and may be a replica. */

@@ -1,3 +1,7 @@
+// Prepares a new backend socket in two parts. `BackendHandshake` logs in and checks the server. `BindHandshake` then
+// establishes the binding: the database and the user that the commands need. A backend that `speaksUmctl` is another
+// proxy.
+
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import {
   encodeCommand,
@@ -44,10 +48,12 @@ export class BackendHandshake {
   readonly #multiAt: number;
   /** Likewise for CLIENT NO-EVICT. The reply to `READ_LIMITS` follows if there are `#limits`. */
   readonly #noEvictAt: number;
+  /** Receives the client limits of an upstream server. `undefined` if this handshake does not read them. */
   readonly #limits: ServerLimits | undefined;
   readonly #decoder = new ValueDecoder();
   /** Number of replies still expected. It counts down, and so identifies the command that the next reply belongs to. */
   #pendingReplies: number;
+  /** True if the handshake fails when the server is a replica. */
   readonly #checksRole: boolean;
   /** The `run_id` that the server must report. `undefined` accepts any server, and `null` none. */
   readonly #expectedRunId: string | null | undefined;
@@ -121,6 +127,7 @@ export class BackendHandshake {
         if (this.#acceptLimits(reply)) continue;
         const isLogin = this.#loginsLeft > 0;
         if (isLogin) this.#recordLogin(reply.type !== 'error');
+        // An error ends the handshake, unless another login can make up for it or the command is optional.
         if (reply.type === 'error' && !(isLogin ? this.#mayLogIn : this.#isAllowed(reply.value))) {
           return this.#fail(omitEchoedArguments(reply.value));
         }
@@ -245,6 +252,7 @@ export interface HandshakeOptions extends BindTarget {
   readonly binding: Binding;
   readonly isDedicated?: boolean;
   readonly serverLimits?: ServerLimits | undefined;
+  /** An additional command for each handshake, whose error reply is ignored. */
   readonly request: readonly string[] | null;
   readonly getExpectedRunId: ((address: NodeAddress) => string | null | undefined) | null;
   readonly logger: Logger;

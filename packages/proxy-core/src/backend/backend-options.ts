@@ -6,13 +6,15 @@ import type { ServerLimits } from './server-limits.ts';
 import type { Binding } from '../protocol/binding.ts';
 import type { BackendTimeouts } from './backend-timeouts.ts';
 
+/** The fixed settings of one `BackendConnection`. */
 export interface BackendOptions extends BackendEndpoint {
   readonly address: NodeAddress;
   readonly protocol: 2 | 3;
-  /** The binding that the handshake establishes. */
+  /** The database and the user that the handshake selects. */
   readonly binding: Binding;
   readonly connectTimeoutMs: number;
   readonly timeouts: BackendTimeouts;
+  /** The delay after a failed connection attempt. It grows with each further failure. */
   readonly retryDelayMs: number;
   /** False if commands fail as soon as connecting fails, instead of waiting for the server. */
   readonly mayWait: boolean;
@@ -20,11 +22,14 @@ export interface BackendOptions extends BackendEndpoint {
   readonly resendBytesMax: number;
   /** Reading from clients pauses while more than this many bytes are retained in case of a redirect. */
   readonly redirectBytesMax: number;
-  /** Enforces the server's permit, or `null` for other proxies and for the proxy's own commands. */
+  /**
+   * Enforces the server's time-limited right to act as a master. `null` for other proxies and for the proxy's own
+   * commands.
+   */
   readonly gate: ConnectionGate | null;
-  /** Set for a shared connection to an upstream server. */
+  /** The limits at which an upstream server would close a shared connection. Unset for other connections. */
   readonly serverLimits?: ServerLimits | undefined;
-  /** True for a dedicated connection. Its in-flight commands are never resent on a new connection. */
+  /** True if clients do not share the connection. Its in-flight commands are never resent on a new connection. */
   readonly isDedicated: boolean;
   /** Reading from clients pauses while more than this many bytes are queued for the socket. */
   readonly queuedBytesMax: number;

@@ -78,7 +78,7 @@ class Lanes {
  */
 export class BackendGroup {
   readonly address: NodeAddress;
-  /** The address without its tag, for statistics and tracing. */
+  /** The address for statistics and tracing, without the internal tag that tells apart servers at one address. */
   readonly name: NodeAddress;
   readonly isProxy: boolean;
   /** The replicas that serve the reads of this upstream master. */
@@ -207,6 +207,7 @@ export class BackendGroup {
       if (connections.length < ISOLATED_CONNECTIONS_MAX) return connections.length;
       if (connections[index]?.reader.isCongested !== true) return index;
     }
+    // A lane that has not been opened (`null`) counts as uncongested too.
     const free = connections.findIndex((connection) => connection?.reader.isCongested !== true);
     if (free >= 0) return free;
     const flowing = connections.findIndex((connection) => connection?.reader.isStopped !== true);
@@ -379,6 +380,7 @@ export class BackendPool {
   tick(): Set<NodeAddress> {
     const late = new Set<NodeAddress>();
     const { counters, limits, idleMs } = this.#options;
+    // With many connections or no room for new clients, idle connections give up their file descriptors sooner.
     const isCrowded =
       (counters[ON_DEMAND_CONNECTIONS] ?? 0) > ON_DEMAND_CONNECTIONS_SOFT_MAX ||
       countFreeClients(limits, counters) <= 0;
@@ -424,6 +426,7 @@ export class BackendPool {
   }
 }
 
+/** Checks whether a connection is unused, and not known to be down. */
 function isIdle({ pending, state, isFailing }: BackendConnection): boolean {
   return pending === 0 && (state === 'ready' || !isFailing);
 }

@@ -5,6 +5,7 @@ import type { BackendKind } from '../routing/backend-kind.ts';
 export class BackendTimeouts {
   /** The setting `backend_timeout`. It can lengthen the waits that `deadlines` demand, but not shorten them. */
   replyMs: number;
+  /** The waits that follow from the failure timeout, so that a command can outlast a failover. */
   deadlines: Deadlines;
 
   constructor(options: { readonly backendTimeoutMs: number; readonly failureTimeoutMs: number }) {

@@ -23,6 +23,7 @@ export class Backpressure {
   /** How much of the current reply has arrived. */
   #replyBytes = 0;
   readonly #clock: Clock;
+  /** The time budget: how long one reply may keep the connection paused in total. */
   readonly #waitMs: number;
   readonly #connection: () => Pausable | null;
   /** The socket that is paused, or `null` while reading continues. */

@@ -1,6 +1,8 @@
 // The exchanges that give a connection its binding: its database, and possibly a mirror as its user (an ACL user that
 // the proxy creates with a client's permissions; see `mirrored-users.ts`). They are generators without I/O, so the
 // handshake and `rebind.ts` share them.
+//
+// A backend that `speaksUmctl` is another proxy. It gets the whole binding in one UMCTL BIND.
 import { hashPassword } from '@undermoon/acl/internal';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import { omitEchoedArguments } from '@undermoon/resp/internal';
@@ -20,12 +22,13 @@ export type Steps = Generator<readonly (readonly string[])[], string | null, rea
 
 export interface BindTarget {
   readonly kind: BackendKind;
+  /** True for an upstream server, which the proxy does not manage. */
   readonly isExternal?: boolean;
 }
 
 /**
- * What the proxy itself sends as a mirror, besides `READ_WRITE_PROBE`. The gate has checked the client's command, and
- * scripts can call none of these.
+ * What the proxy itself sends as a mirror, besides `READ_WRITE_PROBE`. The proxy has authorized the client's command,
+ * and scripts can call none of these.
  */
 const PROXY_COMMANDS =
   '(~* resetchannels +eval +eval_ro +evalsha_ro +fcall +fcall_ro +multi +exec +asking +unwatch ' +
@@ -121,6 +124,7 @@ function* readLoginLimits(): Generator<
   }
   const values = reply?.type === 'map' ? reply.entries.flat() : getReplyItems(reply);
   const items = values.map((value) => getReplyText(value) ?? '');
+  // `items` alternates between field names and values.
   const get = (field: string): string =>
     items.find((_, i) => i % 2 === 1 && items[i - 1] === field) ?? '';
   return (

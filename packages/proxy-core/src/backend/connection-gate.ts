@@ -1,3 +1,6 @@
+// The interfaces between a backend connection and its server's gate. The gate makes commands and replies wait while the
+// server has no permit, which is its time-limited right to act as a master. See `server-gate.ts`.
+
 import type { Durability } from '@undermoon/cluster-meta';
 import type { PermitView } from '../event-loop/server-permits.ts';
 import type { HeldReplies } from './held-replies.ts';
@@ -19,12 +22,18 @@ export interface GateWaiter {
 
 /** The part of `ServerGate` that a connection needs. */
 export interface ConnectionGate {
+  /** Confirms that the replicas have received writes. */
   readonly acks: AckSource & Pick<PermitView, 'isReplicated'>;
+  /** The BUSY or LOADING error with which the server currently answers all commands, if any. */
   readonly refusal: ServerRefusal;
   readonly durability: Durability;
+  /** True if clients may use the server as a master. */
   readonly isOpen: boolean;
+  /** True if the server is a replica, which can be read without a permit. */
   readonly isReplica: boolean;
+  /** True while a demoted master may still deliver the replies that its replicas have confirmed. */
   readonly isInDemotionGrace: boolean;
+  /** True once the gate has been closed for so long that commands fail instead of waiting. */
   readonly isTimedOut: boolean;
   /** The `DataLoop.runningMs` at which the server last replied on a shared connection. */
   repliedAtMs: number;

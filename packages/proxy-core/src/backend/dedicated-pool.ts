@@ -1,3 +1,7 @@
+// The backend connections that clients do not share: those that one holder (such as a blocking command or WATCH)
+// reserves, and two auxiliary ones per server for the proxy's own commands. A binding is the database and the user of a
+// backend connection. A backend that `speaksUmctl` or `isAlwaysResponsive` is another proxy.
+
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { iterateSnapshot } from '@undermoon/runtime';
 import { errorReply } from '../protocol/replies.ts';
@@ -45,6 +49,7 @@ export interface DedicatedPoolOptions extends Omit<
   readonly gates: ServerGates;
   /** Both reserved and idle connections count towards these. */
   readonly limits: ConnectionLimits;
+  /** True if other event loops compete for the same `limits`. */
   readonly hasOtherLoops: boolean;
   /** How long an idle connection stays open. */
   readonly idleMs: number;
@@ -193,6 +198,7 @@ export class DedicatedPool {
       this.#reserved.add(entry);
       return entry;
     }
+    // At the limit, an idle connection that does not match can give up its place.
     if (this.#countFree() <= 0 && !this.#dropOldest()) {
       this.refusedCount++;
       return null;
@@ -212,6 +218,7 @@ export class DedicatedPool {
     dedicated.idleSinceMs = this.#loop.nowMs;
     if (!this.#addresses.has(dedicated.address)) return dedicated.connection.destroy();
     this.#idle.add(dedicated);
+    // Return to the proxy's own user, in case the holder has run a script as another.
     this.bind(dedicated, getBinding(dedicated.connection.binding.database));
   }
 

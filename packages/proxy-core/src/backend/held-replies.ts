@@ -6,8 +6,9 @@ import {
 } from './unacked-replies.ts';
 
 /**
- * The replies that one connection has received while its master had no permit. They are delivered when the permit
- * returns, or during the grace period of a demoted master once its replicas have confirmed them. See `ServerGate`.
+ * The replies that one connection has received while its master had no permit (no valid lease). They are delivered when
+ * the permit returns, or during the grace period of a demoted master once its replicas have confirmed them. See
+ * `ServerGate`.
  */
 export class HeldReplies implements AckWaiter {
   readonly #connection: HoldingConnection;
@@ -57,11 +58,13 @@ export class HeldReplies implements AckWaiter {
     this.#sealedCount = this.#chunks.length;
   }
 
+  /** Ends the probe, and delivers the chunks that it covered if the replicas have confirmed them. */
   release(isReplicated: boolean): void {
     this.#isAwaitingAcks = false;
     if (isReplicated && this.#sealedCount > 0) this.#deliver(this.take(this.#sealedCount));
   }
 
+  /** Ends a failed probe, and closes the connection if any replies depended on it. */
   abort(loss: 'lost' | 'timeout'): void {
     this.#isAwaitingAcks = false;
     if (this.#sealedCount > 0) this.#connection.abort(loss);

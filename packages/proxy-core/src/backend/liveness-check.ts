@@ -64,6 +64,7 @@ export class LivenessCheck {
       }));
       const { sinceMs, isProbing, silentSinceMs } = watched;
       if (isProbing || silentSinceMs !== null) onSilent(address, silentSinceMs ?? sinceMs);
+      // A silent server is probed again at once, and any other every `overdueMs`.
       const isDue = silentSinceMs !== null || nowMs - sinceMs >= timeouts.overdueMs;
       if (!isProbing && isDue) this.#probe(address, watched);
     }

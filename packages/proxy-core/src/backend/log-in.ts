@@ -1,3 +1,7 @@
+// Changes the login of a backend connection that is already in use: to switch users, or to renew a password that
+// expires. A mirror is an ACL user that the proxy creates on the servers to run a client's scripts with that client's
+// rights.
+
 import { encodeCommand } from '@undermoon/resp';
 import { omitEchoedArguments } from '@undermoon/resp/internal';
 import type { BackendConnection } from './backend-connection.ts';
@@ -5,7 +9,10 @@ import { type BackendCredentials, logHandshakeFailure } from './backend-handshak
 import { sendOnce } from './reply-text.ts';
 
 const HELLO = encodeCommand(['HELLO']);
-/** One renewal at a time, or expired passwords would pile up behind a blocked command. */
+/**
+ * The connections with a renewal in flight. Each has only one at a time, or expired passwords would pile up behind a
+ * blocked command.
+ */
 const renewing = new WeakSet<BackendConnection>();
 
 /**
@@ -38,6 +45,7 @@ export function renewLogin(connection: BackendConnection, login: BackendCredenti
   const isSent = logIn(connection, login, (reply) => {
     renewing.delete(connection);
     if (reply === null) return;
+    // The credentials may have changed again while this AUTH was in flight.
     if (username !== login.username || password !== login.password) renewLogin(connection, login);
     else if (reply.startsWith('-'))
       logHandshakeFailure(connection.options, omitEchoedArguments(reply));

@@ -1,3 +1,6 @@
+// Carries out the plan of `resend-rules.ts` after a backend connection (the source) has broken. A sink is the object
+// that receives a command's reply. A unit is one command or one transaction.
+
 import { groupBy } from '@undermoon/runtime';
 import type { OrderedSink, LostUnit, ResendPlan } from './resend-rules.ts';
 import type { RunQueue } from './run-queue.ts';
@@ -48,6 +51,7 @@ export interface LossHandler<Source, Sink> extends OrderedSink {
   onReplyLoss(source: Source, count: number, loss: BackendLoss, isCut: boolean): void;
 }
 
+/** The part of `BackendConnection` that this module needs. */
 export interface Resender<Sink> {
   readonly options: { readonly counters: Float64Array };
   readonly meter: Pick<BackendMeter, 'countErrors'>;

@@ -4,6 +4,8 @@
 //
 // The rules of a mirror never change. Deleting a user closes its connections, so an outdated mirror is first retired,
 // and deleted once no connection and no command in flight has it.
+//
+// A mirror is thus an ACL user on a server with the rights of a client's user. A binding pairs it with a database.
 import { randomBytes } from 'node:crypto';
 import { type AclUser, formatDefinition, parseDefinition } from '@undermoon/acl';
 import { COMMAND_NAMES, isScript } from '@undermoon/commands';
@@ -34,7 +36,7 @@ const NOT_ALLOWED = errorReply(
 interface Entry {
   readonly binding: Binding;
   readonly mirror: Mirror;
-  /** On the monotonic clock. */
+  /** When the mirror was created, on the monotonic clock. */
   readonly createdMs: number;
 }
 
@@ -53,6 +55,7 @@ interface MirrorUse {
   listServers(): readonly BackendConnection[];
 }
 
+/** Caches the results of `formatScriptRules`. */
 const rulesByUser = new WeakMap<AclUser, string>();
 
 /** Returns a user's definition without its login, so that a change of passwords keeps the mirror. */
@@ -70,7 +73,10 @@ export function formatScriptRules(acl: AclUser): string {
 
 /** The mirrored users of one event loop. */
 export class MirroredUsers {
-  /** Upstream servers belong to someone else, so changing their users needs consent. */
+  /**
+   * True if the proxy may create mirrors. Upstream servers belong to someone else, so changing their users needs
+   * consent.
+   */
   readonly isEnabled: boolean;
   readonly #options: MirrorOptions;
   readonly #loopIndex: number;
@@ -138,6 +144,7 @@ export class MirroredUsers {
     if (this.#retired.length === 0) return;
     const used = use.listBindings();
     const kept = this.#retired.filter(({ binding }) => used.has(binding));
+    // The mirrors that are no longer in use are deleted from the servers by the next cleanup.
     this.#needsCleanup = kept.length < this.#retired.length;
     this.#retired = kept;
   }

@@ -1,6 +1,7 @@
 const RETRY_DELAY_MS_MAX = 1000;
 
 export interface OutageLimits {
+  /** False if commands fail as soon as connecting fails. */
   readonly mayWait: boolean;
   readonly timeouts: { readonly deadlines: { readonly commandWaitMs: number } };
   /** Delay after a failed connection attempt. It grows linearly with each failure, up to one second. */
@@ -83,6 +84,7 @@ export class Outage {
 
   /** Records the loss of an established connection. If it was healthy, the next attempt may start at once. */
   onBroken(nowMs: number): void {
+    // A connection was healthy if it has replied, or has stayed open for a whole waiting period.
     const wasHealthy = this.#sinceMs < 0 || nowMs - this.#connectedAtMs >= this.waitMs;
     if (!wasHealthy) {
       this.onRefused(nowMs);

@@ -2,6 +2,9 @@
 //
 // Invariant: no later command is written until the server has confirmed every step. If one fails, the connection
 // closes.
+//
+// A binding is the database and the user of a backend connection. A mirror is an ACL user that the proxy creates on the
+// servers to run a client's scripts with that client's rights. A backend that `speaksUmctl` is another proxy.
 import { type Binding, buildBindCommand, type Mirror } from '../protocol/binding.ts';
 import { decodeValue } from '../protocol/decode-value.ts';
 import type { BackendConnection } from './backend-connection.ts';
@@ -16,6 +19,7 @@ import {
 import { logIn } from './log-in.ts';
 import { sendOnce } from './reply-text.ts';
 
+/** Returns to the default user of a server without a password, which accepts any. */
 const NO_LOGIN: BackendCredentials = { username: null, password: '' };
 const LOST = 'connection lost';
 

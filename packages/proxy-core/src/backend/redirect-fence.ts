@@ -38,6 +38,7 @@ export class RedirectFence {
     if (this.#isInFlight) return false;
     for (const owner of new Set(pending.listSinks().map((sink) => sink.owner)))
       owner?.holdInput?.();
+    // One command, whose reply is not merged with others.
     this.#isInFlight = connection.request(this, 1, false, FENCE, 0, FENCE.length);
     return true;
   }

@@ -130,15 +130,18 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     this.#options = options;
   }
 
+  /** True if replies to writes must wait for replicas: always if strict, and with `replicated` unless solo. */
   get isRequired(): boolean {
     const { durability } = this.#gate;
     return durability === 'replicated' ? this.#permit.neededCount > 0 : durability !== 'async';
   }
 
+  /** True while writes wait unsent, because a strict master has had no recent successful probe. */
   get holdsWrites(): boolean {
     return this.#gate.isStrictMaster && this.#loop.clock.monotonicMs() >= this.#confirmedUntilMs;
   }
 
+  /** True once the probes of a strict master have failed for so long that writes are rejected unsent. */
   get refusesWrites(): boolean {
     if (this.#probingSinceMs < 0) return false;
     return (
@@ -151,7 +154,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     return this.#covered.replies.length + this.#next.replies.length > 0;
   }
 
-  /** See `PermitView.isReplicated`. */
+  /** Checks whether every needed replica is among those that have reached the offset. */
   isReplicated(replicas: readonly ListedAck[]): boolean {
     return this.#permit.isReplicated(replicas);
   }
@@ -161,12 +164,14 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     if (!this.isWaiting) this.cover(NO_REPLIES);
   }
 
+  /** Adds a connection's buffered replies to the next round, and schedules its probe. */
   cover(unacked: AckWaiter): void {
     if (this.#next.replies.push(unacked) === 1) this.#next.sinceMs = this.#loop.runningMs;
     this.#gate.startPolling();
     this.#schedule();
   }
 
+  /** Counts writes that were acknowledged solo, and schedules their commit marker if markers are enabled. */
   countUnreplicated(writeCount: number): void {
     if (this.#gate.durability === 'async') return;
     const { counters } = this.#options;
@@ -220,6 +225,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     return Math.max(this.#options.timeouts.deadlines.commandWaitMs, WAIT_MS);
   }
 
+  /** Closes the probe connection once it is no longer needed, and otherwise applies its timeout. */
   tick(isMaster: boolean): void {
     if (!isMaster && !this.isWaiting) this.destroy();
     else if (this.#connection !== null) checkDeadline(this.#connection, WAIT_MS);
@@ -296,6 +302,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
    * After an error reply it stays open, and `poll` repeats the probe.
    */
   #onProbeReply(): void {
+    // No round waits for this reply: only a marker was sent, or the round has ended meanwhile.
     if (this.#covered.replies.length === 0) {
       this.#schedule();
       return;

@@ -1,3 +1,6 @@
+// Applies the reply timeouts of `BackendTimeouts` to one connection. A backend that `isAlwaysResponsive` is another
+// proxy, which answers PING even while a command is slow. A Redis server does not.
+
 import type { BackendConnection } from './backend-connection.ts';
 
 /**

@@ -25,6 +25,7 @@ export interface ReplyReceiver<Source> {
 
 /** Distributes a server's reply stream to the waiting receivers without copying or retaining it. */
 export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
+  /** The receivers of the pending replies, oldest first. */
   readonly queue: RunQueue<Receiver> = new RunQueue<Receiver>();
   /** Receives push frames. If `null`, a push is a protocol error. */
   pushes: PushFrames | null = null;
@@ -94,6 +95,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
       const fenced = fences.read(buffer.subarray(pos, length), this.pushes !== null);
       if (fenced === null) return false;
       const { replies } = fenced;
+      // A script has exactly one reply. The proxy's own test script ('probe') has no receiver.
       const limit = fence.repliesBefore + (fence.follows === 'probe' ? 0 : 1);
       if (this.#distribute(source, replies, 0, replies.length, limit) !== replies.length)
         return false;
@@ -161,6 +163,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
           isValid = false;
           break;
         }
+        // A negative `next` means an incomplete reply. One that would overfill the slab gets a call of its own.
         if ((next < 0 ? length : next) - start > SLAB_BYTES && pos > start) break;
         if (next < 0) {
           if (stream.feed(buffer, pos, length) === MALFORMED) return MALFORMED;

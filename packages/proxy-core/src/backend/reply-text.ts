@@ -1,3 +1,6 @@
+// Helpers for single commands that the proxy sends on a backend connection. The callback gets the raw RESP reply as a
+// Latin-1 string, such as "+OK" or ":1".
+
 import { encodeCommand } from '@undermoon/resp';
 import type { BackendConnection, ReplySink } from './backend-connection.ts';
 import { type BackendLoss, type CommandOwner, toFailedReply } from './lost-replies.ts';
@@ -16,6 +19,7 @@ export function sendTextCommand(
 ): boolean {
   const command = encodeCommand(args);
   const sink = new ReplyText(callback, isInternal);
+  // One command, whose reply is not merged with others.
   const isSent = connection.request(sink, 1, false, command, 0, command.length);
   if (!isSent) callback(null, 'unreachable');
   return isSent;

@@ -1,3 +1,7 @@
+// Decides, without I/O, which commands are safe to send again after a backend connection has broken. A sink is the
+// object that receives a command's reply. A run is a series of commands with one sink, and a unit is one command or one
+// transaction.
+
 import { Buffer } from 'node:buffer';
 import { COMMAND_FLAG, hasFlag, resolveCommand } from '@undermoon/commands';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
@@ -107,6 +111,7 @@ export function planResend<Sink extends OrderedSink>(
   rules: ResendRules,
 ): ResendPlan<Sink> {
   const units = readUnits(runs, remains, rules);
+  // For each sender, the index of its last unit that cannot be resent.
   const lastFailed = new Map<object, number>();
   units.forEach(({ sink, outcome }, index) => {
     if (outcome !== 'again') lastFailed.set(sink.owner ?? sink, index);
@@ -136,6 +141,7 @@ function readUnits<Sink extends OrderedSink>(
     if (sink.unitSize === undefined) {
       for (let left = run.count; left > 0; left--) units.push(readUnit(sink, [1], reader, rules));
     } else {
+      // All consecutive runs of such a sink form one unit.
       const parts = [run.count];
       for (; runs[i + 1]?.sink === sink; i++) parts.push(runs[i + 1]?.count ?? 0);
       units.push(readUnit(sink, parts, reader, rules));
@@ -161,6 +167,7 @@ function readUnit<Sink extends OrderedSink>(
 
 /** Decides whether to resend a unit, given its last command. */
 function decideOutcome(last: Frame | undefined, isComplete: boolean, rules: ResendRules): Outcome {
+  // The command was written and not retained, so it may have run and cannot be repeated.
   if (last === undefined) return 'maybe';
   const { batch, end, isReadOnly } = last;
   const isSent = end <= batch.sentBytes;

@@ -27,6 +27,7 @@ const SECRET = Buffer.from(randomBytes(16).toString('hex').toUpperCase());
 const FENCE = encodeCommand([SECRET.toString()]);
 /** Follows the first fence of a connection, to find out whether the server's scripts need fences. */
 const PROBE = Buffer.concat([encodeCommand(['EVAL', "error('line\\r\\nbreak')", '0']), FENCE]);
+/** The error text of `PROBE` on a server that replaces line breaks with spaces. */
 const PROBE_PASSED = 'line  break';
 /** Replaces each command of a transaction while the server rejects MULTI, so that none of them runs on its own. */
 const WITHHELD = encodeCommand([WITHHELD_COMMAND]);
@@ -127,6 +128,7 @@ export class ScriptFences {
       (parts ??= []).push(bytes.subarray(copied, pos), FENCE);
       copied = pos;
       this.pending.push({ repliesBefore, follows: id === COMMAND_ID.EXEC ? 'exec' : 'script' });
+      // The first fence on a socket is followed by the probe.
       if (this.#server !== 'unknown') continue;
       this.#server = 'unsafe';
       parts.push(PROBE);
@@ -206,6 +208,7 @@ export class ScriptFences {
     const end = scanReply(bytes, 0, bytes.length);
     if (follows === 'probe') {
       if (bytes.includes(PROBE_PASSED)) this.#server = 'safe';
+      // The probe's own reply is dropped, but push frames behind it are kept.
       const pushAt = hasPushes ? bytes.indexOf('\n>') : -1;
       return pushAt < 0 ? EMPTY : bytes.subarray(pushAt + 1);
     }

@@ -1,3 +1,6 @@
+// Keeps written commands so that they can be resent after a lost connection or a redirect. Commands are numbered from 1
+// on each socket. A slab is a pooled output buffer, and the arena is the event loop's pool of them.
+
 import type { RequestScanner } from '@undermoon/resp';
 import type { CommandBatch, RetainedCommands } from './resend-rules.ts';
 import { skipFence } from './script-fences.ts';
@@ -58,6 +61,7 @@ export class SentLog {
       return;
     }
     const last = (this.#head + this.#count - 1) & this.#mask;
+    // Append to the previous slab if there are many batches, and both have the same time of loss.
     const before = this.#count < COALESCE_THRESHOLD ? null : this.#slabs[last]!;
     this.#bytes += slab.length;
     if (before !== null && this.#lostAt[last] === lostAtMs && before.appendSlab(slab)) {

@@ -28,6 +28,7 @@ type Listing = 'master' | 'replica' | 'none';
  */
 export class ServerGate implements ConnectionGate {
   readonly acks: ReplicaAcks;
+  /** The BUSY or LOADING error with which the server currently answers all commands, if any. */
   readonly refusal: ServerRefusal;
   durability: Durability = 'async';
   /** The `DataLoop.runningMs` of the server's last reply on a shared connection, or -1 before the first. */
@@ -195,6 +196,7 @@ export class ServerGate implements ConnectionGate {
 
   /** Decides for each waiting connection whether it resumes, fails or keeps waiting. */
   #pollWaiters(isOpen: boolean, isDemoted: boolean, isInGrace: boolean): void {
+    // The routing table no longer uses this server as a master, so its commands can go elsewhere.
     const isRerouted = this.#listing === 'none' || this.isReplica;
     if (isOpen || isRerouted) this.#closedSinceMs = -1;
     else if (this.#closedSinceMs < 0) this.#closedSinceMs = this.#loop.runningMs;
@@ -211,6 +213,7 @@ export class ServerGate implements ConnectionGate {
       else if (this.acks.refusesWrites) waiter.abort('timeout');
       else this.acks.checkReplicas();
     }
+    // Ask whether the server is BUSY or LOADING, so that clients can get that error.
     if (this.#closedSinceMs >= 0 && this.#loop.runningMs - this.#closedSinceMs >= PROBE_AFTER_MS)
       this.refusal.probe();
   }

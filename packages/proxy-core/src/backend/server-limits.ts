@@ -44,9 +44,9 @@ export function parseLimitsReply(reply: RespValue): ReadonlyMap<string, string> 
 
 /** What one event loop knows about the limits of one server. */
 export class ServerLimits {
-  /** False if the server has rejected CLIENT NO-EVICT. */
+  /** True if the proxy's connections are exempt from eviction. False if the server has rejected CLIENT NO-EVICT. */
   isEvictionOff = true;
-  /** True if the server has rejected `READ_LIMITS`. */
+  /** True if the limits are unknown, because the server rejects `READ_LIMITS` or leaves them out of its reply. */
   isHidden = false;
   /** True if the server has `maxmemory-clients`. */
   evicts = false;
@@ -143,6 +143,7 @@ export class ServerLimits {
     for (let i = 0; i < SCANNER.argc; i++) {
       const size = (SCANNER.argEnd[i] ?? 0) - (SCANNER.argStart[i] ?? 0);
       if (size > this.#bulkBytesMax) return OVER_BULK_LIMIT;
+      // The query buffer also holds the argument's CRLF.
       if (size + 2 > this.#queryBytesMax) return OVER_QUERY_LIMIT;
     }
     return null;

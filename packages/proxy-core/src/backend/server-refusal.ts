@@ -1,7 +1,10 @@
 import { UNEXPECTED_RUN } from './backend-handshake.ts';
 
 const PROBE_INTERVAL_MS = 100;
-/** Longer than the interval between two connection attempts, each of which renews the error. */
+/**
+ * How long an error is remembered. Longer than the interval between two connection attempts, each of which renews the
+ * error.
+ */
 const VALID_MS = 2000;
 const REFUSAL = /^-(?:BUSY|LOADING) /;
 const BUSY_REPLIES = /^(?:-BUSY \w+ is busy [^\r\n]*\r\n)+$/;

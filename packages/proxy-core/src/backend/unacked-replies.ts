@@ -31,6 +31,7 @@ export interface AckSource {
 /** Replies that wait for the replicas. Each `cover` leads to one `seal`, and then to one `release` or `abort`. */
 export type AckWaiter = Pick<UnackedReplies, 'seal' | 'release' | 'abort'>;
 
+/** The part of `BackendConnection` that is needed to delay its replies. */
 export interface HoldingConnection {
   readonly pending: number;
   deliver(buffer: Buffer, length: number): void;

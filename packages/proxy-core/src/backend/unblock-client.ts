@@ -1,3 +1,5 @@
+// Ends a blocking command such as BLPOP early, from another connection to the same server.
+
 import type { DedicatedPool, DedicatedConnection } from './dedicated-pool.ts';
 import { sendTextCommand, type TextCallback } from './reply-text.ts';
 
@@ -20,9 +22,11 @@ export function unblockClient(
   // again.
   if (dedicated.isIdAwaited) return callback(':0');
   dedicated.onceClientId((serverId) => {
+    // The upstream's address now leads to another server, so only an open connection still reaches the old one.
     const hasMoved = dedicated.connection.options.canMove === true && pool.isReplaced(dedicated);
     // On the new server, the ID belongs to another client.
     const isOutOfReach = hasMoved && pool.control(dedicated.address).state !== 'ready';
+    // An ID of 0 means that CLIENT ID has failed.
     if (serverId === 0 || dedicated.isLost || isOutOfReach) callback(null, 'unreachable');
     else {
       const args = ['CLIENT', 'UNBLOCK', String(serverId), reason];

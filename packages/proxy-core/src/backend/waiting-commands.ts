@@ -8,6 +8,7 @@ export interface WaitingBatch {
   readonly lostAtMs: number;
   /** True if the commands may already have been executed on an earlier connection. */
   readonly wasSent: boolean;
+  /** The `DataLoop.runningMs` at which the commands fail if there is still no connection. */
   readonly deadlineMs: number;
 }
 

@@ -73,7 +73,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   isPaused = false;
   /** Input that has not run yet, because it is incomplete or the client is stalled. `null` if there is none. */
   #queryBuffer: QueryBuffer | null = null;
-  /** Created when reading first pauses. */
+  /** Keeps reading a little while input is paused, to notice a disconnect. `null` until reading first pauses. */
   #readAhead: ReadAhead | null = null;
   /** Size of the input being executed directly from the shared read buffer. */
   #chunkBytes = 0;
@@ -124,6 +124,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   /** True if the connection is ending, and no further reply will be produced for it. */
   get #isDone(): boolean {
+    // A command that CLIENT PAUSE delays is not waited for.
     const hasAction = this.#afterReplies !== null && !this.isPaused;
     return this.#isEnding && this.pendingReplies === 0 && !hasAction;
   }
@@ -317,6 +318,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (this.#queryBuffer !== null) this.#limitInput(this.#queryBuffer);
     this.context.loop.output.flush();
     this.context.limiter.checkMemory(this);
+    // An unauthenticated client is always on the slow path, so most clients skip this check.
     if (this.session.slowPath !== 0) this.#limitUnauthenticatedOutput();
     if (!this.isReading || this.isBackendFull || this.#afterReplies === endHold)
       this.updateReading();
@@ -345,6 +347,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   /** Handles the client's EOF. If buffered commands still have to run, it is called again when the client resumes. */
   #endInput(): void {
+    // Give up a parked blocking command, so that it pops nothing for a client that is gone.
     if (this.#cancelsOnDisconnect) this.#isParked = false;
     if (this.blocked !== null) this.destroy();
     // A client may half-close the connection and still read its pending replies. Streams report that even while paused.
@@ -463,6 +466,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     } catch (error) {
       failClient(this, error);
     }
+    // The parked command is still in the input, at `consumed`.
     if (this.#isParked && this.#afterPark === null && consumed < length)
       this.#cancelOnDisconnect(bytes, consumed, length);
     budget.charge(STEP_COST + consumed);

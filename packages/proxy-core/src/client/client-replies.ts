@@ -39,7 +39,7 @@ export abstract class ClientReplies
   implements Resender, DueOutput, PushTarget, TurnFlush
 {
   tracking: ClientTracking | null = null;
-  /** Created by the first command that may be slow. */
+  /** Copies of the commands in flight, so that the slow log can name this client. `null` until one may be slow. */
   protected pendingInput: PendingInput | null = null;
   /** Number of commands without a complete reply, including `#deferred`. A split command counts once. */
   #pendingReplies = 0;
@@ -61,7 +61,7 @@ export abstract class ClientReplies
   #fullBackends = 0;
   /** True if the output so far ends in the middle of a reply. Used only while there is no `ReplyOrder`. */
   #isCut = false;
-  /** Created by the first push frame, such as a Pub/Sub message. */
+  /** The push frames, such as Pub/Sub messages, that wait to be written. `null` until the first one. */
   #pushes: PushQueue | null = null;
 
   abstract readonly underlying: Client;
@@ -326,6 +326,7 @@ export abstract class ClientReplies
    * briefly for each other, and go out together as they do from Redis.
    */
   #emit(order: ReplyOrder<BackendConnection>, settledCount: number): void {
+    // If the client keeps sending or is blocked, its last reply may be far off, so wait only for the end of this turn.
     const when = this.isOverlapping || this.underlying.blocked !== null ? 'turn' : 'soon';
     const isLast = settledCount === this.#pendingReplies - this.#deferred;
     if (isLast || order.bufferedBytes > this.context.options.outputPauseBytes) order.advance();
@@ -382,7 +383,10 @@ export abstract class ClientReplies
     if (!this.isClosed) resendLost(this, source, units, failed);
   }
 
-  /** See `Resender.reassign`. A target that is a buffer is the error for a command that could not be resent. */
+  /**
+   * Expects the last pending replies of `source` from other connections, after their commands were resent. A target
+   * that is a buffer is the error for a command that could not be resent.
+   */
   reassign(
     source: BackendConnection,
     targets: readonly (readonly (BackendConnection | Buffer)[])[],

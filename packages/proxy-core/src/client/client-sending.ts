@@ -29,7 +29,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   readonly meter: ClientMeter;
   /** True once the proxy treats the client as gone. All further output is dropped. */
   isClosed = false;
-  /** See `LimitedClient`. */
+  /** How much of the current reply has arrived. It counts toward the output limits even if it has been sent. */
   replyBytes = 0;
   tap: ReplyTap | null = null;
   /** The socket. `null` before `attach`, after a reset, and for a client that runs the calls of a plugin. */
@@ -51,7 +51,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   /** Collects the reply that is to be transformed. Set from `changeReply` until `endChange`. */
   #changed: ChangedReply | null = null;
   #peer = UNKNOWN_PEER;
-  /** Set from a write that the socket has queued until it drains. */
+  /** Combines small writes while the socket is backlogged. Otherwise `null`. */
   #joiner: WriteJoiner | null = null;
 
   constructor(context: ProxyContext, session: Session) {
@@ -127,7 +127,7 @@ export abstract class ClientSending implements LargeReplyTarget {
     this.#muted &= ~MUTED.SKIP;
   }
 
-  // Cold path: only for replies that contain key names, when multiple databases are enabled.
+  // Cold path: only for replies that contain key names, and for scripts on the reader port.
   changeReply(change: (reply: Buffer) => Buffer): void {
     this.context.loop.output.flush();
     // A reply that is dropped needs no transformation.
@@ -152,6 +152,7 @@ export abstract class ClientSending implements LargeReplyTarget {
     return true;
   }
 
+  /** Writes straight to the kernel, unless a stage has to see or delay the bytes. Returns the number written. */
   trySend(bytes: Uint8Array, start: number, end: number): number {
     if (this.#muted !== 0 || this.tap !== null || this.heldBytes > 0 || this.isClosed) return 0;
     this.#joiner?.flush();
@@ -299,6 +300,7 @@ export abstract class ClientSending implements LargeReplyTarget {
     limiter.checkMemory(this);
   }
 
+  /** Writes part of a streamed reply, and pauses its `source` while the client is slow. */
   passOn(bytes: Uint8Array, source: Backpressure): void {
     if (this.isClosed || this.transmit(bytes, null)) return;
     this.#backpressure = source;

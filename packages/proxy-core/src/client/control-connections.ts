@@ -15,7 +15,10 @@ import { isPeerProxy } from '../forwarding/escaped-errors.ts';
  */
 export class ControlConnections implements ControlBudget {
   readonly #peers = new Set<Client>();
-  /** Oldest first. Includes peers that have logged in since the last `#recount`. */
+  /**
+   * The connections that are not in `#peers`, oldest first. Includes peers that have logged in since the last
+   * `#recount`.
+   */
   readonly #others = new Set<Client>();
   readonly #limits: ConnectionLimits;
   readonly #loopCount: number;

@@ -59,6 +59,7 @@ export class PendingInput {
   /** Copies the complete commands in `bytes[0, length)`. */
   add(bytes: Buffer, length: number): void {
     const { loop, slowLog } = this.#client.context;
+    // A negative threshold disables the slow log.
     if (slowLog.settings.slowerThanUs < 0) return;
     const { session } = this.#client;
     if (this.#open !== null && !hasSameSender(this.#open, session)) this.#end(this.#open, 0);
@@ -69,6 +70,7 @@ export class PendingInput {
     keptBytes += length;
     if (end > batch.capacity) {
       const { block: full } = batch;
+      // Leave room for as much again as the batch had, so that a long transaction is not copied for each command.
       batch.capacity = batch.length + end;
       batch.block = loop.arena.blocks.acquire(batch.capacity);
       if (full !== null) {
@@ -94,6 +96,7 @@ export class PendingInput {
     if (this.#first === null || this.#last === null) this.#first = batch;
     else this.#last.next = batch;
     this.#last = batch;
+    // Release the batch at once if it waits for no reply.
     this.onReplies(0);
   }
 

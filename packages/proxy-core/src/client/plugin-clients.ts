@@ -18,7 +18,7 @@ const CLOSED = errorReply('ERR call() failed because the proxy has closed or the
 export class PluginClients {
   /** The clients that wait for replies. An idle one holds no resources, so it need not be closed. */
   readonly busy: Set<Client> = new Set();
-  /** `null` after `destroy`. */
+  /** The event loop's state, from which clients are created. `null` after `destroy`. */
   #context: ProxyContext | null;
   /** Number of calls without a reply, over all callers. */
   #pendingCount = 0;
@@ -93,7 +93,7 @@ function createClient({ options, getContext }: ProxyContext, caller: Caller): Pl
   session.isPlugin = true;
   session.protocol = caller.protocol;
   session.select(caller.database);
-  // CLIENT PAUSE marks only listed clients, so this one always checks.
+  // CLIENT PAUSE marks only the clients in the event loop's list, so this one always checks.
   session.slowPath |= SLOW_PATH.PAUSE;
   return new PluginClient(getContext(session), session);
 }

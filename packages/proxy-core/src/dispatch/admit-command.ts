@@ -24,6 +24,7 @@ export function admitCommand(
   inFlight: number,
   separatesReads: boolean,
 ): boolean {
+  // A read is whatever needs no replica's acknowledgement. EXEC may run queued writes.
   const isRead = separatesReads && id !== COMMAND_ID.EXEC && !needsAck(id);
   if (inFlight > 0)
     return session.window.hasRoom(id, inFlight) && (isRead || !session.usesReadQueue);

@@ -37,6 +37,7 @@ export function rewriteForNamespace(
   const { bytes } = span;
   if (id < 0 || session.tenant === null) return span;
   const { keys } = context;
+  // The common case needs no re-encoding: the command has only key names, without patterns or channels.
   if (hasOnlyPlainKeys(id)) {
     if (locateKeys(id, bytes, scanner, keys) <= 0) return span;
     const block = prefixKeys(
@@ -71,6 +72,7 @@ export function getReplyTransform(
     const { repliesWithKeys: keyed } = transaction;
     return keyed.size === 0 ? null : (reply) => stripExecReplyPrefix(reply, keyed, prefix);
   }
+  // There is no prefix to strip, and no internal key to hide.
   if (prefix === '' && seesInternalKeys(client)) return null;
   const where = locateKeysInReply(id, prefix);
   if (where === null) return null;

@@ -38,6 +38,7 @@ export class DiscoveredCommands implements ServerCommands {
   readonly #logger: Logger;
   /** The commands of plugins, which are always known. */
   readonly #custom: readonly DiscoveredCommand[];
+  /** The descriptions of the commands that a server or a plugin has, by lowercase name. */
   readonly #known = new Map<string, DiscoveredCommand>();
   /** Names that no server knows, with the expiry time of each entry. */
   readonly #unknown = new Map<string, number>();

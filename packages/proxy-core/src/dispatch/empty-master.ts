@@ -8,6 +8,7 @@ import type { Client } from '../request/context.ts';
 import { encodeClientReply } from '../request/encode-reply.ts';
 import { isReplicaNode } from '../request/routes.ts';
 
+/** By command id, writes the reply of a server without keys. */
 const REPLIES = new Map<number, (writer: RespWriter) => RespWriter>([
   [COMMAND_ID.DBSIZE, (writer) => writer.integer(0)],
   [COMMAND_ID.KEYS, (writer) => writer.array(0)],

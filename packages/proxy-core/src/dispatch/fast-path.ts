@@ -6,6 +6,9 @@
 // - A head is the part of a command before its key. See `CommandHeads`.
 //
 // Invariant: the open run is forwarded before any later command is handled, so commands keep their order.
+//
+// To park a client is to suspend it; its current command is dispatched again when it resumes. `mayStayBound` checks
+// that the ACL user of the client's backend connections, which changes for scripts, may run a command.
 import {
   findKeys,
   isArityOk,
@@ -164,6 +167,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       isBatchable = canBatch(client);
       isHooked = usesPlugins(client);
       isAccepting = client.isAccepting;
+      // Commands on the slow path are expensive, so let other clients run if this turn's time is used up.
       if (target < 0 && isAccepting && end < length)
         isAccepting = !parkForTurn(client, length - end, 'resumed');
     }
@@ -223,12 +227,14 @@ function findLocalTarget(
   start: number,
 ): number {
   if (scanner.argc === 0) return -1;
+  // Of the special session states, only READONLY has a fast path.
   if (client.session.slowPath !== 0) {
     const target = findReadonlyTarget(client, scanner, bytes);
     return target < 0 || isAllowed(client, scanner, bytes) ? target : -1;
   }
   const id = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   client.session.lastCommand = id;
+  // The slow path looks up unknown commands, reports a wrong arity, and marks scan cursors with their server.
   if (id < 0 || !isArityOk(id, scanner.argc) || hasCursor(id)) return -1;
   // Positive for a command with exactly one key, 0 for one without keys, and negative if the keys must be searched.
   const keyIndex = singleKeyIndex(id);
@@ -299,6 +305,7 @@ function execute(
   span: Span,
   id = resolveCommand(span.bytes, scanner),
 ): boolean {
+  // The reader port runs scripts in their `_RO` form. A negative `end` means that this form exceeds a protocol limit.
   const readOnly = client.session.isReader ? toReadOnlyCall(id, scanner, span) : null;
   if (readOnly !== null) {
     if (readOnly.end >= 0) return execute(client, scanner, readOnly);
@@ -322,6 +329,7 @@ function dispatchInline(client: Client, span: Span): boolean {
     return true;
   }
   if (args.length === 0) return true;
+  // As in Redis, this stops a web page from sending commands in the body of an HTTP request.
   if (isHttpCommand(args[0]!)) {
     logHttpRequest(client);
     client.destroy();

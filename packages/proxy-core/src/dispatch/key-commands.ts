@@ -1,6 +1,9 @@
 // Shortcuts for key commands that cannot be forwarded as a slice of the input, because they are prefixed for a tenant,
 // split, queued in MULTI, or put in an envelope (see `peers/script-envelope.ts`). They handle only the ordinary case.
 // For a command that has to wait or fails, they return `false` before sending anything, and `runAtServer` takes over.
+//
+// An `id` is an index into the command table, and is negative for a command that the table lacks. A target is the index
+// of a backend in `context.groups`. It is negative if the slot is blocked or not served here.
 import {
   COMMAND_FLAG,
   commandName,
@@ -48,14 +51,19 @@ export function forwardPrefixed(
   id: number,
 ): boolean {
   const { context, session } = client;
+  // The prefix must be the only reason why the command has missed the fast path.
   if (session.slowPath !== SLOW_PATH.NAMESPACE || context.compression !== null) return false;
+  // The command must be known and valid, with its only key as the first argument.
   if (id < 0 || singleKeyIndex(id) !== 1 || !isArityOk(id, scanner.argc)) return false;
+  // Patterns would need the prefix too, and key names in the reply would need it removed.
   if (!hasOnlyPlainKeys(id) || locateKeysInReply(id, session.keyPrefix) !== null) return false;
+  // Only the slow path can switch back from the ACL user of an earlier script, or mark a scan cursor with its server.
   if (!mayStayBound(session, id) || hasCursor(id)) return false;
   const start = scanner.argStart[1]!;
   const end = scanner.argEnd[1]!;
   const { keys, loop, options, slots } = context;
   const keyBytes = session.keyPrefixBytes.length + end - start;
+  // The slow path reports a key that is too long with its prefix, or that the user may not access.
   if (keyBytes > options.limits.bulkBytesMax || !isKeyAllowed(client, id, span.bytes, start, end))
     return false;
   // The only key is argument 1.
@@ -70,6 +78,7 @@ export function forwardPrefixed(
     recordWrite(client, id, slot);
     session.lastCommand = id;
     client.meter.count(id);
+    // A run of one command, which is not a script (`false`).
     forwardRun(client, block.bytes, block.start, block.end, target, slot, 1, false);
   }
   loop.arena.blocks.release(block);
@@ -92,12 +101,15 @@ export function forwardKeyCommand(
   if ((session.slowPath & ~HANDLED_MODES) !== 0 || context.compression !== null) return false;
   // `slots` differs from `table.slots` while any slot is blocked.
   if (id < 0 || singleKeyIndex(id) === 0 || !isForwarded(id) || slots !== table.slots) return false;
+  // Key names in the reply have to be rewritten.
   if (locateKeysInReply(id, session.keyPrefix) !== null) return false;
+  // COPY with DB, blocking reads, keyless scripts and invalid key arguments all need special handling.
   if (namesDatabase(id, scanner, bytes) || findKeys(id, bytes, scanner, keys) <= 0) return false;
   session.lastCommand = id;
   const slot = findRoutingSlot(client, id, scanner, bytes);
   recordWrites(client, id, slot, scanner, bytes);
   if (session.transaction !== null) return queueInSlot(client, session.transaction, span, id, slot);
+  // Only the slow path can switch back from the ACL user of an earlier script, or mark a scan cursor with its server.
   if (!mayStayBound(session, id) || hasCursor(id)) return false;
   if (slot === SLOTS_DIFFER) {
     const rule = maySplitCommands(client) ? getSplitRule(id, bytes, scanner) : null;
@@ -113,6 +125,7 @@ export function forwardKeyCommand(
   // that pipelines takes the slow path instead, where `parkForKeyOrder` lets commands for other keys continue.
   const mayBeOvertaken = keys.count > 1 && needsOrderChecks(table);
   if (mayBeOvertaken && !client.isAlone) return false;
+  // The envelope is MULTI … EXEC around a script, which tells a real redirect from an error of the script.
   if (path === 'envelope')
     forwardScript(client, client.getBackend(context.groups[target]!, slot), span, true);
   else forwardOne(client, span, target, slot, isScript(id));
@@ -132,11 +145,14 @@ function queueInSlot(
   const isInSlot = slot >= 0 && (transaction.slot === slot || transaction.slot === SLOT_NONE);
   if (!isInSlot || slots[slot]! < 0 || isScript(id) || hasFlag(id, COMMAND_FLAG.NO_MULTI))
     return false;
+  // The slow path asks the server whether it accepts writes, and reports an error such as OOM.
   if (transaction.serverError !== null || needsWriteProbe(client, id, groups[slots[slot]!]!))
     return false;
+  // Only some server versions have this command, and none has confirmed it yet.
   if (isOptional(id) && !client.context.discovered.byName.has(commandName(id))) return false;
   // Only READONLY clients can do without the master.
   transaction.needsMaster = true;
+  // Record that the values are uncompressed, in case compression is enabled before EXEC.
   if (usesStringValues(id)) transaction.noteValues(null, false);
   queueForwarded(client, id, span, slot);
   return true;

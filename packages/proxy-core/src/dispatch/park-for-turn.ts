@@ -1,4 +1,6 @@
 // Keeps clients with long pipelines from monopolizing a turn (one iteration) of the event loop. See `TurnBudget`.
+//
+// To park a client is to suspend it; its current command is dispatched again when it resumes.
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { WorkQueue } from '../event-loop/turn-budget.ts';
 import { isPeerProxy } from '../forwarding/escaped-errors.ts';
@@ -27,6 +29,7 @@ export function parkReadForTurn(client: Client, bytes: Buffer, length: number): 
   const mayWait = length > LIGHT_BYTES_MAX && budget.isSpent(budget.bulk);
   const isSingle =
     mayWait && scanner.scan(bytes, 0, length) === length && scanner.argc <= LIGHT_ARGS_MAX;
+  // A size of 0 makes a single command count as light work, however large its value is.
   return parkForTurn(client, isSingle ? 0 : length, 'new');
 }
 

@@ -1,4 +1,5 @@
-// Runs the commands that `request/single-server.ts` allows.
+// Runs commands such as MOVE and SWAPDB, which the proxy supports only if its upstream is a single server. See
+// `request/single-server.ts`.
 import { COMMAND_ID, copyArgs, SLOT_NONE } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { checkSubscriberMode } from '../commands/pubsub/pubsub-commands.ts';
@@ -27,6 +28,7 @@ export function passThrough(
   else if (parkForTable(client)) return 'parked';
   else if (deferIfPaused(client, id, span, rerun)) return 'paused';
   else {
+    // The only server has the index 0 and owns all slots, so slot 0 stands for any.
     recordWrite(client, id, 0);
     if (client.session.transaction === null) forwardOne(client, span, 0, SLOT_NONE);
     else queueForwarded(client, id, span, 0);

@@ -1,4 +1,4 @@
-// Takes a command that has passed the gate through the plugins and the diagnostics channels.
+// Takes a command that has passed the gate (authorization) through the plugins and the diagnostics channels.
 //
 // Invariant: hooks run once per command. A command that has to wait stays in the client's input and is dispatched
 // again. Until it is done, `client.pluginCall` keeps its progress and `SLOW_PATH.PLUGIN` keeps it off the fast path.
@@ -97,10 +97,12 @@ export function passesPlugins(
   const type = client.context.plugins.getType(id);
   const isTraced = client.context.plugins.isTracing;
   if (client.session.isSystemUser) reportOperatorLogin(client, id);
+  // Nothing observes this command, or it comes from another proxy or the control plane, for which no hooks run.
   if ((type.plugins.length === 0 && !isTraced) || client.session.isSystemUser) {
     client.tap?.expect(null);
     return true;
   }
+  // The slow path waits until the plugins are set up.
   if (client.context.plugins.pendingSetup !== null) return false;
   const isObserved = isTraced || type.hasReplyHook;
   // A tap can be attached only while no earlier reply is outstanding. The slow path waits for that.
@@ -167,7 +169,9 @@ export function endPluginCalls(client: Client): void {
   pluginCall?.end('connection closed');
 }
 
-/** Starts a call if the command concerns a plugin or a channel. Returns `false` if the client was parked. */
+/**
+ * Starts a call if the command concerns a plugin or a diagnostics channel. Returns `false` if the client was parked.
+ */
 function begin(client: Client, scanner: RequestScanner, span: Span): boolean {
   const found = findType(client, scanner, span.bytes);
   if (found === 'parked') return false;
@@ -246,6 +250,7 @@ function findType(
     return isDiscoveredArityOk(info, scanner.argc) ? plugins.createType(info.name, id, info) : null;
   }
   if (isUnservedName(client, scanner, bytes, container) && parkForTable(client)) return 'parked';
+  // No server knows the command. Hooks see it under the name that the client sent.
   const words = id === UNKNOWN_SUBCOMMAND ? [0, 1] : [0];
   const name = words.map((index) => readLowerCaseArg(bytes, scanner, index)).join('|');
   return plugins.createType(name.slice(0, NAME_LENGTH_MAX), id, null);

@@ -46,8 +46,10 @@ export function findRedirect(
   type: CommandType,
 ): Buffer | null {
   const { context, session, tracking } = client;
+  // Standalone clients are never redirected, and `call` lacks the state of the client's connection.
   if (context.isStandalone || tracking !== null || (session.slowPath & STATEFUL) !== 0) return null;
   const slot = findSlot(client, scanner, span, type);
+  // The owner of a blocked slot is not known until the next routing table arrives.
   if (slot < 0 || context.slots[slot] === SLOT_BLOCKED) return null;
   const { id, info } = type;
   const isForMaster =

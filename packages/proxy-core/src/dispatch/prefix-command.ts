@@ -1,3 +1,6 @@
+// Rewrites the commands of tenants. A tenant is a group of clients whose keys and channels are stored under a prefix
+// that they never see. `protocol/namespaced-reply.ts` removes the prefix from replies.
+
 import { Buffer } from 'node:buffer';
 import {
   argumentIs,

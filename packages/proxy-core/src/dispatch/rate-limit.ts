@@ -1,4 +1,6 @@
 // Enforces `maxCommandsPerSecond` by backpressure: a client over the limit is not read from until its turn comes.
+//
+// To park a client is to suspend it; its current command is dispatched again when it resumes.
 import { hrtime } from 'node:process';
 import { COMMAND_FLAG, COMMAND_ID, hasFlag, lookupCommand } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
@@ -70,6 +72,7 @@ function enqueue(client: Client, usage: UserUsage, waitMs: number): void {
  */
 function resumeInTurn(queue: Set<Client>, usage: UserUsage): number {
   for (const client of queue) {
+    // 0 means no wait: the client has closed, or its user no longer has a limit.
     const perSecond = client.isClosed ? 0 : (client.session.limitedUser?.maxCommandsPerSecond ?? 0);
     const waitMs = perSecond === 0 ? 0 : usage.getWaitMs(perSecond, getNow);
     if (waitMs > 0) return waitMs;

@@ -28,6 +28,7 @@ const REJECTED: ReadonlyMap<number, Buffer> = new Map([
   [COMMAND_ID.WAITAOF, errorReply('ERR WAITAOF cannot be used with replica instances.')],
 ]);
 
+/** The errors of a server for a script that writes although it was called in its `_RO` form. */
 const SCRIPT_WRITE =
   /^-ERR (?:Write commands are not allowed from read-only scripts|Can not execute a script with write flag using \*_ro command)\.?/;
 const ARRAY_MARKER = 0x2a;
@@ -43,7 +44,7 @@ export function checkReaderCommand(
     if (!isArityOk(id, scanner.argc) || isServiceProbe(id, bytes, scanner)) return null;
     return hasFlag(id, COMMAND_FLAG.WRITE) ? REPLY_READONLY : (REJECTED.get(id) ?? null);
   }
-  // A new command passes the gate again once it has been looked up.
+  // A new command is authorized again once it has been looked up.
   const command = findCachedCommand(context, scanner, bytes);
   if (!command || !isDiscoveredArityOk(command, scanner.argc)) return null;
   // Under another name, a script does not get its `_RO` form.

@@ -54,7 +54,8 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
   const group = context.groups[target];
   if (group === undefined) throw new RangeError(`there is no server ${target}`);
   const slots = getGuardSlots(context, database, target);
-  // A keyless script in database 0 may end up on any server.
+  // A keyless script in database 0 may end up on any server. '' stands for slots that are not known yet, whereas `null`
+  // would mean that no guard is needed.
   const guard = getGuardMode(
     context,
     slots ?? (call.isKeyless && context.servers.length > 1 ? '' : null),
@@ -75,6 +76,7 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
     return reject(client, id, REPLY_NO_SCRIPT);
   const error = bindForScript(client, kind);
   if (error !== null) return error === 'parked' ? error : reject(client, id, error);
+  // Without declared keys, the right server is found by trial.
   if (isGuarded && call.isKeyless) {
     if (parkForEarlierCommands(client)) return 'parked';
     replyAsync(client, runKeyless(client, call, script));
@@ -82,6 +84,7 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
   }
   const connection = getScriptConnection(client, group, slot);
   const sent = encodeScriptCall(client, call, script, { group, connection, target });
+  // For a Redis Cluster node, the script may need MULTI … EXEC around it. See `peers/script-envelope.ts`.
   if (needsOrderChecks(context.table))
     forwardScript(client, connection, sent, needsEnvelope(id, sent === call.span ? facts : null));
   else forwardOne(client, sent, target, slot);

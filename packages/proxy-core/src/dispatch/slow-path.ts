@@ -3,6 +3,9 @@
 //
 // A command whose client is parked is dispatched again from the start, so each layer must then leave its state as it
 // was.
+//
+// An `id` is an index into the command table, and is negative for a command that the table lacks. `container` is the id
+// of the first word alone, such as CLIENT in CLIENT LIST.
 import {
   COMMAND_FAMILY,
   COMMAND_ID,
@@ -142,6 +145,7 @@ function run(client: Client, scanner: RequestScanner, span: Span): Progress {
     if (discovered !== null) return runDiscoveredCommand(client, scanner, span, discovered, rerun);
     if (isUnservedName(client, scanner, bytes, container) && parkForTable(client)) return 'parked';
   } else if (client.session.wantsMigrationNotifications && isFannedOut(id)) stopForwarding(client);
+  // An optional command is one that only some server versions have.
   const unavailable = isOptional(id) ? checkOptionalCommand(client, scanner, bytes, id) : null;
   if (unavailable === 'parked') return 'parked';
   const error = unavailable ?? validateCommand(client, scanner, bytes, container, id);

@@ -14,6 +14,7 @@ import { reauthorize, reauthorizeOrReport } from './gate.ts';
 export function refreshClient(client: Client, before: Principal = client.session.principal): void {
   const { session, context } = client;
   const { acl, tenant } = session;
+  // The client's login with its current permissions, or `null` if that login is no longer valid.
   const principal = refreshPrincipal(context.options, before);
   session.logIn(principal ?? getAnonymousPrincipal(context.options));
   const isUnchanged = principal !== null && principal.user === before.user && session.acl === acl;

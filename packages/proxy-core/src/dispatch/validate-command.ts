@@ -1,3 +1,7 @@
+// The checks of the slow path that precede routing: name, arity, and support by the proxy. An `id` is an index into the
+// command table, and is negative for a command that the table lacks. `container` is the id of the first word alone,
+// such as CLUSTER in CLUSTER INFO.
+
 import {
   argumentIs,
   copyArgs,
@@ -78,6 +82,7 @@ export function validateCommand(
       formatUnsupportedError(`${commandName(id)} in MULTI`, 'it runs on all servers'),
     );
   }
+  // An empty reason means that the proxy supports the command.
   const reason = getUnsupportedError(id);
   if (reason !== '' && isPassedThrough(client, id)) return null;
   // A snapshot would contain all databases of the server. The usual reasons refer to a broker, which does not exist

@@ -80,10 +80,12 @@ function probeWrites(
     loop.output.flush();
   };
   const cancelTimer = clock.after(PROBE_TIMEOUT_MS, () => resume(null));
-  // The control connection to another proxy is for all its shards, so it must not wait for one.
+  // The control connection to another proxy is for all its shards, so it must not wait for one. Use the first shared
+  // RESP2 connection for the writes of this shard instead.
   const connection = group.isProxy
     ? group.connection(2, 0, DEFAULT_BINDING, group.getQueue(slot, false))
     : dedicated.control(group.address);
+  // SETRANGE with an empty value changes nothing, but the server checks it like any other write.
   isProbing = sendTextCommand(connection, ['SETRANGE', key, '0', ''], resume);
   if (isProbing) client.park();
   else cancelTimer();

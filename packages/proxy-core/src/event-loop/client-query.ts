@@ -21,6 +21,7 @@ export type ClientQueryKind =
   | 'receivers';
 export type ClientQuery<Kind extends ClientQueryKind = ClientQueryKind> = LoopRequest<Kind>;
 
+/** For each kind of query, encodes the arguments that follow its name. */
 const ARGUMENTS: { [Kind in ClientQueryKind]: (query: ClientQuery<Kind>) => readonly string[] } = {
   list: ({ filter }) => formatFilter(filter),
   kill: ({ filter }) => formatFilter(filter),
@@ -45,6 +46,7 @@ interface ResultCodec<Response> {
   readonly fromWire: (result: WireResult) => Response;
 }
 
+/** For each kind of query, converts its response to and from the common reply format. */
 const RESULTS: { [Kind in ClientQueryKind]: ResultCodec<LoopResponse<Kind>> } = {
   list: { toWire: (lines) => ({ lines }), fromWire: ({ lines }) => lines },
   kill: { toWire: (killed) => killed, fromWire: ({ count }) => ({ count, includesCaller: false }) },
@@ -59,7 +61,7 @@ const RESULTS: { [Kind in ClientQueryKind]: ResultCodec<LoopResponse<Kind>> } = 
   },
 };
 
-/** Client ids start at 1. */
+/** The caller's id in a query from another proxy. It matches no client, because ids start at 1. */
 const NO_CLIENT = 0;
 
 /** Returns the arguments that follow UMCTL CLIENTS. */
@@ -105,6 +107,7 @@ export function parseClientQuery([name = '', ...args]: readonly string[]): Clien
         ? { kind: 'subscribers', of: first, names: rest, port: null }
         : null;
     case 'receivers': {
+      // The first argument says how many of the names are channels. The rest are shard channels.
       const count = Number(first);
       if (!/^\d+$/.test(first) || count > rest.length) return null;
       return {

@@ -2,7 +2,7 @@
 const HEAD_BYTES_MAX = 32;
 /** The length of `*2\r\n$1\r\nX\r\n`. */
 const HEAD_BYTES_MIN = 11;
-/** Must be a power of two. */
+/** The number of cache entries. Must be a power of two. */
 const HEADS_MAX = 32;
 
 /**
@@ -15,6 +15,7 @@ const HEADS_MAX = 32;
  * ```
  */
 export class CommandHeads {
+  /** The cached heads, `HEAD_BYTES_MAX` apart. All arrays are indexed by `hashHead`, and a collision overwrites. */
   readonly #bytes = new Uint8Array(HEADS_MAX * HEAD_BYTES_MAX);
   /** Length of each head, or 0 for an empty entry. */
   readonly #lengths = new Uint8Array(HEADS_MAX);

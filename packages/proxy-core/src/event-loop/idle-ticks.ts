@@ -51,6 +51,7 @@ export class IdleTicks {
     const activity = this.#owner.readActivity();
     this.#quietTicks = activity === this.#activity ? this.#quietTicks + 1 : 0;
     this.#activity = activity;
+    // Pending timeouts and retries need frequent ticks, even without activity.
     if (this.#quietTicks >= ACTIVE_TICKS && this.#owner.isWaiting()) this.#quietTicks = 0;
     if (this.#quietTicks >= ACTIVE_TICKS) {
       clearTimeout(this.#timer);

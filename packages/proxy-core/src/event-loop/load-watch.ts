@@ -27,9 +27,11 @@ interface Sample {
 
 export interface LoadWatchOptions {
   readonly connections: ConnectionCountOptions;
+  /** Allows the event loop to sleep briefly before a write, so that more requests join the batch. */
   readonly mayPause: boolean;
   /** Returns the mean latency of the requests since the last call. */
   readonly takeLatencyMs: () => number;
+  /** Replaces `performance.eventLoopUtilization` as the source of the loop's active and idle time. */
   readonly time?: () => LoopTime;
 }
 

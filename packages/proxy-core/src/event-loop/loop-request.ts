@@ -1,3 +1,6 @@
+// The requests that go to every event loop (thread) of a proxy, because each loop has only its own clients, connections
+// and statistics.
+
 import type { Deadlines, Epoch, KeyTraffic, NodeAddress, SlowEntry } from '@undermoon/cluster-meta';
 import type { ClientLimits } from '../options/client-limits.ts';
 import type { ClientFilter } from '../session/client-filter.ts';
@@ -39,7 +42,7 @@ const KINDS = {
   end: ignore as Action<{ client: number }>,
   /** Closes the oldest half-closed client of the event loop with this index. */
   'make-room': ignore as Action<{ loop: number }>,
-  /** Counts the standalone clients that can follow `MOVING`. */
+  /** Counts the standalone clients that can follow `MOVING`, the push that asks a client to reconnect elsewhere. */
   movable: sum as Query<number>,
   /** Sends `MOVING` to standalone clients, and counts those that have been sent it and are still connected. */
   move: sum as Query<number, MoveRequest>,
@@ -102,7 +105,7 @@ const KINDS = {
    * metadata with this epoch arrives.
    */
   leave: sum as Query<number, { master: NodeAddress; epoch: Epoch; isNow: boolean }>,
-  /** Resumes the commands that have waited for the permit of `master`. */
+  /** Resumes the commands that have waited for the permit (the lease) of `master`. */
   permitted: ignore as Action<{ master: NodeAddress }>,
   /** PUBSUB CHANNELS and SHARDCHANNELS: returns the names that have subscribers. */
   topics: union as ListQuery<string, OnPort<{ of: TopicKind; pattern: string | null }>>,

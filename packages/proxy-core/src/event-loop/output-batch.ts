@@ -1,3 +1,6 @@
+// The last buffer before the sockets of clients. A slab is a pooled output buffer, and the arena is the event loop's
+// pool of them.
+
 import { type Arena, SLAB_BYTES, type Slab } from '../sockets/slab.ts';
 import { copyToRetain } from '../protocol/retained-memory.ts';
 

@@ -48,6 +48,7 @@ export function nextPausing(
   clients: ClientLoad,
   { busyShare, pauseMs, latencyMs }: PausedLoad,
 ): Pausing {
+  // The pauses took too long, so stop them with an exponential backoff.
   if (pauseMs > PAUSE_MS_MAX) {
     const cooldownPeriods = before.backoffPeriods;
     const backoffPeriods = Math.min(2 * cooldownPeriods, COOLDOWN_PERIODS_MAX);

@@ -14,9 +14,14 @@ export interface ServerPermit {
   readonly neededReplicas: readonly NodeAddress[];
   /** True if the server's role is replica. It can then be read without a permit, and held replies fail at once. */
   readonly isReplica?: boolean;
-  /** The other servers of the shard, needed or not. None of them is ever taken for another. Default: none. */
+  /**
+   * The other servers of the shard, needed or not. They show whether a port alone identifies a replica. Default: none.
+   */
   readonly peers?: readonly NodeAddress[];
-  /** The version to put in commit markers. Default: `null`, which means that none are written. */
+  /**
+   * The shard's version, for commit markers (see `protocol/commit-marker.ts`). Default: `null`, which means that none
+   * are written.
+   */
   readonly markerVersion?: number | null;
 }
 
@@ -41,7 +46,7 @@ const UNTIL = 1;
 const NEEDED_COUNT = 2;
 /** Incremented when the server becomes a replica and when it stops being one, so it is odd for a replica. */
 const TERM = 3;
-/** -1 if no commit markers are written. */
+/** The version to put in commit markers, or -1 if none are written. */
 const MARKER_VERSION = 4;
 /**
  * The keys of the needed replicas (see `getReplicaKey`), with gaps. A key never moves, so a reader in another thread
@@ -54,7 +59,7 @@ const RECORD_LENGTH = NEEDED + NEEDED_MAX;
 const PORT_COUNT = 65_536;
 /** The key of a replica that no master lists. */
 const UNMATCHED = -1;
-/** The record of all servers that have no permit of their own. */
+/** The offset of the record for all servers that have no permit of their own. */
 const UNRESTRICTED = 1;
 /** The key of an unused record, or of an unused entry in `NEEDED`. */
 const FREE = 0;
@@ -67,6 +72,7 @@ const FREE = 0;
 export class ServerPermits {
   /** Pass this to the constructor in another thread. Only one thread may write. */
   readonly memory: Float64Array;
+  /** Only the target of the atomic operation in `#flush`. Its value is never read. */
   readonly #fence = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   /** The offset of each server's record. Only the writing thread has entries. */
   readonly #records = new Map<NodeAddress, number>();

@@ -5,6 +5,9 @@
 // A client switches to a mirror when it sends a script. Each switch waits for the pending replies, so the client stays
 // there as long as its commands are forwarded unchanged and the mirror may run them. Everything that the proxy emulates
 // runs as the proxy's own user.
+//
+// `Session.boundUser` is set if the client is another proxy (a peer), which has named the user of its scripts. To park
+// a client is to suspend it; its current command is dispatched again when it resumes.
 import { COMMAND_ID, isScript, singleKeyIndex } from '@undermoon/commands';
 import { formatScriptRules } from '../backend/mirrored-users.ts';
 import { getBinding, type MirrorKind, type ScriptUser } from '../protocol/binding.ts';

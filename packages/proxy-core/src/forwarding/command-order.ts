@@ -1,5 +1,7 @@
 // A redirected command runs later than its place in the pipeline. These rules hold a client's command back while it
 // could overtake an earlier one that way. `peers/ordered-retries.ts` keeps the order among the retries.
+//
+// To park a client is to suspend it; its current command is dispatched again when it resumes.
 import type { RequestScanner } from '@undermoon/resp';
 import type { Client } from '../request/context.ts';
 import { getServerKind } from '../routing/backend-kind.ts';
@@ -19,7 +21,7 @@ interface MultiKeyCommands {
   checkedCount: number;
 }
 
-/** Valid only while the client has `SLOW_PATH.KEY_ORDER`. */
+/** Each client's multi-key commands in flight. An entry is valid only while the client has `SLOW_PATH.KEY_ORDER`. */
 const inFlight = new WeakMap<Client, MultiKeyCommands>();
 
 /** Checks whether the servers may turn one command for a slot away and execute the next, as Redis Cluster nodes do. */
@@ -37,6 +39,7 @@ export function parkForEarlierCommands(client: Client): boolean {
   return mayRedirect && session.transaction === null && parkForReplies(client);
 }
 
+/** Checks whether the client's backends include other proxies, which follow the servers in `localNodes`. */
 function forwardsToPeers({ context: { isStandalone, table } }: Client): boolean {
   return isStandalone && table.localNodes.length > table.peerStart;
 }
@@ -68,6 +71,7 @@ export function parkForKeyOrder(
   const { count, indexes } = context.keys;
   if (slot < 0 || count <= 0) return parkForEarlierCommands(client);
   const earlier = (session.slowPath & SLOW_PATH.KEY_ORDER) === 0 ? undefined : inFlight.get(client);
+  // A single key needs no record, and there is no multi-key command that it could overtake.
   if (earlier === undefined && count === 1) return false;
   const commands = earlier ?? { byKey: new Map<string, readonly string[]>(), checkedCount: 0 };
   const keys = Array.from(indexes.subarray(0, count), (index) =>
@@ -97,6 +101,7 @@ function overlaps({ byKey }: MultiKeyCommands, keys: readonly string[]): boolean
  * Must be called while the clients still have the former table.
  */
 export function drainBeforeTable(table: RoutingTable, clients: Iterable<Client>): void {
+  // A tag on an address shows that it has moved to another server.
   const isForAll =
     needsOrderChecks(table) || table.localNodes.some((node) => getTag(node) !== undefined);
   for (const client of clients) {

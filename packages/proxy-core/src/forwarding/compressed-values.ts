@@ -1,3 +1,6 @@
+// Compresses string values on their way to a server, and decompresses them in replies. Only the proxy next to the
+// server does so. A partial command, such as APPEND or GETRANGE, works on the stored bytes and is never converted.
+
 import type { CommandFrame } from '@undermoon/commands';
 import {
   type Compression,

@@ -3,6 +3,9 @@
 //
 // Invariant: while a client has commands in flight in several databases, each of them uses only keys of its own
 // database.
+//
+// A binding is the database and the user of a backend connection. A mirror is an ACL user that the proxy creates on the
+// servers to run a client's scripts with that client's rights.
 import { COMMAND_ID, isForwarded, isScript } from '@undermoon/commands';
 import { usesDatabase } from '../protocol/binding.ts';
 import type { Client } from '../request/context.ts';
@@ -29,6 +32,7 @@ export function parkForOtherDatabases(client: Client, id: number): boolean {
   return false;
 }
 
+/** Checks whether a command certainly uses only the selected database. A script or an unknown command may not. */
 function staysInDatabase(id: number): boolean {
   if (id < 0 || id === COMMAND_ID.COPY || id === COMMAND_ID.MOVE) return false;
   return isForwarded(id) && usesDatabase(id) && !isScript(id);

@@ -28,6 +28,7 @@ export function isEscaped(reply: Buffer): boolean {
  * @param isFromPeer Set if the reply came from another proxy, and so may be escaped.
  */
 export function translateError(client: Client, reply: Buffer, isFromPeer: boolean): Buffer {
+  // From proxy to proxy the reply stays escaped, and from a server to an ordinary client it needs no escaping.
   if (isFromPeer === isPeerProxy(client)) return reply;
   const hasMarker = isEscaped(reply);
   if (isFromPeer) return hasMarker ? reply.subarray(MARKER.length) : reply;

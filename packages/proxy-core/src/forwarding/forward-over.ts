@@ -1,3 +1,6 @@
+// The last step of forwarding, once the connection is chosen. Replies go straight to the client, unless their errors
+// must be inspected first: to follow a redirect, or to escape a script's error for another proxy.
+
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import { encodeUmforward } from '../protocol/umforward.ts';

@@ -1,3 +1,7 @@
+// Chooses the connection for commands that have been routed, and sends them. A run is a series of consecutive commands
+// for one shard. A target is the index of a backend in `context.groups`. `mayRunLua` is false if the commands are known
+// to contain no script.
+
 import { lossReply } from '../backend/loss-reply.ts';
 import { forwardOver } from './forward-over.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
@@ -26,6 +30,7 @@ export function forwardRun(
   if (count > 1 && backend.options.gate?.acks.refusesWrites === true)
     return forwardEach(client, { bytes, start, end }, target, slot);
   context.counters[COMMANDS_PROCESSED]! += count;
+  // The run includes the next command that the slow log samples.
   if (context.counters[COMMANDS_PROCESSED]! >= context.slowLog.nextAt) {
     forwardSampled(client, backend, { bytes, start, end }, count);
     return;

@@ -31,9 +31,11 @@ export function forwardScan(
 ): void {
   const { bytes, start, end } = span;
   const backend = connectionFor(client, group, slot);
+  // HSCAN, SSCAN and ZSCAN have a key before the cursor.
   const cursor = readLowerCaseArg(bytes, scanner, id === COMMAND_ID.SCAN ? 1 : 2);
   const sink = new ScanSink(client, cursor, startCommandTimer(client, span, id));
   client.tap?.noteServer(group.name);
+  // One command, whose reply is not merged with others, and which runs no Lua.
   if (backend.request(sink, 1, false, bytes, start, end, false)) client.expectReplies(backend);
   else client.reply(lossReply(backend, 'unreachable'));
 }
@@ -56,6 +58,7 @@ class ScanSink extends BufferingSink {
     const reply = this.buffered.toBuffer() ?? tooLargeReply(context, 'the reply is');
     this.buffered.discard();
     const replies = context.redirects.getSink(this.client, source);
+    // Another proxy has marked the cursor already.
     if (kind.speaksUmctl) {
       const redirection = isError(reply) ? parseRedirection(reply, kind) : null;
       const request = redirection && { command: source.copyRepliedCommand(), redirection };

@@ -1,3 +1,5 @@
+// Checks whether this port serves a command's slot, and otherwise builds the MOVED, CROSSSLOT or CLUSTERDOWN error.
+
 import { getAddressPort } from '@undermoon/cluster-meta';
 import { isScript, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
 import {
@@ -44,6 +46,7 @@ function checkSlotInTable(
   { options, isStandalone }: ProxyContext,
   slot: number,
 ): Buffer | null {
+  // The index of a backend, `SLOT_UNCOVERED`, or another negative number that stands for another proxy.
   const owner = table.slots[slot] ?? SLOT_UNCOVERED;
   if (owner >= 0) return null;
   if (!isStandalone && table.clusterName === null && options.defaultRedirectionAddress !== null) {
@@ -53,6 +56,7 @@ function checkSlotInTable(
   const former =
     isStandalone || table.formerPeer === null ? undefined : createPeerTarget(table.formerPeer);
   const peer = owner === SLOT_UNCOVERED ? former : table.peers[toPeerIndex(owner)];
+  // A spare has received metadata, but belongs to no cluster.
   const isSpare = isStandalone && table.clusterName === null && table.epoch > 0;
   if (peer === undefined)
     return isSpare && options.standaloneAddress !== null ? REPLY_SPARE : REPLY_SLOT_DOWN;

@@ -1,3 +1,6 @@
+// Makes commands wait while the owner of their slots is changing. To park a client is to suspend it; its current
+// command is dispatched again when it resumes.
+
 import { COMMAND_FAMILY, COMMAND_ID, FAMILY, isFannedOut } from '@undermoon/commands';
 import type { Client } from '../request/context.ts';
 import { isAnySlotBlocked } from './shard-slots.ts';
@@ -20,6 +23,7 @@ export function parkForSlot(client: Client, slot: number): boolean {
 /** Parks a keyless command and returns `true` while any slot is blocked, since the servers may be about to change. */
 export function parkForTable(client: Client): boolean {
   const { slots, table } = client.context;
+  // `slots` is a copy of the table's array only while some slot is blocked.
   if (slots === table.slots) return false;
   client.context.park(client);
   return true;

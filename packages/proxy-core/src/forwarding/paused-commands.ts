@@ -1,3 +1,5 @@
+// Applies CLIENT PAUSE in the proxy: decides which commands count as writes, and delays those that the pause covers.
+
 import { copyArgs, COMMAND_FLAG, COMMAND_ID, hasFlag, readLowerCaseArg } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { sendTextCommand } from '../backend/reply-text.ts';
@@ -46,7 +48,7 @@ export function deferIfPaused(
 ): boolean {
   if ((client.session.slowPath & SLOW_PATH.PAUSE) === 0 || NEVER_PAUSED.has(id)) return false;
   const { transaction } = client.session;
-  // A packed transaction is delayed as a unit, at its EXEC.
+  // A packed transaction (one that another proxy has sent as a single request) is delayed as a unit, at its EXEC.
   if (id !== COMMAND_ID.EXEC && transaction?.isPacked === true) return false;
   const command = Buffer.from(bytes.subarray(start, end));
   const isWrite =

@@ -2,7 +2,8 @@
 // and those that are resent or redirected. Nothing here can wait for a lookup, because later commands would overtake
 // it.
 //
-// See `dispatch/send-script.ts` for how scripts are confined by a mirror and by the guard.
+// Scripts are confined by a mirror (an ACL user with the client's rights) and by a wrapper (Lua code around the
+// script), whose guard rejects keys outside the server's slots. See `dispatch/send-script.ts`.
 import { Buffer } from 'node:buffer';
 import {
   commandName,
@@ -72,6 +73,7 @@ function rewrap(client: Client, { span, id }: ScannedCall, route: ScriptRoute): 
   // The wrapper's arguments come last, and the very last one identifies the client's original script.
   const origin = scripts.wrapped.parseOrigin(args.at(-1)?.toString('latin1', 0, 128) ?? '');
   const count = WRAPPER_ARGUMENTS + (origin?.hasSource === true ? 1 : 0);
+  // The command name, the script and the key count are the 3 arguments that every call has.
   if (origin === null || args.length < 3 + count) return null;
   const script = scripts.peek(origin.digest);
   if (script === null) return encodeFailure(NOT_RESENT);
@@ -79,6 +81,7 @@ function rewrap(client: Client, { span, id }: ScannedCall, route: ScriptRoute): 
   const bytes = encodeCommand([name, script.body, ...args.slice(2, -count)]);
   const end = scanner.scan(bytes, 0, bytes.length);
   const call = { scanner, span: { bytes, start: 0, end }, id: resolveCommand(bytes, scanner) };
+  // Keep the random suffix by which the sender recognizes the guard's errors. See `ScriptRoute.nonce`.
   const [nonce = ''] = / #[\da-f]{32}$/.exec(String(args.at(-WRAPPER_ARGUMENTS))) ?? [];
   return copyScriptCall(client, call, script, { ...route, nonce });
 }
@@ -89,6 +92,7 @@ function rewrap(client: Client, { span, id }: ScannedCall, route: ScriptRoute): 
 function prepareCall(client: Client, call: ScannedCall, route: ScriptRoute): Buffer {
   const { context } = client;
   const { binding, options } = route.connection;
+  // Another proxy wraps the script itself.
   if (options.kind.confinesScripts) return copyScriptCall(client, call, null, route);
   const user = binding.mirror?.user ?? null;
   const guard = getGuardMode(context, encodeGuardArgument(client, route));
@@ -100,6 +104,7 @@ function prepareCall(client: Client, call: ScannedCall, route: ScriptRoute): Buf
     return needsWrapper ? encodeFailure(NOT_CALLED) : copyScriptCall(client, call, null, route);
   }
   const script = findScript(context, call);
+  // A script cannot be confined without its source. NOSCRIPT makes the client send it.
   if (script === null && (guard !== 'none' || user !== null)) return encodeFailure(NO_SCRIPT);
   return copyScriptCall(client, call, script, route);
 }

@@ -1,3 +1,6 @@
+// Routing for cluster clients that have sent READONLY, whose reads may go to this proxy's replicas. An `id` is an index
+// into the command table, and is negative for a command that the table lacks.
+
 import {
   COMMAND_FLAG,
   COMMAND_ID,
@@ -49,6 +52,7 @@ export function findReadonlyTarget(client: Client, scanner: RequestScanner, byte
   const id = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   client.session.lastCommand = id;
   if (id < 0 || !isArityOk(id, scanner.argc) || !isForwarded(id) || isScript(id)) return -1;
+  // After a script, the client may be on the connection of an ACL user that cannot run this command.
   if (!mayStayBound(client.session, id)) return -1;
   const { keys, slots, owners, compression } = client.context;
   if (compression !== null && usesStringValues(id)) return -1;

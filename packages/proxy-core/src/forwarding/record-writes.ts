@@ -10,6 +10,7 @@ import type { RequestScanner } from '@undermoon/resp';
 import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import type { Client } from '../request/context.ts';
 
+/** By command id, 1 if the command may write. */
 const WRITES = Uint8Array.from(COMMAND_NAMES, (name, id) =>
   hasFlag(id, COMMAND_FLAG.WRITE) || isWritingScript(name) ? 1 : 0,
 );

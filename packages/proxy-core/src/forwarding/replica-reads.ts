@@ -25,6 +25,7 @@ export function parkForReplicaReads(client: Client, id: number): boolean {
   const { session } = client;
   if ((session.slowPath & SLOW_PATH.READ_POLICY) === 0) return false;
   if (isReplicaRead(client, id)) {
+    // A command in flight could be a write, except on the reader port. A read behind it stays on the master.
     if (client.pendingReplies === 0 || session.isReader) session.slowPath |= SLOW_PATH.ONLY_READS;
     return false;
   }
@@ -55,6 +56,7 @@ export function findReadReplica(
   return isFailing && state !== 'ready' ? null : replica;
 }
 
+/** Checks for a simple read that depends on no state of the master's connection, such as MULTI, WATCH or tracking. */
 function isReplicaRead({ session, watching, tracking }: Client, id: number): boolean {
   if (id < 0 || session.transaction !== null || watching !== null || tracking !== null)
     return false;

@@ -1,5 +1,8 @@
 // Routes a client's commands again after their backend connection was lost, possibly to a new master.
 // `backend/resend-rules.ts` has already chosen those that are safe to resend. A unit is one command or one transaction.
+//
+// `source` is the lost connection. A sink is the object that receives a command's reply. A binding is the database and
+// the user of a backend connection.
 import { COMMAND_FLAG, findKeys, hasFlag, KeyPositions, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, RequestScanner } from '@undermoon/resp';
 import { uncheckedKeySlot } from '@undermoon/slots/internal';
@@ -64,6 +67,7 @@ export function resendLost(
     if (unit.sink.isPart !== true) targets.push(sent);
     else if (ArrayBuffer.isView(sent[0])) failed.push(toFailedReply(unit));
   }
+  // The client's reply order needs an update only if some reply will no longer come from `source`.
   if (targets.some((sent) => sent.length > 1 || sent[0] !== source))
     resender.reassign(source, targets);
 }
@@ -106,6 +110,7 @@ function resendUnit(
     context.compression !== null &&
     connection.options.kind.decompressesValues !== kind.decompressesValues;
   if (isOtherForm) return lossReply(source, toFailedReply(unit).loss);
+  // Another proxy accepts a transaction with several slots only as one UMCTL TRANSACTION request.
   if (route.slots.size > 1 && connection.options.kind.isSingleSlot) {
     return unit.sink.sendPacked?.(connection) === true ? connection : REPLY_CROSSSLOT;
   }
@@ -142,6 +147,7 @@ function findGroup(
 interface Route {
   /** Index of the server, or `null` for keyless commands. */
   readonly target: number | null;
+  /** The reply if the commands cannot be sent, such as MOVED or CROSSSLOT. Otherwise `null`. */
   readonly error: Buffer | null;
   readonly slots: ReadonlySet<number>;
 }

@@ -1,3 +1,6 @@
+// Handles script-related errors on their way from a server to a client. A mirror is an ACL user that the proxy creates
+// on the servers to run a client's scripts with that client's rights.
+
 import { Buffer } from 'node:buffer';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { startsWith } from '../protocol/reserved-names.ts';

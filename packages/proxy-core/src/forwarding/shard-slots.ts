@@ -1,5 +1,7 @@
 // Finds the slot that routes a command. Database 0 is sharded by key, and every other database lives in one slot.
 // `SLOT_NONE` means that there are no keys, and `SLOTS_DIFFER` that no single slot can route them.
+//
+// A slot is blocked while its commands have to wait for a new routing table, for example during a handover.
 import { COMMAND_ID, findCommonSlot, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { uncheckedKeySlot } from '@undermoon/slots/internal';
@@ -52,6 +54,7 @@ export function findRoutingSlot(
   if (session.database !== 0) return usesDatabase(id) ? session.databaseSlot : SLOT_NONE;
   let slot = toRoutingSlot(context, findCommonSlot(bytes, scanner, keys));
   if (slot !== SLOTS_DIFFER || !isPeerProxy(client)) return slot;
+  // Another proxy has sent keys of several slots. Accept them only as a part of a split command, all on one server.
   if (session.transaction !== null || getSplitRule(id, bytes, scanner) === null) return slot;
   for (let i = 0; i < keys.count; i++) {
     const index = keys.indexes[i] ?? 0;

@@ -1,6 +1,9 @@
 // The receiver's half of the protocol in `backend/redirect-fence.ts`. While the routing table stays the same, a slot
 // that was redirected is redirected again anyway. So it is enough to remember the tables by which a peer was
 // redirected.
+//
+// A peer is another proxy that is a client of this one. Once a slot has been redirected, it stays so for that peer
+// until it sends UMCTL FENCE (the fence). Otherwise a later command could run before the redirected one.
 import { movedReply } from '../protocol/replies.ts';
 import type { Client } from '../request/context.ts';
 import { parseRedirection } from '../routing/read-redirection.ts';
@@ -15,7 +18,9 @@ interface RedirectedSlots {
   readonly merged: Int16Array;
 }
 
-/** Has an entry exactly while the client has `SLOW_PATH.REDIRECTED`. */
+/**
+ * The slots that stay redirected for each peer. It has an entry exactly while the client has `SLOW_PATH.REDIRECTED`.
+ */
 const redirected = new WeakMap<Client, RedirectedSlots>();
 
 /** Must be called with each error that this proxy itself replies to another proxy. */
@@ -23,6 +28,7 @@ export function recordRedirect(client: Client, error: Buffer): void {
   if (!isPeerProxy(client)) return;
   const { slots } = client.context.owners;
   const earlier = redirected.get(client);
+  // Nothing changes if this table is recorded already, or if the error is no redirect.
   if (earlier?.last === slots || parseRedirection(error) === null) return;
   const merged = earlier?.merged.map((owner, slot) => Math.min(owner, slots[slot] ?? -1)) ?? slots;
   redirected.set(client, { last: slots, merged });

@@ -1,5 +1,6 @@
-// Forwards the reads for a replica that is listed but not readable yet to its master's proxy. MOVED would not help:
-// ioredis sends the read to the listed replica again, until it fails with too many redirections.
+// Forwards the reads for a replica that clients see in the topology, but that is not readable yet, to its master's
+// proxy. MOVED would not help: ioredis sends the read to the listed replica again, until it fails with too many
+// redirections.
 import {
   COMMAND_FLAG,
   findCommonSlot,

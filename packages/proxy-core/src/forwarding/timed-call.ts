@@ -127,8 +127,10 @@ export class TimedCall implements ReplySink {
   readonly isReplaceable = true;
   readonly #client: Client;
   readonly #args: readonly Uint8Array[] | null;
+  /** The client's name and user when it sent the command. */
   readonly #name: string;
   readonly #user: string | undefined;
+  /** When the command was sent, on the wall clock. `#startMs` is the same moment on the monotonic clock. */
   readonly #atMs: number;
   readonly #startMs: number;
   /** Microseconds until the first byte of the reply, or -1 until that has arrived. */

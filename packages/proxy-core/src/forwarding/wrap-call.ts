@@ -1,5 +1,5 @@
 // Gives a script call the form that its backend needs. Only a call for a server is wrapped: another proxy gets the
-// client's own command, and learns its user from the binding of the link.
+// client's own command, and learns its user from UMCTL BIND on that connection.
 //
 // EVALSHA stays a call by digest. Every other call carries its source, because its client does not expect NOSCRIPT.
 //
@@ -40,9 +40,9 @@ export interface ScriptRoute {
   readonly connection: BackendConnection;
   /** The index of `group` in the client's context. If it is negative, the guard allows only the first key's slot. */
   readonly target: number;
-  /** Follows the guard's slots. */
+  /** A random suffix for the guard's slots. The guard repeats it in its error, so a script cannot forge that error. */
   readonly nonce?: string;
-  /** Set in a transaction, of which NOSCRIPT would fail only a part. */
+  /** Sends the source even for EVALSHA. A transaction needs that, because NOSCRIPT would fail only a part of it. */
   readonly needsText?: boolean;
 }
 

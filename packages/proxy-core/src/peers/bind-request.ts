@@ -15,8 +15,10 @@ export function handleBind(client: Client, args: readonly Buffer[]): void {
   const { session } = client;
   const [, , number = '', ...fields] = args.map(String);
   const database = Number(number);
+  // `null` stands for the proxy's own user, and `undefined` for invalid arguments.
   const user = fields.length === 0 ? null : parseUser(fields);
   if (!DATABASE_PATTERN.test(number) || user === undefined) return client.reply(INVALID);
+  // The commands in flight must finish with the previous database and user.
   client.afterReplies(() => {
     session.select(database);
     session.bind(getBinding(database));

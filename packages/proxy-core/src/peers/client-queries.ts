@@ -31,6 +31,7 @@ const LOSS_REASONS: Readonly<Record<BackendLoss, string>> = {
   lost: 'closed the connection',
   timeout: 'timed out',
 };
+/** The queries that only report on clients, without acting on them. */
 const READING_QUERIES: ReadonlySet<ClientQueryKind> = new Set([
   'list',
   'topics',
@@ -79,6 +80,7 @@ export function queryPeers<Kind extends ClientQueryKind>(
 ): void {
   const { dedicated, owners } = client.context;
   const peers = listOtherProxies(client);
+  // Name the cluster, so that a proxy which has joined another one replies with an empty result.
   const scope = owners.clusterName === null ? [] : ['IN', owners.clusterName];
   const command = encodeCommand(['UMCTL', 'CLIENTS', ...scope, ...encodeClientQuery(query)]);
   const results = [own];

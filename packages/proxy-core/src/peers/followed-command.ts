@@ -1,3 +1,7 @@
+// Resends a command that a backend has redirected, so that the client sees only the final reply. The command keeps its
+// binding: the database and the user of the connection that it was first sent on. A backend that `speaksUmctl` is
+// another proxy.
+
 import {
   isScript,
   locateKeys,
@@ -49,6 +53,8 @@ export function followCommand(
 ): void {
   const { binding } = source;
   const keySlot = findCommandSlot(client.context, binding, command);
+  // Use the routing table for a read that a replica has rejected, and for keys in several slots, which one redirect
+  // cannot cover.
   if (source.options.kind.fallsBackToMaster || keySlot === SLOTS_DIFFER)
     return sendToSlotOwner(client, binding, command, onReply);
   const { redirects } = client.context;

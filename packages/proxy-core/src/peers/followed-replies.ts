@@ -1,3 +1,6 @@
+// To follow a redirect is to resend the command to the new owner on the client's behalf. A backend that `speaksUmctl`
+// is another proxy.
+
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
 import { lossReply } from '../backend/loss-reply.ts';
@@ -24,7 +27,7 @@ const SINGLE_SLOT_MS = 10_000;
 
 /** Complete replies, or part of one, queued behind the reply to a redirected command. */
 interface QueuedReply {
-  /** `null` while the redirected command is still in flight. */
+  /** The encoded replies, or `null` while the redirected command is still in flight. */
   bytes: Buffer | null;
   /** The number of replies that end in `bytes`. It is 0 for an incomplete part. */
   readonly count: number;
@@ -47,7 +50,7 @@ export class FollowedReplies implements FollowingSink {
   #releasedCount = 0;
   /** The size of the queued replies that have not been delivered. It counts against `outputBytesMax`. */
   #queuedBytes = 0;
-  /** `null` until the first retry. */
+  /** Resends the redirected commands in their original order. `null` until the first retry. */
   #retries: OrderedRetries | null = null;
 
   constructor(client: Client) {
@@ -130,6 +133,7 @@ export class FollowedReplies implements FollowingSink {
     const redirection = isRejectedPart ? NO_OWNER : parseRedirection(reply, kind);
     if (redirection === null) return this.take(source, reply, null);
     const command = source.copyRepliedCommand();
+    // A script may have returned this error itself, and following it would run the script twice.
     const isFollowed = !isAmbiguousError(context, source, command);
     this.take(source, reply, isFollowed ? { command, redirection } : null);
   }

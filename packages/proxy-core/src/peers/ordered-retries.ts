@@ -14,7 +14,7 @@ const REPLY_OVERTAKEN = errorReply(
 /** A command or transaction that was not executed. */
 export interface Retry {
   readonly redirection: Redirection;
-  /** Negative if there are no keys. */
+  /** The slot of the keys, or a negative number if there are none. */
   readonly slot: number;
   /** The command and the reply to its first attempt, or `null` for a transaction. */
   readonly rejected: { readonly command: Buffer; readonly error: Buffer } | null;
@@ -54,8 +54,9 @@ interface Batch {
 export class OrderedRetries {
   readonly #client: Client;
   readonly #source: BackendConnection;
-  /** `null` unless the PING is in flight. */
+  /** The retries that wait for the PING, or `null` if none is in flight. */
   #batch: Batch | null = null;
+  /** The retries that have started, by slot. Each queue has one in flight. */
   readonly #bySlot = new Map<number, SlotQueue>();
 
   constructor(client: Client, source: BackendConnection) {
@@ -108,7 +109,9 @@ export class OrderedRetries {
   #checkOvertaken(batch: Batch, retry: Retry, index: number): Buffer | null {
     const { overtaking, passedCount } = batch;
     const { redirection, slot, rejected } = retry;
+    // No later command has run.
     if (index >= passedCount) return null;
+    // The node's outage has ended in the middle of the pipeline, so the client gets the node's own error.
     if (rejected !== null && redirection.isOutage === true) return rejected.error;
     // The keys of a migrating slot are on two nodes, so that other keys of that slot are no evidence.
     const isOvertaken =

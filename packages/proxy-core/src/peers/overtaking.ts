@@ -1,11 +1,13 @@
+// Lets `OrderedRetries` find the redirected commands that can no longer be retried in order.
+
 import { COMMAND_ID, getArgViews, isScript, locateKeys, resolveCommand } from '@undermoon/commands';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { ProxyContext } from '../request/context.ts';
 import { findCommandSlot } from './followed-command.ts';
 
 /**
- * The slots and keys of the commands that a backend has executed behind redirected ones. Each maps to the number of
- * redirected commands that its last command has overtaken.
+ * The slots and keys of the commands that a backend has executed behind redirected ones. Each slot or key maps to the
+ * number of redirected commands that preceded the last executed command for that slot or key.
  */
 export class Overtaking {
   readonly #context: ProxyContext;
@@ -31,6 +33,7 @@ export class Overtaking {
       // An EXEC ends a script's envelope, so the keys are those of the command before it. See `script-envelope.ts`.
       const command = id === COMMAND_ID.EXEC ? source.copyRepliedCommand(back + 1) : replied;
       this.addSlot(findCommandSlot(this.#context, source.binding, command), passedCount);
+      // Keys matter only for a Redis Cluster node, which may serve some keys of a migrating slot and redirect others.
       if (!redirectsPerCommand) continue;
       for (const key of this.#findKeys(command)) this.#byKey.set(key, passedCount);
     }

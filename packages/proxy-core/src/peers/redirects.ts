@@ -25,6 +25,7 @@ const HOPS_MAX = 3;
  * command is retried after the next routing table change or timer tick.
  */
 export class Redirects implements RedirectedCommands<Client> {
+  /** For each client, the objects that receive its replies from backends that redirect. */
   readonly #replies = new WeakMap<Client, PeerReplies>();
   /** The commands that the next `wake` routes by the routing table. */
   #waiting: Redirected<Client>[] = [];
@@ -54,6 +55,7 @@ export class Redirects implements RedirectedCommands<Client> {
     const { client, retryBudget } = redirected;
     const { groups, table } = getForwardingContext(client);
     retryBudget.cause = to.cause;
+    // The target must be a known proxy or cluster node, and not the one that has sent the redirect.
     const group = groups.find(
       ({ address }, i) =>
         getBackendKind(table, i).redirects &&

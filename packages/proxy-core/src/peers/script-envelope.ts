@@ -2,6 +2,8 @@
 // node gets each script inside MULTI … EXEC: a redirect then replaces QUEUED or the reply to EXEC, whereas whatever the
 // script returns is an element of an array. No later command can tell the two apart, because the slot may have moved
 // just after the script has run. Only a script that cannot choose its errors is sent as it is.
+//
+// MULTI and EXEC are called the script's envelope.
 import { isScript, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, scanReply } from '@undermoon/resp';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
@@ -37,6 +39,7 @@ export function isAmbiguousError(
   source: BackendConnection,
   command: Buffer,
 ): boolean {
+  // Only a Redis Cluster node is affected. Another proxy escapes the errors of scripts.
   if (!source.options.kind.redirectsPerCommand) return false;
   const { secondScanner: scanner } = context;
   const end = scanner.scan(command, 0, command.length);
@@ -109,6 +112,7 @@ function sendInEnvelope(client: Client, backend: BackendConnection, span: Span):
   block.append(EXEC, 0, EXEC.length);
   const { bytes, start, end } = block;
   const sink = new ScriptReplies(client);
+  // Skip the checks of `backend/script-fences.ts` if the server is known not to need them.
   const isChecked = !backend.fences.isOptional;
   const isSent = backend.request(sink, ENVELOPE_SIZE, false, bytes, start, end, isChecked);
   blocks.release(block);
@@ -158,6 +162,7 @@ class ScriptReplies implements ReplySink {
     if (replies === null)
       return sink.take(source, tooLargeReply(context, 'the reply of the script is'), null);
     const { reply, redirection } = unwrapScriptReply(source, replies);
+    // The script is one command before the EXEC whose reply has just arrived.
     sink.take(source, reply, redirection && { command: source.copyRepliedCommand(1), redirection });
   }
 

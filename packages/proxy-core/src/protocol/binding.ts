@@ -33,18 +33,20 @@ export interface Mirror {
   isRetired: boolean;
 }
 
-/** Equal bindings are the same object. */
+/** A database and a user. Equal bindings are the same object, so they can be compared with `===`. */
 export interface Binding {
   /** The number that clients use. */
   readonly database: number;
   /** The slot of the whole database, or `null` for database 0, whose keys have their own. */
   readonly slot: number | null;
+  /** The user that the connection is logged in as, or `null` for the proxy's own. */
   readonly mirror: Mirror | null;
 }
 
 /** The proxy's own user in database 0. */
 export const DEFAULT_BINDING: Binding = { database: 0, slot: null, mirror: null };
 
+/** The bindings of the proxy's own user, by database. */
 const bindings = new Map([[0, DEFAULT_BINDING]]);
 
 /** Returns the binding for the proxy's own user in a database. */
@@ -57,6 +59,7 @@ export function getBinding(database: number): Binding {
   return binding;
 }
 
+/** The commands outside `FAMILY.KEYS` that act on the selected database. */
 const OTHER_DATA_COMMANDS: ReadonlySet<number> = new Set([
   COMMAND_ID.DBSIZE,
   COMMAND_ID.FLUSHDB,

@@ -1,3 +1,6 @@
+// Reusable memory for rewritten commands and buffered replies, so that the data path need not allocate a buffer for
+// each.
+
 import { Buffer } from 'node:buffer';
 
 /** Pooled blocks have sizes from 2^7 to 2^16 bytes. */
@@ -31,6 +34,7 @@ export function copyBytes(
   if (from === to && words !== null && size >= 4) {
     if (size > WORD_LOOP_MAX) to.copyWithin(at, start, end);
     else {
+      // Copy 4 bytes at a time. The last word may overlap the one before it, which avoids a loop for the remainder.
       const last = size - 4;
       for (let i = 0; i < last; i += 4)
         words.setInt32(at + i, words.getInt32(start + i, true), true);
@@ -46,7 +50,7 @@ export class Block {
   readonly bytes: Buffer;
   readonly start: number;
   end: number;
-  /** For the list that the block is in. */
+  /** The next block in the pool's free list, or in a list of the block's current user. */
   next: Block | null = null;
   /** The index of its size in the pool, or -1 if it has its own memory, which is never reused. */
   readonly sizeIndex: number;

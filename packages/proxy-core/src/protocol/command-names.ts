@@ -1,3 +1,7 @@
+// Looks up and lists command names. A command is "listed" if the reply to COMMAND includes it, and "optional" if only
+// some server versions have it. A discovered command is one that the built-in command table lacks and a server has
+// described.
+
 import {
   COMMAND_ID,
   isListed,
@@ -18,6 +22,7 @@ export interface CommandCatalog {
   readonly hidden: ReadonlySet<number>;
 }
 
+/** The commands that COMMAND leaves out in upstream mode. */
 export const HIDDEN_WITH_UPSTREAM: ReadonlySet<number> = new Set([
   COMMAND_ID.UMCTL,
   COMMAND_ID.UMFORWARD,

@@ -1,3 +1,6 @@
+// Answers COMMAND and its subcommands from the proxy's own command table. The catalog adds the commands that were
+// discovered on the servers, and hides some built-in ones.
+
 import { Buffer } from 'node:buffer';
 import {
   argumentIs,
@@ -200,6 +203,7 @@ function writeNames(writer: RespWriter, names: readonly string[]): void {
   for (const name of names) writer.bulk(name);
 }
 
+/** Writes the reply to COMMAND GETKEYS, or with `hasFlags` to COMMAND GETKEYSANDFLAGS, for the command `args`. */
 function writeKeys(writer: RespWriter, args: readonly Uint8Array[], hasFlags: boolean): void {
   const bytes = Buffer.concat(args);
   const frame = buildFrame(args);
@@ -241,6 +245,7 @@ function resolveKeyFlags(
     }
     return WRITES;
   }
+  // BITFIELD is a read if it has only `GET encoding offset` and `OVERFLOW mode`.
   if (id === COMMAND_ID.BITFIELD) {
     for (let i = 2; i < frame.argc;) {
       if (i + 2 < frame.argc && argumentIs('GET', bytes, frame, i)) i += 3;

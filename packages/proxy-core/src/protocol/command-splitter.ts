@@ -89,6 +89,7 @@ export class CommandSplitter {
     const { indexes, count } = keys;
     const { positions } = merger;
     const step = merger.rule.argumentsPerKey;
+    // Arguments are copied with their RESP framing. `argEnd[i] + 2` is the offset after the CRLF of argument `i`.
     const nameStart = argStart[0]! - NAME_HEADER_BYTES;
     const nameEnd = argEnd[0]! + 2;
     // MSETEX has the number of keys before them, and options after them that apply to every part.
@@ -109,6 +110,7 @@ export class CommandSplitter {
         headStart = out.end;
         out.appendLine(ARRAY_MARKER, argc - (count - part.keyCount) * step);
         out.append(bytes, nameStart, nameEnd);
+        // Only MSETEX has its first key there, after the number of keys.
         if (indexes[0] === 2) appendNumber(out, part.keyCount);
         headEnd = out.end;
       }
@@ -164,6 +166,7 @@ export class CommandSplitter {
     part.keyCount = 0;
     part.next = null;
     this.#bySlot[slot] = count;
+    // Link the part behind the others of its destination. A new destination goes behind the parts of the first one.
     if (count > 0) {
       const previous = (first ?? parts[0]!).lastOfDestination;
       part.next = previous.next;
@@ -191,6 +194,7 @@ function skipElement(bytes: Buffer, start: number, end: number): number {
   let pos = start + 2;
   for (let byte = bytes[pos]!; byte !== CR; byte = bytes[++pos]!)
     length = length * 10 + byte - 0x30;
+  // Skip the payload and the CRLF on each side of it.
   return pos + length + 4;
 }
 
@@ -202,11 +206,11 @@ export class ReplyMerger {
   readonly rule: SplitRule;
   /** The position of each key among the keys of all parts. */
   readonly positions: number[];
-  /** Replaces the replies, e.g. because they are too large. */
+  /** If set, the client gets this error instead of the merged replies, e.g. because they are too large. */
   error: Buffer | null = null;
   /** True once a part has failed. */
   hasFailed = false;
-  /** Ended when the replies are merged. */
+  /** Times the command for the slow log until the replies are merged. `null` if it is not sampled. */
   timer: { end(): void } | null = null;
 
   constructor(rule: SplitRule, keyCount: number) {
@@ -242,6 +246,7 @@ export class ReplyMerger {
         spans[2 * i + 1] = pos;
       }
     }
+    // Arrays must have one element per key in total, and a sum cannot exceed the number of keys.
     if (total < elementCount || total > positions.length)
       return pool.copy(UNEXPECTED_REPLY, 0, UNEXPECTED_REPLY.length);
     const out = pool.acquire(LINE_BYTES_MAX + end - start);

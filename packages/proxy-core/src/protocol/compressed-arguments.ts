@@ -1,3 +1,5 @@
+// Knows where each string command has its values, and converts them for a cluster that stores values compressed.
+
 import { Buffer } from 'node:buffer';
 import type { CompressionStrategy } from '@undermoon/cluster-meta';
 import { argumentIs, COMMAND_ID, COMMAND_NAMES, type CommandFrame } from '@undermoon/commands';
@@ -34,6 +36,7 @@ export interface ValueUse {
   readonly end?: number;
   /** The index of a value that the server compares with the stored one. */
   readonly compared?: number;
+  /** Set if the reply contains stored values, which must be decompressed. */
   readonly isRead: boolean;
   /** Set if the command reads or modifies part of a value, which is impossible on compressed data. */
   readonly isPartial: boolean;
@@ -96,6 +99,7 @@ const MINUS = 0x2d;
 const LINE_END = 0x0a;
 const CRLF = Buffer.from('\r\n');
 
+/** Describes a write with a value at argument `first`, and at every `step` after it. By default there is only one. */
 function write(first: number, step: number = Number.POSITIVE_INFINITY): ValueUse {
   return { first, step, isRead: false, isPartial: false };
 }
@@ -107,6 +111,7 @@ export function usesStringValues(id: number): boolean {
 /** Returns how a command uses values, or `null` if compression does not affect it. */
 export function getValueUse(id: number, bytes: Buffer, frame: CommandFrame): ValueUse | null {
   const use = USES.get(id);
+  // With at most 3 arguments, a command has no options that could change its use.
   if (use === undefined || frame.argc <= 3) return use ?? null;
   if (id === COMMAND_ID.SET) return { ...use, ...parseOptions(bytes, frame, 3) };
   if (id === COMMAND_ID.DELEX) return { ...use, ...parseOptions(bytes, frame, 2) };
@@ -138,6 +143,7 @@ export function encodeValues(
     args.push(i === next && i > 0 && i < end ? codec.encode(arg) : arg);
     if (i === next) next += step;
   }
+  // A command that compares a value, such as SET with IFEQ, runs inside the script `COMPARE`.
   const value = args[compared];
   if (value === undefined) return encodeCommand(args);
   const scriptArgs = [String(compared), codec.encode(value), ...args];
@@ -161,6 +167,7 @@ export function decompressReply(reply: Buffer, codec: ValueCodec, bytesMax: numb
 }
 
 function decodeBulk(reply: Buffer, codec: ValueCodec, bytesMax: number): Buffer {
+  // `$-1` is a null reply.
   if (reply[1] === MINUS) return reply;
   const start = reply.indexOf(LINE_END) + 1;
   const value = codec.decode(reply.subarray(start, reply.length - CRLF.length), bytesMax);

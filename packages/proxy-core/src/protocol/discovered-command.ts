@@ -1,3 +1,6 @@
+// Parses and encodes a server's description of a command, and finds a request's keys with it. The format is that of
+// COMMAND INFO and its key specifications.
+
 import {
   argumentIs,
   type CommandFrame,
@@ -17,9 +20,14 @@ const SUBCOMMANDS_MAX = 256;
 /** A Redis key specification, which describes where the keys of a command are. */
 interface DiscoveredKeySpec {
   readonly flags: readonly string[];
+  /** Where the search starts: at an index, or after a keyword. A negative `from` searches backwards from the end. */
   readonly begin:
     | { readonly type: 'index'; readonly index: number }
     | { readonly type: 'keyword'; readonly keyword: string; readonly from: number };
+  /**
+   * Which arguments are keys, relative to that start. 'range': those up to `last`, which counts from the end if it is
+   * negative. 'keynum': as many as the argument `at` says, beginning at `first`.
+   */
   readonly find:
     | {
         readonly type: 'range';
@@ -44,14 +52,16 @@ export interface DiscoveredCommand {
   readonly name: string;
   /** The name that the server reports, which `rename-command` does not change. */
   readonly originalName?: string;
+  /** The number of arguments including the name. A negative number -n means at least n. */
   readonly arity: number;
   readonly flags: ReadonlySet<string>;
+  /** The key positions that apply if `specs` is empty. A negative `lastKey` counts from the end. */
   readonly firstKey: number;
   readonly lastKey: number;
   readonly keyStep: number;
   readonly categories: readonly string[];
   readonly tips: readonly string[];
-  /** `null` if the key specifications are incomplete, in which case the server has to locate the keys. */
+  /** The key specifications, or `null` if they are incomplete, in which case the server has to locate the keys. */
   readonly specs: readonly DiscoveredKeySpec[] | null;
   readonly subcommands: ReadonlyMap<string, DiscoveredCommand>;
   /** True if a plugin executes the command, rather than a server. */
@@ -119,6 +129,7 @@ function parseSpec(value: RespValue): DiscoveredKeySpec | null {
   return { flags, begin: parsedBegin, find: parsedFind };
 }
 
+/** The `begin_search` or `find_keys` part of a key specification: its type, and its parameters by name. */
 interface Typed {
   readonly type: string;
   readonly spec: ReadonlyMap<string, RespValue>;
@@ -228,6 +239,7 @@ function addFound(
   }
   let last = first + find.last;
   if (find.last < 0) {
+    // With a limit of n, only the first 1/n of the remaining arguments are keys, as in XREAD.
     const { limit } = find;
     last =
       limit > 1

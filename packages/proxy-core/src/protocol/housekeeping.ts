@@ -1,3 +1,5 @@
+// Recognizes the cluster's own commands and connections, so that they are not reported as the traffic of clients.
+
 /** What the cluster sends to manage servers and connections. A proxy times these itself if a client sends them. */
 const HOUSEKEEPING =
   /^(?:acl|auth|client|cluster|command|config|dbsize|function|hello|info|latency|monitor|ping|psync|quit|replconf|replicaof|role|script|select|slaveof|slowlog|time|wait)$/i;

@@ -1,3 +1,4 @@
+/** Matches a quoted string, which it captures, or a run of whitespace and comments. */
 const STRING_OR_GAP = /('(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")|(?:\s|--.*)+/g;
 /** Pairs of characters that would become one token without a space between them. */
 const NEEDS_SPACE = /\w\w|[\d.]\.|--/;

@@ -27,6 +27,7 @@ export function filterKeyList(reply: Buffer, isKept: KeyFilter, prefixLength = 0
     count++;
     length = moveBulk(list, length, start + prefixLength, end);
   }
+  // The new header may be shorter than the old one, so it is written to end where the elements begin.
   const head = `*${count}\r\n`;
   list.write(head, first - head.length, 'latin1');
   const kept = list.subarray(first - head.length, length);

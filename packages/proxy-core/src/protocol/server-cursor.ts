@@ -11,6 +11,7 @@ import { stringKeySlot } from '@undermoon/slots';
 
 const MARK = 2 ** 52;
 const CURSOR_LIMIT = 2 ** 36;
+/** The start of a page (the reply to one step of a scan). It captures the next cursor. */
 const PAGE_HEAD = /^\*2\r\n\$\d+\r\n(\d{1,11})\r\n/;
 const { SCAN, HSCAN, SSCAN, ZSCAN } = COMMAND_ID;
 
@@ -24,11 +25,13 @@ export function hasCursor(id: number): boolean {
 /** Returns the client's reply, given the cursor that it has sent and the reply of the server at `address`. */
 export function markPage(cursor: string, reply: Buffer, address: string): Buffer {
   const [head, next] = PAGE_HEAD.exec(reply.toString('latin1', 0, 24)) ?? [];
+  // An error, or a cursor that leaves no room for the mark.
   if (head === undefined || Number(next) >= CURSOR_LIMIT) return reply;
   // Compare the upper bits of the client's cursor with those that stand for this server.
   const own = MARK + (1 + stringKeySlot(address)) * CURSOR_LIMIT;
   const given = Number(cursor) - (Number(cursor) % CURSOR_LIMIT);
   if (given > MARK && given < 2 * MARK && given !== own) return RESTART_PAGE;
+  // Clients recognize the end of the iteration by an unmarked 0.
   if (next === '0') return reply;
   return Buffer.concat([Buffer.from(formatHead(own + Number(next))), reply.subarray(head.length)]);
 }

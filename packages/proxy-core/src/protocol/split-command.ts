@@ -1,3 +1,6 @@
+// Says which multi-key commands can be split across servers, and has helpers to plan the parts and merge their replies.
+// These allocate, so the hot path uses `CommandSplitter` directly.
+
 import {
   argumentIs,
   COMMAND_ID,
@@ -21,8 +24,9 @@ import {
 
 /** The part of a split command that goes to one backend. */
 export interface FanOutPart {
+  /** The index of the backend in the routing table. */
   readonly target: number;
-  /** Set if the part is for one slot. */
+  /** The slot of the part's keys, if there is exactly one. */
   readonly slot?: number | undefined;
   readonly command: Buffer;
   /** If set, redirects are returned to the client. By default the proxy follows them. */
@@ -40,6 +44,7 @@ export interface Plan {
 
 const SPLITTER = new CommandSplitter();
 const UNPOOLED = new BlockPool();
+/** Routes that yield one part per slot. All parts get the placeholder target 0. */
 const BY_SLOT: SplitRoutes = { slots: new Int16Array(SLOT_COUNT), isSingleSlot: () => true };
 /** The options are repeated in every part, so long ones could multiply the size of a command. */
 const MSETEX_OPTIONS_BYTES_MAX = 128;

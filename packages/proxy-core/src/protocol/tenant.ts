@@ -1,7 +1,10 @@
 // A tenant is a pair of prefixes. Its clients use names without them, and the servers store names with them.
 import { RESERVED_KEY_PREFIX } from './reserved-names.ts';
 
-/** The prefixes of a tenant. `findPrefixError` accepts both, so neither is special in a pattern or an ACL rule. */
+/**
+ * The prefixes of a tenant. Both have passed `findPrefixError`, so they have no character that is special in a pattern
+ * or an ACL rule.
+ */
 export interface Tenant {
   readonly keyPrefix: string;
   readonly channelPrefix: string;

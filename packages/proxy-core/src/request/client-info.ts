@@ -1,8 +1,12 @@
+// The view of a client that application code gets in plugin hooks, events and `authenticate`.
+
 import type { ClientInfo } from '../client-info.ts';
 import { isTapRunning } from '../plugins/reply-tap.ts';
 import type { Client } from './context.ts';
 
+/** Each client's result of `getClientInfo`. */
 const infos = new WeakMap<Client, ClientInfo>();
+/** Each client's last result of `captureClientInfo`. */
 const snapshots = new WeakMap<Client, ClientInfo>();
 
 /** Returns the same object for a connection each time, so that it can be the key of a `WeakMap`. */
@@ -34,6 +38,7 @@ function closeClient(client: Client): void {
   else client.endAfterReplies();
 }
 
+/** Reads the session on every access, unlike a snapshot. */
 class LiveClientInfo implements ClientInfo {
   readonly id: number;
   readonly address: string;

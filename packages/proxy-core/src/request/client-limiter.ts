@@ -19,9 +19,9 @@ import type { WindowMode } from '../session/pipeline-window.ts';
 
 /** Clients that buffer no more than this do not count toward `maxmemory-clients`. */
 const UNCOUNTED_BYTES = 4096;
-/** As in Redis, a lower `maxmemory-clients` has this effect. */
+/** As in Redis, a lower `maxmemory-clients` is raised to this many bytes. */
 const MEMORY_LIMIT_MIN = 131_072;
-/** The scanner takes less than 2 GiB. */
+/** Limits the input of every client, whatever the settings, because the scanner handles less than 2 GiB. */
 const QUERY_BYTES_MAX = 2 ** 31 - 2 ** 24;
 const NO_LIMIT: OutputLimit = { hardBytes: 0, softBytes: 0, softMs: 0 };
 
@@ -51,7 +51,7 @@ export class ClientLimiter implements TurnFlush {
   #limits: ClientLimits;
   /** The `maxmemory` in bytes that a percentage in `maxmemory-clients` refers to, or 0 until it is known. */
   #maxmemory = 0;
-  /** `maxmemory-clients` in bytes, or 0. */
+  /** `maxmemory-clients` in bytes, or 0 for no limit. */
   #memoryBytesMax = 0;
   /** The time at which each client's output exceeded the soft limit. */
   readonly #slow = new Map<LimitedClient, number>();
@@ -116,6 +116,7 @@ export class ClientLimiter implements TurnFlush {
     // Another proxy has checked its clients' commands, which it may have packed or prefixed since.
     const isLimited = !isExempt(session);
     if (isLimited && argumentBytes > bulkBytesMax) {
+      // The limit is on the payload, so allow for the length line and the CRLF.
       if (argumentBytes > bulkBytesMax + `$${bulkBytesMax}\r\n\r\n`.length)
         return 'invalid bulk length';
     }
@@ -198,6 +199,7 @@ export class ClientLimiter implements TurnFlush {
       one.hardBytes,
       one.softBytes,
     ]);
+    // The smallest output size at which any limit can apply. A threshold of 0 is disabled.
     this.checkBytes = Math.min(
       bytes === 0 ? this.#parts.options.outputPauseBytes : UNCOUNTED_BYTES,
       ...thresholds.filter((threshold) => threshold > 0),

@@ -44,7 +44,10 @@ export interface ClientTracking {
    * `to`.
    */
   onTableChange(isLosing: (from: RoutingTable, to: RoutingTable) => boolean): void;
-  /** Invalidates all keys, after the pending replies of `source` if that is set. */
+  /**
+   * Called when invalidations may have been missed. Invalidates all keys, after the pending replies of `source` if that
+   * is set.
+   */
   onGap(source: BackendConnection | null): void;
   onTick(): void;
   /** Closes the connections. No replies may be pending unless the client has disconnected. */

@@ -1,3 +1,7 @@
+// The interfaces through which command handlers use a client connection. `client/` implements them. A binding is the
+// database and the user of a backend connection. A split command is one such as MGET that is sent to several servers in
+// parts.
+
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { ReplyMerger } from '../protocol/command-splitter.ts';
 import type { PluginCall } from '../plugins/plugin-call.ts';
@@ -72,14 +76,14 @@ export interface ClientBase extends Waiting, ReplySink {
   blocked: Blocking | null;
   /** The progress of the current command through the plugins, until it has been executed. */
   pluginCall: PluginCall | null;
-  /** Set while plugins or diagnostics channels wait for replies. */
+  /** Shows the client's replies to plugins and diagnostics channels. `null` unless one of them waits for a reply. */
   tap: ReplyTap | null;
   /** True while CLIENT REPLY drops the output. */
   readonly dropsReplies: boolean;
   /** Sizes of the unprocessed input and of the unsent output. */
   readonly inputBytes: number;
   readonly outputBytes: number;
-  /** See `LimitedClient`. */
+  /** How much of the current reply has arrived. It counts toward the output limits even if it has been sent. */
   readonly replyBytes: number;
   readonly isClosed: boolean;
   /** True if the connection will close after its pending replies. */

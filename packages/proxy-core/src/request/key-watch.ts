@@ -2,7 +2,7 @@ import type { Buffer } from 'node:buffer';
 
 /** A blocking command that the proxy emulates, because its keys are in several slots. */
 export interface KeyWaiter {
-  /** False while it is polling, and may have passed a key already. */
+  /** True between polls. During a poll, the waiter may miss a change to a key that it has already checked. */
   readonly isIdle: boolean;
   /** Makes it poll its keys once more. Resolves with `true` if that poll found nothing in any of them. */
   wake(): Promise<boolean>;

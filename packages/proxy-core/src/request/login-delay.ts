@@ -3,6 +3,9 @@
 //
 // System users never wait. A guesser on the same host must not delay lease renewals and health checks, and a
 // coordinator with a wrong password must get its error in time, or it reports this proxy as down.
+//
+// System users are the logins of other proxies and of the control plane. To park a client is to suspend it; its current
+// command is dispatched again when it resumes.
 import type { Buffer } from 'node:buffer';
 import { argumentIs, COMMAND_ID, type CommandFrame, resolveCommand } from '@undermoon/commands';
 import { CONTROL_USER, isSystemUser, type Principal } from '../auth/principal.ts';
@@ -95,6 +98,7 @@ function findLoginUser(frame: CommandFrame, bytes: Buffer): string | null {
   const id = resolveCommand(bytes, frame);
   if (id === COMMAND_ID.AUTH) return frame.argc === 3 ? read(1) : DEFAULT_USER;
   if (id !== COMMAND_ID.HELLO) return null;
+  // The syntax is `HELLO protover [AUTH username password] [SETNAME name]`, with the options in any order.
   for (let i = 2; i + 2 < frame.argc; i += 2)
     if (argumentIs('AUTH', bytes, frame, i)) return read(i + 1);
   return null;

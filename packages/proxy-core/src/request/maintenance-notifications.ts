@@ -1,3 +1,6 @@
+// Delivers the RESP3 pushes that tell a client about a slot migration: `SMIGRATING` at its start and `SMIGRATED` at its
+// end. In between, the client is "relaxed", which means that it uses longer timeouts.
+
 import { COMMAND_ID } from '@undermoon/commands';
 import type { Notification } from '../session/session.ts';
 import type { Client } from './context.ts';
@@ -30,6 +33,7 @@ export function sendDeferredNotifications(client: Client, container: number): vo
   if (ROUTING_COMMANDS.includes(container)) return;
   const { session } = client;
   const notifications = session.drainNotifications();
+  // The client may have opted out since, or switched to RESP2, which has no pushes.
   if (!session.wantsMigrationNotifications || session.protocol === 2) return;
   for (const notification of notifications) send(client, notification);
   client.flushPushes();

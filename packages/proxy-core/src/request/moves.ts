@@ -1,3 +1,6 @@
+// A move emulates a command such as RENAME, LMOVE or SMOVE whose keys are in different slots. It takes the data into a
+// temporary key and then stores it at the destination. A journal allows it to be completed or rolled back.
+
 import type { Buffer } from 'node:buffer';
 
 /** Data on its way from one slot of database 0 to another. Keys include the prefix of their tenant. */

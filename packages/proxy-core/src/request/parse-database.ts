@@ -1,3 +1,5 @@
+// Validates a database number, as in SELECT or MOVE, with the errors of Redis.
+
 import type { Buffer } from 'node:buffer';
 import { parseRedisInteger } from '@undermoon/commands';
 import { errorReply } from '../protocol/replies.ts';
@@ -22,6 +24,7 @@ export function parseDatabase(client: LocalClient, arg: Buffer): number | Buffer
   if (index < -(2 ** 31) || index >= 2 ** 31) return BEYOND_INT32;
   if (index !== 0 && !context.isStandalone) return IN_CLUSTER_MODE;
   if (isServedDatabase(options, index) && (index === 0 || !isInCluster(client))) return index;
+  // If the upstream would accept the number, the limit is the proxy's own, so the error explains it.
   const isHidden = options.upstream !== null && isAcceptedByRedis(client, index);
   return errorReply(isHidden ? `${OUT_OF_RANGE}: ${describeLimit(client)}` : OUT_OF_RANGE);
 }
@@ -32,6 +35,7 @@ export function isAcceptedByRedis({ context }: LocalClient, database: number): b
   return context.isStandalone && database >= 0 && database < Math.max(databases, redisDatabases);
 }
 
+/** Says why the proxy does not serve a database of its upstream. */
 function describeLimit({ context: { options, table } }: LocalClient): string {
   if (getServerKind(table).isSingleSlot)
     return 'the upstream is a Redis Cluster, which has only database 0';

@@ -1,3 +1,6 @@
+// The interfaces for following MOVED and ASK on a client's behalf. `peers/` implements them. A sink is the object that
+// receives a command's reply.
+
 import type { Redirection } from '../routing/read-redirection.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
@@ -24,6 +27,7 @@ export interface Redirected<Client> {
 export interface Repeated<Client> {
   readonly client: Client;
   readonly retryBudget: RetryBudget;
+  /** Sends the command to the same backend once more. */
   again(): void;
   /** Fails the command with an error reply. */
   giveUp(): void;
@@ -31,7 +35,7 @@ export interface Repeated<Client> {
 
 /** Limits how long a command's redirections are followed. */
 export interface RetryBudget {
-  /** Deadline on the monotonic clock. */
+  /** The `DataLoop.runningMs` at which the command fails instead of being retried. */
   readonly untilMs: number;
   /** Number of redirections that have been followed so far. */
   hops: number;

@@ -1,3 +1,5 @@
+// In upstream mode, lets the data path report signs of a failover or a slot migration to the control loop.
+
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { sendOnce } from '../backend/reply-text.ts';
 import type { ProxyContext } from './context.ts';
@@ -35,6 +37,7 @@ export function checkForDemotion(
   start: number,
 ): void {
   const { isExternal, address } = source.options;
+  // Only upstream servers are checked, and each connection at most once per tick.
   if (isExternal !== true || requestedAtMs.get(source) === context.loop.nowMs) return;
   if (bytes.toString('latin1', start, start + READONLY.length) !== READONLY) return;
   requestedAtMs.set(source, context.loop.nowMs);

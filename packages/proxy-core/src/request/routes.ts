@@ -1,3 +1,5 @@
+// A slot is blocked while its commands have to wait for a new routing table, for example during a handover.
+
 import type { Compression } from '../protocol/compressed-arguments.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
@@ -10,6 +12,7 @@ export interface Routes {
    * slots.
    */
   readonly isStandalone: boolean;
+  /** Assigns each slot to a backend, or to another proxy that clients are redirected to. */
   table: RoutingTable;
   /** The routing table's slot array, or a copy of it in which some slots are marked as blocked. */
   slots: Int16Array;

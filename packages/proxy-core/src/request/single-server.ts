@@ -1,5 +1,6 @@
-// Decides what a client may use only because the upstream is one server, so that nothing has to be routed. The gate has
-// applied the user's rules before. A tenant gains nothing, because none of this can be limited to a prefix.
+// Decides what a client may use only because the upstream is one server, so that nothing has to be routed.
+// Authorization has applied the user's rules before. A tenant gains nothing, because none of this can be limited to a
+// prefix.
 import { COMMAND_ID } from '@undermoon/commands';
 import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
 import { getFirstDatabase } from '../protocol/served-databases.ts';

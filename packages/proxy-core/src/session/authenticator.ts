@@ -1,3 +1,6 @@
+// Runs the application's `authenticate` callback with a timeout and a concurrency limit. The callback accepts a login
+// by returning a grant, which describes the client's rights and key prefix.
+
 import { type Clock, err, isInstance, type Logger, type Outcome } from '@undermoon/runtime';
 import { type Grant, type ParsedGrant, parseGrant } from '../auth/grant.ts';
 import type { ClientInfo } from '../client-info.ts';

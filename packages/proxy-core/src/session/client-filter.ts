@@ -12,6 +12,7 @@ export interface ClientFilter {
   readonly ids: readonly number[] | null;
   readonly excludedIds: ReadonlySet<number>;
   readonly conditions: readonly Condition[];
+  /** The proxy's address that the clients have connected to, as "host:port". */
   readonly localAddress: string | null;
   readonly port: PortKind | null;
   /** The key prefix of the clients' tenant. */
@@ -35,6 +36,7 @@ export const ALL_CLIENTS: ClientFilter = {
   skipsCaller: false,
 };
 
+/** How one filter option, such as TYPE or USER, is validated and applied. */
 interface Criterion {
   matches(info: ClientInfo, value: string): boolean;
   /** Returns the error message for an invalid value, or `null`. */
@@ -128,6 +130,7 @@ export function parseClientFilter(
     const value = args[i++];
     if (value === undefined) return SYNTAX;
     if (option === 'id' || option === 'not-id') {
+      // These options take any number of IDs, up to the next argument that is not an integer.
       const ids = [parseInteger(value)];
       while (!Number.isNaN(parseInteger(args[i] ?? ''))) ids.push(Number(args[i++]));
       if (command === 'list' && option === 'id') {

@@ -30,6 +30,7 @@ export function renderClient(info: ClientInfo): string {
   const { session, inputBytes, outputBytes } = info;
   const { subscriptions, transaction, lastCommand } = session;
   const queuedBytes = transaction?.byteLength ?? 0;
+  // Fields that describe the internals of Redis, such as `fd` and `rbs`, are always 0.
   const fields: readonly (readonly [string, string | number])[] = [
     ['id', session.id],
     ['addr', info.address],

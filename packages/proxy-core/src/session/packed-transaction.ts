@@ -1,3 +1,6 @@
+// A proxy sends a transaction to another proxy in packed form: as one `UMCTL TRANSACTION` request, in which each
+// argument is a complete encoded command. Unlike MULTI, that form allows keys in several slots.
+
 import { Buffer } from 'node:buffer';
 import type { RequestScanner } from '@undermoon/resp';
 
@@ -65,6 +68,7 @@ export class PackedCommands {
   readonly count: number;
   /** The complete request. */
   readonly frame: Framed;
+  /** The offsets of each command in the buffer that was scanned. */
   readonly #starts: Int32Array;
   readonly #ends: Int32Array;
   /** The amount to subtract from scanned offsets if the request was copied. */

@@ -15,6 +15,7 @@ interface Rule {
   readonly initialSize: number;
   /** The smallest size to which slow replies shrink the window, unless they take `overloadMs`. */
   readonly sizeMin: number;
+  /** If the replies to one window take this long, the window may shrink below `sizeMin`. */
   readonly overloadMs: number;
   /** The largest size for a local server. It bounds the harm if the same command suddenly becomes expensive. */
   readonly sizeMax: number;
@@ -27,6 +28,7 @@ interface Rule {
 }
 
 const MIB = 1_048_576;
+/** For commands that are always cheap, such as GET. */
 const QUICK: Rule = {
   initialSize: 128,
   sizeMin: 128,
@@ -36,6 +38,7 @@ const QUICK: Rule = {
   growth: 8,
   targetBytes: 8 * MIB,
 };
+/** For commands that may be expensive, and for unknown ones. */
 const SLOW: Rule = {
   ...QUICK,
   initialSize: 8,
@@ -85,7 +88,10 @@ export class PipelineWindow {
   /** The size of the replies from servers since the window was last full or empty. */
   replyBytes = 0;
   #mode: WindowMode = 'latency';
-  /** One of `INITIAL_SIZES` until the window has been full, which it never is for most clients. */
+  /**
+   * The window size by command id plus 1. It is shared with `INITIAL_SIZES` until the window has been full, which it
+   * never is for most clients.
+   */
   #sizes = INITIAL_SIZES.latency;
   /**
    * The command that found the window full, the number of replies that were pending, and when. `null` while it has

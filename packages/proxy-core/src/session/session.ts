@@ -1,3 +1,8 @@
+// The state of one client connection. Its principal is who it is logged in as, and a grant is what the application's
+// `authenticate` returned for that login. A tenant is a group of clients whose keys and channels are stored under a
+// prefix that they never see. A binding is the database and the user of a backend connection. A mirror is an ACL user
+// that the proxy creates on the servers to run a client's scripts with that client's rights.
+
 import { Buffer } from 'node:buffer';
 import type { AclUser } from '@undermoon/acl';
 import { SLOT_NONE } from '@undermoon/commands';
@@ -92,7 +97,7 @@ export class Session {
   readonly port: PortKind;
   /** Set on the reader port, whose clients are standalone clients in every other respect, including `port`. */
   readonly isReader: boolean;
-  /** Shared with the sessions that run the calls of plugins for this client. */
+  /** The slots that the client has written to, for WAIT. Shared with the sessions that run plugin calls for it. */
   readonly writes: WrittenSlots;
   protocol: 2 | 3 = 2;
   /** A bit mask of `SLOW_PATH`. Commands can use the fast path only if it is 0. */
@@ -101,6 +106,7 @@ export class Session {
   isReadonly = false;
   /** Set by CLIENT NO-EVICT, which exempts the client from `maxmemory-clients`. */
   isNoEvict = false;
+  /** Set by CLIENT NO-TOUCH. */
   isNoTouch = false;
   /** What the client has declared with CLIENT CAPA, as letters. It only serves as a filter for CLIENT LIST and KILL. */
   capabilities = '';
@@ -124,19 +130,19 @@ export class Session {
   binding: Binding = DEFAULT_BINDING;
   /** True if a command that may be in flight is not confined to the selected database. See `database-order.ts`. */
   mayCrossDatabases = false;
-  /** Set if the client is another proxy whose scripts on this link run as that user. See UMCTL BIND. */
+  /** If the client is another proxy, the user as which its scripts run, set by UMCTL BIND. Otherwise `null`. */
   boundUser: ScriptUser | null = null;
   /** The key prefix of the tenant, or the empty string. */
   keyPrefix = '';
   keyPrefixBytes: Buffer = NO_PREFIX;
-  /** Set by `logIn`. A tenant always has an `acl`. */
+  /** The client's key and channel prefixes, or `null` without any. Set by `logIn`. A tenant always has an `acl`. */
   tenant: Tenant | null = null;
   /**
    * Set if the application has logged the connection in. RESET then returns to this principal, and only `authenticate`
    * can replace it.
    */
   pinned: Principal | null = null;
-  /** Set while `authenticate` verifies a login. */
+  /** Cancels the login that `authenticate` is verifying. `null` if there is none. */
   abortLogin: (() => void) | null = null;
   /** The open transaction between MULTI and EXEC. */
   transaction: Transaction | null = null;
@@ -250,6 +256,7 @@ export class Session {
     const isUnknown =
       user === null && rules === null && principal.user !== null && !isSystemUser(principal.user);
     this.#principal = isUnknown ? getAnonymousPrincipal(this.#auth) : principal;
+    // A limit of 0 counts the connection unconditionally.
     this.#countIn(user?.usage ?? null, 0);
     const { grant } = this.#principal;
     this.isSystemUser = hasPermissions(this.#principal, PERMISSION.INTERNAL);
@@ -263,6 +270,7 @@ export class Session {
     const granted = rules === null ? (user?.acl ?? null) : compileRules(rules);
     const acl = granted?.isUnrestricted === true && this.tenant === null ? null : granted;
     if (this.transaction !== null && acl !== this.acl) this.transaction.hasChangedRules = true;
+    // The mirror was made for the previous rules and tenant, so the client must stop using it.
     if (this.binding.mirror !== null && (acl !== this.acl || !hasSameTenant || this.isInherited))
       this.slowPath |= SLOW_PATH.REBIND;
     this.acl = acl;
@@ -396,6 +404,7 @@ export class Session {
   #useTenant(tenant: Tenant | null): void {
     this.tenant = tenant;
     this.keyPrefix = tenant?.keyPrefix ?? '';
+    // Unlike `Buffer.from`, `Buffer.alloc` avoids Node's shared pool, which a long-lived session would keep alive.
     this.keyPrefixBytes =
       this.keyPrefix === ''
         ? NO_PREFIX

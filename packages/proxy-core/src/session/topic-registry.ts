@@ -1,3 +1,6 @@
+// A topic is a Pub/Sub channel, pattern or shard channel. Its members are the clients that subscribe to it, and its
+// links are the other proxies that do. A wide subscription covers all servers of the cluster, not only the local ones.
+
 import { Buffer } from 'node:buffer';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { matchesClientGlob } from '../protocol/glob.ts';

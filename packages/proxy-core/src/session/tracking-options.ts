@@ -1,3 +1,5 @@
+// Parses and validates the options of CLIENT TRACKING (client-side caching), and encodes them for the servers.
+
 import { Buffer } from 'node:buffer';
 import { parseRedisInteger } from '@undermoon/commands';
 import { ok, type Outcome, err } from '@undermoon/runtime';

@@ -86,7 +86,7 @@ export class Transaction {
   isWriting = false;
   /** Set if at least one command must run on a master. */
   needsMaster = false;
-  /** The permissions that the queued commands require. */
+  /** The `PERMISSION` bits that the queued commands require. EXEC checks them again. */
   permissions = 0;
   /** Set if the user's rules changed after MULTI, so that EXEC has to check the queued commands again. */
   hasChangedRules = false;
@@ -112,9 +112,12 @@ export class Transaction {
    * transaction then runs as that ACL user.
    */
   mirrorKind: MirrorKind | null = null;
-  /** The groups of the queued commands that a strict mirror can lack. See `lua/mirror-rules.ts`. */
+  /**
+   * A bit set of the queued commands' groups. If a strict mirror lacks one of them, the sandbox mirror is used. See
+   * `lua/mirror-rules.ts`.
+   */
   commandGroups = 0;
-  /** The id of a queued command that no mirror has, or -1. */
+  /** The id of a queued command that no mirror may run, or -1 if there is none. */
   commandBeyondMirrors = -1;
   /** Set if a client's script is queued, which may need a wrapper. See `prepareScripts`. */
   hasScripts = false;
@@ -296,6 +299,7 @@ export class Transaction {
   }
 }
 
+/** Estimates the memory that stored arguments take, in bytes. */
 function getSize(args: readonly StoredArgument[]): number {
   let size = 0;
   for (const arg of args)

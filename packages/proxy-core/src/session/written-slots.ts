@@ -20,8 +20,9 @@ export class WrittenSlots {
   #high = -1;
   /** The slots written since `sinceMs`, or `null` once there are too many. `[low, high]` then contains them all. */
   #listed: number[] | null = [];
-  /** The slots of the writes before `sinceMs`, and the condition that the last WAIT has confirmed for them. */
+  /** The slots of the writes before `sinceMs`. */
   #earlier: SlotRanges = [];
+  /** The condition (see `listFor`) that the last WAIT has confirmed for `#earlier`, or '' if none. */
   #confirmed = '';
   /** True if `markLost` was called more recently than `confirm`. */
   #wasLost = false;
@@ -31,7 +32,10 @@ export class WrittenSlots {
     return this.#high - this.#low === SLOT_COUNT - 1;
   }
 
-  /** True from `markLost` until the next write, so that repeating a WAIT does not make it succeed. */
+  /**
+   * True if a WAIT has reported that the client's writes may be lost, because their master has changed. It stays true
+   * until the next write, so that repeating the WAIT does not make it succeed.
+   */
   get isLost(): boolean {
     return this.#wasLost && this.sinceMs === Infinity;
   }

@@ -25,7 +25,7 @@ const FOREIGN_SOCKET =
 const UNCONFIRMED = 'cannot confirm which server owns it, because the address does not reply';
 
 export interface ConnectorOptions {
-  /** `null` connects in plaintext. */
+  /** The TLS options of outgoing connections, or `null` for plaintext. */
   readonly tls: ConnectionOptions | null;
   readonly logger: Logger;
   /** The Unix socket of each of the proxy's own servers, used without TLS. `{host}` and `{port}` are replaced. */
@@ -58,6 +58,7 @@ export interface SocketCheck {
   readonly address: string;
   /** The run ID on the socket, or `null` if it could not be compared. */
   readonly runId: string | null;
+  /** True if the socket and the address are known to lead to the same process. */
   readonly isSame: boolean;
 }
 
@@ -79,7 +80,10 @@ export interface Connectors {
  * lose its data.
  */
 export class Connector {
-  /** Only control connections check sockets, so worker threads must be given the results. */
+  /**
+   * Receives each result of a socket check. Only control connections check sockets, so worker threads must be given the
+   * results.
+   */
   onSocketCheck: ((check: SocketCheck) => void) | null = null;
   readonly #options: ConnectorOptions;
   readonly #log: ThrottledLog;
@@ -190,6 +194,7 @@ export class Connector {
       }
     }
     const runId = findRunId(reply);
+    // Compare with the address only if this process has not been checked before.
     if (runId !== undefined && runId !== this.#sockets.get(address)?.runId) {
       const expected = findRunId(await readInfo());
       // A server that restarts between the two reads differs too, but the next check then sees a new run ID.
@@ -214,6 +219,7 @@ export class Connector {
     }
   }
 
+  /** Returns where control connections go: to the control port of a proxy, or to a server's own address. */
   #resolve(address: string): ControlTarget {
     const { peers } = this.#options;
     return peers
@@ -221,7 +227,7 @@ export class Connector {
       : { address, fallbackAddress: null };
   }
 
-  /** Network errors are left to the callers, which report them as outages. */
+  /** Logs a TLS error. Network errors are left to the callers, which report them as outages. */
   #report(address: string, error: NodeJS.ErrnoException): void {
     if (!this.usesTls || error.syscall !== undefined || error.code === 'ETIMEDOUT') return;
     this.#log.warn(address, { address, code: error.code ?? null, error: error.message.trim() });

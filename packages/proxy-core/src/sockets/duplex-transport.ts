@@ -12,6 +12,7 @@ export class HandedStream {
   readonly stream: Duplex;
   /** The client's address as "host:port". */
   readonly peer: string;
+  /** The rights with which the application has logged the client in, or `null` if the client logs in itself. */
   readonly grant: ParsedGrant | null;
 
   constructor(stream: Duplex, peer: string, grant: ParsedGrant | null) {
@@ -114,6 +115,7 @@ export class DuplexTransport implements Transport {
     setImmediate(() => this.#pump());
   }
 
+  /** Does one round of I/O. Each step may close the connection, so `#isClosed` is checked again after it. */
   #pump(): void {
     this.#isScheduled = false;
     if (this.#isClosed) return;
@@ -150,6 +152,7 @@ export class DuplexTransport implements Transport {
     }
   }
 
+  /** Writes up to `WRITE_BYTES_MAX` of the queue as one chunk. The excess of the last entry stays queued. */
   #writeQueue(): void {
     const queue = this.#queue;
     let count = 0;
@@ -189,6 +192,7 @@ export class DuplexTransport implements Transport {
 /** Returns the next chunk as bytes, or `null` if none is buffered. Throws if it is neither bytes nor text. */
 function readChunk(stream: Duplex): Buffer | null {
   const { readableEncoding, readableLength, readableObjectMode } = stream;
+  // Limit the size of a read as for a socket. Only a byte stream can be read by a number of bytes.
   const isSplit = readableLength > READ_BYTES && readableEncoding === null && !readableObjectMode;
   const chunk: unknown = stream.read(isSplit ? READ_BYTES : undefined);
   if (chunk === null || Buffer.isBuffer(chunk)) return chunk;

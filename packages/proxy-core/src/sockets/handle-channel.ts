@@ -1,3 +1,6 @@
+// Passes sockets between threads, for which Node.js has no public API. A handle is the libuv object behind a socket,
+// and a binding is an internal native module of Node.js. Their methods return 0 or a negative error code.
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import net from 'node:net';
 import os from 'node:os';
@@ -10,6 +13,7 @@ import type { AcceptedConnection } from './transport.ts';
 /** The subset of the internal pipe handle that this module uses. */
 interface PipeHandle {
   readonly fd: number;
+  /** The handle that has arrived with the current read. Node.js sets it before it calls `onread`. */
   pendingHandle: object | null;
   onread: (bytes: ArrayBuffer | undefined) => void;
   open(fd: number): number;
@@ -29,6 +33,7 @@ interface PipeBinding {
   readonly PipeConnectWrap: new () => PipeRequest;
   readonly WriteWrap: new () => PipeRequest;
   readonly ipc: number;
+  /** Where Node.js stores the result of the current read. The next two fields are indexes into it. */
   readonly streamBaseState: Int32Array;
   readonly kReadBytesOrError: number;
   readonly kArrayBufferOffset: number;
@@ -236,6 +241,7 @@ function isPipeBinding(parts: Record<keyof PipeBinding, unknown>): parts is Pipe
   );
 }
 
+/** How long `duplicateHandle` waits for its copies. */
 const TIMEOUT_MS = 2000;
 
 /**

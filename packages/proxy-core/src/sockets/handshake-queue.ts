@@ -23,10 +23,11 @@ export interface QueuedHandshake {
  * and let leases expire. Addresses take turns, so that one cannot keep the others waiting.
  */
 export class HandshakeQueue {
-  /** By host, in the order of their turns. No set is empty. */
+  /** The handshakes that have not started, by host. The hosts are in the order of their turns. No set is empty. */
   readonly #waiting = new Map<string, Set<QueuedHandshake>>();
   /** The start time of each running handshake, oldest first. */
   readonly #running = new Map<QueuedHandshake, number>();
+  /** The number of running handshakes by host. */
   readonly #runningCounts = new Map<string, number>();
   readonly #now: () => number;
   #isScheduled = false;
@@ -78,6 +79,7 @@ export class HandshakeQueue {
     this.#schedule();
   }
 
+  /** Removes the next handshake that may start, and moves its host to the end of the order. */
   #takeNext(): QueuedHandshake | null {
     for (const [host, waiting] of this.#waiting) {
       const [next] = waiting;

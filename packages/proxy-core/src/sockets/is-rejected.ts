@@ -1,6 +1,9 @@
 import type { ControlResult } from '@undermoon/resp/node';
 
-/** Errors that depend on a server's momentary state have codes of their own, such as BUSY and OOM, except for one. */
+/**
+ * Matches the errors that a retry would not change. Temporary ones have codes of their own, such as BUSY and OOM,
+ * except for "ERR max number of clients".
+ */
 const PERMANENT_ERROR = /^(?:NOPERM|ERR (?!max number of clients))/;
 
 /**

@@ -76,6 +76,7 @@ export class Listener {
         },
       );
     });
+    // Keep the configured host, but report the actual port, which the system chooses for port 0.
     const bound = this.#server.address();
     if (bound === null || typeof bound === 'string') return address;
     const host = address.slice(0, address.lastIndexOf(':'));

@@ -24,7 +24,7 @@ export class Ports {
   readonly #onError: (error: Error) => void;
   #addresses: PortAddresses;
   #transports: TransportFactory | null = null;
-  /** Set to `null` by `begin`. */
+  /** The connections that wait until the proxy has started. `null` after `begin`. */
   #early: EarlyConnection[] | null = [];
 
   /** @param onAccepted Not called until `begin`. */
@@ -101,6 +101,7 @@ export class Ports {
     }
   }
 
+  /** Opens the cluster port and the control port, whose number follows from it. Resolves with the cluster address. */
   async #openMainPort(transports: TransportFactory): Promise<NodeAddress> {
     const { address } = this.#configured;
     for (let attempt = 1; ; attempt++) {

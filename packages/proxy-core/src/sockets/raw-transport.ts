@@ -1,3 +1,7 @@
+// The fastest transport, built on internals of Node.js. The methods of a handle return 0 or a negative libuv error
+// code. A slab is a pooled output buffer, and the arena is the event loop's pool of them. The arena also has the read
+// buffer.
+
 import { writeSync } from 'node:fs';
 import type net from 'node:net';
 import { getSystemErrorName } from 'node:util';
@@ -42,6 +46,7 @@ export interface StreamHandle {
 export interface StreamBinding {
   readonly WriteWrap: new () => WriteRequest;
   readonly ShutdownWrap: new () => ShutdownRequest;
+  /** Where Node.js stores the result of the last read or write. The next two fields are indexes into it. */
   readonly streamBaseState: Int32Array;
   readonly kReadBytesOrError: number;
   readonly kLastWriteWasAsync: number;
@@ -81,6 +86,7 @@ export class RawTransport implements Transport {
   #hasPeerEnded = false;
   /** The error for `onClose`, or `null` for an orderly close. */
   #failure: Error | null = null;
+  /** Closes the socket if the peer has not closed its side within `LINGER_MS` of the shutdown. */
   #linger: NodeJS.Timeout | null = null;
   /** The socket used for connecting, until its handle is taken over. */
   #connecting: net.Socket | null;
@@ -251,6 +257,7 @@ export class RawTransport implements Transport {
   }
 }
 
+// Node.js calls this and the following callbacks with the handle or request as `this`, so no socket needs closures.
 function onRead(this: StreamHandle): void {
   const { transport } = this;
   if (transport === null) return;

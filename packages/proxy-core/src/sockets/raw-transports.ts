@@ -1,3 +1,6 @@
+// Creates `RawTransport`s, which use the libuv handle of a socket without a stream. That relies on an internal native
+// module of Node.js (a binding), so its shape is validated and a self-test runs before it is used.
+
 import { once } from 'node:events';
 import net from 'node:net';
 import { openConnection } from '@undermoon/resp/node';
@@ -110,6 +113,7 @@ class RawTransports implements TransportFactory {
     return transport;
   }
 
+  /** Checks whether a connection is a raw stream handle. */
   #isOurs(connection: AcceptedConnection): connection is StreamHandle {
     const prototype: unknown = Object.getPrototypeOf(connection);
     if (prototype === this.#prototype) return true;

@@ -15,6 +15,7 @@ export class ReadyPort {
 
   constructor(options: ReadyPortOptions) {
     this.#options = options;
+    // Every poll tries to listen again, so an error is logged only if it differs from the last one.
     let reason = '';
     this.#server.on('error', ({ message }) => {
       if (message !== reason)

@@ -21,6 +21,7 @@ export class Slab {
   readonly #memory: Buffer;
   readonly #words: DataView;
   readonly #base: number;
+  /** The cached results of `view`, by length. */
   readonly #views: (Buffer | undefined)[] = [];
 
   /** Uses `memory[base, base + SLAB_BYTES)`. */

@@ -1,3 +1,5 @@
+// The two transports that use `net.Socket`, for runtimes on which raw libuv handles do not work. See `SocketKind`.
+
 import net from 'node:net';
 import { openConnection } from '@undermoon/resp/node';
 import type { Arena } from './slab.ts';
@@ -20,6 +22,7 @@ class SocketTransport implements Transport {
   readonly #reportDrain: () => void;
   /** True after `destroy`. The handler gets no further events. */
   #isDropped = false;
+  /** Closes the socket if the peer has not closed its side within `LINGER_MS` of the shutdown. */
   #linger: NodeJS.Timeout | null = null;
 
   constructor(socket: net.Socket, handler: TransportHandler) {
@@ -62,7 +65,8 @@ class SocketTransport implements Transport {
     const socket = this.#socket;
     const isBelowMark = socket.write(bytes);
     if (socket.writableLength === 0) return true;
-    // A stream emits 'drain' only if its queue has reached the high-water mark.
+    // A stream emits 'drain' only if its queue has reached the high-water mark. Below it, the callback of an empty
+    // write reports the drain.
     if (isBelowMark) socket.write(EMPTY, this.#reportDrain);
     return false;
   }

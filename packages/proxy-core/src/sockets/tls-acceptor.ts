@@ -35,6 +35,7 @@ interface AcceptingLoop {
   readonly runningMs: number;
 }
 
+/** What all connections of one `TlsAcceptor` use. */
 interface Shared {
   readonly loop: AcceptingLoop;
   readonly tls: TlsContext;
@@ -82,6 +83,7 @@ export class TlsAcceptor {
 /** What a connection needs until its protocol is known and its handshake is complete. */
 interface Negotiation {
   readonly socket: net.Socket;
+  /** True if the connection was accepted as a libuv handle. For plaintext, it is taken out of `socket` again. */
   readonly isRawHandle: boolean;
   readonly onSecure: ((socket: TLSSocket) => void) | undefined;
   /** The ClientHello so far, which is handed to TLS when the handshake begins. */
@@ -99,9 +101,12 @@ class NegotiatedTransport implements Transport, QueuedHandshake {
   readonly host: string;
   readonly #shared: Shared;
   readonly #handler: TransportHandler;
-  /** `null` once the negotiation has succeeded or failed. */
+  /** The state of the protocol detection and the handshake. `null` once they have succeeded or failed. */
   #negotiation: Negotiation | null;
-  /** `null` until the negotiation has succeeded. It is never set at the same time as `#negotiation`. */
+  /**
+   * The TLS or plaintext transport, or `null` until the negotiation has succeeded. It is never set at the same time as
+   * `#negotiation`.
+   */
   #transport: Transport | null = null;
 
   constructor(
@@ -182,6 +187,7 @@ class NegotiatedTransport implements Transport, QueuedHandshake {
     socket.pause().removeAllListeners('data');
     // Otherwise a client that disconnects during the handshake would keep its place until the timeout.
     socket.allowHalfOpen = false;
+    // Put the ClientHello back, so that TLS reads it.
     socket.unshift(Buffer.concat(input.splice(0)));
     this.#shared.tls.handshake(socket).then(
       (secure) => this.#useTls(secure),
@@ -240,6 +246,7 @@ class NegotiatedTransport implements Transport, QueuedHandshake {
   #useTls(socket: TLSSocket): void {
     const negotiation = this.#finish();
     if (negotiation === null) {
+      // The connection was closed or timed out during the handshake.
       socket.on('error', () => undefined).destroy();
       return;
     }

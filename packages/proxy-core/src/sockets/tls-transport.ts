@@ -1,3 +1,5 @@
+// A slab is a pooled output buffer, and the arena is the event loop's pool of them.
+
 import type net from 'node:net';
 import { openConnection } from '@undermoon/resp/node';
 import { hasMethods } from './runtime-binding.ts';
@@ -40,6 +42,7 @@ export class TlsTransport implements Transport {
   /** True after `destroy`. The handler gets no further events. */
   #isDropped = false;
   #failure: Error | null = null;
+  /** Closes the socket if the peer has not closed its side within `LINGER_MS` of the shutdown. */
   #linger: NodeJS.Timeout | null = null;
   readonly #onWritten = (error?: Error | null): void => this.#afterWrite(error ?? null);
 
@@ -69,13 +72,17 @@ export class TlsTransport implements Transport {
     this.#tcp = findTcpHandle(socket);
     const onData = (bytes: Buffer): void => this.#deliver(bytes, bytes.length);
     const isShared = useReadBuffer(socket, readBuffer, (length) => this.#deliver(memory, length));
+    // Input that came with the end of the handshake is already in the stream's own buffer.
     const early: unknown = socket.readableLength > 0 ? socket.read() : null;
     if (!isShared) socket.on('data', onData);
     socket.resume();
     if (Buffer.isBuffer(early)) onData(early);
   }
 
-  /** A lower bound: the queue of the TCP handle holds ciphertext, which is longer than its plaintext. */
+  /**
+   * A lower bound on the bytes that have not reached the kernel. The queue of the TCP handle holds ciphertext, which is
+   * longer than its plaintext.
+   */
   get unsentBytes(): number {
     const encrypted = this.#socket.destroyed ? 0 : (this.#tcp?.writeQueueSize ?? 0);
     const unsent = Math.max(0, Math.floor(encrypted / 2) - OVERHEAD_BYTES_MAX);
@@ -90,6 +97,7 @@ export class TlsTransport implements Transport {
     const { length } = bytes;
     if (length === 0 || this.#isEnding) return true;
     const tcp = this.#tcp;
+    // Queue the bytes unless they can be written now in one piece, and the TCP handle can show that they were.
     if (this.#isWriting || tcp === null || length > WRITE_BYTES_MAX || this.#socket.destroyed) {
       this.#queue.push(slab === null ? bytes : Buffer.from(bytes));
       this.queuedBytes += length;
@@ -132,6 +140,7 @@ export class TlsTransport implements Transport {
     if (!this.#isDropped) this.#handler.onBytes(buffer, length);
   }
 
+  /** Writes up to `WRITE_BYTES_MAX` of the queue at once. The rest of a larger entry stays queued. */
   #writeQueue(): void {
     if (this.#socket.destroyed) return;
     const queue = this.#queue;

@@ -1,3 +1,6 @@
+// The socket interface of the data path, which hides whether a connection uses a libuv handle, a stream or TLS. A slab
+// is a pooled output buffer, and the arena is the event loop's pool of them.
+
 import type net from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import type { Slab } from './slab.ts';
@@ -24,7 +27,10 @@ export interface ConnectHandler extends TransportHandler {
 export interface Transport {
   /** Number of bytes in the write queue. */
   readonly queuedBytes: number;
-  /** Number of trailing written bytes that never reached the kernel. The actual number may be smaller. */
+  /**
+   * Number of trailing written bytes that never reached the kernel. It is a lower bound, so these bytes are safe to
+   * resend.
+   */
   readonly unsentBytes: number;
   /**
    * The peer's address as "host:port", with an IPv6 host in brackets, or `UNKNOWN_PEER` if the connection is closed
@@ -97,7 +103,7 @@ export interface TlsTarget {
   readonly onError: (error: Error) => void;
 }
 
-/** Created by `Connector.getTarget`. */
+/** Where and how to connect. `tls` is `null` for plaintext. Created by `Connector.getTarget`. */
 export interface ConnectTarget extends SocketTarget {
   readonly tls: TlsTarget | null;
 }
