@@ -46,3 +46,14 @@ test('borrows from the shared budget beyond its own, and returns it', () => {
   other.end();
   expect(shared.spareOutputBytes).toBe(12);
 });
+
+it('returns no truncated reply after another one has freed the budget', () => {
+  const budget = new ReplyBudget(10, { spareOutputBytes: 0 });
+  const [retried, truncated] = [new BufferedReply(budget), new BufferedReply(budget)];
+  const bytes = Buffer.from('$2\r\nab\r\n');
+  retried.add(bytes, 0, 8);
+  truncated.add(bytes, 0, 4);
+  retried.discard();
+  truncated.add(bytes, 4, 8);
+  expect(truncated.toBuffer()).toBeNull();
+});

@@ -57,7 +57,8 @@ export class ReplyBudget {
 /** Buffers the parts of one reply within a memory budget. */
 export class BufferedReply {
   readonly #budget: ReplyBudget;
-  #parts: Buffer[] = [];
+  /** `null` once a part has been dropped. That is final, although the other replies may free the budget again. */
+  #parts: Buffer[] | null = [];
   #bytes = 0;
 
   constructor(budget: ReplyBudget) {
@@ -68,13 +69,13 @@ export class BufferedReply {
   add(bytes: Buffer, start: number, end: number): void {
     this.#bytes += end - start;
     if (this.#budget.reserve(end - start))
-      this.#parts.push(Buffer.from(bytes.subarray(start, end)));
-    else this.#parts = [];
+      this.#parts?.push(Buffer.from(bytes.subarray(start, end)));
+    else this.#parts = null;
   }
 
   /** Returns the complete reply, or `null` if it exceeded the budget. */
   toBuffer(): Buffer | null {
-    if (this.#budget.isExceeded) return null;
+    if (this.#parts === null || this.#budget.isExceeded) return null;
     const [first = Buffer.alloc(0)] = this.#parts;
     return this.#parts.length === 1 ? first : Buffer.concat(this.#parts);
   }
