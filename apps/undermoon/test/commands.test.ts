@@ -149,6 +149,7 @@ describe('a running cluster', () => {
       proxies,
       keys: 0,
       endpoints: expect.arrayContaining([expect.objectContaining({ kind: 'cluster' })]) as unknown,
+      unreachable: [],
     });
     // Through the proxy, which accepts the write only after it has emptied the joining server.
     await eventually(() => writeTo(at(2)));

@@ -99,6 +99,7 @@ describe('a running cluster', () => {
       dir: path.join(sandbox.directory, '.undermoon'),
       pid: program.pid,
       keepsData: false,
+      isHealthy: true,
       startedInMs: ANY_NUMBER,
     });
     expect(filterRunning(listPids(info))).toHaveLength(15);
@@ -294,6 +295,12 @@ describe('a running cluster', () => {
       code: 0,
       stdout: expect.stringContaining('Cluster demo has 3 shards with 2 replicas each.') as string,
     });
+  });
+
+  it('starts the host of a second cluster', async () => {
+    const created = await cli('cluster', 'create', 'two', '--shards', '1', '--replicas', '0');
+    expect(created.stdout).toContain('WHERE TO CONNECT');
+    expect(created.code).toBe(0);
   });
 
   it('exits with code 0 on SIGTERM and leaves no processes, even with a paused proxy', async () => {

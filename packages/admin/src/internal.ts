@@ -3,7 +3,7 @@ export { addMissingHosts } from './actions/missing-hosts.ts';
 export { areReplicasInSync } from './actions/role-actions.ts';
 export { throwIfAborted, unlessAborted } from './abort.ts';
 export { DURABILITIES } from './clusters/create-cluster.ts';
-export { fetchEndpoints, listEndpoints, type Endpoint } from './clusters/endpoints.ts';
+export { fetchEndpoints, listEndpoints, type ClusterEndpoints } from './clusters/endpoints.ts';
 export { fetchCluster } from './clusters/fetch-cluster.ts';
 export {
   checkNonNegative,

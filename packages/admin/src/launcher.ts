@@ -1,5 +1,5 @@
 // Requests to the process of `undermoon up`, which alone can start the hosts of its cluster. It listens on a Unix socket
-// that only its user can open. A request is one word, and the reply is one JSON object.
+// that only its user can open. A request is plain text, and the reply is one JSON object.
 import { createHash } from 'node:crypto';
 import { lstat } from 'node:fs/promises';
 import { connect } from 'node:net';
@@ -13,8 +13,8 @@ import { getErrorCode } from '@undermoon/runtime';
 import { throwIfAborted } from './abort.ts';
 import { AdminError } from './errors.ts';
 
-/** `add` starts and registers one more host. `start` starts the processes that have exited. */
-export type LauncherRequest = 'add' | 'start';
+/** `add` starts one more host, for the named cluster or that of `up`. `start` starts the processes that have exited. */
+export type LauncherRequest = 'add' | `add ${string}` | 'start';
 
 /** The limit of macOS. That of Linux is four bytes higher. */
 const SOCKET_PATH_BYTES_MAX = 103;

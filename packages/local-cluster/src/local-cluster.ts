@@ -92,9 +92,10 @@ export interface LocalCluster extends AsyncDisposable {
   restartHost(host: number | LocalProxy, options?: WaitOptions): Promise<void>;
   /**
    * Starts one more host on free ports, and registers it as a spare.
+   * @param cluster The cluster that it is for. If that does not exist yet, the host is unassigned. Default: this one.
    * @throws LocalClusterError CHILD_FAILED, NOT_READY or INTERRUPTED
    */
-  addHost(): Promise<LocalProxy>;
+  addHost(cluster?: string): Promise<LocalProxy>;
   /**
    * Changes the number of shards or replicas, and resolves when all slots have migrated and the cluster is healthy.
    * It starts more hosts if there are too few spare ones, also to replace killed members. Removed hosts keep running as spares.

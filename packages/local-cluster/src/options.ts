@@ -112,7 +112,13 @@ export function resolveSettings(options: LocalClusterOptions): ClusterSettings {
     if (directory === undefined) throw invalid('directory', 'a path with options.keepData', null);
     settings = {
       ...settings,
-      redis: { appendonly: true, appendfsync: 'always', ...settings.redis },
+      // Without the RDB preamble, another server or version can load the files.
+      redis: {
+        appendonly: true,
+        appendfsync: 'always',
+        'aof-use-rdb-preamble': false,
+        ...settings.redis,
+      },
     };
   }
   if (preset === 'production') return settings;

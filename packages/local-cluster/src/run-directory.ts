@@ -137,7 +137,9 @@ export async function claimRunDirectory({
     );
   }
   const isKept = names.includes(KEPT_FILE);
-  if (names.length > 0) checkOwnership(directory, names);
+  // Other files are safe in a directory that is not emptied.
+  const checked = isKept ? names.filter((name) => OWN_ENTRY.test(name)) : names;
+  if (checked.length > 0) checkOwnership(directory, checked);
   await cleanUpPreviousRun(directory, onWarning);
   for (const name of isKept ? ['run.json'] : names) {
     rmSync(path.join(directory, name), { recursive: true, force: true });

@@ -183,8 +183,8 @@ export class RunningCluster implements LocalCluster {
     await this.#waitUntilHealthy(deadline);
   }
 
-  async addHost(): Promise<LocalProxy> {
-    return requireDefined((await this.#addHosts(1))[0]);
+  async addHost(cluster?: string): Promise<LocalProxy> {
+    return requireDefined((await this.#addHosts(1, cluster))[0]);
   }
 
   async scale(target: ScaleTarget, options?: WaitOptions): Promise<void> {
@@ -211,10 +211,14 @@ export class RunningCluster implements LocalCluster {
   }
 
   /** Registers proxies with the broker, in order. This also clears their failure marks. */
-  async register(proxies: readonly LocalProxy[], options?: WaitOptions): Promise<void> {
+  async register(
+    proxies: readonly LocalProxy[],
+    options?: WaitOptions,
+    owner?: string,
+  ): Promise<void> {
     const deadline = this.#createDeadline(options);
     for (const proxy of proxies)
-      await waitUntilReady({ deadline, check: () => this.#tryRegister(proxy) });
+      await waitUntilReady({ deadline, check: () => this.#tryRegister(proxy, owner) });
   }
 
   formatLogTails(): string {
@@ -306,11 +310,11 @@ export class RunningCluster implements LocalCluster {
   }
 
   /** Returns a timeout as a problem to wait out: the broker shares its CPU and disk with all the servers that are starting. */
-  async #tryRegister(proxy: LocalProxy): Promise<string[]> {
+  async #tryRegister(proxy: LocalProxy, owner: string = this.name): Promise<string[]> {
     const { address, replicaAddress, metricsAddress, host, redis } = proxy;
     try {
       // If the cluster does not exist, the hosts are for those that the user creates.
-      const cluster = (await this.brokerClient.clusterNames()).find((name) => name === this.name);
+      const cluster = (await this.brokerClient.clusterNames()).find((name) => name === owner);
       await registerProxy({
         ...this.adminOptions,
         cluster,
@@ -329,9 +333,9 @@ export class RunningCluster implements LocalCluster {
     }
   }
 
-  async #addHosts(count: number): Promise<readonly LocalProxy[]> {
+  async #addHosts(count: number, owner?: string): Promise<readonly LocalProxy[]> {
     const hosts = await this.#resources.startHosts(count);
-    await this.register(hosts);
+    await this.register(hosts, {}, owner);
     return hosts;
   }
 

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
@@ -24,6 +24,7 @@ it('resumes after SIGKILL with its keys, settings and added hosts, and rejects o
   await call('SET', 'key', 'value');
   kill.abort();
   await first.stop();
+  writeFileSync(path.join(directory, '.DS_Store'), '');
 
   await expect(startCluster({ ...options, shards: 2 })).rejects.toThrow('with options.shards 1.');
   await expect(startCluster({ ...options, keepData: false })).rejects.toThrow('options.keepData');

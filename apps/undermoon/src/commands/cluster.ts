@@ -2,7 +2,7 @@ import type { NodeMigration } from '@undermoon/admin';
 import {
   fetchCluster,
   fetchEndpoints,
-  type Endpoint,
+  type ClusterEndpoints,
   formatSlots,
   formatSlotsWithMigrations,
   getNodeMigrations,
@@ -107,11 +107,12 @@ function describeChange({ shape, isMigrating }: ClusterInfo): string | null {
   return `change to ${formatShape({ shards: shape.desiredShards, replicas: shape.desiredReplicas })}`;
 }
 
-async function showCluster({ admin, broker, invocation }: Call): Promise<void> {
+async function showCluster(call: Call): Promise<void> {
+  const { broker, invocation } = call;
   const name = readClusterName(invocation);
   const [info, meta] = await Promise.all([broker.clusterInfo(name), fetchCluster(broker, name)]);
   const { epoch, nodes, config } = meta;
-  const endpoints = await fetchEndpoints({ ...admin, cluster: name });
+  const endpoints = await findEndpoints(call, name);
   if (invocation.has('json')) {
     // `clusterConfigFields` omits these if they have their default values.
     const { durability, failoverMaxLoss } = config;
@@ -120,7 +121,7 @@ async function showCluster({ admin, broker, invocation }: Call): Promise<void> {
       failover_max_loss: `${failoverMaxLoss}`,
       ...Object.fromEntries(clusterConfigFields(config)),
     };
-    printJson({ ...info, epoch, config: settings, nodes: nodes.map(toNodeJson), endpoints });
+    printJson({ ...info, epoch, config: settings, nodes: nodes.map(toNodeJson), ...endpoints });
     return;
   }
   const rows = nodes.map((node) => {
@@ -138,12 +139,21 @@ async function showCluster({ admin, broker, invocation }: Call): Promise<void> {
   printEndpoints(endpoints);
 }
 
-function printEndpoints(endpoints: readonly Endpoint[]): void {
+function findEndpoints({ admin, invocation }: Call, cluster: string): Promise<ClusterEndpoints> {
+  const hasPassword = Boolean(invocation.env['REDISCLI_AUTH']);
+  return fetchEndpoints({ ...admin, cluster }, { caFile: admin.tls?.caFile, hasPassword });
+}
+
+function printEndpoints({ endpoints, unreachable }: ClusterEndpoints): void {
   const rows = endpoints.map(({ kind, purpose, addresses, command }) => [
     kind,
     `${nameSome(addresses)}\n${purpose}:\n  ${command}`,
   ]);
   printText(`\n${formatTable(['PORT', 'WHERE TO CONNECT'], rows)}`);
+  if (unreachable.length > 0)
+    printText(
+      `\nThis list is incomplete, because ${nameSome(unreachable)} did not reply. Run "undermoon status".`,
+    );
 }
 
 async function create(call: Call): Promise<number> {
@@ -164,8 +174,8 @@ async function create(call: Call): Promise<number> {
   if (plan === null) return 0;
   const result = await plan.run(admin);
   // The cluster exists, so a failed query must not fail the command.
-  const endpoints = await fetchEndpoints({ ...admin, cluster }).catch(() => null);
-  const code = printResult(invocation, { ...result, details: { ...result.details, endpoints } });
+  const endpoints = await findEndpoints(call, cluster).catch(() => null);
+  const code = printResult(invocation, { ...result, details: { ...result.details, ...endpoints } });
   if (endpoints !== null && !invocation.has('json')) printEndpoints(endpoints);
   return code;
 }

@@ -38,8 +38,9 @@ export async function serveLauncher(
 
 async function handle(cluster: LocalCluster, request: string): Promise<string> {
   if (request === 'start') return startExited(cluster);
-  if (request !== 'add') throw new Error('unknown request');
-  const { host, address } = await cluster.addHost();
+  const [verb, owner] = request.split(' ');
+  if (verb !== 'add') throw new Error('unknown request');
+  const { host, address } = await cluster.addHost(owner);
   return `Started ${host}, with proxy ${address}.`;
 }
 

@@ -57,6 +57,8 @@ export interface ReadyInfo {
   readonly dir: string;
   /** True with `--keep`. */
   readonly keepsData: boolean;
+  /** False if a resumed cluster needs a repair. */
+  readonly isHealthy: boolean;
   readonly pid: number;
   readonly startedInMs: number;
 }
@@ -76,7 +78,7 @@ export async function fetchShape({
 /** Describes a cluster that has started. */
 export function createReadyInfo(
   cluster: LocalCluster,
-  shape: Pick<ReadyInfo, 'layout' | 'shards' | 'replicas' | 'keepsData'>,
+  shape: Pick<ReadyInfo, 'layout' | 'shards' | 'replicas' | 'keepsData' | 'isHealthy'>,
   connect: ConnectInfo | null,
   backup: BackupInfo | null,
   startedInMs: number,
@@ -133,7 +135,7 @@ export function formatReadyMessage(
   const login =
     tokenFile === undefined ? 'open it in a browser' : `log in with the token in ${tokenFile}`;
   const lines = [
-    `Cluster ${info.cluster} is ready (started in ${(info.startedInMs / 1000).toFixed(1)} s).`,
+    `Cluster ${info.cluster} is ${info.isHealthy ? 'ready' : 'running, but not healthy'} (started in ${(info.startedInMs / 1000).toFixed(1)} s).`,
     '',
     `  cluster       ${scheme}://${seed} (for cluster clients)`,
     `  standalone    ${scheme}://${survivor?.standaloneAddress} (for all other clients)`,

@@ -78,7 +78,9 @@ export async function runUp(request: UpRequest, reporter: Reporter): Promise<num
       const files = cluster.credentialFiles;
       const connect = files === null ? null : prepareConnectInfo(cluster, files, self);
       const elapsedMs = Date.now() - startedAt;
-      const shape = { ...(await fetchShape(cluster)), keepsData: options.keepData ?? false };
+      const keepsData = options.keepData ?? false;
+      const isHealthy = !keepsData || (await checkHealth(cluster));
+      const shape = { ...(await fetchShape(cluster)), keepsData, isHealthy };
       const info = createReadyInfo(cluster, shape, connect, backup?.info ?? null, elapsedMs);
       reporter.ready(info, members);
       const report = await watch(cluster, isTour, reporter, signal);
@@ -152,4 +154,12 @@ function toExitEvent(cluster: LocalCluster, process: LocalProcess, exit: Process
       return { event: 'redis-exited', ...fields, proxy: owner?.address ?? '' };
     }
   }
+}
+
+/** `startCluster` also returns a resumed cluster that is not healthy. It has waited already, so this wait is short. */
+function checkHealth(cluster: LocalCluster): Promise<boolean> {
+  return cluster.waitUntilHealthy({ timeoutMs: 3000 }).then(
+    () => true,
+    () => false,
+  );
 }

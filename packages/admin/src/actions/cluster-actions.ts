@@ -23,7 +23,7 @@ export async function planCreate(
   const { cluster, ...flags } = options;
   const { nodes, shards, replicas = CLUSTER_DEFAULTS.replicas } = flags;
   const serverCount = nodes ?? (shards ?? 0) * (replicas + 1);
-  const { plan, startHosts } = await previewShape(broker, serverCount, (admin) =>
+  const { plan, startHosts } = await previewShape(broker, cluster, serverCount, (admin) =>
     previewCreation({ ...admin, ...options }),
   );
   const size = shards === undefined ? { nodeNumber: nodes } : { shards, replicas };
@@ -58,8 +58,11 @@ export async function planScale(
   checkShapeOptions(options);
   const { phase, desiredShards, desiredReplicas } = requireShape(await broker.clusterInfo(cluster));
   const { shards = desiredShards, replicas = desiredReplicas } = options;
-  const { plan, startHosts } = await previewShape(broker, shards * (replicas + 1), async (admin) =>
-    isRequest ? previewScaling({ ...admin, ...options }) : null,
+  const { plan, startHosts } = await previewShape(
+    broker,
+    cluster,
+    shards * (replicas + 1),
+    async (admin) => (isRequest ? previewScaling({ ...admin, ...options }) : null),
   );
   const shape = formatShape({ shards, replicas });
   const command = formatCommand(`cluster scale ${cluster}`, { shards, replicas, force });

@@ -24,6 +24,7 @@ interface ShapePreview {
  */
 export async function previewShape(
   broker: BrokerClient,
+  cluster: string,
   serverCount: number,
   preview: (admin: AdminOptions) => Promise<ClusterPlan | null>,
 ): Promise<ShapePreview> {
@@ -42,7 +43,7 @@ export async function previewShape(
       addMissingHosts(
         serverCount,
         () => preview(admin),
-        () => askLauncher(launcherDirectory, 'add', admin.signal),
+        () => askLauncher(launcherDirectory, `add ${cluster}`, admin.signal),
       );
     return { plan: null, startHosts };
   }

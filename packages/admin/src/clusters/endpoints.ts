@@ -14,7 +14,7 @@ import { withMonitor } from '../monitor/cluster-monitor.ts';
 import type { ProxyStatus } from '../status/snapshot.ts';
 
 /** One kind of port of a cluster. */
-export interface Endpoint {
+interface Endpoint {
   readonly kind: 'cluster' | ClientPort;
   /** Which clients it is for. */
   readonly purpose: string;
@@ -23,22 +23,43 @@ export interface Endpoint {
   readonly command: string;
 }
 
+/** What is known about the shell into which the commands are pasted. */
+interface Shell {
+  /** Default: the placeholder `ca.crt`. */
+  readonly caFile?: string | undefined;
+  /** `REDISCLI_AUTH` is set, so redis-cli need not ask for the password. */
+  readonly hasPassword?: boolean;
+}
+
+/** The ports of a cluster, and the addresses of its proxies that did not reply. */
+export interface ClusterEndpoints {
+  readonly endpoints: readonly Endpoint[];
+  readonly unreachable: readonly string[];
+}
+
 /** Queries the proxies for `listEndpoints`. */
-export function fetchEndpoints(options: ClusterOptions): Promise<Endpoint[]> {
+export function fetchEndpoints(options: ClusterOptions, shell: Shell): Promise<ClusterEndpoints> {
   return runAbortable(options, ['cluster'], async (context) => {
     const view = await withMonitor(context, (monitor) => monitor.next({ skipProbes: true }));
-    return listEndpoints(view.snapshot.proxies, options.cluster);
+    const members = view.snapshot.proxies.filter(({ cluster }) => cluster === options.cluster);
+    const unreachable = members.flatMap(({ epoch, address }) => (epoch === null ? address : []));
+    return { endpoints: listEndpoints(members, options.cluster, shell), unreachable };
   });
 }
 
 /** Lists the ports of a cluster's working proxies. If none replies, it lists those that the broker knows. */
-export function listEndpoints(all: readonly ProxyStatus[], cluster: string): Endpoint[] {
+export function listEndpoints(
+  all: readonly ProxyStatus[],
+  cluster: string,
+  shell: Shell = {},
+): Endpoint[] {
   const members = all.filter((proxy) => proxy.cluster === cluster);
   const working = members.filter(({ epoch, isFailed }) => epoch !== null && !isFailed);
   const proxies = working.length > 0 ? working : members;
   const { tlsMode, hasPassword } = proxies[0]?.report ?? {};
-  const tls = tlsMode === 'require' || tlsMode === 'prefer' ? ' --tls --cacert ca.crt' : '';
-  const login = hasPassword ? ' --askpass' : '';
+  const caFile = quoteForShell(shell.caFile ?? 'ca.crt');
+  const tls = tlsMode === 'require' || tlsMode === 'prefer' ? ` --tls --cacert ${caFile}` : '';
+  const login = hasPassword && !shell.hasPassword ? ' --askpass' : '';
   const kinds = [
     ['cluster', 'Cluster clients', ` -c${login}`],
     ['standalone', 'Clients without cluster support', login],

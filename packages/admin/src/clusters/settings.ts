@@ -130,6 +130,7 @@ export function planSettings(
 /**
  * Returns the risk of a new `maxmemory` that is below the memory in use, or may be. The text has no measured figure,
  * because the console runs a plan only if it still equals its preview.
+ * @throws AdminError INVALID_ARGUMENT if the value is not a size
  */
 export async function checkMemoryLimit(
   context: Context,
@@ -137,9 +138,13 @@ export async function checkMemoryLimit(
   { changes }: SettingsPlan,
 ): Promise<string[]> {
   const { from, to } = changes.find(({ name }) => name === 'maxmemory') ?? {};
-  const limit = parseMemorySize(to ?? '');
+  const limit = parseMemorySize(to ?? '0');
+  if (limit === null) {
+    const message = `maxmemory: expected a size such as 512mb, got ${JSON.stringify(to)}`;
+    throw new AdminError('INVALID_ARGUMENT', message);
+  }
   // 0 means no limit.
-  if (!limit) return [];
+  if (limit === 0) return [];
   const { snapshot } = await withMonitor(context, (monitor) => monitor.next({ skipProbes: true }));
   const masters = snapshot.proxies
     .flatMap((proxy) => (proxy.cluster === cluster ? proxy.nodes : []))

@@ -47,7 +47,7 @@ test('borrows from the shared budget beyond its own, and returns it', () => {
   expect(shared.spareOutputBytes).toBe(12);
 });
 
-it('returns no truncated reply after another one has freed the budget', () => {
+test('returns no truncated reply after another one has freed the budget', () => {
   const budget = new ReplyBudget(10, { spareOutputBytes: 0 });
   const [retried, truncated] = [new BufferedReply(budget), new BufferedReply(budget)];
   const bytes = Buffer.from('$2\r\nab\r\n');
