@@ -77,7 +77,9 @@ export interface ProxyServer<Data = unknown>
   readonly metricsAddress: string | null;
   /** The number of connected clients, without the connections to the control port. */
   readonly clientCount: number;
-  /** Whether a new client must log in before it can run commands, for example with `password` or the upstream's login. */
+  /**
+   * Whether a new client must log in before it can run commands, for example with `password` or the upstream's login.
+   */
   readonly requiresLogin: boolean;
   /** The epoch of the routing metadata, or 0 if none has been received. */
   readonly epoch: number;

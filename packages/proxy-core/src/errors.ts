@@ -10,7 +10,9 @@ export type ProxyErrorCode =
   | 'NOT_LISTENING'
   /** `setMetadata` rejected the metadata. The message says why. */
   | 'METADATA_REJECTED'
-  /** `listen` cannot reach or use the `upstream`. The message has the URL without its password, the cause and the fix. */
+  /**
+   * `listen` cannot reach or use the `upstream`. The message has the URL without its password, the cause and the fix.
+   */
   | 'UPSTREAM_UNAVAILABLE'
   /** `keyStats` could not scan a Redis server. The message says why. */
   | 'SCAN_FAILED'

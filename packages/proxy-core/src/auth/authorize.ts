@@ -1,4 +1,6 @@
 // The authorization policy. Nothing else in the proxy decides whether a principal may run a command.
+//
+// A principal is the identity of a connection. Permissions are bit masks of `PERMISSION`, so 0 requires nothing.
 import type { Buffer } from 'node:buffer';
 import {
   argumentIs,
@@ -90,6 +92,7 @@ function getUmctlPermissions(bytes: Buffer, frame: CommandFrame): number {
   return isPublish ? permissions | getChannelPermissions(bytes, frame, 3) : permissions;
 }
 
+/** Returns `INTERNAL` if the argument at `index` names a reserved channel, or else 0. */
 function getChannelPermissions(bytes: Buffer, frame: CommandFrame, index: number): number {
   if (index >= frame.argc) return 0;
   return isReservedChannel(bytes, frame.argStart[index] ?? 0, frame.argEnd[index] ?? 0)

@@ -3,8 +3,8 @@ import { truncateArgument } from '../protocol/truncate-argument.ts';
 import { truncateToRetain } from '../protocol/retained-memory.ts';
 
 /**
- * An ACL LOG entry: one failed login or denied command, or a group of similar ones. It is cloned between threads, so it must be plain
- * data without views of larger buffers.
+ * An ACL LOG entry: one failed login or denied command, or a group of similar ones. It is cloned between threads, so it
+ * must be plain data without views of larger buffers.
  */
 export interface DenialEntry {
   readonly id: number;

@@ -22,9 +22,9 @@ export interface Grant<Data = unknown> {
   readonly rules?: string | undefined;
   /**
    * Makes the client a tenant: the proxy adds this prefix to its keys, such as `"acme:"`, and denies commands that
-   * concern the whole server. It has at most 128 ASCII letters, digits and `_-.:/@|=+`, and optionally one `{hash tag}`.
-   * It ends with a colon, and has as many colons as the option `prefixSegments` says (default: one). The cluster port
-   * does not support it.
+   * concern the whole server. It has at most 128 ASCII letters, digits and `_-.:/@|=+`, and optionally one `{hash
+   * tag}`. It ends with a colon, and has as many colons as the option `prefixSegments` says (default: one). The cluster
+   * port does not support it.
    */
   readonly keyPrefix?: string | undefined;
   /** The prefix of the tenant's Pub/Sub channels, in the same format. It requires `keyPrefix`. Default: `keyPrefix`. */
@@ -63,7 +63,7 @@ const ALL_PERMISSIONS = '~* &* +@all';
 const EXPIRY_MS_MIN = 1e11;
 const COMPILED_RULES_MAX = 1000;
 
-/** By definition, least recently used first. */
+/** Caches compiled rules by their text, least recently used first. */
 const compiled = new Map<string, AclUser>();
 
 /** Validates a grant from an application. An error message names the field, and never contains a password. */

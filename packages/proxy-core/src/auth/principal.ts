@@ -1,3 +1,6 @@
+// Decides who a connection is. System users are the two with which the cluster's own components log in. A realm names
+// the origin of the ACL users in force, such as `broker:<cluster>`, and is `null` while the proxy serves no cluster. A
+// grant is a login that the embedding application has verified.
 import { hashPassword } from '@undermoon/acl/internal';
 import type { ParsedGrant } from './grant.ts';
 import { DEFAULT_USER, type ProxyUser, type UserTable } from './user-table.ts';
@@ -136,13 +139,16 @@ export function authenticate(
  * comes from another realm, such as the proxy's own `password` before it joined a cluster, is verified again.
  */
 export function refreshPrincipal(options: AuthOptions, principal: Principal): Principal | null {
+  // System users are not in the user table.
   if (hasPermissions(principal, INTERNAL)) return principal;
   const { users } = options;
   const { realm } = users;
   const { user: name, passwordHash, certificateName } = principal;
+  // A grant without rules of its own lasts only as long as the ACL user that it names.
   if (principal.grant?.rules === null) return users.get(name ?? '') === null ? null : principal;
   if (principal.grant !== undefined) return principal;
   const isVerified = realm === null || realm === principal.realm;
+  // There is no password to verify again, so the connection starts over like a new one.
   if (!isVerified && passwordHash === undefined) {
     return certificateName === undefined
       ? getInitialPrincipal(options)
@@ -163,6 +169,7 @@ function authenticateSystemUser(
 ): Principal | null {
   const { client, control } = options.secrets;
   if (control !== null) return control.matches(given) ? system : null;
+  // A proxy without any password is open to everyone.
   if (client === null) return system;
   if (!options.allowUnauthenticatedControl) return null;
   // `password` stands in only next to undermoon 0.6 proxies, which have no control password.

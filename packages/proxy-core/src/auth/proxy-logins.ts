@@ -5,6 +5,7 @@ import { type AuthOptions, CONTROL_USER, PEER_USER } from './principal.ts';
 interface Login {
   readonly username: string | null;
   readonly password: string;
+  /** If all logins are optional, the connection is used even when all of them are rejected. */
   readonly isOptional?: boolean;
 }
 

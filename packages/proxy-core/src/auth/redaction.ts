@@ -1,3 +1,4 @@
+// Removes passwords from commands before the proxy keeps or shows them, as in the slow log.
 import { Buffer } from 'node:buffer';
 import { REDACTED_ARGUMENT } from '@undermoon/cluster-meta';
 import { COMMAND_NAMES, getArgViews, lookupCommand } from '@undermoon/commands';
@@ -13,6 +14,7 @@ const NAME_BYTES_MAX = 64;
 /** UMFORWARD and its number of hops. */
 const FORWARD_ARGS = 2;
 
+/** The rule of each command that can contain credentials, by lower-case name. Index 0 is the command name. */
 const SECRET_RULES: ReadonlyMap<string, SecretRule> = new Map<string, SecretRule>([
   ['auth', (i) => i > 0],
   ['hello', (i, read) => read(i - 1) === 'auth' || read(i - 2) === 'auth'],
@@ -23,7 +25,9 @@ const SECRET_RULES: ReadonlyMap<string, SecretRule> = new Map<string, SecretRule
   ['umctl', (i) => i > 1],
 ]);
 
+/** Whether a command may contain credentials, by command ID. */
 const HAS_RULE = COMMAND_NAMES.map((name) => SECRET_RULES.has(name) || name === 'umforward');
+/** Commands with a rule but no entry in the command table have no ID, so the lengths of their names stand in. */
 const UNLISTED_NAME_LENGTHS = new Set(
   [...SECRET_RULES.keys()].flatMap((name) => (COMMAND_NAMES.includes(name) ? [] : name.length)),
 );

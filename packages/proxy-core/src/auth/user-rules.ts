@@ -26,6 +26,7 @@ const REVEALING_COMMANDS: ReadonlySet<number> = new Set([
   COMMAND_ID.SYNC,
 ]);
 
+/** The empty prefix, which every key has. */
 const ALL_KEYS = Buffer.alloc(0);
 const discoveredKeys = new KeyPositions();
 
@@ -60,7 +61,7 @@ export function checkDiscoveredRules(
   const mayWriteAnyKey = count === 0 && command.flags.has('write') && command.isCustom !== true;
   const keys = count === KEYS_UNKNOWN || mayWriteAnyKey ? null : discoveredKeys;
   const denial = acl.checkDiscovered(command, keys, bytes, frame);
-  // A custom command reaches data only through the gate.
+  // A plugin's custom command reaches data only through further commands, which are checked in turn.
   if (command.isCustom === true) return denial;
   // A renamed EVAL would run its script with the rights of the proxy's own user.
   if (command.categories.includes('@scripting'))

@@ -8,7 +8,9 @@ export const DEFAULT_USER = 'default';
 /** A user on one thread. The object is replaced when the user changes, and only then. */
 export interface ProxyUser extends ClusterUser {
   readonly acl: AclUser;
-  /** `null` for a user that comes from the proxy's settings, which has no limits. */
+  /**
+   * Counts connections and commands against the limits. `null` for a user from the proxy's settings, which has none.
+   */
   readonly usage: UserUsage | null;
 }
 
@@ -30,9 +32,12 @@ export interface ConfiguredLogin {
 export class UserTable {
   readonly #login: ConfiguredLogin | null;
   readonly #listeners: (() => void)[] = [];
+  /** The users that `install` has set, by name. */
   #users = new Map<string, ProxyUser & { readonly usage: UserUsage }>();
+  /** Caches the users that follow from `#login`, by name. `from` is the password list that each was built from. */
   readonly #configured = new Map<string, { readonly from: unknown; readonly user: ProxyUser }>();
   #realm: string | null = null;
+  /** The hashes of configured passwords that new logins may not use. */
   #revoked: ReadonlySet<string> = new Set();
 
   /** @param login It applies unless a user with its name is installed. With `null`, `default` needs no password. */
@@ -120,6 +125,7 @@ export class UserTable {
     this.#listeners.push(listener);
   }
 
+  /** Returns the user that the proxy's settings define: one with all rights and the configured passwords. */
   #getConfigured(name: string): ProxyUser {
     const from = this.#login?.passwords.all ?? null;
     const cached = this.#configured.get(name);

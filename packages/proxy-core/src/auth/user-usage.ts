@@ -6,7 +6,10 @@ const NS_PER_MS = 1e6;
 /** A thread reserves the commands of 10 ms at a time, so that it rarely touches the shared memory. */
 const BATCHES_PER_SECOND = 100;
 
-/** Allocates the memory behind `UserUsage`: a 64-bit time, followed by 32-bit counts of open and half-closed connections. */
+/**
+ * Allocates the memory behind `UserUsage`: a 64-bit time, followed by 32-bit counts of open and half-closed
+ * connections.
+ */
 export function createUsageMemory(): SharedArrayBuffer {
   return new SharedArrayBuffer(16);
 }
@@ -21,6 +24,7 @@ export class UserUsage {
   readonly memory: SharedArrayBuffer;
   /** The time until which commands have been reserved, in nanoseconds. */
   readonly #reservedUntil: BigInt64Array;
+  /** The number of open connections at index 0, and of half-closed ones at index 1. */
   readonly #connections: Int32Array;
   /** Commands that this thread may run now. */
   #credit = 0;
@@ -70,6 +74,7 @@ export class UserUsage {
     return 0;
   }
 
+  /** Reserves the next batch by advancing the shared time. It tries again if another thread was first. */
   #reserve(perSecond: number, now: bigint): void {
     this.#reserved = Math.ceil(perSecond / BATCHES_PER_SECOND);
     const cost = (BigInt(this.#reserved) * NS_PER_SECOND) / BigInt(perSecond);

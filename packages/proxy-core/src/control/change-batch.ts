@@ -18,8 +18,10 @@ export type UserEdit = (users: readonly ClusterUser[]) => Outcome<readonly Clust
 /** The result of a change. A failure is the error reply `-<code> <message>`. */
 export type UserOutcome = Outcome<void, string>;
 
+/** One command's change: an edit of the users, and any Redis settings to store with it. */
 export interface Change {
   readonly edit: UserEdit;
+  /** The values of CONFIG SET by parameter name, or `undefined` if only users change. */
   readonly redis: RedisSettings | undefined;
 }
 

@@ -20,7 +20,7 @@ export class ClosingPeers {
   readonly #clock: Clock;
   readonly #self: NodeAddress;
   readonly #calls: ProxyCalls;
-  /** The time until which each proxy needs this one. */
+  /** The monotonic time until which each stopping proxy needs this one, by its address. */
   readonly #neededUntil = new Map<NodeAddress, number>();
   /** The proxies that are told of this one's shutdown. Empty before `begin` and after `stop`. */
   #owners: readonly NodeAddress[] = [];

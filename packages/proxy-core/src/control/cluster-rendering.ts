@@ -1,3 +1,5 @@
+// Encodes the replies that describe the topology, in the formats of Redis Cluster. cluster-view.ts supplies their
+// contents, and cluster-replies.ts caches them.
 import type { Buffer } from 'node:buffer';
 import { type AddressSlots, getControlPort, type TaggedSlots } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
@@ -30,6 +32,7 @@ export function formatNodeLine(view: ClusterView, member: ClusterMember, selfId:
   const flags = `${member.nodeId === selfId ? 'myself,' : ''}${member.masterId === null ? 'master' : 'slave'}`;
   const address = `${member.host}:${member.port}@${getControlPort(member.port)}`;
   const [failure, link] = member.isFailed ? [',fail', 'disconnected'] : ['', 'connected'];
+  // The zeros are the times of the last ping and pong. Proxies have no cluster bus.
   return `${member.nodeId} ${address} ${flags}${failure} ${member.masterId ?? '-'} 0 0 ${view.epoch} ${link}`;
 }
 

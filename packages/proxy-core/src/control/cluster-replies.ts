@@ -1,3 +1,5 @@
+// Clients see each proxy as a master node, and its replica port as a separate replica node. "Listed" means advertised
+// to clients in these replies, which need not match the roles of the Redis servers behind a proxy.
 import type { Buffer } from 'node:buffer';
 import type { ListedReplica, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
 import {
@@ -26,20 +28,24 @@ import type { ReplicaSlots, RoutingTable } from '../routing/routing-table.ts';
 export type RenderedReply = 'METADATA' | 'NODES' | 'REPLICA NODES' | 'SHARDS' | 'SLOTS';
 
 export interface OwnAddresses {
+  /** The announced address of the cluster port. */
   readonly address: NodeAddress;
   /** The announced address of the replica port, or `null` if it is disabled. */
   readonly replicaAddress: NodeAddress | null;
+  /** If set, the host that clients are given for every node, in place of the one in its address. */
   readonly clientHost?: string | null | undefined;
 }
 
 /** The replies rendered so far for one version of the metadata. */
 interface ReplyCache {
   readonly table: RoutingTable;
+  /** Which address is advertised as a replica of which proxy, and for which slots. */
   readonly links: readonly ListedReplica[];
-  /** See `findListedMasters`. */
+  /** Maps the address of each replica in CLUSTER NODES to the proxy that is shown as its master. */
   readonly masters: ReadonlyMap<NodeAddress, NodeAddress>;
+  /** The encoded replies by kind and RESP version, such as `SLOTS 2`. */
   readonly rendered: Map<string, Buffer>;
-  /** `null` until a reply needs it. */
+  /** The nodes and slot ranges that the replies describe. `null` until a reply needs them. */
   view: ClusterView | null;
 }
 
@@ -95,6 +101,7 @@ export class ClusterReplies {
     return renderClusterInfo({ table, self: this.#self, links, downCount }, protocol);
   }
 
+  /** Counts the slots that have an owner. */
   coveredCount(table: RoutingTable): number {
     return findSlotOwners(table, this.#self).coveredCount;
   }

@@ -1,3 +1,6 @@
+// Derives the Redis Cluster topology that clients see from a routing table. A proxy's main address is that of its
+// cluster port. A link (`ListedReplica`) advertises an address as a replica of a proxy. In the table's `slots`, a value
+// of 0 or more is a local server, and one below `SLOT_UNCOVERED` is another proxy.
 import { hash } from 'node:crypto';
 import {
   getAddressHost,
@@ -57,11 +60,13 @@ export interface ViewSource {
   readonly self: NodeAddress;
   /** The replicas for CLUSTER SLOTS: those that the table lists, or else the result of `deriveReplicaLinks`. */
   readonly links: readonly ListedReplica[];
+  /** If set, the host that clients are given for every node, in place of the one in its address. */
   readonly clientHost?: string | null | undefined;
   readonly idOf: (address: NodeAddress) => string;
 }
 
 export interface SlotOwners {
+  /** The proxies that own at least one slot. */
   readonly addresses: ReadonlySet<NodeAddress>;
   /** The number of assigned slots. */
   readonly coveredCount: number;

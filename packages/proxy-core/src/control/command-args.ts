@@ -1,3 +1,4 @@
+// Helpers for the control plane's command handlers, which get their arguments as raw bytes.
 import { isUtf8, type Buffer } from 'node:buffer';
 import type { RespWriter } from '@undermoon/resp';
 

@@ -1,3 +1,4 @@
+// The proxy's integer settings that are "live": CONFIG SET changes them without a restart.
 import { type ConfigSource, integerParameter } from './config-table.ts';
 import type { LiveSettings } from '../event-loop/loop-request.ts';
 
@@ -9,7 +10,7 @@ const TOO_MANY_CLIENTS =
 interface LiveParameter {
   readonly name: string;
   readonly setting: keyof LiveSettings;
-  /** Omitted if the parameter has a setting of the same name. */
+  /** The text for the documentation. Omitted if a setting of the same name already has one. */
   readonly description?: string;
   readonly min?: number;
   readonly max?: number;

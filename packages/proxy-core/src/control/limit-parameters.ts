@@ -102,7 +102,7 @@ export function createLimitParameters(
   });
 }
 
-/** Until a hard limit is set, that of the proxy is shown. */
+/** Formats one class of `client-output-buffer-limit`. An unset hard limit (-1) is shown as `outputBytesMax`. */
 function formatOutput(limit: OutputLimit, { outputBytesMax }: ProxyOptions): string {
   const hardBytes = limit.hardBytes < 0 ? outputBytesMax : limit.hardBytes;
   return `${hardBytes} ${limit.softBytes} ${Math.ceil(limit.softMs / 1000)}`;

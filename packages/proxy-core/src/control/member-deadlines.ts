@@ -19,6 +19,7 @@ export class MemberDeadlines {
   /** Accepts the failure timeout in a heartbeat. While coordinators disagree, the longest one applies. */
   onHeartbeat(failureTimeoutMs: number, leaseMs: number, nowMs: number): void {
     const { silentMs, commandWaitMs } = this.current;
+    // `silentMs` is the failure timeout in force. Keep it while a coordinator still confirms this longer value.
     if (failureTimeoutMs < silentMs && nowMs - this.#confirmedAtMs < COORDINATOR_CONTACT_MS) return;
     this.#confirmedAtMs = nowMs;
     const next = deriveDeadlines(failureTimeoutMs, leaseMs);

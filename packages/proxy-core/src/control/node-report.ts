@@ -1,3 +1,4 @@
+// UMCTL REPORT describes a proxy, its traffic and its servers for monitoring. Both control planes reply through this.
 import process from 'node:process';
 import { encodeProxyReport, type ProxyReport } from '@undermoon/cluster-meta';
 import { removeTag } from '../routing/address-tag.ts';

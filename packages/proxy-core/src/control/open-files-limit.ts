@@ -1,3 +1,5 @@
+// Divides the process's file descriptors among the kinds of connection. open-files.ts reads the actual limit.
+
 /** The options that determine how many file descriptors a proxy needs. */
 export interface FileUse {
   readonly clientsMax: number;

@@ -22,7 +22,7 @@ export type ClientAddresses = Readonly<
 
 /** Addresses are those of standalone ports unless stated otherwise. */
 export interface SentinelView {
-  /** `null` if the proxy serves no cluster. */
+  /** The name of the cluster, which is also its master name. `null` if the proxy serves none. */
   readonly cluster: string | null;
   readonly epoch: number;
   /** This proxy's Sentinel port. */
@@ -69,6 +69,7 @@ export function resolveMasters(view: SentinelView, peer: string): readonly Named
   const chosen = view.masters[getClientGroup(peer)];
   if (chosen === undefined) return [];
   return listMasterNames(view.cluster, view.databases.length).map((name, i) => {
+    // The first name is that of the whole cluster, which any proxy can serve.
     const owner = i === 0 ? 'any' : (view.databases[i - 1] ?? null);
     const address = owner === 'any' || owner === null ? chosen : owner;
     return { name, address, isFallback: isDown || owner === null };

@@ -1,3 +1,4 @@
+// Decides which parameters of the Redis servers clients may read and change with CONFIG through the proxy.
 import type { Buffer } from 'node:buffer';
 import {
   findRedisSettingName,

@@ -20,6 +20,7 @@ export function findUpstreamValue(
 ): string | null {
   const canonical = findRedisSettingName(name) ?? name;
   const current = limits.get(canonical);
+  // The part of the value that is meant for the server in any case, such as the `replica` class of output limits.
   const shared = findServerValue(name, value);
   if (current === undefined) return shared;
   if (canonical === OUTPUT_LIMIT_SETTING)
@@ -48,7 +49,7 @@ function raiseOutputLimits(currentText: string, requestedText: string): string[]
   });
 }
 
-/** 0 is no limit. */
+/** Returns the more generous of two limits, where 0 means unlimited. */
 function pickHigher(one: number, other: number): number {
   return one === 0 || other === 0 ? 0 : Math.max(one, other);
 }

@@ -25,6 +25,7 @@ const NO_PROGRESS: Progress = { cursor: '0', bigKeys: [] };
 export class KeyScans {
   readonly #scanner: MemoryScanner;
   readonly #clock: Clock;
+  /** Where the last scan of each master ended. `stop` replaces the map, which running scans notice. */
   #progress = new Map<NodeAddress, Progress>();
 
   constructor(scanner: MemoryScanner, clock: Clock) {
@@ -76,6 +77,7 @@ export class KeyScans {
     return err('INTERRUPTED', 'the servers have changed, or the proxy is shutting down');
   }
 
+  /** Measures the big keys again, to add their types and to drop those that no longer exist. */
   async #describe(
     master: NodeAddress,
     keys: readonly StoredKey[],

@@ -31,10 +31,12 @@ interface Usage {
 /** Sums up the measured keys of one server by prefix and by user, and keeps the biggest. Its size is bounded. */
 export class MemoryTally {
   readonly #segments: number;
+  /** The users that can read only some keys, each with the usage of the keys that match its patterns. */
   readonly #users: readonly (NamedAcl & { readonly usage: Usage })[];
   readonly #total = createUsage();
-  /** By `formatKeyId`. */
+  /** The usage of each prefix, by its `formatKeyId`. */
   readonly #prefixes = new Map<string, Usage>();
+  /** The biggest keys so far, by `formatKeyId`. `scanCount` is how often the random sample contained the key. */
   readonly #big = new Map<string, MeasuredKey & { scanCount: number }>();
   /** Keys of up to this size cannot be among the biggest. */
   #smallBytes = 0;
@@ -74,6 +76,7 @@ export class MemoryTally {
     const scale = scannedKeys === 0 ? 1 : keyCount / scannedKeys;
     for (const key of this.#big.values()) {
       const isOutlier = key.bytes * scale > OUTLIER_SHARE * datasetBytes;
+      // Change the key's weight to `1 / scale`, so that it counts exactly once after scaling.
       if (isOutlier && scale > 0) this.#count(key, 1 / scale - key.scanCount);
     }
     const scaleUp = (usage: Usage): KeyUsage => ({

@@ -19,6 +19,7 @@ const GROUPS_MAX = 256;
 const LISTED_MAX = 128;
 const BUCKET_SLOTS = SLOT_COUNT / HEAT_BUCKET_COUNT;
 
+/** A scratch buffer for encoding a user name without allocating. */
 const userName = Buffer.alloc(NAME_BYTES_MAX);
 
 /** The samples of two seconds. */
@@ -45,7 +46,7 @@ class Period {
  * Unlike with exponential decay, even the hottest key is gone after that time. Recording allocates nothing.
  */
 export class RecentTraffic {
-  /** A ring. */
+  /** A ring buffer, in which the current period is at `#number % PERIOD_COUNT`. */
   readonly #periods = Array.from({ length: PERIOD_COUNT }, () => new Period());
   /** When the period with number 0 began. */
   #startMs: number;

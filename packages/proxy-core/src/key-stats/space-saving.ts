@@ -33,9 +33,9 @@ export class SpaceSaving {
   /** The number of entries in use in each set. */
   readonly #sizes: Uint8Array;
   readonly #hashes: Int32Array;
-  /** Including the inherited part. */
+  /** The weight of each entry, including what it inherited from the name that it replaced. It decides evictions. */
   readonly #counts: Float64Array;
-  /** Without the inherited part, so that a rare name never appears frequent. */
+  /** With `#writes`, the accesses without the inherited part, so that a rare name never appears frequent. */
   readonly #reads: Float64Array;
   readonly #writes: Float64Array;
   readonly #lengths: Uint32Array;
@@ -83,6 +83,7 @@ export class SpaceSaving {
       lowest = index;
       lowestCount = counts[index]!;
     }
+    // The name is new. It takes a free entry, or else the one with the lowest count.
     if (index === setEnd) {
       if (size === SET_SIZE) index = lowest;
       else {

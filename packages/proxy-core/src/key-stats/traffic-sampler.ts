@@ -3,7 +3,9 @@ import { RecentTraffic } from './recent-traffic.ts';
 
 /** The interval adapts this often, and as soon as the budget for a second is spent. */
 const ADAPT_MS = 1000;
-/** While commands are skipped, it adapts sooner. After a burst, a long interval would make a few samples weigh too much. */
+/**
+ * While commands are skipped, it adapts sooner. After a burst, a long interval would make a few samples weigh too much.
+ */
 const ADAPT_SKIPPING_MS = 300;
 /** The event loop's time advances in ticks, so a burst may seem to take no time at all. */
 const ELAPSED_MS_MIN = 50;
@@ -74,6 +76,7 @@ export class TrafficSampler {
     if (this.#samplesPerSecond > 0 && nowMs >= dueMs) this.#adapt();
   }
 
+  /** Scales the mean interval by the ratio of the actual sampling rate to the budget. */
   #adapt(): void {
     const elapsedMs = Math.max(ELAPSED_MS_MIN, this.#nowMs - this.#adaptedMs);
     const excess = (1000 * this.#spent) / elapsedMs / this.#samplesPerSecond;
@@ -84,6 +87,7 @@ export class TrafficSampler {
     this.#draw();
   }
 
+  /** Draws the next `countdown` from a geometric distribution with the mean `#interval`. */
   #draw(): void {
     // Mulberry32.
     const state = (this.#randomState[0]! += 0x6d_2b_79_f5) | 0;

@@ -113,6 +113,7 @@ function send(...args: string[]): (client: RedisControlClient) => Promise<Contac
   return async (client) => ({ reply: await client.call(args) });
 }
 
+/** Checks that an error is not the one with which a proxy of undermoon 0.6 answers an unknown UMCTL subcommand. */
 function isNotLegacy(error: string): boolean {
   return !isUnknownSubcommand(error);
 }

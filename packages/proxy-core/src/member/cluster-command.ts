@@ -1,3 +1,5 @@
+// CLUSTER on the control loop. A member answers from its metadata. A spare, which is not a member of the cluster that
+// it serves, relays the topology from one that is.
 import { getReplyText, type RespValue, RespWriter } from '@undermoon/resp';
 import { countSlots, keySlot } from '@undermoon/slots';
 import { findLocalRanges } from '../routing/departures.ts';

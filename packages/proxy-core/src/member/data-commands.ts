@@ -150,7 +150,7 @@ async function inspect(
       );
 }
 
-/** If the connection fails, so does every request. */
+/** Opens a temporary connection to a server. A failure is not reported here, but by every request on it. */
 async function connect(
   { options: { servers, clock } }: ControlState,
   address: NodeAddress,

@@ -19,7 +19,10 @@ export function isNearlyFull({
   return bavail * bsize < FREE_BYTES_MIN && bavail < blocks * FREE_SHARE_MIN;
 }
 
-/** Resolves to `undefined` if this process cannot see the directory, as from another container. */
+/**
+ * Checks whether a directory's disk is nearly full. Resolves to `undefined` after a timeout, or if this process cannot
+ * see the directory, as from another container.
+ */
 export function checkDiskFull(directory: string, clock: Clock): Promise<boolean | undefined> {
   const check = getOrCreate(pending, directory, () =>
     statfs(directory)

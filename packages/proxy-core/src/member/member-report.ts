@@ -1,3 +1,4 @@
+// What a cluster member reports about itself in INFO, UMCTL REPORT and `stats()`. None of it queries a server.
 import { type ServerState } from '@undermoon/cluster-meta';
 import { countSlots, SLOT_COUNT } from '@undermoon/slots';
 import type { ReplicationStatus } from './replication/replication-runner.ts';

@@ -91,6 +91,7 @@ export class ReaderRoutes {
     this.#calls.retain([]);
   }
 
+  /** Polls all proxies after `delayMs`, and from then on at growing intervals. */
   #schedule(delayMs: number): void {
     this.#cancelTimer();
     this.#cancelTimer = this.#options.clock.after(delayMs, () => {

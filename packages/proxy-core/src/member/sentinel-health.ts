@@ -26,7 +26,7 @@ export interface PeerHealth {
 /** All proxies are identified by their cluster addresses. */
 interface Observations {
   readonly self: NodeAddress;
-  /** Includes this proxy. */
+  /** The health of each known proxy, including this one. */
   readonly proxies: ReadonlyMap<NodeAddress, PeerHealth>;
   /** The last standalone address that each proxy has reported, including this one. */
   readonly lastAddresses: ReadonlyMap<NodeAddress, NodeAddress>;

@@ -46,7 +46,9 @@ const FIRST_PROBE_WAIT_MS = 400;
 const ANNOUNCE_MS = 800;
 /** Probing stops this long after the last lookup by a client. */
 const IDLE_MS = 60_000;
+/** The shortest time without a coordinator's heartbeat after which this proxy reports itself as unmanaged. */
 const UNMANAGED_MS_MIN = 2000;
+/** How long a coordinator's report counts that it cannot use this proxy as a client. */
 const UNUSABLE_MS = 5000;
 /** The flags in the reply to UMCTL SENTINEL. */
 const [UNMANAGED, UNUSABLE] = [1, 2];
@@ -77,6 +79,7 @@ export class SentinelMonitor implements SentinelSource {
   readonly #options: ProxyControlOptions;
   readonly #getState: () => LocalState;
   readonly #calls: ProxyCalls;
+  /** The proxies that are being probed, by their cluster addresses. */
   readonly #peers = new Map<NodeAddress, Peer>();
   /** The master names of databases that clients have asked any Sentinel for. */
   readonly #requested = new Set<string>();
@@ -295,7 +298,7 @@ export class SentinelMonitor implements SentinelSource {
     };
   }
 
-  /** Returns `null` if clients must not be sent to this proxy. */
+  /** Returns what this proxy says about itself in probes, or `null` if clients must not be sent to it. */
   #getOwnStatus(): ProxyStatus | null {
     if (!this.#isMember || this.#isLeaving) return null;
     const { clock, clientAddresses } = this.#options;
@@ -355,6 +358,7 @@ export class SentinelMonitor implements SentinelSource {
     const { announceAddress: self, clientAddresses } = this.#options;
     const { clusterName, epoch, slots, peers, localNodes } = this.#table;
     const findOwner = (database: number): NodeAddress | 'any' | null => {
+      // Database 0 is sharded over all proxies. Each of the others lives in one slot.
       if (database === 0) return 'any';
       const value = slots[getDatabaseSlot(database)] ?? -1;
       return value >= 0 ? self : (peers[toPeerIndex(value)]?.address ?? null);

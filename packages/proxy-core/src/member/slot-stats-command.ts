@@ -1,3 +1,4 @@
+// Reports the load of each slot, so that a cluster can be rebalanced by traffic or by memory.
 import type { Buffer } from 'node:buffer';
 import { encodeSlotMemoryStep, encodeSlotTraffic, toSlotValues } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';

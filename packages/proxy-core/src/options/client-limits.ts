@@ -8,7 +8,9 @@ export interface ClientLimits {
   /** The classes of `client-output-buffer-limit`. `hardBytes` is -1 until it is set. */
   readonly normalOutput: OutputLimit;
   readonly pubsubOutput: OutputLimit;
+  /** The maximum size of one command: `client-query-buffer-limit`. */
   readonly queryBufferBytesMax: number;
+  /** The maximum size of one argument: `proto-max-bulk-len`. */
   readonly bulkBytesMax: number;
 }
 

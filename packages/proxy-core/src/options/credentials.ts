@@ -1,3 +1,4 @@
+// Loads the configured passwords, and rejects combinations of options that would leave the proxy unprotected.
 import { compileUser } from '@undermoon/acl';
 import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
@@ -36,7 +37,7 @@ interface ClientLoginOptions {
   readonly backendUsername: string | null;
   readonly backendTls: boolean;
   readonly tls: TlsOptions;
-  /** Set with the `upstreamCredentials` callback. */
+  /** The expiring login that the `upstreamCredentials` callback supplies, or `null` without that option. */
   readonly upstreamLogin: object | null;
   readonly protectedMode: boolean;
   readonly hasAuthenticate: boolean;
@@ -75,8 +76,8 @@ export function loadSecrets(options: SecretOptions, logger: Logger): ProxySecret
 const NO_PASSWORDS: ConfiguredLogin = { username: DEFAULT_USER, passwords: { all: [] } };
 
 /**
- * Returns the login that clients need, or `null` if there is none. A proxy is never less protected than its upstream, so
- * without an authentication of its own it asks for the upstream's login.
+ * Returns the login that clients need, or `null` if there is none. A proxy is never less protected than its upstream,
+ * so without an authentication of its own it asks for the upstream's login.
  */
 export function findClientLogin(
   options: ClientLoginOptions,
@@ -89,6 +90,10 @@ export function findClientLogin(
   return isNamed && options.aclFile !== null ? NO_PASSWORDS : login;
 }
 
+/**
+ * Returns the upstream's login for clients to share. It is `NO_PASSWORDS` if the upstream has one that cannot be
+ * shared, and `null` if clients need none or authenticate in another way.
+ */
 function findUpstreamLogin(
   options: ClientLoginOptions,
   backend: Secret | null,

@@ -20,7 +20,8 @@ export interface HandleOptions<Data = unknown> {
   /**
    * Serves the client as the cluster port does (with MOVED), as the standalone port does, or as the control port does.
    * 'standalone' requires `standaloneAddress`. 'control' is for brokers, coordinators and other proxies, if the
-   * application accepts their connections itself. Default: 'cluster'. With `upstream`, all clients are standalone clients.
+   * application accepts their connections itself. Default: 'cluster'. With `upstream`, all clients are standalone
+   * clients.
    */
   port?: 'cluster' | 'standalone' | 'control' | undefined;
   /**

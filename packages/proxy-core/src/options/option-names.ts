@@ -1,3 +1,4 @@
+// Rejects misspelled options. Names are written as object keys, so that the compiler checks that none is missing.
 import { findUnknownOption, type TlsOptions } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
 import type { SlowLogSettings } from '../stats/slow-log.ts';

@@ -571,6 +571,9 @@ export const INTERNAL_LIMITS = {
   backendPendingMax: 100_000,
   /** Amount of data queued for a Redis server above which the proxy stops reading from its clients. */
   backendQueuedBytesMax: 4_194_304,
-  /** Size of the buffer of in-flight commands per backend connection, from which read-only commands are retried if the connection breaks. 0 disables retries. */
+  /**
+   * Size of the buffer of in-flight commands per backend connection, from which read-only commands are retried if the
+   * connection breaks. 0 disables retries.
+   */
   backendResendBytesMax: 1_048_576,
 };

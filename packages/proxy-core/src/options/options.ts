@@ -1,3 +1,5 @@
+// The options of `createProxyServer`, and their validated form, `ProxyOptions`. Those that are also settings of the
+// command line are defined in option-table.ts.
 import { type ClusterUser, type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { DEFAULT_RESP_LIMITS, PASS_THROUGH_LIMITS, type RespLimits } from '@undermoon/resp';
 import {
@@ -118,7 +120,9 @@ export interface ProxyServerOptions<Data = unknown>
    * again with each new password. If the first call fails, so does `listen`; later ones are retried. Default: none.
    */
   upstreamCredentials?: UpstreamCredentialsProvider | undefined;
-  /** Limits of the protocol parser. `arrayLengthMax` defaults to `queryBufferBytesMax / 256`, and at least 1,048,576. */
+  /**
+   * Limits of the protocol parser. `arrayLengthMax` defaults to `queryBufferBytesMax / 256`, and at least 1,048,576.
+   */
   limits?: Partial<RespLimits> | undefined;
   /**
    * Plugins, in the order in which their hooks run. A string or URL names a module whose default export is a plugin or
@@ -132,7 +136,10 @@ export interface ProxyServerOptions<Data = unknown>
   internalLimits?: Partial<typeof INTERNAL_LIMITS> | undefined;
 }
 
-/** The options that are not in `PROXY_OPTIONS`. */
+/**
+ * The options that are not in `PROXY_OPTIONS`, each with what `validator` requires of it: a type, a list of methods, or
+ * 0 to check only the name.
+ */
 const OTHER_OPTIONS = {
   authenticate: 0,
   authenticateConcurrency: 0,
@@ -173,22 +180,27 @@ export type ProxyOptions = Omit<TableOptions, 'backendConnNumLarge' | 'databases
     /** False if the `address` option is `null`. `address` is then only the name that the proxy gives itself. */
     readonly hasMainPort: boolean;
     readonly forcesSlowPath: boolean;
+    /** The number of shared connections to each Redis server while pipelined requests are large. */
     readonly backendConnNumLarge: number;
     /** The users that `aclFile` had at startup. */
     readonly fileUsers: readonly ClusterUser[];
     /** The ACL users of this thread. */
     readonly users: UserTable;
-    /** Use these instead of the password options, which do not reflect the files. */
+    /** The current passwords. Use these instead of the password options, which do not reflect the password files. */
     readonly secrets: ProxySecrets;
-    /** `null` if a broker or the embedding program manages the servers. */
+    /** The existing servers to serve, or `null` if a broker or the embedding program manages the servers. */
     readonly upstream: Upstream | null;
-    /** Set only on the main thread. */
+    /** The callback that supplies expiring passwords for the upstream. Set only on the main thread. */
     readonly upstreamCredentials?: UpstreamCredentialsProvider | undefined;
-    /** This thread's copy of the latest result of `upstreamCredentials`, updated in place. `null` without that option. */
+    /**
+     * This thread's copy of the latest result of `upstreamCredentials`, updated in place. `null` without that option.
+     */
     readonly upstreamLogin: { username: string | null; password: string } | null;
     readonly slowLog: SlowLogSettings;
     readonly limits: RespLimits;
+    /** The application's plugins, as objects or as modules to import. */
     readonly plugins: readonly PluginSource[];
+    /** The settings of the built-in plugins: the read cache and the audit log. */
     readonly stockPlugins: StockPluginSettings;
   };
 
@@ -300,6 +312,10 @@ function resolveLimits(input: Partial<RespLimits>, queryBufferBytesMax: number):
   return validator.resolveIntegers('limits', { ...DEFAULT_RESP_LIMITS, arrayLengthMax }, input, 1);
 }
 
+/**
+ * Returns one more than the highest database that clients can select. Cluster clients have only database 0, and an
+ * upstream URL with another database limits the proxy to that one.
+ */
 function resolveDatabases({
   databases,
   standaloneAddress,

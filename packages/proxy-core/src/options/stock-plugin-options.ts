@@ -1,3 +1,4 @@
+// Stock plugins are the built-in ones, which the `plugins` option selects by name, as in `{ use: 'cache' }`.
 import { resolve } from 'node:path';
 import { suggestion } from '@undermoon/runtime';
 import type { AuditLogPlugin, CachePlugin, StockPlugin } from '../plugins/api/stock-plugin.ts';
@@ -26,7 +27,7 @@ export interface CacheSettings {
 }
 
 export interface AuditLogSettings {
-  /** `null` for stdout. */
+  /** The absolute path of the log file, or `null` for stdout. */
   readonly path: string | null;
   readonly match: readonly string[] | undefined;
   readonly args: boolean;
@@ -90,10 +91,12 @@ function resolveAuditLog(plugin: AuditLogPlugin, threads: number): AuditLogSetti
     match,
     args,
     bytesMax: shareBytes(plugin, threads),
+    // The flags with which the threads coordinate their writes. See stock-plugins/audit-file.ts.
     memory: new SharedArrayBuffer(3 * Int32Array.BYTES_PER_ELEMENT),
   };
 }
 
+/** Validates a plugin's `bytesMax`, and returns the share of one thread. */
 function shareBytes({ use, bytesMax }: StockPlugin, threads: number): number {
   const { default: byDefault, min, max } = STOCK_PLUGIN_LIMITS.bytesMax[use];
   const bytes = bytesMax ?? byDefault;

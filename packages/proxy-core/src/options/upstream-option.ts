@@ -41,7 +41,9 @@ export interface UpstreamCredentials {
   /** Default: `backendUsername`, or the default user. */
   readonly username?: string | undefined;
   readonly password: string;
-  /** When the password expires, in Unix milliseconds. It is renewed halfway there. Default: it is renewed every minute. */
+  /**
+   * When the password expires, in Unix milliseconds. It is renewed halfway there. Default: it is renewed every minute.
+   */
   readonly expiresAt?: number | undefined;
 }
 
@@ -73,7 +75,7 @@ const LIST_KINDS = ['shards', 'cluster', 'sentinel'] as const;
 const FORMS =
   'expected a URL, [URL], { shards: [URL] }, { cluster: [URL] } or { sentinel: [URL], name }';
 const URL_FORM = 'expected redis://[[user]:password@]host[:port][/database], or rediss:// for TLS';
-/** Commas elsewhere belong to a password. */
+/** Matches a comma before another URL. Any other comma belongs to a password. */
 const URL_SEPARATOR = /,(?=\s*(?:redis|valkey)s?:\/\/)/i;
 const SCHEME = /^(?:redis|valkey)s?:$/;
 const TLS_SCHEME = /^(?:redis|valkey)s:$/;

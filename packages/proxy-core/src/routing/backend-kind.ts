@@ -9,11 +9,14 @@ export interface BackendKind {
   readonly redirectsPerCommand: boolean;
   /** The keys of a command, or of MULTI … EXEC, must be in one slot. */
   readonly isSingleSlot: boolean;
-  /** It accepts UMCTL, and with that multi-slot transactions. It also times and counts the commands that it runs. */
+  /**
+   * It is another undermoon proxy. So it accepts UMCTL, and with that multi-slot transactions. It also times and counts
+   * the commands that it runs.
+   */
   readonly speaksUmctl: boolean;
   /** It takes and returns uncompressed values, even if the cluster uses compression. */
   readonly decompressesValues: boolean;
-  /** It guards scripts, and confines them to the user of the link's binding. Otherwise this proxy must do so. */
+  /** It guards scripts, and confines them to the user that the connection acts for. Otherwise this proxy must do so. */
   readonly confinesScripts: boolean;
   /** It replies to a handshake or PING even while a command is slow, so a timeout means that it is down. */
   readonly isAlwaysResponsive: boolean;

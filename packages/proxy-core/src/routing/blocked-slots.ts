@@ -1,3 +1,4 @@
+// Computes the slots whose commands must wait: during a handover, and while the event loops switch routing tables.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
 import { type RoutingTable, SLOT_BLOCKED, SLOT_UNCOVERED } from './routing-table.ts';

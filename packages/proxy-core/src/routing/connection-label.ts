@@ -37,6 +37,7 @@ export function decodeLabel(text: string): ConnectionLabel {
 /** The connections that a stopping proxy ends: all of them, or all except those to the control port. */
 export type DrainScope = 'all' | 'clients';
 
+/** Checks whether the connections to a port are being ended. `scope` is `null` unless the proxy is stopping. */
 export function isDrained(scope: DrainScope | null, port: PortKind): boolean {
   return scope === 'all' || (scope === 'clients' && port !== 'control');
 }

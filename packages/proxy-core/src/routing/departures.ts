@@ -1,4 +1,6 @@
 // Finds the slots that leave this proxy, through a slot migration or because a replica on another proxy takes over.
+//
+// In a table's `slots`, a value of 0 or more is a local server, and one below `SLOT_UNCOVERED` is another proxy.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { type SlotRange, type SlotRanges, unionRanges } from '@undermoon/slots';
 import { type RoutingTable, SLOT_UNCOVERED, toPeerIndex } from './routing-table.ts';

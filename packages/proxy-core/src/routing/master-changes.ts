@@ -12,6 +12,7 @@ interface Segment {
   /** A local server or another proxy. */
   readonly owner: NodeAddress | null;
   readonly isLocal: boolean;
+  /** The last known process of a local master, by which a restart is noticed, or `null` if it is unknown. */
   readonly runId: string | null;
   /** When the master last changed in a way that can lose writes, or `-Infinity` if it never has. */
   readonly changedMs: number;
@@ -96,6 +97,7 @@ export class MasterChanges {
     const after = { ...before, owner, isLocal, runId };
     // A proxy that has just started cannot vouch for its own servers. Other proxies know the history of theirs.
     if (before.owner === null && !isLocal) return after;
+    // No write is lost if the same master has not restarted, or if the slots have reached a new one by migration.
     const keepsWrites = isSame
       ? before.runId === null || before.runId === runId
       : isStillMaster(table, before) ||

@@ -31,6 +31,7 @@ export function formatUrl(address: string, tlsMode: TlsMode, database = 0): stri
   return `${scheme}://${address.replace(/^0\.0\.0\.0:/, '127.0.0.1:').replace(/^\[::\]:/, '[::1]:')}${path}`;
 }
 
+/** Returns the address of a port, or that of the cluster port if it is disabled. */
 export function getPortAddress(addresses: PortAddresses, port: PortKind): NodeAddress {
   const { address, standaloneAddress, replicaAddress } = addresses;
   switch (port) {

@@ -1,3 +1,4 @@
+// Recognizes the replies with which a backend turns a command away unexecuted, so that the proxy can send it again.
 import type { Buffer } from 'node:buffer';
 import { getAddressHost, type NodeAddress, getAddressPort } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
@@ -46,7 +47,7 @@ export function parseRedirection(reply: Buffer, kind?: BackendKind): Redirection
   if (kind?.redirects === false) return null;
   if (kind?.fallsBackToMaster === true) {
     if (!isError(reply)) return null;
-    // A proxy reports the failure of its replica in many ways.
+    // Another proxy (`speaksUmctl`) reports the failure of its replica in many ways, so any error counts.
     return kind.speaksUmctl || REPLICA_REJECTION.test(reply.toString('latin1')) ? NO_OWNER : null;
   }
   if (kind?.redirectsPerCommand === true) return parseNodeRedirection(reply);

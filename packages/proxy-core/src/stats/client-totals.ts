@@ -8,7 +8,9 @@ export class ClientTotals {
   readonly lookups: OwnLookups;
   readonly #getCounters: () => LoopCounters;
   readonly #getTraffic: () => readonly TrafficCounters[];
+  /** The traffic counters at the last reset. They are subtracted on read, because the counters never decrease. */
   #baseline = sumClients([]);
+  /** The connections that were turned away at the client limit or during shutdown. */
   #rejected = 0;
 
   constructor(getCounters: () => LoopCounters, getTraffic: () => readonly TrafficCounters[]) {

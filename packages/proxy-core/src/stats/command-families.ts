@@ -31,7 +31,10 @@ export function getCommandFamily(id: number): number {
 
 const QUICK_OR_BLOCKING = [COMMAND_FLAG.FAST, COMMAND_FLAG.BLOCKING];
 
-/** 1 for the commands that can keep a server busy. Redis does not flag SET as fast only because it may free a large value. */
+/**
+ * 1 for the commands that can keep a server busy. Redis does not flag SET as fast only because it may free a large
+ * value.
+ */
 export const MAY_BE_SLOW: Uint8Array = Uint8Array.from(COMMAND_NAMES, (name, id) =>
   Number(!QUICK_OR_BLOCKING.some((flag) => hasFlag(id, flag)) && !/^p?set(?:ex)?$/.test(name)),
 );

@@ -2,7 +2,11 @@
 // because their clients can differ in what they need. Loops that decide at the same moment can exceed a limit slightly.
 //
 // Clients, peers and dedicated connections draw on the same file descriptors, so that none are set aside for a kind
-// that a workload does not use. Dedicated connections are refused first, which leaves room for clients that do not block.
+// that a workload does not use. Dedicated connections are refused first, which leaves room for clients that do not
+// block.
+//
+// Peers are connections on which other proxies forward commands. A dedicated connection is a backend connection that is
+// reserved for one client.
 import {
   ON_DEMAND_CONNECTIONS,
   CONTROL_CONNECTIONS,
@@ -31,7 +35,10 @@ const PEER_RESERVE_SHARE = 1 / 64;
 /** The share of `controlConnectionsMax` for peers, which open any number of connections for blocking commands. */
 const PEER_SHARE = 3 / 4;
 
-/** Returns the number of file descriptors left for clients, peers and bindings. `counters` are those of any event loop. */
+/**
+ * Returns the number of file descriptors left for clients, peers and backend connections that are opened on demand.
+ * `counters` are those of any event loop.
+ */
 export function countFreeFiles(limits: ConnectionLimits, counters: Float64Array): number {
   const used =
     sumOverLoops(counters, INCOMING_CONNECTIONS) -

@@ -1,7 +1,10 @@
 import type { ErrorClass } from '@undermoon/cluster-meta';
 import { UNAVAILABLE_ERROR } from '../protocol/failure-replies.ts';
 
-/** A fixed list, because a script can return any error. */
+/**
+ * The error codes that statistics tell apart, separated by spaces. The list is fixed, because a script can return any
+ * error.
+ */
 export const TYPES_BY_CLASS: Readonly<Record<ErrorClass, string>> = {
   redirect: 'MOVED ASK',
   unavailable:
@@ -14,7 +17,9 @@ export const TYPES_BY_CLASS: Readonly<Record<ErrorClass, string>> = {
 
 export const ERROR_TYPES: readonly string[] = Object.values(TYPES_BY_CLASS).join(' ').split(' ');
 
-/** Returns one of `ERROR_TYPES` for the start of an error reply. `UNAVAILABLE` is an `ERR` about a backend connection. */
+/**
+ * Returns one of `ERROR_TYPES` for the start of an error reply. `UNAVAILABLE` is an `ERR` about a backend connection.
+ */
 export function classifyError(prefix: string): string {
   const code = /^-(\w+)/.exec(prefix)?.[1] ?? '';
   if (code === 'ERR' && UNAVAILABLE_ERROR.test(prefix)) return 'UNAVAILABLE';

@@ -1,3 +1,4 @@
+// Formats INFO like Redis, from the proxy's own figures and the fields that were collected from its servers.
 import {
   CLIENTS_EVICTED,
   CLIENTS_OVER_INPUT,
@@ -79,7 +80,7 @@ export interface InfoSnapshot {
   readonly collected: Fields;
   /** Reports the servers' statistics about commands as they are: in upstream mode, and for the cluster itself. */
   readonly hasServerCommands?: boolean;
-  /** The local servers in `collected` whose lookups are corrected. */
+  /** The local servers in `collected` from whose hits and misses the proxy's own key lookups are subtracted. */
   readonly probedServers?: readonly string[];
   readonly role: ProxyRole;
   /** Set if the client is another proxy or the control plane. */

@@ -1,3 +1,4 @@
+// The data behind LATENCY: the proxy's own latency spikes, merged with those that its servers report.
 import type { Buffer } from 'node:buffer';
 import { splitElements, getBulkPayload } from '../protocol/replies.ts';
 

@@ -3,7 +3,7 @@
  * is subtracted on read.
  */
 
-/** A measure of the load, like `NET_INPUT_BYTES`, so it includes internal traffic. */
+/** All commands received. Like `NET_INPUT_BYTES`, it measures load, so it includes the cluster's own traffic. */
 export const COMMANDS_PROCESSED = 0;
 /** The proxy's own error replies to clients. */
 export const ERROR_REPLIES = 1;
@@ -50,9 +50,9 @@ export const COMMANDS_DENIED = 18;
 export const KEYS_DENIED = 19;
 export const CHANNELS_DENIED = 20;
 
-/** Open connections to the control port. This one and the following are gauges, to be read with `total`. */
+/** Open connections to the control port. Like all gauges, it is read with `total`, which ignores resets. */
 export const CONTROL_CONNECTIONS = 21;
-/** Those of them on which other proxies forward commands. */
+/** The control port connections on which other proxies forward commands. */
 export const PEER_CONNECTIONS = 22;
 /** Open connections to all ports but the Sentinel port. */
 export const INCOMING_CONNECTIONS = 23;

@@ -8,6 +8,7 @@ interface Server {
   added: Lookups;
   /** The proxy's lookups before the server's counters last started at 0. */
   baseline: Lookups;
+  /** The last call of `correct`: the server's counters, the proxy's total at that time, and the result. */
   last: {
     readonly runId: string;
     readonly reported: Lookups;

@@ -1,3 +1,5 @@
+// Defines the Prometheus metrics. Helpers such as `proxy`, `backend` and `server` each take a name, a help text and a
+// function that reads the value, and yield one series per item of their kind. A value of `null` omits the series.
 import {
   LATENCY_BOUNDS_MS,
   type LatencyHistogram,
@@ -347,8 +349,8 @@ export const PROXY_METRICS: readonly MetricDefinition<ProxyStats>[] = [
 ];
 
 /**
- * Formats the result of `ProxyServer.stats()` in the Prometheus text format. All names start with `undermoon_proxy_`, so
- * the text can be appended to that of another registry.
+ * Formats the result of `ProxyServer.stats()` in the Prometheus text format. All names start with `undermoon_proxy_`,
+ * so the text can be appended to that of another registry.
  */
 export function formatProxyMetrics(stats: ProxyStats): string {
   if (stats?.requests === undefined)

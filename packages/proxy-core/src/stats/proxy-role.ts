@@ -42,8 +42,8 @@ interface LocalServer {
 }
 
 /**
- * Returns the role of a port, which never changes, because clients remember it. The replica port is a replica. The others
- * are masters, even without local masters.
+ * Returns the role of a port, which never changes, because clients remember it. The replica port is a replica. The
+ * others are masters, even without local masters.
  * @param followed The proxy that the replica port reports as its master, unless its replicas all follow others.
  */
 export function getProxyRole(

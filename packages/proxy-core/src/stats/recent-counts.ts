@@ -12,8 +12,9 @@ type Row = RecentCount & { readonly counts: number[]; sample?: string | undefine
 
 /** A sliding window of the errors and slow commands of one event loop. */
 export class RecentCounts {
-  /** The first count of each row is that of the current second. */
+  /** The counts per second, newest first, keyed by their joined labels. Rows of the type `all` count every command. */
   readonly #rows = new Map<string, Row>();
+  /** The argument of the last `rotate`, from which the next one derives the commands of one second. */
   #totals: ReadonlyMap<string, number> = new Map();
 
   /** Adds `count` to the current second and to the `earlierSeconds` before it. */
@@ -39,12 +40,15 @@ export class RecentCounts {
     }
     this.#totals = totals;
     for (const [key, { counts }] of this.#rows) {
+      // Age every count by one second, and start the new second at 0.
       counts.copyWithin(1, 0)[0] = 0;
       if (!counts.some(Boolean)) this.#rows.delete(key);
     }
   }
 
-  /** Forgets what new routes may have fixed, so that a finished failover is no problem; or, with `isAll`, everything. */
+  /**
+   * Forgets what new routes may have fixed, so that a finished failover is no problem; or, with `isAll`, everything.
+   */
   forget(isAll: boolean): void {
     for (const [key, { type }] of this.#rows)
       if (isAll || OUTAGE_TYPES.has(type)) this.#rows.delete(key);

@@ -1,6 +1,8 @@
 // Only a server knows which command was slow, as opposed to queued behind a slow one. But it sees a shared connection,
 // prefixed keys and wrapped scripts. So each proxy keeps the input for which its clients had to wait, and looks for the
 // servers' entries in it when the slow log is read.
+//
+// A script is wrapped if the proxy has put its own Lua code around the client's source.
 import type { SlowEntry } from '@undermoon/cluster-meta';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { getOrCreate } from '@undermoon/runtime';
@@ -99,6 +101,7 @@ function getSize({ input, caller }: Wait): number {
   return input.length + caller.clientName.length + WAIT_OVERHEAD_BYTES;
 }
 
+/** Checks whether a slow log entry fits a client's wait by its time and duration, and by its client if known. */
 function isDuring({ second, durationUs, user, client }: SlowEntry, wait: Wait): boolean {
   const { endMs, waitedMs, isClosed, caller } = wait;
   const durationMs = durationUs / 1000;
@@ -133,11 +136,13 @@ function isRewritten(logged: readonly string[], sent: readonly string[], prefix:
   const own = sent.map((arg) => getHead(arg, ''));
   const theirs = logged.map((arg) => getHead(arg, prefix));
   const firstKey = findSplitKey(sentName);
+  // A command that the proxy splits by key reaches each server with only some of its keys.
   if (firstKey > 0) return own.includes(theirs[firstKey] ?? '', firstKey);
   // A wrapper changes the source or digest, and adds arguments.
   const isLonger = logged.length > Math.min(sent.length, COMPARED_ARGS);
   if (isScript && isLonger && WRAPPER.test(logged[1] ?? ''))
     return own.slice(prefix === '' ? 2 : 3, COMPARED_ARGS).every((arg) => theirs.includes(arg));
+  // If the names differ, as for EVAL and EVALSHA, argument 1 may be the source in one and the digest in the other.
   const from = loggedName === sentName ? 1 : 2;
   return own.length === theirs.length && own.every((arg, i) => i < from || arg === theirs[i]);
 }
@@ -158,6 +163,7 @@ function findSplitKey(name: string): number {
   return getFirstSplitKey(findCommandId(Buffer.from(name)));
 }
 
+/** Returns the part of an argument that is compared: its beginning, without the tenant's key prefix. */
 function getHead(arg: string, prefix: string): string {
   return arg.slice(arg.startsWith(prefix) ? prefix.length : 0).slice(0, COMPARED_BYTES);
 }

@@ -13,10 +13,11 @@ export interface SlowCommand {
   readonly firstReplyUs: number;
   /** The command name and arguments, truncated as in Redis. */
   readonly args: readonly Uint8Array[];
+  /** The client's ID. `peer` is its address, and `name` is from CLIENT SETNAME. */
   readonly session: number;
   readonly peer: string;
   readonly name: string;
-  /** Absent if the client is another proxy or has not logged in. */
+  /** The client's ACL user. Absent if the client is another proxy or has not logged in. */
   readonly user?: string | undefined;
 }
 
@@ -33,7 +34,7 @@ export interface SlowLogSettings {
   readonly entriesMax: number;
 }
 
-/** Half of the default threshold of Redis. */
+/** A client that waits this long may have caused an entry in a server's slow log, whose default threshold is 10 ms. */
 const CALLER_WAIT_MS = 5;
 const CLIENT_NAME_BYTES_MAX = 1024;
 

@@ -68,7 +68,10 @@ export interface ProxyStats extends NodeStats {
   readonly uptimeSeconds: number;
   /** The epoch of the routing metadata, or 0 if there is none. */
   readonly epoch: number;
-  /** The connections of clients, not of probes or of the cluster itself. Each counts from its first command, or after a second (five with TLS). */
+  /**
+   * The connections of clients, not of probes or of the cluster itself. Each counts from its first command, or after a
+   * second (five with TLS).
+   */
   readonly clients: {
     readonly connected: number;
     /** The `clientsMax` in effect. */

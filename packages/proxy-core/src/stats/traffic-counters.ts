@@ -40,10 +40,11 @@ export const ALL_PROXIES = 'proxies';
 /** The counters of one event loop. */
 export interface TrafficCounters {
   readonly clients: Float64Array;
-  /** By the address of a server, or `ALL_PROXIES`. */
+  /** The row of each backend, by the address of a server or `ALL_PROXIES`. */
   readonly backends: ReadonlyMap<string, Float64Array>;
-  /** These two are copies, unlike the arrays. */
+  /** The errors and slow commands of the last seconds. Like `waits`, it is a copy rather than shared memory. */
   readonly recent?: readonly RecentCount[];
+  /** The backends for which commands have recently waited long. */
   readonly waits?: readonly CommandWait[];
 }
 

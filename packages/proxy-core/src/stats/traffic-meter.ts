@@ -4,6 +4,8 @@
 // A batch is the commands that are dispatched or sent together. A timed batch has a weight: the number of batches that
 // it stands for. Counters are flat arrays with one row of `ROW_LENGTH` numbers per command family or backend (see
 // `traffic-counters.ts`). A tick is 100 ms.
+//
+// A client is parked while its next command has to wait before it can be dispatched, as during a handover.
 import { COMMAND_ID, COMMAND_NAMES } from '@undermoon/commands';
 import type { Clock } from '@undermoon/runtime';
 import {

@@ -1,5 +1,5 @@
-// Decides whether clients wait for too long. It remembers recent waits, so that a single report or scrape sees a fault that
-// comes and goes, or whose commands have just timed out.
+// Decides whether clients wait for too long. It remembers recent waits, so that a single report or scrape sees a fault
+// that comes and goes, or whose commands have just timed out.
 import type { CommandWait } from '@undermoon/cluster-meta';
 import { getOrCreate } from '@undermoon/runtime';
 
@@ -23,6 +23,7 @@ interface Stall {
 /** The recent stalls of one event loop, by `CommandWait.backend`. */
 export class WaitTracker {
   readonly #stalls = new Map<string, Stall[]>();
+  /** With `#nowMs`, the arguments of the last call of `record`. */
   #ages: ReadonlyMap<string, number> = new Map();
   #nowMs = 0;
 
@@ -31,6 +32,7 @@ export class WaitTracker {
     for (const [backend, waitedMs] of ages) {
       if (waitedMs < STALL_MS) continue;
       const stalls = getOrCreate(this.#stalls, backend, () => []);
+      // A stall that was also seen by the previous call is extended, not counted again.
       const ongoing = stalls.at(-1)?.endMs === this.#nowMs ? stalls.pop() : undefined;
       stalls.push({ endMs: nowMs, waitedMs: Math.max(waitedMs, ongoing?.waitedMs ?? 0) });
     }
@@ -61,6 +63,7 @@ export class WaitTracker {
   }
 }
 
+/** Checks whether past stalls were long or frequent enough to still count as a problem. */
 function mayRecur(stalls: readonly Stall[], nowMs: number): boolean {
   const intervals = stalls.map(({ endMs }, i) => endMs - (stalls[i - 1]?.endMs ?? endMs));
   const repeatMs = stalls.length < REPEATS_MIN ? 0 : 2 * Math.max(...intervals);

@@ -1,3 +1,4 @@
+// The steps of a graceful shutdown (see proxy-server.ts) that wait for clients and for the `close` hooks of plugins.
 import { type Clock, sleep } from '@undermoon/runtime';
 import type { ProxyControl } from '../control/control-plane.ts';
 import type { StartedPlugins } from '../plugins/start-plugins.ts';

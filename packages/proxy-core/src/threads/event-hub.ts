@@ -26,12 +26,13 @@ interface Emitter {
  * proxy's state is consistent, so they may throw or call any of its methods.
  */
 export class EventHub {
-  /** Shared with the `LoopObserver` of every event loop. */
+  /** A flag that all event loops share. They report their clients only once it is 1, which requires a listener. */
   readonly reportsClients: Int32Array = new Int32Array(new SharedArrayBuffer(4));
   readonly #emitter: Emitter;
   readonly #endClient: (id: number) => void;
-  /** The clients for which `clientConnect` was due and `clientClose` is outstanding. */
+  /** The clients for which `clientConnect` was due and `clientClose` is outstanding, by client ID. */
   readonly #clients = new Map<number, ClientInfo>();
+  /** The state that was last emitted for each backend, by its address. */
   #backends = new Map<string, 'up' | 'down'>();
   #epoch = 0;
   #isDestroyed = false;
@@ -66,7 +67,7 @@ export class EventHub {
     this.#emit('routingChange', { epoch });
   }
 
-  /** Called on every tick. */
+  /** Emits the changes since the last tick. A backend that is idle or connecting keeps its previous state. */
   checkBackends(getBackends: () => readonly BackendStats[]): void {
     if (!this.#hasListeners('backendUp', 'backendDown')) return;
     const before = this.#backends;

@@ -1,3 +1,5 @@
+// A self-test at the start of each worker thread: the main thread passes it a few loopback connections, on which it
+// must echo. If that fails, the proxy runs with a single event loop.
 import net from 'node:net';
 import { once } from 'node:events';
 import type {

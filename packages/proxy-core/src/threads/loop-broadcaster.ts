@@ -28,8 +28,8 @@ export class LoopBroadcaster implements AllLoops {
   readonly #threads: readonly LoopThread[];
   #own: AllLoops | null = null;
   /**
-   * Bounded, because each client waits for at most one response. The remaining entries announce newly loaded
-   * scripts.
+   * The broadcasts that still lack responses, by their number. Bounded, because each client waits for at most one
+   * response. The remaining entries announce newly loaded scripts.
    */
   readonly #pending = new Map<number, Pending>();
   #lastId = 0;
@@ -71,6 +71,7 @@ export class LoopBroadcaster implements AllLoops {
 /** Broadcasts requests from a worker thread by relaying them through the control loop. */
 export class RemoteBroadcaster implements AllLoops {
   readonly #send: (requestId: number, request: LoopRequest) => void;
+  /** The callback of each unanswered request, by its ID. */
   readonly #waiting = new Map<number, LoopCallback>();
   #nextId = 1;
 

@@ -69,6 +69,7 @@ export class LoopGroup {
 
   /** Assigns a new connection to one of the event loops, which serves it until it closes. */
   accept(connection: AcceptedConnection, port: PortKind, id: number): void {
+    // A stream from `ProxyServer.handle` is a JavaScript object, which cannot move to another thread.
     const thread = connection instanceof HandedStream ? null : this.#chooseThread();
     if (thread === null) this.#own.accept(connection, port, id);
     else thread.serve(connection, port, id);
@@ -118,6 +119,7 @@ export class LoopGroup {
     return new Promise((resolve) => this.query({ kind: 'settle', server: null }, () => resolve()));
   }
 
+  /** Called when a thread confirms that it has blocked the slots that the next routing table changes. */
   onBlocked(thread: LoopThread, generation: number): void {
     this.#barrier.onBlocked(thread.index, generation);
   }
@@ -151,6 +153,7 @@ export class LoopGroup {
     return this.#threads.reduce((sum, { stats }) => addCounts(sum, stats.pubsub), own);
   }
 
+  /** Sends a request to every event loop, and calls back with their merged response. */
   query<Kind extends LoopKind>(
     request: LoopRequest<Kind>,
     callback: LoopCallback<Kind> = () => undefined,

@@ -1,3 +1,4 @@
+// What the control loop, which is the event loop of the main thread, exchanges with the worker threads.
 import type { MessagePort } from 'node:worker_threads';
 import type { RedisCredentials } from '@undermoon/resp/node';
 import type { LogFields, Variants } from '@undermoon/runtime';
@@ -27,9 +28,9 @@ export interface LoopBoot {
   readonly loopIndex: number;
   /** The file descriptor on which the thread receives client connections. */
   readonly connectionsFd: number;
-  /** Shared memory behind `ControlSignal`. */
+  /** The shared number of the latest `SignalMessage`, by which a loop notices one early. See `ControlSignal`. */
   readonly signalWord: Int32Array;
-  /** Shared memory behind `ServerPermits`. */
+  /** Shared memory that says until when each local server may be used. See `ServerPermits`. */
   readonly permitMemory: Float64Array;
   /** The port that carries `SignalMessage`s. */
   readonly signalPort: MessagePort;
@@ -37,7 +38,7 @@ export interface LoopBoot {
   readonly loginPort: MessagePort;
   /** Shared memory behind this loop's counters. See `loop-counters.ts`. */
   readonly counters: Float64Array;
-  /** Shared memory behind `LoopObserver`. */
+  /** A shared flag that is 1 once the loop must report its clients for the proxy's events. See `LoopObserver`. */
   readonly reportsClients: Int32Array;
 }
 
@@ -48,9 +49,13 @@ export interface LoopBoot {
  * number that is also written to the shared signal.
  */
 export type SignalMessage = Variants<{
+  /** The first phase of a routing change: block the commands for these slots, and reply with `held`. */
   hold: { number: number; generation: number; slots: SlotMarks };
+  /** The second phase: install the new table, and resume the blocked commands. */
   commit: { number: number; table: SharedTable };
-  /** Replaces the ACL users. It shares a port with the routing tables so that a cluster's users arrive before its slots. */
+  /**
+   * Replaces the ACL users. It shares a port with the routing tables so that a cluster's users arrive before its slots.
+   */
   users: { number: number; users: readonly SharedUser[]; realm: string | null };
 }>;
 
@@ -74,7 +79,7 @@ export type MessageToWorker = Variants<{
 
 /** Messages from a worker to the control loop. */
 export type MessageFromWorker = Variants<{
-  /** `closeMs` is that of the loop's `StartedPlugins`. */
+  /** The loop has started. `closeMs` is the longest time that its plugins take to close. */
   ready: { closeMs: number };
   'plugins-closed': object;
   /** The loop failed to start, so the proxy has to run without it. */

@@ -33,6 +33,7 @@ export interface LoopThreadEvents {
   onBroadcast(thread: LoopThread, requestId: number, request: LoopRequest): void;
   /** Called when the thread responds to the broadcast request with this number. */
   onResponse(number: number, response: LoopResponse): void;
+  /** Called when the thread has blocked the slots that the routing change with this number affects. */
   onBlocked(thread: LoopThread, generation: number): void;
   /** Shared memory that enables `onClient`. See `LoopObserver`. */
   readonly reportsClients: Int32Array;
@@ -120,6 +121,7 @@ export class LoopThread {
     return this.#connectionsSent - (this.#plan.boot.counters[CLIENTS_CLOSED] ?? 0);
   }
 
+  /** Passes a connection to the thread. It counts as a client at once, unless sending it fails. */
   serve(connection: AcceptedConnection, port: PortKind, id: number): void {
     this.#connectionsSent++;
     this.#sender.send(connection, { kind: port, id }, () => {

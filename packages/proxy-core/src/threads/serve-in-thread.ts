@@ -1,3 +1,4 @@
+// The worker's side of a proxy with several event loops. loop-thread.ts is the main thread's side.
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import type { LogFields, Logger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
@@ -79,6 +80,7 @@ export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<
     else threadLoop.handleMessage(message);
   });
   const receiver = receiveHandles(boot.connectionsFd, (connection, label) => {
+    // Trial connections belong to the self-test in handle-passing-check.ts.
     if (label.kind !== 'trial') threadLoop.onConnection(connection, label.kind, label.id);
     else if (connection !== null) echoProbe(loop.transports, connection);
   });
@@ -101,6 +103,7 @@ class ThreadLoop {
   readonly #plugins: StartedPlugins;
   readonly #signal: ControlSignal;
   readonly #report: (message: MessageFromWorker) => void;
+  /** Which connections are being ended for a shutdown, or `null` before one. */
   #drainScope: DrainScope | null = null;
   /**
    * Guards against re-entry. Handling a message may resume clients, which check the signal too, and the next
@@ -144,6 +147,7 @@ class ThreadLoop {
     });
   }
 
+  /** Installs users, or performs one phase of a routing change: `hold` blocks slots until `commit` brings the table. */
   onSignalMessage(message: SignalMessage): void {
     this.#isHandlingMessage = true;
     switch (message.kind) {
@@ -204,6 +208,7 @@ class ThreadLoop {
       return;
     }
     if (connection !== null) this.serving.rejectClient(connection);
+    // The control loop has already counted this connection as a client of this thread.
     const { counters } = this.#boot;
     counters[CLIENTS_CLOSED] = (counters[CLIENTS_CLOSED] ?? 0) + 1;
   }
@@ -217,6 +222,7 @@ class ThreadLoop {
     this.#report({ kind: 'plugins-closed' });
   }
 
+  /** Handles the queued users and routing changes now, without waiting for the port's `message` event. */
   #drainSignals(): void {
     if (this.#isHandlingMessage) return;
     const { signalPort } = this.#boot;

@@ -12,7 +12,9 @@ import type { TransportFactory } from '../sockets/transport.ts';
 export interface WorkerLoops {
   readonly threads: readonly LoopThread[];
   readonly counters: LoopCounters;
+  /** The number of the latest message that workers must handle before further input. See `ControlSignal`. */
   readonly signalWord: Int32Array;
+  /** Tells the event loops until when they may use each local server. */
   readonly permits: ServerPermits;
 }
 

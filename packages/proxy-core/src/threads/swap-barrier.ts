@@ -1,3 +1,5 @@
+// The decisions of table-barrier.ts. A hold tells each event loop to block the commands for the slots that change, and
+// the loop confirms it with `held`. A commit installs the new table and resumes those commands.
 import type { Step } from '@undermoon/runtime';
 
 /**

@@ -17,8 +17,9 @@ export interface TableBarrierParts {
   /** The control loop, on which the barrier runs. */
   readonly own: ServingLoop;
   readonly threads: readonly LoopThread[];
+  /** Shared memory with the number of the latest message, which each thread checks before it routes more input. */
   readonly signalWord: Int32Array;
-  /** Maximum time to wait for an event loop to acknowledge a hold. */
+  /** Maximum time to wait for an event loop to acknowledge a hold, the request to block the slots that change. */
   readonly timeoutMs: number;
   readonly clock: Clock;
   readonly logger: Logger;

@@ -5,6 +5,7 @@ import type { RoutingTable } from '../../routing/routing-table.ts';
 
 export interface AwaitedMastersOptions {
   readonly clock: Clock;
+  /** Returns how long commands may wait for a master. */
   readonly limitMs: () => number;
   /** Called when the wait for a master has timed out and the routing table must be rebuilt. */
   readonly onLate: () => void;

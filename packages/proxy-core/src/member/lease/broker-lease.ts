@@ -10,6 +10,9 @@
 //           no writes to lose or to resume, so it needs no window once the replica has those of earlier modes.
 // Return    It gives up the lease before it proposes replicas that are not lagging, because their promotion waits only
 //           for the leases that their own proxies have granted.
+//
+// The record is the broker's `ShardSync`, and the set is its list of replicas that may be promoted. A term lasts from
+// one promotion or reset to the next. A solo master serves without any lease, and cannot be failed over safely.
 
 import {
   getBrokerLeaseMs,
@@ -30,6 +33,7 @@ export function mayLag(state: ShardState, replica: Replica, at: number): boolean
   const { sync, peers, durability, maxLossMs } = state.assignment;
   // Lagging stops `replicated` writes. With a single replica, nothing suggests that the master is at fault.
   if ((durability === 'replicated' && peers.length < 2) || maxLossMs === 0) return false;
+  // The record must come from this term, and name the current processes of both the master and the replica.
   if (sync.requestId === null || sync.masterRunId !== state.server?.runId) return false;
   const runId = getReplicaRunId(sync, replica.peer.nodeAddress);
   if (runId === null || runId !== replica.intactRunId) return false;

@@ -43,6 +43,7 @@ export class DepartingSlots {
 
   /** Returns the routing table with the departing slots blocked. */
   block(table: RoutingTable): RoutingTable {
+    // An `open` owner is undecided, so commands wait.
     const owner = { kind: 'open' } as const;
     const moved = [...this.#waits.keys()].map(({ ranges }) => ({ ranges, owner }));
     return withMovedSlots(table, moved);

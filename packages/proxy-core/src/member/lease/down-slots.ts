@@ -1,3 +1,6 @@
+// Coordinators tell a proxy in each heartbeat how many slots of other proxies are down. This combines their counts for
+// CLUSTER INFO and monitoring.
+
 /** Recent down-slot counts reported by coordinators. */
 export interface DownSlotReports {
   /** The monotonic time at which the current round began. */

@@ -17,6 +17,7 @@ import type { LeaseReply, LeaseRequest } from './shard-state.ts';
  */
 const BATCH_WAIT_MS = 25;
 const ARGS_PER_REQUEST = 4;
+/** Sent in place of the term (the epoch of the shard's last promotion or reset) if the master's roles have no lease. */
 const NO_TERM = '-';
 
 type BatchReply = LeaseReply | 'pending';
@@ -40,6 +41,7 @@ interface Pool {
 export class LeaseClient {
   readonly #clock: Clock;
   readonly #peers: Pick<Connector, 'createClient'>;
+  /** The connections to each proxy that grants leases, by its address. */
   readonly #pools = new Map<NodeAddress, Pool>();
 
   constructor(clock: Clock, peers: Pick<Connector, 'createClient'>) {
@@ -50,6 +52,7 @@ export class LeaseClient {
   /** Sends the request in this turn of the event loop. Never rejects. */
   request(proxy: NodeAddress, request: LeaseRequest): Promise<LeaseReply> {
     const { leaseMs } = request;
+    // The timeouts of a pool's connections are its lease duration, so another duration needs a new pool.
     if (this.#pools.get(proxy)?.leaseMs !== leaseMs) this.#close(proxy);
     const create = (): Pool => ({ leaseMs, all: new Set(), unused: [], queued: [] });
     const pool = getOrCreate(this.#pools, proxy, create);

@@ -3,6 +3,9 @@
 //
 // The record is the broker's `ShardSync`; see shard.ts for the protocol. A needed replica is lost once it has granted
 // no lease for a grace period. The master then proposes a record without it, so that it can keep serving.
+//
+// A replica is needed if the broker may consider it in sync. A `requestId` of `null` in the record means that the
+// broker has accepted no proposal since the last promotion or reset.
 
 import {
   getBrokerLeaseMs,
@@ -51,6 +54,7 @@ export function chooseProposal(state: ShardState, at: number): Proposal | null {
   // Only a current lease shows that a replica has the writes that were acknowledged under the broker's.
   if (getSyncState(sync) === 'lagging' && kept.some((each) => at >= each.leaseUntil)) return null;
   if (lost.length > 0) return proposeWithout(state, lost, kept, at);
+  // Wait until every replica to be proposed has the writes that were acknowledged without it.
   if (kept.some(({ caughtUpRunId }) => caughtUpRunId === null)) return null;
   const proposal = propose(state, kept, false);
   const { witness } = state;

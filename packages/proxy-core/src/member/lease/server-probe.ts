@@ -41,7 +41,7 @@ export class ServerProbe {
   readonly #onUnreachable: (reason: string) => void;
   /** Stands in for the run ID of a server that reports none, since any new connection may lead to a new process. */
   #connectionId = randomBytes(20).toString('hex');
-  /** See `runId`. It is cleared when the connection is lost. */
+  /** Identifies the connected server process. `null` until it has been sampled on this connection. */
   #runId: string | null = null;
 
   constructor(servers: Connector, options: ServerProbeOptions) {
@@ -75,6 +75,7 @@ export class ServerProbe {
     const opened = client.isConnected && this.#runId !== null ? null : await client.connect();
     this.isRefused = opened?.ok === false && opened.code === 'CONNECT_REFUSED';
     if (opened?.ok === false) {
+      // A server that rejects the password is alive, and a silent one may only be busy.
       if (opened.code !== 'AUTH_REFUSED' && classifyConnectFailure(opened.code) !== 'silent')
         this.#onUnreachable(opened.message);
       return null;

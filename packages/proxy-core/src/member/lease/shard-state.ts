@@ -1,6 +1,9 @@
 // The state of one local Redis server in the failover protocol, and what follows from it. See shard.ts for the rules.
 //
 // A time of `-Infinity` means "never" for a past event, and "already expired" for a lease.
+//
+// The record is the broker's `ShardSync`, which names the replicas that may be promoted. A term lasts from one
+// promotion or reset to the next. A witness is a free server whose proxy grants leases to a master without replicas.
 
 import {
   getSyncState,
@@ -30,7 +33,7 @@ export interface ShardAssignment {
   readonly leaseMs: number | null;
   readonly sync: ShardSync;
   readonly durability: Durability;
-  /** The cluster's `failover_max_loss`. */
+  /** How far behind a lagging replica may be and still be promoted: the cluster's `failover_max_loss`. */
   readonly maxLossMs: number;
   readonly deadlines: Deadlines;
   /** The longest lease that this proxy has granted as a witness. */
@@ -58,7 +61,7 @@ export interface LeaseRequest {
   readonly master: NodeAddress;
   readonly replica: NodeAddress;
   readonly leaseMs: number;
-  /** `null` if the master's roles came without a lease duration. */
+  /** The term in which the master asks, or `null` if its roles came without a lease duration. */
   readonly term: Epoch | null;
 }
 
@@ -77,7 +80,7 @@ export type LeaseReply = LeaseGrant | 'resync' | null;
 
 /** A recurring request, of which at most one is in flight. */
 export interface Call {
-  /** `null` if none is in flight. Results with another ID are ignored. */
+  /** The ID of the request in flight, or `null` if there is none. Results with another ID are ignored. */
   readonly id: number | null;
   readonly sentAt: number;
 }
@@ -92,8 +95,9 @@ export interface ReplicaProgress {
   readonly leasedAt: number;
   /** True if its proxy has replied to the last request, but has not granted an acceptable lease so far. */
   readonly isAttaching: boolean;
-  /** Its proxy has replied late, so it gets more time for the requests that are sent until then. */
+  /** Lease requests sent before this time get a longer grace period, because the replica's proxy has replied late. */
   readonly slowUntil: number;
+  /** The master's sampled positions that the replica has yet to reach, from which its lag follows. */
   readonly backlog: Backlog;
   /** The replica process of the last accepted lease. */
   readonly runId: string | null;

@@ -4,6 +4,7 @@ import type { CancelTimer, Clock } from '@undermoon/runtime';
 export class ShardTimer {
   readonly #clock: Clock;
   readonly #now: () => number;
+  /** Maps each scheduled callback to the time at which it is due. */
   readonly #dueAt = new Map<() => void, number>();
   /** The earliest time in `#dueAt`, for which the timer is set, or `Infinity` if it is not set. */
   #firesAt = Infinity;

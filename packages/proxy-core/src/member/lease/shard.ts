@@ -19,6 +19,10 @@
 //
 // Invariant: the master needs every replica that the broker may consider in sync. Since the broker promotes only such a
 // replica, its proxy can fence the old master alone, and it has every `replicated` write.
+//
+// The record is the broker's `ShardSync`, which names the in-sync replicas. A term lasts from one promotion or reset to
+// the next. The permit tells the data path until when it may use the server. To yield is to stop serving at the
+// successor's request. Roles without a lease duration (`leaseMs` is `null`) are unmanaged.
 
 import { getReplicaRunId, getSyncState, type ReplPeer } from '@undermoon/cluster-meta';
 import { type Step, unreachable, type Variants } from '@undermoon/runtime';
@@ -191,6 +195,7 @@ export function isTakingOver(state: ShardState, at: number): boolean {
   const { takeover, assignment } = state;
   if (takeover === null) return false;
   const { until, isSolo } = getPermit(state, at);
+  // The takeover is over once the master may serve or, with unmanaged roles, once a replica follows it.
   if (assignment.leaseMs === null ? !isSolo : at < until) return false;
   return takeover.phase !== 'done' || at < takeover.startedAt + 3 * getLeaseMs(state);
 }
@@ -430,6 +435,7 @@ function onGrant(state: ShardState, replica: Replica, grant: LeaseGrant): ShardS
     caughtUpRunId: hasCaughtUp ? grant.runId : null,
     unansweredSince: null,
   };
+  // A replica that has restarted or has just become needed may lack acknowledged writes.
   const isSame = grant.runId === runId && isNeeded === leased.isNeeded;
   return isSame ? withReplica(state, leased) : resetBarrier(state, leased);
 }
@@ -452,6 +458,7 @@ function updateRequest(state: ShardState, at: number): ShardState {
   if (proposal === null) return request === null ? state : { ...state, request: null };
   const { version } = assignment.sync;
   if (request?.version === version && isSameProposal(request, proposal)) return state;
+  // Once the broker accepts such a proposal, a promotion no longer waits for the broker lease. So give that up first.
   const endsLagging = proposal.brokerLeaseMs === 0 && proposal.inSync.length > 0;
   return {
     ...state,

@@ -32,11 +32,11 @@ export type YieldReply =
 
 /** How long a takeover waits for the old master. */
 interface TakeoverLimits {
-  /** While its proxy is silent. */
+  /** The limit while the old master's proxy is silent. */
   readonly silentMs: number;
-  /** While its proxy replies that it is busy. */
+  /** The limit while that proxy replies that it is busy. */
   readonly busyMs: number;
-  /** While the replica receives nothing from it. */
+  /** The limit while the replica receives nothing from the old master. */
   readonly stalledMs: number;
 }
 

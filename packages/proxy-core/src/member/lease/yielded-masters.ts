@@ -26,6 +26,7 @@ const POLL_INTERVAL_MS = 2;
 /** After this time the reply is 'busy', and the other proxy retries. */
 const REPLY_TIMEOUT_MS = 400;
 
+/** A master that has stopped serving at the request (UMCTL YIELD) of a successor that was promoted at `epoch`. */
 interface Yielded {
   readonly epoch: Epoch;
   /** Resolves when the master has no more commands in flight. */

@@ -88,6 +88,7 @@ export class Leftovers {
     this.#abandon();
   }
 
+  /** Cancels the planned cleanup, and stops its scan if that is running. */
   #abandon(): void {
     this.#target = null;
     this.#sweep?.stop();

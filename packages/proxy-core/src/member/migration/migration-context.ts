@@ -1,3 +1,5 @@
+// A transfer is one attempt to copy the keys of migrating slots, and its ticket is the ID that the destination has
+// issued for it. A server's record is a key on that server with the state of its migrations.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { SharedSource, SlotSweep } from '@undermoon/migration';
 import type { Logger } from '@undermoon/runtime';
@@ -32,7 +34,9 @@ export interface MigrationContext extends ServerAccess {
    * See `ServerRuns`.
    */
   getRunId(server: NodeAddress): string | null | undefined;
+  /** Returns the reader and writer of a server's record. */
   getStore(server: NodeAddress): RecordStore;
+  /** Returns the state that all transfers from one server share. */
   getSharedSource(source: NodeAddress): SharedSource;
   /**
    * Waits until no event loop uses an older routing table and the server has replied to all commands sent before.

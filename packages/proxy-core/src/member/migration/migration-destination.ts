@@ -71,7 +71,10 @@ export class MigrationDestination {
   readonly #store: RecordStore;
   readonly #logger: Logger;
   readonly #createdAt: number;
-  /** See `findWitnessKey`. Precomputed, because that takes milliseconds and clients are blocked during the handover. */
+  /**
+   * The name of a canary key whose absence at the handover reveals a flush. Precomputed, because finding it takes
+   * milliseconds and clients are blocked during the handover.
+   */
   readonly #witness: string;
   /** The latest attempt for which the server is prepared or being prepared. */
   #prepared: Prepared | null = null;
@@ -166,6 +169,7 @@ export class MigrationDestination {
   /** Rereads ownership if the server's run ID has changed, because a server that restarted empty owns nothing. */
   checkRunId(): void {
     const run = this.#context.getRunId(this.end.meta.dstNodeAddress);
+    // While no process is trusted (`null`), the record cannot be read.
     if (this.#ownership !== 'owner' || run === null || run === this.#run) return;
     this.#cancelTimer();
     this.#isSafe = false;

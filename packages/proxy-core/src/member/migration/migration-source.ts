@@ -74,7 +74,7 @@ export class MigrationSource {
   #isWaitOver = false;
   /** The monotonic time at which clients were last blocked, for the log. */
   #blockedSince = 0;
-  /** See `setMaxBlockingTime`. */
+  /** How long a handover may block clients to copy deferred values: the cluster's `migration_max_blocking_time`. */
   #maxBlockingMs = 0;
   /** When a handover last failed to copy the deferred values, by the monotonic clock. */
   #longHandoverAt = -Infinity;
@@ -310,6 +310,7 @@ export class MigrationSource {
    */
   async #prepare(): Promise<PeerReply> {
     const { ranges, meta } = this.end;
+    // Do not copy from a server that may have lost its data, or may have been replaced by a failover.
     if (this.#context.getRunId(meta.srcNodeAddress) === null) return PENDING;
     if (!this.#context.isServing(meta.srcNodeAddress)) return PENDING;
     const reply = await this.#request('prepare');
@@ -360,6 +361,7 @@ export class MigrationSource {
   async #warmUp(transfer: SlotTransfer): Promise<void> {
     for (let count = 0; count < WARMUP_ROUNDS; count++) {
       this.#context.onRoutes();
+      // A dry run allows no time for deferred values.
       await this.#catchUp(transfer, WARMUP_TIMEOUT_MS, 0);
       this.#resumeTransfer(transfer);
       if (this.#isStopped || this.#transfer !== transfer) return;

@@ -1,3 +1,5 @@
+// The record is a key on a Redis server that says which migrating slots the server is receiving, has taken or has
+// handed over. The witness key is a canary among the transferred keys: if it is gone, the server was flushed.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import {
   formatRecord,

@@ -54,10 +54,13 @@ export class SlotMigrator {
   readonly #context: MigrationContext;
   readonly #sources = new Map<string, MigrationSource>();
   readonly #destinations = new Map<string, MigrationDestination>();
+  /** The access to each local server's migration record. Like the next two maps, it is keyed by the server. */
   readonly #stores = new Map<NodeAddress, RecordStore>();
   readonly #shared = new Map<NodeAddress, SharedSource>();
   readonly #leftovers = new Map<NodeAddress, Leftovers>();
+  /** Why each stalled migration makes no progress, by `TaskEnd.id`. */
   readonly #stallReasons = new Map<string, string>();
+  /** Keeps the names of transfer attempts distinct from those of an earlier proxy process. */
   readonly #prefix = randomBytes(6).toString('hex');
   /** Suppresses route notifications while new metadata is being applied. */
   #isUpdating = false;
@@ -306,7 +309,10 @@ export class SlotMigrator {
     return existing;
   }
 
-  /** See `MigrationContext.settle`. */
+  /**
+   * Waits until every event loop has the latest routing table and `server`, if given, has replied to all earlier
+   * commands. Resolves to false if that could not be confirmed.
+   */
   async #settle(server: NodeAddress | null): Promise<boolean> {
     const ask = (target: NodeAddress | null): Promise<boolean> =>
       new Promise((resolve) => {
@@ -319,6 +325,7 @@ export class SlotMigrator {
     return server === null ? isPublished : ask(server);
   }
 
+  /** Starts a scan that deletes a server's keys in the given slots. */
   #sweep(address: NodeAddress, { ranges, isNeeded, ticket }: Sweep): SlotSweep {
     const { clock, servers } = this.#options;
     const marks = new Uint8Array(SLOT_COUNT);

@@ -1,3 +1,5 @@
+// Pure functions on a server's migration record, which record-store.ts stores on that server. An entry's slots are
+// `staged` during a transfer to the server, `taken` once it owns them, or `handed-over` if they are leaving it.
 import type { MigrationRecord, RecordEntry } from '@undermoon/migration/internal';
 import { equalRanges, type SlotRanges, subtractRanges } from '@undermoon/slots';
 

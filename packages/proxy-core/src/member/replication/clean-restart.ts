@@ -21,6 +21,7 @@ export class CleanRestart {
     this.#checked = { recorded, current, isClean };
   }
 
+  /** Checks whether the process `current` is known to have all data of the process `recorded`. Both are run IDs. */
   isClean(recorded: string | null, current: string | null): boolean {
     return (
       recorded !== null && this.#isChecked(recorded, current) && this.#checked?.isClean === true

@@ -57,6 +57,7 @@ export class ContentsReader {
     return this.#sample(assignment, !this.#isMarkerAbsent);
   }
 
+  /** Reads the contents in one round trip. `keyCount` is `null` if any part that matters could not be read. */
   async #sample({ durability }: Assignment, withMarker: boolean): Promise<Sample> {
     const client = this.#client;
     const [[selected, entries, back], size, infoReply] = await Promise.all([

@@ -113,7 +113,7 @@ export class DataGuard {
     return this.#desired.role === 'master' && this.#masterGuard.blockReason !== undefined;
   }
 
-  /** See `BackendStatus.comparison`. */
+  /** For a blocked master: `newest` if no readable replica has newer data, `rival` if one may, or else `undefined`. */
   get comparison(): BackendStatus['comparison'] {
     return this.hasLostData ? this.#masterGuard.findRank(this.runId) : undefined;
   }
@@ -169,6 +169,7 @@ export class DataGuard {
     if (role !== 'master') return undefined;
     if (this.#ownership.isUnproven) return null;
     const { mustEmpty, freeUntil } = this.#resolveOrigin();
+    // No process may serve while a reset is due, is still undecided, or has yet to be followed by `check`.
     if (mustEmpty || freeUntil !== null || this.#resetRunId !== null || this.#isUnchecked)
       return null;
     return peers.length === 0 ? undefined : this.#masterGuard.servableRunId;
@@ -340,6 +341,7 @@ export class DataGuard {
     const desired = this.#desired;
     const [client, run] = [this.#client, this.#process];
     if (run === 'busy') return;
+    // A demoted or freed master needs no check, but its successor may still have to log in to catch up.
     if (desired.role !== 'master' || desired.clusterName === null) {
       if (this.#successor !== null && observed.kind === 'master' && run !== null)
         await this.#masterGuard.issueSuccessorCredentials(desired, client, run, this.#successor);

@@ -52,6 +52,7 @@ export class FormerMaster {
 
   /** Resolves once the successor has every write of the paused master, or has given up on that. Never rejects. */
   async pause(takeover: Takeover | null = null): Promise<void> {
+    // With any other outcome, the old master's proxy has replied and handles the pause itself.
     if (takeover?.phase !== 'done' || takeover.outcome !== 'lease-expired') return;
     if (takeover === this.#takeover || takeover.source === null) return;
     this.#takeover = takeover;

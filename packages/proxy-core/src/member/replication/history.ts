@@ -1,3 +1,5 @@
+// The facts by which the data of two servers is compared after a restart. A history is a replication ID with an offset.
+// The commit marker is a key that dates the data in an AOF, which records neither (see commit-marker.ts).
 import type { ReplicationHistory } from '@undermoon/cluster-meta';
 import type { StoredMarker } from '../../protocol/commit-marker.ts';
 import { findInfoField } from '../../protocol/info-field.ts';

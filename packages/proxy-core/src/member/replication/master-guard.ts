@@ -1,3 +1,5 @@
+// A process, or run, is one lifetime of a Redis server. It is trusted once it may serve as the master with the data
+// that it has. A term lasts from one promotion or reset of the shard to the next.
 import {
   getAddressPort,
   UNTRACKED,
@@ -42,16 +44,17 @@ export interface MasterGuardOptions {
 /** The state of a master, as input to one check. */
 export interface GuardedMaster {
   readonly client: RedisControlClient;
-  /** `null` if the server does not report its run ID. */
+  /** The run ID and uptime of the connected process, or `null` if the server does not report them. */
   readonly run: ServerRun | null;
   readonly observed: ObservedRole;
   readonly contents: ServerContents;
+  /** The connections to the proxies of the master's replicas. */
   readonly partners: PartnerLinks;
-  /** See `StartedMaster`. */
+  /** True if the previous process was shut down cleanly, and this one has loaded all of its data. */
   readonly isCleanRestart: boolean;
-  /** The replicas whose passwords are withheld. See `SyncBackoff`. */
+  /** The replicas whose passwords are withheld for a while, because their full syncs keep failing. */
   readonly pausedReplicas: readonly NodeAddress[];
-  /** See `SyncPacer.receivers`. */
+  /** The replicas that are waiting for a snapshot of this master, or receiving it. */
   readonly receivers: readonly NodeAddress[];
 }
 
@@ -69,7 +72,7 @@ export class MasterGuard {
   #trustedRunId: string | null = null;
   /** True once this proxy has enabled the user that marks the trusted process. See `getMarkerUser`. */
   #hasMarkerUser = false;
-  /** True if the server has no ACL support or does not let the proxy create users. */
+  /** True if the guard is off, because the server has no run ID or does not let the proxy create ACL users. */
   #isUnsupported = false;
   /** The result of the last comparison with the replicas. It is `SERVE` unless a restarted process is blocked. */
   #verdict = SERVE;
@@ -79,7 +82,8 @@ export class MasterGuard {
   #cutoffs = new Map<NodeAddress, Cutoff | undefined>();
   /**
    * The process that was last compared with the replicas, and the findings. `runId` is empty before the first
-   * comparison. See `StartedMaster` for `seenAt` and `isDisputed`.
+   * comparison, `seenAt` is the monotonic time of that process's first one, and `isDisputed` stays true once a replica
+   * had, or may have had, newer data.
    */
   #comparison = {
     runId: '',
@@ -181,16 +185,19 @@ export class MasterGuard {
   /** Checks a new process for data loss, and issues credentials for the replicas. */
   async check(desired: NodeAssignment, master: GuardedMaster): Promise<void> {
     const { client, run, observed } = master;
+    // Without a run ID, a restart cannot be detected.
     if (run === null) {
       this.#isUnsupported = true;
       return;
     }
     // A master without replicas has the only copy. The broker may also have recorded this very process as the master.
     if (desired.peers.length === 0 || run.id === desired.sync?.masterRunId) this.trust(run.id);
+    // Outside a shard there is no replica to protect. Continue only if users of former replicas may have to be deleted.
     if (!isInShard(desired) && this.#users === null) return;
     const name = getMarkerUser(run.id);
     if (this.#trustedRunId !== run.id)
       await this.#checkNewProcess(desired, name, { ...master, run });
+    // Only a trusted process may get users for its replicas, and only if it supports them.
     if (this.#trustedRunId !== run.id || this.#isUnsupported) return;
     const replicas = listPeerServers(desired);
     const missing = replicas.filter((replica) => !isReplicaConnected(desired, replica, observed));
@@ -208,6 +215,7 @@ export class MasterGuard {
     if (!this.#hasMarkerUser || missing.length > 0) {
       const marked = await client.request(['ACL', 'SETUSER', name, 'on']);
       if (isRejected(marked)) this.#disableGuard(desired, marked.message);
+      // A role change during the request withdraws the trust.
       if (!marked.ok || this.#trustedRunId !== run.id) return;
       this.#hasMarkerUser = true;
     }

@@ -43,10 +43,11 @@ import { countInternalKeys } from './server-queries.ts';
 export interface OwnershipOptions {
   readonly logger: Logger;
   readonly announceAddress: NodeAddress;
-  /** False while a write would block the connection. */
+  /** Returns false while the server's writes are paused, when a write would block the control connection. */
   readonly mayWrite: () => boolean;
   readonly getMasterUse: (master: NodeAddress, freeUntil: Epoch) => MasterUse;
   readonly partners: PartnerLinks;
+  /** The servers whose `unreleased` data the broker was told about before it placed them in a shard. */
   readonly reportedServers?: ReadonlySet<NodeAddress>;
 }
 
@@ -117,7 +118,7 @@ export class Ownership {
     return this.#needsProof && !this.#isAdmitted && this.#desired.role === 'master';
   }
 
-  /** Called for a new connection. */
+  /** Called for a new connection, which has no name yet and so must claim the server again. */
   forget(): void {
     this.#claim = '';
   }

@@ -30,9 +30,12 @@ export interface ReplicationUser {
 export interface UserRequest {
   readonly master: NodeAddress;
   readonly replica: NodeAddress;
-  /** The term that the replica knows, or `null` if its roles came without a lease duration. */
+  /** The epoch of the shard's last promotion or reset, as the replica knows it. `null` if its roles have no lease. */
   readonly term: Epoch | null;
-  /** Absent if the sync must not wait, as in a takeover. It is sent only with a term. */
+  /**
+   * Lets the master's proxy queue a full sync (see sync-pacer.ts). Absent if the sync must not wait, as in a takeover.
+   * It is sent only with a term.
+   */
   readonly turn?: TurnRequest | undefined;
 }
 
@@ -95,6 +98,7 @@ export class PartnerLink {
 /** The connections to the proxies of a server's peers. */
 export class PartnerLinks {
   readonly #options: PartnerLinkOptions;
+  /** One connection per proxy, by its address. */
   readonly #links = new Map<NodeAddress, PartnerLink>();
 
   constructor(options: PartnerLinkOptions) {
@@ -109,6 +113,7 @@ export class PartnerLinks {
   setPeers(peers: readonly ReplPeer[]): void {
     const proxies = new Set(peers.map(({ proxyAddress }) => proxyAddress));
     for (const [proxy, link] of this.#links) {
+      // Keep the connection if it is still wanted. That leaves only the new proxies in the set.
       if (proxies.delete(proxy)) continue;
       link.stop();
       this.#links.delete(proxy);

@@ -38,6 +38,7 @@ export interface ReplicaRoutesOptions {
  */
 export class ReplicaRoutes {
   readonly #options: ReplicaRoutesOptions;
+  /** The poller for each proxy that has the master of a local replica, by that proxy's address. */
   readonly #pollers = new Map<NodeAddress, SlotsPoller>();
   /** The slots of each master, as its proxy last reported them with UMCTL NODESLOTS. */
   #slotsByProxy = new Map<NodeAddress, NodeSlots>();

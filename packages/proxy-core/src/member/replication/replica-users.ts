@@ -14,12 +14,12 @@ export interface ReplicaAccess {
   readonly isConnected: boolean;
   /** True while it gets a snapshot. It is not connected yet, and may still have to log in on a second channel. */
   readonly isReceiving?: boolean;
-  /** Withholds its password. See `SyncBackoff`. */
+  /** True to withhold the replica's password, because its full syncs keep failing. See `SyncBackoff`. */
   readonly isPaused: boolean;
 }
 
 interface Login {
-  /** `null` once the password has been removed, and `undefined` while an unknown one may be valid. */
+  /** The user's valid password. `null` once it has been removed, and `undefined` while an unknown one may be valid. */
   password: string | null | undefined;
   /** True from when the replica requests credentials until they are issued. */
   isRequested: boolean;

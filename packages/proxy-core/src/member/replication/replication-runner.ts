@@ -57,6 +57,7 @@ export interface ReplicationRunnerOptions extends Omit<
 
 /** Time for the event loops to adopt a routing table and fail the replies that a former master still holds back. */
 const RETIRE_MS = 1000;
+/** An expired permit, with which no event loop may use the server as a master. */
 const REVOKED = { until: 0, isReplica: true } as const;
 
 /**
@@ -288,7 +289,7 @@ export class ReplicationRunner {
     return replicas.filter(({ isNeeded }) => isNeeded).map(({ peer }) => peer.nodeAddress);
   }
 
-  /** See `NodeWorker.markerVersion`. */
+  /** Returns the version to put in a master's commit markers, or `null` if it gets none. See commit-marker.ts. */
   getMarkerVersion(master: NodeAddress): number | null {
     return this.#workers.get(master)?.markerVersion ?? null;
   }
@@ -327,7 +328,10 @@ export class ReplicationRunner {
     return [...this.#workers].filter(([, worker]) => worker.isAwaited).map(([address]) => address);
   }
 
-  /** See `NodeWorker.fetchFinalPosition`. A server that has hung for too long has no position to wait for. */
+  /**
+   * Pauses the writes of a master that has yielded, and reads the position that its successor must reach. A server that
+   * has hung for too long has no position to wait for.
+   */
   async fetchFinalPosition(master: NodeAddress, epoch: Epoch): Promise<MasterPosition> {
     const worker = this.#workers.get(master);
     if (worker === undefined) return null;
@@ -336,7 +340,7 @@ export class ReplicationRunner {
     return hasServerFailed(worker.summary, this.#options.deadlines.current) ? null : position;
   }
 
-  /** See `expectsReplies` in shard-state.ts. */
+  /** Checks whether the commands in flight on a master that has yielded are still worth waiting for. */
   expectsReplies(master: NodeAddress): boolean {
     const worker = this.#workers.get(master);
     return worker?.shard
@@ -389,6 +393,7 @@ export class ReplicationRunner {
       worker.stop();
       this.#workers.delete(address);
     }
+    // There is room for only this many permits.
     if (entries.size + this.#retired.size > LOCAL_NODES_MAX) this.#releaseRetired();
     for (const [address, entry] of entries) {
       if (isInShard(entry)) this.#retired.delete(address);

@@ -3,6 +3,7 @@
 // - Free: the server is in no cluster.
 // - Managed: the roles came with a lease duration. Those from a coordinator of undermoon 0.6.2 are unmanaged.
 // - Record: the broker's `ShardSync`, which names the master's process and the replicas that may be promoted.
+// - Term: the time from one promotion or reset of a shard to the next, identified by the epoch at which it began.
 // - Process, or run: one lifetime of a Redis server, identified by its `run_id`.
 // - Partner: the proxy of another server of the same shard.
 // - Permit: until when the data path may use a server as a master. See `Permit`.

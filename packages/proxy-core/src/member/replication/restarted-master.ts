@@ -6,6 +6,9 @@
 //    `hasAllWritesOf`.
 //
 // `judgeMaster` compares the master with one replica, and `chooseComparison` combines the results.
+//
+// The record is the broker's `ShardSync`. Its `requestId` is `null` until a master has reported in the current term,
+// that is, since the last promotion or reset.
 
 import {
   compareMarkers,

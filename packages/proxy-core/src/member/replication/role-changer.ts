@@ -8,7 +8,7 @@ export class RoleChanger {
   /** Falls back to SLAVEOF for good once the server has rejected REPLICAOF as unknown. */
   #command: 'REPLICAOF' | 'SLAVEOF' = 'REPLICAOF';
 
-  /** Never rejects. */
+  /** Promotes the server or makes it follow a master, and resolves to its reply. Never rejects. */
   async change(client: RedisControlClient, change: RoleChange): Promise<ControlResult> {
     this.isChanging = true;
     const reply = await client.request(buildRoleCommand(change, this.#command));

@@ -20,8 +20,12 @@ export class RoleReader {
     this.isKvrocks = null;
   }
 
-  /** Never rejects. Kvrocks 2.14 crashes if it gets ROLE while it loads the data of a full sync. */
+  /**
+   * Reads the server's role. Never rejects. A Kvrocks replica is read with INFO, because Kvrocks 2.14 crashes if it
+   * gets ROLE while it loads the data of a full sync.
+   */
   async read(hasRunId: boolean): Promise<ObservedRole> {
+    // Kvrocks reports no run ID.
     if (hasRunId) this.isKvrocks ??= false;
     if (this.isKvrocks === null) {
       const reply = await this.#client.request(['INFO', 'server']);

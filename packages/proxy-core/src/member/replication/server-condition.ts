@@ -26,7 +26,7 @@ export class ConditionWatch {
     this.#clock = clock;
   }
 
-  /** `undefined` if the server accepts commands or cannot be reached. */
+  /** Why the server rejects commands, or `undefined` if it accepts them or cannot be reached. */
   get condition(): ServerCondition | undefined {
     if (this.#client.isConnected) return this.#condition;
     return this.isLoginRejected ? 'denied' : undefined;
@@ -37,7 +37,7 @@ export class ConditionWatch {
     return Math.round(this.#clock.monotonicMs() - this.#since);
   }
 
-  /** Never rejects. */
+  /** Updates `condition` from the reply to a PING. Never rejects. */
   async refresh(): Promise<void> {
     const reply = await this.#client.request(['PING']);
     const error = !reply.ok && reply.code === 'ERROR_REPLY' ? reply.message : '';

@@ -1,3 +1,4 @@
+// Small requests that the parts of a `NodeWorker` send on the control connection to a local Redis server.
 import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
@@ -10,6 +11,7 @@ import { isRejected } from '../../sockets/is-rejected.ts';
 export const TOO_FEW_DATABASES =
   'Redis server has fewer than 16 databases, so it cannot migrate slots, be backed up or store a commit marker; set "databases 17"';
 
+/** One lifetime of a Redis server process. `id` is its `run_id`. */
 export interface ServerRun {
   readonly id: string;
   readonly uptimeMs: number;

@@ -1,5 +1,7 @@
 // A reset that has failed is still due after a restart. Two marks on the server say so: a key, which is persisted with
 // the data that must go, and a disabled ACL user, which works even if the server rejects writes.
+//
+// A reset empties a server that joins a shard with data from an earlier use. `DataGuard` decides when one is due.
 
 import type { ClusterName, Role } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';

@@ -170,6 +170,7 @@ export class ServerSettings {
    */
   set(args: readonly string[]): Promise<ControlResult<RedisSettings>> {
     return this.#enqueueShared(this.#queuedSets, args, async () => {
+      // Skip a server whose data must not be touched. A disconnected one fails below instead.
       if (this.#client.isConnected && !(await this.#checkChangeable())) return ok({});
       await this.#saveOriginals();
       const reply = await this.#client.request(['CONFIG', 'SET', ...args]);

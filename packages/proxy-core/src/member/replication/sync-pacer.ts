@@ -20,7 +20,9 @@ const BLOCKED_MS = { base: 30_000, perByte: 60_000 / 2 ** 30 } as const;
 
 /** What the servers of one proxy share. */
 export interface SyncHost {
+  /** The syncs that local masters send, keyed by `<master> <replica>`. */
   readonly outgoing: SyncQueue;
+  /** The syncs that local replicas receive, keyed by the replica's address. */
   readonly incoming: SyncQueue;
   /** True while clients wait for one of its servers to take over. No paced sync starts meanwhile. */
   readonly isTakingOver: () => boolean;

@@ -9,12 +9,14 @@ const EXPIRY_MS = 5000;
 /** A sync without progress stops counting after this time, the default `repl-timeout`. It is not interrupted. */
 const STALL_MS = 60_000;
 
+/** A sync that has been waiting from `since`. It counts as waiting up to `until`, unless it is renewed. */
 interface Request {
   readonly rank: number;
   readonly since: number;
   readonly until: number;
 }
 
+/** The permission to run one full sync. It lapses at `until`, which progress postpones. */
 interface Turn {
   /** The last progress that was observed, or `null` if the sync has yet to begin. */
   readonly progress: string | null;

@@ -9,6 +9,7 @@ import type { DirectChangeOptions } from './direct-changes.ts';
 import type { UsageOptions } from './server-usage.ts';
 import type { SyncHost } from './sync-pacer.ts';
 
+/** What `ReplicationRunner` gives to the `NodeWorker` of each local server. The callbacks name that worker's fields. */
 export interface NodeWorkerOptions
   extends
     UsageOptions,
@@ -17,6 +18,7 @@ export interface NodeWorkerOptions
     ClientLimitOptions,
     DirectChangeOptions {
   readonly deadlines: MemberDeadlines;
+  /** The queues that limit the concurrent full syncs of all local servers. */
   readonly syncHost: SyncHost;
   /** Interval between role checks of a healthy server. */
   readonly checkIntervalMs: number;
@@ -24,7 +26,9 @@ export interface NodeWorkerOptions
   readonly commandTimeoutMs: number;
   /** Delay after the first failure. It doubles up to `checkIntervalMs`. */
   readonly retryMinMs: number;
+  /** Tells the event loops until when they may use each server as a master. */
   readonly permits: Pick<ServerPermits, 'set' | 'delete'>;
+  /** The servers on which the broker was told of a former cluster's data before it placed them in a shard. */
   readonly reportedServers?: ReadonlySet<NodeAddress>;
   readonly dedicatedLimit?: DedicatedLimit;
   /** Called when `capacity` may have changed. */
