@@ -1,13 +1,16 @@
 // Finds the scripts that the guard is going to stop at KEYS, SCAN or a similar command, so that they can be rejected
 // before their first write. This only reads the source: whatever it misses, the guard rejects at the call.
+//
+// The guard is the Lua code that keeps a script within its server's slots. See `script-guard.ts`.
 import type { Buffer } from 'node:buffer';
 import { ANALYZED_BYTES_MAX, KEYSPACE_COMMANDS } from './script-guard.ts';
 import { findCalledFunction, stripCommentsAndStrings } from './script-text.ts';
 
-/** 'pattern' means only KEYS or SCAN, which a hash tag in the pattern limits to one slot. */
+/** How a script uses the whole keyspace. 'pattern' means only KEYS or SCAN, which a hash tag can limit to one slot. */
 export type KeyspaceUse = 'none' | 'pattern' | 'all';
 
 const NAMED = new RegExp(`['"](?:${KEYSPACE_COMMANDS.trim().replaceAll(' ', '|')})['"]`, 'i');
+/** Matches a keyword that opens or ends a block, or a `redis.call('name'` that does not follow `and` or `or`. */
 const TOKEN =
   /\b(if|function|do|end)\b|(?<!\b(?:and|or)\s+)\b(?:redis|server)\.p?call\s*\(\s*['"](\w+)['"]/g;
 const STRING = /'[^'\n]*'|"[^"\n]*"/g;
@@ -18,6 +21,7 @@ export function findKeyspaceUse(script: Buffer): KeyspaceUse {
   const source = script.toString('latin1');
   if (!NAMED.test(source)) return 'none';
   const code = inlineCalledFunction(stripCommentsAndStrings(source));
+  // The keywords of the blocks that are open. Only `do` blocks count as unconditional.
   const blocks: string[] = [];
   let hasPattern = false;
   for (const [, keyword, name = ''] of code.matchAll(TOKEN)) {

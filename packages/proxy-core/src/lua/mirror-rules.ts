@@ -47,6 +47,7 @@ const GROUP_BY_NAME: ReadonlyMap<string, number> = new Map(
   GROUP_MEMBERS.flatMap(([group, names]) => names.split(' ').map((name) => [name, group] as const)),
 );
 const KEY_PATTERN_GROUPS = GROUP.HIDDEN_KEYS | GROUP.UNLISTED;
+/** The value in `Selector.keyPatterns` for a pattern with write access only (`%W~`). */
 const WRITE_ONLY = 2;
 
 /** The commands that the proxy does not support, such as MOVE and SWAPDB. */
@@ -65,7 +66,10 @@ const DENIED = ['@admin', 'select', 'flushall', 'trimslots', ...UNSUPPORTED_COMM
  */
 export const READ_WRITE_PROBE = 'evalsha';
 
-/** The commands of a strict mirror without `GROUP.UNLISTED`, before those of other groups are removed. */
+/**
+ * The commands in the proxy's command table that scripts may call. A strict mirror that lacks `GROUP.UNLISTED` starts
+ * from these, before the commands of other groups are removed.
+ */
 const LISTED_COMMANDS: readonly number[] = COMMAND_NAMES.flatMap((_, id) =>
   hasFlag(id, COMMAND_FLAG.NOSCRIPT | COMMAND_FLAG.ADMIN | COMMAND_FLAG.HAS_SUBCOMMANDS) ? [] : id,
 );
@@ -142,6 +146,7 @@ export function buildMirrorRules(user: ScriptUser, database: number): readonly s
   return [...root, ...[...others, shared].map((rules) => `(${rules.join(' ')})`)];
 }
 
+/** Returns a selector's key and channel rules for the mirror, with the tenant's prefixes added. */
 function listPatterns(selector: Selector, { kind, tenant }: ScriptUser): readonly string[] {
   const { keys, channels } = describeSelector(selector);
   const excludesReserved = selector.allChannels && kind === 'strict' && tenant === null;
@@ -155,6 +160,7 @@ function listPatterns(selector: Selector, { kind, tenant }: ScriptUser): readonl
   ];
 }
 
+/** Returns a selector's command rules for the mirror. Later rules override earlier ones, so the denials follow. */
 function listCommands(selector: Selector, user: ScriptUser): readonly string[] {
   const removed = user.kind === 'strict' ? getRemovedCommands(user, user.tenant) : 0;
   const { commands } = describeSelector(selector);

@@ -36,6 +36,7 @@ export interface ScriptCacheLimits {
  * those only run with EVAL are evicted first, then the least recently used.
  */
 export class ScriptCache {
+  /** The scripts as they are sent when they need the wrapper: Lua code around them that checks their commands. */
   readonly wrapped: WrappedScripts;
   readonly #limits: ScriptCacheLimits;
   /** The sum of `getSize` over `#run` and `#loaded`. */
@@ -50,7 +51,7 @@ export class ScriptCache {
   /** The digests of wrapped scripts that are marked as loaded on any server. */
   readonly #marked = new Set<string>();
 
-  /** @param secret See `WrappedScripts`. */
+  /** @param secret Random text that marks the calls of wrapped scripts, so that clients cannot imitate them. */
   constructor(limits: ScriptCacheLimits, hash: (body: Buffer) => string, secret: string) {
     this.#limits = limits;
     this.wrapped = new WrappedScripts(limits.bytesMax * WRAPPED_SHARE, hash, secret);

@@ -16,6 +16,7 @@ export interface ScriptFacts {
    * True if the script can reach neither the global table nor the settings of the interpreter that all scripts share.
    */
   readonly passesWordCheck: boolean;
+  /** True if the text shows that the script accesses only the keys in `KEYS`. */
   readonly usesDeclaredKeysOnly: boolean;
   /** False if the script has no way to choose the text of an error reply, and so cannot imitate a redirect. */
   readonly mayForgeErrors: boolean;

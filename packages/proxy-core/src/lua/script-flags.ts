@@ -1,3 +1,4 @@
+// Finds out whether a script or a function declares the `no-writes` flag.
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
 import { splitElements } from '../protocol/replies.ts';
@@ -30,6 +31,7 @@ export function isReadOnlyScript(bytes: Uint8Array, start: number, end: number):
 export function isReadOnlyFunction(libraries: Buffer, name: Uint8Array): boolean {
   const expected = toLowerText(encodeCommand([name]).subarray(ARRAY_HEADER_BYTES));
   return splitElements(libraries).some((library) => {
+    // Both levels alternate names and values: library_name, engine, functions; then name, description, flags.
     const [, , , , , functions = EMPTY] = splitElements(library);
     return splitElements(functions).some((each) => {
       const [, own = EMPTY, , , , flags = EMPTY] = splitElements(each);

@@ -44,10 +44,12 @@ export function parseNonLocalSlot(reply: Buffer): number | null {
   return found === null ? null : Number(found[1]);
 }
 
+/** Matches `redis.call('name', KEYS[i]`, or the same with a variable as the key, and the `,` or `)` after it. */
 const CALL =
   /\bredis\s*\.\s*p?call\s*\(\s*(['"])(\w+)\1\s*,\s*(?:KEYS\s*\[\s*\w+\s*\]|(\w+))\s*([,)])/g;
 /** Matches a local variable that aliases a declared key, as in `local key = KEYS[1]`, if the statement ends there. */
 const NAMED_KEY = /\blocal\s+(\w+)\s*=\s*KEYS\s*\[\s*\w+\s*\]\s*(?=;|$|(?!and\b|or\b)[A-Za-z_])/g;
+/** Matches the uses of `redis` and `KEYS` that access no key. */
 const HARMLESS =
   /\bredis\s*\.\s*(?:error_reply|status_reply|sha1hex|setresp|log|LOG_\w+)\b|\bredis\s*\.\s*call\s*\(\s*['"](?:time|TIME)['"]\s*\)|#\s*KEYS\b(?!\s*\[)/g;
 /** Any other identifier through which a script could access keys, or a byte that can hide code from the word check. */

@@ -1,3 +1,4 @@
+// Reads which script an EVALSHA or FCALL names, without allocating a string for a digest that was seen recently.
 import type { Buffer } from 'node:buffer';
 import { type CommandFrame, readLowerCaseArg } from '@undermoon/commands';
 import { startsWith } from '../protocol/reserved-names.ts';

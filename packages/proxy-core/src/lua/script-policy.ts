@@ -2,6 +2,9 @@
 // chooses the wrapper.
 //
 // Invariant: `chooseParts` is safe for any mirror. So it does not matter which proxy has chosen that, or when.
+//
+// A mirror is an ACL user on the server that has the client's permissions (`mirror-rules.ts`). The wrapper is Lua code
+// around the script (`wrapper.ts`). The word check finds names through which a script could reach global state.
 import { isFunctionCall } from '@undermoon/commands';
 import type { MirrorKind, ScriptUser } from '../protocol/binding.ts';
 import { readsAllKeys } from './mirror-rules.ts';
@@ -21,7 +24,7 @@ export const PART = {
   READS_ALL_KEYS: 16,
 } as const;
 
-/** Which scripts need the guard on a server. */
+/** Which scripts need the guard on a server. 'undeclared' means those that seem to use keys outside `KEYS`. */
 export type GuardMode = 'none' | 'undeclared' | 'all';
 
 /**

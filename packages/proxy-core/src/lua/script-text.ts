@@ -9,6 +9,7 @@ export function findCodeStart(body: Buffer): number {
   return body[0] === SHEBANG ? body.indexOf(LINE_END) + 1 : 0;
 }
 
+/** Matches a long comment or string (`--[[…]]`, `[=[…]=]`), a line comment or a quoted string, even if unterminated. */
 const COMMENT_OR_STRING =
   /(--)?\[(=*)\[[^]*?(?:\]\2\]|$)|--[^\r\n]*|"[^"\\]*(?:\\[^][^"\\]*)*"?|'[^'\\]*(?:\\[^][^'\\]*)*'?/g;
 const SIMPLE_STRING = /^(['"])[\w-]*\1$/;
@@ -37,7 +38,7 @@ export function findCalledFunction(code: string): string | undefined {
 }
 
 const CALL = String.raw`(?:redis|server)\s*\.\s*p?call`;
-/** The name becomes part of other patterns, whose size is limited. */
+/** Matches `local name = redis.call`. The length of the name is limited, because it becomes part of other patterns. */
 const ALIAS = new RegExp(String.raw`\blocal\s+(\w{1,64})\s*=\s*${CALL}\b(?!\s*[({"'])`, 'g');
 const ALIASES_MAX = 8;
 
@@ -47,6 +48,7 @@ const ALIASES_MAX = 8;
  */
 export function getCallPattern(code: string): string {
   const aliases = [...code.matchAll(ALIAS)].slice(0, ALIASES_MAX).flatMap(([, name = '']) => {
+    // An alias counts only if its declaration is its one use other than calls. Otherwise it may be reassigned.
     const otherUses = String.raw`\bfunction\s+${name}\b|(?<![\w.:])${name}\b(?!\s*\()`;
     return code.match(new RegExp(otherUses, 'g'))?.length === 1 ? [name] : [];
   });
@@ -60,6 +62,7 @@ export function getCallPattern(code: string): string {
 export function avoidTailCalls(source: string): string {
   const code = blankCommentsAndStrings(source);
   const tokens = new RegExp(String.raw`\b(return\s+)${getCallPattern(code)}\s*\(|[()]`, 'g');
+  // Matches what would continue the expression, as in `redis.call(…)[1]`, which is then left alone.
   const suffix = /\s*[.:[({"]/y;
   // One entry per open parenthesis: the offset of the call if it follows `return`, and otherwise `null`.
   const starts: (number | null)[] = [];

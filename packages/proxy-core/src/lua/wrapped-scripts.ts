@@ -1,6 +1,8 @@
 // Scripts cannot share code on a server, so each one that contains the wrapper costs tens of kilobytes there. A script
 // therefore starts as an argument of a shared runner, which compiles it on every call. It gets its own copy of the
 // wrapper once that has cost enough, which a script with values in its text never does.
+//
+// The wrapper is the Lua code that checks a script's commands. `parts` selects its features, as a bit set of `PART`.
 import { Buffer } from 'node:buffer';
 import type { Script } from './script.ts';
 import { ANALYZED_BYTES_MAX } from './script-guard.ts';
@@ -20,13 +22,14 @@ const ORIGIN = /^undermoon-(\w+)-(inline|runner):([\da-f]{40})/;
 export const WRAPPER_ARGUMENTS = 4;
 
 interface WrapperText {
+  /** The text for EVAL. */
   readonly text: Buffer;
   /**
    * The text for SCRIPT LOAD, which differs by a final line break. Servers may evict a script that has first arrived
    * with EVAL, even if it is loaded later.
    */
   readonly loadedText: Buffer;
-  /** That of `loadedText`. */
+  /** The SHA-1 of `loadedText`, for EVALSHA. */
   readonly digest: string;
 }
 
@@ -52,6 +55,7 @@ export class WrappedScripts {
   /** The size of all scripts with their own wrapper since the last `clear`. */
   #bytes = 0;
   #usages = new WeakMap<Script, Usage>();
+  /** The runners, by their parts and shebang line. */
   readonly #runners = new Map<string, WrapperText>();
 
   /**

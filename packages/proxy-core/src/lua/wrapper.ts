@@ -1,4 +1,7 @@
 // Assembles the wrapper from the files in `wrapper/`, which `pnpm codegen` copies into `wrapper.generated.ts`.
+//
+// The wrapper is Lua code around a client's script. It replaces `redis.call` with a version that checks commands and
+// adds a tenant's prefixes. `parts` selects its features, as a bit set of `PART` in `script-policy.ts`.
 import {
   COMMAND_KEY_FINDER,
   COMMAND_NAMES,
@@ -20,7 +23,7 @@ import { PART } from './script-policy.ts';
 import { stripCommentsAndStrings } from './script-text.ts';
 import * as lua from './wrapper.generated.ts';
 
-/** In the order of the values that `wrapper.lua` and `sandbox.lua` return. */
+/** The globals that the wrapper shadows, in the order of the values that `wrapper.lua` and `sandbox.lua` return. */
 const API_NAMES = 'redis,server';
 const SANDBOX_NAMES = `${API_NAMES},_G,loadstring,cjson,getmetatable,collectgarbage,load,getfenv,setfenv,debug,newproxy`;
 
@@ -30,6 +33,7 @@ const ANY_COMMAND = 1 << 16;
 /** Commands that the proxy does not support, and those that show the arguments of other commands. */
 const UNAVAILABLE = [...UNSUPPORTED_COMMANDS, 'slowlog', 'commandlog'];
 
+/** The string for each upper-case placeholder in the Lua files. See `fillIn`. */
 const STRINGS: Readonly<Record<string, string>> = {
   ALL_SLOTS: guard.ALL_SLOTS,
   FLUSH_ALL: TAGGED_COMMANDS.flushAll,
@@ -72,6 +76,8 @@ export function buildRunner(parts: number): string {
 export function buildInline(parts: number, source: string): string {
   const isAnalyzed = source.length <= guard.ANALYZED_BYTES_MAX;
   const code = isAnalyzed ? stripCommentsAndStrings(source) : '';
+  // The commands that the script names and whose keys are simple to find. If it calls no others, the wrapper can leave
+  // out the code for `ANY_COMMAND`.
   const names = listNames(code).filter((name) => {
     const isChecked = (parts & PART.ACCESS) !== 0 && getCommandGroups(name.toLowerCase()) !== 0;
     return KEY_COUNTS.has(name.toLowerCase()) && !isChecked;

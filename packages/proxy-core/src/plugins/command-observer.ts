@@ -22,6 +22,7 @@ export interface ObservedCall {
   readonly client: ClientInfo;
 }
 
+/** A stock plugin (the cache or the audit log): an ordinary plugin, plus hooks that applications cannot use. */
 export interface InternalPlugin {
   readonly plugin: ProxyPlugin;
   /**

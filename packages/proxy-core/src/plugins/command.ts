@@ -1,3 +1,4 @@
+// The `Command` objects that the hooks of plugins receive.
 import { Buffer } from 'node:buffer';
 import { inspect } from 'node:util';
 import { getArgViews, KeyPositions, locateKeys, takesKeys } from '@undermoon/commands';
@@ -14,9 +15,9 @@ import type { Plugin } from './parse-plugin.ts';
 /** What is the same for all calls of a command. */
 export interface CommandType {
   readonly name: string;
-  /** The id in the command table, or a negative number. */
+  /** The id in the command table. It is negative for a module command, a custom command or an unknown one. */
   readonly id: number;
-  /** Set for module commands and custom commands. */
+  /** The arity, flags and key positions of a module command or a custom command. Otherwise `null`. */
   readonly info: DiscoveredCommand | null;
   readonly categories: readonly string[];
   /** The plugins whose hooks match, in order. */
@@ -34,6 +35,7 @@ const LOOP_BYTES_MAX = 48;
 const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
 const positions = new KeyPositions();
 const redactedArgs = new WeakSet<object>();
+/** Requests are copied into this buffer one after another. Its first `blockLength` bytes are in use. */
 let block = Buffer.alloc(0);
 let blockLength = 0;
 
@@ -51,6 +53,7 @@ export class LazyCommand implements Command {
   readonly categories: readonly string[];
   readonly inTransaction: boolean;
   readonly #type: CommandType;
+  /** The block with the copy of the encoded request, which is `#bytes[#start, #end)`. */
   readonly #bytes: Buffer;
   readonly #start: number;
   readonly #end: number;
@@ -83,6 +86,7 @@ export class LazyCommand implements Command {
     const views = getArgViews(scanner, this.#bytes);
     const shown = redactArguments(views);
     if (shown !== views) {
+      // Each password is replaced with a placeholder that `isRedacted` recognizes, so a rewrite cannot send it.
       shown.forEach((arg, i) => {
         if (arg !== views[i]) redactedArgs.add((views[i] = Buffer.from(arg)));
       });

@@ -18,10 +18,11 @@ export class Interception {
   readonly deciding: Promise<void> | null;
   readonly #host: PluginHost;
   readonly #run: PluginRun;
+  /** What the interceptor returns or throws. */
   readonly #result: Promise<unknown>;
-  /** Set while `next` may be called. */
+  /** Resolves `deciding`. It is `null` once `next` may no longer be called. */
   #decide: (() => void) | null = null;
-  /** Set from `next` until the reply has arrived. */
+  /** Passes the encoded reply to the pending `next`. It is `null` before `next` and after the reply. */
   #settleNext: ((reply: Buffer) => void) | null = null;
 
   constructor(host: PluginHost, run: PluginRun, context: CommandContext) {
@@ -31,6 +32,7 @@ export class Interception {
     const deciding = new Promise<void>((resolve) => (this.#decide = resolve));
     const next = (changed: unknown = command): Promise<Reply> => markHandled(this.#next(changed));
     this.#result = (async () => plugin.intercept?.(command, next, context))();
+    // If the interceptor finishes without calling `next`, its result is the reply and the command is not executed.
     const answer = async (): Promise<void> => {
       const decide = this.#decide;
       if (decide === null) return;

@@ -1,3 +1,5 @@
+// Turns the `plugins` option into plugins. Functions cannot be passed between threads, so each thread imports the
+// modules itself.
 import { Module } from 'node:module';
 import { isAbsolute, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';

@@ -1,3 +1,4 @@
+// Validates the application's plugin objects at startup, and converts them to the form that `PluginHost` runs.
 import { isCategory, isDiscoverableCommand } from '@undermoon/acl/internal';
 import { ACL_CATEGORY_NAMES, COMMAND_FLAG, COMMAND_NAMES, hasFlag } from '@undermoon/commands';
 import { findUnknownOption, isPlainObject, suggestion } from '@undermoon/runtime';
@@ -10,6 +11,7 @@ const DEFAULT_TIMEOUT_MS = 5000;
 /** The longest delay that timers support. */
 export const TIMEOUT_MS_MAX: number = 2 ** 31 - 1;
 
+// The values in these two objects are unused. `satisfies` makes the compiler check that no field is missing.
 const PLUGIN_FIELDS = Object.keys({
   name: 0,
   match: 0,
@@ -29,7 +31,7 @@ const COMMAND_FIELDS = Object.keys({
   run: 0,
 } satisfies Record<keyof CustomCommand, 0>);
 
-/** A validated plugin. */
+/** A validated plugin. Its hooks are bound to the original object, and are `null` if that lacks them. */
 export interface Plugin {
   readonly name: string;
   /** The position in the chain. */
@@ -119,6 +121,7 @@ function parseMatch(plugin: string, match: unknown): readonly string[] {
   return names;
 }
 
+/** Describes a custom command as COMMAND INFO would, so that it is authorized and listed like a module command. */
 function parseCommand(plugin: string, key: string, command: CustomCommand): PluginCommand {
   const name = key.toLowerCase();
   if (!name.includes('.') || !isDiscoverableCommand(name) || !isCommandName(name)) {
@@ -142,6 +145,7 @@ function parseCommand(plugin: string, key: string, command: CustomCommand): Plug
   const isWrite = categories.includes('@write');
   const isReadOnly = !isWrite && categories.includes('@read');
   const { first, last, step } = parseKeys(plugin, `${path}.keys`, command);
+  // A Redis key specification, in which a non-negative `last` is relative to the first key.
   const spec = {
     flags: isReadOnly ? ['RO', 'access'] : ['RW', 'access', 'update'],
     begin: { type: 'index', index: first },
@@ -163,6 +167,7 @@ function parseCommand(plugin: string, key: string, command: CustomCommand): Plug
   return { info, run: command.run.bind(command) };
 }
 
+/** Returns the key positions of a custom command. As in COMMAND INFO, all are 0 if it has no keys. */
 function parseKeys(
   plugin: string,
   path: string,
@@ -194,7 +199,7 @@ function checkCategory(plugin: string, name: string): void {
   fail(plugin, `unknown category "${name}"${suggestion(name, known, '"')}`);
 }
 
-/** Instances of a class may have fields of their own. */
+/** Rejects unknown fields, but only in object literals: instances of a class may have fields of their own. */
 function checkFields(plugin: string, value: object, known: readonly string[], path?: string): void {
   const message = isPlainObject(value) ? findUnknownOption(value, known, path) : null;
   if (message !== null) fail(plugin, message);

@@ -25,19 +25,20 @@ const CALL_IN_MULTI = errorReply('ERR this command is not available in a transac
 /** The connection that a command came from. */
 interface Connection {
   readonly session: Required<Caller>;
+  /** The command that the connection is currently dispatching through the plugins, if any. */
   readonly pluginCall: PluginCall | null;
   afterReplies(action: () => void): void;
 }
 
 type Trace = { -readonly [Field in keyof CommandTrace]: CommandTrace[Field] };
 
-/** The reply hooks of a command, innermost first. */
+/** An entry in the linked list of hooks that wait for a command's reply. The last plugin's hook comes first. */
 interface ReplyHook {
   readonly plugin: Plugin;
   readonly command: Command;
-  /** `null` for `onReply`. */
+  /** The interceptor whose `next` waits for the reply. `null` for an `onReply` hook or an observer. */
   readonly interception: Interception | null;
-  /** Set for a stock plugin. */
+  /** Receives the encoded reply on behalf of a stock plugin (the cache or the audit log). */
   readonly observer?: CommandObserver;
   readonly next: ReplyHook | null;
 }
@@ -57,30 +58,32 @@ export class PluginCall implements ReplyObserver {
   type: CommandType;
   /** The encoded command after the last rewrite. */
   rewritten: Buffer | null = null;
-  /** True from a rewrite until `continueAs`. */
+  /** True after a rewrite, until the dispatcher has looked up the new command and called `continueAs`. */
   needsType = false;
-  /** Set if the command is not to be executed. */
+  /** The reply or error that a plugin sends instead of executing the command, or `null`. */
   decision: Decision | null = null;
   /** The name of the plugin that made `decision`. */
   decidedBy: string | undefined = undefined;
-  /** Set once a custom command or `relay` has started. */
+  /** The reply of a custom command or of `relay`: `null` before either starts, and 'pending' while it runs. */
   ownReply: Buffer | 'pending' | null = null;
   /** True if a hook closed the client, which takes effect after this command. */
   closesClient = false;
-  /** Called when a promise has settled. */
+  /** Resumes the dispatch of the command after a hook's promise has settled or timed out. */
   wake: (() => void) | null = null;
   readonly #host: PluginHost;
   readonly #connection: Connection;
   /** The interceptor that has yet to call `next` or answer. */
   #interception: Interception | null = null;
-  /** Set once a `call` has had to wait for the client's earlier commands. */
+  /** Resolves when the client's earlier commands have their replies. `null` until a `call` has to wait for that. */
   #earlierReplies: Promise<void> | null = null;
+  /** Resolves `#earlierReplies`, so that no `call` keeps waiting after this command has ended. */
   #releaseCalls: (() => void) | null = null;
   /** The index of the first plugin that has not seen the command. */
   #nextIndex = 0;
-  /** Set while a promise is pending. */
+  /** Cancels the timeout of the hook whose promise is pending. `null` if none is. */
   #cancelTimer: CancelTimer | null = null;
   #replyHooks: ReplyHook | null = null;
+  /** The message for the diagnostics channels. `null` unless the command is being traced. */
   #trace: Trace | null = null;
   #startMs = 0;
 
@@ -185,6 +188,7 @@ export class PluginCall implements ReplyObserver {
     return this.#connect()(request);
   }
 
+  /** Passes the reply through the remaining hooks. After an interceptor, it calls itself with that one's result. */
   onReply(reply: Buffer | null): TappedReply {
     let bytes = reply;
     for (let hook = this.#replyHooks; hook !== null; hook = hook.next) {
@@ -270,6 +274,7 @@ export class PluginCall implements ReplyObserver {
     Promise.resolve(promise).then((result) => settle(() => this.#apply(plugin, result)), fail);
   }
 
+  /** Applies a hook's result. If the command continues, the plugin is added to those that wait for its reply. */
   #apply(plugin: Plugin, result: unknown): void {
     const interception = this.#interception;
     this.#interception = null;

@@ -39,13 +39,17 @@ export interface HostOptions {
   readonly logger: Logger;
 }
 
-/** The plugins of one event loop. */
+/**
+ * The plugins of one event loop. It finds those that match a command, applies their timeouts and logs their failures.
+ * `PluginCall` takes a single command through them.
+ */
 export class PluginHost {
   readonly clock: Clock;
   /** True if commands must pass the plugins. */
   readonly hasPlugins: boolean;
-  /** True if a plugin gets `call`. */
+  /** True if a plugin can send commands of its own, with the `call` function of its context. */
   readonly hasCalls: boolean;
+  /** True if a plugin sees the commands of clients or their replies. */
   readonly hasHooks: boolean;
   readonly hasReplyHooks: boolean;
   readonly hasDenialHooks: boolean;
@@ -53,16 +57,18 @@ export class PluginHost {
   isReportingDenial = false;
   /** The custom commands by name. */
   readonly commands: ReadonlyMap<string, PluginCommand & { readonly plugin: Plugin }>;
-  /** Set once the event loop runs. */
+  /** Creates the internal clients that run the plugins' `call`. `null` until the event loop runs. */
   clients: { connect(caller: Caller): SendRequest } | null = null;
   /** True from the first routing table with a cluster on. */
   isServing = false;
   onServing: (() => void) | null = null;
   /** Set while the proxy runs although a `setup` hook has not finished. Resolves with `true` if all succeed. */
   pendingSetup: Promise<boolean> | null = null;
+  /** The plugins that see commands or replies, in order. */
   readonly #hooked: readonly Plugin[];
   readonly #loginHooks: readonly NonNullable<Plugin['onLogin']>[];
   readonly #denialPlugins: readonly Plugin[];
+  /** The cache of `getType`, indexed by command id. */
   readonly #types: (CommandType | undefined)[] = COMMAND_NAMES.map(() => undefined);
   readonly #timers = new Set<CancelTimer>();
   readonly #log: ThrottledLog;
@@ -132,7 +138,7 @@ export class PluginHost {
     this.isReportingDenial = false;
   }
 
-  /** Returns a function that sends commands as `caller`. The first one calls `prepare`, and all wait for it. */
+  /** Returns a function that sends commands as `caller`. They all wait for `prepare`, which runs before the first. */
   connect(caller: Caller, prepare?: () => unknown): SendRequest {
     let ready: Promise<unknown> | undefined;
     let send: SendRequest | undefined;
@@ -215,6 +221,7 @@ export class PluginHost {
     info: DiscoveredCommand | null,
     categories: readonly string[],
   ): CommandType {
+    // An entry of `match` can be the full name (`config|get`), the container (`config`) or a category.
     const labels = [name, name.replace(/\|.*/s, ''), ...categories];
     // As with ACL rules, nothing can keep a client from logging in or leaving.
     const isExempt = id >= 0 && hasFlag(id, COMMAND_FLAG.NO_AUTH);

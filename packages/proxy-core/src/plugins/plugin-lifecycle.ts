@@ -22,7 +22,9 @@ export class PluginLifecycle {
   readonly #started = new Map<Plugin, PluginContext>();
   /** Resolves when the proxy serves a cluster or closes. */
   readonly #ready: Promise<unknown>;
+  /** Resolves `#ready`. */
   #endWait: (() => void) | undefined;
+  /** The number of calls that hooks have made before the proxy served a cluster. */
   #waitingCount = 0;
   /** Resolves with the failure of a `setup` hook, or `null`. */
   #setup: Promise<Error | null> | undefined;
@@ -36,7 +38,10 @@ export class PluginLifecycle {
     this.#ready = new Promise<void>((resolve) => (this.#endWait = host.onServing = resolve));
   }
 
-  /** See `startPlugins`. */
+  /**
+   * Runs the `setup` hooks in order. If one waits for a `call`, which needs a running proxy, this resolves early and
+   * the rest continue in the background. A later failure goes to `onFailure`.
+   */
   async start(plugins: readonly Plugin[], onFailure: (error: Error) => void): Promise<void> {
     const result = await new Promise<Error | null | 'waits'>((resolve) => {
       this.#setup = this.#setUpAll(plugins, () => resolve('waits'));
@@ -75,6 +80,9 @@ export class PluginLifecycle {
     return null;
   }
 
+  /**
+   * Runs one `setup` hook. If it awaits a `call`, `onWait` is called and its timeout restarts once the proxy serves.
+   */
   async #setUp(plugin: Plugin, onWait: () => void): Promise<void> {
     const host = this.#host;
     let onCall: (() => void) | undefined;
@@ -117,6 +125,7 @@ export class PluginLifecycle {
   }
 }
 
+/** Creates the identity for the `call` of `setup` and `close`: all permissions, and no key prefix. */
 function createCaller(database: number): Caller {
   const grant = parseGrant({ rules: '~* &* +@all' }, 1);
   assert(grant.ok);

@@ -1,3 +1,4 @@
+// Lets plugins and tracing see or replace replies, by tapping the bytes that are about to be written to a client.
 import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 import { ReplyStream, scanReply } from '@undermoon/resp';
@@ -42,7 +43,10 @@ export interface ReplyObserver {
 /** A command that was sent after MULTI. */
 export class TransactionStep {
   readonly observer: ReplyObserver | null;
-  /** The position in the reply to EXEC if the command gets queued, 'discarded' if EXEC is bound to fail, or 'end'. */
+  /**
+   * The command's position in the reply to EXEC if it gets queued, or 'discarded' if EXEC is certain to fail. 'end'
+   * marks the command that ends the transaction, such as EXEC or DISCARD.
+   */
   readonly position: number | 'discarded' | 'end';
 
   constructor(observer: ReplyObserver | null, position: TransactionStep['position']) {
@@ -72,11 +76,14 @@ export class ReplyTap {
   readonly #buffered: BufferedReply;
   readonly #createTooLargeReply: () => Buffer;
   readonly #stream = new ReplyStream();
+  /** One entry per command, oldest first. Those before the index `#first` have had their replies. */
   #expected: ExpectedReply[] = [];
   #first = 0;
   /** The observers of queued commands, by their position in the reply to EXEC. */
   #queued: Map<number, ReplyObserver> | null = null;
+  /** True if the current frame is a RESP3 push, which is not the reply to any command. */
   #isPush = false;
+  /** True if the current reply is collected for its observer, instead of being streamed to the client. */
   #isBuffering = false;
 
   constructor(budget: ReplyBudget, createTooLargeReply: () => Buffer) {
@@ -110,6 +117,7 @@ export class ReplyTap {
       : Buffer.from(output.buffer, output.byteOffset, output.length);
     const parts: TappedReply[] = [];
     let heldBytes = 0;
+    // `parts` stands for `bytes[0, copied)`. What follows is unchanged so far.
     let copied = 0;
     for (let pos = 0; pos < bytes.length;) {
       const isStart = !this.#stream.isActive;
@@ -126,6 +134,7 @@ export class ReplyTap {
       if (whole === null) this.#buffered.add(bytes, start, pos);
       const original = isComplete ? (whole ?? this.#takeBuffered()) : null;
       const reply = original === null ? null : this.#complete(original);
+      // The observer has left the reply as it was, so it can stay in place.
       if (whole !== null && reply === whole) continue;
       if (isThenable(reply))
         heldBytes += (original?.length ?? 0) + INTERCEPTION_BYTES - (pos - start);
@@ -162,6 +171,7 @@ export class ReplyTap {
     return reply;
   }
 
+  /** Passes a complete reply (`null` if it was streamed) to the oldest entry, and returns what to send. */
   #complete(bytes: Buffer | null): TappedReply {
     const reply = this.#expected[this.#first];
     if (reply === undefined) return bytes;
@@ -178,6 +188,7 @@ export class ReplyTap {
     }
   }
 
+  /** Handles a reply after MULTI. The observer of a queued command skips QUEUED, and waits for the reply to EXEC. */
   #step({ observer, position }: TransactionStep, reply: Buffer | null): TappedReply {
     let bytes: TappedReply = reply;
     if (position === 'end') {

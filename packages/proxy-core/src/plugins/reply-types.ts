@@ -11,6 +11,8 @@ import { splitElements } from '../protocol/replies.ts';
 export function restoreTypes(reply: Buffer, original: Buffer | undefined, protocol: 2 | 3): Buffer {
   if (original === undefined || reply.equals(original)) return reply;
   if (reply.equals(encodeReply(decodeReply(original), protocol))) return original;
+  // The RESP type bytes of the original and the new reply: `,` double, `:` integer, `=` verbatim string, `$` bulk
+  // string, `*` array, `~` set and `%` map.
   const markers = original.toString('latin1', 0, 1) + reply.toString('latin1', 0, 1);
   const headEnd = reply.indexOf('\n') + 1;
   if (markers === ',:') return Buffer.concat([original.subarray(0, 1), reply.subarray(1)]);
@@ -19,6 +21,7 @@ export function restoreTypes(reply: Buffer, original: Buffer | undefined, protoc
     return new RespWriter(protocol).verbatim(format, reply.subarray(headEnd, -2)).take();
   }
   if (!['**', '~~', '%%'].includes(markers)) return reply;
+  // The values of a map are matched by their key, and all other elements by their index.
   const getPlace = (all: readonly Buffer[], i: number): unknown =>
     markers === '%%' && i % 2 === 1 ? all[i - 1]?.toString('latin1') : i;
   const originals = new Map(

@@ -1,3 +1,4 @@
+// Implements `call`, with which a plugin sends commands of its own, and encodes what the plugin returns.
 import type { Buffer } from 'node:buffer';
 import { decodeReply, type Reply } from '@undermoon/resp';
 import { isInstance } from '@undermoon/runtime';
@@ -24,7 +25,7 @@ const BULK_MARKER = 0x24;
 export class ServerCalls {
   readonly call: Call;
   readonly #protocol: 2 | 3;
-  /** A number or null cannot be a key of `ORIGINALS`. */
+  /** The latest decoded reply and its bytes. It covers numbers and nulls, which cannot be keys of `ORIGINALS`. */
   #last: { readonly value: Reply; readonly bytes: Buffer } | undefined;
 
   constructor(protocol: 2 | 3, send: SendRequest) {

@@ -1,3 +1,5 @@
+// `MOVING` is a RESP3 push (a maintenance notification of Redis Enterprise) that asks a client to reconnect to another
+// address. This file decides when to send it, and `move-clients.ts` sends it on each event loop.
 import { randomInt } from 'node:crypto';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { sleep, withDeadline, type Clock } from '@undermoon/runtime';
@@ -13,6 +15,7 @@ const CLOSING_LOOKUP_MS = 500;
 export interface ClientMoverOptions {
   readonly clock: Clock;
   readonly queryLoops: QueryLoops;
+  /** Fetches the standalone addresses of the other proxies, to which clients can be sent. */
   readonly fetchTargets: (
     table: RoutingTable,
     timeoutMs: number,
@@ -34,6 +37,7 @@ export class ClientMover {
   /** Moves the clients if the proxy has been drained or is being removed, since its host is likely to go down next. */
   onTable(table: RoutingTable): void {
     const hasSlots = findLocalRanges(table).length > 0;
+    // `formerRoutes` appears when a scale-in has removed this proxy from its cluster.
     const isFreed = table.formerRoutes !== null && this.#table.formerRoutes === null;
     const isEmptied = this.#hasSlots && !hasSlots;
     this.#table = table;
@@ -66,12 +70,14 @@ export class ClientMover {
     const others = await fetchTargets(table, isClosing ? CLOSING_LOOKUP_MS : LOOKUP_MS);
     // The clients that are connected now belong to another cluster.
     if (getServedCluster(table) !== getServedCluster(this.#table)) return null;
+    // Without another proxy, a closing one names its announced address, where a load balancer may find a successor.
     const targets = others.length === 0 && isClosing && announced !== null ? [announced] : others;
     const request = { kind: 'move', id: randomInt(1, 2 ** 31), targets, isClosing } as const;
     await this.#askLoops(request);
     return request;
   }
 
+  /** Resolves with the number of clients that have been sent `MOVING`. 'movable' also counts those that can be. */
   #askLoops(request: LoopRequest<'move' | 'movable'>): Promise<number> {
     return new Promise((resolve) => this.#options.queryLoops(request, resolve));
   }

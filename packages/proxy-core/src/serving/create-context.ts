@@ -1,3 +1,5 @@
+// Builds the `ProxyContext` of an event loop: the state and services that command handlers reach through
+// `client.context`. `PortContexts` makes a copy of it for each port.
 import { randomBytes, randomInt } from 'node:crypto';
 import { KeyPositions } from '@undermoon/commands';
 import { RequestScanner } from '@undermoon/resp';
@@ -27,6 +29,7 @@ import type { LoopObserver } from './loop-observer.ts';
 import type { Network } from './network.ts';
 import { MasterChanges } from '../routing/master-changes.ts';
 
+/** What a `ServingLoop` gets from the thread that creates it. */
 export interface ServingLoopParts {
   readonly options: ProxyOptions;
   readonly addresses: PortAddresses;
@@ -34,14 +37,14 @@ export interface ServingLoopParts {
   readonly network: Network;
   readonly admin: AdminCommands;
   readonly plugins?: PluginHost | undefined;
-  /** `null` if this is the only event loop. */
+  /** Sends a request to every event loop of the proxy. `null` if this is the only one. */
   readonly loops: AllLoops | null;
   readonly counters: Float64Array;
   readonly logger: Logger;
   readonly signal: ControlSignal;
   /** Number of event loops in the proxy. The connection limits for each backend are divided among them. */
   readonly loopCount: number;
-  /** Zero-based. */
+  /** The position of this event loop among them, starting at 0. */
   readonly loopIndex: number;
   readonly observer?: LoopObserver;
   readonly onTick?: () => void;
@@ -67,6 +70,7 @@ export function createInitialContext(
   const { options } = parts;
   const { plugins = new PluginHost([], options) } = parts;
   const customCommands = Array.from(plugins.commands.values(), ({ info }) => info);
+  // The event loops number their log entries in interleaved sequences, so that the ids are unique in the proxy.
   const numbers = { next: parts.loopIndex, step: parts.loopCount };
   const scriptLimits = {
     bytesMax: options.scriptCacheBytesMax,

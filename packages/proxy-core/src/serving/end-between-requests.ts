@@ -39,6 +39,7 @@ export function endBetweenRequests(
  */
 function getWaitMs(client: Client): number {
   const { port, isAuthenticated, transaction } = client.session;
+  // Only logged-in data clients get a grace period, and not while they wait in a blocking command or CLIENT PAUSE.
   if (port === 'control' || !isAuthenticated || client.blocked !== null || client.isPaused)
     return 0;
   if (client.inputBytes > 0 || transaction !== null || !client.isAccepting) return Infinity;

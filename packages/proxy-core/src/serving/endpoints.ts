@@ -1,3 +1,6 @@
+// An endpoint says how to open a connection to a backend: with which TLS settings, logins and last handshake command
+// (`request`). `LoopBackends` picks one of these for each address: a Redis server, or a peer (another proxy).
+// An address with the tag 'replica' stands for the connections that carry replica reads. See `addTag`.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getPeerLogins } from '../auth/proxy-logins.ts';
 import type { BackendEndpoint } from '../backend/backend-endpoint.ts';
@@ -13,6 +16,7 @@ interface EndpointParts {
   readonly network: Network;
 }
 
+/** Returns the endpoint of a Redis server. A login in the upstream's URL takes precedence over the configured one. */
 export function createServerEndpoint(
   { options, network }: EndpointParts,
   address: NodeAddress,
@@ -29,16 +33,20 @@ export function createServerEndpoint(
     logins: () => logins,
     expiringLogin: options.upstreamLogin,
     isExternal: upstream !== null,
+    // DNS or a virtual IP can lead a configured address to another server. Sentinel and Redis Cluster (the kind that
+    // redirects) announce the new server's address instead.
     canMove: upstream !== null && upstream.kind !== 'sentinel' && !kind.redirects,
     kind: isReplica ? BACKEND_KINDS.readReplica : kind,
+    // Without READONLY, a replica in a Redis Cluster redirects reads to its master.
     request: isReplica && kind.redirects ? ['READONLY'] : null,
     getExpectedRunId: null,
   };
 }
 
+/** Returns the endpoint of another proxy of the cluster. */
 export function createPeerEndpoint({ options, network }: EndpointParts): BackendEndpoint {
   const logins = () => getPeerLogins(options);
-  // Two proxies that both follow redirects on each other's behalf could deadlock.
+  // Ask the peer to reply with redirects. Two proxies that follow them on each other's behalf could deadlock.
   const request = options.activeRedirection ? REDIRECT_COMMAND : null;
   return {
     connector: network.peers,

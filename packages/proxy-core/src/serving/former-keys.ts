@@ -2,9 +2,12 @@ import type { ClusterName } from '@undermoon/cluster-meta';
 import { clearScriptCache } from '../commands/scripts/script-broadcast.ts';
 import type { ProxyContext } from '../request/context.ts';
 
-/** Keeps the key names and arguments that an event loop has recorded in one cluster from the users of the next. */
+/**
+ * Clears an event loop's scripts, logs and key samples when the proxy leaves a cluster, so that the users of the next
+ * cluster cannot see key names and arguments of the former one.
+ */
 export class FormerKeys {
-  /** The cluster that was served last, or `undefined` before the first. */
+  /** The cluster of the last routing table: `undefined` until there has been one, and `null` between clusters. */
   #cluster: ClusterName | null | undefined;
 
   /** Must be called for each routing table, with the cluster that it serves. */

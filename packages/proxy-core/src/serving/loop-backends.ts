@@ -14,11 +14,13 @@ import type { ConnectionCountOptions } from '../event-loop/connection-count.ts';
 import { DEFAULT_BINDING } from '../protocol/binding.ts';
 import { removeTag } from '../routing/address-tag.ts';
 
-/** The connections of one event loop to Redis servers and other proxies, and the gates that hold back their replies. */
+/** The connections of one event loop to its backends: Redis servers and other proxies. */
 export class LoopBackends {
+  /** A gate for each local server, which holds back commands and replies while the server has no valid lease. */
   readonly gates: ServerGates;
   /** The connections that clients share. */
   readonly pool: BackendPool;
+  /** The connections that are reserved for one client, as for BLPOP or WATCH, or for the proxy's own commands. */
   readonly dedicated: DedicatedPool;
   /** This event loop's share of the shared connections to each server. */
   readonly lanes: ConnectionCountOptions;

@@ -1,3 +1,5 @@
+// Each event loop (thread) has its own clients, logs and caches. A command that concerns all of them, such as CLIENT
+// LIST, broadcasts a request and merges the responses. This file computes one loop's response.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { sendTextCommand } from '../backend/reply-text.ts';
@@ -21,6 +23,7 @@ import type { PortKind } from '../routing/connection-label.ts';
 interface LoopParts {
   readonly index: number;
   readonly clients: LoopClients;
+  /** A gate for each local server. While it is closed, the server gets no client commands. */
   readonly gates: ServerGates;
   /** Returns a context that includes every backend of the loop. */
   readonly getContext: () => ProxyContext;
@@ -144,6 +147,7 @@ function createPortFilter(port: PortKind | null): ((client: Client) => boolean) 
   return port === null ? undefined : ({ session }) => session.port === port;
 }
 
+/** Counts the local receivers of each channel. `relayedCount` is how many of the channels other proxies listen to. */
 function countReceivers(
   { pubsub: { book } }: ProxyContext,
   { channels, shardChannels }: LoopRequest<'receivers'>,

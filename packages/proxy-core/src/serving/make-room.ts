@@ -24,8 +24,10 @@ export function dropOldestHalfClosed({ halfClosed: [oldest] }: LoopClients): voi
 /** Frees the connections of one event loop that others may soon need. Called a few times per second. */
 export function makeRoom(clients: LoopClients, context: ProxyContext): void {
   const { options, counters, dedicated, loop } = context;
+  // This loop's count times the number of threads estimates the clients of the whole proxy.
   if (2 * clients.count * options.threads >= clients.clientsMax)
     for (const client of clients.all()) client.readAhead(CROWDED_READ_AHEAD_BYTES);
+  // WATCH and tracking occupy dedicated backend connections. Half-closed clients lose theirs when few are left.
   const openCount = sumOverLoops(counters, DEDICATED_CONNECTIONS);
   const countMax = openCount + countFreeDedicated(options, counters);
   if (openCount - dedicated.idleCount >= CROWDED_RATIO * countMax) {

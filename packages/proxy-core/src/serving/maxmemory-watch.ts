@@ -22,6 +22,7 @@ export class MaxmemoryWatch {
     if (this.#inputBytes === counters[NET_INPUT_BYTES]) return;
     this.#inputBytes = counters[NET_INPUT_BYTES] ?? 0;
     this.#dueAtMs = loop.nowMs + INTERVAL_MS;
+    // The nodes from `peerStart` on are other proxies. Without a local master, the cluster's setting applies.
     const masters = owners.localNodes.slice(0, owners.peerStart);
     if (masters.length === 0)
       this.#onValue(parseMemorySize(owners.config.redis?.['maxmemory'] ?? '') ?? 0);

@@ -41,6 +41,7 @@ export class MigrationNotifier {
     const { clusterName, localNodes, awaitedMasters } = table;
     // A proxy that has left its cluster only redirects cluster clients.
     if (clusterName === null) this.#end();
+    // `awaitedMasters` are blocked for a change of roles. Those that were already serving are handing over.
     const yielding = this.#established.filter((master) => awaitedMasters.has(master));
     this.#established = [...localNodes.filter((node) => !awaitedMasters.has(node)), ...yielding];
     this.#leaving = findLeavingSlots(table, yielding);
@@ -79,6 +80,7 @@ export class MigrationNotifier {
     const isLeaving = this.#leaving.length > 0;
     for (const client of this.#clients()) {
       const { session } = client;
+      // Skip a client that is up to date (`isRelaxed`: it has an open `SMIGRATING`), or has notifications queued.
       if (session.isRelaxed === isLeaving || session.hasNotifications || !isListening(client))
         continue;
       if (isLeaving) this.#sendStart(client, this.#leaving);

@@ -1,3 +1,5 @@
+// One event loop's part of `client-mover.ts`: sends the RESP3 push `MOVING`, which asks a client to reconnect
+// elsewhere.
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 import { encodeMovingPush, keepsDatabaseWhenMoved } from '../protocol/maintenance-pushes.ts';
 import { getPortAddress } from '../routing/port-addresses.ts';
@@ -39,6 +41,7 @@ export function countMovableClients(clients: Iterable<Client>): number {
 function canMove({ session, tracking }: Client): boolean {
   const { moving, port, protocol, subscriptions, transaction, isMonitor } = session;
   if (port !== 'standalone' || session.isReader || protocol === 2) return false;
+  // The client must have opted in, to get a new address or only to reconnect, and not have been sent the push yet.
   if (moving !== 'address' && moving !== 'reconnect') return false;
   // After a reconnect, its handshake also has a database that was chosen with `select()`, which `MOVING` would lose.
   if (session.database !== 0 && !keepsDatabaseWhenMoved(session.libraryName)) return false;

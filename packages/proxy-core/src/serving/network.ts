@@ -1,3 +1,4 @@
+// Derives from the options how an event loop connects to Redis servers and to other proxies (peers): TLS and logins.
 import { TlsContext } from '@undermoon/runtime/node';
 import { getErrorMessage } from '@undermoon/runtime';
 import { getControlLogins } from '../auth/proxy-logins.ts';

@@ -3,13 +3,13 @@ import type { Waiting } from '../request/waiting.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 
 /**
- * The clients of an event loop whose next command is blocked, either by a paused slot or by something that is still
- * loading.
+ * The clients of an event loop whose next command has to wait, for a blocked slot or for something that is still
+ * loading. A parked client runs no commands until `retry` dispatches that command again.
  */
 export class ParkedClients {
   readonly #routeBy: (blocked: SlotMarks | null) => void;
   readonly #loop: Pick<DataLoop, 'budget' | 'output'>;
-  /** Slots that are blocked until the next routing table, or `null` if there are none. */
+  /** The holds: slots that `holdSlots` has blocked until the next routing table. `null` if there are none. */
   #blocked: SlotMarks | null = null;
   /** Slots that the current routing table blocks. */
   #awaited: SlotMarks | null = null;

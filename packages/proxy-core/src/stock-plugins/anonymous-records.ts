@@ -10,6 +10,7 @@ const RECORDS_PER_KIND_MAX = 20;
 export class AnonymousRecords {
   readonly #clock: Clock;
   readonly #onSuppressed: (kind: string, count: number) => void;
+  /** The number of records of each kind in the current period, including the suppressed ones. */
   readonly #counts = new Map<string, number>();
   #cancelTimer: CancelTimer | null = null;
 

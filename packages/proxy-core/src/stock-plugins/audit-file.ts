@@ -1,3 +1,5 @@
+// The output of the audit log. Each thread queues its own lines and appends them in batches to the same file. The queue
+// is limited: if the disk does not keep up, records are dropped, and the file later says how many.
 import { Buffer } from 'node:buffer';
 import { closeSync, constants, fstatSync, openSync, write, writeSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
@@ -14,8 +16,12 @@ import { systemClock } from '@undermoon/runtime/node';
 import type { AuditLogSettings } from '../options/stock-plugin-options.ts';
 import type { CountEvent } from '../stats/plugin-counters.ts';
 
-/** Indexes into the memory that the threads share. One writes at a time, because a write can be partial. */
+/**
+ * This and the next two are indexes of flags that the threads share. The lock lets one thread write at a time, because
+ * a write can be partial.
+ */
 const IS_LOCKED = 0;
+/** Set after a write that stopped within a line. The next batch then starts with a line break. */
 const ENDS_MID_LINE = 1;
 /** Set from a write that fails or is slow until one succeeds promptly. */
 const IS_STALLED = 2;
@@ -49,11 +55,12 @@ export class AuditFile {
   readonly #count: CountEvent;
   readonly #log: ThrottledLog;
   #lines: string[] = [];
-  /** These two include the lines that are being written. */
+  /** The memory and the number of the unwritten lines: those in `#lines`, and those that are being written. */
   #bytes = 0;
   #lineCount = 0;
   /** The dropped records that the file does not mention yet. */
   #dropped = 0;
+  /** The running `#writeAll`, or `null` while there is nothing to write. */
   #writing: Promise<void> | null = null;
   #isClosed = false;
 
@@ -100,6 +107,7 @@ export class AuditFile {
     this.#log.warn(reason, { reason: `records were dropped because ${reason}` });
   }
 
+  /** Returns `null` if the log goes to stdout. */
   async #open(): Promise<FileHandle | null> {
     const { path } = this.#settings;
     return path === null ? null : open(path, FLAGS, MODE);

@@ -1,3 +1,4 @@
+// The stock plugin `audit-log`, which writes one JSON line for each command, login and denial.
 import type { Buffer } from 'node:buffer';
 import { escapeBytes } from '@undermoon/resp/internal';
 import type { ClientInfo } from '../client-info.ts';
@@ -11,10 +12,11 @@ import type { CountEvent } from '../stats/plugin-counters.ts';
 import { AnonymousRecords } from './anonymous-records.ts';
 import { AuditFile } from './audit-file.ts';
 
+/** The maximum number of keys, and of arguments, in a record. Clients that have not logged in get fewer. */
 const ITEMS_MAX = 256;
 const ANONYMOUS_ITEMS_MAX = 1;
 const ITEM_BYTES_MAX = 256;
-/** The text of an error can quote arguments, and a script can make up its code. */
+/** Only an error's code is recorded, since its text can quote arguments. Scripts can make up codes of any length. */
 const ERROR_CODE = /^[A-Z]{2,16}(?=\s|$)/;
 
 interface Outcome {
@@ -36,6 +38,7 @@ export function createAuditLog(
   count: CountEvent,
 ): readonly InternalPlugin[] {
   const file = new AuditFile(settings, logger, count);
+  // The commands that `onDenied` has recorded, so that their observer does not record them again.
   const denied = new WeakSet<Command>();
   const anonymous = new AnonymousRecords(clock, (reason, suppressed) =>
     file.append(`${JSON.stringify({ time: new Date(clock.now()), reason, suppressed })}\n`),

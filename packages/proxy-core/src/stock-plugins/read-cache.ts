@@ -34,6 +34,7 @@ const REQUEST_BYTES_MAX = 8192;
 
 interface Entry {
   readonly reply: Buffer;
+  /** The sum of the versions of its buckets before the read. The entry is valid only while that is unchanged. */
   readonly version: number;
   readonly expiresMs: number;
   readonly size: number;
@@ -46,9 +47,11 @@ export class ReadCache implements InternalPlugin {
   readonly #clock: Clock;
   readonly #count: CountEvent;
   readonly #patterns: readonly { readonly bytes: Buffer; readonly isPrefix: boolean }[];
+  /** For each bucket, the number of writes that have ended. */
   readonly #versions: Uint32Array;
+  /** For each bucket, the number of writes in flight. */
   readonly #writes: Uint32Array;
-  /** Oldest first, which is about the order in which they expire. */
+  /** The replies by request (the `id` in `#read`). Oldest first, which is about the order in which they expire. */
   readonly #entries = new Map<string, Entry>();
   /** The clients that have written with replies turned off, so that the end of a write is unknown. */
   readonly #untracked = new WeakSet<Session>();
@@ -104,6 +107,7 @@ export class ReadCache implements InternalPlugin {
     );
   }
 
+  /** Returns the cached reply, or an observer that caches the server's, or `null` while a write is in flight. */
   #read(call: ObservedCall, { session }: Client): Buffer | CommandObserver | null {
     const { user, keyPrefix, database } = call.client;
     const { name, args } = call.command;
@@ -127,7 +131,8 @@ export class ReadCache implements InternalPlugin {
     }
     this.#count('cacheMissesTotal');
     if (version === null) return null;
-    // Only a read that reaches the server shows that an inherited login still has the permission.
+    // A client that shares (inherits) the proxy's upstream login can lose its permission there. Only a read that
+    // reaches the server shows that, so its entries expire sooner.
     const ttlMsMax = session.isInherited ? VERDICT_LIFETIME_MS : Infinity;
     const expiresMs = nowMs + Math.min(this.#settings.ttlMs, ttlMsMax);
     const onReply = (bytes: Buffer | null): void => {
@@ -152,6 +157,7 @@ export class ReadCache implements InternalPlugin {
     }
   }
 
+  /** Marks a write as in flight, and returns the observer that ends it and invalidates the buckets' entries. */
   #write(buckets: readonly number[], session: Session): CommandObserver {
     for (const bucket of buckets) Atomics.add(this.#writes, bucket, 1);
     const finish = (): void => {
@@ -182,6 +188,7 @@ export class ReadCache implements InternalPlugin {
     const prefix = client.keyPrefix ?? '';
     let start = 0x81_1c_9d_c5;
     for (let i = 0; i < prefix.length; i++) start = mix(start, prefix.charCodeAt(i));
+    // Bucket 0 is reserved for `ALL_KEYS`.
     const count = this.#versions.length - 1;
     return command.keys.map((key) => 1 + ((key.reduce(mix, start) >>> 0) % count));
   }

@@ -17,9 +17,9 @@ const DAMPING_MS = 600_000;
 
 interface Server {
   readonly isMaster: boolean;
-  /** `undefined` if the server does not allow INFO. */
+  /** Identifies the server process. `undefined` if the server does not allow INFO. */
   readonly runId: string | undefined;
-  /** `null` if the server does not allow INFO, and for a master unless it is compared with a replica. */
+  /** The parsed INFO replication. `null` if INFO is denied, and for a master unless it is compared with a replica. */
   readonly replication: ReplicationState | null;
 }
 
@@ -28,8 +28,9 @@ interface Server {
  * connection with the one behind the witness, a connection that is at least as old as those of the data path.
  */
 export class AddressFollower {
-  /** The address for the routing table. Each move gives it a new tag. */
+  /** The address for the routing table. Each move adds a new tag to it, so that the data path opens new connections. */
   address: NodeAddress;
+  /** The configured address, without a tag. */
   readonly #seed: NodeAddress;
   readonly #context: SourceContext;
   readonly #onMove: () => void;
@@ -60,7 +61,7 @@ export class AddressFollower {
     this.#poller.start();
   }
 
-  /** See `TopologySource.refresh`. */
+  /** Checks the address soon. `demoted` is an address at which the data path has found a replica. */
   refresh(demoted?: string): void {
     this.#isReportedDemoted ||= demoted === this.address;
     this.#poller.request();
@@ -128,6 +129,7 @@ export class AddressFollower {
         held.replication?.replicationIds[0] === found.replication.replicationIds[0];
       if (held.isMaster && isItsMaster) return null;
     }
+    // What remains is weak evidence: a report from the data path, or just another run ID. See `DAMPING_MS`.
     const isDemoted = this.#isReportedDemoted && found.isMaster;
     const nowMs = this.#context.options.clock.monotonicMs();
     const recent = this.#dampedAtMs.filter((atMs) => nowMs - atMs < DAMPING_MS);
@@ -149,6 +151,7 @@ export class AddressFollower {
     if (records === null) return false;
     const countDistinct = (field: keyof dns.LookupAddress): number =>
       new Set(records.map((record) => record[field])).size;
+    // One IPv4 and one IPv6 record can be the same server. More than one per family is round-robin DNS.
     if (countDistinct('address') > countDistinct('family')) return false;
     for (let i = 0; i < CONFIRMATIONS; i++) {
       if ((await this.#identifyNew())?.runId !== runId) return false;

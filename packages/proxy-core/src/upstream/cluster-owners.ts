@@ -48,6 +48,7 @@ export function applyView(
     for (const other of view) {
       const claim = claims.get(other.address);
       if (claim?.id !== other.id) continue;
+      // If the old owner did not reply, it is enough that the view is not older than that owner's last epoch.
       const isOutranked = own === undefined ? viewEpoch >= master.epoch : claim.epoch > own.epoch;
       const taken = intersectRanges(contested, intersectRanges(other.slots, claim.slots));
       if (isOutranked) lost = unionRanges(lost, taken);

@@ -1,3 +1,5 @@
+// A view is one node's reply to CLUSTER NODES, and may be stale. A claim is what a master says about its own slots.
+// Seeds are the nodes in the `upstream` option.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import { applyView, type Claims, hasSlots, listContested } from './cluster-owners.ts';
@@ -82,6 +84,7 @@ export class ClusterSource implements TopologySource {
         const problem = typeof view === 'string' ? view : NO_SLOTS;
         problems.push(`${usesTls ? 'rediss' : 'redis'}://${address}: ${problem}`);
       } else if (knownIds.size === 0 || owners.some(({ id }) => knownIds.has(id))) {
+        // This is the first view, or it shares a master with the known cluster.
         this.#use(view, applyView(this.#masters, view, await this.#fetchClaims(view)));
         return null;
       } else if (seeds.some((seed) => seed.address === address)) replacement ??= view;
@@ -126,6 +129,7 @@ export class ClusterSource implements TopologySource {
       client.call(['CLUSTER', 'NODES']),
       client.call(['CLUSTER', 'SLOTS']),
     ]);
+    // The node counts as unreachable unless both commands have succeeded.
     this.#unreachable.add(address);
     if (!nodes.ok) return describeFailure(nodes);
     if (!slots.ok) return describeFailure(slots);

@@ -28,6 +28,7 @@ interface Endpoint {
   readonly port: number;
 }
 
+/** Matches `ip:port@busport,hostname` in CLUSTER NODES, and captures all but the bus port. */
 const NODE_ADDRESS = /^([^,@]*):(\d+)(?:@\d+)?(?:,([^,]*))?/;
 const SLOT_RANGE = /^(\d+)(?:-(\d+))?$/;
 /** The host in CLUSTER SLOTS of a node that should announce a hostname but has none. */
@@ -65,6 +66,7 @@ export function parseClusterView(
 
 /** Returns `null` for a node that has no address or has not joined yet. */
 function parseNodeLine(line: string) {
+  // The skipped fields are ping-sent, pong-recv and link-state.
   const [id = '', address = '', flagList = '', masterId, , , epoch, , ...rest] = line
     .trim()
     .split(' ');
@@ -91,6 +93,7 @@ function parseNodeLine(line: string) {
   };
 }
 
+/** Returns the endpoints in a reply to CLUSTER SLOTS by node ID. Each range is `[first, last, ...nodes]`. */
 function parseEndpoints(slots: RespValue): ReadonlyMap<string, Endpoint> {
   const endpoints = new Map<string, Endpoint>();
   for (const node of getReplyItems(slots).flatMap((range) => getReplyItems(range).slice(2))) {

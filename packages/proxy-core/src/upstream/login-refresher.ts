@@ -6,7 +6,7 @@ import type { UpstreamCredentials } from '../options/upstream-option.ts';
 
 const CALL_TIMEOUT_MS = 10_000;
 const DEFAULT_INTERVAL_MS = 60_000;
-/** Also the delay after a failure. */
+/** The shortest time between two calls, and the delay after a failure. */
 const INTERVAL_MS_MIN = 1000;
 const INTERVAL_MS_MAX = 3_600_000;
 
@@ -52,6 +52,7 @@ export class LoginRefresher {
     signal.throwIfAborted();
     if (!isValid(result)) throw new Error('expected { password, username?, expiresAt? }');
     const { username = backendUsername, password, expiresAt } = result;
+    // Refreshing at half of the remaining lifetime leaves time for retries.
     this.#schedule(expiresAt === undefined ? DEFAULT_INTERVAL_MS : (expiresAt - clock.now()) / 2);
     if (username === login.username && password === login.password) return;
     this.onChange(Object.assign(login, { username, password }));

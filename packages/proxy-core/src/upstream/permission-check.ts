@@ -1,3 +1,4 @@
+// Checks at startup that the proxy's user on the upstream may run the commands that the proxy sends on its own.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import { RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
@@ -8,12 +9,16 @@ import { Poller } from './poller.ts';
 import { describeFailure, UpstreamClients } from './server-identity.ts';
 import { readsFromReplicas, type SourceContext, type Topology } from './topology-source.ts';
 
-// What the proxy sends although no client has, with enough arguments to pass the arity check. K stands for a key.
+// The probes, separated by commas. They are only queued after MULTI and never executed, so their arguments are
+// placeholders that pass the arity check. K becomes a reserved key or channel name. `client|id` is the ACL notation for
+// CLIENT ID.
 const ALWAYS = `ping, info, client|id, client|unblock 0, command|info, script|exists 0, script|load 0,
   setrange K -1 0, publish K 0, psubscribe *, slowlog|get`;
+/** Needed to emulate commands whose keys are on several servers, such as RENAME. */
 const ACROSS_SLOTS = `dump K, restore K 0 0, pttl K, exists K, unlink K, rename K K, lmove K K 0 0,
   smove K K 0, hincrby K 0 K, hgetall K, hdel K 0, memory|usage K, eval 0 0`;
 const IN_CLUSTER = 'asking, function|restore 0';
+/** Needed with `upstreamScriptUsers`, to create the ACL users as which scripts run. */
 const FOR_SCRIPT_USERS = 'acl|setuser K 0, acl|deluser K, acl|users, acl|whoami, acl|getuser K';
 
 const RETRY = { intervalMs: 5000 };
@@ -24,6 +29,7 @@ export class PermissionCheck {
   readonly #getTopology: () => Topology;
   readonly #clients: UpstreamClients;
   readonly #poller: Poller;
+  /** The masters that need no further check. */
   readonly #checked = new Set<NodeAddress>();
   /** The masters whose failed check has been logged. */
   readonly #failed = new Set<NodeAddress>();
@@ -64,6 +70,7 @@ export class PermissionCheck {
     const probes = listProbes(options, topology);
     const missing = await listMissingRules(this.#clients.get(address), probes, isSplit(topology));
     if (this.#poller.isStopped) return;
+    // A server that does not support or allow the check never will. Any other failure is retried.
     if (missing.ok || isRejected(missing)) this.#checked.add(address);
     if (missing.ok && missing.value.length > 0) {
       const fix = `ACL SETUSER ${login.username ?? 'default'} ${missing.value.join(' ')}`;
@@ -76,6 +83,7 @@ export class PermissionCheck {
   }
 }
 
+/** Checks whether the keys are spread over slots or shards, so that cross-slot commands have to be emulated. */
 function isSplit({ kind, masters }: Topology): boolean {
   return kind === 'cluster' || masters.length > 1;
 }
@@ -112,6 +120,7 @@ async function listMissingRules(
     if (reply.code !== 'ERROR_REPLY') return reply;
     // A server checks permissions before it replies with an error such as MOVED, BUSY or OOM.
     if (!reply.message.startsWith('NOPERM')) continue;
+    // The text of NOPERM tells whether the command, the channel or the key was denied.
     if (reply.message.includes(' to run ')) rules.add(`+${probe.split(' ')[0]}`);
     else if (/access .*channel/.test(reply.message)) rules.add('allchannels');
     else if (usesOwnKeys) rules.add(`~${RESERVED_KEY_PREFIX}*`);

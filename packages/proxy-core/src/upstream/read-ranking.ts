@@ -48,7 +48,8 @@ export function findFreshestReplicas(
       isConnected && replicationIds[0] === id && offset >= master.earlierOffset;
     return serving.filter(([, state]) => keepsUp(state)).map(([address]) => address);
   }
-  // A replica that has restarted without data has an ID of its own, and no offset.
+  // The master cannot serve. Prefer replicas of its current history, then those of its previous one. If its ID is
+  // unknown, take any that has data: a replica that has restarted without data has an ID of its own, and no offset.
   const tiers: readonly ((state: ReplicationState) => boolean)[] = [
     ({ replicationIds }) => id !== undefined && replicationIds.includes(id),
     ({ replicationIds }) => replicationIds.some((each) => master.replicationIds.includes(each)),

@@ -23,7 +23,7 @@ const NOT_SERVING = /^(?:LOADING|MASTERDOWN|BUSY) /;
 interface Sample extends MasterState {
   /** The offsets that are newer than `earlierOffset`, oldest first, with monotonic times. */
   readonly recentOffsets: readonly { readonly atMs: number; readonly offset: number }[];
-  /** Empty if the server is not serving. */
+  /** The durations of the latest checks, oldest first. Empty if the server is not serving. */
   readonly roundTripsMs: readonly number[];
 }
 
@@ -45,6 +45,7 @@ export class ReplicaSelector implements TopologySource {
   readonly #poller: Poller;
   /** The latest topology of the wrapped source, with all replicas. */
   #reported: Topology = { kind: 'servers', masters: [] };
+  /** The result of the last check of each master and replica. */
   #samples = new Map<NodeAddress, Sample>();
   /** The replicas that were published last. `nearest` stays with them unless another server is clearly closer. */
   #selected = new Set<NodeAddress>();
@@ -117,6 +118,7 @@ export class ReplicaSelector implements TopologySource {
     }
     const atMs = clock.monotonicMs();
     const state = parseReplicationState(parseInfo(getReplyText(reply.value) ?? ''));
+    // Offsets are comparable only within one replication ID.
     const known = before?.replicationIds[0] === state.replicationIds[0] ? before : undefined;
     const offsets = [...(known?.recentOffsets ?? []), { atMs, offset: state.offset }];
     const earlier = offsets.findLast((each) => atMs - each.atMs >= LAG_MAX_MS);

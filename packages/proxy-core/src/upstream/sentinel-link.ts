@@ -13,7 +13,7 @@ import {
 import { readsFromReplicas, type SourceContext } from './topology-source.ts';
 
 const POLL_INTERVAL_MS = 1000;
-/** Used while commands are held, since every millisecond adds to their latency. */
+/** The interval during a failover. Client commands wait for its end, so every millisecond adds to their latency. */
 const FAST_POLL_INTERVAL_MS = 50;
 
 /** Events of the Sentinel that leads a failover, before it promotes a replica. */
@@ -128,6 +128,8 @@ export class SentinelLink {
       this.report = report;
       this.others = others;
       this.replicas = replicas;
+      // `replaced` is the master of a failover in progress. An outdated poll may add a failover, but must neither
+      // replace nor end one that an event has announced.
       if (replaced !== null && replaced !== this.failover?.from) {
         if (isCurrent || this.failover === null) this.#noteFailover(replaced);
       } else if (replaced === null && isCurrent) this.failover = null;

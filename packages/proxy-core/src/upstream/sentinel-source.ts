@@ -1,3 +1,5 @@
+// Commands are held when they wait in the proxy instead of being sent. A server is fenced when its replies are no
+// longer passed on to clients. Seeds are the Sentinels in the `upstream` option.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { RedisControlClient, RedisCredentials } from '@undermoon/resp/node';
 import type { CancelTimer } from '@undermoon/runtime';
@@ -14,6 +16,7 @@ import {
 import { divideSlots } from './shard-source.ts';
 import type { SourceContext, Topology, TopologySource } from './topology-source.ts';
 
+/** The maximum number of Sentinels to follow beyond the configured ones. */
 const DISCOVERED_MAX = 32;
 const VERIFY_RETRY_MS = 200;
 
@@ -35,8 +38,9 @@ interface Candidate extends SentinelMaster {
 export class SentinelSource implements TopologySource {
   readonly #context: SourceContext;
   readonly #name: string;
+  /** The link to each configured or discovered Sentinel, by its address. */
   readonly #links = new Map<NodeAddress, SentinelLink>();
-  /** `null` until `start` has succeeded. */
+  /** Receives each new topology. `null` until `start` has succeeded. */
   #onTopology: ((topology: Topology) => void) | null = null;
   /** The last master that has confirmed its role. `null` until the first has. */
   #master: SentinelMaster | null = null;
@@ -168,6 +172,7 @@ export class SentinelSource implements TopologySource {
     this.#cancelVerifyTimer = clock.after(VERIFY_RETRY_MS, retry);
   }
 
+  /** Returns why the candidate cannot be used as the master, or `null` if it can. */
   async #findProblem({ client }: Candidate): Promise<string | null> {
     const identity = await fetchIdentity(client);
     if (!identity.ok) return describeFailure(identity, 'backend_username and backend_password');
@@ -200,6 +205,7 @@ export class SentinelSource implements TopologySource {
     );
     const starts = failovers.map(({ sinceMs }) => sinceMs);
     if (this.#candidate !== null) starts.push(this.#candidate.sinceMs);
+    // Without a failover, `starts` is empty and this is negative infinity.
     const remainingMs = Math.max(...starts) + upstreamHoldMs - clock.monotonicMs();
     const isHolding = remainingMs > 0;
     this.#cancelHoldTimer?.();

@@ -1,3 +1,5 @@
+// Helpers for the control connections to upstream servers: opening them, asking a server what it is, and explaining
+// failures to the operator.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
@@ -95,6 +97,7 @@ export async function selectDatabase(
  */
 export async function countDatabases(client: RedisControlClient): Promise<number | null> {
   const { max } = PROXY_OPTIONS.databases;
+  // The highest database that is known to exist, and the lowest that is taken not to.
   let [present, absent] = [0, max + 1];
   // These two settle the usual case.
   const guesses = [DEFAULT_DATABASES - 1, DEFAULT_DATABASES];

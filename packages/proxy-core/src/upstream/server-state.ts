@@ -40,6 +40,7 @@ export class ServerStates {
   }
 }
 
+/** Builds a master's entry. The proxy does not manage an upstream's replication, so those fields are constant. */
 function describeMaster(
   { address, slots }: Topology['masters'][number],
   reply: ControlResult,

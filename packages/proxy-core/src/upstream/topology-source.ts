@@ -11,7 +11,7 @@ export interface Topology {
   readonly masters: readonly {
     readonly address: NodeAddress;
     readonly slots: SlotRanges;
-    /** The replicas to read from. None unless `readsFromReplicas`. */
+    /** The replicas to read from. They are listed only if some client reads from replicas. */
     readonly replicas?: readonly NodeAddress[];
   }[];
   /** Slots whose commands wait for the next topology. The source must limit how long they are held. */

@@ -4,10 +4,10 @@ import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
 import type { Topology } from './topology-source.ts';
 import { addTag } from '../routing/address-tag.ts';
 
-/** A table without a cluster name would mean that the proxy is waiting for a coordinator. */
+/** The cluster name in upstream mode. A table without one would mean that the proxy is waiting for a coordinator. */
 export const UPSTREAM_NAME: ClusterName | null = parseClusterName('upstream');
 
-/** Builds the routing table for a topology. */
+/** Builds the routing table for a topology. All masters count as local servers, and there are no other proxies. */
 export function buildUpstreamTable(topology: Topology, epoch: Epoch): RoutingTable {
   const { kind, masters, heldSlots = [], fenced = [] } = topology;
   const isCluster = kind === 'cluster';

@@ -25,7 +25,10 @@ import { ReplicaSelector } from './replica-selector.ts';
 const HEALTH_INTERVAL_MS = 500;
 const UNKNOWN: Topology = { kind: 'servers', masters: [] };
 
-/** The mode of the server behind a URL, or why it cannot be used. */
+/**
+ * The mode of the server behind a configured URL (a seed), or why it cannot be used. `isRejected` means that the server
+ * is up, but has refused the login or the database.
+ */
 type SeedStatus =
   | { readonly url: string; readonly mode: string }
   | { readonly problem: string; readonly isRejected: boolean };
@@ -132,6 +135,7 @@ export class UpstreamWatcher {
     this.onChange();
   }
 
+  /** Picks the source for the kind of upstream, and checks that all reachable servers are of that kind. */
   async #chooseSource(): Promise<TopologySource> {
     const { upstream, options } = this.#context;
     if (upstream.kind === 'sentinel') return new SentinelSource(this.#context, upstream.name);

@@ -1,3 +1,5 @@
+// BLPOP, XREAD BLOCK and the like, for keys on one server. They would stall a shared backend connection, so each
+// reserves a dedicated one. `cross-shard/polling-call.ts` handles keys on several servers.
 import { COMMAND_FLAG, hasFlag, resolveCommand, SLOT_NONE } from '@undermoon/commands';
 import { parseBlockingTimeoutMs, shortenTimeout } from './blocking-timeout.ts';
 import { parseRedirection } from '../../routing/read-redirection.ts';
@@ -110,7 +112,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   #unblockMissedOn: DedicatedConnection | null = null;
   /** True once the backend has answered CLIENT UNBLOCK with an error, which shortens the wait in `onTick`. */
   #isUnblockRejected = false;
-  /** The reply after `fail`. The command is not retried. */
+  /** The error that `fail` has set, which rules out a retry. `NO_REPLY` closes the client's connection instead. */
   #failure: Buffer | null = null;
   /** Set when the command was unblocked for a slot handover. It is resent once the new owner is known. */
   #isSuspended = false;
@@ -154,6 +156,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.#replyConnection = connection;
     this.#reservation = reservation;
     this.client.blocked = this;
+    // `1, false`: one command, whose reply is not merged with others.
     if (!connection.request(this, 1, false, command, 0, command.length)) {
       this.client.reply(lossReply(connection, 'unreachable'));
       this.#finish();
@@ -194,7 +197,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     const isListed = context.table.localNodes.includes(address);
     if (isListed && connection.options.kind.redirectsPerCommand && connection.state === 'ready')
       return;
-    // A master that yields must end the command first: once it is a replica, no reply can be acknowledged.
+    // A master that is handing over must end the command first: once it is a replica, no reply can be acknowledged.
     const isYielding = context.table.awaitedMasters.has(address);
     if (isYielding || (context.table.handoverSlots?.[this.slot] ?? 0) !== 0) {
       this.#isSuspended = true;
@@ -252,6 +255,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   }
 
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
+    // The command was never sent, and its slot is changing hands, so it can safely go to the new owner.
     if (loss === 'unreachable' && (this.#redirection !== null || wasWithdrawn(source))) {
       // Roles arrive before the routing table, so the new owner may not be known yet.
       this.#isSuspended ||= this.#redirection === null;
@@ -314,6 +318,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     const error = Buffer.concat(this.#error);
     const localRedirect = this.#redirection;
     const { kind, address, isExternal } = source.options;
+    // An upstream server unblocks its clients when it becomes a replica. The command then waits for the new master.
     if (isExternal === true && !kind.redirects && isForcedUnblock(String(error))) {
       const waitMs = Math.min(timeouts.deadlines.commandWaitMs, this.timeoutMs ?? Infinity);
       this.#demoted = { address, untilMs: loop.runningMs + waitMs };
@@ -363,7 +368,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     else {
       const { dedicated } = this.client.context;
       unblockClient(dedicated, reservation, 'ERROR', (text, loss) => {
-        // The link to another proxy may be down for a moment. Its probes decide when to give up.
+        // The link to another proxy (`speaksUmctl`) may be down for a moment. Its probes decide when to give up.
         const { kind, address } = reservation.connection.options;
         const isLinkDown =
           kind.speaksUmctl &&
@@ -377,7 +382,10 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   }
 }
 
-/** Checks whether a connection was closed because its master was demoted, and not because a wait ran out. */
+/**
+ * Checks whether a connection was closed because its master was demoted, and not because a wait ran out or connecting
+ * failed. The gate is open while the master has a valid lease.
+ */
 function wasWithdrawn({
   options: { gate },
   hasFailedToConnect,

@@ -1,3 +1,4 @@
+// Reads the timeout argument of a blocking command, and shortens it when the command is resent to another server.
 import { Buffer } from 'node:buffer';
 import {
   argumentIs,
@@ -9,7 +10,7 @@ import {
 import { encodeCommand } from '@undermoon/resp';
 
 const SECOND_MS = 1000;
-/** Redis 7.0 rounds 0.001 s down to 0, which blocks forever. */
+/** The shortest timeout that is resent. Redis 7.0 rounds 0.001 s down to 0, which blocks forever. */
 const TIMEOUT_MS_MIN = 10;
 
 /** Commands whose last argument is the timeout in seconds. */

@@ -108,12 +108,15 @@ export function waitForReplicas(client: Client, command: Buffer, timeoutMs: numb
       writes.confirm(condition);
     return reply;
   };
+  // An earlier WAIT has found that the writes may be lost. Repeating it must not make it succeed.
   if (writes.isLost) return client.reply(toReply(finish(MASTER_CHANGED)));
   const written = writes.listFor(condition);
+  // Without writes, ask the master of the client's database. Database 0 has no single slot (it is negative).
   const slots: SlotRanges =
     written.length > 0 || databaseSlot < 0 ? written : [[databaseSlot, databaseSlot]];
   const scope = { slots, recent: writes.listRecent(), sinceMs: writes.sinceMs, changes: [] };
   const request = { ...scope, args, timeoutMs, hopsLeft: HOPS_MAX, isForwarded: false };
+  // The parts of a split write may have gone through other proxies, which only the routes in `splitBy` reach.
   const routes = (writes.hasSplit ? context.splitBy : null) ?? context;
   new WaitCall(client, routes, request, finish).begin();
 }
@@ -141,6 +144,7 @@ export function handlePeerWait(client: Client, all: readonly Buffer[]): void {
   client.afterReplies(begin);
 }
 
+/** Selects the context of the standalone port, whose routes include the other proxies. */
 const STANDALONE = {
   port: 'standalone',
   isReadonly: false,
@@ -217,6 +221,7 @@ function listServers({ servers, table }: ProxyContext): readonly BackendGroup[] 
 
 /** Advances the connection's replication offset. If that fails, `onError` gets the reply for the client. */
 function markOffset(connection: BackendConnection, onError: (reply: string) => void): void {
+  // Only Redis Cluster nodes share messages. Another proxy (`speaksUmctl`) marks the offsets of its servers itself.
   if (connection.options.kind.sharesMessages) {
     sendTextCommand(connection, MARK_NODE_OFFSET, (text) => {
       // Before Redis 7, which added functions, every command advanced the offset.
@@ -281,6 +286,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
     const parts = planParts(routes, request);
     if (parts.length === 0) return this.#end(REPLY_SLOT_DOWN);
     const { protocol } = this.#client.session;
+    // WAIT does not depend on the database, so connections in database 0 will do.
     this.reservations = parts.flatMap(
       ({ group }) => routes.dedicated.acquire(group.address, protocol, 0, this) ?? [],
     );
@@ -325,6 +331,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
           this.#client.context.dedicated.drop(reservation);
         this.#onReply(markError ?? text ?? lost);
       }, false);
+      // `1, false`: one command, whose reply is not merged with others.
       if (!connection.request(sink, 1, false, command, 0, command.length)) {
         this.#onReply(lossReply(connection, 'unreachable').toString().trimEnd());
       }

@@ -1,3 +1,5 @@
+// WATCH. It reserves a backend connection for the client, on which EXEC later runs. That backend can be a Redis server,
+// another proxy (a peer) or a node of an upstream Redis Cluster.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
@@ -74,7 +76,8 @@ function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<numbe
     return;
   }
   const [slot = 0] = slots;
-  // The routing table may have changed while earlier replies were pending.
+  // The routing table may have changed while earlier replies were pending, so the slots are checked again. On a Redis
+  // Cluster, the new keys must also share their slot with those that are already watched.
   const isSingleSlot =
     getServerKind(context.table).isSingleSlot && client.watching?.isBroken === false;
   const checkedSlots = isSingleSlot ? [...slots, ...(client.watching?.slots ?? [])] : slots;
@@ -130,6 +133,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
     return this.#reserved.address;
   }
 
+  /** The watching connection, switched to the session's current database and server user (its binding). */
   get connection(): BackendConnection {
     const { context, session } = this.#client;
     return context.dedicated.bind(this.#reserved, session.binding);
@@ -158,6 +162,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
     const isFirst = this.slots.size === 0;
     for (const slot of slots) this.slots.add(slot);
     const { connection } = this;
+    // The three cases are a Redis Cluster node, another proxy, and a Redis server that never redirects.
     if (connection.options.kind.redirectsPerCommand) {
       this.#client.expectReplies(connection);
       // The client's next commands need to know which node watches the keys.
@@ -254,6 +259,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
     this.#reservation = null;
   }
 
+  /** Breaks the watch if its server is changing roles, or no longer owns one of the watched slots. */
   onTableChange(): void {
     const { table, groups } = this.#client.context;
     if (table.awaitedMasters.has(this.address)) this.#isOutdated = true;

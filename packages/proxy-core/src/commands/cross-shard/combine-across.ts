@@ -62,6 +62,7 @@ export function combineAcross(
   keys: readonly number[],
 ): boolean {
   const keyIndexes = orderDestinationFirst(id, keys);
+  // The command runs on the server of this key.
   const home = args[keyIndexes[0] ?? 1] ?? Buffer.alloc(0);
   const copies = planCopies(client, home, args, keyIndexes);
   if (copies === null) return false;
@@ -84,6 +85,7 @@ function planCopies(
   const homeSlot = getSlot(home);
   const slots = keyIndexes.map((index) => getSlot(args[index] ?? home));
   const { isSingleSlot } = getBackendKind(table, table.slots[homeSlot] ?? -1);
+  // No copies are needed if one server has all the keys and accepts several slots in a command.
   const isNative = areTogether(context, slots) && !isSingleSlot;
   const copies = new Map<number, Buffer>();
   for (const [i, index] of keyIndexes.entries()) {

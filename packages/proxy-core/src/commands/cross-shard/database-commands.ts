@@ -1,4 +1,7 @@
 // FLUSHALL, and the commands on a whole database that have to be limited to a tenant.
+//
+// Database 0 is sharded by key, and every other database lives in one slot. A tenant is a client whose keys all get a
+// prefix, in databases that it shares with others.
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID } from '@undermoon/commands';
 import { TAGGED_COMMANDS } from '@undermoon/migration/internal';
@@ -73,6 +76,7 @@ export async function flushOtherDatabases(
 ): Promise<Buffer> {
   const { context, session } = client;
   const { upstream, databases } = context.options;
+  // The proxy serves only the database in the upstream's URL, so there are no others.
   if (upstream !== null && databases === upstream.database + 1) return REPLY_OK;
   const endAtMs = context.clock.monotonicMs() + context.timeouts.slotlessMs;
   let used = await fetchUsedDatabases(client);
@@ -98,6 +102,7 @@ async function fetchUsedDatabases(client: Client): Promise<ReadonlySet<number> |
   await waitForHandover(reader);
   const { context } = reader;
   const { slots, peerStart } = context.table;
+  // A target is an index of a backend. It is negative without an owner, and another proxy from `peerStart` on.
   const isCovered = (target = -1): boolean =>
     !isInCluster(client) || (target >= 0 && target < peerStart);
   const parts = context.servers.map((_, target) => ({ target, command: INFO_KEYSPACE }));
@@ -182,6 +187,7 @@ async function scanPages(
 
 /** Waits until no slot is blocked, because the owner of a blocked slot is unknown until its handover ends. */
 async function waitForHandover({ context }: Client): Promise<void> {
+  // `context.slots` is a masked copy of the table's array while any slot is blocked.
   while (context.slots !== context.table.slots) await sleep(context.clock, BLOCKED_RETRY_MS);
 }
 

@@ -1,3 +1,4 @@
+// Names the temporary keys of emulated cross-shard commands, which must be on the same server as a client's key.
 import { Buffer } from 'node:buffer';
 
 const OPEN = 0x7b;

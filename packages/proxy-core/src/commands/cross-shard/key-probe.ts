@@ -1,4 +1,7 @@
 // Finds out which keys exist, with as few commands as possible, and has the servers report their next change.
+//
+// `key-watcher.ts` uses these probes for blocking commands whose keys are on several servers. A backend that
+// `speaksUmctl` is another proxy.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_NONE } from '@undermoon/commands';
 import { keySlot } from '@undermoon/slots';
@@ -29,7 +32,7 @@ const UNUSED_MS = 15_000;
 
 /** Keys that one command can check. */
 interface KeyBatch<T> {
-  /** `undefined` if their slots are blocked or have no owner. */
+  /** The server or proxy that has the keys. `undefined` if their slots are blocked or have no owner. */
   readonly group: BackendGroup | undefined;
   readonly items: T[];
 }
@@ -40,6 +43,7 @@ export function batchKeys<T extends { readonly key: Buffer }>(
   items: Iterable<T>,
 ): readonly KeyBatch<T>[] {
   const batches: KeyBatch<T>[] = [];
+  // The batch that is being filled for each slot (on a Redis Cluster) or backend index.
   const open = new Map<number, KeyBatch<T>>();
   for (const item of items) {
     const slot = keySlot(item.key, 0, item.key.length);
@@ -66,6 +70,7 @@ async function probeKeys(connection: BackendConnection, keys: readonly Buffer[])
     sendTextCommand(connection, command, (text) => resolve(text ?? ''));
   });
   const count = reply.startsWith(':') ? Number(reply.slice(1)) : null;
+  // Correct that advance: the keys that exist were hits, not misses. Without a count, take all of it back.
   connection.meter.countOwnLookups(count ?? 0, -(count ?? keys.length));
   // Another proxy replies with the states themselves. A server replies with the number of keys that exist.
   if (reply.startsWith('+') && reply.length === 1 + keys.length) return reply.slice(1);
@@ -172,6 +177,7 @@ class ProbeLink implements DedicatedConnectionHolder {
     this.#context = context;
     this.#onChange = onChange;
     this.openedMs = context.loop.runningMs;
+    // Invalidations are pushes, which need RESP3. Only database 0 has keys on several servers.
     this.#reservation = context.dedicated.acquire(address, onChange === null ? 2 : 3, 0, this);
     const { connection } = this;
     if (connection === null || onChange === null) return;

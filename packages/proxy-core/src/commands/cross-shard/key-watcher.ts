@@ -38,10 +38,11 @@ const SWEEP_MS = 1000;
 /** A key that blocked commands (its waiters) are waiting for. All times are monotonic. */
 class WatchedKey {
   readonly key: Buffer;
+  /** The key as a latin1 string, for use in maps. */
   readonly name: string;
   readonly isStream: boolean;
   readonly createdMs: number;
-  /** In the order of their arrival. */
+  /** The commands that wait for this key, in the order of their arrival, each with all the keys that it awaits. */
   readonly waiters = new Map<KeyWaiter, AwaitedKeys>();
   /** When a waiter last arrived or left. */
   usedMs = 0;
@@ -99,6 +100,7 @@ export class KeyWatcher implements KeyWatching {
   /** The number of commands that are waiting. */
   waiterCount = 0;
   readonly #getContext: () => ProxyContext;
+  /** The awaited lists and sorted sets, and below them the awaited streams, by `WatchedKey.name`. */
   readonly #popKeys = new Map<string, WatchedKey>();
   readonly #streams = new Map<string, WatchedKey>();
   /** The keys that may need a check before their waiters poll again. */
@@ -294,6 +296,7 @@ export class KeyWatcher implements KeyWatching {
       await Promise.all(Array.from(queues.values(), (queue) => this.#wakeInOrder(key, queue)));
     }
     key.isChecking = false;
+    // After a change during the check, its result is stale. `dueMs` then stays 0, so the key is checked again.
     if (!key.isDirty) {
       key.isDrained = isEmpty || key.isStream;
       key.isTracked = key.isDrained && isTracked && state !== KEY_STATE.UNKNOWN;

@@ -1,6 +1,8 @@
 // Emulates commands that move data between keys on different servers. Both keys are checked first, so that most
 // errors change nothing. The data then moves atomically to a temporary key in the source slot, so two clients never
 // get the same element. See `move-journal.ts` for what happens if a later step fails.
+//
+// In `moves.run`, `take` moves the data to the temporary key, and `store` writes it to the destination.
 import { COMMAND_ID, readKeyword } from '@undermoon/commands';
 import { randomBytes } from 'node:crypto';
 import { encodeCommand } from '@undermoon/resp';

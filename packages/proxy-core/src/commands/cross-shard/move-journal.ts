@@ -64,6 +64,7 @@ interface Lease {
 
 export class MoveJournal implements Moves<Client> {
   isStopped = false;
+  /** False if the proxy has no standalone clients. It then polls no journals. */
   readonly isEnabled: boolean;
   readonly #createClient: () => Client;
   readonly #journals = Array.from({ length: JOURNAL_COUNT }, (_, i) => createJournal(i));
@@ -91,6 +92,7 @@ export class MoveJournal implements Moves<Client> {
     // The steps use other connections than the caller. A round trip on the caller's connections ensures that its
     // earlier commands for these keys have run.
     for (const key of [move.source, move.destination]) {
+      // One of the pending replies is that of the move itself.
       if (caller.pendingReplies <= 1) break;
       const reply = await sendByKey(caller, key, ['EXISTS', key]);
       if (isError(reply)) return reply;
@@ -126,10 +128,12 @@ export class MoveJournal implements Moves<Client> {
     for (const lease of this.#leases) {
       if (nowMs - lease.renewedMs >= RENEW_MS) void this.#renew(lease);
     }
+    // A single server runs these commands itself, so there are no journals.
     if (table.isSingleServer) return;
     for (const journal of this.#journals) {
       // The other event loops only follow up on their own failed moves.
       if (loopIndex > 0 && !journal.isInUse) continue;
+      // The index of the journal's backend. It is negative if the slot is blocked or has no owner.
       const target = slots[journal.slot] ?? -1;
       const isLocal = target < table.peerStart;
       const intervalMs = (isLocal || journal.isInUse) && !journal.isDenied ? POLL_MS : SLOW_POLL_MS;
@@ -209,6 +213,7 @@ export class MoveJournal implements Moves<Client> {
     const { serverBusyMs } = this.#client.context.timeouts.deadlines;
     const expiredPolls = Math.max(EXPIRED_POLLS_MIN, serverBusyMs / POLL_MS);
     const recoveries = items.map(async (entry, i) => {
+      // HGETALL alternates entries and their counters.
       if (i % 2 === 1) return;
       const [id, counter] = [entry.toString('latin1'), String(items[i + 1])];
       const last = before.get(id);

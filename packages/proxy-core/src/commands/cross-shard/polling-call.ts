@@ -83,6 +83,7 @@ export class PollingCall implements Blocking, KeyWaiter {
     });
   }
 
+  /** Requests a poll. Resolves with `true` if that finds nothing, so that later waiters need not be woken. */
   wake(): Promise<boolean> {
     if (this.#state === 'idle') {
       this.#state = 'woken';
@@ -118,7 +119,8 @@ export class PollingCall implements Blocking, KeyWaiter {
     this.#cancelTimer?.();
     const polledMs = clock.monotonicMs();
     const result = await this.#command.poll(this);
-    // A poll that is cut short, or that reads replicas, says nothing about what other clients would find.
+    // A poll that is cut short, or that reads replicas (`table !== owners`), says nothing about what other clients
+    // would find.
     for (const resolve of wakers) resolve(result === 'empty' && !this.isOver && table === owners);
     if (this.#client.isClosed) return;
     if (typeof result !== 'string') this.#finish(result);

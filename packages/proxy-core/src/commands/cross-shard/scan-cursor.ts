@@ -44,8 +44,9 @@ function markIfWide(value: bigint): bigint {
 
 /** Where one step of a scan runs. */
 export interface ScanStep {
-  /** Negative if no node has slots. */
+  /** The index of the server or proxy to scan, or -1 if no node has slots. */
   readonly target: number;
+  /** The cursor to send to that node. */
   readonly cursor: string;
   /** Converts the cursor that the node has returned to the client's. */
   readonly advance: (next: string) => string;
@@ -77,6 +78,7 @@ export function findScanStep(
     if (node !== undefined) targets.set(node, value);
     previous = node;
   }
+  // The slot function (CRC16) serves only as a hash here.
   const offset = stringKeySlot(tracksSlots ? layout : [...targets.keys()].join());
   const nodes = Array.from(targets.values(), (target, i) => ({
     target,

@@ -1,3 +1,4 @@
+// The parts of the SORT emulation in `sort-across.ts` that need no server: options, patterns and ordering.
 import { Buffer } from 'node:buffer';
 import { readKeyword } from '@undermoon/commands';
 import { ok, type Outcome, err } from '@undermoon/runtime';

@@ -56,6 +56,7 @@ function startQuery(client: LocalClient, group: BackendGroup, commands: readonly
   const connection = client.underlying.getBackend(group, SLOT_NONE);
   const replies = fetchReplies(
     client,
+    // The target is unused, because the connections are given.
     commands.map((command) => ({ target: 0, command })),
     commands.map(() => connection),
   );

@@ -104,6 +104,7 @@ async function scanSlotKeys(
   const { slotScanTimeoutMs, slotScanBytesMax } = options;
   const startedMs = clock.monotonicMs();
   await sleep(client.context.clock, 0);
+  // RESP2 and database 0, the only database whose keys are spread over slots.
   const reservation = dedicated.acquire(server, 2, 0, { isBlocking: false });
   if (reservation === null) return REPLY_NO_CONNECTION;
   // SCAN may return duplicates while the server rehashes.
@@ -159,6 +160,7 @@ function fetchPage(connection: BackendConnection, cursor: string): Promise<Page 
       onReplyLoss: (source, _, loss) => resolve(lossReply(source, loss)),
     };
     const command = encodeCommand(['SCAN', cursor, 'COUNT', PAGE_KEYS]);
+    // `1, false`: one command, whose reply is not merged with others.
     if (connection.request(sink, 1, false, command, 0, command.length)) return;
     resolve(lossReply(connection, 'unreachable'));
   });

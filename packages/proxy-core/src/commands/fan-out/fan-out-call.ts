@@ -1,3 +1,5 @@
+// Sends the parts of one client command to several backends, and collects their replies for merging. A part is an
+// encoded command with a target: the index of its server or proxy.
 import { SLOT_NONE } from '@undermoon/commands';
 import type { FanOutPart, Merge } from '../../protocol/split-command.ts';
 import type { ReplyBudget } from '../../protocol/buffered-reply.ts';
@@ -53,6 +55,7 @@ export class FanOutCall {
     this.#parts.forEach(({ command }, index) => {
       const backend = this.#connections[index] ?? null;
       const sink = new PartSink(this, index);
+      // `1, false` below: one command, whose reply is not merged with others.
       if (backend === null) this.#record(index, REPLY_SLOT_DOWN);
       else if (!backend.request(sink, 1, false, command, 0, command.length)) {
         this.#record(index, lossReply(backend, 'unreachable'));

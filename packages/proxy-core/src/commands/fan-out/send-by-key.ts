@@ -1,3 +1,5 @@
+// Promise-based helpers for commands that the proxy emulates in several steps, such as RENAME across shards. A slot is
+// blocked while it is being handed over to another server.
 import { encodeCommand } from '@undermoon/resp';
 import { sleep } from '@undermoon/runtime';
 import { getBulkPayload, isError, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
@@ -23,6 +25,7 @@ export async function sendByKey(
   key: Buffer,
   args: readonly (string | Buffer)[],
 ): Promise<Buffer> {
+  // `isStopped` means that the event loop has been destroyed, so the slot would stay blocked forever.
   while (!client.context.moves.isStopped) {
     const replies = await sendEachByKey(client, [key], [encodeCommand(args)]);
     if (replies !== 'blocked') return replies[0] ?? REPLY_SLOT_DOWN;
@@ -43,6 +46,7 @@ export async function sendEachByKey(
   const { context } = client;
   const slots = keys.map((key) => getKeySlot(client.session, key, 0, key.length));
   if (isAnySlotBlocked(context, slots)) return 'blocked';
+  // A target is the index of a backend. A negative one has no backend, and its command gets an error reply.
   const targets = slots.map((slot) => context.table.slots[slot] ?? -1);
   return fetchReplies(
     client,

@@ -5,6 +5,7 @@ import { usesDatabase } from '../../protocol/binding.ts';
 import type { Client } from '../../request/context.ts';
 
 const { DBSIZE, FLUSHALL, FLUSHDB, RANDOMKEY } = COMMAND_ID;
+/** Unlike KEYS and SCAN, these take no pattern to which a tenant's key prefix could be added. */
 const WITHOUT_PATTERN: ReadonlySet<number> = new Set([DBSIZE, FLUSHALL, FLUSHDB, RANDOMKEY]);
 
 /**

@@ -185,6 +185,7 @@ function setWithUpstream(client: Client, scanner: RequestScanner, span: Span): b
   const pairs = args.flatMap((name, i): Pair[] =>
     typeof name === 'string' ? [[name, String(args[i + 1])]] : [],
   );
+  // The parameters that the proxy applies itself. `findWritableName` finds those that only the servers have.
   const own = pairs.filter(([name]) => findWritableName(name) === null);
   const hasLimit = own.some(([name]) => READ_LIMITS.includes(name.toLowerCase()));
   if (!hasLimit && own.length === pairs.length) return false;
@@ -215,6 +216,7 @@ async function updateUpstream(client: Client, pairs: readonly Pair[]): Promise<B
   const error = (await fetchFromAll(client, servers, encodeConfigSet(args))).find((each) =>
     isError(each),
   );
+  // maxmemory may have changed, so forget that the server has recently accepted writes.
   for (const group of servers) group.acceptedWritesAtMs = -1;
   await refreshLimits(client);
   return error ?? null;
@@ -304,6 +306,7 @@ function getConfigTargets({ context }: Client): readonly BackendGroup[] {
     context !== context.getContext({ ...CLUSTER_PORT, port: 'standalone', isReadonly: false });
   const { groups } = isClusterPort ? cluster : context;
   const masters = isClusterPort ? groups.slice(0, cluster.table.peerStart) : groups;
+  // The groups of the READONLY context are those of the cluster port, followed by the local replicas.
   return [...masters, ...replica.groups.slice(cluster.table.localNodes.length)];
 }
 

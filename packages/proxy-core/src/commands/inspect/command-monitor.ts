@@ -25,6 +25,7 @@ export class CommandMonitor implements Monitoring, TurnFlush {
   readonly #clients = new Set<Client>();
   /** Clients whose MONITOR starts once the servers and all event loops are ready. */
   readonly #starting = new Map<Client, MonitorStart>();
+  /** A MONITOR connection to each server, for the commands that scripts call there. */
   readonly #servers = new Map<NodeAddress, ScriptMonitor>();
   /** The number of MONITOR clients across all event loops. */
   #count = 0;
@@ -128,6 +129,7 @@ export class CommandMonitor implements Monitoring, TurnFlush {
     for (const [address, group] of desired) {
       if (this.#servers.has(address)) continue;
       const calls = new ScriptMonitor(loop, {
+        // Only the address and login of a shared connection are used. The monitor opens its own socket.
         server: group.connection(2, 0, DEFAULT_BINDING).options,
         lineBytesMax: options.outputBytesMax,
         onLine: (line) => this.onLines(line),

@@ -1,3 +1,5 @@
+// INFO and ROLE. This file collects the fields of the servers and of other event loops. The admin handler then adds the
+// proxy's own fields and formats the reply.
 import { encodeCommand, type RespWriter } from '@undermoon/resp';
 import { LONGER_WAIT_FACTOR } from '../../backend/brief-wait.ts';
 import { FRESHNESS } from '../../stats/info.ts';
@@ -54,6 +56,7 @@ export function handleInfo(client: LocalClient, args: readonly Buffer[]): void {
   const isStandalone = !isInCluster(client);
   const section =
     context.servers.length > 0 || isStandalone ? chooseServerSection(client, requested) : null;
+  // The Stats section has the `DISTINCT_COUNTS`, which need a query if there are other event loops.
   const isCounting =
     options.threads > 1 && (isDefault(requested) || isRequested(requested, 'STATS'));
   if (section === null && !isCounting) return admin.handleArgs(client, args);
@@ -104,6 +107,7 @@ function replyWithReplication(
     .catch((error: unknown) => failClient(client.underlying, error));
 }
 
+/** Checks whether the fields leave out a server, because it has neither replied now nor earlier. */
 function lacksServer(fields: Fields): boolean {
   return fields.some(([name, value]) => name === `${FRESHNESS}.missing_servers` && value !== '0');
 }

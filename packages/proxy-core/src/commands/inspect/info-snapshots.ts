@@ -20,6 +20,7 @@ export const KEYS_UNKNOWN: Buffer = errorReply(
 );
 
 const FRESHNESS_HEADER = `# ${FRESHNESS}\r\n`;
+/** Stands in for the INFO of an unavailable server of which no earlier reply is known. */
 const MISSING = Buffer.from(
   `${FRESHNESS_HEADER}stale_servers:0\r\nmissing_servers:1\r\nstale_max_sec:0\r\n`,
 );

@@ -1,3 +1,4 @@
+// Reads and translates the `db0:keys=…` lines of INFO. Managed servers number their databases differently from clients.
 import { Buffer } from 'node:buffer';
 import { toClientDatabase } from '@undermoon/slots/internal';
 import type { ProxyContext } from '../../request/context.ts';

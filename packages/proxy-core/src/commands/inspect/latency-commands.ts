@@ -45,6 +45,7 @@ function reset(client: LocalClient, given: readonly Buffer[]): void {
   const servers = [LATEST, ['LATENCY', 'RESET', ...given]];
   const loops = { kind: 'latency-reset', names } as const;
   queryServersAndLoops(client, { servers, loops }, (latency, replies) => {
+    // Each server has replied to LATEST and then to RESET. Only the former has events.
     const serverEvents = parseLatencyLatest(replies.filter((_, i) => i % servers.length === 0));
     const { forgotten } = resetLatency(mergeLatency([...latency, ...serverEvents]), names);
     return encodeClientReply(client, (writer) => writer.integer(forgotten.length));

@@ -24,6 +24,7 @@ export function mergeSlowLogs(
   own: readonly SlowCommand[],
   replies: readonly Buffer[],
 ): readonly SlowEntry[] {
+  // Each log numbers its own entries. `id * sourceCount + source` makes the IDs unique; the proxy is source 0.
   const sourceCount = replies.length + 1;
   const entries = selectNewest(own, own.length).map((command): SlowEntry => ({
     id: command.id * sourceCount,

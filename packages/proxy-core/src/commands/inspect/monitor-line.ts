@@ -57,6 +57,7 @@ const LINE_END = Buffer.from('\r\n');
 
 /** Quotes an argument and puts a space before it. It builds no string, which a large value would overflow. */
 function quoteBytes(arg: Uint8Array): Buffer {
+  // The space and the two quotes. The buffer is filled with quotes, which leaves the closing one in place.
   let length = 3;
   for (const byte of arg) length += escapeByte(byte).length;
   const quoted = Buffer.alloc(length, '"');

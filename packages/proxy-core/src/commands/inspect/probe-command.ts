@@ -92,6 +92,7 @@ async function probeBackend(
 ): Promise<ProbedBackend> {
   const { isProxy: isPeer } = group;
   const queue = group.getQueue(SLOT_NONE, hasReadQueue(context));
+  // Pick the shared connection that a RESP2 client in database 0 would get.
   const index = group.findBetterIndex(2, 0, DEFAULT_BINDING, queue);
   const shared = group.connection(2, index, DEFAULT_BINDING, queue);
   const readError =
@@ -115,6 +116,7 @@ function findBlocker(
     ranges.some(([start, end]) => slots.subarray(start, end + 1).includes(SLOT_BLOCKED));
   if (isBlocked) return 'commands wait for a handover of slots';
   if (directory.isPaused(false)) return PAUSED;
+  // A master's gate holds back commands while it has no valid lease.
   const { gate } = connection.options;
   if (gate === null || gate.isOpen || gate.isReplica) return null;
   gate.refusal.probe();
@@ -134,6 +136,7 @@ async function probeWrite(
   const error = toError(await send(control, WRITE));
   // A server at `maxclients` rejects this connection, but still serves those of the clients.
   if (control.hasFailedToConnect) return null;
+  // The replicas matter only if the cluster's durability makes writes wait for their acknowledgement.
   if (error !== null || gate?.acks.isRequired !== true) return error;
   const info = await send(control, ['INFO', 'replication']);
   const replicas = Array.from(info.matchAll(REPLICA_LINE), ([, host = '', port, state, lag]) => ({

@@ -13,8 +13,9 @@ import { type DiscoveredCommand, findDiscoveredKeys } from '../../protocol/disco
 
 type FindDiscovered = (name: string) => DiscoveredCommand | null | undefined;
 
+/** Matches the last argument of a slow log entry that was truncated. */
 const OMITTED = /^\.\.\. \((\d+) more arguments\)$/;
-/** A command with a larger `numkeys` shows no keys. */
+/** Limits the placeholders for the omitted arguments. A command with a larger `numkeys` shows no keys. */
 const RESTORED_ARGS_MAX = 1024;
 
 const scanner = new RequestScanner(PASS_THROUGH_LIMITS);

@@ -69,6 +69,7 @@ function parseShard(text: string) {
 /** Replaces the servers' replication fields with those that a client of the standalone or reader port gets. */
 export function withClientReplication(client: LocalClient, fields: Fields): Fields {
   const { context, session } = client;
+  // A single upstream server has all keys, so its own replication fields are passed on.
   if (context.table.isSingleServer && !session.isReader)
     return fields.filter(([name]) => !name.startsWith(SECTION + SHARD_FIELD));
   return [

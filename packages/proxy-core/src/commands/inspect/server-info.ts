@@ -35,6 +35,7 @@ export function mergeInfo(replies: readonly Buffer[]): Fields {
     }
   }
   return [...found].map(([name, values]): [string, string | number] => {
+    // A field such as `used_memory_human` is formatted anew from the merged `used_memory`.
     const isReadable = name.endsWith('_human');
     const numbers = isReadable ? found.get(name.slice(0, -'_human'.length)) : undefined;
     const field = name.slice(name.indexOf('.') + 1);
@@ -54,6 +55,7 @@ function mergeValues(name: string, values: Values): string {
   if (name === 'loading') return values.includes('0') ? '0' : first;
   // Redisson sends WAITAOF if this is 1, which fails on a server without an AOF.
   if (name === 'aof_enabled' && values.includes('0')) return '0';
+  // 0 means no limit, so one such server makes the total unlimited.
   if (name === 'maxmemory' && values.includes('0')) return '0';
   if (name === 'maxmemory_policy') return values.find((value) => value !== NO_EVICTION) ?? first;
   if (values.every((value) => NUMBER.test(value))) return mergeNumbers(name, values);

@@ -1,3 +1,4 @@
+// SLOWLOG and UMCTL SLOWLOG. Each event loop and each server has its own log, and clients see them merged into one.
 import { encodeSlowEntries, parseSlowEntries, type SlowEntry } from '@undermoon/cluster-meta';
 import { parseRedisInteger } from '@undermoon/commands';
 import type { RespWriter } from '@undermoon/resp';

@@ -1,6 +1,9 @@
 import { REDIS_VERSION } from '../../stats/info.ts';
 
-/** What client libraries read when they connect. Every statistic would reveal the activity of other tenants. */
+/**
+ * The INFO of a tenant: only what client libraries read when they connect. Any statistic would reveal the activity of
+ * other tenants.
+ */
 const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   Server: [`redis_version:${REDIS_VERSION}`, 'redis_mode:standalone'],
   Persistence: ['loading:0'],

@@ -1,3 +1,5 @@
+// ACL concerns the proxy's own users, not those of the servers. Subcommands that only read are answered here. Those
+// that change users go to the admin handler.
 import { randomBytes } from 'node:crypto';
 import { parseRedisInteger } from '@undermoon/commands';
 import type { RespWriter } from '@undermoon/resp';

@@ -66,6 +66,7 @@ function buildReply(client: LocalClient, dryRun: DryRun): Buffer {
     if (!isDiscoveredArityOk(command, frame.argc)) return arityReply(command.name);
     denial = checkDiscoveredRules(user.acl, command, bytes, frame);
   }
+  // Apart from ACL rules, commands such as UMCTL need permissions of the proxy's own.
   const required = getRequiredPermissions(id, bytes, frame);
   const error = findDenial(createPrincipal(context.options, user), required);
   const text =
@@ -80,6 +81,7 @@ function describeDenial({ reason, command, index }: AclDenial, args: readonly Bu
   if (reason === 'command') return `run the '${command}' command`;
   if (reason === 'sort-by' || reason === 'sort-get')
     return 'read all keys, which the patterns of SORT need';
+  // `index` is the denied argument. 0 means that no single one is to blame.
   if (index === 0) return `access every ${reason} that this '${command}' command could use`;
   return `access the '${args[index]?.toString('latin1', 0, NAME_BYTES_MAX)}' ${reason}`;
 }

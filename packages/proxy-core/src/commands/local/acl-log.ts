@@ -1,3 +1,5 @@
+// ACL LOG. Each event loop records what the proxy has denied. Commands in scripts are denied by the servers, so their
+// logs are merged in.
 import type { AclDenial } from '@undermoon/acl';
 import { formatDenial } from '@undermoon/acl/internal';
 import { type CommandFrame, parseRedisInteger } from '@undermoon/commands';
@@ -84,6 +86,7 @@ export function recordDenial(
   if (reason !== 'sort-by' && reason !== 'sort-get') {
     const start = frame.argStart[index] ?? 0;
     const end = Math.min(frame.argEnd[index] ?? 0, start + OBJECT_BYTES_MAX);
+    // `index` is the argument with the denied key or channel, or 0 if the denial concerns the command as a whole.
     const object = index === 0 ? command : bytes.toString('latin1', start, end);
     record(client, { reason, object, username: Buffer.from(client.session.principal.user ?? '') });
   }

@@ -1,3 +1,6 @@
+// AUTH and HELLO. A login gives the session a principal: a user and its permissions. That comes from the proxy's ACL
+// users, or from a grant, which the embedding application issues. A session is pinned if the application has logged it
+// in when it handed over the connection.
 import {
   COMMAND_ID,
   type CommandFrame,
@@ -58,6 +61,7 @@ export function auth(client: LocalClient, args: readonly Buffer[]): void {
   if (first === undefined || args.length > 3) client.reply(REPLY_SYNTAX);
   else if (second === undefined && users.defaultUser.acl.hasNoPassword && !usesGrants(client)) {
     client.reply(
+      // Without a realm (a source of users), the proxy is in no cluster yet, and the password may still arrive.
       failLogin(client, args, DEFAULT_USER, users.realm === null ? USERS_LOADING : NO_PASSWORD),
     );
   } else {
@@ -102,6 +106,7 @@ export function checkQueuedLogin(
   id: number,
   frame: CommandFrame,
 ): Buffer | null {
+  // The shortest HELLO with a login has five words: HELLO 3 AUTH user password.
   const mayLogIn = id === COMMAND_ID.AUTH || (id === COMMAND_ID.HELLO && frame.argc >= 5);
   return mayLogIn && (usesGrants(client) || client.context.upstreamGate !== null)
     ? LOGIN_IN_MULTI

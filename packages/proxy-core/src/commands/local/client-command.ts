@@ -1,3 +1,5 @@
+// The CLIENT subcommands. They concern the connections to the proxy, since the servers see only shared ones. CLIENT
+// REPLY and CLIENT TRACKING are dispatched in `connection-commands.ts`.
 import { parseRedisInteger } from '@undermoon/commands';
 import {
   createAddressFilter,
@@ -169,6 +171,7 @@ function list(client: LocalClient, args: readonly string[]): void {
 
 function kill(client: LocalClient, args: readonly string[]): void {
   const [address = ''] = args;
+  // The old form, CLIENT KILL ip:port, replies with OK or an error instead of a count.
   if (args.length === 1) {
     killAll(client, createAddressFilter(address), ({ count }) =>
       count > 0 ? REPLY_OK : NO_SUCH_CLIENT,

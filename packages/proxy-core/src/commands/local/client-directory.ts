@@ -43,6 +43,7 @@ export class LoopClients implements ClientDirectory {
     return this.#clients.length;
   }
 
+  /** The number of clients that wait for the end of CLIENT PAUSE. */
   get heldCount(): number {
     return this.#blocked.size;
   }

@@ -140,8 +140,10 @@ function admit(
   const { clock, options } = client.context;
   if (grant.tenant !== null && isInCluster(client)) return err('INVALID', NOT_IN_CLUSTER);
   if (grant.expiresAtMs <= clock.now()) return err('REJECTED', 'expiresAt is in the past');
+  // A grant without rules of its own names an ACL user. `undefined`: none is needed; `null`: it does not exist.
   const user = grant.rules === null ? options.users.get(grant.user) : undefined;
   if (user === null) {
+    // Without a realm (a source of users), the proxy is in no cluster yet, and the user may still arrive.
     const code = options.users.realm === null ? 'LOADING' : 'INVALID';
     return err(code, `there is no ACL user "${grant.user}"; add rules if the name is only a label`);
   }

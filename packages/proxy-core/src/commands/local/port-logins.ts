@@ -1,3 +1,4 @@
+// System users are those as which other proxies (`PEER_USER`) and the control plane log in.
 import type { Buffer } from 'node:buffer';
 import { getAnonymousPrincipal, isSystemUser, PEER_USER } from '../../auth/principal.ts';
 import type { LocalClient } from '../../request/context.ts';
@@ -21,6 +22,7 @@ export function checkLoginPort(
 ): string | null {
   const { session, context } = client;
   const { options } = context;
+  // One byte more than the longest system user's name, so that a longer name cannot match.
   const name = user.toString('latin1', 0, PEER_USER.length + 1);
   const isControlPort = session.port === 'control';
   const isSeparated = !options.allowUnauthenticatedControl && options.upstream === null;

@@ -1,4 +1,6 @@
 // The servers deny the commands of scripts, so those entries of ACL LOG come from the servers' logs.
+//
+// Scripts run there as mirrors: ACL users that the proxy creates with a client's permissions.
 import { getReplyItems, getReplyText, type RespValue, scanReply } from '@undermoon/resp';
 import type { DenialEntry } from '../../auth/denial-log.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
@@ -41,6 +43,7 @@ function decodeItems(text: string | null): readonly RespValue[] {
   return getReplyItems(reply);
 }
 
+/** Parses an entry of a server's ACL LOG. Returns `null` unless a mirror was denied something in a script. */
 function parseEntry(entry: RespValue, nowMs: number): DenialEntry | null {
   const items = getReplyItems(entry);
   const read = (name: string): string => {

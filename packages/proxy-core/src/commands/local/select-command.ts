@@ -33,6 +33,7 @@ export function select(client: LocalClient, args: readonly Buffer[]): void {
     client.session.select(database);
     client.reply(REPLY_OK);
   } else if (isUsable(client, database) && maySelectAtOnce(client.underlying)) {
+    // Each database has its own connections, so later commands could overtake those that are still in flight.
     if (client.underlying.pendingReplies > 0) client.session.slowPath |= SLOW_PATH.DATABASE_ORDER;
     client.session.select(database);
     client.reply(REPLY_OK);
@@ -56,6 +57,7 @@ function confirmAndSwitch(client: LocalClient, database: number): void {
   }
   const probe = sendByKey(client.context.createInternalClient(database), EMPTY, ['DBSIZE']);
   const onReply = (reply: Buffer): Buffer => {
+    // The backend connection could not select the database.
     if (reply.includes(NOT_BOUND)) {
       recordRefusedSelect(client, database);
       return reply;

@@ -37,6 +37,8 @@ export function replconf(client: LocalClient, [, ...options]: readonly Buffer[])
 export function sendSnapshot(client: Client): void {
   client.afterReplies(() => {
     const [server, ...others] = client.context.servers;
+    // Only the address and login of a shared connection are used. A backend that redirects is another proxy or a Redis
+    // Cluster node, and not supported.
     const options = server?.connection(2, 0, DEFAULT_BINDING).options;
     if (options === undefined || options.kind.redirects || others.length > 0) {
       client.reply(errorReply(NOT_ONE_SERVER));
@@ -59,6 +61,7 @@ class SnapshotTunnel implements ConnectHandler, Blocking {
   constructor(client: Client, options: BackendOptions) {
     const { loop, clock } = client.context;
     this.#client = client;
+    // RESP2. `true` tolerates a server that does not know the REPLCONF option.
     this.#handshake = new BackendHandshake(2, options.logins(), SNAPSHOT_ONLY, true);
     // The connection is not shared, so a slow client may stall it indefinitely.
     this.#backpressure = new Backpressure(clock, Infinity, () => this.#transport);

@@ -18,7 +18,7 @@ interface Subscription {
   readonly topic: Topic<Client>;
   /** The channel or pattern on which the servers publish the events for `topic`. */
   readonly source: Topic<Client>;
-  /** Equal for subscriptions that receive the same messages. */
+  /** The tenant's key prefix and the subscribed name. Subscriptions with the same view share their encoded messages. */
   readonly view: string;
 }
 
@@ -28,6 +28,7 @@ const SUFFIX_LENGTH_MAX = 32;
 
 /** Checks whether a client receives notifications through `KeyEvents`, instead of as the servers publish them. */
 export function translatesEvents({ context, session }: Client): boolean {
+  // Cluster clients have neither tenants nor other databases, and another proxy translates for its own clients.
   if (!context.isStandalone || session.isPeerLink) return false;
   const { databases, upstream } = context.options;
   return session.tenant !== null || (databases > 1 && upstream === null);
@@ -37,7 +38,9 @@ export function translatesEvents({ context, session }: Client): boolean {
 export class KeyEvents {
   readonly #registry: TopicRegistry<Client>;
   readonly #links: SubscriberLinks<Client>;
+  /** The subscriptions by their `source`, for delivery. */
   readonly #bySource = new WeakMap<Topic<Client>, Set<Subscription>>();
+  /** The same subscriptions by their `topic` and client, for removal. */
   readonly #byTopic = new WeakMap<Topic<Client>, Map<Client, Subscription>>();
 
   constructor(registry: TopicRegistry<Client>, links: SubscriberLinks<Client>) {
@@ -49,6 +52,7 @@ export class KeyEvents {
   add(client: Client, topic: Topic<Client>): void {
     const name = translatesEvents(client) ? findSource(client, topic) : null;
     if (name === null) return;
+    // `true` makes the subscription cluster-wide, since the keys can be on any server.
     const source = this.#registry.retain(topic.kind, name, true);
     const { tenant } = client.session;
     const view = `${tenant?.keyPrefix ?? ''} ${toClientChannel(tenant, topic.name)}`;

@@ -1,3 +1,5 @@
+// PUBLISH and SPUBLISH. The message is published on a Redis server, but the proxy counts its receivers, because the
+// server sees only proxies as subscribers. A peer is another proxy.
 import { SLOT_NONE } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { parseRedirection } from '../../routing/read-redirection.ts';
@@ -80,6 +82,7 @@ function send(
   slot = SLOT_NONE,
 ): void {
   const backend = connectionFor(client, group, slot);
+  // `1, false`: one command, whose reply is not merged with others.
   if (backend.request(reply, 1, false, span.bytes, span.start, span.end))
     client.expectReplies(backend);
   else client.reply(lossReply(backend, 'unreachable'));
@@ -119,6 +122,7 @@ class PublishReply implements ReplySink {
     end: number,
     completed: number,
   ): void {
+    // Another proxy or a Redis Cluster node may reply with a redirect, so the whole reply is needed first.
     if (source.options.kind.redirects) {
       this.#chunks.push(Buffer.from(bytes.subarray(start, end)));
       if (completed > 0) this.#handlePeerReply(source);

@@ -1,3 +1,6 @@
+// Checks and dispatches the commands that subscribe, unsubscribe and publish. A peer link is a connection on which
+// another proxy subscribes for its own clients. Backend indexes below `peerStart` are local servers, and the rest are
+// other proxies.
 import {
   argumentIs,
   COMMAND_ID,

@@ -1,3 +1,4 @@
+// Reads and writes the RESP frames of Pub/Sub: messages, and the confirmations of subscriptions.
 import { Buffer } from 'node:buffer';
 import type { RespWriter } from '@undermoon/resp';
 import type { TopicKind } from '../../session/subscriptions.ts';

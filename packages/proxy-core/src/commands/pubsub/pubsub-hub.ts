@@ -41,6 +41,7 @@ const TOO_MANY = errorReply('ERR max number of subscriptions reached');
 const TOO_MANY_OF_CLIENT = errorReply('ERR max number of subscriptions per client reached');
 
 export interface PubsubHubOptions extends SubscriberLinksOptions {
+  /** Maximum number of subscriptions of one client. */
   readonly perClientMax: number;
   /** Maximum number of subscriptions across all clients of the event loop. */
   readonly subscriptionsMax: number;
@@ -120,6 +121,7 @@ export class PubsubHub implements Pubsub, LinkListener {
   publishRoute(channel: Buffer): PublishRoute | null {
     const routes = this.#routes;
     if (routes === null) return null;
+    // `peerStart` is the number of local masters. Without any, the proxy that owns the channel's slot publishes.
     const isPeer = routes.peerStart === 0;
     const index = isPeer
       ? (routes.slots[keySlot(channel, 0, channel.length)] ?? -1)
@@ -145,6 +147,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     if (isUnassigned(table)) this.#closeSubscribers();
     for (const topic of this.book.all('shard')) {
       const slot = latin1KeySlot(topic.name);
+      // A negative value means that no local server owns the slot.
       if ((table.slots[slot] ?? -1) < 0) this.#evict(topic);
       this.#links.reconcile(topic);
     }
@@ -234,8 +237,10 @@ export class PubsubHub implements Pubsub, LinkListener {
     const name =
       kind === 'pattern' ? bytes.toString('latin1', parts.nameStart, parts.nameEnd) : channel;
     const topic = this.book.find(kind, name);
+    // Messages on the mark channels are the proxy's own dummy writes, such as those for WAIT.
     if (topic === undefined || channel.startsWith(MARK_CHANNEL_PREFIX)) return;
     const { address } = link.options;
+    // Only other proxies speak UMCTL, and only the nodes of a Redis Cluster share messages.
     const isPeer = link.options.kind.speaksUmctl;
     const isEvent = kind !== 'shard' && isKeyspaceChannel(channel);
     const payload = isEvent ? readMessagePayload(bytes, parts, end) : '';
@@ -252,6 +257,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     const hasClientNumber = event?.database === 0 || this.#options.upstream !== null;
     const isForeignEvent = isEvent && isPeer;
     for (const client of topic.members) {
+      // As in Redis Cluster, cluster clients get only the notifications of the node that they are connected to.
       if (isForeignEvent && !client.context.isStandalone) continue;
       if (isEvent && (!hasClientNumber || translatesEvents(client))) continue;
       if (isInternal && !seesInternalKeys(client)) continue;
@@ -334,6 +340,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     topics: readonly Topic<Client>[],
   ): void {
     const { session } = client;
+    // A client that has disconnected is cleaned up like one that gets an error, but there is nothing to send.
     const error = client.isClosed ? EMPTY : checkShardOwner(client, kind, names);
     if (error !== null) {
       for (const topic of topics) this.#leave(client, topic);

@@ -1,3 +1,4 @@
+// Decides from which servers a subscriber gets messages, and which keyspace notifications are passed on to it.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { WITNESS_PREFIX } from '@undermoon/migration/internal';
 import { getDatabaseSlot, latin1KeySlot, toClientDatabase } from '@undermoon/slots/internal';

@@ -39,6 +39,7 @@ export function parkForReceivers(
   destinations: readonly Destination[],
   isPublishedHere: boolean,
 ): boolean {
+  // For a cluster client, no other event loop or proxy is asked. In Redis Cluster, too, the count is only local.
   if (isInCluster(client)) return false;
   const cached = remoteCounts.get(client);
   const missing = destinations.filter((one) => cached?.has(formatKey(one)) !== true);

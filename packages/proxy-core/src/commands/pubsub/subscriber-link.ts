@@ -1,3 +1,4 @@
+// A backend whose kind `speaksUmctl` is another proxy. One that `isExternal` is an upstream server.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 import { encodeCommand, getReplyItems, MALFORMED, ValueDecoder } from '@undermoon/resp';
@@ -34,10 +35,14 @@ const STABLE_AFTER_MS = 1000;
 export interface LinkOptions extends BackendEndpoint {
   readonly address: NodeAddress;
   readonly connectTimeoutMs: number;
-  /** The link is checked with PING after this long without data. */
+  /**
+   * The limits for silence. After `replyMs` without data, the link sends PING. It fails if a reply is missing for
+   * `giveUpMs`, or for `deadlines.linkSilentMs` where another proxy would have answered at once.
+   */
   readonly timeouts: BackendTimeouts;
   /** The initial reconnect delay. It doubles after each failed attempt, at most six times. */
   readonly retryDelayMs: number;
+  /** The size above which a message is dropped. */
   readonly messageBytesMax: number;
   readonly logger: Logger;
 }
@@ -70,8 +75,9 @@ export interface MessageSpan {
 type Command = (string | Buffer)[];
 
 interface SubscriptionRequest extends TopicName {
+  /** True to subscribe, and false to unsubscribe. */
   readonly isOn: boolean;
-  /** The command that contains it. */
+  /** The command that carries this request. Requests that were joined into one command share the array. */
   readonly args: Command;
 }
 
@@ -240,6 +246,8 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
       return;
     }
     const splitter = this.#splitter;
+    // New input queues up behind deferred input. If a frame closes the connection, the splitter is replaced, and the
+    // rest of the input is dropped.
     const end = this.#deferred === null ? splitter.push(buffer, length) : 0;
     if (end === MALFORMED) this.#fail();
     else if (end < length && splitter === this.#splitter) this.#defer(buffer.subarray(end, length));

@@ -1,3 +1,5 @@
+// A link is a subscriber connection to a Redis server or to a peer: another proxy, recognized by `speaksUmctl`. A topic
+// is a channel, a pattern or a shard channel.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { latin1KeySlot } from '@undermoon/slots/internal';
 import { toPeerIndex, type RoutingTable, SLOT_UNCOVERED } from '../../routing/routing-table.ts';
@@ -22,6 +24,7 @@ export interface SubscriberLinksOptions extends Omit<
   readonly getEndpoint: (address: NodeAddress) => BackendEndpoint;
   /** Idle time after which an unused link is closed. */
   readonly idleMs: number;
+  /** Times `LONGER_WAIT_FACTOR`, this is how long a subscription waits for one slow server among several. */
   readonly briefWaitMs: number;
 }
 
@@ -240,6 +243,7 @@ export class SubscriberLinks<S> implements LinkOwner {
     const table = this.#table;
     const value = table?.slots[latin1KeySlot(name)] ?? SLOT_UNCOVERED;
     if (table === null || value === SLOT_UNCOVERED) return null;
+    // The table has the index of a local server, or encodes the index of a peer as a negative number.
     if (value >= 0) return table.localNodes[value] ?? null;
     return table.peers[toPeerIndex(value)]?.address ?? null;
   }

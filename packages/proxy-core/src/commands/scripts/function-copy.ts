@@ -76,6 +76,7 @@ export class FunctionCopy {
       this.#options.logger.info({ server, source }, 'copied functions to new server');
       return true;
     }
+    // No source had functions. That is final unless the last one was unreachable.
     return dump !== null;
   }
 

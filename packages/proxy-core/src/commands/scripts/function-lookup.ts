@@ -29,7 +29,7 @@ interface CacheEntry {
   /** The raw reply, kept so that an unchanged list is not parsed again. `null` if the connection failed. */
   readonly text: string | null;
   readonly untilMs: number;
-  /** `null` if the lookup failed or the reply was truncated. */
+  /** The server's functions by lower-case name. `null` if the lookup failed or the reply was truncated. */
   readonly functions: KnownFunctions | null;
   /**
    * The digest of the equivalent script by function name. Each script has the whole library, so only the script cache
@@ -97,6 +97,7 @@ export class FunctionLookup implements FunctionFinder {
     const { table } = context;
     const command = ['FUNCTION', 'LIST', 'WITHCODE'];
     sendTextCommand(context.dedicated.control(group.address), command, (text) => {
+      // After `forget`, the list is no longer registered, and the reply may be stale.
       if (this.#waiting.get(group) === waiting) {
         this.#waiting.delete(group);
         // After a switchover, the clients are routed again and need not fail.

@@ -1,3 +1,5 @@
+// The proxy can put its Lua checks (the wrapper) around a script, but not around a function that is stored on a server.
+// So an FCALL that needs them is converted to a script. This file analyzes libraries and converts them.
 import { Buffer } from 'node:buffer';
 import { splitElements, getBulkPayload } from '../../protocol/replies.ts';
 import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from '../../lua/script-guard.ts';
@@ -11,6 +13,7 @@ const FLAG = /[a-z]+(?:-[a-z]+)+/g;
 
 interface KnownFunction {
   readonly name: string;
+  /** Its flags, such as `no-writes`, separated by commas as in a shebang line. */
   readonly flags: string;
   /** The source of its library, without the shebang line. */
   readonly code: Buffer;
@@ -31,11 +34,13 @@ export function parseFunctionList(reply: Buffer): KnownFunctions | null {
     return null;
   const found = new Map<string, KnownFunction>();
   for (const library of libraries) {
+    // A library alternates names and values: library_name, engine, functions, library_code.
     const [, , , , , functions = NONE, , text = NONE] = splitElements(library);
     const body = getBulkPayload(text);
     const code = body.subarray(body.indexOf(LINE_END) + 1);
     const facts = { ...analyzeScript(code), usesDeclaredKeysOnly: isDeclaringLibrary(code) };
     for (const each of splitElements(functions)) {
+      // So does a function: name, description, flags.
       const [, ownName = NONE, , , , flagList = NONE] = splitElements(each);
       const name = getBulkPayload(ownName).toString('latin1');
       const flags = (flagList.toString().match(FLAG) ?? []).join(',');

@@ -1,3 +1,4 @@
+// Chooses the servers for `function-copy.ts`, which copies the cluster's Redis functions to a server that has joined.
 import { type NodeAddress, getAddressPort } from '@undermoon/cluster-meta';
 import { getPeerAddresses, type RoutingTable } from '../../routing/routing-table.ts';
 

@@ -3,6 +3,10 @@
 //
 // - A mirror is an ACL user on the server that carries the client's permissions (`lua/mirror-rules.ts`).
 // - The guard is Lua code around the script that rejects keys of other shards (`lua/script-guard.ts`).
+//
+// The guard is one part of the wrapper, which is all the Lua code that the proxy adds. A binding is the database and
+// the server user of a client's backend connections. The envelope is a MULTI … EXEC around a call to a Redis Cluster
+// node, which tells a real redirect from an error that the script has made up.
 
 import {
   COMMAND_ID,
@@ -27,6 +31,7 @@ import type { MirrorKind } from '../../protocol/binding.ts';
 
 /** Checks whether the client's scripts run as a mirror. In database 0, the guard confines a user with all rights. */
 export function needsMirror({ context, session }: Client): boolean {
+  // The client has ACL restrictions, or is another proxy that forwards the scripts of a restricted user.
   if (session.acl !== null || session.boundUser !== null) return true;
   // A mirror would keep rights that the upstream has taken from an inherited login.
   return session.database !== 0 && context.mirrors.isEnabled && !session.isInherited;
@@ -75,6 +80,7 @@ export function chooseScriptPath(
   const guard = getGuardMode(context, getGuardSlots(context, session.database, target));
   const path =
     needsOrderChecks(context.table) && needsEnvelope(id, facts) ? 'envelope' : 'unchanged';
+  // Without the source, the call can be forwarded only if it needs neither a mirror nor the guard.
   if (facts === null) return kind === null && guard === 'none' ? path : 'slow';
   // Another proxy wraps scripts itself. See `sendScript` for functions.
   if (group.isProxy && !isFunctionCall(id)) return path;

@@ -154,6 +154,7 @@ function flushScripts(
   const peerCommand = encodeCommand(['UMCTL', ...args]);
   const parts = [
     ...locals.map((_, target) => ({ target, command })),
+    // Peers need no target index, because their connections are given below.
     ...peers.map(() => ({ target: -1, command: peerCommand })),
   ];
   const connections = [
@@ -266,6 +267,7 @@ async function sendKill(
   if (isFunctionKill && inScript.length > 0 && (await runsFunctionsAsScripts(client.context)))
     return await sendKill(client, ['SCRIPT', 'KILL'], inScript);
   return (
+    // The most telling reply: a successful kill, a script that was not killed, another error, and lastly NOTBUSY.
     replies.find((reply) => reply[0] === PLUS) ??
     replies.find((reply) => WAS_RUNNING.test(String(reply))) ??
     replies.slice(0, serverCount).find((reply) => !String(reply).startsWith(NOT_BUSY)) ??

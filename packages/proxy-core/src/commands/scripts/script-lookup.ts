@@ -24,6 +24,7 @@ export class ScriptLookup implements ScriptFinder {
     const { context } = client;
     const { scripts, loop, servers } = context;
     const hosts = group === null ? servers : [group];
+    // If the proxy has to analyze the client's scripts, it is not enough that the server has one.
     const isTextNeeded = needsSources(client);
     const unresolved = digests.filter(
       (digest) =>

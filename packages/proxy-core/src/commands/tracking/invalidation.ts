@@ -1,3 +1,4 @@
+// The invalidation messages of client-side caching (CLIENT TRACKING): a push in RESP3, and a Pub/Sub message in RESP2.
 import { Buffer } from 'node:buffer';
 
 /** The prefix of an invalidation push. The payload follows it. */

@@ -90,8 +90,8 @@ export class TrackedServer implements DedicatedConnectionHolder {
   }
 
   /**
-   * Returns the connection for commands, with the client's binding, or `null` if there has never been one. It rejects
-   * commands while the server is unreachable.
+   * Returns the connection for commands, switched to the client's database and server user, or `null` if there has
+   * never been one. It rejects commands while the server is unreachable.
    */
   connection(): BackendConnection | null {
     if (this.#data === null && this.#client.context.clock.monotonicMs() >= this.#retryAtMs) {
@@ -101,6 +101,7 @@ export class TrackedServer implements DedicatedConnectionHolder {
     return this.#data === null ? this.#last : context.dedicated.bind(this.#data, session.binding);
   }
 
+  /** Lends `data` to a blocking command or WATCH, whose reads must be tracked too. Returns `null` if there is none. */
   lend(holder: DedicatedConnectionHolder): DedicatedConnection | null {
     this.connection();
     if (this.#data !== null) this.#borrower = holder;

@@ -1,3 +1,5 @@
+// The CLIENT subcommands of client-side caching: TRACKING, CACHING, GETREDIR and TRACKINGINFO. `tracking.ts` has the
+// state of a tracking client.
 import { ALL_CLIENTS } from '../../session/client-filter.ts';
 import { byteErrorReply, errorReply, REPLY_OK } from '../../protocol/replies.ts';
 import {
@@ -93,6 +95,7 @@ function changeTracking(
     proceed();
     return;
   }
+  // The target of REDIRECT must exist on some event loop, and be visible to this client.
   const filter = {
     ...ALL_CLIENTS,
     ids: [redirect],
@@ -123,6 +126,7 @@ function turnOn(client: Client, options: TrackingOptions, done: (reply: Buffer) 
   if (current === null) client.context.tracking.add(started);
   client.tracking = started;
   started.start(options, (outcome) => {
+    // `lost` means that a server is unreachable. Tracking starts there when it is back.
     if (outcome === 'on' || outcome === 'lost') {
       done(REPLY_OK);
       return;

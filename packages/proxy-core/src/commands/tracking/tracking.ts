@@ -31,6 +31,7 @@ import { TrackedServer, type TrackedServerEvents, type TrackingOutcome } from '.
  * either one invalidates all keys.
  */
 export class Tracking implements ClientTracking, TrackedServerEvents {
+  /** True once an invalidation has found that the client named by REDIRECT is gone. */
   isRedirectBroken = false;
   /** True from CLIENT CACHING until the end of the command or transaction that it applies to. */
   #isCaching = false;
@@ -135,6 +136,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     sendTextCommand(connection, ['CLIENT', 'CACHING', this.#options.isOptIn ? 'YES' : 'NO']);
   }
 
+  /** Runs `send` with OPTIN or OPTOUT suspended on a Redis Cluster node, so that all the reads it sends are tracked. */
   trackAll<T>(group: BackendGroup, send: () => T): T {
     const isSelective = this.#options.isOptIn || this.#options.isOptOut;
     const isNeeded = isSelective && getServerKind(this.#table).redirectsPerCommand;
@@ -185,6 +187,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
       server.retire();
     }
     for (const address of current) {
+      // Start tracking on a new server at once. `Infinity` as the time skips the retry delay.
       if (!this.#servers.has(address)) this.#getServer(address).retry(Infinity);
     }
     const isLosingParts =
@@ -213,6 +216,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     if (own !== null) this.#notify(source, own);
   }
 
+  /** Invalidates all keys, because the client may have missed an invalidation. */
   onGap(source: BackendConnection | null): void {
     const client = this.#client;
     this.#notify(source, encodeAllKeysPayload(client.session.protocol));

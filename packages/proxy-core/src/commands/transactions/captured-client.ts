@@ -1,3 +1,4 @@
+// Lets EXEC run a queued command that the proxy handles itself, such as INFO, and put its reply into the EXEC array.
 import type { Session } from '../../session/session.ts';
 import type { ClientTracking } from '../../request/client-tracking.ts';
 import { failClient } from '../../request/fail-client.ts';

@@ -62,6 +62,7 @@ export type ExecForm = 'multi' | 'packed';
  */
 export class ExecCall implements ReplySink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
+  /** The number of commands on the wire: 1 in the packed form, and otherwise the queued ones plus MULTI and EXEC. */
   readonly unitSize: number;
   readonly #client: Client;
   readonly #transaction: Transaction;
@@ -104,6 +105,7 @@ export class ExecCall implements ReplySink {
   sendPacked(peer: BackendConnection): boolean {
     const call = new ExecCall(this.#client, this.#transaction, 'packed', this.#execOwner);
     const { packed } = this.#transaction;
+    // `1, false`: one command, whose reply is not merged with others.
     return peer.request(call, 1, false, packed, 0, packed.length);
   }
 
@@ -141,6 +143,7 @@ export class ExecCall implements ReplySink {
     // The client expects only the reply to EXEC, so the loss of the earlier replies is not reported.
     if (queued === count) return;
     const { database } = this.#transaction;
+    // The transaction had a SELECT, which the session has not followed. Later commands must not use the old database.
     if (database !== null) recordRefusedSelect(this.#client, database);
     const isPartlyForwarded = isCut && this.#isStarted && !this.#isBuffering;
     this.#execOwner.onReplyLoss(source, 1, loss, isPartlyForwarded);

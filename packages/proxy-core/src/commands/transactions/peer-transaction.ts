@@ -1,3 +1,5 @@
+// The receiving side of UMCTL TRANSACTION, in which another proxy (a peer) sends a whole transaction packed into one
+// command. A parked client runs no further commands until it is unparked.
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { COMMAND_ID, resolveCommand } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
@@ -108,6 +110,7 @@ function queueFrom(
 ): boolean | number {
   const { session, context } = client;
   if (next === 0) {
+    // 'shard' allows keys in several slots. `true` marks it as packed, so its commands get no QUEUED replies.
     const transaction = new Transaction(getTransactionLimits(client), 'shard', true);
     transaction.canBeSplit = maySplit(context);
     session.beginTransaction(transaction);

@@ -101,6 +101,7 @@ export function queueSelect(
   if (typeof database !== 'number') return false;
   if (transaction.database === null && database === session.database) return false;
   transaction.database = database;
+  // The single server has all slots, so slot 0 routes the SELECT to it.
   if (transaction.isFlushingLater) replyQueued(client, true, SELECT_AFTER_FLUSH);
   else queueForwarded(client, COMMAND_ID.SELECT, span, 0);
   if (transaction.isAborted) return true;
@@ -119,6 +120,7 @@ function noteCommandGroups({ session }: Client, transaction: Transaction, id: nu
   transaction.commandGroups |= getGroupsById(id);
   if (isBeyondMirrors(id, session.tenant)) transaction.commandBeyondMirrors = id;
   if (transaction.mirrorKind !== 'strict') return;
+  // The strict mirror lacks some groups of commands. If one of them is queued, the sandbox mirror has to be used.
   const removed = getRemovedCommands(session.acl, session.tenant);
   if ((transaction.commandGroups & removed) !== 0) transaction.mirrorKind = 'sandbox';
 }

@@ -1,3 +1,5 @@
+// Sends a queued transaction to a single backend, and follows its redirects. That backend is a Redis server, a Redis
+// Cluster node, or another proxy (a kind that `speaksUmctl`). `split-exec.ts` handles several backends.
 import { encodeCommand } from '@undermoon/resp';
 import type { Redirection } from '../../routing/read-redirection.ts';
 import { errorReply } from '../../protocol/replies.ts';
@@ -48,6 +50,7 @@ export function sendTransaction(
  */
 export function canPipeline(client: Client, transaction: Transaction, kind: BackendKind): boolean {
   const { hasSeveralSlots, isForAll, locals, scripts, slot } = transaction;
+  // A plain transaction has keys in exactly one slot, no commands that the proxy runs itself, and no scripts to load.
   const isPlain =
     slot >= 0 && !hasSeveralSlots && !isForAll && locals.length + scripts.length === 0;
   return isPlain && kind.speaksUmctl && client.watching === null && client.tracking === null;
@@ -111,6 +114,7 @@ export function encodeQueued(
   return hasScripts ? prepareScripts(client, group, backend, commands) : commands;
 }
 
+/** Sends `count` commands. Their replies are not merged with earlier ones, so `call` gets that of EXEC separately. */
 function request(
   backend: BackendConnection,
   call: ExecCall,
@@ -130,9 +134,14 @@ class FollowedExec implements Redirected<Client>, ExecOwner {
   /** The connection on which the client expects the reply. */
   readonly #replyConnection: BackendConnection;
   readonly #transaction: Transaction;
-  /** Receives the reply, or `null` as long as that takes the same route as those of the client's other commands. */
+  /**
+   * Where the reply to EXEC goes:
+   * - `null`: it is delivered in line with the replies to the client's other commands on the connection.
+   * - The client itself: the backend may redirect, and the transaction is the client's only request in flight.
+   * - `#reserved`: the transaction was pipelined and has been redirected.
+   */
   #output: ReplySink | null;
-  /** Same as `#output` if the transaction was pipelined and has been redirected. */
+  /** Keeps the place of a redirected, pipelined transaction among the client's replies. Otherwise `null`. */
   #reserved: ReservedSink | null = null;
   /** Limits how long redirects are followed. `null` until the first retry needs it. */
   #retryBudget: RetryBudget | null = null;

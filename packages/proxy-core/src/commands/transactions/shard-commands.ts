@@ -1,3 +1,4 @@
+// Groups the commands of a cross-shard transaction into the parts that `split-exec.ts` sends, each as one transaction.
 import { resolveCommand } from '@undermoon/commands';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';

@@ -141,6 +141,7 @@ function execLate(client: Client, transaction: Transaction, user: ScriptUser | n
   }
   const error = checkExec(client, transaction);
   if (error !== null) return rejectExec(client, error);
+  // Switch to the backend connections of the server user as which the transaction's scripts must run.
   bindToUser(client, user);
   // The client's rules may have changed since `user` was determined.
   if (user !== null && user.rules !== getScriptUser(session, user.kind)?.rules)
@@ -219,6 +220,8 @@ function checkExec(client: Client, transaction: Transaction): Buffer | null {
     return execAbortReply(REPLY_CROSS_SHARD_TRANSACTION);
   }
   if (transaction.isAborted) return getAbortReply(client, transaction);
+  // Values were compressed, or not, when they were queued. That must match the current setting for all of them.
+  // `undefined` means that no command has values.
   const { compression, isMixed } = transaction;
   const isSame = compression === undefined || compression === getCompression(client.context, slot);
   return isSame && !isMixed ? null : REPLY_OTHER_COMPRESSION;
@@ -237,6 +240,8 @@ function getAbortReply({ context }: Client, { error }: Transaction): Buffer {
 /** Runs EXEC after WATCH. The watching connection decides whether anything runs, even if its server has no commands. */
 function execWatched(client: Client, transaction: Transaction, watching: Watching): void {
   const group = getTargetGroup(client, transaction);
+  // The commands belong to another server than the one that watches the keys. `isAsking` means that the watch has
+  // followed ASK to a Redis Cluster node that is importing the slot.
   const isElsewhere =
     !watching.isAsking &&
     transaction.forwardedCount > 0 &&

@@ -1,3 +1,4 @@
+// Validates the options of the policy plugins in this folder, which may be called from untyped JavaScript.
 import { findUnknownOption } from '@undermoon/runtime';
 import { ProxyError } from '../../errors.ts';
 

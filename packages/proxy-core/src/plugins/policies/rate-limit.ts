@@ -60,6 +60,7 @@ export function rateLimit<Data = unknown>(options: RateLimitOptions<Data>): Prox
   const take = createBuckets({ perSecond, burst, maxDelayMs }, maxKeys);
   const takeHandshake = createBuckets(HANDSHAKE_LIMIT, maxKeys);
   const named = new Set(isStringArray(match) ? match?.map((name) => name.toLowerCase()) : []);
+  // Health checks and handshakes do not count against the limit, unless `match` names them explicitly.
   const isSpared = (command: Command, client: ClientInfo): boolean => {
     const { name, inTransaction } = command;
     const isLocal = LOCAL.test(name);

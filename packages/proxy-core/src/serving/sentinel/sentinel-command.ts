@@ -1,4 +1,7 @@
 // SENTINEL, INFO and ROLE on the Sentinel port.
+//
+// The proxy poses as a Redis Sentinel. It reports a proxy's standalone port as the master, and reader ports as its
+// replicas. A view (`SentinelView`) is a snapshot of the proxies that can currently be named.
 import { hash } from 'node:crypto';
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
@@ -84,6 +87,7 @@ function findMaster(
   return resolveMasters(view, session.peer).find((master) => master.name === name) ?? 'unavailable';
 }
 
+/** Creates a `SENTINEL <subcommand> <master-name>` command, which calls `write` if the name can be resolved. */
 function withMaster(
   write: (call: SentinelCall, view: SentinelView, master: NamedMaster) => unknown,
 ): SentinelCommand {

@@ -1,3 +1,5 @@
+// One client connection of the Sentinel port. Socket events only schedule it; the work happens in `step`, which
+// `SentinelServer` calls in turns. A view is a snapshot of the proxies that can be named as master or replica.
 import { copyArgs } from '@undermoon/commands';
 import {
   INCOMPLETE,
@@ -139,6 +141,7 @@ export class SentinelConnection implements TransportHandler {
       else run();
       return;
     }
+    // In `SENTINEL <subcommand> <master-name>`, the third word is the name that the view has to cover.
     this.#cancelWait = this.#host.fetchView(args.slice(2, 3).map(String), (view) =>
       resume(() => {
         command.runWithView(call, view);

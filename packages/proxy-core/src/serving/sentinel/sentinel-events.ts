@@ -1,4 +1,7 @@
 // Which events a subscriber gets. See docs/decisions/0044-sentinel.md.
+//
+// Events such as `+switch-master` are derived by comparing views: snapshots of the proxies that can be named as master
+// or replica. A suspect is a proxy that gets no new clients, but keeps those that it has.
 import { hash } from 'node:crypto';
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
@@ -12,8 +15,9 @@ import type { SentinelSession } from './sentinel-session.ts';
 
 /** What one subscriber has been told about one master name. */
 interface MasterWatch {
-  /** Every address that a lookup has given its host since the last switch. It may be connected to any of them. */
+  /** Every address that a lookup has given the subscriber's host since the last switch. It may use any of them. */
   readonly addresses: readonly NodeAddress[];
+  /** True while the name has no working master, as announced by `+sdown`. */
   readonly isDown: boolean;
 }
 
@@ -24,6 +28,7 @@ export class SubscriberWatch {
   /** The last view that was applied. */
   view: SentinelView;
   readonly #peer: string;
+  /** What the subscriber has been told, by master name. */
   readonly #masters = new Map<string, MasterWatch>();
 
   constructor(view: SentinelView, peer: string) {

@@ -13,7 +13,7 @@ import { SentinelConnection, type SentinelHost } from './sentinel-connection.ts'
 const TICK_MS = 100;
 /** The time that all Sentinel clients together get per event loop iteration. */
 const TURN_MS = 1;
-/** For the unprocessed input and the unsent output of all connections. */
+/** The limit for the unprocessed input and the unsent output of all connections together. */
 const BUFFERED_BYTES_MAX = 16 * 1024 * 1024;
 /** The share of the file descriptors that Sentinel clients may take. */
 const FILE_SHARE = 1 / 8;
@@ -22,7 +22,7 @@ interface SentinelParts {
   readonly control: ProxyControl;
   readonly dataLoop: DataLoop;
   readonly tls: TlsContext;
-  /** Those of the main event loop. */
+  /** The INFO counters of the main event loop. */
   readonly counters: Float64Array;
 }
 
@@ -33,7 +33,7 @@ export class SentinelServer {
   readonly #acceptor: TlsAcceptor;
   readonly #host: SentinelHost;
   readonly #connections = new Set<SentinelConnection>();
-  /** By the client's IP address, oldest first. */
+  /** The connections of each client IP address, oldest first. */
   readonly #byAddress = new Map<string, Set<SentinelConnection>>();
   /** The connections that wait for their turn, in order. */
   readonly #ready = new Set<SentinelConnection>();
@@ -63,6 +63,7 @@ export class SentinelServer {
       },
       forget: (connection) => this.#forget(connection),
     };
+    // Connections do not outlive the proxy's assignment to a cluster.
     let former: string | null = null;
     control.onTableChange(({ assignedTo }) => {
       const isReleased = former !== null && former !== assignedTo;

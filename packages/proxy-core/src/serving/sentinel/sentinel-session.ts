@@ -7,7 +7,7 @@ import type { SentinelView } from '../../control/sentinel-view.ts';
 export interface SentinelContext {
   readonly clock: Clock;
   readonly startedMs: number;
-  /** `null` if clients need no login. */
+  /** The password of the Sentinel port, or `null` if clients need no login. */
   readonly password: Secret | null;
   readonly throttle: LoginThrottle;
   readonly connections: { readonly size: number };
@@ -20,7 +20,7 @@ export class SentinelSession {
   /** The client's "host:port". */
   readonly peer: string;
   readonly ip: string;
-  /** Names are decoded as latin1. */
+  /** The channels and patterns that the client has subscribed to, decoded as latin1. */
   readonly channels: Set<string> = new Set();
   readonly patterns: Set<string> = new Set();
   protocol: 2 | 3 = 2;
@@ -49,7 +49,10 @@ export interface SentinelCall {
   readonly writer: RespWriter;
 }
 
-/** An entry of the allow list. */
+/**
+ * An entry of the allow list. `runWithView` first waits for a current view of the cluster's proxies. `isLogin` subjects
+ * a command to the delay after failed logins.
+ */
 export type SentinelCommand = {
   /** As in Redis: the number of arguments including the name, or the negated minimum. */
   readonly arity: number;
