@@ -129,6 +129,7 @@ describe('a running cluster', () => {
     eventually(async () => {
       const set = (...args: string[]) => cli('cluster', 'config', 'set', 'maxmemory', ...args);
       expect((await set('512')).stderr).toMatch(/512 B is less than .*512mb\?.*--yes/s);
+      expect((await set('512'.padStart(24, '0'))).stderr).toContain('expected a size');
       for (const size of ['512mb', '0'])
         expect((await set(size, '--dry-run', '--json')).stdout).toContain('"dataLoss":null');
     }));

@@ -238,6 +238,9 @@ describe('blocking pops across several servers', () => {
       'ERR timeout is not a float or out of range',
       'ERR timeout is negative',
     ]);
+    expect(await client.query(`BLPOP ${b} ${c} `)).toEqual([
+      expect.stringContaining('not a float'),
+    ]);
   });
 
   test.each([

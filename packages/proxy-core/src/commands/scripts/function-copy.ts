@@ -10,6 +10,8 @@ import { sendTextCommand } from '../../backend/reply-text.ts';
 const EMPTY_DUMP_BYTES = 10;
 /** Retries are needed because a new server may still be starting, or not yet be a master. */
 const ATTEMPTS_MAX = 30;
+/** These errors say nothing about a server's functions. */
+const TRANSIENT_ERROR = /^-(?:BUSY|CLUSTERDOWN|LOADING|MASTERDOWN|TRYAGAIN) /;
 
 /**
  * Copies the cluster's functions to a new server that has none. This happens only once; after that, clients must
@@ -88,10 +90,12 @@ export class FunctionCopy {
     });
   }
 
-  /** Resolves to the reply, or to `null` if the connection fails. */
+  /** Resolves to the reply, or to `null` if the connection fails or the server cannot answer now. */
   #send(address: NodeAddress, args: readonly (string | Uint8Array)[]): Promise<string | null> {
     return new Promise((resolve) => {
-      sendTextCommand(this.#connect(address), args, resolve);
+      sendTextCommand(this.#connect(address), args, (reply) =>
+        resolve(TRANSIENT_ERROR.test(reply ?? '') ? null : reply),
+      );
     });
   }
 }
