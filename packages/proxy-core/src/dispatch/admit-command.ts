@@ -16,7 +16,7 @@ import type { Session } from '../session/session.ts';
 /**
  * Chooses the queue for a command, or returns `false` if it has to wait.
  * @param inFlight The number of the client's commands that have been admitted and have no reply yet.
- * @param separatesReads The result of `hasReadQueue`.
+ * @param separatesReads True if reads have backend connections of their own.
  */
 export function admitCommand(
   session: Session,

@@ -72,7 +72,7 @@ export function getReplyTransform(
     const { repliesWithKeys: keyed } = transaction;
     return keyed.size === 0 ? null : (reply) => stripExecReplyPrefix(reply, keyed, prefix);
   }
-  // There is no prefix to strip, and no internal key to hide.
+  // The transform also hides the proxy's internal keys, except from other proxies and administrators.
   if (prefix === '' && seesInternalKeys(client)) return null;
   const where = locateKeysInReply(id, prefix);
   if (where === null) return null;
@@ -93,10 +93,12 @@ export function checkDatabaseSupport(
   scanner: RequestScanner,
   { bytes }: Span,
 ): Buffer | null {
+  // No server can limit DBSIZE, RANDOMKEY or a flush to a prefix, so the proxy would have to scan.
   if (isScannedForTenant(client, id))
     return errorReply(
       formatUnsupportedError(`${commandName(id)} in MULTI for a tenant`, READS_ALL),
     );
+  // Refusing a SELECT of another database also makes the client's data commands fail until a SELECT succeeds.
   const isOther =
     id === COMMAND_ID.SELECT && recordRefusedSelect(client, integerArgument(bytes, scanner, 1));
   return isOther ? errorReply(formatUnsupportedError('SELECT in MULTI', OTHER_SELECT)) : null;

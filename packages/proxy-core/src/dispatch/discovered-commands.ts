@@ -40,7 +40,7 @@ export class DiscoveredCommands implements ServerCommands {
   readonly #custom: readonly DiscoveredCommand[];
   /** The descriptions of the commands that a server or a plugin has, by lowercase name. */
   readonly #known = new Map<string, DiscoveredCommand>();
-  /** Names that no server knows, with the expiry time of each entry. */
+  /** Names that no server knows, each with the `DataLoop.nowMs` at which its entry expires. */
   readonly #unknown = new Map<string, number>();
   /** The cached replies to COMMAND in RESP2 and RESP3. Reset to `null` whenever a name is stored. */
   readonly #lists: (Buffer | null)[] = [null, null];
@@ -94,7 +94,7 @@ export class DiscoveredCommands implements ServerCommands {
     });
   }
 
-  /** Looks up all commands that the servers know and the proxy does not. */
+  /** Like `discover`, for all commands that the servers know and the proxy does not. */
   discoverAll(context: ProxyContext, done: () => void): boolean {
     if (this.#isComplete || this.#max === 0) return false;
     const names = new Set<string>();
@@ -107,21 +107,31 @@ export class DiscoveredCommands implements ServerCommands {
       this.#isComplete = true;
       for (const item of reply.type === 'array' ? reply.items : []) {
         const name = item.type === 'bulk' ? item.value.toString('latin1').toLowerCase() : '';
+        // Skip subcommands, which are listed as "command|subcommand", and names for which the command table suffices.
         const isKnown = name.includes('|') || !needsDiscovery(Buffer.from(name));
         if (!isKnown && names.size < this.#max) names.add(name);
       }
     });
     const { clock, options } = context;
+    // From here on, `done` is called once: by `end` or at the timeout, whichever comes first.
     if (isSent) end = startBriefWait(clock, this, options.briefWaitMs * LONGER_WAIT_FACTOR, done);
     return isSent;
   }
 
+  /**
+   * Removes and returns the reply to the client's last `query`. Returns `null` if no server replied, or `undefined` if
+   * the client has yet to query `request`.
+   */
   takeReply(client: Client, request: Buffer): RespValue | null | undefined {
     const cached = this.#replies.get(client);
     this.#replies.delete(client);
     return cached?.request.equals(request) === true ? cached.reply : undefined;
   }
 
+  /**
+   * Sends `request` to the servers, keeps the reply for `takeReply`, and then resumes the client, which the caller must
+   * park (suspend). Returns `false` if nothing could be sent.
+   */
   query(client: Client, request: Buffer): boolean {
     let best: RespValue | null = null;
     const done = (): void => {
@@ -136,6 +146,7 @@ export class DiscoveredCommands implements ServerCommands {
 
   /** Returns the cached reply to COMMAND, which must not be modified. */
   commandList({ loop }: ProxyContext, protocol: 2 | 3): Buffer {
+    // With nothing to add or hide, the list of built-in commands will do.
     if (this.#known.size + this.hidden.size === 0) return loop.commandList(protocol);
     return (this.#lists[protocol - 2] ??= renderCommandList(protocol, this));
   }
@@ -206,6 +217,7 @@ export class DiscoveredCommands implements ServerCommands {
     for (const { address } of getServersToQuery(context)) {
       const control = this.#getControlConnection(context, address);
       const sink = new ReplyText((text) => {
+        // `text` is `null` if the reply was lost.
         const reply = text === null || isDone ? null : parseReplyText(text);
         if (reply !== null) onReply(reply);
         hasReply ||= reply !== null && isUsable(reply);
@@ -213,9 +225,11 @@ export class DiscoveredCommands implements ServerCommands {
         end();
         check();
       });
+      // One command, whose reply is not merged with others.
       if (!control.request(sink, 1, false, command, 0, command.length)) continue;
       unanswered++;
       awaited++;
+      // The callback runs once: when `end` reports the reply, or when the server is late.
       const end = startBriefWait(clock, control, options.briefWaitMs, () => {
         awaited--;
         check();
@@ -224,6 +238,7 @@ export class DiscoveredCommands implements ServerCommands {
     return unanswered > 0;
   }
 
+  /** Returns the connection for the proxy's own commands to a server. Its loss clears the cache. */
   #getControlConnection({ dedicated }: ProxyContext, address: NodeAddress): BackendConnection {
     const control = dedicated.control(address);
     control.onLost = () => this.#clear();
@@ -246,7 +261,10 @@ function getServersToQuery({ servers, table }: Routes): readonly BackendGroup[] 
   return own.length > 0 ? own : servers.slice(0, 1);
 }
 
-/** Checks whether a reply is a final answer, as opposed to a temporary error such as BUSY. */
+/**
+ * Checks whether a reply is a final answer, including "unsupported" or "not allowed", as opposed to a temporary error
+ * such as BUSY.
+ */
 function isUsable(reply: RespValue): boolean {
   return reply.type !== 'error' || isRejected(err('ERROR_REPLY', reply.value));
 }

@@ -24,6 +24,7 @@ export function findEmptyMasterReply(
   frame: CommandFrame,
 ): Buffer | null {
   const { port, isReadonly, transaction } = client.session;
+  // A client that has sent READONLY asks for the keys of the replicas.
   if (!isReplicaNode(client.context) || port !== 'cluster' || isReadonly) return null;
   // A scan that began before the masters moved must not seem complete.
   if (id === COMMAND_ID.SCAN && !argumentIs('0', bytes, frame, 1)) return null;

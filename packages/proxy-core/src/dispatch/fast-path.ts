@@ -127,6 +127,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       if (parkForAdmission(client, id)) break;
       continue;
     }
+    // Enforce the user's limit on commands per second.
     if (session.limitedUser !== null && parkForRate(client, isByHead ? null : scanner, bytes))
       break;
     if (
@@ -159,6 +160,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       }
       if (target >= 0) runCount++;
       else if (target === SLOT_BLOCKED) {
+        // The slot's owner is changing. Wait for the next routing table.
         client.context.park(client);
         break;
       } else if (!dispatchOne(client, scanner, { bytes, start: pos, end })) break;
@@ -208,9 +210,11 @@ function routeKey(
   keyEnd: number,
 ): number {
   if (!isKeyAllowed(client, id, bytes, keyStart, keyEnd)) return -1;
+  // After a script, the client may be on the connection of an ACL user that cannot run this command.
   if (!mayStayBound(client.session, id)) return -1;
   const slot = getKeySlot(client.session, bytes, keyStart, keyEnd);
   const target = client.context.slots[slot]!;
+  // A later WAIT needs the slots that the client has written to.
   if (target >= 0) recordWrite(client, id, slot);
   routed.slot = slot;
   return target;
@@ -244,9 +248,11 @@ function findLocalTarget(
     if (keyIndex === 1) loop.heads.add(bytes, start, getHeadEnd(scanner), scanner.argc, id);
     return routeKey(client, id, bytes, scanner.argStart[keyIndex]!, scanner.argEnd[keyIndex]!);
   }
+  // The proxy may have to run these itself. `namesDatabase` finds COPY with the DB option.
   if (keyIndex === 0 || !isForwarded(id) || namesDatabase(id, scanner, bytes)) return -1;
   const { keys, table } = client.context;
-  // On a Redis Cluster upstream, commands with several keys need the checks of `forwarding/command-order.ts`.
+  // On a Redis Cluster upstream, commands with several keys need the checks of `forwarding/command-order.ts`. Give up
+  // before the search for keys if the command may have several, or if the last script had to leave this path too.
   const isOrdered = needsOrderChecks(table);
   if (isOrdered && (isScript(id) ? client.session.isLastScriptChanged : scanner.argc > 2))
     return -1;
@@ -257,6 +263,7 @@ function findLocalTarget(
   if (!mayStayBound(client.session, id) || !isAllowed(client, scanner, bytes)) return -1;
   recordWrite(client, id, slot);
   routed.slot = slot;
+  // The result is 'unchanged' except for a script that must be looked up, wrapped or run as another user.
   return chooseScriptPath(client, id, scanner, bytes, target) === 'unchanged' ? target : -1;
 }
 
@@ -272,8 +279,11 @@ function getHeadEnd({ argEnd }: RequestScanner): number {
 function dispatchOne(client: Client, scanner: RequestScanner, span: Span): boolean {
   if (scanner.isInline) return dispatchInline(client, span);
   if (scanner.argc === 0) return true;
+  // A login is delayed after many failed ones from the same address.
   if (parkForLogin(client, scanner, span.bytes)) return false;
+  // A read for a replica that is still syncing goes to its master, which may mean waiting for earlier replies.
   if (client.session.isReadonly && parkForReadRoutes(client, scanner, span.bytes)) return false;
+  // The id of the first word alone, such as CLIENT in CLIENT LIST.
   const container = lookupCommand(span.bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   const isHooked = usesPlugins(client);
   if (!isHooked && forwardPrefixed(client, scanner, span, container)) return true;
@@ -283,6 +293,7 @@ function dispatchOne(client: Client, scanner: RequestScanner, span: Span): boole
   const id = resolveSubcommand(container, span.bytes, scanner);
   client.meter.beginCommand(container, id);
   classifyConnection(client, container);
+  // `upstreamGate` applies the upstream's ACL rules to a client that shares the proxy's login there.
   const denial =
     authorize(client, scanner, span.bytes, id) ??
     upstreamGate?.authorize(client, id, scanner, span.bytes) ??

@@ -17,6 +17,7 @@ const SILENT_TLS_PROBE_MS = 5000;
 export function classifyConnection(client: Client, id: number): void {
   const { session } = client;
   if (id === COMMAND_ID.UMCTL) {
+    // `isUnused`: this is the connection's first command.
     if (!session.isInternal && client.meter.isUnused) session.setProbe(true);
   } else if ((session.slowPath & SLOW_PATH.PROBE) !== 0) session.setProbe(false);
   // Only connections that are not internal count as clients, so equal flags mean that the count is out of date.

@@ -99,7 +99,8 @@ export function forwardKeyCommand(
   const { keys, slots, table } = context;
   const { bytes } = span;
   if ((session.slowPath & ~HANDLED_MODES) !== 0 || context.compression !== null) return false;
-  // `slots` differs from `table.slots` while any slot is blocked.
+  // The command must be known, have keys and be meant for a server. `slots` differs from `table.slots` while any slot
+  // is blocked.
   if (id < 0 || singleKeyIndex(id) === 0 || !isForwarded(id) || slots !== table.slots) return false;
   // Key names in the reply have to be rewritten.
   if (locateKeysInReply(id, session.keyPrefix) !== null) return false;
@@ -113,16 +114,19 @@ export function forwardKeyCommand(
   if (!mayStayBound(session, id) || hasCursor(id)) return false;
   if (slot === SLOTS_DIFFER) {
     const rule = maySplitCommands(client) ? getSplitRule(id, bytes, scanner) : null;
+    // An MSET whose last key has no value passes the arity check, but must not run in part.
     if (rule === null || lacksLastValue(id, scanner)) return false;
     forwardSplit(client, scanner, span, rule);
     return true;
   }
   const target = slots[slot]!;
+  // 'slow' is for a script that must be looked up, wrapped or run as another user. Other commands are 'unchanged'.
   const path = target < 0 ? 'slow' : chooseScriptPath(client, id, scanner, bytes, target);
   if (isScript(id)) session.isLastScriptChanged = path !== 'unchanged';
   if (path === 'slow') return false;
   // A Redis Cluster node may refuse a multi-key command and run the next one, so the next one has to wait. A client
-  // that pipelines takes the slow path instead, where `parkForKeyOrder` lets commands for other keys continue.
+  // that pipelines (not `isAlone`) takes the slow path instead, where `parkForKeyOrder` lets commands for other keys
+  // continue.
   const mayBeOvertaken = keys.count > 1 && needsOrderChecks(table);
   if (mayBeOvertaken && !client.isAlone) return false;
   // The envelope is MULTI … EXEC around a script, which tells a real redirect from an error of the script.

@@ -17,6 +17,8 @@ const LIGHT_ARGS_MAX = 128;
 export function parkForTurn(client: Client, inputBytes: number, input: 'new' | 'resumed'): boolean {
   const { session, context } = client;
   const { budget } = context.loop;
+  // Each queue has its own time slice per turn. The rest of a pipeline that has begun ('resumed') must not wait behind
+  // all new pipelines again.
   const ifLong = input === 'new' ? budget.bulk : budget.resumed;
   // Another proxy's connection also carries the commands of its light clients.
   const queue = inputBytes <= LIGHT_BYTES_MAX || session.isInternal ? budget.light : ifLong;
@@ -39,7 +41,8 @@ export function parkReadForTurn(client: Client, bytes: Buffer, length: number): 
  */
 function deferInput(client: Client, queue: WorkQueue, inputBytes: number): boolean {
   const { session } = client;
-  // Anyone can make a connection internal by sending UMCTL, so that alone is not enough.
+  // Anyone can make a connection internal by sending UMCTL, so that alone is not enough. Long input from another proxy
+  // may be the commands of its clients, and waits too.
   const isControl = isPeerProxy(client)
     ? inputBytes <= LIGHT_BYTES_MAX
     : hasPermissions(session.principal, PERMISSION.CONTROL);

@@ -25,6 +25,7 @@ export function passThrough(
 ): Progress {
   const error = checkSubscriberMode(client, id) ?? checkDatabases(client, scanner, span, id);
   if (error !== null) rejectCommand(client, id, error);
+  // Wait while the server may be about to change, and then while CLIENT PAUSE applies.
   else if (parkForTable(client)) return 'parked';
   else if (deferIfPaused(client, id, span, rerun)) return 'paused';
   else {
@@ -46,7 +47,7 @@ function checkDatabases(
   if (id !== COMMAND_ID.MOVE && id !== COMMAND_ID.SWAPDB) return null;
   for (const arg of copyArgs(scanner, bytes).slice(id === COMMAND_ID.MOVE ? 2 : 1)) {
     const database = parseDatabase(client, arg);
-    // Without a limit, the server rejects an invalid number in its own words.
+    // Anything but a number is an error reply. If the proxy serves all databases, the server reports that itself.
     if (typeof database !== 'number' && !hasAllDatabases(client)) return database;
     const denial = reauthorize(client, ['SELECT', arg]);
     if (denial !== null) return denial;

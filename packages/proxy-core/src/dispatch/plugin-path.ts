@@ -8,6 +8,10 @@
 // rejected or answered. The tap (`ReplyTap`) matches the client's output to the calls that observe replies. It does so
 // by counting, so while a tap is attached, every command must announce its reply with `expect`; `null` means
 // unobserved.
+//
+// The gate is the authorization in `gate.ts`. A system user is the login of another proxy or of the control plane. A
+// custom command is one that a plugin defines. A command that the command table lacks has a negative id, and its
+// `type.info` comes from a server or a plugin. To park a client is to suspend it until its command can continue.
 import {
   COMMAND_FLAG,
   COMMAND_ID,
@@ -77,6 +81,7 @@ export function usesPlugins(client: Client): boolean {
   const { context, tap, pluginCall, session } = client;
   const { plugins } = context;
   const isUsed = plugins.hasPlugins || tap !== null || pluginCall !== null || plugins.isTracing;
+  // The commands that a plugin itself sends run no hooks.
   return isUsed && !session.isPlugin;
 }
 
@@ -93,22 +98,25 @@ export function passesPlugins(
   target: number,
   isFirst: boolean,
 ): boolean {
+  // Hooks are chosen by subcommand, which the fast path has not resolved.
   if (hasFlag(id, COMMAND_FLAG.HAS_SUBCOMMANDS)) return false;
   const type = client.context.plugins.getType(id);
   const isTraced = client.context.plugins.isTracing;
+  // Plugins learn of the control user's login only at its first command that is not routine monitoring.
   if (client.session.isSystemUser) reportOperatorLogin(client, id);
   // Nothing observes this command, or it comes from another proxy or the control plane, for which no hooks run.
   if ((type.plugins.length === 0 && !isTraced) || client.session.isSystemUser) {
     client.tap?.expect(null);
     return true;
   }
-  // The slow path waits until the plugins are set up.
+  // A plugin's `setup` hook has not finished. The slow path waits for it.
   if (client.context.plugins.pendingSetup !== null) return false;
   const isObserved = isTraced || type.hasReplyHook;
   // A tap can be attached only while no earlier reply is outstanding. The slow path waits for that.
   if (isObserved && client.tap === null) {
     if (!isFirst || client.pendingReplies > 0 || client.dropsReplies) return false;
   }
+  // `false`: a command on the fast path is never inside MULTI.
   const call = beginCall(client, type, new LazyCommand(type, bytes, start, end, false), isTraced);
   // A hook is still running, or has rewritten, answered or rejected the command.
   if (!call.isUnchanged) {
@@ -137,11 +145,12 @@ export function runWithPlugins(
 ): boolean {
   if (denial === null && client.pluginCall === null && !begin(client, scanner, span)) return false;
   const call = client.pluginCall;
+  // No hooks run: the command is denied or invalid, or concerns no plugin or channel.
   if (call === null) {
     const error = denial ?? checkRoute(client, scanner, span.bytes);
     return send(client, { scanner, span, observer: null, error, execute });
   }
-  // The user's rules may have changed while the command was waiting.
+  // The user's rules may have changed while the command was waiting. That denial overrides a plugin's decision.
   if (denial !== null) {
     call.decision = { kind: 'error', bytes: denial };
     call.decidedBy = undefined;
@@ -175,6 +184,7 @@ export function endPluginCalls(client: Client): void {
 function begin(client: Client, scanner: RequestScanner, span: Span): boolean {
   const found = findType(client, scanner, span.bytes);
   if (found === 'parked') return false;
+  // Plugins see neither invalid commands nor the health check UMCTL PROBE.
   if (found === null || isServiceProbe(found.id, span.bytes, scanner)) return true;
   // Without a control password, the control plane does not log in.
   const isControl = found.id === COMMAND_ID.UMCTL && client.session.port === 'control';
@@ -203,6 +213,7 @@ function begin(client: Client, scanner: RequestScanner, span: Span): boolean {
 function parkForSetup(client: Client): boolean {
   const { plugins, loop } = client.context;
   if (plugins.pendingSetup === null) return false;
+  // The proxy has no cluster yet, and may never get one. So wait only while slots are blocked for a new routing table.
   if (!plugins.isServing) return parkForTable(client);
   client.park();
   void plugins.pendingSetup.then((isSetUp) => {
@@ -249,6 +260,7 @@ function findType(
   if (info !== null) {
     return isDiscoveredArityOk(info, scanner.argc) ? plugins.createType(info.name, id, info) : null;
   }
+  // A proxy without a cluster has no server to ask, but its next routing table may bring one.
   if (isUnservedName(client, scanner, bytes, container) && parkForTable(client)) return 'parked';
   // No server knows the command. Hooks see it under the name that the client sent.
   const words = id === UNKNOWN_SUBCOMMAND ? [0, 1] : [0];
@@ -267,8 +279,10 @@ function checkRoute(client: Client, scanner: RequestScanner, bytes: Buffer): Buf
     return isValid ? null : arityReply(info.name);
   }
   if (!plugins.hasHooks || session.isSystemUser) return null;
+  // UMFORWARD wraps another command, which would run without its hooks.
   if (id === COMMAND_ID.UMFORWARD) return NO_UMFORWARD;
-  // Its confirmations are extra elements in the reply to EXEC, which would shift the later replies past their hooks.
+  // `false` in `SUBSCRIPTIONS` marks UNSUBSCRIBE or a variant. Its confirmations are extra elements in the reply to
+  // EXEC, which would shift the later replies past their hooks.
   const isQueuedUnsubscribe = session.transaction !== null && SUBSCRIPTIONS.get(id)?.[1] === false;
   return isQueuedUnsubscribe && plugins.hasReplyHooks ? NO_QUEUED_UNSUBSCRIBE : null;
 }
@@ -340,6 +354,8 @@ function checkResult(
   { bytes }: Span,
   { type, rewritten, closesClient, ownReply }: PluginCall,
 ): Buffer | null {
+  // A plugin has closed the client, so the command must not start. With `ownReply` set, `runOnce` has started it
+  // already, and its reply is still delivered.
   if (closesClient && ownReply === null) return CLOSING;
   if (rewritten !== null) {
     const error = authorize(client, scanner, bytes) ?? checkRoute(client, scanner, bytes);
@@ -423,6 +439,8 @@ function replyWith(reply: Buffer): Execute {
   return (client, scanner, span) => {
     const id = resolveCommand(span.bytes, scanner);
     const isOpen = client.session.transaction !== null;
+    // Inside MULTI, the reply becomes an element of the reply to EXEC. If a plugin answers EXEC, DISCARD or RESET
+    // itself, the queued commands are discarded.
     if (isOpen && !TRANSACTION_ENDS.has(id))
       queueLocal(client, copyArgs(scanner, span.bytes), reply);
     else {
@@ -438,6 +456,7 @@ function replyWith(reply: Buffer): Execute {
 interface Request {
   readonly scanner: RequestScanner;
   readonly span: Span;
+  /** The call that wants to see the reply, or `null` if none does. */
   readonly observer: ReplyObserver | null;
   /** If set, the command is rejected with this error instead of being executed. */
   readonly error: Buffer | null;
@@ -462,10 +481,12 @@ function send(client: Client, { scanner, span, observer, error, execute }: Reque
   tap?.expect(getExpectedReply(client, id, observer));
   if (error !== null) refuse(client, scanner, span, error);
   else if (!execute(client, scanner, span)) {
+    // The client was parked. Its command announces its reply anew when it is dispatched again.
     tap?.cancelLast();
     if (tap?.isIdle === true) client.tap = null;
     return false;
   }
+  // Without a tap, no reply will reach the observer, so it ends here.
   if (tap === null) observer?.end(error === null ? undefined : getErrorText(error));
   return true;
 }
@@ -494,6 +515,7 @@ function getExpectedReply(
   return observer === null ? null : new TransactionStep(observer, position);
 }
 
+/** Returns the client's tap. Earlier output is flushed before one is created, so that it is not counted. */
 function attachTap(client: Client): ReplyTap {
   if (client.tap !== null) return client.tap;
   client.context.loop.output.flush();

@@ -4,6 +4,9 @@
 // redirected but sent like a plugin's `call`. Otherwise a plugin that rewrites keys would have the client bounce
 // between the proxy of the original key and that of the new one. So the first rule applies only where the second one
 // can.
+//
+// `call` is the function with which a plugin sends commands. It reaches the keys of all proxies, but does not use the
+// client's connection. A command that the command table lacks has a negative id, and `info` describes it.
 import {
   COMMAND_FAMILY,
   COMMAND_FLAG,
@@ -46,7 +49,7 @@ export function findRedirect(
   type: CommandType,
 ): Buffer | null {
   const { context, session, tracking } = client;
-  // Standalone clients are never redirected, and `call` lacks the state of the client's connection.
+  // The standalone port never redirects, and CLIENT TRACKING needs the client's own connection.
   if (context.isStandalone || tracking !== null || (session.slowPath & STATEFUL) !== 0) return null;
   const slot = findSlot(client, scanner, span, type);
   // The owner of a blocked slot is not known until the next routing table arrives.

@@ -65,6 +65,7 @@ export function prefixCommand(
     return prefixChannels(id, getArgViews(frame, bytes), tenant);
   }
   if (id === COMMAND_ID.SCAN) return prefixScan(bytes, frame, prefix);
+  // The pattern of KEYS gets the prefix like a key.
   const isPattern = id === COMMAND_ID.KEYS && isArityOk(id, frame.argc);
   if (!isPattern && COMMAND_FAMILY[id] !== FAMILY.KEYS) return null;
   const keyCount = isPattern ? 1 : locateKeys(id, bytes, frame, keys);
@@ -86,6 +87,7 @@ export function prefixCommand(
  */
 export function canPrefix({ flags, specs }: DiscoveredCommand): boolean {
   if (flags.has('module') || specs === null || specs.length === 0) return false;
+  // Keys must start at a fixed index. `not_key` marks an argument that is only routed like a key.
   return specs.every((spec) => spec.begin.type === 'index' && !spec.flags.includes('not_key'));
 }
 

@@ -9,12 +9,13 @@ import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { UserUsage } from '../auth/user-usage.ts';
 import type { Client } from '../request/context.ts';
 
-/** The parked clients of each user on this thread, in the order of their turns. A timer runs for every entry. */
+/** The parked clients of each user on this thread, in the order of their turns. Each user's queue has one timer. */
 const queues = new WeakMap<UserUsage, Set<Client>>();
 
 /**
  * Counts a command. Parks the client and returns `true` if it has to wait.
- * @param scanner The scanner that has just read the command, or `null` if it was matched by its cached head.
+ * @param scanner The scanner that has just read the command, or `null` for a key command, which is never exempt, that
+ * the fast path has recognized without a full scan.
  */
 export function parkForRate(
   client: Client,
@@ -22,6 +23,7 @@ export function parkForRate(
   bytes: Buffer,
 ): boolean {
   const { limitedUser: user } = client.session;
+  // A user from the proxy's settings has no `usage` counters, and no limits.
   if (user === null || user.usage === null) return false;
   // The command was counted before it waited for a plugin, and the plugin's own are free.
   if (client.pluginCall !== null || client.session.isPlugin) return false;
@@ -40,7 +42,8 @@ function getNow(): bigint {
 function isExempt({ session }: Client, scanner: RequestScanner, bytes: Buffer): boolean {
   // An inline command is dispatched again as a RESP array.
   if (scanner.isInline || scanner.argc === 0) return true;
-  // Peers and coordinators can start out as the default user, whose limit must not delay them.
+  // Peers and coordinators can start out as the default user, whose limit must not delay their health checks (UMCTL
+  // PROBE), admin commands or logins.
   const id = lookupCommand(bytes, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
   if (isServiceProbe(id, bytes, scanner)) return true;
   if (id === COMMAND_ID.UMCTL) return hasPermissions(session.principal, PERMISSION.CONTROL);

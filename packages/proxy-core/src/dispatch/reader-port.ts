@@ -41,13 +41,14 @@ export function checkReaderCommand(
   bytes: Buffer,
 ): Buffer | null {
   if (id >= 0) {
+    // A wrong arity gets its own error later. UMCTL PROBE is a health check, which this port answers too.
     if (!isArityOk(id, scanner.argc) || isServiceProbe(id, bytes, scanner)) return null;
     return hasFlag(id, COMMAND_FLAG.WRITE) ? REPLY_READONLY : (REJECTED.get(id) ?? null);
   }
-  // A new command is authorized again once it has been looked up.
+  // The command table lacks this command. If no server has described it yet, it is checked again after the lookup.
   const command = findCachedCommand(context, scanner, bytes);
   if (!command || !isDiscoveredArityOk(command, scanner.argc)) return null;
-  // Under another name, a script does not get its `_RO` form.
+  // If the server has renamed EVAL, EVALSHA or FCALL, the call does not get its `_RO` form.
   const isWrite = command.flags.has('write') || isWritingScript(command.originalName ?? '');
   return isWrite ? REPLY_READONLY : null;
 }

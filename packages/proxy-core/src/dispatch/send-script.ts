@@ -63,17 +63,20 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
   const callee = findCallee(client, call, group, guard);
   if (callee === 'parked') return 'parked';
   const { script, facts } = callee;
+  // `null` if the script needs no mirror, and runs as the proxy's own user.
   const kind = findMirrorKind(client, facts);
   const isGuarded =
     facts === null ? guard !== 'none' : (chooseParts(facts, null, guard) & PART.GUARD) !== 0;
   // The script may access undeclared keys, whose slots could be in a handover.
   if (isGuarded && parkForTable(client)) return 'parked';
+  // If the source shows that the guard would stop the script for keys of other shards, do not start it.
   if (isGuarded && script !== null && needsAllShards(client, locate(client, call), script))
     return reject(client, id, REPLY_ONE_SHARD);
   if (transaction !== null) return queueScript(client, call, { script, kind, slot });
   // Without its source, the script cannot be confined, even if the server has it. NOSCRIPT makes the client send it.
   if (facts === null && (kind !== null || slots !== null))
     return reject(client, id, REPLY_NO_SCRIPT);
+  // Switch the client to the backend connections of the user that runs the script.
   const error = bindForScript(client, kind);
   if (error !== null) return error === 'parked' ? error : reject(client, id, error);
   // Without declared keys, the right server is found by trial.
@@ -100,6 +103,7 @@ function findCallee(
   guard: GuardMode,
 ): Callee | 'parked' {
   const { scripts, scriptLookup } = client.context;
+  // EVAL has the source as argument 1. The other calls have a digest or a function name there.
   if (isScriptText(id)) return toCallee(cacheScriptSource(client, scanner, span.bytes, 1));
   const name = readScriptName(span.bytes, scanner);
   if (isFunctionCall(id)) return findFunction(client, group, name, guard);
@@ -125,6 +129,7 @@ function findFunction(
   const user = getScriptUser(session, findMirrorKind(client, facts));
   // The mirror of a transaction is not known before EXEC, and neither is its server.
   const isOpen = user !== null && session.transaction !== null;
+  // 0 means that the function needs no part of the wrapper.
   if (facts !== null && !isOpen && chooseParts(facts, user, guard) === 0)
     return { script: null, facts };
   return toCallee(functions.convert(client, group, name));
@@ -151,13 +156,16 @@ function queueScript(
 ): Progress {
   const { transaction } = client.session;
   const { id, span } = call;
+  // Fails if mirrors are disabled.
   const error = kind === null ? null : client.context.mirrors.check();
   if (error !== null) return reject(client, id, error);
   if (transaction !== null) {
     transaction.hasScripts = true;
-    // The whole transaction runs as one mirror, which must be the sandbox if any of its scripts needs that.
+    // The whole transaction runs as one mirror, which must be the sandbox if any of its scripts needs that. A sandbox
+    // mirror allows more commands than a strict one, and relies on the wrapper to check them.
     if (transaction.mirrorKind !== 'sandbox') transaction.mirrorKind = kind;
   }
+  // The script of an EVALSHA must be loaded into the server before EXEC.
   if (script !== null && isScriptCall(id)) requireScript(client, script.digest);
   const queued =
     script !== null && isFunctionCall(id) ? replaceScript(client, call, script.body) : span;

@@ -69,7 +69,8 @@ export function deny(
   const { session } = client;
   const isSkipped = (session.slowPath & SLOW_PATH.SKIP) !== 0;
   session.lastCommand = resolveCommand(span.bytes, scanner);
-  // Redis, too, refuses a SELECT before the login, and one with a wrong number of arguments.
+  // After a denied SELECT, data commands must fail instead of running in the wrong database. That does not apply before
+  // the login or with a wrong number of arguments, where Redis refuses the SELECT too.
   const isSelect = session.lastCommand === COMMAND_ID.SELECT && scanner.argc === 2;
   if (isSelect && session.isAuthenticated)
     recordRefusedSelect(client, integerArgument(span.bytes, scanner, 1));
@@ -135,14 +136,19 @@ function run(client: Client, scanner: RequestScanner, span: Span): Progress {
   if (parkForOtherDatabases(client, id)) return 'parked';
   if (id === COMMAND_ID.FLUSHDB || id === COMMAND_ID.FLUSHALL)
     client.context.counters[FLUSH_REQUESTS]!++;
+  // Earlier replies must arrive before the client changes connections: from a replica to its master, or from the ACL
+  // user of its scripts (the mirror) to the proxy's own.
   if (parkForReplicaReads(client, id) || parkToLeaveMirror(client, id)) return 'parked';
   if ((client.session.slowPath & SLOW_PATH.NOTIFICATIONS) !== 0) {
     sendDeferredNotifications(client, container);
   }
+  // A command that the table lacks may be known to the servers. A built-in one for all servers, such as FLUSHDB, must
+  // apply to this node only, so it ends the forwarding to other proxies that follows a migration notification.
   if (id < 0) {
     const discovered = lookupDiscoveredCommand(client, scanner, bytes, container);
     if (discovered === 'parked') return 'parked';
     if (discovered !== null) return runDiscoveredCommand(client, scanner, span, discovered, rerun);
+    // A proxy without a cluster has no server to ask, but its next routing table may bring one.
     if (isUnservedName(client, scanner, bytes, container) && parkForTable(client)) return 'parked';
   } else if (client.session.wantsMigrationNotifications && isFannedOut(id)) stopForwarding(client);
   // An optional command is one that only some server versions have.
@@ -165,12 +171,14 @@ function rerun(client: Client, command: Buffer): void {
   const { scanner } = client.context.loop;
   const end = scanner.scan(command, 0, command.length);
   const span = { bytes: command, start: 0, end };
+  // The arguments as the client sent them. `command` may already have a tenant's key prefix.
   const { delayedCommand } = client.session;
   const denial = delayedCommand === null ? null : reauthorizeOrReport(client, delayedCommand);
   if (denial !== null) deny(client, scanner, span, denial);
   else if (handleSlowPath(client, scanner, span) === 'parked') {
     client.whenUnparked(() => rerun(client, command), command);
   }
+  // Keep them only if the command is still waiting.
   if (client.isAccepting) client.session.delayedCommand = null;
 }
 

@@ -9,7 +9,7 @@ import { reauthorize, reauthorizeOrReport } from './gate.ts';
 
 /**
  * Gives a client the current rights of its user, and ends whatever they no longer allow.
- * @param before The client's principal, if `Session.logIn` may have dropped it.
+ * @param before The login to refresh. Pass it if `Session.logIn` may have logged the client out since.
  */
 export function refreshClient(client: Client, before: Principal = client.session.principal): void {
   const { session, context } = client;
@@ -20,8 +20,9 @@ export function refreshClient(client: Client, before: Principal = client.session
   const isUnchanged = principal !== null && principal.user === before.user && session.acl === acl;
   // Even an unchanged user is checked, because the client may have started to listen as another one.
   if (!mayKeepListening(client)) client.destroy();
-  // A command that waits for earlier replies must not run without the prefix.
+  // A command that waits for earlier replies must not run without its tenant's key prefix.
   else if (tenant !== null && session.tenant === null) client.destroy();
+  // The reply to a blocking command such as BLPOP may never come, so do not wait for it.
   else if (principal === null && client.blocked !== null) client.destroy();
   // The client may be waiting for the reply to the command that deleted its own user.
   else if (principal === null) client.endAfterReplies();
@@ -44,6 +45,7 @@ function mayKeepListening(client: Client): boolean {
   return reauthorize(client, command) === null;
 }
 
+/** Checks every subscription by the name that the client used, without its tenant's prefix. */
 function allowsSubscriptions(
   acl: AclUser,
   { channel, shard, pattern }: Subscriptions,
@@ -59,9 +61,11 @@ function allowsSubscriptions(
 /** Ends a waiting command that is no longer allowed. A paused command is authorized when it resumes. */
 function revokeBlocked(client: Client): void {
   const { delayedCommand } = client.session;
+  // `delayedCommand` is the last command, if it could wait. It has finished if the client accepts commands again.
   if (delayedCommand === null || client.isAccepting || client.isPaused) return;
   const error = reauthorizeOrReport(client, delayedCommand);
   if (error === null) return;
+  // Not every waiting command can be ended with an error reply.
   if (client.blocked?.fail === undefined) client.destroy();
   else client.blocked.fail(error);
 }

@@ -65,6 +65,7 @@ export function validateCommand(
   if (id < 0) {
     // No server has said whether it has the command. A client would take "unknown command" as final.
     const { table, servers } = client.context;
+    // A server may still confirm it if the proxy has one, or has yet to join a cluster.
     const mayExist = table.clusterName === null || servers.length > 0;
     if (mayExist && needsLookup(client, scanner, bytes, container)) return REPLY_SLOT_DOWN;
     const args = copyArgs(scanner, bytes);
@@ -76,6 +77,7 @@ export function validateCommand(
   if (IN_CLUSTERS_ONLY.has(container) && !isInCluster(client)) return NO_CLUSTER;
   if (id === COMMAND_ID.DEBUG && !client.context.options.enableDebugCommand) return DEBUG_DENIED;
   const { context } = client;
+  // A queued command for all servers, such as FLUSHALL, needs cross-shard transactions to be enabled (`maySplit`).
   const isForAll = transaction !== null && isFannedOut(id) && !isForDatabaseSlot(client, id);
   if (isForAll && context.servers.length > 1 && !maySplit(context)) {
     return errorReply(
@@ -84,9 +86,10 @@ export function validateCommand(
   }
   // An empty reason means that the proxy supports the command.
   const reason = getUnsupportedError(id);
+  // A single upstream server gets some of the unsupported commands, such as SWAPDB.
   if (reason !== '' && isPassedThrough(client, id)) return null;
-  // A snapshot would contain all databases of the server. The usual reasons refer to a broker, which does not exist
-  // here.
+  // The snapshot of SYNC would contain all databases of the server. The usual reasons refer to a broker, which does not
+  // exist here.
   if (context.options.upstream !== null && (reason !== '' || id === COMMAND_ID.SYNC)) {
     return errorReply(
       formatUnsupportedError(commandName(id), 'send it to an upstream server directly'),
@@ -107,5 +110,6 @@ export function rejectCommand(client: Client, id: number, error: Buffer): void {
   }
   const { transaction } = client.session;
   transaction?.abort(error);
+  // A packed transaction comes from another proxy as one request, which gets only the reply to EXEC.
   if (transaction?.isPacked !== true) client.reply(error);
 }

@@ -27,9 +27,11 @@ export function checkServerAcceptsWrites(
 ): Progress | null {
   const { context, session } = client;
   const { transaction } = session;
+  // A packed transaction comes from another proxy as one request, so its commands get no replies when they are queued.
   if (transaction === null || transaction.isPacked || !hasFlag(id, COMMAND_FLAG.DENYOOM)) {
     return null;
   }
+  // Set if this command is being dispatched again after its probe has failed.
   const error = transaction.takeServerError();
   if (error !== null) {
     rejectCommand(client, id, error);
@@ -51,6 +53,7 @@ export function checkServerAcceptsWrites(
 
 /** Checks whether the server could reject a command for lack of memory, and has not been probed in this tick. */
 export function needsWriteProbe({ context }: Client, id: number, group: BackendGroup): boolean {
+  // `loop.nowMs` advances only with the event loop's periodic tick.
   return hasFlag(id, COMMAND_FLAG.DENYOOM) && group.acceptedWritesAtMs !== context.loop.nowMs;
 }
 
@@ -67,6 +70,7 @@ function probeWrites(
 ): boolean {
   const { dedicated, loop, clock } = client.context;
   let isProbing = false;
+  // `text` is the server's reply, or `null` after a timeout or a lost connection.
   const resume = (text: string | null): void => {
     if (!isProbing) return;
     isProbing = false;

@@ -25,17 +25,19 @@ const NEUTRAL: ReadonlySet<number> = new Set([
 
 /** The fast path's check that a command may use the client's current binding. */
 export function mayStayBound({ binding: { mirror } }: Session, id: number): boolean {
+  // A mirror is confirmed if the last login as it succeeded. `commands` has a 1 for each command that it may run.
   return mirror === null || (mirror.isConfirmed && mirror.commands[id] === 1);
 }
 
 /**
  * Checks whether a script can be sent with the client's current binding.
- * @param kind The mirror that it needs, or `null` for the proxy's own user. The user of a peer's link takes precedence.
+ * @param kind The mirror that it needs, or `null` for the proxy's own user. A peer's `boundUser` takes precedence.
  */
 export function isBoundFor(session: Session, kind: MirrorKind | null): boolean {
   const { binding, boundUser, slowPath } = session;
   const { mirror } = binding;
   if (mirror === null) return kind === null && boundUser === null;
+  // A retired mirror is about to be deleted. `REBIND` means that the client's user or its rules have changed.
   const isCurrent = !mirror.isRetired && (slowPath & SLOW_PATH.REBIND) === 0;
   return isCurrent && (boundUser !== null || mirror.user.kind === kind);
 }
@@ -47,6 +49,7 @@ export function isBoundFor(session: Session, kind: MirrorKind | null): boolean {
 export function bindForScript(client: Client, kind: MirrorKind | null): Buffer | 'parked' | null {
   if (isBoundFor(client.session, kind)) return null;
   const user = getScriptUser(client.session, kind);
+  // Fails if mirrors are disabled.
   const error = user === null ? null : client.context.mirrors.check();
   if (error !== null) return error;
   if (parkForReplies(client)) return 'parked';
@@ -58,7 +61,8 @@ export function bindForScript(client: Client, kind: MirrorKind | null): Buffer |
 export function getScriptUser(session: Session, kind: MirrorKind | null): ScriptUser | null {
   const { acl, boundUser, principal, tenant } = session;
   if (boundUser !== null || kind === null) return boundUser;
-  // Users with all rights share a mirror, and so do grants that differ only in their labels.
+  // Users with all rights share a mirror, and so do logins to which the application's `authenticate` has granted the
+  // same rules, whatever their user names.
   if (acl === null) return { kind, name: 'default', rules: null, tenant };
   const name = (principal.grant?.rules ?? null) === null ? (principal.user ?? '') : 'grant';
   return { kind, name, rules: formatScriptRules(acl), tenant };
@@ -80,7 +84,7 @@ export function parkToLeaveMirror(client: Client, id: number): boolean {
   const { session } = client;
   const { mirror } = session.binding;
   if (mirror === null) return false;
-  // The replicas of an upstream get no mirrors.
+  // With `ONLY_READS`, the command may go to a replica, and the replicas of an upstream get no mirrors.
   const mustLeave = (session.slowPath & (SLOW_PATH.REBIND | SLOW_PATH.ONLY_READS)) !== 0;
   if (!mustLeave && !mirror.isRetired && mayStay(session, id)) return false;
   if (parkForReplies(client)) return true;
@@ -92,7 +96,8 @@ export function parkToLeaveMirror(client: Client, id: number): boolean {
 function mayStay(session: Session, id: number): boolean {
   // A transaction gets its binding at EXEC.
   if (session.transaction !== null || NEUTRAL.has(id)) return true;
-  // What a peer sends on a link for a mirror is either safe to send as that, or goes to no server.
+  // Once a peer has named a user for its connection, its UMCTL is either safe to run as that mirror, or goes to no
+  // server.
   if (id === COMMAND_ID.UMCTL) return session.boundUser !== null;
   return id >= 0 && (isScript(id) || (singleKeyIndex(id) > 0 && mayStayBound(session, id)));
 }

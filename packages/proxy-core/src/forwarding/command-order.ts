@@ -107,6 +107,8 @@ export function drainBeforeTable(table: RoutingTable, clients: Iterable<Client>)
   for (const client of clients) {
     const usesPeers =
       forwardsToPeers(client) || (table.peers.length > 0 && client.context.isStandalone);
+    // A client in a blocking command runs nothing else anyway. The parts of a split command (`hasSplits`) may be at
+    // other proxies, whichever port the client uses.
     const isWaiting = client.pendingReplies > 0 && client.blocked === null;
     if (isWaiting && (isForAll || usesPeers || client.hasSplits)) client.holdInput();
   }

@@ -45,6 +45,7 @@ export function checkCompressionSupport(
   { strategy, failure }: Compression,
   use: ValueUse,
 ): Buffer | null {
+  // `failure` is the reason why the codec could not be loaded.
   if (failure !== null) return errorReply(`ERR compression is not available: ${failure}`);
   return strategy === 'set_get_only' && use.isPartial ? REPLY_PARTIAL : null;
 }
@@ -73,12 +74,14 @@ export function forwardDecoded(
   timed: TimedCall | null,
 ): void {
   const sink = new DecompressingSink(client, codec, timed);
+  // One command, whose reply is not merged with others.
   if (backend.request(sink, 1, false, bytes, start, end)) client.expectReplies(backend);
   else client.reply(lossReply(backend, 'unreachable'));
 }
 
 /** Buffers a reply, decompresses its values and passes it to the client. */
 class DecompressingSink extends BufferingSink {
+  /** The number of commands to resend together after a connection loss. */
   readonly unitSize = 1;
   readonly #codec: ValueCodec;
   readonly #timed: TimedCall | null;
@@ -96,6 +99,7 @@ class DecompressingSink extends BufferingSink {
   }
 
   protected onLoss(source: BackendConnection, count: number, loss: BackendLoss): void {
+    // `false`: the reply was buffered, so the client has received no part of it.
     this.client.onReplyLoss(source, count, loss, false);
     this.#timed?.end();
   }

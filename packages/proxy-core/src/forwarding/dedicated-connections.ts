@@ -35,6 +35,7 @@ export function closeConnection(
   dedicated: DedicatedConnection,
   holder: DedicatedConnectionHolder,
 ): void {
+  // The pending commands of a closed client do not count as failed. `true` has a tracking connection closed as well.
   if (client.tracking === null) client.context.dedicated.drop(dedicated, client.isClosed);
   else client.tracking.takeBack(holder, true);
 }

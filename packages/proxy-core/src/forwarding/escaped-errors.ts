@@ -32,6 +32,7 @@ export function translateError(client: Client, reply: Buffer, isFromPeer: boolea
   if (isFromPeer === isPeerProxy(client)) return reply;
   const hasMarker = isEscaped(reply);
   if (isFromPeer) return hasMarker ? reply.subarray(MARKER.length) : reply;
+  // The other proxy would act on a redirect, and on the error that a script's key is on another server.
   const isAmbiguous = parseRedirection(reply) !== null || parseNonLocalSlot(reply) !== null;
   return hasMarker || isAmbiguous ? Buffer.concat([MARKER, reply]) : reply;
 }

@@ -7,7 +7,10 @@ import { encodeUmforward } from '../protocol/umforward.ts';
 import { readsErrors } from './escaped-errors.ts';
 import type { Client } from '../request/context.ts';
 
-/** Sends `count` commands on the given connection. Returns `false` if the server is known to be unreachable. */
+/**
+ * Sends `count` commands on the given connection. Returns `false` if the server is known to be unreachable. Pass
+ * `mayRunLua` as `false` only if none of the commands is a script.
+ */
 export function forwardOver(
   client: Client,
   backend: BackendConnection,
@@ -20,6 +23,7 @@ export function forwardOver(
   if (!readsErrors(client, backend, mayRunLua))
     return client.forward(backend, count, bytes, start, end, mayRunLua);
   const replies = client.context.redirects.getSink(client, backend);
+  // `false`: the replies are not merged with those of the sink's previous request.
   if (!backend.request(replies, count, false, bytes, start, end, mayRunLua)) return false;
   client.expectReplies(backend, count);
   return true;

@@ -69,6 +69,7 @@ export function forwardOne(
   const { context } = client;
   const master = context.groups[target]!;
   const replica = findReadReplica(client, master, slot);
+  // Name the server for the plugins and diagnostics channels that observe the reply.
   client.tap?.noteServer((replica ?? master).name);
   if (replica !== null) return forwardSampled(client, client.getBackend(replica, slot), span, 1);
   const watched = findWatchConnection(client, master);

@@ -42,8 +42,11 @@ export function forwardScan(
 
 /** Buffers one page of a scan. It marks the cursor of a local server, and follows the redirect of another proxy. */
 class ScanSink extends BufferingSink {
+  /** The number of commands to resend together after a connection loss. */
   readonly unitSize = 1;
+  /** The cursor that the client sent. */
   readonly #cursor: string;
+  /** The timer for the slow log, or `null` if the command is not sampled. */
   readonly #timed: TimedCall | null;
 
   constructor(client: Client, cursor: string, timed: TimedCall | null) {
@@ -57,12 +60,14 @@ class ScanSink extends BufferingSink {
     const { kind, address } = source.options;
     const reply = this.buffered.toBuffer() ?? tooLargeReply(context, 'the reply is');
     this.buffered.discard();
+    // `replies.take` delivers a reply in order, or first follows the redirect that is its third argument.
     const replies = context.redirects.getSink(this.client, source);
-    // Another proxy has marked the cursor already.
+    // Another proxy (`speaksUmctl`) has marked the cursor already.
     if (kind.speaksUmctl) {
       const redirection = isError(reply) ? parseRedirection(reply, kind) : null;
       const request = redirection && { command: source.copyRepliedCommand(), redirection };
-      // A redirect to a local server means that the keys have just moved here.
+      // A redirect to a local server means that the keys have just moved here. The cursor is not valid there, so the
+      // final reply is replaced with an empty page that restarts the scan.
       replies.take(source, reply, request, (last, isFromPeer) =>
         isFromPeer || isError(last) ? last : RESTART_PAGE,
       );
@@ -72,6 +77,7 @@ class ScanSink extends BufferingSink {
 
   protected onLoss(source: BackendConnection, count: number, loss: BackendLoss): void {
     const { client } = this;
+    // `false`: the reply was buffered, so the client has received no part of it.
     client.context.redirects.getSink(client, source).onReplyLoss(source, count, loss, false);
     this.#timed?.end();
   }

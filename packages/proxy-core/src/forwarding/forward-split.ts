@@ -47,6 +47,7 @@ class ClientRoutes implements SplitRoutes {
     this.#isAlone = maySpanSlots && client.isAlone;
   }
 
+  /** Tells the servers behind one backend apart, since another proxy may have several. */
   getShard(target: number, slot: number): number {
     return this.#by.groups[target]!.getShard(slot);
   }
@@ -78,8 +79,9 @@ export function forwardSplit(
   const { context } = client;
   const id = client.session.lastCommand;
   const { blocks } = context.loop.arena;
+  // `splitBy` has the routes that include other proxies as backends.
   const by = context.splitBy ?? context;
-  // CLIENT CACHING has to precede each part.
+  // Whether several parts may go out as one request. With key tracking, CLIENT CACHING has to precede each part.
   const isBatched = sendPart === null && client.tracking === null && !readsBySlot(client);
   const routes = new ClientRoutes(client, by, isBatched);
   const merger = new ReplyMerger(rule, context.keys.count);
@@ -92,6 +94,7 @@ export function forwardSplit(
   let mayBeOvertaken = routes.hasPeerPart;
   for (let part = splitter.firstPart; part !== null; part = part.next) {
     const { target, end } = part;
+    // A backend that `redirectsPerCommand` is a Redis Cluster node.
     mayBeOvertaken ||= part.keyCount > 1 && getBackendKind(by.table, target).redirectsPerCommand;
     count++;
     if (isBatched && part.next?.destination === part.destination) continue;
@@ -100,6 +103,7 @@ export function forwardSplit(
       const master = by.groups[target]!;
       const group = findReadReplica(client, master, part.slot) ?? master;
       const backend = connectionFor(client, group, part.slot);
+      // The final `false` says that the parts contain no script.
       const isSent =
         sendPart?.(backend, { bytes: block.bytes, start, end }) === true ||
         forwardOver(client, backend, block.bytes, start, end, count, false);
@@ -110,6 +114,7 @@ export function forwardSplit(
   }
   blocks.release(block);
   client.endSplit();
+  // Make the client's next command wait for these replies.
   if (mayBeOvertaken) client.holdInput();
 }
 

@@ -49,6 +49,7 @@ function checkSlotInTable(
   // The index of a backend, `SLOT_UNCOVERED`, or another negative number that stands for another proxy.
   const owner = table.slots[slot] ?? SLOT_UNCOVERED;
   if (owner >= 0) return null;
+  // A proxy that belongs to no cluster can be configured to redirect everything to one address.
   if (!isStandalone && table.clusterName === null && options.defaultRedirectionAddress !== null) {
     return movedReply(slot, Buffer.from(` ${options.defaultRedirectionAddress}\r\n`));
   }
@@ -60,6 +61,7 @@ function checkSlotInTable(
   const isSpare = isStandalone && table.clusterName === null && table.epoch > 0;
   if (peer === undefined)
     return isSpare && options.standaloneAddress !== null ? REPLY_SPARE : REPLY_SLOT_DOWN;
+  // If set, clients reach every proxy at this host instead of the one in its address.
   const { clientHost } = options;
   if (clientHost === null) return movedReply(slot, peer.movedSuffix);
   return movedReply(slot, Buffer.from(` ${clientHost}:${getAddressPort(peer.address)}\r\n`));
@@ -78,6 +80,7 @@ export function checkKeysServed(
   isForMaster: boolean,
 ): Buffer | null {
   if (slot === SLOTS_DIFFER) {
+    // A transaction or WATCH that may span slots gets here only if no single server can take them all.
     if (isForShard(client, id)) return REPLY_CROSS_SHARD_TRANSACTION;
     return client.context.isStandalone ? getCrossSlotHint(client, id) : REPLY_CROSSSLOT;
   }
@@ -86,7 +89,10 @@ export function checkKeysServed(
   return checkCommandSlot(client, slot, isForMaster) ?? checkSameShard(client, id, slot);
 }
 
-/** Cold path: a library's script chooses its own key names, so its users need a database that is not sharded. */
+/**
+ * Returns CROSSSLOT with advice. A library's script chooses its own key names, so its users need a database that is not
+ * sharded.
+ */
 function getCrossSlotHint({ context }: Client, id: number): Buffer {
   if (context.options.databases === 1 || !isScript(id)) return REPLY_CROSSSLOT_WITH_HINT;
   const error = REPLY_CROSSSLOT_WITH_HINT.toString('latin1').slice(1).trimEnd();

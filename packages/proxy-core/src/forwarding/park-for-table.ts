@@ -34,11 +34,12 @@ export function parkForServers(client: Client, id: number): boolean {
   if (!isServerWide(client, id)) return false;
   // The script that is to be killed may be the reason why the slots stay blocked.
   const isKill = id === COMMAND_ID.SCRIPT_KILL || id === COMMAND_ID.FUNCTION_KILL;
+  // It also waits for the client's commands in flight, if a redirect could let it overtake them.
   return (!isKill && parkForTable(client)) || parkForEarlierCommands(client);
 }
 
 function isServerWide({ context }: Client, id: number): boolean {
-  // Before the first metadata, CONFIG concerns only the proxy, and tools use it to register the proxy.
+  // Before the first metadata (epoch 0), CONFIG concerns only the proxy, and tools use it to register the proxy.
   const isConfig = id === COMMAND_ID.CONFIG_GET || id === COMMAND_ID.CONFIG_SET;
   const isSetting = isConfig && (context.table.epoch > 0 || context.options.upstream !== null);
   return isFannedOut(id) || isSetting || COMMAND_FAMILY[id] === FAMILY.SCRIPTS;

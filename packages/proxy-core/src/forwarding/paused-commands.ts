@@ -55,6 +55,7 @@ export function deferIfPaused(
     id === COMMAND_ID.EXEC
       ? transaction?.isWriting === true
       : mayWrite(client, id, { bytes: command, start: 0, end: command.length });
+  // Shared with `resumeIfReadOnly`, which may replace the command until it has been resumed (`isOver`).
   const paused = { command, isOver: false };
   const isPaused = client.context.directory.deferIfPaused(client, isWrite, () => {
     paused.isOver = true;

@@ -72,6 +72,7 @@ function rewrap(client: Client, { span, id }: ScannedCall, route: ScriptRoute): 
   const { scripts } = client.context;
   // The wrapper's arguments come last, and the very last one identifies the client's original script.
   const origin = scripts.wrapped.parseOrigin(args.at(-1)?.toString('latin1', 0, 128) ?? '');
+  // If the wrapper does not contain the script, the source is one more argument.
   const count = WRAPPER_ARGUMENTS + (origin?.hasSource === true ? 1 : 0);
   // The command name, the script and the key count are the 3 arguments that every call has.
   if (origin === null || args.length < 3 + count) return null;
@@ -99,6 +100,7 @@ function prepareCall(client: Client, call: ScannedCall, route: ScriptRoute): Buf
   if (isFunctionCall(call.id)) {
     // A function that needs the sandbox was converted to a script at dispatch. Any other fails only if security depends
     // on a wrapper here, which is not true of the guard without a control password.
+    // A 'strict' mirror confines a function by its ACL rules alone, but a tenant's key prefix needs the wrapper.
     const needsWrapper =
       guard === 'all' || (user !== null && (user.kind !== 'strict' || user.tenant !== null));
     return needsWrapper ? encodeFailure(NOT_CALLED) : copyScriptCall(client, call, null, route);
@@ -114,6 +116,7 @@ export function findScript({ scripts }: ProxyContext, call: ScannedCall): Script
   const { bytes } = call.span;
   if (!isScriptText(call.id)) return scripts.peek(readScriptName(bytes, call.scanner));
   const body = bytes.subarray(call.scanner.argStart[1], call.scanner.argEnd[1]);
+  // A script that has run recently is found without computing its digest.
   const seen = scripts.findRun(body, 0, body.length);
   if (seen !== null) return seen;
   const digest = hashScript(body);

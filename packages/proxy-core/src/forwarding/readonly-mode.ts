@@ -27,6 +27,7 @@ import { recordWrite } from './record-writes.ts';
 export function setReadonly(client: LocalClient, isReadonly: boolean): void {
   const { session, context } = client;
   const { port, isRedirected } = session;
+  // The routes that this client has without READONLY.
   const usual = context.getContext({
     port,
     isRedirected,
@@ -47,7 +48,8 @@ export function setReadonly(client: LocalClient, isReadonly: boolean): void {
  */
 export function findReadonlyTarget(client: Client, scanner: RequestScanner, bytes: Buffer): number {
   if (client.session.slowPath !== SLOW_PATH.READONLY) return -1;
-  // The last read was forwarded, and `parkForReadRoutes` has to choose the routes again.
+  // The last read went to another proxy because the replica was still syncing, and `parkForReadRoutes` has to choose
+  // the routes again.
   if (client.context.isStandalone) return -1;
   const id = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   client.session.lastCommand = id;
@@ -77,7 +79,7 @@ export function needsMaster(
   { bytes }: Span,
   id: number,
 ): boolean {
-  // These routes have no replicas.
+  // `owners` lists only masters, so these routes have no replicas.
   if (context.groups.length === context.owners.localNodes.length) return true;
   if (hasFlag(id, COMMAND_FLAG.WRITE)) return true;
   switch (id) {

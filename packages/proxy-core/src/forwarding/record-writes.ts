@@ -34,6 +34,7 @@ export function recordWrites(
   if (id >= 0 && WRITES[id] === 0) return;
   if (slot >= 0) return writes.add(slot, clock);
   if (slot !== SLOTS_DIFFER) return writes.addAll(clock);
+  // The keys are in several slots, so parts of the command may go through other proxies.
   writes.hasSplit = true;
   for (let i = 0; i < keys.count && !writes.isFull; i++) {
     const index = keys.indexes[i] ?? 0;

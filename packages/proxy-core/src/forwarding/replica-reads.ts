@@ -2,6 +2,9 @@
 //
 // Invariant: while a client has a read in flight on a replica, it has only reads in flight. So in a pipeline, a read
 // neither misses an earlier write nor sees a later one, and it can always be repeated on the master.
+//
+// Two bits of `session.slowPath` track this. `READ_POLICY` means that the client may read from replicas at all, and
+// `ONLY_READS` that its current command may go to one.
 import { COMMAND_FLAG, COMMAND_ID, hasFlag, isFannedOut, isScript } from '@undermoon/commands';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { Client } from '../request/context.ts';
@@ -45,6 +48,7 @@ export function findReadReplica(
 ): BackendGroup | null {
   const { slowPath, id } = client.session;
   if ((slowPath & SLOW_PATH.ONLY_READS) === 0) return null;
+  // `readerGroups` lists, by slot, the proxies that serve it from a replica.
   const { readerGroups, compression } = client.context;
   // A command for a local master has been prepared for compressed values, which another proxy does not return.
   const mayUseProxy = slot >= 0 && (compression === null || master.isProxy);
@@ -53,6 +57,7 @@ export function findReadReplica(
   // A client stays with one replica, because another may be further behind.
   const replica = replicas[id % replicas.length] ?? master;
   const { isFailing, state } = client.getBackend(replica, slot);
+  // Use the master while the connection to the replica has failed and is not established again.
   return isFailing && state !== 'ready' ? null : replica;
 }
 

@@ -48,6 +48,7 @@ export interface Resender extends ReplySink {
 /**
  * Resends a client's last in-flight commands from `source`, using the current routing table. Preserves both the
  * order of the replies and the order of the commands for each server.
+ * @param failed Receives the parts that could not be resent, whose sinks the caller must notify.
  */
 export function resendLost(
   resender: Resender,
@@ -58,6 +59,7 @@ export function resendLost(
   const router = new Router(resender.underlying.context.options.limits);
   const targets: ReplyTarget[][] = [];
   for (const unit of units) {
+    // With `true`, the sink routes its command again by itself.
     if (unit.sink.replan?.() === true) continue;
     const sent = splitAgain(resender, unit).map((bytes) =>
       resendUnit(resender, source, { ...unit, bytes }, router),
@@ -74,6 +76,7 @@ export function resendLost(
 
 /** Divides a part of a split command, whose slots may now be on different servers. Other commands stay as they are. */
 function splitAgain(resender: Resender, { sink, bytes }: LostUnit<ReplySink>): readonly Buffer[] {
+  // True if the reply goes to the client, directly or through a sink that only passes it on.
   const isRelayed = sink === resender || sink.isReplaceable === true;
   const plan = isRelayed && resender.underlying.hasSplits ? splitBySlot(bytes) : null;
   if (plan === null) return [bytes];
@@ -91,6 +94,7 @@ function resendUnit(
   router: Router,
 ): ReplyTarget {
   const { context, hasSplits } = resender.underlying;
+  // A part of a split command, such as MGET, is routed by `splitBy`, which also reaches the keys of other proxies.
   const mayBePart = unit.sink.isPart === true || (hasSplits && unit.count === 1);
   const routes = mayBePart ? (context.splitBy ?? context) : context;
   const route = router.find(routes, source.binding, unit);
@@ -102,6 +106,7 @@ function resendUnit(
   const mayUseReplica = owner.has(source) || source.state === 'connecting';
   const group = (mayUseReplica ? findReadReplica(resender.underlying, owner) : null) ?? owner;
   const { protocol, kind } = source.options;
+  // If the server is still the same, the unit waits for `source` to reconnect.
   const connection = group.has(source)
     ? source
     : resender.connectionTo(group, group.pickSlot(route.slots), protocol, source.binding);
@@ -119,7 +124,10 @@ function resendUnit(
   return lossReply(connection, toFailedReply(unit).loss);
 }
 
-/** Resends commands on a connection. Their replies go to a sink that follows redirects where that is needed. */
+/**
+ * Resends commands on a connection. Their replies go to a sink that follows redirects where that is needed. Returns
+ * `false` if they could not be sent.
+ */
 function resendOver(
   resender: Resender,
   connection: BackendConnection,
@@ -127,6 +135,7 @@ function resendOver(
 ): boolean {
   const { underlying } = resender;
   const { sink } = unit;
+  // A sink that does more than pass replies on must stay with its command.
   if (sink !== resender && sink.isReplaceable !== true) return connection.resend(unit);
   if (!readsErrors(underlying, connection)) return connection.resend({ ...unit, sink: resender });
   const replies = underlying.context.redirects.getSink(underlying, connection);
@@ -180,6 +189,7 @@ class Router {
     const table = needsOwner ? context.owners : context.table;
     const target = table.slots[slot] ?? -1;
     const isTogether = [...slots].every((other) => table.slots[other] === target);
+    // A unit of several commands is a transaction.
     const crossSlotError =
       count > 1 ? execAbortReply(REPLY_CROSS_SHARD_TRANSACTION) : REPLY_CROSSSLOT;
     const error =
@@ -190,6 +200,7 @@ class Router {
   /** Returns `false` if the command has no keys. */
   #addKeySlots({ loop }: ProxyContext, id: number, bytes: Buffer, slots: Set<number>): boolean {
     const scanner = this.#scanner;
+    // For a command that the command table lacks, use the server's description with which it was sent.
     const discovered = id < 0 ? resolveDiscovered(loop.sentDiscovered, bytes, scanner) : undefined;
     const hasKeys = discovered
       ? findDiscoveredKeys(discovered, bytes, scanner, this.#keys) > 0

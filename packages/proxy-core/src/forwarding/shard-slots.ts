@@ -106,6 +106,7 @@ export function pickShardSlot(
 
 /** Checks whether a single server or proxy can use all of these slots in one transaction. */
 export function areTogether({ table }: Routes, slots: Iterable<number>): boolean {
+  // Set for Redis Cluster nodes, which reject several slots even if they own them all.
   const { isSingleSlot } = getServerKind(table);
   let first: number | undefined;
   for (const slot of slots) {
@@ -145,8 +146,10 @@ export function checkSameShard(client: Client, id: number, slot: number): Buffer
   const { slots } = context.table;
   const target = slots[slot] ?? SLOT_UNCOVERED;
   const queued = session.transaction?.slot ?? SLOT_NONE;
+  // A transaction that can be split may span servers, each of which runs its part.
   const canBeSplit = session.transaction?.canBeSplit === true;
   const isElsewhere = !canBeSplit && queued !== SLOT_NONE && !areTogether(context, [queued, slot]);
+  // A broken WATCH makes EXEC fail anyway, so its server does not matter.
   const isWatching = watching !== null && !watching.isBroken;
   // A slot's keys may be watched on the node that imports it, rather than on its owner.
   const isUnwatched =

@@ -26,6 +26,7 @@ const redirected = new WeakMap<Client, RedirectedSlots>();
 /** Must be called with each error that this proxy itself replies to another proxy. */
 export function recordRedirect(client: Client, error: Buffer): void {
   if (!isPeerProxy(client)) return;
+  // By slot, the index of its master, or a negative number if it is not served here.
   const { slots } = client.context.owners;
   const earlier = redirected.get(client);
   // Nothing changes if this table is recorded already, or if the error is no redirect.

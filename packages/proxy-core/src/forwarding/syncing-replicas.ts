@@ -21,6 +21,7 @@ import { isPeerProxy } from './escaped-errors.ts';
  */
 export function parkForReadRoutes(client: Client, scanner: RequestScanner, bytes: Buffer): boolean {
   const usual = client.context.getContext(client.session);
+  // The slots of such replicas and the routes to their masters, or `null` if there are none.
   const { syncing } = usual;
   const isForwarded =
     syncing !== null && hasSlot(syncing.slots, findReadSlot(client, scanner, bytes));

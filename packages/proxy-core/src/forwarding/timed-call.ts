@@ -47,6 +47,7 @@ export function forwardSampled(
     if (left === 0) break;
     next = secondScanner.scan(bytes, pos, end);
     const timed = new TimedCall(client, truncateArguments(bytes, secondScanner));
+    // One command, whose reply is not merged with others.
     if (!backend.request(timed, 1, false, bytes, pos, next)) break;
     client.expectReplies(backend, 1);
     slowLog.sampled(number);
@@ -54,6 +55,7 @@ export function forwardSampled(
     number++;
     left--;
   }
+  // Commands are left only if sending has failed.
   replyUnreachable(client, backend, left);
 }
 
@@ -82,6 +84,7 @@ export function startCommandTimer(
 
 /** Stops the timer when the current command has its reply, which may happen asynchronously. */
 export function endAfterReply(client: Client, timed: TimedCall): void {
+  // A command that replies asynchronously keeps the client from accepting further ones.
   if (client.isAccepting) timed.end();
   else client.afterReplies(() => timed.end());
 }
@@ -99,7 +102,7 @@ export function startExecTimer(client: Client): TimedCall | null {
 
 /**
  * Starts timing a fan-out command. These are rare, so they are not sampled.
- * @returns `null` if the slow log is disabled.
+ * @returns `null` if the slow log is disabled or `command` is `null`.
  */
 export function startFanOutTimer(client: Client, command: Buffer | null): TimedCall | null {
   const { slowLog, secondScanner } = client.context;
@@ -122,8 +125,9 @@ function isInternal(client: Client, args: readonly Uint8Array[]): boolean {
 /** Passes the reply to one command on to the client and measures its latency. */
 export class TimedCall implements ReplySink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
+  /** The number of commands to resend together after a connection loss. */
   readonly unitSize = 1;
-  /** A resent command is not timed, since it may go to another proxy. */
+  /** Lets a resent command get another sink. It is then not timed, since it may go to another proxy. */
   readonly isReplaceable = true;
   readonly #client: Client;
   readonly #args: readonly Uint8Array[] | null;
@@ -148,6 +152,7 @@ export class TimedCall implements ReplySink {
     this.#startMs = clock.monotonicMs();
   }
 
+  /** Receives a piece of the reply. `completed` is the number of replies that end in it. */
   onReplyBytes(
     source: BackendConnection,
     bytes: Buffer,
@@ -160,6 +165,7 @@ export class TimedCall implements ReplySink {
     if (completed > 0) this.end();
   }
 
+  /** Called if the reply will not arrive. `isCut` means that a part of it has been delivered. */
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
     this.#getSink(source).onReplyLoss(source, count, loss, isCut);
     this.end();
@@ -184,6 +190,7 @@ export class TimedCall implements ReplySink {
     });
   }
 
+  /** Returns the client, or the sink in front of it that follows redirects and escapes errors for other proxies. */
   #getSink(source: BackendConnection): ReplySink {
     const client = this.#client;
     const { redirects } = client.context;

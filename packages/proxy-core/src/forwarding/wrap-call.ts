@@ -58,18 +58,23 @@ export function encodeScriptCall(
 ): Span {
   const { context } = client;
   const { group, connection } = route;
+  // The user whose rights confine scripts on this connection, or `null` if it has the proxy's own login.
   const user = connection.binding.mirror?.user ?? null;
   const slots = encodeGuardArgument(client, route);
+  // A backend that `confinesScripts` is another proxy, which wraps the script itself.
   const mayWrap = script !== null && !connection.options.kind.confinesScripts;
   // A bit set of the wrapper's parts that this call needs. With 0, the script runs unwrapped.
   const parts = mayWrap ? chooseParts(script.facts, user, getGuardMode(context, slots)) : 0;
   if (script === null || parts === 0) {
+    // EVALSHA needs its script on the server. A function that has been converted to a script is sent as EVAL.
     if (isScriptCall(call.id))
       ensureScriptLoaded(client, group, connection, readScriptName(call.span.bytes, call.scanner));
     return script !== null && isFunctionCall(call.id)
       ? replaceScript(client, call, script.body)
       : call.span;
   }
+  // `text` is for EVAL, and `loadedText` for SCRIPT LOAD. If they are a shared runner that does not contain the script,
+  // `source` passes it as one more argument. `origin` identifies the client's script, in case the call is resent.
   const { text, loadedText, digest, source, origin } = context.scripts.wrapped.wrap(script, parts);
   const isByDigest = isScriptCall(call.id) && route.needsText !== true;
   if (isByDigest) ensureScriptLoaded(client, group, connection, digest, loadedText);
@@ -122,11 +127,14 @@ export function encodeGuardArgument(
   const { context } = client;
   const slots = getGuardSlots(context, connection.binding.database, target);
   if (slots === null) return null;
+  // A server with all slots counts as the whole node too, unless scripts must stay in their database.
   const isAll = slots === ALL_SLOTS && !confinesDatabases(context.options);
   return slots + (isAll || isWholeNode(client, target) ? WHOLE_NODE : '') + nonce;
 }
 
-/** Copies a call with another script, given by its digest or its text, and with further arguments. */
+/**
+ * Copies a call with another script, given by its digest (a string) or its text (a buffer), and with further arguments.
+ */
 export function replaceScript(
   { context }: Client,
   { scanner, span, id }: ScannedCall,

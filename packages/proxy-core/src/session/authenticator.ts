@@ -44,8 +44,10 @@ export interface LoginVerifier {
 }
 
 interface AuthenticatorOptions {
+  /** The time limit for one login, including its wait in the queue. */
   readonly authenticateTimeoutMs: number;
   readonly authenticateConcurrency: number;
+  /** The number of colons that the prefixes in a grant must have. */
   readonly prefixSegments: number;
   readonly threads: number;
   readonly clock: Clock;
@@ -63,6 +65,7 @@ export class Authenticator<Data> implements LoginVerifier {
   readonly #queues = new Map<string, Set<() => void>>();
   /** Number of logins that have started and not ended. At most `authenticateConcurrency`. */
   #runningCount = 0;
+  /** No failure is logged before this time on the monotonic clock. */
   #nextLogMs = -Infinity;
 
   constructor(authenticate: Authenticate<Data>, options: AuthenticatorOptions) {

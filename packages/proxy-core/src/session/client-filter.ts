@@ -68,6 +68,7 @@ const NEGATABLE: Readonly<Record<string, Criterion>> = {
         ? null
         : `${option.toUpperCase()} is not an integer or out of range`,
   },
+  // Letters that this proxy never reports are valid too, and match no client.
   flags: createLetterCriterion('flags', /^[OSMPxbtRBdcuAUreTIiEN]{0,64}$/, formatFlags),
   capa: createLetterCriterion('capa', /^r{0,64}$/, ({ session }) => session.capabilities),
 };

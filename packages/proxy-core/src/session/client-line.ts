@@ -10,12 +10,14 @@ export interface ClientInfo {
   readonly localAddress: string;
   readonly ageSeconds: number;
   readonly idleSeconds: number;
+  /** Shown as the flag `b`, for a client that waits in a command such as BLPOP or for CLIENT PAUSE. */
   readonly isBlocked: boolean;
   /** The CLIENT TRACKING state, or `null` if tracking is off. */
   readonly tracking: {
     /** The id of the client that receives the invalidations, or 0 if they are not redirected. */
     readonly redirect: number;
     readonly isBroadcast: boolean;
+    /** Set if the client that receives the invalidations has disconnected. */
     readonly isRedirectBroken: boolean;
   } | null;
   /** Set if a watched key may have changed, so EXEC will fail. */

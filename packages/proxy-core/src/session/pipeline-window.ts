@@ -51,6 +51,7 @@ const SLOW: Rule = {
 const MEMORY_LIMITED: Rule = { ...SLOW, sizeMax: 128, growth: 2, targetBytes: MIB };
 /** The server is idle for one round trip per window, so a window lasts longer by this many of them. */
 const ROUND_TRIPS_PER_WINDOW = 4;
+/** A longer round trip does not enlarge the window any further. */
 const ROUND_TRIP_MS_MAX = 250;
 /** A window counts as slower than the previous one from this ratio of their times. */
 const SLOWER_RATIO = 1.3;
@@ -69,7 +70,9 @@ const INITIAL_SIZES: Readonly<Record<WindowMode, Int32Array>> = {
 
 /** The outcome of one full window. */
 interface Round {
+  /** The number of replies that were pending when the window became full. */
   readonly count: number;
+  /** The time from then until the last of them arrived. */
   readonly elapsedMs: number;
   /** How often a larger window has been slower in this pipeline. */
   readonly slowdowns: number;
@@ -80,6 +83,7 @@ interface Measurement extends Omit<Round, 'slowdowns'> {
   readonly id: number;
   readonly size: number;
   readonly replyBytes: number;
+  /** The time of the server's fastest reply, as an estimate of the network delay. */
   readonly roundTripMs: number;
 }
 
@@ -94,8 +98,8 @@ export class PipelineWindow {
    */
   #sizes = INITIAL_SIZES.latency;
   /**
-   * The command that found the window full, the number of replies that were pending, and when. `null` while it has
-   * room.
+   * The command that found the window full, the number of replies that were pending, and the monotonic time. `null`
+   * while it has room.
    */
   #full: { readonly id: number; readonly count: number; readonly atMs: number } | null = null;
 
@@ -134,6 +138,7 @@ export class PipelineWindow {
   resize(nowMs: number, roundTripMs: number): void {
     if (this.#full === null) return;
     const { id, count, atMs } = this.#full;
+    // Never 0, because `chooseNextSize` divides by it.
     const elapsedMs = Math.max(nowMs - atMs, Number.EPSILON);
     const { size, slowdowns } = chooseNextSize(this.#mode, this.#previous, {
       id,
@@ -155,6 +160,7 @@ export class PipelineWindow {
    * been full.
    */
   review(elapsedMs: number): void {
+    // The commands are not known here, so the most generous rule applies.
     if (elapsedMs > QUICK.targetMs || this.replyBytes > 2 * QUICK.targetBytes) this.#undoGrowth();
     this.#previous = null;
     this.replyBytes = 0;
@@ -179,13 +185,15 @@ function chooseNextSize(
 ): { size: number; slowdowns: number } {
   const { sizeMin, sizeMax, targetMs, overloadMs, growth, targetBytes } = getRule(mode, id);
   const previous = last ?? { count, elapsedMs, slowdowns: 0 };
+  // A window within half the target time could double and still meet it, so it never counts as a slowdown.
   const isSlow = elapsedMs > targetMs / 2;
   const slowdowns = isSlow ? countSlowdowns(previous, count, elapsedMs) : previous.slowdowns;
 
-  // Aim for as many commands as the server completes in the target time.
+  // Aim for as many commands as the server completes in the target time, extended by `linkMs` for the network.
   const commandsPerMs = count / elapsedMs;
   const linkMs = ROUND_TRIPS_PER_WINDOW * Math.min(roundTripMs, ROUND_TRIP_MS_MAX);
   const sizeByTime = commandsPerMs * (targetMs + linkMs);
+  // Keep at least `sizeMin` commands, or as many as complete within `overloadMs` if that is fewer.
   const sizeFloor = Math.min(sizeMin, commandsPerMs * overloadMs);
 
   // While other clients may be the cause of the delay, double the window, or keep it if it has just become slower.
@@ -193,8 +201,9 @@ function chooseNextSize(
   const probedSize = elapsedMs > SLOWER_RATIO * previous.elapsedMs ? count : 2 * count;
   const wantedSize = Math.max(sizeByTime, sizeFloor, mayBeCheap ? probedSize : 0);
 
-  // Apply the upper limits. A distant server needs more commands in flight to stay busy.
+  // Apply the upper limits. At the measured size per reply, this many fill `targetBytes`; the 1 avoids dividing by 0.
   const sizeByBytes = (count * targetBytes) / (replyBytes + 1);
+  // A distant server needs more commands in flight to stay busy: another `sizeMax` per millisecond of `linkMs`.
   const sizeCeiling = mode === 'memory' ? sizeMax : sizeMax * (1 + linkMs);
   const allowedSize = Math.min(sizeByBytes, growth * size, sizeCeiling);
   return { size: Math.max(1, Math.min(wantedSize, allowedSize)), slowdowns };
@@ -212,6 +221,7 @@ function countSlowdowns(previous: Round, count: number, elapsedMs: number): numb
 
 function getRule(mode: WindowMode, id: number): Rule {
   if (mode === 'memory') return MEMORY_LIMITED;
+  // An unknown command has no entry, and so counts as slow.
   return MAY_BE_SLOW[id] === 0 ? QUICK : SLOW;
 }
 

@@ -52,7 +52,10 @@ export const SLOW_PATH = {
   NOTIFICATIONS: 512,
   /** The next command has already been through some plugin hooks. */
   PLUGIN: 1024,
-  /** The client is another proxy that has been redirected since its last fence. See `sticky-redirects.ts`. */
+  /**
+   * The client is another proxy that has been redirected, and has not yet confirmed that with UMCTL FENCE. See
+   * `sticky-redirects.ts`.
+   */
   REDIRECTED: 2048,
   /** The internal option `forcesSlowPath` is set. */
   FORCED: 4096,
@@ -74,7 +77,10 @@ export const SLOW_PATH = {
 
 const NO_PREFIX = Buffer.alloc(0);
 
-/** An `SMIGRATING` or `SMIGRATED` push. */
+/**
+ * A maintenance notification: the push that announces the start (`SMIGRATING`) or end (`SMIGRATED`) of a slot
+ * migration.
+ */
 export interface Notification {
   readonly push: Buffer;
   /** Set for `SMIGRATING`. */
@@ -92,6 +98,7 @@ export class Session {
   /** True if the commands in flight are on the connections for reads. See `dispatch/admit-command.ts`. */
   usesReadQueue = false;
   readonly window: PipelineWindow = new PipelineWindow();
+  /** When the client connected, by the monotonic `DataLoop.nowMs`. 0 for a session without a socket. */
   readonly createdMs: number;
   /** The port that the client connected to. */
   readonly port: PortKind;
@@ -118,6 +125,7 @@ export class Session {
   moving: MovingState = 'off';
   /**
    * Set once the client has used WATCH or switched databases after its handshake, and may do so again at any moment.
+   * It is then not sent `MOVING`, which would make it lose that state.
    */
   isStateful = false;
   /** The selected database. */
@@ -166,8 +174,12 @@ export class Session {
   isMonitor = false;
   /** The id of the last command. Negative if there was none or if it is not in the command table. */
   lastCommand = -1;
-  /** True if the last script could not be forwarded as it is. The next one then skips the checks for that. */
+  /**
+   * True if the last script could not be forwarded as it is. On a Redis Cluster upstream, the next one then leaves the
+   * fast path without being examined.
+   */
   isLastScriptChanged = false;
+  /** Set by CLIENT SETNAME. The next two are set by CLIENT SETINFO. */
   name = '';
   libraryName = '';
   libraryVersion = '';
@@ -383,7 +395,8 @@ export class Session {
 
   /** Switches to a database, and to the backend connections for it. */
   select(database: number): void {
-    // Clients select their configured database before they ask for maintenance notifications, except for redis-py.
+    // A client restores its configured database after `MOVING`, so only a later SELECT makes it stateful. Clients
+    // select that database before they ask for maintenance notifications (`moving`), except for redis-py.
     const isConfigured = this.moving === 'off' || this.libraryName.startsWith('redis-py');
     if (database !== this.database && !isConfigured) this.isStateful = true;
     if (database !== this.database) this.bind(getBinding(database));

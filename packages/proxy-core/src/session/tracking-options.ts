@@ -121,6 +121,7 @@ export function buildTrackingCommands(
   const added = options.prefixes.filter((prefix) => !current.includes(prefix));
   const named = added.filter((prefix) => prefix !== '');
   // Redis registers the empty prefix only if no PREFIX is given, and rejects further prefixes after that.
+  // So a command without PREFIX comes last. It is also sent if no prefix is new, to apply the other options.
   const isBare = named.length === 0 || named.length < added.length;
   const groups = [...(named.length > 0 ? [named] : []), ...(isBare ? [[]] : [])];
   return groups.map((prefixes) => buildTrackingCommand(options, redirect, prefixes));

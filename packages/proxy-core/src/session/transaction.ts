@@ -1,3 +1,6 @@
+// Queues a client's commands between MULTI and EXEC. A mirror is an ACL user that the proxy creates on the servers to
+// run a client's scripts. A strict mirror confines them by its rules alone. A sandbox mirror allows more commands,
+// which a wrapper (Lua code around the script) checks.
 import { Buffer } from 'node:buffer';
 import { SLOT_NONE } from '@undermoon/commands';
 import { copyBytes } from '../protocol/block-pool.ts';
@@ -63,8 +66,8 @@ export class Transaction {
   /** The error of the first command that could not be queued. If set, EXEC fails. */
   error: Buffer | null = null;
   /**
-   * The error that a server returned when it was asked to validate the current command, or `null` if there was
-   * none.
+   * The error, such as OOM, that a server returned when it was probed for the write that is about to be queued, or
+   * `null` if there was none.
    */
   serverError: Buffer | null = null;
   /** The slot of the first key, or `SLOT_NONE` if there is no key yet. */
@@ -91,9 +94,12 @@ export class Transaction {
   /** Set if the user's rules changed after MULTI, so that EXEC has to check the queued commands again. */
   hasChangedRules = false;
   readonly locals: QueuedLocal[] = [];
-  /** The compression applied to the queued values, or `undefined` if no command has values yet. */
+  /**
+   * The compression applied to the queued values, `null` if they are uncompressed, or `undefined` if no command has
+   * values yet.
+   */
   compression: Compression | null | undefined = undefined;
-  /** Set if compression was enabled or disabled between two queued commands. */
+  /** Set if compression was enabled or disabled between two queued commands. EXEC then fails. */
   isMixed = false;
   /** The indexes of the commands whose replies contain compressed values. */
   readonly compressedReplies: Set<number> = new Set();
@@ -103,7 +109,7 @@ export class Transaction {
   readonly published: QueuedPublish[] = [];
   /** Set if SCRIPT FLUSH is queued, so that EXEC must also flush the scripts everywhere else. */
   isFlushingScripts = false;
-  /** The digests of the scripts that the queued commands run. */
+  /** The digests of the scripts that the queued commands run. They are loaded into the server before EXEC. */
   readonly scripts: string[] = [];
   /** The script bodies in the queued commands. They are cached after EXEC. */
   readonly scriptTexts: Buffer[] = [];

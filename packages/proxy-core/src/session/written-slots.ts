@@ -45,6 +45,7 @@ export class WrittenSlots {
   }
 
   addAll(clock: Pick<Clock, 'monotonicMs'>): void {
+    // Sets `sinceMs` if this is the first write.
     this.add(0, clock);
     this.#widen(0, SLOT_COUNT - 1);
   }
