@@ -20,8 +20,8 @@ export interface BackendEndpoint {
   /** An optional command to send in the handshake of each connection. An error reply to it is ignored. */
   readonly request: readonly string[] | null;
   /**
-   * Returns the `run_id` that the server must report (see `ServerRuns`), or `undefined` to accept any. The field is
-   * `null` for other proxies.
+   * Returns the `run_id` that the server must report, so that a server which restarted without its data is not used. A
+   * result of `undefined` accepts any process, and `null` none. The field itself is `null` for other proxies.
    */
   readonly getExpectedRunId: ((address: NodeAddress) => string | null | undefined) | null;
 }

@@ -64,12 +64,9 @@ export class BackendHandshake {
   readonly #isLastOptional: boolean;
 
   /**
-   * @param logins Credentials to try. At least one must be accepted.
-   * @param last An additional command. See `MASTER_CHECK`.
-   * @param isLastOptional Tolerates an error reply to `last`.
-   * @param server The `run_id` that the server must report. See `ServerRuns`.
-   * `checksMulti` adds an empty transaction, which may fail. So may CLIENT NO-EVICT, which `avoidsEviction` adds unless
-   * there would be no handshake, and the command that fills `limits`.
+   * @param logins Credentials to try. At least one must be accepted, unless all are optional.
+   * @param last An additional command, such as `MASTER_CHECK`. Only the INFO that checks `run` follows it.
+   * @param isLastOptional Tolerates an error reply to the final command, which is `last` if `run` is `undefined`.
    */
   constructor(
     protocol: 2 | 3,
@@ -82,9 +79,13 @@ export class BackendHandshake {
       avoidsEviction = false,
       limits,
     }: {
+      /** The `run_id` that the server must report. `undefined` accepts any server, and `null` none. */
       run?: string | null | undefined;
+      /** Adds an empty transaction. If the server rejects it, that only sets `rejectsMulti`. */
       checksMulti?: boolean;
+      /** Adds CLIENT NO-EVICT ON, if a handshake is needed anyway. An error reply is tolerated. */
       avoidsEviction?: boolean;
+      /** Receives the reply to `READ_LIMITS`, even an error. That command is sent only with CLIENT NO-EVICT. */
       limits?: ServerLimits | undefined;
     } = {},
   ) {
@@ -146,7 +147,7 @@ export class BackendHandshake {
     }
   }
 
-  /** Consumes the reply if it is the one to CLIENT NO-EVICT or to `READ_LIMITS`. */
+  /** Consumes the reply and returns `true` if it is the one to CLIENT NO-EVICT or to `READ_LIMITS` (a CONFIG GET). */
   #acceptLimits(reply: RespValue): boolean {
     const limits = this.#limits;
     if (this.#pendingReplies === this.#noEvictAt) {
@@ -158,6 +159,7 @@ export class BackendHandshake {
     return true;
   }
 
+  /** Counts a reply to AUTH. `isDone` is true if that login has succeeded. */
   #recordLogin(isDone: boolean): void {
     this.#loginsLeft--;
     this.hasLastLogin = isDone;
@@ -233,6 +235,7 @@ class BindHandshake {
     return this.failureReason === '';
   }
 
+  /** Passes the replies to `#steps`, which yields the next commands, or ends with `null` or an error text. */
   #advance(): void {
     const step = this.#steps.next(this.#replies.splice(0));
     if (step.done === true) {
@@ -250,10 +253,12 @@ export interface HandshakeOptions extends BindTarget {
   readonly protocol: 2 | 3;
   readonly logins: () => readonly BackendCredentials[];
   readonly binding: Binding;
+  /** True if clients do not share the connection. */
   readonly isDedicated?: boolean;
   readonly serverLimits?: ServerLimits | undefined;
   /** An additional command for each handshake, whose error reply is ignored. */
   readonly request: readonly string[] | null;
+  /** Returns the `run_id` of the process that has the data: `null` if none has it, `undefined` if any will do. */
   readonly getExpectedRunId: ((address: NodeAddress) => string | null | undefined) | null;
   readonly logger: Logger;
 }
@@ -262,7 +267,7 @@ export interface HandshakeOptions extends BindTarget {
 export class HandshakeRunner {
   /** True if the last handshake found that the server rejects MULTI. */
   rejectsMulti = false;
-  /** See `BackendHandshake.hasLastLogin`. */
+  /** True if the final AUTH of the most recent handshake succeeded. For another proxy, that is the login as a peer. */
   hasLastLogin = false;
   /** Why the last handshake that failed did so. */
   failureReason = '';
@@ -289,6 +294,7 @@ export class HandshakeRunner {
     // A server at `maxclients` sends an error on a new connection, which a script could also return. PING ensures that
     // it arrives during a handshake. AUTH does the same, as does the CLIENT ID of a dedicated connection.
     const { isExternal, isDedicated } = this.#options;
+    // `isExternal` marks an upstream server, which the proxy does not manage and which has other clients too.
     const needsPing = isExternal === true && isDedicated !== true && credentials.length === 0;
     const last = request ?? (needsPing ? ['PING'] : null);
     const handshake = new BackendHandshake(protocol, credentials, last, last !== null, {

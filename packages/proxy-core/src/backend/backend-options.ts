@@ -37,6 +37,7 @@ export interface BackendOptions extends BackendEndpoint {
   readonly readerWaitMs: number;
   /** Reading from clients pauses while more than this many replies are pending. */
   readonly pendingMax: number;
+  /** The event loop's statistics, indexed by the constants of `stats/loop-counters.ts`. */
   readonly counters: Float64Array;
   readonly logger: Logger;
 }

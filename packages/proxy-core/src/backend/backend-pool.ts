@@ -4,6 +4,10 @@
 // - The queue, which separates commands that must not wait for each other. See `BackendGroup.getQueue`.
 // - The RESP version.
 // - The lane: an index that spreads clients over otherwise equal connections.
+//
+// A mirror is an ACL user that the proxy creates on the servers for a client's scripts. It is retired when it is due
+// for deletion. On-demand connections are all but those of the main queue with the default binding. An upstream
+// (`isExternal`) server is one that the proxy does not manage.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getOrCreate, iterateSnapshot } from '@undermoon/runtime';
 import { BackendConnection } from './backend-connection.ts';
@@ -42,6 +46,7 @@ export interface BackendPoolOptions extends Omit<
 > {
   readonly connectionsPerNode: number;
   readonly getEndpoint: (address: NodeAddress) => BackendEndpoint;
+  /** Hold commands and replies while a master has no valid lease. */
   readonly gates: ServerGates;
   readonly limits: ConnectionLimits;
   /** How long unused connections stay open. Those of the main queue with the default binding always do. */
@@ -89,7 +94,10 @@ export class BackendGroup {
   isFormerMaster = false;
   /** True once a redirect to the server has been followed. It may then have writes even without owning a slot. */
   isRedirectTarget = false;
-  /** The last tick (`DataLoop.nowMs`) in which the server was known to accept writes. */
+  /**
+   * The last tick (`DataLoop.nowMs`) in which the server was known to accept writes, or -1. Transactions in the same
+   * tick then skip the check for an out-of-memory error.
+   */
   acceptedWritesAtMs = -1;
   /** True if a connection was unresponsive at the last tick, e.g. because a script is running. */
   isUnresponsive = false;
@@ -107,6 +115,7 @@ export class BackendGroup {
   readonly #onDemand = new Map<Binding, Map<number, Lanes>>();
   readonly #limits: ConnectionLimits;
   readonly #loop: DataLoop;
+  /** The options that all connections of the group have in common. */
   readonly #shared: Omit<BackendOptions, 'protocol' | 'binding'>;
   /** True once the backend has left the routing table. New connections then reject all requests. */
   #isDraining = false;
@@ -133,7 +142,7 @@ export class BackendGroup {
   /**
    * Returns the number of a command's queue. Replies on a connection arrive in order, so commands that must not wait
    * for each other have separate queues, each with its own connections: those for different shards of another proxy,
-   * and those in the read queue (see `dispatch/admit-command.ts`).
+   * and reads that must not wait behind writes with `replicated_strict` (see `dispatch/admit-command.ts`).
    * @param slot Negative if the command is not for one shard. It is then not ordered with the commands that are.
    */
   getQueue(slot: number, isRead: boolean): number {
@@ -221,6 +230,7 @@ export class BackendGroup {
     this.#updateIsolation();
     // The other bindings may belong to users that lack the permission.
     const ready = this.#default.list().find(({ state }) => state === 'ready');
+    // `isHidden` means that the server does not reveal its limits, so asking again is pointless.
     if (ready === undefined || serverLimits.isHidden) return;
     sendOnce(ready, READ_LIMITS, (text) => {
       const reply = text === null ? null : decodeValue(Buffer.from(`${text}\r\n`, 'latin1'));
@@ -231,6 +241,7 @@ export class BackendGroup {
   #updateIsolation(): void {
     const { serverLimits } = this.#shared;
     this.isolatesClients = serverLimits?.needsIsolation(this.#loop.nowMs) === true;
+    // The server has `maxmemory-clients`. The flag makes clients keep fewer commands in flight.
     if (serverLimits?.evicts === true) this.#loop.hasEvictingServer = true;
   }
 
@@ -301,6 +312,7 @@ export class BackendGroup {
       connection.onLost = () => {
         // The server may have restarted, which clears its script cache.
         this.scripts.clear();
+        // If the server hides its limits, assume that one of them closed the connection, and isolate clients.
         if (connection.sentCount > 0) this.#shared.serverLimits?.onLoss(this.#loop.nowMs);
       };
       connections[index] = connection;
@@ -391,6 +403,7 @@ export class BackendPool {
       for (const connection of group.connections()) {
         connection.tick();
         if (connection.isUnresponsive) group.isUnresponsive = true;
+        // Both fail a connection that has timed out, and return `true` if a reply is merely overdue.
         const isLate = group.isFormerMaster ? checkSlotless(connection) : checkDeadline(connection);
         if (isLate) late.add(group.address);
       }

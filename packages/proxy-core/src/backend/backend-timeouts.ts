@@ -20,10 +20,11 @@ export class BackendTimeouts {
 
   /** How long a backend without slots may be silent. No failover would rescue its commands. */
   get slotlessMs(): number {
+    // `silentMs` is the failure timeout.
     return Math.max(this.replyMs, this.deadlines.silentMs);
   }
 
-  /** How long any other backend may be silent. */
+  /** How long a backend with slots may be silent. It is at least `commandWaitMs`, which outlasts a failover. */
   get giveUpMs(): number {
     return Math.max(5 * this.replyMs, this.deadlines.commandWaitMs);
   }
@@ -33,6 +34,7 @@ export class BackendTimeouts {
    * with an error. If nothing arrives although that proxy responds to probes, the connection is dead.
    */
   getConnectionMs({ isAlwaysResponsive }: BackendKind): number {
+    // `isAlwaysResponsive` marks another proxy. The margin leaves time for its error to arrive.
     return this.giveUpMs + (isAlwaysResponsive ? 2 * this.overdueMs : 0);
   }
 }

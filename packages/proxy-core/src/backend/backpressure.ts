@@ -132,8 +132,8 @@ export class DrainWaiters {
   }
 
   /**
-   * Wakes a limited number of waiters and defers the rest to the end of the event loop iteration. Waking all at
-   * once would overload the connection again.
+   * Wakes a limited number of waiters, since waking all at once would overload the connection again.
+   * @param again Is flushed at the end of the event loop iteration if waiters remain, and should then call this again.
    */
   wake(loop: DataLoop, again: TurnFlush): void {
     let left = WAKE_BATCH_SIZE;

@@ -27,8 +27,8 @@ export interface BindTarget {
 }
 
 /**
- * What the proxy itself sends as a mirror, besides `READ_WRITE_PROBE`. The proxy has authorized the client's command,
- * and scripts can call none of these.
+ * An ACL selector for what the proxy itself sends as a mirror, besides EVALSHA, which the mirror's own rules allow. The
+ * proxy has authorized the client's command, and scripts can call none of these.
  */
 const PROXY_COMMANDS =
   '(~* resetchannels +eval +eval_ro +evalsha_ro +fcall +fcall_ro +multi +exec +asking +unwatch ' +
@@ -36,7 +36,10 @@ const PROXY_COMMANDS =
 /** Errors that say nothing about the backend's support for a binding. */
 const TRANSIENT = /^(?:BUSY|LOADING|MASTERDOWN|NOAUTH|ERR max number of clients) /;
 
-/** Returns the number of a client's database on a server. An upstream server has no bookkeeping database to skip. */
+/**
+ * Returns the number of a client's database on a server. On a managed server, the numbers skip the database that has
+ * the proxies' own keys.
+ */
 export function getServerDatabase(target: BindTarget, database: number): number {
   return target.isExternal === true ? database : toServerDatabase(database);
 }
@@ -44,6 +47,7 @@ export function getServerDatabase(target: BindTarget, database: number): number 
 /** Binds a new connection, which is in database 0 as the proxy's own user. */
 export function* bindConnection(target: BindTarget, binding: Binding): Steps {
   const error = yield* selectAndLogIn(target, binding);
+  // Commands other than scripts use a mirror only while its last login has succeeded.
   if (binding.mirror !== null) binding.mirror.isConfirmed = error === null;
   return error;
 }

@@ -13,10 +13,11 @@ export interface GateWaiter {
   readonly sentCount: number;
   /** True while it has a write that waits for a sign of life from the replicas. See `replica-acks.ts`. */
   readonly needsReplica: boolean;
+  /** The replies that have arrived while the gate was closed. */
   readonly heldReplies: HeldReplies;
   /** Sends the held commands and delivers the held replies. */
   resume(): void;
-  /** Closes the connection. Commands that were never sent are routed again. */
+  /** Closes the socket. Unsent commands are routed again. `loss` selects the error for those that may have run. */
   abort(loss: 'lost' | 'timeout'): void;
 }
 
@@ -37,6 +38,7 @@ export interface ConnectionGate {
   readonly isTimedOut: boolean;
   /** The `DataLoop.runningMs` at which the server last replied on a shared connection. */
   repliedAtMs: number;
+  /** Registers a connection, on which the gate later calls `resume` or `abort`. */
   wait(waiter: GateWaiter): void;
   stopWaiting(waiter: GateWaiter): void;
 }

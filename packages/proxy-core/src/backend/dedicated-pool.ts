@@ -1,6 +1,9 @@
 // The backend connections that clients do not share: those that one holder (such as a blocking command or WATCH)
 // reserves, and two auxiliary ones per server for the proxy's own commands. A binding is the database and the user of a
 // backend connection. A backend that `speaksUmctl` or `isAlwaysResponsive` is another proxy.
+//
+// A probe is a PING that `LivenessCheck` sends to a backend with blocked commands or overdue replies. A sweep is a tick
+// that visits all reserved connections. With thousands of them, not every tick is one.
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { iterateSnapshot } from '@undermoon/runtime';
@@ -29,6 +32,7 @@ export const REPLY_NO_CONNECTION: Buffer = errorReply(
 
 interface SharedConnections {
   connectionsTo(address: NodeAddress): readonly BackendConnection[];
+  /** Has scripts loaded again, because the server may have restarted with an empty script cache. */
   forgetScripts(address: NodeAddress): void;
 }
 
@@ -46,6 +50,7 @@ export interface DedicatedPoolOptions extends Omit<
   readonly shared: SharedConnections;
   /** Checks whether the routing table assigns any slot to a server or proxy. */
   readonly hasSlots: (address: NodeAddress) => boolean;
+  /** Hold commands and replies while a master has no permit, which is its time-limited right to serve. */
   readonly gates: ServerGates;
   /** Both reserved and idle connections count towards these. */
   readonly limits: ConnectionLimits;
@@ -140,7 +145,7 @@ export class DedicatedPool {
   readonly #liveness: LivenessCheck;
   /** The backends in the current routing table. Connections to others are closed once they are unused. */
   #addresses: ReadonlySet<NodeAddress> = new Set();
-  /** When a new connection to each server last got its first reply. */
+  /** The `DataLoop.runningMs` at which a new connection to each server last got its first reply. Only recent ones. */
   readonly #openedAtMs = new Map<NodeAddress, number>();
   #tickCount = 0;
   /** The servers that had blocked commands, and those with overdue replies, at the last sweep. */
@@ -159,6 +164,7 @@ export class DedicatedPool {
         const heardAtMs = Math.max(sinceMs, this.#openedAtMs.get(address) ?? 0);
         this.#onSilent(address, loop.runningMs - heardAtMs);
       },
+      // The backend is alive and has explained its delay, for example with BUSY.
       onBusy: (address) => {
         for (const connection of this.#getNonBlocking(address)) connection.restartTimeout();
       },
@@ -251,6 +257,7 @@ export class DedicatedPool {
   /** Checks whether a control connection would reject commands although its server is serving clients again. */
   #isBackingOffNeedlessly(connection: BackendConnection): boolean {
     const { state, hasFailedToConnect, pending, options } = connection;
+    // 'idle' means that it has no socket, so after a failed attempt it is waiting to reconnect.
     if (state !== 'idle' || !hasFailedToConnect || pending > 0) return false;
     // A link to another proxy can be down while its established connections look intact.
     if (options.kind.speaksUmctl || this.#earlyRetries.has(connection)) return false;
@@ -383,6 +390,7 @@ export class DedicatedPool {
       const { isAlwaysResponsive } = connection.options.kind;
       if (connections === this.#pings && isAlwaysResponsive)
         failIfSilent(connection, this.#options.timeouts.replyMs);
+      // `checkDeadline` fails a connection that has timed out, and returns `true` if a reply is merely overdue.
       else if (checkDeadline(connection) && isAlwaysResponsive) late.add(address);
       if (this.#addresses.has(address) || connection.pending > 0) continue;
       connections.delete(address);
@@ -409,9 +417,12 @@ export class DedicatedPool {
       if (this.#loop.runningMs - atMs >= timeouts.deadlines.commandWaitMs)
         this.#openedAtMs.delete(address);
     for (const entry of iterateSnapshot(this.#reserved)) {
-      // When many workers start at once, their connections queue up. A server that is accepting them is not down.
+      // When many workers start at once, their connections queue up. A server that is accepting them is not down, so
+      // `true` lets their commands wait beyond the deadline.
       entry.connection.tick(this.#openedAtMs.has(entry.address));
+      // `Infinity` fails all commands that wait for the connection, whatever their deadline.
       if (this.#isFailedOver(entry)) entry.connection.failWaiting(Infinity);
+      // No failover is left to wait for on a replaced upstream server, so the short timeout applies.
       else if (!entry.holder.isBlocking && this.isReplaced(entry))
         failIfSilent(entry.connection, timeouts.replyMs);
       else if (checkReplyDeadline(entry)) late.add(entry.address);
@@ -441,6 +452,7 @@ export class DedicatedPool {
     if (!isFailedOver && silentMs < timeouts.giveUpMs) return;
     // The connections to a Redis server have their own deadlines, because it may just be busy.
     for (const connection of [...this.#getNonBlocking(address), this.#controls.get(address)]) {
+      // Reads that were already sent are repeated only after a failover, when another backend can answer them.
       if (connection?.options.kind.isAlwaysResponsive === true)
         failIfSilent(connection, timeouts.overdueMs, isFailedOver);
     }
@@ -489,7 +501,8 @@ export class DedicatedPool {
       // The sinks are notified next. If they retry, they must get another connection.
       connection.drain();
     };
-    // Once the address has moved, CLIENT UNBLOCK reaches this server only on a connection that is already open.
+    // With `canMove`, the address may later lead to another server. CLIENT UNBLOCK then reaches this one only on a
+    // connection that is already open, so open the control connection now.
     if (connection.options.canMove === true && this.control(address).state === 'idle') {
       sendTextCommand(this.control(address), ['PING']);
     }

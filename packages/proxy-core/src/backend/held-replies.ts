@@ -7,8 +7,8 @@ import {
 
 /**
  * The replies that one connection has received while its master had no permit (no valid lease). They are delivered when
- * the permit returns, or during the grace period of a demoted master once its replicas have confirmed them. See
- * `ServerGate`.
+ * the permit returns. Shortly after a demotion, they are also delivered if a probe (a round trip that checks the
+ * replicas' offsets) shows that the replicas have the writes. See `ServerGate`.
  */
 export class HeldReplies implements AckWaiter {
   readonly #connection: HoldingConnection;
@@ -21,6 +21,7 @@ export class HeldReplies implements AckWaiter {
   /** True from `awaitAcks` until the probe of the replicas ends with `release` or `abort`. */
   #isAwaitingAcks = false;
 
+  /** @param deliver Passes replies on without checking the permit again. */
   constructor(connection: HoldingConnection, deliver: (replies: Buffer) => void) {
     this.#connection = connection;
     this.#deliver = deliver;

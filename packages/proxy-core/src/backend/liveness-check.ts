@@ -5,7 +5,7 @@ import type { BackendTimeouts } from './backend-timeouts.ts';
 import type { BackendLoss } from './lost-replies.ts';
 import { sendTextCommand } from './reply-text.ts';
 
-/** Marks the PING that probes another proxy. */
+/** Marks the PING that probes another proxy (a backend that `speaksUmctl`), which may then reply with DELAYED. */
 export const PROBE_MESSAGE = 'undermoon-probe';
 /**
  * The replies to PING while a script runs for longer than `busy-reply-threshold`, and while a proxy pauses its clients
@@ -13,13 +13,13 @@ export const PROBE_MESSAGE = 'undermoon-probe';
  */
 const EXPLAINED_DELAY = /^(?:-BUSY |\+DELAYED)/;
 
-/** A server with blocked or overdue commands. */
+/** A server with blocked or overdue commands. The times are on the clock of `nowMs`. */
 interface Watched {
   /** When the last probe was sent or completed. */
   sinceMs: number;
   /** True while a PING is in flight. */
   isProbing: boolean;
-  /** When the first probe since the last reply was sent, if it has timed out. */
+  /** When the first probe since the last reply was sent, if it has timed out. Otherwise `null`. */
   silentSinceMs: number | null;
 }
 
@@ -47,7 +47,7 @@ export class LivenessCheck {
     this.#options = options;
   }
 
-  /** Probes the servers that have blocked commands or overdue replies. Called on every tick. */
+  /** Probes the servers that have blocked commands (`waitedFor`) or overdue replies (`late`). Called on every tick. */
   tick(waitedFor: ReadonlySet<NodeAddress>, late: ReadonlySet<NodeAddress>): void {
     const addresses = late.size === 0 ? waitedFor : new Set([...waitedFor, ...late]);
     for (const address of this.#watched.keys()) {
@@ -85,7 +85,8 @@ export class LivenessCheck {
   /** Records the end of a probe. `loss` is `null` if the server has replied. */
   #onProbeResult(watched: Watched, loss: BackendLoss | null): void {
     const { timeouts, connectTimeoutMs, nowMs } = this.#options;
-    // A connection that is refused or closed immediately shows that the host is up.
+    // A connection that is refused or closed immediately shows that the host is up. A failure within half of the
+    // shorter timeout cannot have been caused by either of them.
     const isPrompt = nowMs() - watched.sinceMs < Math.min(timeouts.replyMs, connectTimeoutMs) / 2;
     if (loss === null) watched.silentSinceMs = null;
     else if (loss === 'timeout' || !isPrompt) watched.silentSinceMs ??= watched.sinceMs;

@@ -16,8 +16,9 @@ const HELLO = encodeCommand(['HELLO']);
 const renewing = new WeakSet<BackendConnection>();
 
 /**
- * Sends AUTH in the middle of a pipeline. HELLO reveals whether the server left out the reply: see
- * `ScriptFences.check`.
+ * Sends AUTH in the middle of a pipeline. Redis 8 may leave out the reply to a failed one. So HELLO follows, whose
+ * reply cannot be mistaken for that of AUTH (see `ScriptFences.check`).
+ * @param callback Receives the raw reply, or `null` if the connection was lost.
  * @returns `false`, without calling `callback`, if the server is unreachable.
  */
 export function logIn(
@@ -36,7 +37,7 @@ export function logIn(
 
 /**
  * Logs in with a new password. If the server rejects it, the previous login stays in effect.
- * @param login Updated in place.
+ * @param login The current credentials. Their owner changes this object when the password rotates.
  */
 export function renewLogin(connection: BackendConnection, login: BackendCredentials): void {
   // A mirror's connection must not get the rights of the proxy.

@@ -61,7 +61,10 @@ export interface Resender<Sink> {
   resend(unit: LostUnit<Sink>): boolean;
 }
 
-/** Resends the commands that are safe to retry, then notifies the sinks of all others. */
+/**
+ * Resends the commands that are safe to retry, then notifies the sinks of all others.
+ * @param isCut True if part of the reply to the first failed command has been delivered.
+ */
 export function handleConnectionLoss<
   Source extends Resender<Sink>,
   Sink extends LossHandler<Source, Sink>,

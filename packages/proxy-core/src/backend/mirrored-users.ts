@@ -43,7 +43,9 @@ interface Entry {
 interface MirrorOptions {
   readonly users: UserTable;
   readonly clock: Clock;
+  /** Set if the proxy is in front of servers that it does not manage. */
   readonly upstream: object | null;
+  /** The operator's consent to create mirrors on those servers. */
   readonly upstreamScriptUsers: boolean;
 }
 
@@ -90,6 +92,7 @@ export class MirroredUsers {
   #retired: Entry[] = [];
   /** True if the next cleanup should search the servers for mirrors to delete. */
   #needsCleanup = false;
+  /** The `DataLoop.nowMs` at which the next cleanup is due. */
   #nextCleanupMs = 0;
 
   constructor(
@@ -118,9 +121,11 @@ export class MirroredUsers {
       user,
       name: this.#createName(name),
       password: randomBytes(16).toString('hex'),
+      // By command id, 1 if the client may send it as the mirror, and so needs no other connection for it.
       commands: Uint8Array.from(COMMAND_NAMES, (_, id) =>
         Number(isScript(id) || isInMirror(user, id)),
       ),
+      // Set once a connection has logged in as the mirror.
       isConfirmed: false,
       isRetired: false,
     };
@@ -152,17 +157,20 @@ export class MirroredUsers {
   /** Retires the mirrors whose user has been deleted or has other rules now. */
   #retireOutdated(): void {
     const { users } = this.#options;
+    // With restricted users, an earlier process may have left mirrors on the servers.
     this.#needsCleanup ||= users.list().some(({ acl }) => !acl.isUnrestricted);
     for (const [key, entry] of this.#current) {
       const { name, rules, tenant } = entry.mirror.user;
       const acl = users.get(name)?.acl;
       // A tenant's rules can come from `authenticate` instead of the user table, so a missing user proves nothing.
       const mayBeGranted = acl === undefined && tenant !== null;
+      // `rules` is `null` for a mirror with all rights, which does not depend on the user's definition.
       if (rules !== null && !mayBeGranted && rules !== (acl && formatScriptRules(acl)))
         this.#retire(key, entry);
     }
   }
 
+  /** Makes clients leave a mirror before their next command. It is deleted once nothing uses it. */
   #retire(key: string, entry: Entry): void {
     entry.mirror.isRetired = true;
     entry.mirror.commands.fill(0);
@@ -195,6 +203,7 @@ export class MirroredUsers {
    * process had more loops. Upstream servers also have the mirrors of other running proxies.
    */
   #mayDelete(name: string): boolean {
+    // For a user that is no mirror, these are `undefined`, and every comparison below is false.
     const [, index, owner, seconds] = MIRROR_NAME.exec(name) ?? [];
     const { upstream, clock } = this.#options;
     if (upstream === null) return Number(index) % this.#loopCount === this.#loopIndex;

@@ -99,6 +99,7 @@ export class Outage {
   onRefused(nowMs: number): void {
     this.#failures++;
     const delayMs = this.#limits.retryDelayMs * this.#failures;
+    // The cap limits only the growth. A configured delay above it is used as it is.
     this.#retryAtMs =
       nowMs + Math.min(delayMs, Math.max(this.#limits.retryDelayMs, RETRY_DELAY_MS_MAX));
   }

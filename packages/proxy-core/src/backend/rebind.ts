@@ -39,6 +39,7 @@ export function rebind(
   // Set the binding even on a closed connection, because callers read it to decide how a script is confined.
   connection.binding = to;
   if (from === to || connection.state === 'closed') return;
+  // Each helper is one confirmed step. `explain` adds the likely cause to the server's error.
   const send = (args: readonly string[], explain: typeof checkBind): void =>
     confirm(connection, (done) =>
       sendOnce(connection, args, (text) => done(explain(toError(text)))),
@@ -59,6 +60,7 @@ export function rebind(
     confirm(connection, (done) => create(control, mirror, database, done));
   const login = { username: mirror.name, password: mirror.password };
   logInAs(login, (error) => {
+    // Commands other than scripts use only a confirmed mirror. After a failure, the next attempt creates it again.
     mirror.isConfirmed = error === null;
     if (error !== null) control.createdMirrors.delete(mirror);
   });
@@ -79,6 +81,7 @@ function confirm(
     // The connection may be in the middle of delivering replies.
     queueMicrotask(() => {
       if (connection.state === 'closed') return;
+      // `rejection` supplies the error for the held commands, and `onLost` removes the connection from its pool.
       connection.rejection = error;
       connection.onLost?.();
       connection.destroy();
@@ -126,6 +129,7 @@ function runSteps(
   return step.value.every((args) => sendOnce(connection, args, onReply));
 }
 
+/** Converts a raw reply, which is `null` if it was lost, to an error text, or to `null` for OK. */
 function toError(text: string | null): string | null {
   return text === '+OK' ? null : (text?.slice(1) ?? LOST);
 }

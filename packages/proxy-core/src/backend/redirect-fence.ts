@@ -12,6 +12,7 @@ import type { RunQueue } from './run-queue.ts';
 const FENCE = encodeCommand(['UMCTL', 'FENCE']);
 
 interface PendingSink {
+  /** The client that sent the command, if any. `holdInput` delays its next command until it has all its replies. */
   readonly owner: { holdInput?(): void } | null;
 }
 
@@ -33,7 +34,7 @@ export class RedirectFence {
   readonly isInternal = true;
   #isInFlight = false;
 
-  /** Returns `false` if the previous fence has no reply yet. */
+  /** Stops the clients in `pending` and sends a fence. Returns `false` instead if the previous one is in flight. */
   send(connection: Connection, pending: Pick<RunQueue<PendingSink>, 'listSinks'>): boolean {
     if (this.#isInFlight) return false;
     for (const owner of new Set(pending.listSinks().map((sink) => sink.owner)))

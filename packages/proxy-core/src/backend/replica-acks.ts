@@ -21,6 +21,9 @@
 //
 // A needed replica is one that the master's permit lists (see `ServerPermit`). A master without any is solo. A strict
 // master is one with the durability `replicated_strict`.
+//
+// A commit marker is a write that shows after a restart how recent the AOF is. The gate (`server-gate.ts`) holds
+// commands and replies while the master has no lease. A round is the set of replies that one probe covers.
 
 import type { Durability, NodeAddress } from '@undermoon/cluster-meta';
 import { NOOP_WRITE } from '@undermoon/migration/internal';
@@ -52,6 +55,7 @@ const SELECT_INTERNAL = encodeCommand(['SELECT', `${BOOKKEEPING_DATABASE}`]);
 const MASTER_OFFSET = /^\*3\r\n\$6\r\nmaster\r\n:(\d+)\r\n/;
 const REPLICA = /\*3\r\n\$\d+\r\n(.*)\r\n\$\d+\r\n(\d+)\r\n\$\d+\r\n(\d+)\r\n/g;
 const IS_REPLICA = '*5\r\n$5\r\nslave\r\n';
+/** Probes bypass the gate, and fail with their socket instead of waiting for a new one. */
 const PROBE_CONNECTION = {
   protocol: 2,
   gate: null,
@@ -72,9 +76,12 @@ export interface ReplicaAcksOptions {
 /** The part of `ServerGate` that the acknowledgements need. */
 interface Gate {
   readonly durability: Durability;
+  /** True for a while after a demotion. Replies may then be delivered only if the replicas confirm them. */
   readonly isInDemotionGrace: boolean;
   readonly isStrictMaster: boolean;
+  /** Returns the time since `sinceMs`, or since the last reply of a master that is working off a long queue. */
   measureWaitMs(sinceMs: number): number;
+  /** Resumes the connections that wait at the gate, without waiting for its next poll. */
   wake(): void;
   /** Calls `poll` every few milliseconds while `isWaiting` is true. */
   startPolling(): void;
@@ -83,12 +90,13 @@ interface Gate {
 /** Buffered replies that are released together. */
 interface Round {
   readonly replies: AckWaiter[];
-  /** When the first of them arrived. */
+  /** The `DataLoop.runningMs` at which the first of them arrived. */
   sinceMs: number;
 }
 
 /** Confirms the replication of writes to one master, on behalf of all of an event loop's connections to it. */
 export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
+  /** As the sink of the probes' replies, this object belongs to no client and stays out of the metrics. */
   readonly owner = null;
   readonly isInternal = true;
   readonly #loop: DataLoop;
@@ -113,7 +121,8 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   /** True if writes were acknowledged solo since the last commit marker was sent. */
   #isMarkerDue = false;
   /**
-   * The commands that write a marker with this version, without and with a probe for this many replicas behind them.
+   * Caches the encoded commands: the commit marker `alone`, and the marker followed by a `probe`. They are valid for
+   * one shard `version` (-1 if markers are off) and one `count` of replicas to WAIT for.
    */
   #commands = { version: -1, count: 0, alone: [] as Buffer[], probe: [] as Buffer[] };
   /** The replies to the probe that is in flight: the last is ROLE, and the one before is WAIT. */
@@ -210,12 +219,14 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   #pollRounds(isDemoted: boolean): void {
     const oldest = this.#covered.replies.length > 0 ? this.#covered : this.#next;
     if (isDemoted) this.#endAll((unacked) => unacked.abort('lost'));
+    // The master has become solo, or the durability `async`. `false` releases the replies as not replicated.
     else if (!this.isRequired && !this.#gate.isInDemotionGrace)
       this.#endAll((unacked) => unacked.release(false));
     else if (this.#gate.measureWaitMs(oldest.sinceMs) >= this.#timeoutMs) {
       const { address: node, logger } = this.#options;
       if (!this.#hasWarned) logger.warn({ node }, 'replica did not acknowledge writes in time');
       this.#hasWarned = true;
+      // Only the oldest round fails, and it must be the covered one for `#endRound`.
       if (oldest === this.#next) this.#beginRound();
       this.#endRound((unacked) => unacked.abort('timeout'));
     } else if (oldest === this.#covered && this.#pendingReplies === 0) this.#sendMarked('probe');
@@ -238,6 +249,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     connection?.destroy();
   }
 
+  /** Collects the replies to a probe, one at a time. `completed` is 0 until the last part of a reply. */
   onReplyBytes(
     _source: BackendConnection,
     bytes: Buffer,
@@ -292,6 +304,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   #connect(): BackendConnection {
     const connection = this.#options.connect(PROBE_CONNECTION);
     connection.onLost = () => {
+      // With a probe in flight, `onReplyLoss` handles the loss.
       if (this.#pendingReplies === 0) this.#onMasterLost('lost');
     };
     return connection;
@@ -309,6 +322,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     }
     const replies = this.#replies;
     const [role = '', wait = ''] = [replies.at(-1), replies.at(-2)];
+    // `undefined` if the first ROLE gave no offset, or if this is a follow-up with only WAIT and ROLE.
     const offset = MASTER_OFFSET.exec(replies.at(-PROBE_LENGTH) ?? '')?.[1];
     // A probe without client replies checks that the replicas are alive. Even a frozen replica has the offset of an
     // idle master, so require one byte more, which means that it has received the probe's own write.
@@ -349,6 +363,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     for (const unacked of this.#covered.replies) unacked.seal();
   }
 
+  /** Applies `end`, which releases or aborts, to the covered replies, and schedules the next round. */
   #endRound(end: (unacked: AckWaiter) => void): void {
     const { replies } = this.#covered;
     for (const unacked of replies) end(unacked);

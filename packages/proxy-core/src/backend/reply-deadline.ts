@@ -26,13 +26,18 @@ export function checkDeadline(connection: BackendConnection, extraMs = 0): boole
 /** Like `checkDeadline`, for a backend that has lost its slots. */
 export function checkSlotless(connection: BackendConnection): boolean {
   const { kind, gate, timeouts, isExternal } = connection.options;
-  // Another proxy may be waiting for a switchover, so the probes decide about it.
+  // Another proxy may be waiting for a switchover, and a master that was just demoted may still deliver the replies
+  // that its replicas confirm. Both keep the normal deadline.
   if (kind.isAlwaysResponsive || gate?.isInDemotionGrace === true) return checkDeadline(connection);
+  // An upstream server (`isExternal`) gets just `backend_timeout`, and a managed one at least the failure timeout.
   failIfSilent(connection, isExternal === true ? timeouts.replyMs : timeouts.slotlessMs);
   return false;
 }
 
-/** Fails a connection if a reply has been awaited for `limitMs`. */
+/**
+ * Fails a connection if a reply has been awaited for `limitMs`.
+ * @param canRepeatReads Allows resending the reads that may already have run.
+ */
 export function failIfSilent(
   connection: BackendConnection,
   limitMs: number,

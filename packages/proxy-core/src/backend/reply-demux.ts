@@ -31,6 +31,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   pushes: PushFrames | null = null;
   /** True if the bytes delivered last are an error reply or part of one. An error is always delivered on its own. */
   isError = false;
+  /** The extra commands in flight that mark where the reply of a script ends. */
   readonly fences: ScriptFences = new ScriptFences();
   /** Number of replies delivered completely. */
   repliedCount = 0;
@@ -76,15 +77,18 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
     // fence.
     while (fences.pending.length > 0) {
       const fence = fences.pending[0]!;
+      // `isReading` means that an earlier read has reached the script's reply, and `fences` is buffering it.
       if (!fences.isReading)
         pos = this.#distribute(source, buffer, pos, length, fence.repliesBefore);
       if (pos === MALFORMED || pos === length) return pos === length;
       if (!fences.isReading && fence.follows === 'script' && buffer[pos] !== ERROR_MARKER) {
-        // Only errors are affected, so any other reply needs no buffering.
+        // Only an error can be malformed. Stream this reply as usual, and expect nothing between it and the fence.
         fence.follows = 'none';
         fence.repliesBefore++;
         continue;
       }
+      // These entries have no fence on the wire, and only the reply's first byte is checked. `missing` is a reply that
+      // the server has left out, usually empty, or `null` if the connection is out of sync.
       if (fence.follows === 'auth' || fence.follows === 'multi') {
         const missing = fences.check(buffer[pos]!);
         if (missing === null) return false;
@@ -92,6 +96,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
           return false;
         continue;
       }
+      // `replies` is empty until the fence's own reply has arrived. `null` means that the bytes cannot be repaired.
       const fenced = fences.read(buffer.subarray(pos, length), this.pushes !== null);
       if (fenced === null) return false;
       const { replies } = fenced;
@@ -185,7 +190,10 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   }
 }
 
-/** Checks whether the error at `start` may be a proxy's redirect, judging by the part that has arrived. */
+/**
+ * Checks whether the error at `start` may be a proxy's redirect (MOVED, or CLUSTERDOWN for a slot without an owner),
+ * judging by the part that has arrived.
+ */
 function mayBeRedirect(buffer: Buffer, start: number, length: number): boolean {
   return (
     mayStartWith(MOVED_PREFIX, buffer, start, length) ||

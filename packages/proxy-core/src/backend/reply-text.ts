@@ -9,6 +9,7 @@ const TEXT_BYTES_MAX = 4_194_304;
 
 /**
  * Sends a short command and passes the reply to `callback` as text. See `ReplyText`.
+ * @param isInternal `false` counts the command in the metrics, like that of a client.
  * @returns `false` if the command cannot be sent, in which case `callback` has already been called.
  */
 export function sendTextCommand(
@@ -57,6 +58,7 @@ export class ReplyText implements ReplySink {
   ): void {
     const remaining = TEXT_BYTES_MAX - this.#text.length;
     this.#text += bytes.toString('latin1', start, Math.min(end, start + remaining));
+    // The rest of the reply follows in a later read.
     if (completed === 0) return;
     this.#onText(this.#text.endsWith('\r\n') ? this.#text.slice(0, -2) : this.#text);
   }
@@ -81,7 +83,7 @@ const IGNORED: ReplySink = {
 };
 
 /**
- * Sends a command that is meaningful only on the current socket.
+ * Sends a command that is meaningful only on the current socket. After a loss it is not resent: `callback` gets `null`.
  * @param args The arguments, or the encoded command.
  * @returns `false`, without calling `callback`, if the server is unreachable.
  */

@@ -1,6 +1,8 @@
 // Decides, without I/O, which commands are safe to send again after a backend connection has broken. A sink is the
 // object that receives a command's reply. A run is a series of commands with one sink, and a unit is one command or one
 // transaction.
+//
+// All times are in `DataLoop.runningMs`.
 
 import { Buffer } from 'node:buffer';
 import { COMMAND_FLAG, hasFlag, resolveCommand } from '@undermoon/commands';
@@ -60,7 +62,9 @@ export interface LostUnit<Sink> {
   readonly count: number;
   /** The command counts of the original requests. Replies to different requests must be delivered separately. */
   readonly parts: readonly number[];
+  /** When a reply to the unit was first lost, or -1 if none was. */
   readonly lostAtMs: number;
+  /** True if the unit may have reached a server, so that a later failure cannot be reported as "not executed". */
   readonly wasSent: boolean;
 }
 
@@ -161,6 +165,7 @@ function readUnit<Sink extends OrderedSink>(
 ): Unit<Sink> {
   const count = parts.reduce((sum, part) => sum + part, 0);
   const frames = reader.take(count);
+  // A transaction is incomplete if some of its commands were not retained, or already have their replies.
   const isComplete = frames.length === count && count === (sink.unitSize ?? 1);
   return { sink, count, parts, frames, outcome: decideOutcome(frames.at(-1), isComplete, rules) };
 }
@@ -247,11 +252,13 @@ class FrameReader {
     const end = this.#scanner.scan(bytes, start, bytes.length);
     if (end < 0) throw new Error('retained command is incomplete or malformed');
     const id = resolveCommand(bytes, this.#scanner);
+    // Leave out the marker command that follows a script. The next connection adds its own.
     this.#pos = skipFence(bytes, end);
     if (this.#pos === bytes.length) {
       this.#index++;
       this.#pos = 0;
     }
+    // A negative id is not in the command table, so use the flags that the server has reported for it.
     const isReadOnly =
       id >= 0
         ? hasFlag(id, COMMAND_FLAG.READONLY)

@@ -31,7 +31,7 @@ const PROBE = Buffer.concat([encodeCommand(['EVAL', "error('line\\r\\nbreak')", 
 const PROBE_PASSED = 'line  break';
 /** Replaces each command of a transaction while the server rejects MULTI, so that none of them runs on its own. */
 const WITHHELD = encodeCommand([WITHHELD_COMMAND]);
-/** The RDB version and the checksum. */
+/** The size of the RDB version and the checksum, which are all that an empty FUNCTION DUMP contains. */
 const DUMP_FOOTER_BYTES = 10;
 /** An upper bound on the size of the reply to a fence. */
 const FENCE_REPLY_BYTES = 256;
@@ -50,8 +50,9 @@ interface Fence {
   /** Number of replies on the connection before the bytes that the fence ends. */
   repliesBefore: number;
   /**
-   * The command in front of the fence, or 'none' if its reply is forwarded as it arrives. AUTH and MULTI only get a
-   * check.
+   * What precedes the fence: a script, an EXEC that runs one, or the script of `PROBE`. It becomes 'none' once the
+   * reply turns out to be no error and is forwarded as it arrives. For 'auth' and 'multi', no fence is sent, and the
+   * entry only marks a reply for `check`.
    */
   follows: 'script' | 'exec' | 'probe' | 'none' | 'auth' | 'multi';
 }
@@ -187,6 +188,7 @@ export class ScriptFences {
       if (this.#bufferedBytes > BUFFERED_BYTES_MAX) return null;
       return { size: bytes.length, replies: EMPTY };
     }
+    // Offsets in `window` include `#tail`, which an earlier call has consumed.
     const size = lineEnd + 1 - this.#tail.length;
     const all = this.isReading ? Buffer.concat([...this.#parts, bytes.subarray(0, size)]) : bytes;
     // The reply to the fence is the line with the secret. Everything before that line belongs to the script.
@@ -216,6 +218,7 @@ export class ScriptFences {
     if (isOneReply && !hasMisplacedErrorEnd(bytes, end)) return bytes;
     // An invalidation may be among the bytes, and must not be dropped unnoticed.
     if (hasPushes || bytes.length === 0) return null;
+    // The broken error is inside the array of EXEC, where its end cannot be told from the next element.
     if (bytes[0] !== ERROR_MARKER) return UNREADABLE_EXEC;
     // Make the error a single line, by replacing all line breaks but the last with spaces.
     const line = bytes.subarray(0, -2).map((byte) => (byte === LF || byte === CR ? SPACE : byte));

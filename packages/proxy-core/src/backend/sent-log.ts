@@ -28,7 +28,7 @@ export class SentLog {
   #copies: (Buffer | null)[] = Array.from({ length: INITIAL_CAPACITY }, () => null);
   /** The sequence number of each batch's last command. */
   #ends = new Float64Array(INITIAL_CAPACITY);
-  /** When a reply to each batch was first lost, or -1 if none was. */
+  /** The `DataLoop.runningMs` at which a reply to each batch was first lost, or -1 if none was. */
   #lostAt = new Float64Array(INITIAL_CAPACITY);
   /** The capacity minus 1. The capacity is a power of two, so `& mask` wraps an index around. */
   #mask = INITIAL_CAPACITY - 1;
@@ -54,6 +54,7 @@ export class SentLog {
 
   /** Retains a slab that has been written completely. `end` is the sequence number of its last command. */
   keepSlab(slab: Slab, end: number, lostAtMs: number): void {
+    // Nothing is to be retained. Earlier batches were kept only while in the write queue, which is empty now.
     if (this.#bytesMax === 0) {
       this.#arena.release(slab);
       if (this.#count > 0) this.#trim(0);
@@ -126,6 +127,7 @@ export class SentLog {
       let start = 0;
       let end = canResume ? this.#foundEnd : 0;
       for (let number = canResume ? this.#found : before; number < sequenceNumber; number++) {
+        // A fence, the marker command behind a script, has no sequence number.
         start = skipFence(bytes, end);
         end = scanner.scan(bytes, start, bytes.length);
       }

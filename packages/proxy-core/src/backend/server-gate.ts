@@ -1,6 +1,9 @@
 // Keeps a master that may have been replaced from serving clients. The control plane publishes a master's lease as a
 // permit with an expiry time (see `event-loop/server-permits.ts`), and the gate is open while that permit is valid. The
 // permit's term counts the server's changes of role, so the gate also notices a demotion that is already over.
+//
+// A demoted master has a grace period, in which it may still deliver the replies that its replicas confirm. A probe of
+// `acks` is a round trip that obtains such a confirmation. The listing is the server's role in the routing table.
 import type { Durability, Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import { iterateSnapshot } from '@undermoon/runtime';
 import type { DataLoop } from '../event-loop/data-loop.ts';
@@ -27,9 +30,11 @@ type Listing = 'master' | 'replica' | 'none';
  * gate before it writes a batch and before it delivers replies, and waits here while the gate is closed.
  */
 export class ServerGate implements ConnectionGate {
+  /** Confirms that the server's replicas have received its writes. */
   readonly acks: ReplicaAcks;
   /** The BUSY or LOADING error with which the server currently answers all commands, if any. */
   readonly refusal: ServerRefusal;
+  /** The cluster's setting for whether the replies to writes wait for replicas. */
   durability: Durability = 'async';
   /** The `DataLoop.runningMs` of the server's last reply on a shared connection, or -1 before the first. */
   repliedAtMs = -1;
@@ -43,15 +48,16 @@ export class ServerGate implements ConnectionGate {
   /** The epoch of the routing table that `#listing` comes from. */
   #epoch = 0;
   /**
-   * After the master was yielded to another proxy, the gate stays closed until the table has this epoch. Otherwise 0.
+   * Set when this proxy has given up (yielded) the master ahead of the routing table that says so. The gate stays
+   * closed until a table with this epoch arrives. Otherwise 0.
    */
   #yieldedUntilEpoch = 0;
   /**
-   * Keeps a former master closed after its permit is deleted or its fence is lifted, since a slow command may still
-   * reply.
+   * Keeps the gate closed until a table lists the server again and does not mark it as being replaced. A server whose
+   * permit is deleted counts as unrestricted, so a slow command's reply from a former master would otherwise pass.
    */
   #isRetired = false;
-  /** When the first connection began to wait, or -1 if the gate has been open since. */
+  /** The `DataLoop.runningMs` at which the first connection began to wait, or -1 if the gate has been open since. */
   #closedSinceMs = -1;
   /** True if the wait had run out at the previous poll. */
   #wasTimedOut = false;
@@ -93,6 +99,8 @@ export class ServerGate implements ConnectionGate {
    * Safety does not depend on the length of this period, which allows for a slow command.
    */
   get isInDemotionGrace(): boolean {
+    // The period starts when the last lease expires, and lasts as long as a busy server may be silent without being
+    // failed over (`serverBusyMs`). A server without a lease (`Infinity`) has none.
     if (!this.#permit.isReplica) return false;
     const { until } = this.#permit;
     return (
@@ -122,6 +130,7 @@ export class ServerGate implements ConnectionGate {
   wait(waiter: GateWaiter): void {
     if (this.#closedSinceMs < 0) this.#closedSinceMs = this.#loop.runningMs;
     this.#waiters.add(waiter);
+    // Its write may be sent only after a probe has shown that the replicas are alive, so start one.
     if (waiter.needsReplica) this.acks.checkReplicas();
     this.startPolling();
   }
@@ -142,12 +151,14 @@ export class ServerGate implements ConnectionGate {
       this.durability = config.durability;
       this.#isRetired = false;
     }
+    // `fenced` lists the upstream servers that a failover is replacing. The next master may lack their writes.
     this.#isRetired ||= fenced.includes(this.#address);
     if (epoch >= this.#yieldedUntilEpoch) this.#yieldedUntilEpoch = 0;
     this.#epoch = epoch;
     this.#listing = listing;
   }
 
+  /** Retires a server that has left the table once its gate has closed, and applies the timeout of the probes. */
   tick(): void {
     this.#isRetired ||= this.#listing === 'none' && !this.isOpen;
     this.acks.tick(this.#listing === 'master');
@@ -178,10 +189,12 @@ export class ServerGate implements ConnectionGate {
   readonly #poll = (): void => {
     const { isOpen } = this;
     const { term, isReplica } = this.#permit;
-    // A server that was demoted and promoted again while replies waited may have replaced its data.
+    // A server that was demoted and promoted again while replies waited may have replaced its data. That takes two
+    // changes of role since the previous poll, or one if that poll had already seen the demotion.
     const hasSkippedTerm = term > this.#term + (this.#wasInGrace ? 0 : 1);
     const isDemoted = hasSkippedTerm || (!isOpen && (isReplica || this.#listing === 'none'));
     const isInGrace = isDemoted && !hasSkippedTerm && this.isInDemotionGrace;
+    // With `true`, the replies that wait for replicas fail.
     this.acks.poll(isDemoted && !isInGrace);
     if (this.#isAwaited) this.#pollWaiters(isOpen, isDemoted, isInGrace);
     this.#wasInGrace = isInGrace && (this.#isAwaited || this.acks.isWaiting);
@@ -204,12 +217,14 @@ export class ServerGate implements ConnectionGate {
       this.#closedSinceMs >= 0 &&
       this.measureWaitMs(this.#closedSinceMs) >= this.#timeouts.deadlines.commandWaitMs;
     for (const waiter of iterateSnapshot(this.#waiters)) {
+      // Commands that have reached a demoted master still get their replies, if its replicas confirm them.
       if (isInGrace && waiter.sentCount > 0) waiter.heldReplies.awaitAcks(this.acks);
       // Unsent commands for a demoted master keep waiting, until the table says where they should go.
       else if (isRerouted || (isDemoted && waiter.sentCount > 0)) waiter.abort('lost');
       else if (this.#wasTimedOut) waiter.abort('timeout');
       else if (!isOpen) continue;
       else if (!waiter.needsReplica) waiter.resume();
+      // The gate is open, but a write waits for a live replica. Keep probing until that wait has run out.
       else if (this.acks.refusesWrites) waiter.abort('timeout');
       else this.acks.checkReplicas();
     }

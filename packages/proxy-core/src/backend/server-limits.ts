@@ -1,6 +1,8 @@
 // The client limits of an upstream server. The proxy may not change them, and to the server a shared connection is one
 // client, which it closes with the commands of all. So the proxy keeps its clients' commands from reaching the limits
 // where it can, and otherwise gives them connections of their own.
+//
+// All times are in `DataLoop.nowMs`.
 import { OUTPUT_LIMIT_SETTING, parseOutputLimits } from '@undermoon/cluster-meta';
 import {
   encodeCommand,
@@ -85,6 +87,7 @@ export class ServerLimits {
    * @param inputBytes The total input from clients. Nothing is read while it stays the same.
    */
   beginRead(nowMs: number, inputBytes: number): boolean {
+    // The first call only starts the interval.
     if (this.#readAtMs < 0) this.#readAtMs = nowMs;
     const isDue = nowMs - this.#readAtMs >= READ_INTERVAL_MS && inputBytes !== this.#inputBytes;
     if (!isDue) return false;
@@ -96,6 +99,7 @@ export class ServerLimits {
   /** Consumes the reply to `READ_LIMITS`. */
   accept(reply: RespValue): void {
     if (reply.type === 'error') {
+      // These three errors are temporary, so a later attempt may succeed.
       this.isHidden ||= !/^(?:BUSY|LOADING|MASTERDOWN) /.test(reply.value);
       this.#onChange();
       return;

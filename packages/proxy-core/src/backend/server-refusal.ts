@@ -11,7 +11,7 @@ const BUSY_REPLIES = /^(?:-BUSY \w+ is busy [^\r\n]*\r\n)+$/;
 
 export interface ServerRefusalOptions {
   readonly nowMs: () => number;
-  /** Sends PING over a connection that needs no permit. */
+  /** Sends PING even if the server has no lease. `callback` gets the raw reply, or `null` if it was lost. */
   readonly ping: (callback: (reply: string | null) => void) => void;
   /** Called whenever the server replies to that with BUSY. */
   readonly onBusy: () => void;
@@ -41,7 +41,7 @@ export class ServerRefusal {
   /** Records why a handshake has failed. Returns `true` if the server is busy. */
   onHandshakeFailure(reason: string): boolean {
     if (REFUSAL.test(`-${reason}`)) return this.#record(`-${reason}`);
-    // A server that is loading replies to the handshake, but is not trusted yet.
+    // A restarted server fails the handshake with its new `run_id`. Only PING shows whether it is still loading.
     if (reason === UNEXPECTED_RUN) this.probe();
     return false;
   }

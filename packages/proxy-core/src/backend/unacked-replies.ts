@@ -33,8 +33,10 @@ export type AckWaiter = Pick<UnackedReplies, 'seal' | 'release' | 'abort'>;
 
 /** The part of `BackendConnection` that is needed to delay its replies. */
 export interface HoldingConnection {
+  /** Number of commands whose replies have not reached their clients, including those that are buffered. */
   readonly pending: number;
   deliver(buffer: Buffer, length: number): void;
+  /** Closes the socket, and fails the writes in flight as possibly executed. */
   abort(loss: 'lost' | 'timeout'): void;
   pauseReading(isPaused: boolean): void;
 }
@@ -49,6 +51,7 @@ const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
 
 /** Checks whether a command needs a replica's acknowledgement. EXEC needs one only for the commands that it runs. */
 export function needsAck(id: number): boolean {
+  // A negative id is a command that is not in the command table, and so may write.
   return id < 0 || NEEDS_ACK[id] === 1;
 }
 
@@ -56,6 +59,7 @@ export function needsAck(id: number): boolean {
 export function containsWrite(bytes: Buffer, start: number, end: number): boolean {
   for (let position = start; position < end;) {
     position = scanner.scan(bytes, position, end);
+    // What cannot be parsed counts as a write.
     if (position < 0 || needsAck(resolveCommand(bytes, scanner))) return true;
   }
   return false;
@@ -198,6 +202,7 @@ export class UnackedReplies {
       if (!(id === COMMAND_ID.EXEC ? this.#hasQueuedWrite : needsAck(id))) continue;
       hasWrite = true;
       this.#hasQueuedWrite = true;
+      // Commands such as EXEC and PUBLISH wait for the replicas too, but the statistics do not count them as writes.
       if (id < 0 || hasFlag(id, COMMAND_FLAG.WRITE) || isScript(id)) this.#writeCount++;
     }
     return hasWrite;

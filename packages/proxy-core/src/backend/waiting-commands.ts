@@ -4,7 +4,7 @@ import type { CommandBatch, RetainedCommands } from './resend-rules.ts';
 export interface WaitingBatch {
   readonly bytes: Buffer;
   readonly count: number;
-  /** When a reply to these commands was first lost, or -1 if none was. */
+  /** The `DataLoop.runningMs` at which a reply to these commands was first lost, or -1 if none was. */
   readonly lostAtMs: number;
   /** True if the commands may already have been executed on an earlier connection. */
   readonly wasSent: boolean;
@@ -47,6 +47,7 @@ export class WaitingCommands {
     while (this.isLate(nowMs)) this.#first++;
     const late = this.#batches.slice(start, this.#first);
     for (const { bytes } of late) this.bytes -= bytes.length;
+    // Free the expired entries.
     if (this.isEmpty) this.takeAll();
     return late;
   }

@@ -26,6 +26,7 @@ export class ChangedReply {
     const end = this.#stream.feed(bytes, 0, bytes.length);
     this.#buffered.add(bytes, 0, end);
     if (this.#stream.isActive) return null;
+    // `null` if the reply has exceeded its memory budget.
     const complete = this.#buffered.toBuffer();
     this.forget();
     const reply =

@@ -1,5 +1,5 @@
 // The input side of a client connection. Its base classes order the replies (`ClientReplies`) and write them
-// (`ClientSending`). The public members are documented on the interfaces in `request/`.
+// (`ClientSending`). Command handlers use it through the interfaces in `request/`.
 //
 // Commands normally run straight from the read buffer. While the client is stalled, they wait in its query buffer. A
 // stalled client is in one of these states:
@@ -9,6 +9,10 @@
 // - Paused by CLIENT PAUSE: `#afterReplies` has the command, and also waits for `release`.
 //
 // Invariant: commands run in the order of their arrival, and only under the event loop's `DispatchLock`.
+//
+// A turn is one iteration of the event loop. Once its time budget is spent, `parkForTurn` and `parkReadForTurn` park
+// the client until a later turn and return `true`. An internal connection is the cluster's own, such as another
+// proxy's.
 import { Buffer } from 'node:buffer';
 import {
   BLOCKS,
@@ -63,13 +67,21 @@ type ClientEvent = 'unparked' | 'drained' | 'ended';
  * tracks pending replies.
  */
 export class ClientConnection extends ClientReplies implements Client, TransportHandler {
+  /** Leads to the real connection from an object that stands in for it. */
   readonly underlying: Client = this;
+  /** The position in the event loop's client list, which sets it. */
   listIndex = -1;
+  /** The `DataLoop.runningMs` at which the client last sent data. */
   activeMs: number;
+  /** Set by every read. A shutdown clears it to find out whether the client is still sending. */
   hasNewInput = false;
+  /** The blocking command in progress, such as BLPOP. */
   blocked: Blocking | null = null;
+  /** The state of WATCH, with its dedicated backend connection. */
   watching: Watching | null = null;
+  /** The current command's progress through the hooks of plugins. */
   pluginCall: PluginCall | null = null;
+  /** True while a command waits for CLIENT PAUSE to end. For paused reading, see `isReading`. */
   isPaused = false;
   /** Input that has not run yet, because it is incomplete or the client is stalled. `null` if there is none. */
   #queryBuffer: QueryBuffer | null = null;
@@ -108,6 +120,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.activeMs = context.loop.runningMs;
   }
 
+  /** True if more commands may run now. */
   get isAccepting(): boolean {
     return !this.#isStalled && !this.#isEnding && !this.isClosed;
   }
@@ -129,11 +142,13 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     return this.#isEnding && this.pendingReplies === 0 && !hasAction;
   }
 
+  /** Stops before the current command until `unpark`. Commands in flight are unaffected. */
   park(): void {
     this.#isParked = true;
     this.updateReading();
   }
 
+  /** Sets what `unpark` runs first. If `command`, which the action resumes, can block, a disconnect cancels it. */
   whenUnparked(action: () => void, command?: Buffer): void {
     this.#afterPark = action;
     if (command !== undefined) this.#cancelOnDisconnect(command, 0, command.length);
@@ -196,6 +211,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.updateReading();
   }
 
+  /** Announces a reply that the proxy produces asynchronously. Input waits until `replyDeferred` supplies it. */
   deferReply(): void {
     // Count it as pending, so that it keeps its position in the reply order.
     this.expectDeferred();
@@ -207,6 +223,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   // would copy a large one.
   replyDeferred(bytes: Buffer): void {
     if (this.isClosed) return;
+    // This sentinel asks for a disconnect instead of a reply, so that the client resends the command.
     if (bytes === NO_REPLY) return this.destroy();
     // Send the reply first. An action that was already waiting then waits again, because a large reply takes several
     // turns.
@@ -225,6 +242,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     return this.#isEnding || this.#isReset;
   }
 
+  /** Runs `action` once no reply is pending, which may be now. Further commands wait until then. */
   afterReplies(action: () => void): void {
     const before = this.#afterReplies;
     if (this.pendingReplies > 0 || before !== null) {
@@ -233,14 +251,17 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     } else action();
   }
 
+  /** True if no reply is pending and the client probably does not pipeline. */
   get isAlone(): boolean {
     return this.pendingReplies === 0 && !this.#wasHeld;
   }
 
+  /** Makes the next command wait until all pending replies have arrived. */
   holdInput(): void {
     if (this.#afterReplies !== endHold) this.afterReplies(endHold);
   }
 
+  /** Stalls the client for CLIENT PAUSE. `release` ends that and runs `action`, the delayed command. */
   pause(action: () => void): void {
     this.#afterReplies = action;
     this.isPaused = true;
@@ -253,10 +274,12 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.#handleLocked('drained');
   }
 
+  /** Stops taking commands, and closes the connection once the pending replies are written. */
   endAfterReplies(): void {
     // The reply could be delayed indefinitely, so do not wait for it.
     if (this.isPaused) return this.destroy();
     // The server may already have popped an element for a blocked client, which would be lost with the connection.
+    // `fail` delivers such a result, and otherwise disconnects (`NO_REPLY`). Not every blocking command has it.
     if (this.blocked?.fail !== undefined) this.blocked.fail(NO_REPLY);
     else if (this.blocked !== null) this.destroy();
     if (this.isClosed) return;
@@ -275,6 +298,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.onClose();
   }
 
+  /** Handles a read from the socket. While input is paused, `#readAhead` keeps it and calls this again later. */
   onBytes(buffer: Buffer, length: number): void {
     if (this.#readAhead?.isHolding === true) return this.#readAhead.add(buffer, length);
     const lock = this.context.loop.dispatchLock;
@@ -294,6 +318,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   /** Runs the commands in new input and buffers the rest. Then writes the replies so far and applies the limits. */
   #read(buffer: Buffer, length: number): void {
+    // An idle event loop must first update its coarse clocks.
     this.context.loop.wake?.();
     countRead(this.context, length, this.activeMs);
     this.activeMs = this.context.loop.runningMs;
@@ -330,6 +355,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.flushJoinedWrites();
     this.resumeBackend();
     this.resumeLargeReply();
+    // With `false`, push frames are written only until the socket is backlogged again.
     this.flushPushes(false);
     if (!this.isReading) this.updateReading();
   }
@@ -338,9 +364,11 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   onEnd(): void {
     if (this.#readAhead?.isHolding === true) this.#readAhead.addEnd();
     else this.#handleLocked('ended');
+    // The client may be gone or may wait for its replies. It is served until another one needs its place.
     if (!this.isClosed) this.context.directory.addHalfClosed(this);
   }
 
+  /** If reading is paused, looks for the client's EOF in up to `bytesMax` of waiting input. */
   readAhead(bytesMax: number): void {
     if (!this.isReading) this.#readAhead?.setPaused(true, bytesMax);
   }
@@ -349,6 +377,8 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   #endInput(): void {
     // Give up a parked blocking command, so that it pops nothing for a client that is gone.
     if (this.#cancelsOnDisconnect) this.#isParked = false;
+    // As in Redis, an EOF during a blocking command counts as a disconnect. Closing cancels the command on the server,
+    // which would otherwise pop an element that nobody reads.
     if (this.blocked !== null) this.destroy();
     // A client may half-close the connection and still read its pending replies. Streams report that even while paused.
     const mayWaitForever = this.isPaused || this.#cancelsOnDisconnect;
@@ -356,6 +386,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (!this.isClosed && !this.#endsAfterInput) this.endAfterReplies();
   }
 
+  /** Releases everything that the client holds. `error` is set if the socket has failed. */
   onClose(error: Error | null = null): void {
     if (this.isClosed) return;
     if (error !== null && this.#hasHeldCommands) {
@@ -377,15 +408,18 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.blocked?.cancel();
     this.watching?.cancel();
     endPluginCalls(this);
+    // Remove the client from the event loop's lists. One that runs the calls of a plugin was never in them.
     if (!this.session.isPlugin) this.context.forget(this);
   }
 
+  /** Called when the last pending reply has been delivered. During CLIENT PAUSE, `release` continues instead. */
   protected onRepliesDrained(): void {
     if (this.isPaused) return;
     if (this.#afterReplies !== null) this.#handleLocked('drained');
     else if (this.#isEnding) this.#finish();
   }
 
+  /** Called after output that a plugin's interceptor had delayed has been written. */
   protected onReleased(): void {
     if (this.#isDone) this.#finish();
     else this.updateReading();
@@ -398,6 +432,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (action === endHold && this.#queryBuffer !== null) this.#wasHeld = true;
     this.#resume(action);
     if (!this.#isStalled) this.pendingInput?.endBatch();
+    // Send the CLIENT TRACKING invalidations that had to follow these replies.
     if (this.pendingReplies === 0) this.tracking?.release();
     if (this.#isDone) this.#finish();
     else if (
@@ -435,6 +470,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
       isAuthenticated ||
       (this.#isParked && !this.isReading) ||
       this.session.abortLogin !== null ||
+      // undermoon 0.6 coordinators send long UMCTL commands (`isControl`) without logging in.
       (hasPermissions(principal, PERMISSION.CONTROL) && queryBuffer.isControl);
     const error =
       (isTrusted ? null : checkUnauthenticatedLimits(queryBuffer, bytesMax)) ??
@@ -460,6 +496,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     budget.expect(length);
     this.isOverlapping = this.pendingReplies > 0;
     this.meter.beginBatch(this.pendingReplies);
+    // The window limits the client's commands in flight. Its mode follows limits that can change at runtime.
     this.session.window.setMode(this.context.limiter.getWindowMode(this.session));
     try {
       consumed = dispatch(this, bytes, 0, length);
@@ -491,6 +528,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   /** Runs the complete commands in the query buffer and removes them from it. */
   #runBuffered(queryBuffer: QueryBuffer): void {
     const { scanner } = this.context.loop;
+    // `false` means that the first command is still incomplete.
     if (!queryBuffer.resumeScan(scanner)) return;
     const consumed = this.#dispatch(queryBuffer.bytes, queryBuffer.length);
     // A command such as QUIT has ended the connection, which drops the buffer.
@@ -502,12 +540,14 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     }
   }
 
+  /** Keeps the rest of a read. Unless the client is stalled, it is an incomplete command whose scan can resume. */
   #bufferInput(buffer: Buffer, start: number, end: number): void {
     if (this.isClosed || this.#isEnding) return;
     this.#queryBuffer = new QueryBuffer(buffer, start, end);
     if (!this.#isStalled) this.#queryBuffer.saveProgress(this.context.loop.scanner);
   }
 
+  /** Pauses or resumes reading. A client is read if its input is wanted and no backpressure applies. */
   protected updateReading(): void {
     const transport = this.transport;
     if (transport === null && !this.#isReset) return;
@@ -530,12 +570,13 @@ export class ClientConnection extends ClientReplies implements Client, Transport
       if (transport !== null) this.#readAhead ??= new ReadAhead(transport, this);
       this.#readAhead?.setPaused(!isReading);
     }
-    // Reading may be paused for another reason, such as backpressure from a backend.
+    // Have `pollPaused` called only if the client's own unread output pauses reading, and not a backend, for example.
     if (isReading || queuedBytes <= this.#pauseBytes) return;
     this.context.directory.watchPaused(this);
   }
 
   // Cold path: a few times per second while reading is paused.
+  /** Checks a client whose unread output has paused reading. Returns `true` if it has to be polled again. */
   pollPaused(): boolean {
     const { transport } = this;
     if (transport === null || this.isReading || transport.queuedBytes <= this.#pauseBytes) {
@@ -584,6 +625,7 @@ function inOrder(first: () => void, second: () => void): () => void {
 /** Checks whether the first command in `bytes[start, length)` is complete, and can block the client on a server. */
 function wouldBlock(client: Client, bytes: Buffer, start: number, length: number): boolean {
   const { secondScanner: scanner, keys } = client.context;
+  // Nothing blocks inside MULTI.
   const end = client.session.transaction === null ? scanner.scan(bytes, start, length) : -1;
   if (end < 0) return false;
   if (scanner.isInline) {
@@ -594,5 +636,6 @@ function wouldBlock(client: Client, bytes: Buffer, start: number, length: number
   }
   const id = scanner.argc === 0 ? -1 : resolveCommand(bytes, scanner);
   if (id < 0 || id === COMMAND_ID.WATCH || !isArityOk(id, scanner.argc)) return false;
+  // Apart from WATCH, the commands that need a dedicated connection block. `BLOCKS` is XREAD or XREADGROUP with BLOCK.
   return isDedicated(id) || findKeys(id, bytes, scanner, keys) === BLOCKS;
 }

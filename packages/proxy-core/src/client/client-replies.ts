@@ -33,11 +33,15 @@ const SPLIT_BYTES_MIN = SPLITS_BYTES_MAX / 256;
  * the output. As soon as there is a second source, which may be the proxy itself, a `ReplyOrder` sorts them until no
  * reply is pending. A reply is "cut" while only its beginning has been passed on; nothing else may be written to the
  * client until the rest has followed.
+ *
+ * A split command, such as MGET, is sent to several servers in parts whose replies are merged. A binding is the
+ * database and the user of a backend connection. A group has the shared connections to one backend.
  */
 export abstract class ClientReplies
   extends ClientSending
   implements Resender, DueOutput, PushTarget, TurnFlush
 {
+  /** The state of CLIENT TRACKING, or `null` if it is off. A tracking client has backend connections of its own. */
   tracking: ClientTracking | null = null;
   /** Copies of the commands in flight, so that the slow log can name this client. `null` until one may be slow. */
   protected pendingInput: PendingInput | null = null;
@@ -64,6 +68,7 @@ export abstract class ClientReplies
   /** The push frames, such as Pub/Sub messages, that wait to be written. `null` until the first one. */
   #pushes: PushQueue | null = null;
 
+  /** This same object, with the members that `ClientConnection` adds. */
   abstract readonly underlying: Client;
   /** Called when the last pending reply has been delivered. */
   protected abstract onRepliesDrained(): void;
@@ -92,6 +97,7 @@ export abstract class ClientReplies
     return this.#order === null ? this.#isCut : this.#order.isCut;
   }
 
+  /** Queues a push frame, which must not be modified afterwards. It is written between any two replies. */
   push(frame: Uint8Array): void {
     if (this.isClosed) return;
     const pushes = (this.#pushes ??= new PushQueue(this.context.loop, this));
@@ -99,6 +105,7 @@ export abstract class ClientReplies
     this.limitOutput(this.outputBytes - this.sharedBytes);
   }
 
+  /** Sends a push frame from `source`, such as an invalidation, at its original position among that one's replies. */
   pushBehind(source: BackendConnection, frame: Uint8Array): void {
     // If a reply from another connection is half written, the frame needs a `ReplyOrder` to wait behind it.
     const isElsewhere = this.#order === null && this.isMidReply && source !== this.#source;
@@ -118,9 +125,11 @@ export abstract class ClientReplies
     this.#pushes?.flush(isForced);
   }
 
+  /** Returns the client's connection to a backend. It changes only while no reply is pending, to preserve order. */
   getBackend(group: BackendGroup, slot: number): BackendConnection {
     if (this.tracking !== null) return this.tracking.getConnection(group);
     const { protocol, binding, usesReadQueue } = this.session;
+    // Each shard of another proxy has its own connections, and so do reads with `replicated_strict`.
     const queue = group.getQueue(slot, usesReadQueue);
     if (this.#pendingReplies === 0) this.#connectionIndex = this.#chooseIndex(group, queue);
     return group.connection(protocol, this.#connectionIndex, binding, queue);
@@ -138,16 +147,20 @@ export abstract class ClientReplies
     );
     // Writes that wait for a replica share one connection, so that a retry cannot overtake the write that timed out.
     if (!usesReadQueue && options.gate?.acks.holdsWrites === true) return 0;
+    // A congested connection is busy with a large or slow reply. `isolatesClients` means that the server's limits could
+    // close a shared connection because of one client.
     const isAvoided = reader.isCongested || hasFailedToConnect || group.isolatesClients;
     return isAvoided ? group.findBetterIndex(protocol, index, binding, queue) : index;
   }
 
+  /** Like `getBackend`, for any binding. Commands with different bindings are not ordered. */
   getBackendIn(group: BackendGroup, slot: number, binding: Binding): BackendConnection {
     const { session } = this;
     if (binding === session.binding) return this.getBackend(group, slot);
     return this.connectionTo(group, slot, session.protocol, binding);
   }
 
+  /** Returns the shared connection with the client's current index, without choosing a new one. */
   connectionTo(
     group: BackendGroup,
     slot: number,
@@ -158,6 +171,11 @@ export abstract class ClientReplies
     return group.connection(protocol, this.#connectionIndex, binding, queue);
   }
 
+  /**
+   * Sends the `count` commands in `bytes[start, end)`, and expects their replies.
+   * @param mayRunLua `false` spares the backend connection its search for scripts.
+   * @returns `false` if the backend takes no commands now. The caller must then reply with an error.
+   */
   forward(
     backend: BackendConnection,
     count: number,
@@ -175,6 +193,7 @@ export abstract class ClientReplies
     return true;
   }
 
+  /** Reserves the place of replies that another object receives from `backend` and passes to `onReplyBytes`. */
   expectReplies(backend: BackendConnection, count = 1): void {
     this.#expect(backend, count, this.#pendingReplies === 0 || this.#source === backend);
   }
@@ -183,6 +202,7 @@ export abstract class ClientReplies
     return this.#order !== null && this.#order.splitCount > 0;
   }
 
+  /** Makes the replies that are added until `endSplit` the parts of one reply. */
   beginSplit(merger: ReplyMerger): void {
     (this.#order ?? this.#enterOrder()).beginSplit(merger);
   }
@@ -201,6 +221,7 @@ export abstract class ClientReplies
     this.#order = null;
   }
 
+  /** Sends one of the proxy's own replies, behind those that are pending. The bytes must not be modified afterwards. */
   reply(bytes: Buffer): void {
     if (this.isClosed) return;
     // Rendering a reply such as that to CLIENT LIST takes far longer than reading its command.
@@ -208,6 +229,7 @@ export abstract class ClientReplies
     if (bytes[0] === ERROR_MARKER) {
       this.context.counters[this.session.isInternal ? INTERNAL_ERROR_REPLIES : ERROR_REPLIES]!++;
       this.meter.countError(bytes, 0, bytes.length);
+      // If this redirects another proxy, its later commands for the slot must be redirected too, to stay in order.
       recordRedirect(this.underlying, bytes);
     }
     if (this.#pendingReplies === 0 && this.#order === null) {
@@ -245,6 +267,7 @@ export abstract class ClientReplies
     this.sendInParts(bytes);
   }
 
+  /** Completes a large reply of `replyShared`, and writes the push frames that have waited for its end. */
   protected onLastPart(): void {
     this.#isCut = false;
     this.#pushes?.flush();
@@ -252,6 +275,7 @@ export abstract class ClientReplies
     this.context.loop.output.flush();
   }
 
+  /** Receives `bytes[start, end)` from a backend. They end `completed` replies, and may begin another. */
   onReplyBytes(
     source: BackendConnection,
     bytes: Buffer,
@@ -267,6 +291,7 @@ export abstract class ClientReplies
       const merger = order?.findMerger(source) ?? null;
       if (merger?.hasFailed !== true) this.meter.countError(bytes, start, end, source);
       if (merger !== null) merger.hasFailed = true;
+      // READONLY has the server's role checked, and NOSCRIPT has the scripts loaded again.
       checkForDemotion(this.context, source, bytes, start);
       checkForNoScript(this.context, source, bytes, start, end);
       // The error may name the ACL user that the proxy created for the client's scripts, which the client does not
@@ -292,6 +317,7 @@ export abstract class ClientReplies
   ): void {
     const isCut = completed === 0 || source.isCut;
     this.session.window.replyBytes += end - start;
+    // A chunk above `SLAB_BYTES` always belongs to a single reply, so the limit on a reply's size applies to it.
     if (end - start > SLAB_BYTES && completed === 1 && !isCut) {
       this.limitCompleteReply(end - start);
       if (this.isClosed) return;
@@ -307,6 +333,7 @@ export abstract class ClientReplies
       this.#emit(order, settledCount);
     }
     this.#pushes?.flush();
+    // The backend is throttled for a slow client only within one reply.
     if (completed > 0) this.releaseServer();
     else if (isCut) this.slowDown(source.reader, end - start);
     this.settle(settledCount, source);
@@ -317,6 +344,7 @@ export abstract class ClientReplies
   #limitSplit(order: ReplyOrder<BackendConnection>, source: BackendConnection, size: number): void {
     const { context } = this;
     if (order.getBufferedBytesWith(size) <= replyBytesMax(context) + this.sharedBytes) return;
+    // Only MGET merges 'elements'. The other split commands have tiny replies.
     if (order.findMerger(source)?.rule.reply !== 'elements') return;
     order.failSplit(source, tooLargeReply(context, 'the combined replies of all servers are'));
   }
@@ -347,16 +375,19 @@ export abstract class ClientReplies
     if (!this.isReading) this.updateReading();
   }
 
+  /** Receives the `ReplyOrder`'s output. `isStable` bytes stay valid after the call, so large ones need no copy. */
   onDue(bytes: Uint8Array, start: number, end: number, isStable: boolean): void {
     const { output } = this.context.loop;
     if (isStable && end - start > SLAB_BYTES) output.appendShared(this, bytes.subarray(start, end));
     else output.append(this, bytes, start, end);
   }
 
+  /** Drops a half-received reply of a lost connection. Returns `false` unless it is a part of a split command. */
   tryDiscardPartialReply(source: BackendConnection): boolean {
     return this.#order?.discardPartialPart(source) === true;
   }
 
+  /** Answers `count` commands whose replies are lost with errors. With `isCut`, the first reply has partly arrived. */
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
     if (this.isClosed) return;
     const error = lossReply(source, loss);
@@ -375,6 +406,7 @@ export abstract class ClientReplies
     return this;
   }
 
+  /** Routes the commands of a lost connection again, and appends those that cannot be sent to `failed`. */
   resendLost(
     source: BackendConnection,
     units: readonly LostUnit<ReplySink>[],
@@ -431,6 +463,8 @@ export abstract class ClientReplies
     this.#order = null;
     this.#isCut = false;
     const { window } = this.session;
+    // The window limits the client's commands in flight. One that was filled gets a new size, for which the backend's
+    // fastest reply stands for the network latency. Any other can only shrink, if its replies were slow or large.
     if (window.isFull)
       window.resize(this.context.clock.monotonicMs(), source?.meter.fastestMs ?? 0);
     else window.review(this.meter.waitedMs);

@@ -31,6 +31,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   isClosed = false;
   /** How much of the current reply has arrived. It counts toward the output limits even if it has been sent. */
   replyBytes = 0;
+  /** Shows replies to plugins and diagnostics channels. `null` unless one of them waits for a reply. */
   tap: ReplyTap | null = null;
   /** The socket. `null` before `attach`, after a reset, and for a client that runs the calls of a plugin. */
   protected transport: Transport | null = null;
@@ -106,12 +107,14 @@ export abstract class ClientSending implements LargeReplyTarget {
     return queuedBytes + (this.#joiner?.length ?? 0) + (this.#large?.leftBytes ?? 0);
   }
 
+  /** Applies CLIENT REPLY ON or OFF, or RESET. Unlike 'on', 'reset' leaves a skip of the current reply in effect. */
   setReplies(mode: 'on' | 'off' | 'reset'): void {
     this.context.loop.output.flush();
     if (mode === 'off') this.#muted |= MUTED.OFF;
     else this.#muted = mode === 'on' ? 0 : this.#muted & ~MUTED.OFF;
   }
 
+  /** Applies CLIENT REPLY SKIP. The dispatcher then runs the next command between `beginSkip` and `endSkip`. */
   skipNextReply(): void {
     if ((this.#muted & MUTED.OFF) === 0) this.session.slowPath |= SLOW_PATH.SKIP;
   }
@@ -128,6 +131,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   }
 
   // Cold path: only for replies that contain key names, and for scripts on the reader port.
+  /** Buffers the reply to the current command, and sends the result of `change` instead. No reply may be pending. */
   changeReply(change: (reply: Buffer) => Buffer): void {
     this.context.loop.output.flush();
     // A reply that is dropped needs no transformation.
@@ -142,6 +146,7 @@ export abstract class ClientSending implements LargeReplyTarget {
     this.#muted &= ~MUTED.CHANGED;
   }
 
+  /** Sends replies. `slab` is the pooled buffer that contains them, if any. With `false`, the socket releases it. */
   send(bytes: Uint8Array, slab: Slab | null): boolean {
     if (this.#muted === 0) return this.#sendReplies(bytes, slab);
     const reply = this.#changed?.add(bytes) ?? null;
@@ -167,6 +172,7 @@ export abstract class ClientSending implements LargeReplyTarget {
     const output = tap.filter(bytes);
     if (tap.isIdle) this.tap = null;
     if (output === bytes) return this.transmit(bytes, slab);
+    // The tap has buffered or replaced something. A result that is not bytes still waits for an interceptor.
     if (!ArrayBuffer.isView(output)) this.#hold(output);
     else if (output.length > 0) this.transmit(output, null);
     return true;
@@ -234,6 +240,7 @@ export abstract class ClientSending implements LargeReplyTarget {
 
   /** Applies the output limits to replies that are buffered behind earlier ones. */
   protected limitBuffered(bufferedBytes: number): void {
+    // No limit applies up to `checkBytes`. Borrowed bytes may still have to be returned.
     if (bufferedBytes <= this.context.limiter.checkBytes && this.sharedBytes === 0) return;
     this.#updateSharedBudget();
     this.limitOutput(bufferedBytes - this.sharedBytes);
@@ -272,7 +279,10 @@ export abstract class ClientSending implements LargeReplyTarget {
     this.onLastPart();
   }
 
-  /** Throttles the backend to the client's speed when a reply is about to exceed the output buffer limit. */
+  /**
+   * Throttles the backend to the client's speed when a reply is about to exceed the output buffer limit. Called with
+   * each `partBytes` of an incomplete reply. `server.begin` pauses reading from the backend, and `end` resumes it.
+   */
   protected slowDown(server: Backpressure, partBytes: number): void {
     if (this.isClosed) return;
     // Release the previous backend connection, which would otherwise count as congested for ever.
@@ -294,6 +304,7 @@ export abstract class ClientSending implements LargeReplyTarget {
   protected limitCompleteReply(partBytes: number): void {
     const { limiter } = this.context;
     if (this.dropsReplies || this.replyBytes + partBytes <= limiter.checkBytes) return;
+    // The limiter reads `replyBytes`, and may close the client. Afterwards the reply no longer counts as its memory.
     this.replyBytes += partBytes;
     limiter.checkOutput(this);
     this.replyBytes = 0;
@@ -323,7 +334,11 @@ export abstract class ClientSending implements LargeReplyTarget {
     this.context.limiter.checkMemory(this);
   }
 
-  /** Pauses reading from a client with too much pending output, or closes it at the hard limit. */
+  /**
+   * Pauses reading from a client with too much pending output, or closes it. `checkOutput` applies Redis' limits, such
+   * as `client-output-buffer-limit`, and `checkUnborrowed` the proxy's own `output_bytes_max`.
+   * @param waitingBytes The pending output without `sharedBytes`.
+   */
   protected limitOutput(waitingBytes: number): void {
     const { limiter, options } = this.context;
     if (waitingBytes + this.sharedBytes <= limiter.checkBytes) return;

@@ -33,7 +33,7 @@ export class ControlConnections implements ControlBudget {
     this.#counters = counters;
   }
 
-  /** Returns whether another connection fits, after closing one that has no system login if necessary. */
+  /** Returns whether another connection fits, after closing the oldest stranger if necessary. */
   makeRoom(): boolean {
     this.#recount();
     // Each loop has its own part of this limit, because it cannot close the strangers of another.

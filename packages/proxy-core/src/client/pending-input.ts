@@ -62,6 +62,7 @@ export class PendingInput {
     // A negative threshold disables the slow log.
     if (slowLog.settings.slowerThanUs < 0) return;
     const { session } = this.#client;
+    // A batch has one sender. The previous sender's commands already have their replies, hence 0.
     if (this.#open !== null && !hasSameSender(this.#open, session)) this.#end(this.#open, 0);
     const batch = (this.#open ??= acquireBatch(loop.clock.monotonicMs(), session));
     if (batch === null || batch.length + length > BATCH_BYTES_MAX) return;
@@ -82,7 +83,7 @@ export class PendingInput {
     batch.length = end;
   }
 
-  /** Must be called when no command of the client waits to be dispatched. */
+  /** Ends the open batch, except within MULTI. Must be called when no command of the client waits to be dispatched. */
   endBatch(): void {
     const batch = this.#open;
     if (batch !== null && this.#client.session.transaction === null)
@@ -109,6 +110,7 @@ export class PendingInput {
     }
   }
 
+  /** Releases all batches after a disconnect, and reports those that have waited long. */
   close(): void {
     if (this.#open !== null) this.#release(this.#open);
     this.#open = null;

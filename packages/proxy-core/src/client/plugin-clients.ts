@@ -32,6 +32,7 @@ export class PluginClients {
     let cached: PluginClient | undefined;
     return async (request) => {
       if (this.#context === null) return CLOSED;
+      // The request is a complete command, so a scan fails only at the scanner's size limits.
       const { secondScanner: scanner } = this.#context;
       if (scanner.scan(request, 0, request.length) < 0) return TOO_LARGE;
       if (!isCallable(resolveCommand(request, scanner))) return NOT_CALLABLE;
@@ -58,6 +59,7 @@ export class PluginClients {
 
 /** A client without a socket. It is in no client list, and counts towards no limit. */
 class PluginClient extends ClientConnection {
+  /** Splits the client's output into replies, and passes each to the oldest call that `expect`s one. */
   readonly replies = createTap(this.context);
 
   /** Runs one encoded command as if it had come from a socket, and resolves with its reply. */
@@ -72,6 +74,7 @@ class PluginClient extends ClientConnection {
     });
   }
 
+  /** Resolves calls with the output instead of writing it. `true` lets the caller reuse the memory. */
   override transmit(bytes: Uint8Array): boolean {
     this.replies.filter(bytes);
     return true;

@@ -9,7 +9,7 @@ import { packToRetain } from '../protocol/retained-memory.ts';
 const COMPACT_THRESHOLD = 1024;
 /** Frames that have to wait are packed once there are this many. */
 const PACK_THRESHOLD = 32;
-/** The cost of queueing a frame. See `TurnBudget`. */
+/** What queueing a frame costs in the turn budget, which limits the work per event loop iteration (turn). */
 const FRAME_COST = 16;
 /** Replaces a written frame in the queue, so that the frame can be garbage collected. */
 const WRITTEN = new Uint8Array(0);
@@ -20,7 +20,7 @@ export interface PushTarget {
   readonly isMidReply: boolean;
   /** True if earlier bytes are still queued for the socket. */
   readonly isBacklogged: boolean;
-  /** Writes bytes even if replies are turned off. See `OutputTarget.send`. */
+  /** Writes bytes even if replies are turned off. Returns `true` if the caller may reuse their memory. */
   transmit(bytes: Uint8Array, slab: Slab | null): boolean;
 }
 
@@ -65,6 +65,7 @@ export class PushQueue implements OutputTarget, TurnFlush {
 
   flushTurn(): void {
     const { budget } = this.#loop;
+    // If this turn's time for pushes is up, or other clients are ahead, queue up for a later turn.
     if (budget.isSpent(budget.pushes)) return budget.defer(budget.pushes, this.#flushLater);
     this.#isFlushScheduled = false;
     const { bufferedBytes } = this;
@@ -102,6 +103,7 @@ export class PushQueue implements OutputTarget, TurnFlush {
     this.bufferedBytes = 0;
   }
 
+  /** Also called by the event loop's `output`, with the frames that `flush` has joined in a slab (a pooled buffer). */
   send(bytes: Uint8Array, slab: Slab | null): boolean {
     return this.#target.transmit(bytes, slab);
   }

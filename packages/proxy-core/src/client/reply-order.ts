@@ -183,6 +183,7 @@ export class ReplyOrder<Source> {
     segment.isCut = isCut;
     segment.left -= completed;
     if (segment.left === 0) segment.chain!.open = segment.nextInChain;
+    // Bytes that cannot be streamed are buffered, or dropped if they belong to a split command that has already failed.
     if (isStreamed && segment === this.#head) {
       this.#output.onDue(bytes, start, end, false);
       this.advance();
@@ -200,6 +201,7 @@ export class ReplyOrder<Source> {
     const segment = chain?.open ?? chain?.last ?? null;
     // An invalidation must not overtake the merged reply that has the key's value.
     if (segment !== null && segment !== this.#head) this.#retain(segment.split ?? segment, frame);
+    // Another source's reply is half written, so the frame goes to the end of the queue.
     else if (segment === null && this.isCut) this.pushLocal(frame);
     else this.#output.onDue(frame, 0, frame.length, true);
   }
@@ -276,6 +278,7 @@ export class ReplyOrder<Source> {
       if (head.left > 0) break;
       this.#head = head.next;
       if (head.next === null) this.#tail = null;
+      // That was the source's last segment, so free its chain for reuse.
       if (head.chain?.last === head) head.chain.source = head.chain.last = null;
     }
     this.isCut = this.#head !== null && this.#head.isCut;
@@ -321,6 +324,7 @@ export class ReplyOrder<Source> {
     for (let block = segment.firstBlock; block !== null; block = segment.firstBlock) {
       segment.firstBlock = block.next;
       this.bufferedBytes -= block.end - block.start + BLOCK_OVERHEAD_BYTES;
+      // A negative `sizeIndex` marks a block that the pool does not reuse, so its bytes are stable.
       output?.onDue(block.bytes, block.start, block.end, block.sizeIndex < 0);
       this.#pool.release(block);
     }
