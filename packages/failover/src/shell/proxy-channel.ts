@@ -76,7 +76,8 @@ export class ProxyChannel {
             if (client.isConnected) this.#current = client;
             return result;
           });
-          this.#await(client, reply, limitMs).then(resolve, (error: Error) => {
+          // The last `attempt` is the deadline of all. A timer for each would outlive this call.
+          this.#await(client, reply, null).then(resolve, (error: Error) => {
             if (!(error instanceof FailoverError) || error.code !== 'PROXY_TIMEOUT') reject(error);
           });
         };
@@ -125,7 +126,7 @@ export class ProxyChannel {
   async #await<T>(
     client: RedisControlClient,
     work: Promise<ControlResult<T>>,
-    limitMs: number,
+    limitMs: number | null,
   ): Promise<ControlResult<T>> {
     const { address, clock } = this.#options;
     const expire = (): never => {
@@ -133,7 +134,7 @@ export class ProxyChannel {
     };
     this.#count(client, 1);
     try {
-      const result = await withDeadline(clock, limitMs, work, expire);
+      const result = await (limitMs === null ? work : withDeadline(clock, limitMs, work, expire));
       if (result.ok || result.code === 'ERROR_REPLY') return result;
       // Like a wrong password, a rejected certificate shows that the proxy is running. It must not cause a failover.
       const tlsProblem = explainTlsError(result.message);
