@@ -111,7 +111,11 @@ describe('errors name the path of the field', () => {
     [{ ...MEMBER_PROXY, nodes: {} }, 'nodes: not an array'],
     [{ ...MEMBER_PROXY, peers: undefined }, 'peers: missing, should be an array'],
     [{ ...MEMBER_PROXY, peers: [{ slots: [] }] }, 'peers[0].proxy_address: missing'],
-    [proxyWith({ repl: { role: 'slave', peers: [] } }), 'nodes[1].repl.role: not "master"'],
+    [
+      proxyWith({ repl: { role: 'slave', peers: [] } }),
+      'nodes[1].repl.role: not "master"',
+      'UNKNOWN_VALUE',
+    ],
     [proxyWith({ repl: { role: 'master', peers: [1] } }), 'nodes[1].repl.peers[0]: not an object'],
     [
       proxyWith({ slots: [{ range_list: [[0, 1, 2]], tag: 'None' }] }),
@@ -128,10 +132,12 @@ describe('errors name the path of the field', () => {
     [
       proxyWith({ slots: [{ range_list: [], tag: 'none' }] }),
       'nodes[1].slots[0].tag: not "None", {"Migrating": …} or {"Importing": …}',
+      'UNKNOWN_VALUE',
     ],
     [
       proxyWith({ slots: [{ range_list: [], tag: { Migrating: {}, Importing: {} } }] }),
       'nodes[1].slots[0].tag: not "None"',
+      'UNKNOWN_VALUE',
     ],
     [
       proxyWith({ slots: [{ range_list: [], tag: { Migrating: { epoch: -1 } } }] }),
@@ -140,6 +146,7 @@ describe('errors name the path of the field', () => {
     [
       { ...MEMBER_PROXY, cluster_config: { compression_strategy: 'zip' } },
       'cluster_config.compression_strategy: not one of disabled, set_get_only, allow_all',
+      'UNKNOWN_VALUE',
     ],
     [
       { ...MEMBER_PROXY, cluster_config: { migration_config: { max_migration_time: 1 } } },
@@ -148,13 +155,14 @@ describe('errors name the path of the field', () => {
     [
       { ...MEMBER_PROXY, cluster_config: { split_commands: 'true' } },
       'cluster_config.split_commands: not one of true, false',
+      'UNKNOWN_VALUE',
     ],
     [
       { ...MEMBER_PROXY, cluster_config: { migration_config: [] } },
       'cluster_config.migration_config: not an object',
     ],
-  ])('%j: %s', (document, message) => {
-    expect(expectError(parseProxyJson(document))).toContain(`INVALID_JSON_FIELD: ${message}`);
+  ])('%j: %s', (document, message, code = 'INVALID_JSON_FIELD') => {
+    expect(expectError(parseProxyJson(document))).toContain(`${code}: ${message}`);
   });
 
   it('with the path prefix of the caller', () => {

@@ -140,6 +140,10 @@ describe('undermoon commands against a running cluster', { timeout: 180_000 }, (
       replicas: 1,
       proxies: spares,
       keys: 0,
+      endpoints: expect.arrayContaining([
+        expect.objectContaining({ addresses: spares }),
+      ]) as unknown,
+      unreachable: [],
     });
     expect(await json('cluster', 'list')).toMatchObject({
       clusters: [{ name: 'demo' }, { name: 'second', shape: { shards: 2, replicas: 1 } }],
