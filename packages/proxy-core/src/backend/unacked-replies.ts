@@ -140,7 +140,8 @@ export class UnackedReplies {
     }
     buffer.copy(this.#bytes, this.#length, 0, length);
     this.#length = needed;
-    if (needed > MAX_BUFFERED_BYTES && !this.#isPaused) this.#pause(true);
+    // Also if it has paused already, because the backpressure of a slow client resumes the same socket.
+    if (needed > MAX_BUFFERED_BYTES) this.#pause(true);
     return true;
   }
 

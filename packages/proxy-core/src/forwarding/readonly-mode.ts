@@ -56,6 +56,8 @@ export function findReadonlyTarget(client: Client, scanner: RequestScanner, byte
   if (id < 0 || !isArityOk(id, scanner.argc) || !isForwarded(id) || isScript(id)) return -1;
   // After a script, the client may be on the connection of an ACL user that cannot run this command.
   if (!mayStayBound(client.session, id)) return -1;
+  // With its DB option, COPY writes to a slot that its keys do not show.
+  if (id === COMMAND_ID.COPY) return -1;
   const { keys, slots, owners, compression } = client.context;
   if (compression !== null && usesStringValues(id)) return -1;
   if (findKeys(id, bytes, scanner, keys) <= 0) return -1;

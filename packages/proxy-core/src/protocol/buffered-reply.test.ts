@@ -50,7 +50,6 @@ test('borrows from the shared budget beyond its own, and returns it', () => {
 test('returns no truncated reply after another one has freed the budget', () => {
   const budget = new ReplyBudget(10, { spareOutputBytes: 0 });
   const [retried, truncated] = [new BufferedReply(budget), new BufferedReply(budget)];
-  const bytes = Buffer.from('$2\r\nab\r\n');
   retried.add(bytes, 0, 8);
   truncated.add(bytes, 0, 4);
   retried.discard();
