@@ -32,8 +32,10 @@ const ANONYMOUS = { credentials: null, logins: null };
  */
 const PACING = { eachMs: 80, totalMs: 1300 };
 
+/** The result of one connection. Only this proxy's own Redis servers get the optional measurements. */
 interface Contact {
   readonly reply: ControlResult;
+  /** How far the server's clock is ahead of this proxy's. */
   readonly clockOffsetMs?: number;
   readonly isDiskFull?: boolean | undefined;
 }
@@ -52,6 +54,7 @@ export function handleCheckLinks(
   const standaloneAddress = isShared ? standalone : null;
   const [time, startedAt] = [clock.now(), clock.monotonicMs()];
   const waitMs = Math.min(PACING.eachMs, Math.floor(PACING.totalMs / targets.value.length));
+  // Resolves when the next check may start: the previous one has ended, or has run for `waitMs`.
   let turn: Promise<unknown> = Promise.resolve();
   const checks = targets.value.map(async (target) => {
     const attempt = turn.then(() => checkLink(state, target));
@@ -85,6 +88,7 @@ async function contact(state: ControlState, { port, name, address }: LinkTarget)
       ...LIMITS,
       clock,
       address,
+      // Test this very port. The connector would otherwise choose which port of a proxy to use.
       isDirect: true,
       ...options,
     });
@@ -104,7 +108,8 @@ async function contact(state: ControlState, { port, name, address }: LinkTarget)
   const query = send('UMCTL', 'ENDPOINT');
   const direct = await connect(peers, {}, query);
   if (direct.reply.ok || direct.reply.code !== 'CONNECT_REFUSED') return direct;
-  // A proxy of undermoon 0.6 has only its cluster port.
+  // A proxy of undermoon 0.6 has only its cluster port. `name` is the address of that port. The refusal stands unless
+  // the reply there shows that old version.
   const { reply } = await connect(peers, { address: name, isDirect: false }, query);
   return reply.ok || isNotLegacy(reply.message) ? direct : { reply };
 }
@@ -113,6 +118,7 @@ function send(...args: string[]): (client: RedisControlClient) => Promise<Contac
   return async (client) => ({ reply: await client.call(args) });
 }
 
+/** Returns false only for the error with which undermoon 0.6 rejects a UMCTL subcommand that it does not know. */
 function isNotLegacy(error: string): boolean {
   return !isUnknownSubcommand(error);
 }

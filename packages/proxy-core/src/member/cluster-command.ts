@@ -9,6 +9,7 @@ import type { ControlCall } from '../control/control-state.ts';
 import type { ControlState } from './member-state.ts';
 import { decodeArg, writeError } from '../control/command-args.ts';
 
+/** How much of an unknown node ID an error reply repeats. */
 const QUOTED_BYTES_MAX = 512;
 const RELAYED: readonly string[] = ['SLOTS', 'SHARDS', 'NODES', 'INFO'];
 const NO_CLUSTER = 'CLUSTERDOWN This proxy is not part of a cluster; try another node';
@@ -30,6 +31,7 @@ export function getCachedReply(
 ): Buffer | null {
   const name = args.length === 2 ? decodeArg(args, 1)?.toUpperCase() : undefined;
   const { protocol, isReplicaPort } = session;
+  // The replica port can be listed as a node of its own, so its reply flags another line as `myself`.
   if (name === 'NODES') {
     return clusterReplies.getReply(table, isReplicaPort ? 'REPLICA NODES' : 'NODES', protocol);
   }
@@ -48,10 +50,12 @@ export function relayTopology(
   const name = decodeArg(args, 1)?.toUpperCase() ?? '';
   if (former.member === null || !RELAYED.includes(name)) return null;
   const view = clusterReplies.getView(table);
+  // `false` selects the ID of the cluster port, not that of the replica port.
   const selfId = clusterReplies.getSelfId(table, false);
   return former.query(['CLUSTER', name]).then((reply) => {
     const writer = new RespWriter(session.protocol);
     const text = reply === null ? null : getReplyText(reply);
+    // The maps are shards (depth 1) and nodes (3) in SHARDS, and each node's extra fields (3) in SLOTS.
     if (reply?.type === 'array') writeRelayed(writer, reply, name === 'SHARDS' ? [1, 3] : [3], 0);
     else if (text === null) writeError(writer, NO_CLUSTER);
     else if (name === 'INFO') writer.verbatim('txt', text);
@@ -87,7 +91,8 @@ function executeUncached(state: ControlState, call: ControlCall): void {
   switch (decodeArg(args, 1)?.toUpperCase()) {
     case 'SHARDS':
     case 'SLOTS':
-      // An empty list would make clients discard their topology. After an error they try the next node.
+      // Only a proxy outside a cluster gets here. An empty list would make clients discard their topology. After an
+      // error they try the next node.
       writeError(writer, NO_CLUSTER);
       break;
     case 'INFO':
@@ -99,6 +104,7 @@ function executeUncached(state: ControlState, call: ControlCall): void {
       break;
     }
     case 'LINKS':
+      // Proxies have no cluster bus, and thus neither links nor failure reports.
       writer.array(0);
       break;
     case 'MYID':

@@ -33,6 +33,7 @@ export function handleCheckAcks(state: ControlState, call: ControlCall): Promise
   return checkServers(state, call, findMissingCommand, ([reason = '']) => reason);
 }
 
+/** Says which of `ACK_COMMANDS` a server rejects. Resolves to `undefined` if none, or if it cannot be asked. */
 async function findMissingCommand(
   server: NodeAddress,
   client: RedisControlClient,
@@ -65,8 +66,10 @@ export function handleCheckData(state: ControlState, call: ControlCall): Promise
     const data = await inspect(state, server, client);
     const { reportedServers } = state.replication;
     const ownership = state.replication.getOwnership(server);
+    // If the server could not be read just now, fall back on what its last periodic check found.
     const found = data?.kind === 'unknown' ? (ownership?.existingData ?? data) : data;
-    // Remember that the broker was told of this data. If it places the server anyway, `Ownership` may erase it.
+    // `unreleased` data is from a cluster that the server was not seen to leave. Remember that the broker was told of
+    // it, unless this proxy already refuses the server. If the broker places it anyway, `Ownership` may erase it.
     if (found?.kind === 'unreleased' && !ownership?.isRefused) reportedServers.add(server);
     else reportedServers.delete(server);
     return found;
@@ -74,7 +77,10 @@ export function handleCheckData(state: ControlState, call: ControlCall): Promise
   return checkServers(state, call, check, encodeExistingData);
 }
 
-/** Runs `check` on a new connection to each server that a command names, and replies with the findings. */
+/**
+ * Runs `check` on a new connection to each server that a command names, and replies with the findings. A check that
+ * resolves to `undefined` has found nothing.
+ */
 function checkServers<Finding>(
   state: ControlState,
   { args, writer }: ControlCall,
@@ -118,6 +124,8 @@ async function erase(
 ): Promise<string | null> {
   const data = await inspect(state, server, client);
   if (data === undefined) return null;
+  // Only the data of another application (`foreign`) or an earlier cluster (`unreleased`) may go. The other kinds mean
+  // that the server cannot be read, or works in a shard under another address or proxy.
   if (data.kind !== 'foreign' && data.kind !== 'unreleased') return describeExistingData(data);
   const info = await client.request(['INFO', 'replication']);
   if (!info.ok) return `cannot check whether it has replicas: ${info.message}`;
@@ -142,6 +150,7 @@ async function inspect(
   client: RedisControlClient,
 ): Promise<ExistingData | undefined> {
   const ownership = replication.getOwnership(server);
+  // Only a server in this proxy's metadata has an `Ownership`, which also knows the server's past.
   return ownership
     ? ownership.inspect(client)
     : toExistingData(
@@ -150,7 +159,7 @@ async function inspect(
       );
 }
 
-/** If the connection fails, so does every request. */
+/** Returns a client even if it cannot connect. Its requests then fail, so callers need no separate check. */
 async function connect(
   { options: { servers, clock } }: ControlState,
   address: NodeAddress,

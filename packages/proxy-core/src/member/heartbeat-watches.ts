@@ -2,6 +2,7 @@ import { HEARTBEAT_WATCH_MS } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
 
 interface Watch {
+  /** The encoded heartbeat that the coordinator already has. */
   readonly known: string;
   readonly end: (hasChanged: boolean) => void;
 }

@@ -11,7 +11,10 @@ import { decodeArg, decodeArgs, writeError } from '../control/command-args.ts';
 import type { ControlCall } from '../control/control-state.ts';
 import type { ControlState } from './member-state.ts';
 
-/** Handles a source's request with the arguments `<version> <task> <attempt or ticket>`. Never rejects. */
+/**
+ * Handles a request from the source of a migration to this proxy, its destination. The arguments are `<version> <task>
+ * <attempt or ticket>`; the migrator interprets the last one according to `verb`. Never rejects.
+ */
 export function handleMigrationRequest(
   { migrator }: ControlState,
   { args, writer }: ControlCall,
@@ -41,6 +44,7 @@ export function cancelMigration({ migrator }: ControlState, { args, writer }: Co
   const task = parseTask(args, 2);
   if (task === null) return writeError(writer, 'failed to parse the migration');
   const result = migrator.cancel(task);
+  // `pending`: it is not known yet which side owns the slots. `committed`: it is too late to cancel.
   if (result === null) writer.error('TASK_NOT_FOUND');
   else if (result === 'pending') writer.error('TRY_AGAIN');
   else writer.simple(result.toUpperCase());

@@ -29,6 +29,7 @@ export function writeInSync(
   const masters = roles.filter(({ role }) => role === 'master');
   writer.array(masters.length);
   for (const { nodeAddress, peers, sync } of masters) {
+    // `untracked` means that the broker has no in-sync set for the shard, so no replica is known to be behind.
     const inSync = peers.filter((peer) =>
       ['in-sync', 'untracked'].includes(getReplicaState(sync, peer.nodeAddress)),
     );
@@ -91,6 +92,7 @@ export class ReaderRoutes {
     this.#calls.retain([]);
   }
 
+  /** Polls all proxies after `delayMs`, and then at growing intervals. It replaces the previous schedule. */
   #schedule(delayMs: number): void {
     this.#cancelTimer();
     this.#cancelTimer = this.#options.clock.after(delayMs, () => {

@@ -3,6 +3,8 @@
 // Invariant: a group moves only when its proxy has no slots and is not on standby, or when the cluster is scaled. Only
 // metadata changes an assignment, so proxies that disagree about each other's health cannot move a group back and
 // forth.
+//
+// A group is one of `CLIENT_GROUPS` sets into which clients are divided by their IP address.
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { computeNodeId } from '../control/cluster-view.ts';
 import { CLIENT_GROUPS } from '../control/sentinel-view.ts';
@@ -46,10 +48,12 @@ export const NO_ASSIGNMENT: Assignment = {
 export function advanceAssignment(before: Assignment, next: Ownership): Assignment {
   if (next.epoch <= before.epoch || next.owners.size === 0) return before;
   const isScaled = next.owners.size > before.ownersMax;
+  // A proxy that has become a standby keeps its groups until the next rebalancing.
   const kept = before.owners.filter(
     (proxy) => !isScaled && next.standbys.has(proxy) && before.groups.includes(proxy),
   );
   const usable = new Set([...next.owners, ...kept]);
+  // Sort by node ID, so that every proxy breaks ties in the same order.
   const ids = new Map(Array.from(usable, (owner) => [computeNodeId(owner), owner]));
   const owners = [...ids.keys()].toSorted().flatMap((id) => ids.get(id) ?? []);
   // Prefer the previous owners for orphaned groups. Sentinels notice a failure before the failover, and have already
@@ -60,6 +64,7 @@ export function advanceAssignment(before: Assignment, next: Ownership): Assignme
   return {
     epoch: next.epoch,
     departures: before.departures + Number(hasDeparture),
+    // Zero makes the next metadata count as scaling, even if the migration removes proxies.
     ownersMax: next.isMigrating ? 0 : Math.max(before.ownersMax, next.owners.size),
     owners,
     groups: isScaled ? balanceGroups(groups, owners) : groups,
@@ -92,6 +97,7 @@ function balanceGroups(groups: Groups, proxies: readonly NodeAddress[]): Groups 
   const kept = groups.map((proxy) => {
     const count = counts.get(proxy) ?? 0;
     counts.set(proxy, count + 1);
+    // The first `remainder` proxies that exceed their share keep one extra group.
     return count < share || (count === share && remainder-- > 0) ? proxy : undefined;
   });
   return reassignGroups(kept, proxies);

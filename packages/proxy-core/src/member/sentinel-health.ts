@@ -51,6 +51,7 @@ export function decideMasters(observations: Observations): Decision {
   const { self, proxies, lastAddresses, assignment } = observations;
   const { owners, groups } = assignment;
   const newest = Math.max(...[...proxies.values()].map(({ status }) => status?.epoch ?? 0));
+  // A lower epoch alone is normal while new metadata spreads. It lasts only if no coordinator updates the proxy.
   const isStale = (status: ProxyStatus | null | undefined): boolean =>
     status?.isUnmanaged === true && status.epoch < newest;
   const getStatus = (proxy: NodeAddress): ProxyStatus | null => {
@@ -66,7 +67,7 @@ export function decideMasters(observations: Observations): Decision {
   const problem = isOutdated ? 'its metadata is outdated' : findPartition(observations);
   const usable = problem === null ? owners : [];
   const isUnusable = (proxy: NodeAddress): boolean => getStatus(proxy)?.isUnusable === true;
-  // One coordinator may be wrong, so that must not leave clients without any proxy.
+  // A coordinator that reports a proxy as unusable may be wrong, so avoid that proxy only if another one is left.
   const hasBetter =
     listAddresses(usable.filter((each) => !isSuspect(each) && !isUnusable(each))).length > 0;
   const isAvoided = (proxy: NodeAddress): boolean =>
@@ -90,6 +91,7 @@ export function decideMasters(observations: Observations): Decision {
       if (owner === 'any' || owner === null) return owner;
       const status = problem !== null || isSuspect(owner) ? null : getStatus(owner);
       if (status === null) return null;
+      // The owner works. If clients cannot connect to it, any other proxy forwards their commands.
       return isAvoided(owner) ? 'any' : (status.address ?? 'any');
     }),
   };

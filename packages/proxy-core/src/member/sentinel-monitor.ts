@@ -46,7 +46,9 @@ const FIRST_PROBE_WAIT_MS = 400;
 const ANNOUNCE_MS = 800;
 /** Probing stops this long after the last lookup by a client. */
 const IDLE_MS = 60_000;
+/** The shortest time without a coordinator's heartbeat after which this proxy reports itself as unmanaged. */
 const UNMANAGED_MS_MIN = 2000;
+/** How long `markUnusable` has an effect. */
 const UNUSABLE_MS = 5000;
 /** The flags in the reply to UMCTL SENTINEL. */
 const [UNMANAGED, UNUSABLE] = [1, 2];
@@ -56,6 +58,7 @@ const NAMED_DATABASES_MAX = 128;
 interface LocalState {
   readonly deadlines: MemberDeadlines;
   readonly replication: ReplicationRunner;
+  /** The monotonic time of the last heartbeat from a coordinator, or `null` if there has been none. */
   readonly heartbeatAt: number | null;
 }
 
@@ -63,8 +66,9 @@ interface LocalState {
 interface Peer {
   status: ProxyStatus | null;
   isSuspect: boolean;
-  /** When the first probe was sent, or `null` once it has ended. */
+  /** The monotonic time at which the first probe was sent, or `null` once that probe has ended. */
   newSinceMs: number | null;
+  /** Cancels the timer that marks the proxy as suspect during a probe, or else the one that starts the next probe. */
   cancel: CancelTimer;
 }
 
@@ -88,6 +92,7 @@ export class SentinelMonitor implements SentinelSource {
   #metadataDeadlineMs: number;
   /** The last view that was handed out, or `null` if none was. The object is reused while its contents are the same. */
   #view: SentinelView | null = null;
+  /** Cancels the timer that calls `#flush` again. */
   #cancelWait: CancelTimer = () => undefined;
   #table = EMPTY_TABLE;
   #assignment = NO_ASSIGNMENT;
@@ -114,6 +119,7 @@ export class SentinelMonitor implements SentinelSource {
 
   /** Applies a routing table. The assignment starts over in another cluster, and after forced metadata. */
   onTable(table: RoutingTable): void {
+    // A proxy that a scale-in has just freed still answers from its last table as a member.
     const served = table.formerRoutes ?? table;
     if (served.clusterName !== this.#table.clusterName) {
       this.#requested.clear();
@@ -133,7 +139,10 @@ export class SentinelMonitor implements SentinelSource {
     this.#flush();
   }
 
-  /** Calls back with the view once it is reliable, and starts probing if necessary. Returns a function that cancels. */
+  /**
+   * Calls back with the view once it is reliable, and starts probing if necessary. Returns a function that cancels.
+   * `names` are the master names that the client asks for.
+   */
   fetchView(names: readonly string[], callback: (view: SentinelView) => void): () => void {
     const wasInUse = this.#isInUse();
     this.#usedAtMs = this.#options.clock.monotonicMs();
@@ -321,6 +330,7 @@ export class SentinelMonitor implements SentinelSource {
   #addRequested(names: readonly string[]): void {
     const added = names.filter((name) => !this.#requested.has(name));
     if (added.length === 0) return;
+    // The first name is that of the cluster. The others are `<cluster>-db<number>`.
     const valid = listMasterNames(this.#table.clusterName, this.#databaseCount).slice(1);
     for (const name of added) if (valid.includes(name)) this.#requested.add(name);
   }
@@ -339,6 +349,7 @@ export class SentinelMonitor implements SentinelSource {
     const owners = this.#assignment.owners.flatMap((owner) => this.#peers.get(owner) ?? []);
     if (owners.some(({ newSinceMs, isSuspect }) => newSinceMs !== null && !isSuspect)) return;
     const view = this.#buildView();
+    // Wait only briefly for the other first probes, unless there is no proxy to name yet. Each probe ends with a flush.
     const pending = [...this.#peers.values()].flatMap(({ newSinceMs }) => newSinceMs ?? []);
     if (pending.length > 0) {
       const waitMs = Math.max(...pending) + FIRST_PROBE_WAIT_MS - clock.monotonicMs();
@@ -355,11 +366,13 @@ export class SentinelMonitor implements SentinelSource {
     const { announceAddress: self, clientAddresses } = this.#options;
     const { clusterName, epoch, slots, peers, localNodes } = this.#table;
     const findOwner = (database: number): NodeAddress | 'any' | null => {
+      // Database 0 is sharded. Each other one lives in a single slot, whose entry is negative unless it is local.
       if (database === 0) return 'any';
       const value = slots[getDatabaseSlot(database)] ?? -1;
       return value >= 0 ? self : (peers[toPeerIndex(value)]?.address ?? null);
     };
     const statuses = this.#getState().replication.statuses();
+    // A master is `waiting` while it lacks the lease that it needs to serve.
     const isWaiting = (node: NodeAddress): boolean =>
       statuses.some(({ desired, mode }) => desired.nodeAddress === node && mode === 'waiting');
     const decision = decideMasters({

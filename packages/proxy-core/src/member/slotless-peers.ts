@@ -41,6 +41,7 @@ export class SlotlessPeers {
   /** Takes the table that is about to be served, and returns the proxies to add to it. */
   useTable(table: RoutingTable): readonly NodeAddress[] {
     const peers = getPeerAddresses(table);
+    // An entry of `slots` is negative unless a local server owns the slot.
     const isSlotless =
       this.#options.hasStandalonePort === true && !table.slots.some((owner) => owner >= 0);
     const before = this.#owners;
@@ -74,6 +75,7 @@ export class SlotlessPeers {
     this.#renew(reply.value.items.flatMap((item) => parseNodeAddress(getReplyText(item)) ?? []));
   }
 
+  /** Adds these proxies, or extends their registrations. */
   #renew(addresses: readonly NodeAddress[]): void {
     const { clock, announceAddress } = this.#options;
     const { size } = this.#expiresAt;

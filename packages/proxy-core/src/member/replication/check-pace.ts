@@ -72,6 +72,7 @@ export class CheckPace {
     this.#fingerprint = fingerprint;
     this.#lookupCount = lookupCount;
     this.#quietCount = isSame ? this.#quietCount + 1 : 0;
+    // Run one check in `IDLE_FACTOR`, counting from the first one without a change.
     return this.isIdle && this.#quietCount % IDLE_FACTOR !== 1;
   }
 

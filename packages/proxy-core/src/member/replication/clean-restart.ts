@@ -27,7 +27,11 @@ export class CleanRestart {
     );
   }
 
-  /** Adds the answer to a request. Returns `null` if the request has to wait for it. */
+  /**
+   * Adds the answer to a request. Returns `null` if the request has to wait for it. The request is a master's proposal
+   * to the broker to change the shard's record. `recorded` is the master's run ID in that record, and `connected` that
+   * of the process that the proxy last reached.
+   */
   annotate(
     request: SyncRequest,
     recorded: string | null,

@@ -77,6 +77,7 @@ export class ClientLimitMover {
     this.#state = await this.#move();
   }
 
+  /** Hands the server's limits to the proxy, and lifts them on the server. Resolves to the next `#state`. */
   async #move(): Promise<'unknown' | 'known' | 'rejected'> {
     const client = this.#client;
     const read = await client.request(['CONFIG', 'GET', OUTPUT_LIMIT_SETTING, ...LIFTED.keys()]);
@@ -107,6 +108,7 @@ function planLifts(name: string, found: string): readonly Lift[] {
   return isLimit ? [{ name, lifted: String(lifted), found }] : [];
 }
 
+/** Plans the changes to `client-output-buffer-limit`. Its `replica` class does not affect clients, and is kept. */
 function planOutputLifts(text: string): readonly Lift[] {
   const limits = parseOutputLimits(text);
   if (!limits.ok) return [];

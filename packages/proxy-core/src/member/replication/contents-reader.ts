@@ -48,6 +48,7 @@ export class ContentsReader {
     if (assignment.durability !== 'async') return this.#sample(assignment, true);
     if (this.#isMarkerAbsent) {
       const sample = await this.#sample(assignment, false);
+      // `#sample` clears the flag if INFO shows a new key that may be a marker.
       if (this.#isMarkerAbsent) return sample;
     }
     // Most `async` servers have no marker, and reading it on every check would distort their hit rate.
@@ -62,7 +63,7 @@ export class ContentsReader {
     const [[selected, entries, back], size, infoReply] = await Promise.all([
       withMarker ? Promise.all(MARKER_COMMANDS.map((command) => client.request(command))) : [],
       client.request(['DBSIZE']),
-      // For `hasVectorWrites`. Older servers accept only one section.
+      // The command statistics reveal writes to the vector sets of Redis 8. Older servers may accept only one section.
       client.request(this.#isRedis8 ? ['INFO', 'default', 'commandstats'] : ['INFO']),
     ]);
     const info = infoReply.ok ? getReplyText(infoReply.value) : null;
@@ -82,6 +83,7 @@ export class ContentsReader {
     const isWaived =
       durability === 'async' && [selected, entries].some((reply) => reply && isRejected(reply));
     const isMarkerKnown = !withMarker || !hasAof || supportsMarker || lacksDatabase || isWaived;
+    // A command that is denied for good (`isRejected`) is tolerated. Any other failure makes the sample unknown.
     const isComplete = [back, infoReply].every(
       (reply) => reply === undefined || reply.ok || isRejected(reply),
     );

@@ -1,3 +1,5 @@
+// The record (`sync`) is the broker's entry for a shard. It names the master's process and the replicas that may be
+// promoted. A master has yielded once it has stopped serving at the request of its successor.
 import {
   UNTRACKED,
   type BackendStatus,
@@ -113,7 +115,9 @@ export class DataGuard {
     return this.#desired.role === 'master' && this.#masterGuard.blockReason !== undefined;
   }
 
-  /** See `BackendStatus.comparison`. */
+  /**
+   * For a blocked master: `newest` if no readable replica has newer data, `rival` if one may have, else `undefined`.
+   */
   get comparison(): BackendStatus['comparison'] {
     return this.hasLostData ? this.#masterGuard.findRank(this.runId) : undefined;
   }
@@ -167,8 +171,10 @@ export class DataGuard {
   get servableRunId(): string | null | undefined {
     const { role, peers } = this.#desired;
     if (role !== 'master') return undefined;
+    // A forced failover may have promoted a server that never had the shard's data.
     if (this.#ownership.isUnproven) return null;
     const { mustEmpty, freeUntil } = this.#resolveOrigin();
+    // A reset is due, is still undecided (`freeUntil`), awaits the next `check`, or may have been missed.
     if (mustEmpty || freeUntil !== null || this.#resetRunId !== null || this.#isUnchecked)
       return null;
     return peers.length === 0 ? undefined : this.#masterGuard.servableRunId;
@@ -187,7 +193,10 @@ export class DataGuard {
     return this.#masterGuard.requestCredentials(this.#isConnected ? this.runId : null, replica);
   }
 
-  /** Reads the position of the current process if it is a master with trusted data, regardless of its assigned role. */
+  /**
+   * Reads the position of the current process if it is a master with trusted data, regardless of its assigned role.
+   * Resolves to `null` if it is not, and to `busy` if that is not known yet.
+   */
   async fetchTrustedPosition(): Promise<MasterPosition> {
     const [client, run] = [this.#client, this.#process];
     const [reply, isTrusted] = await Promise.all([
@@ -202,7 +211,10 @@ export class DataGuard {
     return isTrusted ? reading.position : null;
   }
 
-  /** Returns a master's request as the broker should get it, or `null` until its restart has been checked. */
+  /**
+   * Adds to a master's request to change the record whether its restart has kept all data. Returns `null` until that
+   * has been checked.
+   */
   completeRequest(request: SyncRequest): SyncRequest | null {
     if (this.lacksRunId) return request;
     return this.#restart.annotate(request, this.#desired.sync?.masterRunId ?? null, this.runId);
@@ -221,6 +233,7 @@ export class DataGuard {
       // A promoted replica's data is trusted, unless it has restarted in the meantime and must be checked first.
       const isPromoted = entry.role === 'master' && observed.kind === 'replica';
       const id = this.runId;
+      // Until the new master has reported (`promoting`), the record names the process that the broker chose.
       const isChosen = getServerState(entry) !== 'promoting' || entry.sync?.masterRunId === id;
       if (isPromoted && isChosen && id !== null) this.#masterGuard.trust(id);
     }
@@ -248,7 +261,9 @@ export class DataGuard {
     if (this.#hasReadResetMark || run === 'busy') return;
     const { masterRunId, requestId } = desired.sync ?? UNTRACKED;
     const state = getServerState(desired);
-    // A mark is outdated if the record shows that the server has had the shard's data.
+    // A mark is outdated if the record shows that the server has had the shard's data. It does not if no master has
+    // reported (`untracked`), for an out-of-sync replica, or for a master that was promoted by force and has not
+    // reported since (no `requestId`).
     const isForced = masterRunId === run?.id && requestId === null;
     const isUnused =
       state === 'untracked' ||
@@ -274,6 +289,7 @@ export class DataGuard {
   async reset(settings: ServerSettings, { keyCount }: ServerContents): Promise<boolean> {
     const [client, run, desired] = [this.#client, this.#process, this.#desired];
     if (run === 'busy' || !this.#hasReadResetMark) return !this.mustReset;
+    // By the precondition above, a replica's keys can no longer be the shard's only copy (`mayBeOwn`).
     this.#origin = { ...this.#resolveOrigin(), mayBeOwn: false };
     if (!this.#origin.mustEmpty) return true;
     const joining = { runId: this.runId, clusterName: desired.clusterName };
@@ -290,6 +306,7 @@ export class DataGuard {
     const isFromOtherCluster = ![null, desired.clusterName].includes(this.#origin.cluster);
     const restoreProblem = isFromOtherCluster ? await settings.restore() : null;
     if (this.#desired !== desired) return false;
+    // A server that is loading or silent cannot be flushed yet, so only leave the mark that the reset is due.
     if (!(await detachServer(client, desired.role))) {
       await createResetUser(client, joining);
       return false;
@@ -375,8 +392,9 @@ export class DataGuard {
     const { nodeAddress: replica, sync, leaseMs } = this.#desired;
     const link = observed.kind === 'replica' ? observed.link : null;
     const isLinked = !isNew && link === 'connected';
-    // Without a lease, a restarted master is served as it is, so a lockout would protect nothing. It would also outlast
-    // a rollback to undermoon 0.6, which never sets credentials.
+    // A connected replica is normally locked out: `discard` and `adopt` give it invalid credentials, so that it cannot
+    // reconnect by itself. Without a lease, a restarted master is served as it is, so a lockout would protect nothing.
+    // It would also outlast a rollback to undermoon 0.6, which never sets credentials. `release` undoes it.
     if (leaseMs === null) {
       if (isLinked || (!isNew && observed.kind === 'master'))
         await this.#login.release(this.#client);
@@ -384,10 +402,11 @@ export class DataGuard {
     if (master === null || partner === null) return true;
     const request = { master, replica, term: sync?.term ?? null };
     if (isLinked && leaseMs !== null) await this.#login.adopt(this.#client, request, partner);
-    // Changing the credentials would interrupt a connection attempt.
+    // Changing the credentials would interrupt a connection attempt. ROLE reports `connect` between two attempts.
     if (!isNew && link !== 'connect' && link !== 'none') return true;
     // Redis retries a rejected login only after a second, so a managed server waits for its credentials instead.
     if (leaseMs !== null) return this.#login.prepare(this.#client, request, partner, pacer);
+    // Without a lease, a server follows its new master at once, even without credentials.
     return (await this.#login.prepare(this.#client, request, partner)) || isNew;
   }
 

@@ -15,6 +15,7 @@ const CHANGES_MAX = 4;
 export interface DirectChangeOptions {
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Returns the total number of flushes that clients have sent to this proxy. */
   readonly countFlushRequests?: () => number;
 }
 
@@ -24,6 +25,7 @@ interface Baseline {
   readonly assignment: string;
   /** The server's command counters as of `sampledAt` (monotonic), or `null` before the first sample. */
   calls: Record<'flushall' | 'flushdb' | 'scripts', number> | null;
+  /** The keys at the last observation. Losing more than half of them suggests a flush. */
   keyCount: number;
   sampledAt: number;
 }
@@ -40,7 +42,10 @@ export class DirectChangeWatch {
   #baseline: Baseline | null = null;
   /** The last result of `countFlushRequests`: how many flushes this proxy has received from clients. */
   #flushRequests = 0;
-  /** Set while a flush that the proxy has received may still run. */
+  /**
+   * Set while a flush that the proxy has received may still run. `hasRun` means that the statistics have shown it.
+   * Otherwise it is given up at the monotonic time `until`.
+   */
   #expected: { readonly until: number; hasRun: boolean } | null = null;
 
   constructor(client: RedisControlClient, options: DirectChangeOptions) {
@@ -90,6 +95,7 @@ export class DirectChangeWatch {
     const calls = {
       flushall: countCalls(stats, 'flushall'),
       flushdb: countCalls(stats, 'flushdb'),
+      // Failed calls count too, because a script can flush before it fails.
       scripts: countCalls(stats, 'eval|evalsha|fcall', true),
     };
     baseline.calls = calls;

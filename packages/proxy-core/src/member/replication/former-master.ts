@@ -52,6 +52,8 @@ export class FormerMaster {
 
   /** Resolves once the successor has every write of the paused master, or has given up on that. Never rejects. */
   async pause(takeover: Takeover | null = null): Promise<void> {
+    // Act only if the takeover had to wait for the old master's lease to expire. A proxy that cooperates pauses its own
+    // server. `source` is the old master.
     if (takeover?.phase !== 'done' || takeover.outcome !== 'lease-expired') return;
     if (takeover === this.#takeover || takeover.source === null) return;
     this.#takeover = takeover;
@@ -77,6 +79,7 @@ export class FormerMaster {
   /** Pauses the former master, and resolves to true once the successor has reached its offset. */
   async #catchUp(client: RedisControlClient, address: NodeAddress): Promise<boolean> {
     const [own, opened] = await Promise.all([read(this.#successor), client.connect()]);
+    // The successor can get the last writes only while it still replicates from that server.
     if (!opened.ok || own?.following !== address || !own.isLinked) return false;
     const last = (await renewPause(client)) ? await read(client) : null;
     if (last === null) return false;
@@ -96,11 +99,14 @@ export class FormerMaster {
     const { clock, deadlines } = this.#options;
     const startMs = clock.monotonicMs();
     // If this proxy is cut off from the coordinators, the server can become the master again without its knowledge.
+    // That is possible until the successor has reported to the broker (`promoting`), so the limit is the failure
+    // timeout until then.
     const isOver = (): boolean => {
       const isReversible = getSyncState(this.#getDesired().sync) === 'promoting';
       const limitMs = isReversible ? deadlines.current.silentMs : DEFAULT_REPLACEMENT_DELAY_MS;
       return clock.monotonicMs() - startMs >= limitMs;
     };
+    // A master's periodic PING to its replicas would advance its offset even during the pause.
     await mutePings(client, true);
     do await sleep(clock, RENEWAL_MS);
     while (this.#isAwaited(address) && !isOver() && (await renewPause(client)));
@@ -124,6 +130,7 @@ async function renewPause(client: RedisControlClient): Promise<boolean> {
   return (await client.request(['CLIENT', 'PAUSE', `${PAUSE_MS}`, 'WRITE'])).ok;
 }
 
+/** Reads a server's replication state, in which `following` is `null` for a master. The run ID is left empty. */
 async function read(client: RedisControlClient): Promise<ServerReading | null> {
   const reply = await client.request(['INFO', 'replication']);
   return reply.ok ? parseReading(getReplyText(reply.value) ?? '', '') : null;

@@ -11,12 +11,14 @@ export interface ServerContents {
   readonly keyCount: number | null;
   /** True while the server is loading its data set from disk. */
   readonly isLoading: boolean;
+  /** Its replication IDs and offsets, or `null` if it reports none. */
   readonly history: ReplicationHistory | null;
   readonly hasAof: boolean;
   /** True if the commit marker was read, even if there is none. */
   readonly supportsMarker: boolean;
   /** Set if the server has too few databases to store the marker. */
   readonly lacksDatabase?: boolean;
+  /** The commit marker, a key that dates the last writes and survives in an AOF. `null` if absent or not read. */
   readonly marker: StoredMarker | null;
 }
 

@@ -1,6 +1,9 @@
 // Decides whether a server must be emptied before it takes up an assignment. Keys from an earlier use must not reappear
 // in another cluster or shard, but a server that returns to its own shard may have the only copy of the data. These
 // functions tell the two apart from the sequence of assignments. `DataGuard` performs the reset.
+//
+// `sync` is the broker's record of the shard. By that record, a server is `untracked` until a master has reported, and
+// `out-of-sync` if it is a replica that may not be promoted, or a master with only such replicas.
 
 import {
   type ClusterName,
@@ -75,6 +78,7 @@ export function updateOrigin(
   const clusterId = from.clusterId ?? before.clusterId;
   if (to.clusterName === null)
     return { cluster, clusterId, shard, mustEmpty: false, freeUntil: null };
+  // Each recreation starts a new term, so repeated metadata does not empty the server twice.
   if (isRecreatedMaster(to) && from.sync?.term !== to.sync?.term)
     return { cluster, mustEmpty: true, freeUntil: null };
   const isMaster = to.role === 'master';
@@ -94,9 +98,11 @@ export function updateOrigin(
     // The server stays in the cluster of its keys, or returns to it.
     const [wasFree, isMoved] = [from.clusterName === null, hasChangedShard(from, to)];
     if (isMaster) {
+      // Let the slots decide. `version`, the epoch of the record's last change, stands for that of the promotion.
       if (wasFree || (isMoved && state === 'untracked')) return { ...kept, freeUntil: lastEpoch };
       return before.mayBeOwn === true ? { ...kept, freeUntil: version } : before;
     }
+    // A shard ID that is unknown on either side counts as the same shard.
     const isOtherShard = wasFree ? (shard ?? to.shard) !== (to.shard ?? shard) : isMoved;
     if (isOtherShard && !isRecorded) return { ...kept, mustEmpty: true, mayBeOwn: true };
     return before.mustEmpty ? before : kept;
@@ -111,6 +117,7 @@ export function updateOrigin(
   // A reset that was already certain for this cluster remains due.
   if (before.mustEmpty && before.mayBeOwn !== true && from.clusterName === to.clusterName)
     return foreign;
+  // An unmanaged replica needs no reset, because its full sync replaces the keys.
   if (!isMaster && to.leaseMs === null) return kept;
   if (state === 'untracked') return foreign;
   if (!isMaster) return { ...foreign, mayBeOwn: true };

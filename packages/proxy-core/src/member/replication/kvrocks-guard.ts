@@ -75,6 +75,7 @@ export class KvrocksGuard {
     master: NodeAddress,
     check: (link: RedisControlClient) => Promise<Safety>,
   ): Promise<boolean> {
+    // The kind of server is not known yet.
     if (this.#server.isKvrocks === null) return false;
     const link = this.#createClient(master);
     const safety = await check(link);

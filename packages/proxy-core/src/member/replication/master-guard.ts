@@ -47,11 +47,11 @@ export interface GuardedMaster {
   readonly observed: ObservedRole;
   readonly contents: ServerContents;
   readonly partners: PartnerLinks;
-  /** See `StartedMaster`. */
+  /** True if the supervisor vouches that this process has all data of the one that the broker has recorded. */
   readonly isCleanRestart: boolean;
-  /** The replicas whose passwords are withheld. See `SyncBackoff`. */
+  /** The replicas whose passwords are withheld for a while, because their full syncs keep failing. */
   readonly pausedReplicas: readonly NodeAddress[];
-  /** See `SyncPacer.receivers`. */
+  /** The replicas that are waiting for a snapshot of this master, or receiving it. */
   readonly receivers: readonly NodeAddress[];
 }
 
@@ -64,6 +64,7 @@ export interface GuardedMaster {
  */
 export class MasterGuard {
   readonly #options: MasterGuardOptions;
+  /** The monotonic time at which this proxy began to manage the server. */
   readonly #startedAt: number;
   /** The run ID of the trusted process, or `null` if none is known. */
   #trustedRunId: string | null = null;
@@ -79,7 +80,8 @@ export class MasterGuard {
   #cutoffs = new Map<NodeAddress, Cutoff | undefined>();
   /**
    * The process that was last compared with the replicas, and the findings. `runId` is empty before the first
-   * comparison. See `StartedMaster` for `seenAt` and `isDisputed`.
+   * comparison, and `seenAt` is the monotonic time of the first one for this process. `isDisputed` stays true once a
+   * replica has had data that is, or may be, newer.
    */
   #comparison = {
     runId: '',
@@ -104,7 +106,10 @@ export class MasterGuard {
     return this.#verdict.reason;
   }
 
-  /** Returns how this process compares with the replicas that can be read. */
+  /**
+   * Returns how this process compares with the replicas that can be read. It is `newest` if none has newer data,
+   * `rival` if one may have, and otherwise `undefined`.
+   */
   findRank(runId: string | null): BackendStatus['comparison'] {
     return this.#comparison.runId === runId ? this.#comparison.rank : undefined;
   }
@@ -127,6 +132,7 @@ export class MasterGuard {
   ): ReplicationUser | null | undefined {
     if (this.#isUnsupported) return null;
     if (this.#users?.runId !== runId) return undefined;
+    // With a password, the replica can receive further writes, so its cutoff no longer holds.
     this.#cutoffs.delete(replica);
     return this.#users.request(replica);
   }
@@ -154,6 +160,7 @@ export class MasterGuard {
    * yet.
    */
   async fetchIsTrusted(client: RedisControlClient, run: ServerRun | null): Promise<boolean | null> {
+    // Without a run ID or ACL commands, the guard is off, and every process counts as trusted.
     if (run === null || this.#isUnsupported) return true;
     const userReply = await client.request(['ACL', 'GETUSER', getMarkerUser(run.id)]);
     if (!userReply.ok) return isRejected(userReply) ? true : null;
@@ -162,8 +169,8 @@ export class MasterGuard {
   }
 
   /**
-   * Issues new credentials to the successor of a yielded master, provided that the process is still the trusted
-   * one.
+   * Issues new credentials to the replica that is taking over from this master and still has to catch up, provided that
+   * the process is still the trusted one.
    */
   async issueSuccessorCredentials(
     desired: ReplEntry,
@@ -187,6 +194,7 @@ export class MasterGuard {
     }
     // A master without replicas has the only copy. The broker may also have recorded this very process as the master.
     if (desired.peers.length === 0 || run.id === desired.sync?.masterRunId) this.trust(run.id);
+    // Outside a shard, the only work left is to delete the users of former replicas.
     if (!isInShard(desired) && this.#users === null) return;
     const name = getMarkerUser(run.id);
     if (this.#trustedRunId !== run.id)
@@ -316,6 +324,7 @@ export class MasterGuard {
       return { verdict: judgeMaster(started, info, clock.monotonicMs()), replica: info };
     };
     const comparisons = await Promise.all(desired.peers.map(compare));
+    // `lost`: the replica wins. `rival`: its data may be newer, and an administrator must decide.
     this.#comparison.isDisputed ||= comparisons.some(
       ({ verdict }) => verdict?.kind === 'lost' || verdict?.kind === 'rival',
     );

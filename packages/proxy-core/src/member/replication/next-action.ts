@@ -74,6 +74,7 @@ export function nextAction(check: RoleCheck): RoleStep {
     const mayReset = step.kind === 'log-in' && check.isQueued && check.mustReset;
     if (!hasSucceeded && !mayReset) return WAIT;
   }
+  // A queued replica gets here without credentials. It has been reset, but must not follow its master yet.
   return change !== null && check.results['log-in'] === true ? change : WAIT;
 }
 
@@ -82,6 +83,7 @@ function listPreparations(check: RoleCheck, change: RoleChange | null): Preparat
   const { desired, observed } = check;
   const mustReset = desired.role === 'replica' && check.mustReset;
   const isPromotion = change?.kind === 'promote';
+  // A reset detaches a replica, so it then has to follow its master anew.
   const isNew = change?.kind === 'follow' || mustReset;
   // The coordinator of undermoon 0.6.2 expects an immediate demotion, and promotes a replica whatever data it has.
   const isManaged = desired.leaseMs !== null;

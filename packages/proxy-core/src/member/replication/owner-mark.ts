@@ -31,6 +31,7 @@ type Counts = readonly [keys: number, libraries: number, flushCalls: number];
 /** The value of `OWNER_KEY`. It is valid only while none of the server's `Counts` exceeds its `limits`. */
 export interface OwnerMark {
   readonly cluster: ClusterName;
+  /** Tells the cluster from an earlier one of the same name. */
   readonly clusterId?: string | undefined;
   /** True if a proxy has seen the server leave the cluster. */
   readonly isReleased: boolean;
@@ -48,7 +49,7 @@ export interface Inventory {
   readonly mark: OwnerMark | null;
   /** True if it is connected to a master or a replica. */
   readonly isReplicating?: boolean;
-  /** Another registration under which it works in a shard. */
+  /** Set if the server already works in a shard under another address or proxy. */
   readonly alias?: Registration | undefined;
 }
 
@@ -63,10 +64,11 @@ export async function readInventory(
   const info = parseInfo(text);
   if (info.get('loading') === '1') return 'loading';
   const runId = info.get('run_id') ?? null;
+  // Count all databases, including that of the proxies' own keys, which are subtracted below.
   let keyCount = [...parseKeyCounts(info, (each) => each).values()].reduce((a, b) => a + b, 0);
   let mark: OwnerMark | null = null;
   if (runId === null) {
-    // The counts of Kvrocks are only as recent as its last DBSIZE SCAN.
+    // A server without a run ID is taken for Kvrocks, whose counts are only as recent as its last DBSIZE SCAN.
     const page = await client.request(['SCAN', '0', 'COUNT', '1000']);
     if (!page.ok) return 'unknown';
     keyCount = getReplyItems(getReplyItems(page.value)[1]).length;
@@ -123,7 +125,8 @@ export async function writeMark(
   mark: OwnerMark | null,
   mayWrite: () => boolean,
 ): Promise<boolean> {
-  // Without that database, the mark would end up among the keys of clients.
+  // PING only tests whether the bookkeeping database can be selected. Without it, the mark would end up among the keys
+  // of clients, so a server that rejects SELECT needs no mark.
   const [selected] = await requestInternal(client, ['PING']);
   if (!selected.ok || !mayWrite()) return isRejected(selected);
   const command = mark === null ? ['DEL', OWNER_KEY] : ['SET', OWNER_KEY, formatMark(mark)];

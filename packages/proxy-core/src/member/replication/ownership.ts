@@ -11,6 +11,9 @@
 //
 // `ExistingData` describes what stands in the way: `foreign` data has no valid mark, `unreleased` data has the mark of
 // a cluster that the server was not seen to leave, and a `duplicate` server is in use under another registration.
+//
+// In the broker's record of a shard (`sync`), a server is `untracked` until a master has reported. `in-sync` and
+// `lagging` both vouch for its data. A `leaseMs` of `null` means roles as in undermoon 0.6.2, without records.
 
 import {
   type ClusterName,
@@ -45,14 +48,17 @@ export interface OwnershipOptions {
   readonly announceAddress: NodeAddress;
   /** False while a write would block the connection. */
   readonly mayWrite: () => boolean;
+  /** Returns `owner` if a master has slots, `new` if it at most imports some, and `unknown` until the routes arrive. */
   readonly getMasterUse: (master: NodeAddress, freeUntil: Epoch) => MasterUse;
   readonly partners: PartnerLinks;
+  /** The servers whose `unreleased` data the broker has been told about. */
   readonly reportedServers?: ReadonlySet<NodeAddress>;
 }
 
 /** What `DataGuard` has concluded about a server. */
 interface GuardState {
   readonly runId: string | null;
+  /** The process that clients may use: `null` if none, `undefined` if any. */
   readonly servableRunId: string | null | undefined;
   readonly mustReset: boolean;
 }
@@ -108,6 +114,7 @@ export class Ownership {
   /** True if the server is left alone because of `existingData`. */
   get isRefused(): boolean {
     const { kind, isReplicating = false } = this.existingData ?? {};
+    // Such data does not disqualify an idle free server, because the broker decides whether it is still needed.
     if (kind === 'unreleased') return isReplicating || this.#desired.clusterName !== null;
     return kind === 'foreign' || kind === 'duplicate';
   }
@@ -157,6 +164,7 @@ export class Ownership {
     const inventory = await this.#read(this.#client);
     if (typeof inventory === 'string') return false;
     const data = toExistingData(desired.nodeAddress, inventory);
+    // The slots matter only for data of the assigned cluster. `new` means that they do not forbid erasing it.
     const use = data && this.#isOwn(data) ? this.#getUse() : 'new';
     const isRefused =
       data?.kind === 'foreign'
@@ -229,6 +237,7 @@ export class Ownership {
     // A needless write would move the replication offset, and block this connection during a CLIENT PAUSE.
     const isDue = mayBeGone && (count === 0 || !(await hasMark(this.#client, mark)));
     if (isDue && !(await writeMark(this.#client, mark, this.#options.mayWrite))) return;
+    // `count` may predate the write of the mark, which is itself one key.
     this.#marked = { stamp, internalKeyCount: Math.max(1, count) };
   }
 
@@ -256,6 +265,7 @@ export class Ownership {
       await writeMark(this.#client, mark, this.#options.mayWrite);
   }
 
+  /** Reads the server's inventory with the remembered mark. A string says why it cannot be read now. */
   async #read(client: RedisControlClient): ReturnType<typeof readInventory> {
     const remembered = this.#remembered;
     const stored = await readInventory(client, this.#registration);

@@ -30,9 +30,15 @@ export interface ReplicationUser {
 export interface UserRequest {
   readonly master: NodeAddress;
   readonly replica: NodeAddress;
-  /** The term that the replica knows, or `null` if its roles came without a lease duration. */
+  /**
+   * The epoch of the shard's last promotion or reset, as the replica knows it. `null` if its roles came without a lease
+   * duration.
+   */
   readonly term: Epoch | null;
-  /** Absent if the sync must not wait, as in a takeover. It is sent only with a term. */
+  /**
+   * Lets the master's proxy queue a full sync. Absent if the sync must not wait, as in a takeover. It is sent only with
+   * a term.
+   */
   readonly turn?: TurnRequest | undefined;
 }
 
@@ -109,6 +115,7 @@ export class PartnerLinks {
   setPeers(peers: readonly ReplPeer[]): void {
     const proxies = new Set(peers.map(({ proxyAddress }) => proxyAddress));
     for (const [proxy, link] of this.#links) {
+      // This leaves in `proxies` only those that have no connection yet.
       if (proxies.delete(proxy)) continue;
       link.stop();
       this.#links.delete(proxy);

@@ -49,9 +49,11 @@ export class ReplicaLogin {
     pacer?: SyncPacer,
   ): Promise<boolean> {
     if (!this.#isAnnounced) await this.#announce(client, request.replica);
+    // The pacer limits concurrent full syncs. The reply is `queued` while this one has to wait.
     const turn = pacer?.beginRequest();
     const reply = await partner.fetchUser({ ...request, turn });
     if (turn !== undefined) pacer?.endRequest(turn, reply);
+    // `none` means that the master issues no credentials, so the replica needs its own.
     if (reply.kind === 'user') await this.#setCredentials(client, reply);
     else if (reply.kind === 'none') await this.#restore(client);
     return reply.kind === 'user' || reply.kind === 'none';
@@ -66,6 +68,7 @@ export class ReplicaLogin {
     if (this.#applied !== '' || this.#handover === 'adopted') return;
     this.#handover = null;
     const owner = await readLoginOwner(client);
+    // If the master issues no credentials (`none`), the replica's own are its only way to reconnect.
     if (owner === 'server' && (await partner.fetchUser(request)).kind !== 'none')
       await this.#lockOut(client);
     else if (owner !== 'unknown') this.#handover = 'adopted';

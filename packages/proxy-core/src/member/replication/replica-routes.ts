@@ -25,6 +25,7 @@ export interface ReplicaRoutesOptions {
   readonly commandTimeoutMs: number;
   /** Initial delay before retrying a proxy that is unresponsive or has older metadata. It doubles with each attempt. */
   readonly retryMinMs: number;
+  /** The longest delay between two attempts. */
   readonly checkIntervalMs: number;
   readonly peers: Connector;
   /** Receives the routing table, extended with the slots that are readable from local replicas. */
@@ -62,6 +63,7 @@ export class ReplicaRoutes {
     const known = new Map<NodeAddress, NodeSlots>();
     for (const [proxy, reported] of this.#slotsByProxy) {
       const isCurrent = reported.epoch === table.epoch && reported.epoch !== this.#table.epoch;
+      // An older report is carried over only if one server has all of that proxy's slots, and they have not changed.
       const kept = isCurrent ? reported : carryOverNodeSlots(reported, proxy, this.#table, table);
       if (kept !== null) known.set(proxy, kept);
     }

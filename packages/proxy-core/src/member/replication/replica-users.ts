@@ -14,7 +14,7 @@ export interface ReplicaAccess {
   readonly isConnected: boolean;
   /** True while it gets a snapshot. It is not connected yet, and may still have to log in on a second channel. */
   readonly isReceiving?: boolean;
-  /** Withholds its password. See `SyncBackoff`. */
+  /** Withholds its password for a while, because its full syncs keep failing. See `SyncBackoff`. */
   readonly isPaused: boolean;
 }
 
@@ -96,6 +96,7 @@ export class ReplicaUsers {
       // default delay of five seconds applies.
       await this.#client.request(['CONFIG', 'SET', 'repl-diskless-sync-delay', '0']);
       const password = randomBytes(24).toString('hex');
+      // If a reply below is lost, the server may or may not have the new password.
       login.password = undefined;
       if (!(await this.#setPassword(name, password))) return;
       // Any connection that is left used a revoked password, so it cannot come back.

@@ -1,3 +1,5 @@
+// A permit tells the event loops until when they may use a server as a master. A witness is a free server whose proxy
+// grants leases to a master that has no replicas.
 import {
   getSyncState,
   hasServerFailed,
@@ -52,11 +54,13 @@ export interface ReplicationRunnerOptions extends Omit<
   NodeWorkerOptions,
   'now' | 'startedAt' | 'getJumpedMs' | 'leases' | 'timer' | 'syncHost'
 > {
+  /** Receives the number of local servers that are in a cluster, whenever it may have changed. */
   readonly onServerCount?: (count: number) => void;
 }
 
 /** Time for the event loops to adopt a routing table and fail the replies that a former master still holds back. */
 const RETIRE_MS = 1000;
+/** A permit that has already expired. */
 const REVOKED = { until: 0, isReplica: true } as const;
 
 /**
@@ -65,12 +69,16 @@ const REVOKED = { until: 0, isReplica: true } as const;
  * the terms.
  */
 export class ReplicationRunner {
-  /** The servers that had `unreleased` data at the broker's last check before they joined a shard. */
+  /**
+   * The servers on which the broker's last UMCTL CHECKDATA found keys of a cluster that they were not seen to leave. If
+   * the broker puts one into a shard anyway, it does so knowingly, and those keys may be erased.
+   */
   readonly reportedServers: Set<NodeAddress> = new Set();
   readonly #options: NodeWorkerOptions & ReplicationRunnerOptions;
   readonly #workers = new Map<NodeAddress, NodeWorker>();
   /** Servers that have left a managed shard. They have no permit until no routing table sends clients to them. */
   readonly #retired = new Set<NodeAddress>();
+  /** Cancels the timer that empties `#retired`. */
   #cancelRetire: CancelTimer = () => undefined;
   /** The roles of the last UMCTL SETREPL, in its order. */
   #entries: readonly ReplEntry[] = [];
@@ -98,6 +106,7 @@ export class ReplicationRunner {
     // periodic tasks, and the process wakes up less often. See `getAlignedDelayMs`.
     const startedAt = time.wallMs % 1000;
     const origin = elapsedMs(time) - startedAt;
+    // Monotonic time plus forward jumps of the wall clock, so that leases also expire while the machine is suspended.
     const now = (): number => {
       time = passTime(time, clock.monotonicMs(), clock.now());
       return elapsedMs(time) - origin;
@@ -156,6 +165,7 @@ export class ReplicationRunner {
       this.#maxLossMs = maxLossMs;
       this.#syncWorkers();
     }
+    // A current table no longer routes to the retired servers, so their revoked permits can go once it is in use.
     if (!isCurrent || this.#retired.size === 0) return;
     this.#cancelRetire();
     this.#cancelRetire = this.#options.clock.after(RETIRE_MS, () => this.#releaseRetired());
@@ -174,7 +184,10 @@ export class ReplicationRunner {
     }
   }
 
-  /** Returns the state of the cluster's Redis settings on each local server that gets them. */
+  /**
+   * Returns the state of the cluster's Redis settings on each local server that gets them. A server that is refused
+   * because of its existing data gets none.
+   */
   listServerSettings(): readonly ServerSettings[] {
     return [...this.#workers.values()]
       .filter(({ ownership }) => !ownership.isRefused)
@@ -218,6 +231,7 @@ export class ReplicationRunner {
     return (this.#workers.get(server)?.summary.problem ?? null) !== null;
   }
 
+  /** Checks whether a replica is still writing its first AOF after a restart or a full sync. */
   isAofIncomplete(server: NodeAddress): boolean {
     return this.#workers.get(server)?.pacer.isAofIncomplete ?? false;
   }
@@ -226,6 +240,7 @@ export class ReplicationRunner {
   isPromoting(server: NodeAddress): boolean {
     const state = this.#workers.get(server)?.shard?.state;
     if (state?.assignment.role !== 'master') return false;
+    // `promoting` lasts from the broker's decision until the new master's first report.
     return getSyncState(state.assignment.sync) === 'promoting' && !isReadyMaster(state);
   }
 
@@ -257,6 +272,7 @@ export class ReplicationRunner {
     const requests: SyncRequest[] = [];
     let isAnyTakingOver = false;
     for (const { shard, guard } of this.#workers.values()) {
+      // A master's pending proposal to the broker, such as a change of its in-sync replicas.
       const request = shard?.state.request && guard.completeRequest(shard.state.request);
       if (request) requests.push(request);
       isAnyTakingOver ||= shard !== null && isTakingOver(shard.state, at);
@@ -272,7 +288,10 @@ export class ReplicationRunner {
     return { isTakingOver: isAnyTakingOver, requests, servers };
   }
 
-  /** Checks whether a master may take part in a slot migration right now. See `isRecordedMaster`. */
+  /**
+   * Checks whether a master may take part in a slot migration right now. In a shard, it needs a valid permit, and both
+   * the broker and the routing table must know its current process as the master.
+   */
   mayMigrate(master: NodeAddress, routingEpoch: Epoch): boolean {
     if (this.#retired.has(master)) return false;
     const state = this.#workers.get(master)?.shard?.state;
@@ -288,17 +307,18 @@ export class ReplicationRunner {
     return replicas.filter(({ isNeeded }) => isNeeded).map(({ peer }) => peer.nodeAddress);
   }
 
-  /** See `NodeWorker.markerVersion`. */
+  /** Returns the version of the shard's record to put in a master's commit markers, or `null` if it gets none. */
   getMarkerVersion(master: NodeAddress): number | null {
     return this.#workers.get(master)?.markerVersion ?? null;
   }
 
-  /** Handles a master's request for a lease from its local replica or witness. */
+  /** Handles a master's request for a lease from its local replica or witness. `null` denies it. */
   async grantLease(request: LeaseRequest): Promise<LeaseReply> {
     const worker = this.#workers.get(request.replica);
     if (worker === undefined) return null;
     if (worker.shard !== null) return worker.shard.grant(request);
     const grant = grantWitnessLease(worker.desired, request, this.#leaseMs);
+    // If the shard is recreated on the witness, it must wait for the leases that were granted here to expire.
     this.#witnessLeaseMs = Math.max(this.#witnessLeaseMs, grant?.leaseMs ?? 0);
     return grant;
   }
@@ -311,7 +331,10 @@ export class ReplicationRunner {
     return [...this.#workers].filter(([, worker]) => worker.isSynced).map(([address]) => address);
   }
 
-  /** What the routing table needs to know about the data of the local masters. */
+  /**
+   * What the routing table needs to know about the data of the local masters. `runs` has the only run ID that clients
+   * may use, or `null` for none. `predecessors` has the master from which each one took over.
+   */
   get tableFields(): Pick<RoutingTable, 'runs' | 'predecessors'> {
     const runs = new Map<NodeAddress, string | null>();
     const predecessors = new Map<NodeAddress, Predecessor>();
@@ -327,7 +350,11 @@ export class ReplicationRunner {
     return [...this.#workers].filter(([, worker]) => worker.isAwaited).map(([address]) => address);
   }
 
-  /** See `NodeWorker.fetchFinalPosition`. A server that has hung for too long has no position to wait for. */
+  /**
+   * Pauses the writes of a master that is being replaced, and reads the position that its successor must reach.
+   * Resolves to `null` if there is none to wait for, as when the server has hung for too long, or to `busy` if it must
+   * be asked again.
+   */
   async fetchFinalPosition(master: NodeAddress, epoch: Epoch): Promise<MasterPosition> {
     const worker = this.#workers.get(master);
     if (worker === undefined) return null;
@@ -336,7 +363,7 @@ export class ReplicationRunner {
     return hasServerFailed(worker.summary, this.#options.deadlines.current) ? null : position;
   }
 
-  /** See `expectsReplies` in shard-state.ts. */
+  /** Checks whether a master that is being replaced may still answer its commands in flight, so that waiting helps. */
   expectsReplies(master: NodeAddress): boolean {
     const worker = this.#workers.get(master);
     return worker?.shard
@@ -369,6 +396,7 @@ export class ReplicationRunner {
     const peers = listPeerServers(worker.desired);
     if (!peers.includes(replica) && !(isYielded && peers.length === 0)) return undefined;
     const { shard, isAwaited } = worker;
+    // A server that has not been promoted yet, or is the master of another term, may have less data than the replica.
     const isReady = isYielded ? !isAwaited : shard === null || mayBeReplicated(shard.state, term);
     if (!isReady) return undefined;
     const credentials = worker.guard.requestCredentials(replica, isYielded);
@@ -389,6 +417,7 @@ export class ReplicationRunner {
       worker.stop();
       this.#workers.delete(address);
     }
+    // The table of permits has a fixed size, and current servers take precedence.
     if (entries.size + this.#retired.size > LOCAL_NODES_MAX) this.#releaseRetired();
     for (const [address, entry] of entries) {
       if (isInShard(entry)) this.#retired.delete(address);

@@ -33,9 +33,11 @@ export interface NodeAssignment extends ReplEntry {
   readonly leaseMs: number | null;
   /** `null` until the first routing metadata has arrived. */
   readonly durability: Durability | null;
-  /** The cluster's `failover_max_loss`, or 0 until then. */
+  /**
+   * The cluster's `failover_max_loss`: the span of writes that a failover may lose. 0 until routing metadata arrives.
+   */
   readonly maxLossMs: number;
-  /** The longest lease that this proxy has granted as a witness. */
+  /** The longest lease that this proxy has granted as a witness, that is, to a master that has no replicas. */
   readonly witnessLeaseMs?: number | undefined;
 }
 
@@ -63,7 +65,9 @@ export type ReplicationHealth =
   | 'unknown'
   | 'wrong-role'
   | 'wrong-master'
+  /** The replica follows the right master, but is disconnected or still syncing. */
   | 'link-down'
+  /** The metadata makes the server a replica without naming its master. */
   | 'no-master-named'
   /**
    * The master restarted without its replica's data. `getHealth` never returns this, because ROLE does not reveal

@@ -27,6 +27,11 @@ export interface StartedMaster extends Pick<
   NodeAssignment,
   'nodeAddress' | 'leaseMs' | 'durability'
 > {
+  /**
+   * The broker's record of the shard. It is `untracked` until any master has reported, and `promoting` from a failover
+   * until the new master has. `requestId` is `null` until the master's first report in the current term. Replicas that
+   * are `in-sync` or `lagging` may be promoted, but the latter may lack recent writes.
+   */
   readonly sync: ShardSync;
   readonly contents: ServerContents;
   /** True if the proxy has neither trusted an earlier process as the master nor rejected this one. */
@@ -53,6 +58,7 @@ export interface StartedMaster extends Pick<
  */
 export interface Cutoff {
   readonly marker: CommitMarker;
+  /** The epoch of the shard's last promotion or reset. The cutoff is void after the next one. */
   readonly term: Epoch;
 }
 
@@ -157,6 +163,7 @@ function hasAllWritesOf(master: StartedMaster): boolean {
   if (master.isCleanRestart === true) return true;
   if (peer.cutoff?.term !== sync.term) return false;
   const order = compareMarkers(marker, peer.cutoff.marker);
+  // Equal markers stand for the same write only if the same master wrote them.
   return order > 0 || (order === 0 && marker.master === peer.cutoff.marker.master);
 }
 
@@ -172,6 +179,7 @@ export function judgeMaster(
 ): Verdict | null {
   const verdict = compareWithReplica(master, replica, at);
   const status = replica?.status;
+  // The replica cannot take over now. `not-reset` means that it may still have the keys of an earlier use.
   const isUnusable =
     verdict?.kind === 'unknown' || status?.isLoading || status?.state === 'not-reset';
   if (verdict === UNREACHABLE && hasAllWritesOf(master)) return SERVE;
@@ -188,7 +196,10 @@ export function chooseComparison(comparisons: readonly Comparison[]): Comparison
   return first ?? { verdict: SERVE, replica: null };
 }
 
-/** Ranks a master among the replicas that can be read, for a forced failover. See `BackendStatus.comparison`. */
+/**
+ * Ranks a master among the replicas that can be read, for a forced failover: `newest` if none has newer data, `rival`
+ * if one may have, and `undefined` if one has or is still being compared.
+ */
 export function rankAmongReadable(comparisons: readonly Comparison[]): BackendStatus['comparison'] {
   const kinds = new Set(comparisons.map(({ verdict }) => verdict?.kind));
   if (kinds.has('lost') || kinds.has(undefined)) return undefined;
@@ -203,13 +214,17 @@ function compareRecency(a?: BackendStatus | null, b?: BackendStatus | null): num
   return byMarker || byOffset || (a.keyCount ?? 0) - (b.keyCount ?? 0);
 }
 
-/** Applies rules 1 and 2 at the top of this file. Returns `null` if a newer sample of the replica is needed. */
+/**
+ * Applies rules 1 and 2 at the top of this file. Returns `null` if a newer sample of the replica is needed. `at` is the
+ * current monotonic time.
+ */
 function compareWithReplica(
   master: StartedMaster,
   replica: BackendInfo | null,
   at: number,
 ): Verdict | null {
   const { sync, contents } = master;
+  // The other proxy has not replied, or its metadata does not make the server a replica of this master.
   if (replica?.role !== 'replica' || replica.peers[0]?.nodeAddress !== master.nodeAddress)
     return UNREACHABLE;
   const { status } = replica;
@@ -228,6 +243,7 @@ function compareWithReplica(
   if (isEmpty(status)) return SERVE;
   if (contents.keyCount === null) return UNREADABLE;
   const verdict = isEmpty(contents) ? AHEAD : compareData(master, status, recordedRunId !== null);
+  // A replica that has yet to be emptied (`not-reset`) may only seem ahead because of keys from an earlier use.
   return verdict === AHEAD && status.state === 'not-reset' ? RIVAL : verdict;
 }
 
@@ -256,6 +272,7 @@ function compareData(
   }
   const isAhead = history && contents.history && isAheadOf(history, contents.history);
   if (isAhead !== null) return isAhead ? AHEAD : SERVE;
+  // The histories cannot be compared, so a replica that is known to have had this shard's data wins.
   if (wasInSync || replica.hasSynced) return AHEAD;
   // Before Redis 7, snapshots do not record their replication history.
   return history !== null && contents.history?.older ? RIVAL : SERVE;

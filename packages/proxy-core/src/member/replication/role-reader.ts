@@ -20,7 +20,10 @@ export class RoleReader {
     this.isKvrocks = null;
   }
 
-  /** Never rejects. Kvrocks 2.14 crashes if it gets ROLE while it loads the data of a full sync. */
+  /**
+   * Reads the role. A Kvrocks replica is read with INFO, because Kvrocks 2.14 crashes if it gets ROLE while it loads
+   * the data of a full sync. `hasRunId` rules out Kvrocks, which reports no run ID. Never rejects.
+   */
   async read(hasRunId: boolean): Promise<ObservedRole> {
     if (hasRunId) this.isKvrocks ??= false;
     if (this.isKvrocks === null) {

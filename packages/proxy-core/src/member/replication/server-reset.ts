@@ -34,6 +34,7 @@ const FLUSHES = [
  * wait.
  */
 export async function detachServer(client: RedisControlClient, role: Role): Promise<boolean> {
+  // A master has nothing to stop. DBSIZE only tests whether it has finished loading.
   const reply = await client.request(role === 'replica' ? ['REPLICAOF', 'NO', 'ONE'] : ['DBSIZE']);
   return reply.ok || isRejected(reply);
 }

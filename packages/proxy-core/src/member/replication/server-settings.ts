@@ -19,6 +19,7 @@ import { readConfig } from './server-queries.ts';
 /** The result of sending a stored value to the connected server process. */
 interface Attempt {
   readonly value: string;
+  /** The monotonic time of the attempt, from which the retry of a rejected value is timed. */
   readonly at: number;
   /** The server's error reply, or `null` if it has accepted the value. */
   readonly error: string | null;
@@ -87,6 +88,7 @@ export class ServerSettings {
   setDesired(settings: RedisSettings): void {
     this.#desired = Object.fromEntries(
       Object.entries(settings).flatMap(([name, stored]) => {
+        // The proxies enforce the rest, including all classes of the output buffer limit except `replica`.
         const value = isForServers(name) ? findServerValue(name, stored) : null;
         return value === null ? [] : [[name, value]];
       }),
@@ -170,6 +172,7 @@ export class ServerSettings {
    */
   set(args: readonly string[]): Promise<ControlResult<RedisSettings>> {
     return this.#enqueueShared(this.#queuedSets, args, async () => {
+      // Skip a server whose data must be left alone. A disconnected one goes on, so that its request fails.
       if (this.#client.isConnected && !(await this.#checkChangeable())) return ok({});
       await this.#saveOriginals();
       const reply = await this.#client.request(['CONFIG', 'SET', ...args]);
@@ -268,6 +271,7 @@ export class ServerSettings {
     return ok(values);
   }
 
+  /** Reads these parameters, with `null` for each failure. Of the output buffer limit, it keeps the `replica` class. */
   #read(names: readonly string[]): Promise<(string | null)[]> {
     return Promise.all(
       names.map(async (name) => {

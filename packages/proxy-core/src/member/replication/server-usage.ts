@@ -12,6 +12,7 @@ import type { OwnLookups } from '../../stats/own-lookups.ts';
 import { readConfig } from './server-queries.ts';
 
 const CONFIG_INTERVAL_MS = 60_000;
+/** The parameters that reports need. Only the names of the sync settings matter here, so any size will do. */
 const CONFIG_NAMES = ['save', 'databases', ...Object.keys(deriveSyncSettings(0))];
 
 export interface UsageOptions {

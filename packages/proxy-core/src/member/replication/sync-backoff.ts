@@ -96,6 +96,7 @@ export class SyncBackoff {
     attempts.count += begun;
     // Each replica needs one sync.
     const retryCount = attempts.count - replicas.length;
+    // The pause is extended while a retry is running, so that it counts from the moment at which that retry fails.
     if (retryCount > 0 && (connectedCount > 0 || begun > 0))
       attempts.pausedUntil = now + Math.min(PAUSE_MS_MIN * 2 ** (retryCount - 1), PAUSE_MS_MAX);
     const failedCount = attempts.count - connectedCount;

@@ -49,7 +49,7 @@ export class SyncPacer {
   #sample: SyncSample | null = null;
   /** For a master, the turns that each replica has had since it was last in sync. */
   readonly #turnCounts = new Map<NodeAddress, number>();
-  /** For a replica, the end at which its last request was queued. */
+  /** For a queued replica, who had no turn to give: the master's proxy (`source`) or this one (`destination`). */
   #waitsFor: FullSync['waitsFor'];
   /** True from when a replica gets credentials until it is connected. It can block before a sample shows the sync. */
   #isConnecting = false;
@@ -117,6 +117,8 @@ export class SyncPacer {
   observe(observed: ObservedRole, sample: SyncSample): void {
     const [{ outgoing, incoming }, at] = [this.#host, this.#now()];
     this.#sample = sample;
+    // A queue takes any changing text as progress, and `null` as no sync. `savedKeyCount` counts the keys that the
+    // server's fork has written, and is `null` without a fork.
     for (const replica of this.#replicas) {
       const [key, isOnline] = [this.#getKey(replica), this.#isOnline(replica)];
       if (isOnline === true) outgoing.release(key);
@@ -142,6 +144,7 @@ export class SyncPacer {
   admit(replica: NodeAddress, { position, hasTurn }: TurnRequest): Queued | null {
     const [{ outgoing, isTakingOver }, sample, at] = [this.#host, this.#sample, this.#now()];
     const key = this.#getKey(replica);
+    // A small data set or a partial sync needs no turn. Without a sample, the replica is not delayed either.
     const isCheap =
       sample === null || sample.dataBytes < PACED_BYTES_MIN || canResume(sample, position);
     if (!isCheap && !outgoing.hasTurn(key, at)) {
@@ -170,6 +173,7 @@ export class SyncPacer {
 
   /**
    * Records the master's reply. A queued replica gives its turn back, so that it blocks no other sync while it waits.
+   * `user` and `none` let it connect, with issued credentials or its own. `later` means that the master is not ready.
    */
   endRequest(
     { hasTurn }: TurnRequest,

@@ -1,3 +1,6 @@
+// A turn is the permission to run one full sync, and a `key` identifies that sync. All times are monotonic
+// milliseconds, and `at` is always the current time.
+
 /** The full syncs that one proxy's servers may send at a time, and as many that they may receive. */
 const SYNCS_MAX = 2;
 /** A queued replica repeats its request at this interval. */
@@ -11,6 +14,7 @@ const STALL_MS = 60_000;
 
 interface Request {
   readonly rank: number;
+  /** When the request was first made. Repeating it moves only `until`, its expiry. */
   readonly since: number;
   readonly until: number;
 }

@@ -6,6 +6,7 @@ import { parseHistory } from './history.ts';
 
 /** A replica as its master lists it in INFO. Unlike ROLE, that includes those that are still receiving a snapshot. */
 export interface ListedReplica extends ObservedReplica {
+  /** True once it has its snapshot and receives the stream of writes. */
   readonly isOnline: boolean;
 }
 

@@ -17,6 +17,7 @@ export interface NodeWorkerOptions
     ClientLimitOptions,
     DirectChangeOptions {
   readonly deadlines: MemberDeadlines;
+  /** The queues of full syncs, which all servers of this proxy share. */
   readonly syncHost: SyncHost;
   /** Interval between role checks of a healthy server. */
   readonly checkIntervalMs: number;
@@ -24,13 +25,16 @@ export interface NodeWorkerOptions
   readonly commandTimeoutMs: number;
   /** Delay after the first failure. It doubles up to `checkIntervalMs`. */
   readonly retryMinMs: number;
+  /** Tells the event loops until when they may use each server as a master. */
   readonly permits: Pick<ServerPermits, 'set' | 'delete'>;
+  /** The servers that the broker knows to have keys of an earlier cluster. See `Ownership`. */
   readonly reportedServers?: ReadonlySet<NodeAddress>;
+  /** The limit of connections that serve a single client. It is lowered to fit the servers' `maxclients`. */
   readonly dedicatedLimit?: DedicatedLimit;
-  /** Called when `capacity` may have changed. */
+  /** Called when the number of connections that the server has room for may have changed. */
   readonly onCapacity?: () => void;
-  /** Called when `isSynced` has changed. */
+  /** Called when a replica has completed its sync, or no longer counts as synced. */
   readonly onReplicas?: () => void;
-  /** Called when `isAwaited` or the trusted run ID has changed. */
+  /** Called when clients start or stop waiting for the server's promotion, or its trusted run ID has changed. */
   readonly onRoutes?: () => void;
 }

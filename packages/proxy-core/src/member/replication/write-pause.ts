@@ -4,6 +4,8 @@
 //
 // The pause is short and renewed, so that it ends by itself if the proxy dies. It is not needed for safety, so a
 // switchover continues if the server rejects it.
+//
+// A master has yielded once it has stopped serving at the request of its successor.
 
 import type { Epoch } from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
@@ -30,8 +32,9 @@ export class WritePause {
   #pause: { epoch: Epoch } | null = null;
   /** True if the server has rejected that pause. UNPAUSE could then only end one of an administrator. */
   #isRejected = false;
-  /** The last call of `mutePings`. Calls are chained, because each reads the setting and then writes it. */
+  /** The last change by `syncPings`. Changes are chained, because each reads a setting and then writes it. */
   #pings = Promise.resolve();
+  /** Cancels the next renewal of the pause. */
   #cancelTimer: CancelTimer = () => undefined;
 
   /** `isNeeded` checks whether a server that has yielded at this epoch has yet to follow its successor. */
@@ -45,12 +48,12 @@ export class WritePause {
     this.#isNeeded = isNeeded;
   }
 
-  /** While this is true, a write would block the client's connection. */
+  /** While this is true, a write would block the proxy's control connection to the server. */
   get isActive(): boolean {
     return this.#pause !== null;
   }
 
-  /** Starts the pause if it is needed. It takes effect before the client's next request. */
+  /** Starts the pause if it is needed. It takes effect before the next request on the control connection. */
   begin(epoch: Epoch): void {
     if (!this.#isNeeded(epoch)) return;
     if (this.#pause === null) {
@@ -70,8 +73,8 @@ export class WritePause {
   }
 
   /**
-   * Mutes the server's pings during a pause, and restores them otherwise. Call it for each new connection and term too,
-   * because another proxy may have left them muted.
+   * Turns off the server's periodic PING to its replicas during a pause, because it would advance the offset, and turns
+   * it on otherwise. Call it after each new connection and promotion too, because another proxy may have left it off.
    */
   syncPings(): void {
     this.#pings = this.#pings.then(() => mutePings(this.#client, this.isActive));
