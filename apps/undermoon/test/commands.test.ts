@@ -129,6 +129,7 @@ describe('a running cluster', () => {
     eventually(async () => {
       const set = (...args: string[]) => cli('cluster', 'config', 'set', 'maxmemory', ...args);
       expect((await set('512')).stderr).toMatch(/512 B is less than .*512mb\?.*--yes/s);
+      expect((await set('512'.padStart(24, '0'))).stderr).toContain('expected a size');
       for (const size of ['512mb', '0'])
         expect((await set(size, '--dry-run', '--json')).stdout).toContain('"dataLoss":null');
     }));
@@ -149,6 +150,7 @@ describe('a running cluster', () => {
       proxies,
       keys: 0,
       endpoints: expect.arrayContaining([expect.objectContaining({ kind: 'cluster' })]) as unknown,
+      unreachable: [],
     });
     // Through the proxy, which accepts the write only after it has emptied the joining server.
     await eventually(() => writeTo(at(2)));

@@ -81,6 +81,7 @@ export class SentinelMonitor implements SentinelSource {
   readonly #options: ProxyControlOptions;
   readonly #getState: () => LocalState;
   readonly #calls: ProxyCalls;
+  /** The proxies that are being probed, by their cluster addresses. */
   readonly #peers = new Map<NodeAddress, Peer>();
   /** The master names of databases that clients have asked any Sentinel for. */
   readonly #requested = new Set<string>();
@@ -304,7 +305,7 @@ export class SentinelMonitor implements SentinelSource {
     };
   }
 
-  /** Returns `null` if clients must not be sent to this proxy. */
+  /** Returns what this proxy says about itself in probes, or `null` if clients must not be sent to it. */
   #getOwnStatus(): ProxyStatus | null {
     if (!this.#isMember || this.#isLeaving) return null;
     const { clock, clientAddresses } = this.#options;

@@ -357,6 +357,7 @@ export class DataGuard {
     const desired = this.#desired;
     const [client, run] = [this.#client, this.#process];
     if (run === 'busy') return;
+    // A demoted or freed master needs no check, but its successor may still have to log in to catch up.
     if (desired.role !== 'master' || desired.clusterName === null) {
       if (this.#successor !== null && observed.kind === 'master' && run !== null)
         await this.#masterGuard.issueSuccessorCredentials(desired, client, run, this.#successor);

@@ -1,3 +1,5 @@
+// A process, or run, is one lifetime of a Redis server. It is trusted once it may serve as the master with the data
+// that it has. A term lasts from one promotion or reset of the shard to the next.
 import {
   getAddressPort,
   UNTRACKED,
@@ -42,10 +44,11 @@ export interface MasterGuardOptions {
 /** The state of a master, as input to one check. */
 export interface GuardedMaster {
   readonly client: RedisControlClient;
-  /** `null` if the server does not report its run ID. */
+  /** The run ID and uptime of the connected process, or `null` if the server does not report them. */
   readonly run: ServerRun | null;
   readonly observed: ObservedRole;
   readonly contents: ServerContents;
+  /** The connections to the proxies of the master's replicas. */
   readonly partners: PartnerLinks;
   /** True if the supervisor vouches that this process has all data of the one that the broker has recorded. */
   readonly isCleanRestart: boolean;
@@ -70,7 +73,7 @@ export class MasterGuard {
   #trustedRunId: string | null = null;
   /** True once this proxy has enabled the user that marks the trusted process. See `getMarkerUser`. */
   #hasMarkerUser = false;
-  /** True if the server has no ACL support or does not let the proxy create users. */
+  /** True if the guard is off, because the server has no run ID or does not let the proxy create ACL users. */
   #isUnsupported = false;
   /** The result of the last comparison with the replicas. It is `SERVE` unless a restarted process is blocked. */
   #verdict = SERVE;
@@ -188,6 +191,7 @@ export class MasterGuard {
   /** Checks a new process for data loss, and issues credentials for the replicas. */
   async check(desired: NodeAssignment, master: GuardedMaster): Promise<void> {
     const { client, run, observed } = master;
+    // Without a run ID, a restart cannot be detected.
     if (run === null) {
       this.#isUnsupported = true;
       return;
@@ -199,6 +203,7 @@ export class MasterGuard {
     const name = getMarkerUser(run.id);
     if (this.#trustedRunId !== run.id)
       await this.#checkNewProcess(desired, name, { ...master, run });
+    // Only a trusted process may get users for its replicas, and only if it supports them.
     if (this.#trustedRunId !== run.id || this.#isUnsupported) return;
     const replicas = listPeerServers(desired);
     const missing = replicas.filter((replica) => !isReplicaConnected(desired, replica, observed));
@@ -216,6 +221,7 @@ export class MasterGuard {
     if (!this.#hasMarkerUser || missing.length > 0) {
       const marked = await client.request(['ACL', 'SETUSER', name, 'on']);
       if (isRejected(marked)) this.#disableGuard(desired, marked.message);
+      // A role change during the request withdraws the trust.
       if (!marked.ok || this.#trustedRunId !== run.id) return;
       this.#hasMarkerUser = true;
     }

@@ -46,7 +46,7 @@ import { countInternalKeys } from './server-queries.ts';
 export interface OwnershipOptions {
   readonly logger: Logger;
   readonly announceAddress: NodeAddress;
-  /** False while a write would block the connection. */
+  /** Returns false while the server's writes are paused, when a write would block the control connection. */
   readonly mayWrite: () => boolean;
   /** Returns `owner` if a master has slots, `new` if it at most imports some, and `unknown` until the routes arrive. */
   readonly getMasterUse: (master: NodeAddress, freeUntil: Epoch) => MasterUse;
@@ -124,7 +124,7 @@ export class Ownership {
     return this.#needsProof && !this.#isAdmitted && this.#desired.role === 'master';
   }
 
-  /** Called for a new connection. */
+  /** Called for a new connection, which has no name yet and so must claim the server again. */
   forget(): void {
     this.#claim = '';
   }

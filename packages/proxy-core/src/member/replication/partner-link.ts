@@ -101,6 +101,7 @@ export class PartnerLink {
 /** The connections to the proxies of a server's peers. */
 export class PartnerLinks {
   readonly #options: PartnerLinkOptions;
+  /** One connection per proxy, by its address. */
   readonly #links = new Map<NodeAddress, PartnerLink>();
 
   constructor(options: PartnerLinkOptions) {

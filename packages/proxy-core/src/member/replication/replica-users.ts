@@ -19,7 +19,7 @@ export interface ReplicaAccess {
 }
 
 interface Login {
-  /** `null` once the password has been removed, and `undefined` while an unknown one may be valid. */
+  /** The user's valid password. `null` once it has been removed, and `undefined` while an unknown one may be valid. */
   password: string | null | undefined;
   /** True from when the replica requests credentials until they are issued. */
   isRequested: boolean;

@@ -9,6 +9,7 @@ import type { DirectChangeOptions } from './direct-changes.ts';
 import type { UsageOptions } from './server-usage.ts';
 import type { SyncHost } from './sync-pacer.ts';
 
+/** What `ReplicationRunner` gives to the `NodeWorker` of each local server. The callbacks name that worker's fields. */
 export interface NodeWorkerOptions
   extends
     UsageOptions,
