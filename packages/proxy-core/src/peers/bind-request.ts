@@ -21,6 +21,7 @@ export function handleBind(client: Client, args: readonly Buffer[]): void {
   // The commands in flight must finish with the previous database and user.
   client.afterReplies(() => {
     session.select(database);
+    // Use backend connections for that database and the proxy's own user. Only scripts switch to `boundUser`.
     session.bind(getBinding(database));
     session.boundUser = user;
     client.reply(REPLY_OK);
@@ -30,8 +31,10 @@ export function handleBind(client: Client, args: readonly Buffer[]): void {
 /** Parses the arguments after the database. Returns `undefined` if they are invalid. */
 function parseUser(fields: readonly string[]): ScriptUser | undefined {
   const [kind, name = '', rules = '', keyPrefix, channelPrefix = ''] = fields;
+  // The scripts of a `strict` user are confined by ACL rules alone, and those of a `sandbox` user also by a wrapper.
   if (kind !== 'strict' && kind !== 'sandbox') return undefined;
   if (fields.length !== 3 && fields.length !== 5) return undefined;
+  // Empty rules stand for a user with all rights.
   if (rules !== '' && !parseDefinition(rules).ok) return undefined;
   const tenant = keyPrefix === undefined ? null : { keyPrefix, channelPrefix };
   return { kind, name, rules: rules === '' ? null : rules, tenant };

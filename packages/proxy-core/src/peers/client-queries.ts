@@ -45,11 +45,13 @@ export function queryClients<Kind extends ClientQueryKind>(
   query: ClientQuery<Kind>,
   createReply: (result: LoopResponse<Kind>) => Buffer,
 ): void {
+  // `isInCluster` holds for clients that see this proxy as one node of a cluster.
   const isLocal = isInCluster(client) || listOtherProxies(client).length === 0;
   // The result can arrive during this call or later. A client that has killed itself is ended in either case.
   let isAsync = false;
   let isKilled = false;
   replyWhenDone(client, (done) => {
+    // `own` is the merged result of this proxy's event loops.
     client.context.loops.query<Kind>(query, (own) => {
       const finish = (outcome: QueryOutcome<Kind>): void => {
         isKilled = includesCaller(own);
@@ -67,6 +69,7 @@ export function queryClients<Kind extends ClientQueryKind>(
   if (isKilled) client.endAfterReplies();
 }
 
+/** Checks whether the result is that of a CLIENT KILL that has matched the client that sent it. */
 function includesCaller(result: LoopResponse<ClientQueryKind>): boolean {
   return typeof result === 'object' && 'includesCaller' in result && result.includesCaller;
 }
@@ -78,6 +81,7 @@ export function queryPeers<Kind extends ClientQueryKind>(
   own: LoopResponse<Kind>,
   callback: (outcome: QueryOutcome<Kind>) => void,
 ): void {
+  // `owners` is the routing table, and `dedicated` has the connections that are separate from the shared ones.
   const { dedicated, owners } = client.context;
   const peers = listOtherProxies(client);
   // Name the cluster, so that a proxy which has joined another one replies with an empty result.
@@ -119,6 +123,7 @@ export function handlePeerQuery(client: Client, args: readonly Buffer[]): void {
 
 /** Receives one proxy's reply to UMCTL CLIENTS, and passes the result or the failure to the callback. */
 class PeerResultSink<Kind extends ClientQueryKind> extends BufferingSink {
+  /** Tells the connection that the reply is only one part of what the client receives. */
   readonly isPart = true;
   readonly #peer: NodeAddress;
   readonly #isSlotless: boolean;

@@ -69,7 +69,10 @@ export function followCommand(
   }
 }
 
-/** Sends a command to the current owner of its slot. A part with several slots is split further. */
+/**
+ * Sends a command to the current owner of its slot. A part of a split command that has several slots is split further,
+ * unless the upstream is a single server, for which `toRoutingSlot` ignores the difference.
+ */
 export function sendToSlotOwner(
   client: Client,
   binding: Binding,
@@ -82,6 +85,7 @@ export function sendToSlotOwner(
     return client.context.redirects.again(
       new FollowedCommand(client, { binding, command, slot }, onReply),
     );
+  // The merged reply is built here, so it does not count as another proxy's (`false`).
   const collect = collectReplies(plan, (reply) => onReply(reply, false));
   for (const [i, part] of plan.parts.entries())
     sendToSlotOwner(client, binding, part.command, (reply) => collect(i, reply));
@@ -92,10 +96,12 @@ export function sendToSlotOwner(
  * sends it there and receives the reply, which is either final and goes to `onReply`, or another redirect.
  */
 class FollowedCommand extends BufferingSink implements Redirected<Client> {
+  /** Tells the connection that the reply may be only one part of what the client receives. */
   readonly isPart = true;
   readonly slots: readonly [number];
   /** The number of replies to the current attempt: 1, or `ENVELOPE_SIZE` for a script inside MULTI … EXEC. */
   unitSize = 1;
+  /** The deadline for retries, and the number of redirects followed in a row. */
   readonly retryBudget: RetryBudget;
   readonly #binding: Binding;
   readonly #command: Buffer;
@@ -131,6 +137,7 @@ class FollowedCommand extends BufferingSink implements Redirected<Client> {
     this.#codec = form.codec;
     const { bytes, start, end } = form.span;
     const runsScript = id >= 0 && isScript(id);
+    // `prepareScripts` rewrites the script as this backend needs it, and loads it there if it is called by digest.
     const plain = runsScript
       ? prepareScripts(client, group, backend, bytes)
       : bytes.subarray(start, end);
@@ -141,10 +148,12 @@ class FollowedCommand extends BufferingSink implements Redirected<Client> {
     this.unitSize = isWrapped ? ENVELOPE_SIZE : 1;
     this.awaitedCount = this.unitSize;
     if (isAsking) sendAsking(backend);
+    // `false` keeps the replies from being delivered together with those of an earlier request.
     if (backend.request(this, this.unitSize, false, command, 0, command.length)) return;
     this.#onReply(lossReply(backend, 'unreachable'), false);
   }
 
+  /** Fails the command because no backend has accepted it. The flags are `isFromPeer` and `isAbandoned`. */
   reject(reply: Buffer): void {
     this.#onReply(reply, false, true);
   }
@@ -153,6 +162,7 @@ class FollowedCommand extends BufferingSink implements Redirected<Client> {
     this.#onReply(lossReply(source, loss), false);
   }
 
+  /** Handles the complete replies to one attempt. `replies` is `null` if they were too large to buffer. */
   protected onComplete(source: BackendConnection): void {
     const { client } = this;
     const { redirects } = client.context;
@@ -174,7 +184,7 @@ class FollowedCommand extends BufferingSink implements Redirected<Client> {
     else this.#onReply(decompressReply(reply, this.#codec, replyBytesMax(client.context)), isPeer);
   }
 
-  /** Scans the command into the loop's shared scanner and returns its id. */
+  /** Scans the command into the loop's shared scanner and returns its id, which is negative if it is unknown. */
   #scan(): number {
     const command = this.#command;
     const { scanner } = this.client.context.loop;
@@ -193,6 +203,7 @@ class FollowedCommand extends BufferingSink implements Redirected<Client> {
     const { span } = this.#uncompressedForm();
     const { scanner } = this.client.context.loop;
     const use = getValueUse(id, span.bytes, scanner);
+    // Compression does not affect this command.
     if (use === null) return this.#uncompressedForm();
     const error = checkCompressionSupport(compression, use);
     const { codec } = compression;
@@ -207,8 +218,8 @@ const NO_CODEC_YET = errorReply(
 );
 
 /**
- * Returns the slot of a command's database or keys, or a negative value if it has no keys or only a server can locate
- * them.
+ * Returns the slot of a command's database or keys. It is negative if the command has no keys, if only a server can
+ * locate them, or if they are in several slots (`SLOTS_DIFFER`).
  */
 export function findCommandSlot(context: ProxyContext, binding: Binding, command: Buffer): number {
   const { keys, loop } = context;
@@ -216,7 +227,9 @@ export function findCommandSlot(context: ProxyContext, binding: Binding, command
   scanner.scan(command, 0, command.length);
   const container = lookupCommand(command, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
   const id = resolveSubcommand(container, command, scanner);
+  // A database other than 0 belongs to one slot as a whole.
   if (binding.slot !== null && usesDatabase(id)) return binding.slot;
+  // The command is not built in, but a server may have described its keys, as for the commands of modules.
   if (id < 0) return getDiscoveredSlot(context, scanner, command, container);
   return locateKeys(id, command, scanner, keys) > 0
     ? findCommonSlot(command, scanner, keys)

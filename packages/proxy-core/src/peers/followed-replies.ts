@@ -40,6 +40,7 @@ interface QueuedReply {
  */
 export class FollowedReplies implements FollowingSink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
+  /** Lets a resent command get another sink, since this one only relays replies to its client. */
   readonly isReplaceable = true;
   readonly #client: Client;
   /** The parts of an incomplete error reply. It is buffered because it may turn out to be a redirect. */
@@ -62,6 +63,7 @@ export class FollowedReplies implements FollowingSink {
     return this.#queue.length === 0;
   }
 
+  /** Creates a sink that keeps the order of replies, but returns redirects to the client instead of following them. */
   createVerbatimSink(): ReplySink {
     return {
       owner: this.owner,
@@ -72,6 +74,10 @@ export class FollowedReplies implements FollowingSink {
     };
   }
 
+  /**
+   * Accepts a complete reply. If it is a redirect, `request` is the command to follow, and otherwise `null`. `finish`
+   * turns the final reply into the client's.
+   */
   take(
     source: BackendConnection,
     reply: Buffer,
@@ -80,11 +86,13 @@ export class FollowedReplies implements FollowingSink {
   ): void {
     if (request === null) {
       const isFromPeer = source.options.kind.speaksUmctl;
+      // Between proxies, errors that only look like redirects are escaped. `translateError` adds or removes that.
       const bytes = finish(translateError(this.#client, reply, isFromPeer), isFromPeer);
       this.relay(source, bytes, 0, bytes.length, 1);
     } else if (!this.#client.isClosed) this.#follow(source, reply, request, finish);
   }
 
+  /** Receives bytes in which `completed` replies end. An error arrives on its own, with `source.isError` set. */
   onReplyBytes(
     source: BackendConnection,
     bytes: Buffer,
@@ -100,11 +108,13 @@ export class FollowedReplies implements FollowingSink {
     if (completed > 0) this.#handleError(source);
   }
 
+  /** Drops the half-received reply of a lost connection. Returns false if that is no longer possible. */
   tryDiscardPartialReply(source: BackendConnection): boolean {
     const isRelayed = this.isIdle && this.#errorParts.length === 0;
     return isRelayed && this.#client.tryDiscardPartialReply?.(source) === true;
   }
 
+  /** Fails `count` commands whose replies will not arrive. `isCut` means that the first has arrived in part. */
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
     // If a part of a reply has already been passed on or queued, an error reply cannot simply take its place.
     const isPassedInPart = isCut && this.#errorParts.length === 0;
@@ -147,6 +157,7 @@ export class FollowedReplies implements FollowingSink {
   ): void {
     const client = this.#client;
     const fill = this.#addPlaceholder(source);
+    // An abandoned command was accepted by no backend. Its error is this proxy's own, so it is not escaped.
     const onReply = (reply: Buffer, isFromPeer: boolean, isAbandoned = false): void =>
       fill(finish(isAbandoned ? reply : translateError(client, reply, isFromPeer), isFromPeer));
     // A read that a replica has rejected needs no ordering, because the client's writes wait for it anyway.
@@ -161,6 +172,10 @@ export class FollowedReplies implements FollowingSink {
     this.#retry(source, { redirection, slot, rejected: { command, error }, send, onReply });
   }
 
+  /**
+   * Keeps the place of a redirected transaction among the replies, and calls `send` when it is its turn to be retried.
+   * With `usesTable`, the redirect is outdated, and the routing table should choose the backend.
+   */
   reserve(
     source: BackendConnection,
     slot: number,
@@ -186,7 +201,7 @@ export class FollowedReplies implements FollowingSink {
     this.#queue.push(placeholder);
     // Block the client's later commands, so that they cannot overtake the redirected one.
     if (this.#queue.length === 1) this.#client.holdInput();
-    // An invalidation must not arrive before the value that it invalidates.
+    // A CLIENT TRACKING invalidation must not arrive before the value that it invalidates.
     this.#client.tracking?.hold();
     return (reply) => {
       placeholder.bytes = reply;
@@ -196,6 +211,10 @@ export class FollowedReplies implements FollowingSink {
     };
   }
 
+  /**
+   * Delivers replies that are not redirects, and notes that their commands have overtaken any waiting retries.
+   * `transactionSlot` is set for the reply to a transaction.
+   */
   relay(
     source: BackendConnection,
     bytes: Buffer,
@@ -265,6 +284,7 @@ class ReservedReply extends BufferingSink implements ReservedSink {
     this.#onReply = onReply;
   }
 
+  /** Fails the transaction because no backend has accepted it. The flags are `isFromPeer` and `isAbandoned`. */
   abandon(error: Buffer): void {
     this.#onReply(error, false, true);
   }

@@ -18,8 +18,9 @@ export interface Retry {
   readonly slot: number;
   /** The command and the reply to its first attempt, or `null` for a transaction. */
   readonly rejected: { readonly command: Buffer; readonly error: Buffer } | null;
-  /** @param usesTable Set if the redirection is outdated, so that the routing table should be used instead. */
+  /** Sends it again. `usesTable` is set if the redirection is outdated, so that the routing table should be used. */
   readonly send: (usesTable: boolean, onDone: ReplyCallback) => void;
+  /** Passes the final reply to the client. Its second argument is false for this proxy's own errors. */
   readonly onReply: ReplyCallback;
 }
 
@@ -32,6 +33,7 @@ interface SlotQueue {
 /** The retries that wait for the replies to the client's other commands in flight. */
 interface Batch {
   readonly retries: Retry[];
+  /** The slots and keys of the later commands that the backend has executed meanwhile. */
   readonly overtaking: Overtaking;
   /** Number of leading retries behind which the backend has executed any command. */
   passedCount: number;
@@ -67,11 +69,13 @@ export class OrderedRetries {
   /** Schedules a retry. If the client has other commands in flight, it waits until a PING behind them has returned. */
   add(retry: Retry): void {
     const { pendingReplies, hasSplits, context } = this.#client;
+    // A split command counts as one pending reply, but its other parts may still be in flight.
     if (this.#batch !== null) this.#batch.retries.push(retry);
     else if (pendingReplies === 1 && !hasSplits) this.#enqueue(retry);
     else {
       const batch = { retries: [retry], overtaking: new Overtaking(context), passedCount: 0 };
       this.#batch = batch;
+      // The reply is `null` if the connection is lost, because `sendOnce` never resends.
       const start = (reply: string | null): void => this.#start(batch, reply === null);
       if (!sendOnce(this.#source, ['PING'], start)) start(null);
     }
@@ -113,7 +117,7 @@ export class OrderedRetries {
     if (index >= passedCount) return null;
     // The node's outage has ended in the middle of the pipeline, so the client gets the node's own error.
     if (rejected !== null && redirection.isOutage === true) return rejected.error;
-    // The keys of a migrating slot are on two nodes, so that other keys of that slot are no evidence.
+    // In a Redis Cluster (`redirectsPerCommand`), a migrating slot is on two nodes, so only the same keys count.
     const isOvertaken =
       rejected !== null && this.#source.options.kind.redirectsPerCommand
         ? overtaking.hasKeyOf(rejected.command, index)
@@ -136,6 +140,7 @@ export class OrderedRetries {
     const client = this.#client;
     const onDone: ReplyCallback = (reply, isFromPeer, isAbandoned = false) => {
       const next = queue.retries[++queue.next];
+      // `isAbandoned` means that no backend has accepted the command.
       // The rest fails too, or each command of a long pipeline would wait for its own deadline in turn.
       if (next === undefined || isAbandoned) this.#bySlot.delete(slot);
       onReply(reply, isFromPeer);
@@ -144,8 +149,8 @@ export class OrderedRetries {
       if (!isAbandoned) queueMicrotask(() => this.#send(queue, next));
       else for (const rest of queue.retries.slice(queue.next)) rest.onReply(reply, false);
     };
-    // The command before this one got through, so there is nothing left to wait for. Following the redirect of a proxy
-    // that was behind would make each command wait for a timer tick.
+    // Once the slot's first retry has got through, the rest use the routing table if their redirect names no target or
+    // came from another proxy (`speaksUmctl`), which may have been behind. Otherwise each would wait for a timer tick.
     const isOutdated = redirection.target === null || this.#source.options.kind.speaksUmctl;
     send(queue.next > 0 && slot >= 0 && isOutdated, onDone);
   }

@@ -18,6 +18,7 @@ export class Overtaking {
     this.#context = context;
   }
 
+  /** Records that a command for `slot` has run before the first `passedCount` retries. A negative slot means none. */
   addSlot(slot: number, passedCount: number): void {
     if (slot >= 0) this.#bySlot.set(slot, passedCount);
   }
@@ -26,6 +27,7 @@ export class Overtaking {
   addReplied(source: BackendConnection, count: number, passedCount: number): void {
     const { redirectsPerCommand } = source.options.kind;
     for (let back = count - 1; back >= 0; back--) {
+      // `back` counts backwards from the last of these commands.
       const replied = source.copyRepliedCommand(back);
       const id = this.#scan(replied);
       // A command that has failed had no effect, so it overtakes nothing. Only a script can fail after it has written.
@@ -49,6 +51,7 @@ export class Overtaking {
     return this.#findKeys(command).some((key) => index < (this.#byKey.get(key) ?? 0));
   }
 
+  /** Returns the command's id, which is negative if it is unknown. The loop's main scanner may be in use. */
   #scan(command: Buffer): number {
     const { secondScanner } = this.#context;
     secondScanner.scan(command, 0, command.length);

@@ -13,11 +13,15 @@ export const REDIRECT_COMMAND: readonly string[] = ['UMCTL', 'REDIRECT'];
 export function handleRedirectRequest(client: Client, args: readonly Buffer[]): void {
   if (args.length !== 2) return client.reply(REPLY_INVALID_SUBCOMMAND);
   client.session.isRedirected = true;
+  // The context holds the routes, which depend on that flag.
   client.context = client.context.getContext(client.session);
   client.reply(REPLY_OK);
 }
 
-/** Handles UMCTL FENCE. See `backend/redirect-fence.ts`. */
+/**
+ * Handles UMCTL FENCE, with which another proxy confirms that it has seen the redirects so far. Until then, a slot that
+ * was redirected stays so on its connection, which keeps commands in order. See `backend/redirect-fence.ts`.
+ */
 export function handleFence(client: Client, args: readonly Buffer[]): void {
   if (args.length !== 2) return client.reply(REPLY_INVALID_SUBCOMMAND);
   clearStickyRedirects(client);

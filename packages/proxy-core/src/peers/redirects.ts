@@ -42,6 +42,7 @@ export class Redirects implements RedirectedCommands<Client> {
     return replies.of(backend);
   }
 
+  /** Starts a command's deadline for retries. `runningMs` is a clock that stops while the event loop is not running. */
   createRetryBudget({ context }: Client): RetryBudget {
     return { untilMs: context.loop.runningMs + context.timeouts.deadlines.commandWaitMs, hops: 0 };
   }
@@ -54,6 +55,7 @@ export class Redirects implements RedirectedCommands<Client> {
   ): void {
     const { client, retryBudget } = redirected;
     const { groups, table } = getForwardingContext(client);
+    // The error of a Redis Cluster node is kept for the message at the deadline.
     retryBudget.cause = to.cause;
     // The target must be a known proxy or cluster node, and not the one that has sent the redirect.
     const group = groups.find(
@@ -67,11 +69,13 @@ export class Redirects implements RedirectedCommands<Client> {
     if (group === undefined || retryBudget.hops >= HOPS_MAX) this.#waiting.push(redirected);
     else {
       retryBudget.hops++;
+      // The backend may have writes from now on, even if the routing table gives it no slot.
       group.isRedirectTarget = true;
       retry(redirected, group, to.isAsk === true);
     }
   }
 
+  /** Like `again`, but at the next `wake`, for callers that may run in the middle of a routing table change. */
   defer(redirected: Redirected<Client>): void {
     this.#waiting.push(redirected);
   }
@@ -80,6 +84,7 @@ export class Redirects implements RedirectedCommands<Client> {
     this.#repeated.push(repeated);
   }
 
+  /** Retries the waiting commands. Called periodically, and when the routing table changes. */
   wake(): void {
     if (this.#repeated.length > 0) this.#retryRepeated();
     if (this.#waiting.length === 0) return;
@@ -106,10 +111,12 @@ export class Redirects implements RedirectedCommands<Client> {
           : `CLUSTERDOWN no node served slot ${slot} ${time}: ${cause}`;
       redirected.reject(errorReply(text));
     } else if (isAnySlotBlocked(context, redirected.slots)) this.#waiting.push(redirected);
+    // If the slots now have several owners, the command is split and sent in parts if it can be, and fails otherwise.
     else if (redirected.splitAgain?.(context) === true) return;
     else if (!areTogether(context, redirected.slots)) {
       redirected.reject(execAbortReply(REPLY_CROSS_SHARD_TRANSACTION));
     } else if (group === undefined) {
+      // No backend has the slot, so this yields the error for the client. With `true`, a local replica does not count.
       const error = checkSlotServed(context, slot, true);
       if (error !== null) redirected.reject(error);
     } else {

@@ -25,6 +25,7 @@ export interface RetryCallbacks {
  * command was not executed, so it is retried until that backend is ready.
  */
 export class RetriedCommand extends BufferingSink implements Repeated<Client> {
+  /** Tells the connection that the reply may be only one part of what the client receives. */
   readonly isPart = true;
   readonly retryBudget: RetryBudget;
   readonly #source: BackendConnection;
@@ -45,12 +46,14 @@ export class RetriedCommand extends BufferingSink implements Repeated<Client> {
     this.#callbacks = callbacks;
   }
 
+  /** Sends the command to the same backend once more. `1, false` asks for one reply, not merged with earlier ones. */
   again(): void {
     const command = this.#command;
     if (this.#source.request(this, 1, false, command, 0, command.length)) return;
     this.#callbacks.onReply(lossReply(this.#source, 'unreachable'), false);
   }
 
+  /** Fails the command at the deadline in `retryBudget`. A backend that `speaksUmctl` is another proxy. */
   giveUp(): void {
     const time = `within ${this.client.context.timeouts.deadlines.commandWaitMs} ms`;
     const { address, kind } = this.#source.options;
@@ -64,6 +67,7 @@ export class RetriedCommand extends BufferingSink implements Repeated<Client> {
     this.#callbacks.onReply(lossReply(source, loss), false);
   }
 
+  /** Handles the reply, which is `null` if it was too large. A rejection without a target means "still not ready". */
   protected onComplete(): void {
     const { client } = this;
     const { redirects } = client.context;

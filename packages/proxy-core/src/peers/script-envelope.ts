@@ -46,6 +46,7 @@ export function isAmbiguousError(
   const id = resolveCommand(command, scanner);
   if (id < 0 || !isScript(id)) return false;
   const script = findScript(context, { scanner, span: { bytes: command, start: 0, end }, id });
+  // `facts` is what is known from the script's source. Without them, it must be assumed to choose its errors.
   return needsEnvelope(id, script?.facts ?? null);
 }
 
@@ -62,12 +63,14 @@ export function unwrapScriptReply(
   const queuedEnd = scanReply(replies, queuedStart, replies.length);
   const queued = replies.subarray(queuedStart, queuedEnd);
   const exec = replies.subarray(queuedEnd);
-  // The node has rejected MULTI, so the script was either withheld or ran on its own.
+  // The node has rejected MULTI, so the script ran on its own, unless the connection has withheld it by sending the
+  // unknown command `WITHHELD_COMMAND` in its place.
   if (isError(replies)) {
     const isWithheld = isError(queued) && queued.includes(WITHHELD_COMMAND);
     return { reply: isWithheld ? replies.subarray(0, queuedStart) : queued, redirection: null };
   }
   if (!isError(exec)) return { reply: exec.subarray(ONE_ELEMENT.length), redirection: null };
+  // The script was rejected, either when it was queued or at EXEC.
   const reply = isError(queued)
     ? queued
     : Buffer.from(exec.toString('latin1').replace(EXECABORT_PREFIX, '-'), 'latin1');
@@ -80,6 +83,7 @@ export function getScriptConnection(
   group: BackendGroup,
   slot: number,
 ): BackendConnection {
+  // The condition holds for Redis Cluster nodes. Unlike `getBackend`, `connectionFor` prefers the connection of WATCH.
   return needsOrderChecks(client.context.table)
     ? client.getBackend(group, slot)
     : connectionFor(client, group, slot);
@@ -112,8 +116,9 @@ function sendInEnvelope(client: Client, backend: BackendConnection, span: Span):
   block.append(EXEC, 0, EXEC.length);
   const { bytes, start, end } = block;
   const sink = new ScriptReplies(client);
-  // Skip the checks of `backend/script-fences.ts` if the server is known not to need them.
+  // Fences guard against script errors that would parse as several replies. Some servers are known not to need them.
   const isChecked = !backend.fences.isOptional;
+  // `false` keeps the replies from being delivered together with those of an earlier request.
   const isSent = backend.request(sink, ENVELOPE_SIZE, false, bytes, start, end, isChecked);
   blocks.release(block);
   if (isSent) client.expectReplies(backend);
@@ -151,7 +156,7 @@ class ScriptReplies implements ReplySink {
     const execStart = start + BEFORE_EXEC.length;
     if (isWhole && startsWith(ONE_ELEMENT, bytes, execStart, end))
       return sink.relay(source, bytes, execStart + ONE_ELEMENT.length, end, 1);
-    // The first reply is that to MULTI.
+    // The first reply is that to MULTI. The connection must know if it failed, to withhold later transactions.
     if (this.#buffered === null && source.isError) source.fences.rejectsMulti = true;
     this.#buffered ??= new BufferedReply(createReplyBudget(context));
     this.#buffered.add(bytes, start, end);
@@ -166,6 +171,7 @@ class ScriptReplies implements ReplySink {
     sink.take(source, reply, redirection && { command: source.copyRepliedCommand(1), redirection });
   }
 
+  /** Reports one lost reply for the whole envelope. `false` says that the client has received no part of it. */
   onReplyLoss(source: BackendConnection, _: number, loss: BackendLoss): void {
     this.discardPartialReply();
     this.#client.context.redirects

@@ -22,6 +22,7 @@ export function findChangedSlots(from: RoutingTable, to: RoutingTable): SlotMark
     { slots: from.slots, ...destinations.of(from) },
     { slots: to.slots, ...destinations.of(to) },
   );
+  // Slots that the new table blocks for a handover count too, even if their owner is the same.
   return unionSlots(marks, to.handoverSlots) ?? marks;
 }
 
@@ -30,6 +31,9 @@ export function findBlockedSlots(table: RoutingTable): SlotMarks | null {
   return unionSlots(table.handoverSlots, findAwaitedMasterSlots(table));
 }
 
+/**
+ * Returns the slots of the local masters whose role is passing to or from another proxy, or `null` if there are none.
+ */
 function findAwaitedMasterSlots({
   slots,
   localNodes,
@@ -100,6 +104,7 @@ interface SlotDestinations {
 
 /** Marks the slots whose destination differs. */
 function markChanged(marks: SlotMarks, from: SlotDestinations, to: SlotDestinations): void {
+  // A run is a range of slots with one value. Between two ends of runs neither table changes, so one slot is compared.
   const runs = [...getSlotRuns(from.slots), ...getSlotRuns(to.slots)];
   let start = 0;
   for (const end of Int32Array.from(runs, (run) => run.end).toSorted()) {
@@ -139,6 +144,7 @@ class DestinationIds {
       destinations[lowest + index] = id;
     }
     for (const [index, { address }] of peers.entries()) {
+      // In `slots`, the other proxies count down from just below `SLOT_UNCOVERED`.
       destinations[lowest + SLOT_UNCOVERED - 1 - index] = this.#getId(this.#peerIds, address);
     }
     return { destinations, lowest };

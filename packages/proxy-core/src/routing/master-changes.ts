@@ -16,11 +16,11 @@ interface Segment {
   readonly runId: string | null;
   /** When the master last changed in a way that can lose writes, or `-Infinity` if it never has. */
   readonly changedMs: number;
-  /** The last change from or to a local server. */
+  /** Like `changedMs`, but only for changes from or to a local server. */
   readonly changedHereMs: number;
   /** The owner before the last change, or `null` if that was a restart or the slots have migrated since. */
   readonly formerOwner: NodeAddress | null;
-  /** The change before the last. */
+  /** The previous value of `changedMs`. All three times are monotonic. */
   readonly formerChangedMs: number;
 }
 
@@ -56,7 +56,7 @@ export class MasterChanges {
    * Records the changes in a new table. Segments are split where its owners change, and merged where they are alike.
    */
   useTable(table: RoutingTable, nowMs: number): void {
-    // The masters of another cluster, including that of the warm-up, say nothing about this one.
+    // The masters of another cluster, including the one for the JIT warm-up, say nothing about this one.
     if (table.clusterName !== this.#table.clusterName) this.#segments = NO_HISTORY;
     const segments: Segment[] = [];
     let next = 0;
@@ -77,7 +77,10 @@ export class MasterChanges {
     this.#table = table;
   }
 
-  /** Lists the changes after `sinceMs`. With `isLocalOnly`, changes between other proxies are ignored. */
+  /**
+   * Lists the changes after `sinceMs` that affect the `written` slots. With `isLocalOnly`, changes between other
+   * proxies are ignored.
+   */
   list(written: SlotRanges, sinceMs: number, isLocalOnly: boolean): MasterChange[] {
     return this.#segments.flatMap((segment) => {
       if ((isLocalOnly ? segment.changedHereMs : segment.changedMs) <= sinceMs) return [];
@@ -93,6 +96,7 @@ export class MasterChanges {
     const owner = isLocal ? table.localNodes[value] : table.peers[toPeerIndex(value)]?.address;
     if (owner === undefined) return before;
     const isSame = owner === before.owner;
+    // While the table names no process for this master, keep the last run ID, to compare it with the next.
     const runId = table.runs.get(owner) ?? (isSame ? before.runId : null);
     const after = { ...before, owner, isLocal, runId };
     // A proxy that has just started cannot vouch for its own servers. Other proxies know the history of theirs.
@@ -117,6 +121,7 @@ function isAlike(one: Segment, other: Segment): boolean {
 
 /** A failover in a Redis Cluster takes all slots from a node, so one that has slots left has migrated the others. */
 function isStillMaster(table: RoutingTable, { owner }: Segment): boolean {
+  // Among Redis servers, only the nodes of a Redis Cluster redirect.
   if (!getServerKind(table).redirects) return false;
   return getSlotRuns(table.slots).some(({ value }) => table.localNodes[value] === owner);
 }

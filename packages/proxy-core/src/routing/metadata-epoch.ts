@@ -20,6 +20,7 @@ export interface CurrentMetadata {
   /** The epoch of the last accepted command of the same kind. */
   readonly epoch: Epoch;
   readonly announceAddress: NodeAddress;
+  /** Identifies this proxy process. It changes with every restart. */
   readonly bootId: string;
 }
 

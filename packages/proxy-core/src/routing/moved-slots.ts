@@ -42,6 +42,7 @@ export function withMovedSlots(table: RoutingTable, moved: readonly MovedSlots[]
     ...table,
     slots: changes.length === 0 ? table.slots : withRuns(table.slots, changes),
     localNodes,
+    // All of `localNodes` are Redis servers, including any that were appended.
     peerStart: localNodes.length,
     peers,
     handoverSlots: handedOver ?? table.handoverSlots,

@@ -24,6 +24,7 @@ export interface Redirection {
 
 const MOVED = '-MOVED ';
 const MOVED_LINE = /^-MOVED (\d{1,5}) (\S{1,300})\r\n$/;
+/** A rejection that names no target, so that the routing table decides where the command goes next. */
 export const NO_OWNER: Redirection = { slot: null, target: null };
 // A restarted proxy replies with these until it has metadata. The second one comes from undermoon 0.6.
 const NOT_SERVED: readonly Buffer[] = [REPLY_SLOT_DOWN, errorReply('ERR_CLUSTER_NOT_FOUND')];
@@ -45,11 +46,13 @@ const REPLICA_REJECTION = /^-(?:MOVED|ASK|TRYAGAIN|CLUSTERDOWN|LOADING|MASTERDOW
  */
 export function parseRedirection(reply: Buffer, kind?: BackendKind): Redirection | null {
   if (kind?.redirects === false) return null;
+  // The backend serves replica reads, and the master runs those that it rejects.
   if (kind?.fallsBackToMaster === true) {
     if (!isError(reply)) return null;
     // Another proxy (`speaksUmctl`) reports the failure of its replica in many ways, so any error counts.
     return kind.speaksUmctl || REPLICA_REJECTION.test(reply.toString('latin1')) ? NO_OWNER : null;
   }
+  // The backend is a Redis Cluster node. The remaining cases are for another proxy.
   if (kind?.redirectsPerCommand === true) return parseNodeRedirection(reply);
   if (NOT_SERVED.some((error) => error.equals(reply))) return NO_OWNER;
   // Most errors are not redirects, so rule them out before decoding the reply.
@@ -71,7 +74,7 @@ function parseNodeRedirection(reply: Buffer): Redirection | null {
   return { ...NO_OWNER, isOutage: outage !== undefined, cause: rejection };
 }
 
-/** Checks whether a redirect points to this address, either directly or through `clientHost`. */
+/** Checks whether a redirect points to this address, or to its port on `clientHost`, the host shown to clients. */
 export function isRedirectionTo(
   { target }: Redirection,
   address: NodeAddress,

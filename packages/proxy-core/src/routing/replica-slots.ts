@@ -46,6 +46,7 @@ export function findReplicaSlots(
     const listed = table.listed?.find(({ shard }) => shard?.server === node);
     const report = reports.get(masterProxy);
     const reported = report?.epoch === table.epoch ? report.nodes.get(master) : undefined;
+    // `listed.master` is the address of the master's proxy. Only slots that are routed to that proxy count.
     const proxy = listed?.master ?? masterProxy;
     const owned = getOrCreate(ownedByProxy, proxy, () => findPeerRanges(table, proxy));
     const filled = (listed?.shard?.slots ?? reported ?? [])
@@ -103,6 +104,7 @@ export function buildReadonlyTable(table: RoutingTable): RoutingTable {
   const replicaRuns = getSlotRuns(replicas.slots).filter(({ value }) => value !== NO_REPLICA);
   const slots = withRuns(table.slots, [
     ...replicaRuns.map((run) => ({ ...run, value: start + run.value })),
+    // Later entries win, so a local master (a value of 0 or more) keeps its slots.
     ...getSlotRuns(table.slots).filter(({ value }) => value >= 0),
   ]);
   return { ...table, slots, localNodes: [...table.localNodes, ...replicas.nodes] };
@@ -120,7 +122,10 @@ export function buildReplicaPortTable(table: RoutingTable, self: NodeAddress): R
   return { ...table, slots, localNodes: [], peerStart: 0, peers };
 }
 
-/** Writes the reply to UMCTL NODESLOTS, which `parseNodeSlots` reads. */
+/**
+ * Writes the reply to UMCTL NODESLOTS, which `parseNodeSlots` reads: the epoch, each local master's slots, the
+ * migrations, the config and, if given, the cluster that this proxy is `assignedTo`.
+ */
 export function writeNodeSlots(
   writer: RespWriter,
   table: RoutingTable,

@@ -98,6 +98,7 @@ function findRuns(slots: Int16Array): SlotRun[] {
 function findRunEnd(slots: Int16Array, start: number): number {
   if (slots[start + 1] !== slots[start]) return start + 1;
   const bytes = Buffer.from(slots.buffer, slots.byteOffset, slots.byteLength);
+  // `last` is known to be in the run, and `limit` to be beyond it.
   let last = start;
   for (let limit = slots.length, probe = limit - 1; probe > last; probe = (last + limit) >> 1) {
     const isSame =

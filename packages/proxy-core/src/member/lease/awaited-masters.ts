@@ -19,6 +19,7 @@ export class AwaitedMasters {
   readonly #options: AwaitedMastersOptions;
   /** The monotonic time at which the wait for each master began. */
   readonly #since = new Map<NodeAddress, number>();
+  /** Cancels the call of `onLate` for the wait that times out next. */
   #cancelTimer: CancelTimer = () => undefined;
 
   constructor(options: AwaitedMastersOptions) {

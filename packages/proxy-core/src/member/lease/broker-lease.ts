@@ -37,6 +37,7 @@ export function mayLag(state: ShardState, replica: Replica, at: number): boolean
   if (sync.requestId === null || sync.masterRunId !== state.server?.runId) return false;
   const runId = getReplicaRunId(sync, replica.peer.nodeAddress);
   if (runId === null || runId !== replica.intactRunId) return false;
+  // The replica has every write from before `reachedAt`. `at` is the current time, here and below.
   return hasEveryWrite(state, replica) || at < replica.backlog.reachedAt + maxLossMs;
 }
 
@@ -48,7 +49,10 @@ function hasEveryWrite(state: ShardState, { backlog }: Replica): boolean {
   return backlog.reachedAt >= state.strictSince + getLeaseMs(state);
 }
 
-/** Returns the value of `strictSince` once this assignment has arrived. */
+/**
+ * Returns since when the durability has been `replicated_strict`, or `Infinity` if it is not, once this assignment has
+ * arrived. `before` is the previous result.
+ */
 export function getStrictSince(
   before: number,
   { durability }: ShardAssignment,
@@ -70,6 +74,7 @@ export function isRenewalDue(state: ShardState, at: number): boolean {
 /** Returns the expiry of the master's broker lease once this record has arrived. */
 export function getBrokerLeaseUntil(state: ShardState, sync: ShardSync): number {
   const { request, requestedAt, brokerLeaseUntil } = state;
+  // The broker must have accepted the latest request. One without `masterRunId` comes from a master that has lost data.
   const isGranted =
     getSyncState(sync) === 'lagging' &&
     sync.requestId === request?.id &&
@@ -88,7 +93,9 @@ export function getPredecessorLeaseMs({
   witnessLeaseMs = 0,
 }: ShardAssignment): number {
   if (sync.isRecreated) return Math.max(leaseMs ?? 0, witnessLeaseMs);
+  // Either no master has ever reported, or this one has reported in this term with its data intact.
   if (!sync.isTracked || (sync.requestId !== null && sync.masterRunId !== null)) return 0;
+  // An empty set means that the record was reset.
   const assumedMs = sync.inSync.length === 0 ? getBrokerLeaseMs(leaseMs ?? 0) : 0;
   return Math.max(sync.brokerLeaseMs, assumedMs);
 }

@@ -62,6 +62,7 @@ export class DepartingSlots {
     });
     this.#waits.set(departure, () => {
       cancelTimer();
+      // Closes the connection.
       calls.retain([]);
     });
     // Never rejects: failures of the proxy are returned as results.

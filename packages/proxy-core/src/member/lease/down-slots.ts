@@ -29,6 +29,7 @@ export function recordDownSlots(
   return { since: at, lowest: count, before: reports.lowest };
 }
 
+/** Returns the count to show. The previous round counts too, because the current one may still lack some reports. */
 export function getDownSlots({ lowest, before }: DownSlotReports): number {
   return Math.min(lowest, before);
 }

@@ -82,6 +82,7 @@ export class LeaseClient {
         `${request.leaseMs}`,
         `${request.term ?? NO_TERM}`,
       );
+    // The pool may have been closed since the requests were queued. They then resolve to `null`.
     const items = this.#pools.get(proxy) === pool ? await this.#call(proxy, pool, args) : [];
     batch.forEach((queued, index) => {
       const reply = parseReply(items[index]);
@@ -121,6 +122,7 @@ export function parseLeaseRequests(args: readonly string[]): LeaseRequest[] | nu
   for (let at = 0; at < args.length; at += ARGS_PER_REQUEST) {
     const master = parseNodeAddress(args[at]);
     const replica = parseNodeAddress(args[at + 1]);
+    // `parseEpoch` serves as a parser for non-negative integers here.
     const leaseMs = parseEpoch(args[at + 2] ?? '');
     const term = parseEpoch(args[at + 3] ?? '');
     if (master === null || replica === null || leaseMs === null) return null;
@@ -137,6 +139,7 @@ export async function collectLeaseReplies(
 ): Promise<Buffer> {
   const replies = decisions.map((): BatchReply => 'pending');
   const all = Promise.all(decisions.map(async (each, index) => (replies[index] = await each)));
+  // A single request delays no other, so it has no deadline.
   await (decisions.length === 1 ? all : withDeadline(clock, BATCH_WAIT_MS, all, () => null));
   const writer = new RespWriter().array(replies.length);
   for (const reply of replies) {
@@ -151,7 +154,10 @@ export async function collectLeaseReplies(
   return writer.take();
 }
 
-/** A grant is an array of lease duration, run ID, replication ID and offset. */
+/**
+ * A grant is an array of lease duration, run ID, replication ID and offset. `resync` means that the replica has
+ * restarted or needs a full sync, and `null` that there is no lease for any other reason.
+ */
 function parseReply(reply: RespValue | undefined): BatchReply {
   if (reply?.type !== 'array') {
     const status = getReplyText(reply);

@@ -1,4 +1,4 @@
-// The reply to UMCTL YIELD, which the proxies of a shard send to each other.
+// The reply to UMCTL YIELD, with which a promoted replica's proxy asks the old master's proxy to stop serving.
 
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import type { Outcome } from '@undermoon/runtime';
@@ -11,8 +11,10 @@ export function parseYieldReply(reply: Outcome<RespValue, string>): YieldReply {
     const { value } = reply;
     if (value.type === 'array') return { kind: 'yielded', position: parsePosition(value.items) };
   } else if (reply.code === 'ERROR_REPLY') {
+    // The proxy has newer metadata, or is still draining commands.
     if (/^(?:OLD_EPOCH|TRYAGAIN)/.test(reply.message)) return { kind: 'busy' };
   } else if (reply.code !== 'CONNECT_REFUSED') return { kind: 'timeout' };
+  // A refused connection, another error or a malformed reply. Unlike after a timeout, waiting would not help.
   return { kind: 'unavailable' };
 }
 

@@ -41,6 +41,7 @@ export function chooseProposal(state: ShardState, at: number): Proposal | null {
   const { assignment, server, takeover } = state;
   const { role, leaseMs, sync } = assignment;
   if (role !== 'master' || leaseMs === null || server === null) return null;
+  // This server is about to be promoted, but another replica has more data. Ask for that one's promotion instead.
   if (takeover?.phase === 'comparing' && takeover.ahead !== null) {
     const { masterRunId, inSync, brokerLeaseMs } = sync;
     return { masterRunId, inSync, brokerLeaseMs, successor: takeover.ahead.node };
@@ -58,6 +59,7 @@ export function chooseProposal(state: ShardState, at: number): Proposal | null {
   if (kept.some(({ caughtUpRunId }) => caughtUpRunId === null)) return null;
   const proposal = propose(state, kept, false);
   const { witness } = state;
+  // A master without replicas may get leases from a free server, its witness. `isWitnessed` tells the broker so.
   if (witness?.isNeeded) {
     // Only a newer record releases the master from a witness that is lost, even if this one does not confirm it.
     if (state.sampledAt >= getGraceEndsAt(state, witness)) return proposal;
@@ -90,13 +92,14 @@ export function getGraceEndsAt(
   replica: WitnessLease & Partial<Replica>,
 ): number {
   const since = replica.unansweredSince ?? Infinity;
+  // An attaching replica's proxy replies, but has not granted its first acceptable lease yet.
   const isPatient = replica.isAttaching || since < (replica.slowUntil ?? -Infinity);
   return since + getLeaseMs(state) * (isPatient ? 1 : GRACE_FRACTION);
 }
 
 /**
- * Returns `slowUntil` after a reply. On busy hosts, replicas would otherwise be dropped and added all the time, and
- * each of those changes adds to the load.
+ * Returns until when a replica counts as slow, which is extended if its reply took over half of the grace period. On
+ * busy hosts, replicas would otherwise be dropped and added all the time, and each of those changes adds to the load.
  */
 export function getSlowUntil(state: ShardState, { call, slowUntil }: Replica, at: number): number {
   const isLate = at - call.sentAt > (getLeaseMs(state) * GRACE_FRACTION) / 2;
@@ -152,6 +155,7 @@ function propose(state: ShardState, members: readonly Replica[], isLagging: bool
     masterRunId: server?.runId ?? null,
     inSync: members.map(({ peer: { nodeAddress: node }, caughtUpRunId }) => ({
       node,
+      // A lagging replica is not confirmed anew, so it keeps the process that the record names.
       runId: (isLagging ? null : caughtUpRunId) ?? getReplicaRunId(assignment.sync, node),
     })),
     brokerLeaseMs: isLagging ? getBrokerLeaseMs(getLeaseMs(state)) : 0,
@@ -168,6 +172,7 @@ function isRecorded({ assignment }: ShardState, { peer }: Replica): boolean {
  */
 function isLost(state: ShardState, replica: Replica, at: number): boolean {
   const isExpected = at < replica.leaseUntil || isLeaseExpected(state, replica);
+  // `sampledAt` is when the master's Redis was last queried, or `-Infinity` if that failed.
   return isExpected
     ? state.sampledAt >= getGraceEndsAt(state, replica)
     : state.sampledAt > -Infinity;
@@ -183,6 +188,8 @@ function isLeaseExpected(
 ): boolean {
   const { sync, durability } = assignment;
   const recorded = getReplicaState(sync, peer.nodeAddress);
+  // `promoting` lasts from a promotion to the new master's first report. The old master (`takeover.source`) is in the
+  // set meanwhile, so `hasOthers` means that another replica is too.
   if (recorded !== 'promoting') return recorded === 'in-sync';
   const hasOthers = sync.inSync.length > 1;
   if (takeover?.source?.nodeAddress !== peer.nodeAddress) return hasOthers;

@@ -16,6 +16,7 @@ const PENDING_MAX = 16;
 
 /** Appends a position of the master. If the backlog is full, it replaces the last one. */
 export function addPosition(backlog: Backlog, position: Position, at: number): Backlog {
+  // Drop the samples of another replication ID (`history`), and those that the new one supersedes at the same offset.
   const older = backlog.pending.filter(
     (entry) =>
       entry.position.history === position.history && entry.position.offset < position.offset,
@@ -23,7 +24,7 @@ export function addPosition(backlog: Backlog, position: Position, at: number): B
   return { ...backlog, pending: [...older.slice(0, PENDING_MAX - 1), { at, position }] };
 }
 
-/** Records a position of the replica. */
+/** Removes the samples that a replica at this position has reached, and advances `reachedAt` to the newest of them. */
 export function dropReached(backlog: Backlog, replica: Position): Backlog {
   const index = backlog.pending.findLastIndex(({ position }) => hasReached(replica, position));
   const reached = backlog.pending[index];

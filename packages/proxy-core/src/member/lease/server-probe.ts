@@ -53,6 +53,7 @@ export class ServerProbe {
       // Otherwise a port that accepts connections and closes them would be sampled in a tight loop.
       if (wasSampled) options.onDown?.();
     };
+    // `isOwnServer` prefers the server's Unix socket.
     this.#client = servers.createClient({ ...options, onDown, isOwnServer: true });
   }
 
@@ -72,6 +73,7 @@ export class ServerProbe {
   /** Resolves to `null` if the server is unreachable, busy or a master that is loading. Never rejects. */
   async read(): Promise<ServerReading | null> {
     const client = this.#client;
+    // `null` if the connection of the last sample is still open.
     const opened = client.isConnected && this.#runId !== null ? null : await client.connect();
     this.isRefused = opened?.ok === false && opened.code === 'CONNECT_REFUSED';
     if (opened?.ok === false) {

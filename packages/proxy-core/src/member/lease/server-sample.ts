@@ -22,6 +22,7 @@ export function parseReading(text: string, fallbackRunId: string): ServerReading
   }
   const host = get('master_host') ?? '';
   const port = get('master_port') ?? '';
+  // The master that this replica is configured to replicate.
   const following = parseNodeAddress(joinHostPort(host, port));
   if (following === null) return null;
   // If the master dies during a full sync, Redis reports the sync for another minute, so require recent I/O.

@@ -14,6 +14,7 @@ export class ShardLog {
     this.#logger = logger;
   }
 
+  /** Compares the states before and after one step of the state machine in shard.ts, which ran at `at`. */
   onStep(before: ShardState, state: ShardState, at: number): void {
     const logger = this.#logger;
     const { node, takeover, assignment, request } = state;
@@ -30,6 +31,7 @@ export class ShardLog {
         outcome,
         tookMs: Math.round(at - startedAt),
       };
+      // With any other outcome, the replica may lack the old master's last writes.
       logger[outcome === 'caught-up' ? 'info' : 'warn'](fields, 'promoting replica');
     }
     const [previous, mode] = [this.#mode, getServingMode(state, at)];
@@ -38,6 +40,7 @@ export class ShardLog {
     for (const replica of replicas) {
       const was = getReplicaState(before.assignment.sync, replica);
       const is = getReplicaState(assignment.sync, replica);
+      // The last branch skips a replica that was never reported (`untracked`). An empty set is logged below, as solo.
       if (is === was) continue;
       if (is === 'in-sync') logger.info({ node, replica }, 'replica is in sync');
       else if (is === 'lagging')
@@ -51,8 +54,9 @@ export class ShardLog {
     if (mode === previous) return;
     this.#mode = mode;
     const fields = { node, replicas };
+    // A `solo` master needs no lease. Otherwise it holds one (`lease`), or it is `waiting` and serves no clients.
     if (mode === 'solo' && replicas.length > 0) {
-      // Every new shard starts like this.
+      // Every new shard starts like this. Until its master's first report to the broker, it is not tracked.
       const level = before.assignment.sync.isTracked ? 'warn' : 'info';
       logger[level](fields, 'replica is out of sync; serving solo until it has caught up');
     } else if (mode === 'waiting' && previous === 'lease') {

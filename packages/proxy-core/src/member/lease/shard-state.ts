@@ -31,6 +31,7 @@ export interface ShardAssignment {
   readonly peers: readonly ReplPeer[];
   /** The lease duration, or `null` if the roles came without one. Masters then serve unconditionally. */
   readonly leaseMs: number | null;
+  /** The record. */
   readonly sync: ShardSync;
   readonly durability: Durability;
   /** How far behind a lagging replica may be and still be promoted: the cluster's `failover_max_loss`. */
@@ -82,9 +83,11 @@ export type LeaseReply = LeaseGrant | 'resync' | null;
 export interface Call {
   /** The ID of the request in flight, or `null` if there is none. Results with another ID are ignored. */
   readonly id: number | null;
+  /** When the latest request was sent, even if it has been answered since. */
   readonly sentAt: number;
 }
 
+/** A call that has never been made, and is therefore due at once. */
 export const IDLE: Call = { id: null, sentAt: -Infinity };
 
 /** What a master knows about one replica. It is reset when the master's process or term changes. */
@@ -118,6 +121,7 @@ export interface Replica extends ReplicaProgress {
   readonly peer: ReplPeer;
   /** True if the broker may consider it in sync. The master then needs its lease and its acknowledgements. */
   readonly isNeeded: boolean;
+  /** The lease request to its proxy. */
   readonly call: Call;
 }
 
@@ -179,6 +183,7 @@ export interface ShardState {
    * command.
    */
   readonly isIdle: boolean;
+  /** The INFO request to the local server, and the request that the old master stop serving (UMCTL YIELD). */
   readonly calls: Readonly<Record<'sample' | 'yield', Call>>;
 }
 
@@ -220,6 +225,7 @@ export function getPermit(state: ShardState, at: number): Permit {
   // No server is its own replica, so this holds back the replies that a solo master would release.
   if (!mayServe)
     return { until: -Infinity, isSolo: false, replicas: isSolo ? [state.node] : listNodes(needed) };
+  // This is `Infinity` for a solo master. A broker lease can stand in for the replicas, but not for the witness.
   const leaseUntil = Math.min(...needed.map((each) => each.leaseUntil));
   const witnessedUntil = state.witness?.isNeeded ? state.witness.leaseUntil : Infinity;
   return {
@@ -235,8 +241,10 @@ export function getPermit(state: ShardState, at: number): Permit {
  */
 export function expectsReplies(state: ShardState, server: ServerHealth, at: number): boolean {
   const { deadlines } = state.assignment;
+  // A busy server may still reply, until it has been silent for long enough to be failed over.
   if (server.problem === 'unresponsive') return !hasServerFailed(server, deadlines);
   const { until } = getPermit(state, at);
+  // The replies of a healthy server may be waiting for replicas, whose links may be silent for `linkSilentMs`.
   return server.problem === null && until < Infinity && at < until + deadlines.linkSilentMs;
 }
 
@@ -282,6 +290,7 @@ export function mayBeReplicated(state: ShardState, term: Epoch | null): boolean 
 /** Checks whether the server restarted after the broker chose it for promotion, so that it may lack writes. */
 export function isWrongRun({ assignment, server, acceptedRunId }: ShardState): boolean {
   const { role, sync } = assignment;
+  // The record says `promoting` until the new master has reported, and names the chosen process meanwhile.
   if (role !== 'master' || getSyncState(sync) !== 'promoting' || server === null) return false;
   return server.runId !== sync.masterRunId && server.runId !== acceptedRunId;
 }

@@ -35,6 +35,7 @@ export class ShardTimer {
   #fire(): void {
     const now = this.#now();
     this.#firesAt = Infinity;
+    // One callback may cancel another, which `delete` then no longer finds.
     for (const [onDue] of [...this.#dueAt].filter(([, at]) => at <= now))
       if (this.#dueAt.delete(onDue)) onDue();
     this.#arm();

@@ -23,6 +23,7 @@
 // The record is the broker's `ShardSync`, which names the in-sync replicas. A term lasts from one promotion or reset to
 // the next. The permit tells the data path until when it may use the server. To yield is to stop serving at the
 // successor's request. Roles without a lease duration (`leaseMs` is `null`) are unmanaged.
+// `at` is the current time, on the clock of elapsed-time.ts. A sample is a reading of the local server's INFO.
 
 import { getReplicaRunId, getSyncState, type ReplPeer } from '@undermoon/cluster-meta';
 import { type Step, unreachable, type Variants } from '@undermoon/runtime';
@@ -76,6 +77,7 @@ export type ShardEvent = Variants<{
   'server-changed': object;
   /** This process may serve although it restarted: no replica has more data, or an administrator said so. */
   'run-accepted': { runId: string };
+  /** Clients have stopped or resumed using the server. Leases are renewed less often while it is idle. */
   'idleness-changed': { isIdle: boolean };
   /** Due at `getNextTickAt`. */
   tick: object;
@@ -132,6 +134,7 @@ export function createShard(
 /** Handles one event. Publish `getPermit` of the new state, then start the effects. */
 export function stepShard(state: ShardState, event: ShardEvent, at: number): ShardStep {
   let next = applyEvent(state, event, at);
+  // `grantedUntil` is when the last lease that an old master may hold expires. A new master normally waits for that.
   if (at < next.grantedUntil && isUnopposed(next)) next = { ...next, grantedUntil: -Infinity };
   const takeover = next.takeover && applyDeadline(next.takeover, next.grantedUntil, at);
   if (takeover !== next.takeover) next = { ...next, takeover };
@@ -197,6 +200,7 @@ export function isTakingOver(state: ShardState, at: number): boolean {
   const { until, isSolo } = getPermit(state, at);
   // The takeover is over once the master may serve or, with unmanaged roles, once a replica follows it.
   if (assignment.leaseMs === null ? !isSolo : at < until) return false;
+  // After the promotion, the master still needs its first leases. That wait counts only for a limited time.
   return takeover.phase !== 'done' || at < takeover.startedAt + 3 * getLeaseMs(state);
 }
 
@@ -231,6 +235,7 @@ function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardStat
       return { ...state, calls: { ...calls, sample }, takeover, grantedUntil };
     }
     case 'server-changed':
+      // `IDLE` drops the call in flight and makes the next one due at once.
       return { ...state, sampledAt: -Infinity, calls: { ...state.calls, sample: IDLE } };
     case 'run-accepted':
       return { ...state, acceptedRunId: event.runId };
@@ -256,8 +261,10 @@ function getBrokerFence(assignment: ShardAssignment, at: number): number {
 /** Checks whether all other servers of the shard replicate this one in this term, so that none is left to wait for. */
 function isUnopposed(state: ShardState): boolean {
   const { replicas, assignment } = state;
+  // The old master of a recreated shard is not among the replicas, so they prove nothing about it.
   if (!isReadyMaster(state) || assignment.sync.isRecreated) return false;
   if (replicas.length === 0) return getPredecessorLeaseMs(assignment) === 0;
+  // `intactRunId` is set once a replica has granted this master a lease.
   return replicas.every(({ intactRunId }) => intactRunId !== null);
 }
 
@@ -276,6 +283,7 @@ function onAssigned(state: ShardState, assignment: ShardAssignment, at: number):
     sync.term !== before.sync.term &&
     (sync.inSync.length > 0 || sync.isRecreated === true);
   if (role === before.role && !isPromotedAgain) {
+    // The record says `promoting` until the broker has heard from the new master.
     const isReported = getSyncState(sync) !== 'promoting' && isReadyMaster(state);
     const takeover = isReported ? null : state.takeover;
     const brokerLeaseUntil = getBrokerLeaseUntil(state, sync);
@@ -308,9 +316,9 @@ function onAssigned(state: ShardState, assignment: ShardAssignment, at: number):
 }
 
 /**
- * Returns the replicas of a demoted master, whose leases start its grace period. If these have expired, it gets one
- * only while an in-sync successor is taking over. Otherwise nothing would confirm its replies, and clients would wait
- * in vain.
+ * Returns the replicas of a demoted master. When their leases expire, a grace period starts in which it may still
+ * deliver the replies that they confirm. If the leases have already expired, it gets one only while an in-sync
+ * successor is taking over. Otherwise nothing would confirm its replies, and clients would wait in vain.
  */
 function keepForGrace(state: ShardState, { sync }: ShardAssignment, at: number): Replica[] {
   const { until } = getPermit(state, at);
@@ -345,6 +353,7 @@ function onSample(state: ShardState, sample: ServerSample | null, at: number): S
   const sampledAt = state.calls.sample.sentAt;
   const next = { ...state, server: sample, sampledAt };
   if (sample.following !== null) {
+    // If the previous sample showed a master, the server has become a replica again and needs a new takeover.
     const running = state.server?.following === null ? null : state.takeover;
     if (running !== null) return { ...next, takeover: applyProgress(running, sample, at) };
     return { ...forgetReplicas(next), takeover: createTakeover(state, sample, at) };
@@ -362,7 +371,10 @@ function onSample(state: ShardState, sample: ServerSample | null, at: number): S
   };
 }
 
-/** Adds a position of the master to a replica's backlog. It also becomes the barrier if there is no valid one. */
+/**
+ * Adds a position of the master to a replica's backlog. If there is no valid barrier, it also becomes that: the
+ * position that the replica must reach before it may be proposed as in sync.
+ */
 function addSample(replica: Replica, position: Position, at: number): Replica {
   const barrier = replica.barrier?.history === position.history ? replica.barrier : position;
   return { ...replica, barrier, backlog: addPosition(replica.backlog, position, at) };
@@ -392,14 +404,17 @@ function createTakeover(state: ShardState, { following }: ServerSample, at: numb
  */
 function onLeaseReply(state: ShardState, replica: Replica, grant: LeaseReply): ShardState {
   const { server, takeover, assignment } = state;
+  // `resync` denies the lease because the replica has restarted or needs a full sync.
   const reply = grant === 'resync' ? null : grant;
   if (server === null || !isReadyMaster(state)) {
     const node = replica.peer.nodeAddress;
+    // A rival counts only if it is still the process that the record names.
     const position =
       reply?.runId === getReplicaRunId(assignment.sync, node) ? reply.position : null;
     const compared = takeover && server && applyRival(takeover, node, position, server.position);
     return { ...withReplica(state, replica), takeover: compared };
   }
+  // The replica's proxy replies, but none of its leases has been accepted yet.
   const isAttaching = reply !== null && replica.leasedAt === -Infinity;
   if (reply !== null && reply.leaseMs > 0 && reply.position.history === server.position.history)
     return onGrant(state, { ...replica, isAttaching }, reply);
@@ -417,6 +432,7 @@ function onGrant(state: ShardState, replica: Replica, grant: LeaseGrant): ShardS
   const backlog = dropReached(replica.backlog, grant.position);
   const progress = { ...replica, backlog, intactRunId: grant.runId };
   const isManaged = state.assignment.leaseMs !== null;
+  // The replica is out of sync, or lagging while the master serves under a lease from the broker.
   const isRejoining = (isManaged && !isNeeded) || sentAt < state.brokerLeaseUntil;
   const maxLagMs = getLeaseMs(state) * (isRejoining ? REJOIN_LAG_FRACTION : 1);
   if (sentAt - backlog.reachedAt > maxLagMs) {
@@ -493,8 +509,9 @@ function getSampleDueAt(state: ShardState, at: number): number {
     return getRetryAt(sentAt, takeover.progressAt, TAKEOVER_POLL_MS.position);
   const isFencing = takeover?.phase === 'fencing';
   const isUrgent = isTakingOver(state, at) && (isFencing || usesLeases(state));
+  // Without leases, one sample is enough until the server changes.
   if (!isUrgent && !usesLeases(state) && sentAt > -Infinity) return Infinity;
-  // Sample as soon as a grace period ends, because dropping the replica waits for that.
+  // Sample as soon as a grantor's time to reply has run out, because dropping it waits for that sample.
   const grantors = state.witness === null ? state.replicas : [state.witness];
   const graceEnds = grantors.map((each) => getGraceEndsAt(state, each));
   const dueAt = isUrgent ? sentAt + TAKEOVER_POLL_MS.sample : getRoundAfter(state, sentAt);
@@ -512,9 +529,11 @@ function getLeaseDueAt(state: ShardState, replica: Replica, at: number): number 
   // Clients wait for the first lease of a term, which the replica grants as soon as its link is up.
   if (isTakingOver(state, at) && replica.isAttaching)
     return getRetryAt(sentAt, replica.unansweredSince ?? sentAt, TAKEOVER_POLL_MS.lease);
+  // Poll quickly while a needed replica has yet to grant its first lease, or has granted it and is catching up.
   const isJoining = replica.isAttaching
     ? replica.isNeeded && at < getGraceEndsAt(state, replica)
     : at < replica.leaseUntil && replica.caughtUpRunId === null;
+  // An old master that was replaced without a handover is probably down, so it is not polled quickly.
   const isAwaited = at >= replica.leaseUntil && !hasFailedOver(takeover, replica.peer);
   const isUrgent = isJoining || (isAwaited && isTakingOver(state, at));
   return isUrgent ? sentAt + TAKEOVER_POLL_MS.lease : getRoundAfter(state, sentAt);

@@ -9,6 +9,8 @@
 //
 // A switchover and a failover take the same steps. The old master's silence counts from when it was last heard, so the
 // first waits for a master that stalls, and in the second that time has already passed.
+//
+// `at` is the current time. `grantedUntil` is when the last lease that the old master may hold expires.
 
 import type {
   Deadlines,
@@ -51,6 +53,7 @@ interface TakeoverBase {
 
 export type Takeover = TakeoverBase &
   (
+    /** The old master's final position is awaited until `replyDeadline`, even if its lease expires sooner. */
     | { readonly phase: 'fencing'; readonly replyDeadline: number }
     | {
         readonly phase: 'catching-up';
@@ -65,14 +68,19 @@ export type Takeover = TakeoverBase &
     | {
         readonly phase: 'comparing';
         readonly outcome: TakeoverOutcome;
+        /** When the comparison began. */
         readonly since: number;
-        /** The rival that is furthest ahead. */
+        /** The rival that is furthest ahead of this replica, or `null` if none is known to be ahead. */
         readonly ahead: { readonly node: NodeAddress; readonly position: Position } | null;
       }
     | { readonly phase: 'done'; readonly outcome: TakeoverOutcome }
   );
 
-/** How a takeover ended. Only `caught-up` guarantees that no asynchronously replicated write is lost. */
+/**
+ * How a takeover ended. Only `caught-up` guarantees that no asynchronously replicated write is lost. Otherwise the
+ * replica did not reach the old master's final position (`incomplete`), the old master's proxy had no position to
+ * report (`master-down`), or that proxy never confirmed that it had stopped (`lease-expired`).
+ */
 export type TakeoverOutcome = 'caught-up' | 'incomplete' | 'master-down' | 'lease-expired';
 
 /** Time to wait for the old master's position even if its lease has already expired. */
@@ -82,6 +90,10 @@ const RIVAL_WAIT_MS = 100;
 /** Maximum time to wait for the promotion of a rival that is ahead, which the broker may reject. */
 const PROMOTION_WAIT_MS = 1000;
 
+/**
+ * Derives the limits from how long a proxy (`silentMs`), a replication link (`linkSilentMs`) and a Redis server
+ * (`serverBusyMs`) may be silent before they count as failed.
+ */
 export function getTakeoverLimits(shard: {
   readonly deadlines: Deadlines;
   readonly durability: Durability;
@@ -91,6 +103,7 @@ export function getTakeoverLimits(shard: {
   // In the replicated modes, a replica of the set has every acknowledged write. Catching up only spares the old master
   // a full sync, which is not worth a wait for a link that was already lagging.
   const isComplete = shard.durability !== 'async' && shard.sync.inSync.length > 0;
+  // The old master had a lease from the broker only if its replicas were lagging.
   const linkMs = shard.sync.brokerLeaseMs > 0 ? 0 : linkSilentMs;
   return {
     silentMs: silentMs + REPLY_WAIT_MS,
@@ -165,6 +178,7 @@ export function applyRival(
   if (takeover.phase !== 'comparing') return takeover;
   const rivals = takeover.rivals.filter((each) => each !== node);
   const best = takeover.ahead?.position ?? own;
+  // Offsets are comparable only within one replication ID (`history`).
   const isAhead = position?.history === best.history && position.offset > best.offset;
   return { ...takeover, rivals, ahead: isAhead ? { node, position } : takeover.ahead };
 }
@@ -181,7 +195,7 @@ export function getDeadline(takeover: Takeover, grantedUntil: number): number {
   return Math.min(heardAt + limits.silentMs, progressAt + limits.stalledMs);
 }
 
-/** Ends the takeover if its deadline has passed. */
+/** Ends the current phase if its deadline has passed. */
 export function applyDeadline(takeover: Takeover, grantedUntil: number, at: number): Takeover {
   if (at < getDeadline(takeover, grantedUntil)) return takeover;
   if (takeover.phase === 'comparing')

@@ -13,7 +13,10 @@ import {
   type WitnessLease,
 } from './shard-state.ts';
 
-/** Returns the state for the witness of an assignment, or `null` if it has none. */
+/**
+ * Returns the state for the witness of an assignment, or `null` if it has none. If the witness `isNeeded`, the master
+ * serves only while it holds a lease from it.
+ */
 export function createWitness(
   { role, leaseMs, sync: { witness } }: ShardAssignment,
   isNeeded: boolean,
@@ -27,11 +30,14 @@ export function createWitness(
 export function assignWitness(state: ShardState, assignment: ShardAssignment): WitnessLease | null {
   const { witness, assignment: before } = state;
   const { sync } = assignment;
+  // `sync` is the broker's record of the shard. It says `isWitnessed` once the master's confirmation has arrived.
   const isRecorded = sync.isWitnessed === true;
+  // A master without leases (`leaseMs` is `null`) did not know the record, so it must assume that it needs the witness.
   const next = createWitness(assignment, isRecorded || before.leaseMs === null);
   const isSame =
     witness?.peer.nodeAddress === next?.peer.nodeAddress && sync.term === before.sync.term;
   if (witness === null || !isSame) return next;
+  // A confirmation may be in flight. Only a newer record makes sure that the broker can no longer accept it.
   const isNewer = sync.version > before.sync.version;
   return { ...witness, isNeeded: isRecorded || (witness.isNeeded && !isNewer) };
 }
@@ -39,6 +45,7 @@ export function assignWitness(state: ShardState, assignment: ShardAssignment): W
 /** Ends the call. A grant extends the lease, and makes the witness needed because the master may now propose it. */
 export function applyWitnessReply(witness: WitnessLease, reply: LeaseReply): WitnessLease {
   const call = { ...witness.call, id: null };
+  // The request has failed or was denied.
   if (reply === null || reply === 'resync' || reply.leaseMs === 0) return { ...witness, call };
   const leaseUntil = call.sentAt + reply.leaseMs;
   return { ...witness, call, isNeeded: true, leaseUntil, unansweredSince: null };
@@ -56,5 +63,6 @@ export function grantWitnessLease(
   if (!isWitness || ownLeaseMs === null) return null;
   // After a restart, this proxy waits only for its own lease duration.
   const leaseMs = Math.min(request.leaseMs, ownLeaseMs);
+  // A witness has none of the shard's data, so the run ID and the position are placeholders.
   return { leaseMs, runId: '', position: { history: '', offset: 0 } };
 }

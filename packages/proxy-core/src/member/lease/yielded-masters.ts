@@ -7,11 +7,12 @@ import type { MasterPosition } from './position.ts';
 export interface YieldedMastersOptions {
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Sends a request to every event loop, and merges their responses. */
   readonly queryLoops: QueryLoops;
   readonly servers: {
     /** Checks whether the commands in flight are worth waiting for. */
     expectsReplies(master: NodeAddress): boolean;
-    /** Called once the master has no more commands in flight. */
+    /** Reads the master's replication position. Called once it has no more commands in flight. */
     fetchFinalPosition(master: NodeAddress, epoch: Epoch): Promise<MasterPosition>;
   };
   /** Called whenever a master has been yielded ahead of the metadata. */
@@ -71,6 +72,7 @@ export class YieldedMasters {
       existing = { epoch, settled };
       this.#yielded.set(master, existing);
       logger.info({ node: master, epoch }, 'yielding master to another proxy');
+      // Otherwise the routing table already reflects the takeover.
       if (routingEpoch < epoch) onChange();
     }
     const position = existing.settled.then(() => servers.fetchFinalPosition(master, epoch));

@@ -46,6 +46,7 @@ export class Leftovers {
   #deletedCount = 0;
   /** The error with which the server refused the last sweep, so that it is logged once. Otherwise `null`. */
   #lastRejection: string | null = null;
+  /** Cancels the next pass, which is due at the end of the grace period or after `RETRY_MS`. */
   #cancelTimer: CancelTimer = () => undefined;
 
   constructor(server: NodeAddress, context: MigrationContext) {
@@ -117,6 +118,7 @@ export class Leftovers {
   async #pass(): Promise<boolean> {
     const store = this.#context.getStore(this.#server);
     const hasRecord = await store.mayExist();
+    // `null` means that the check has failed, so the pass is retried.
     if (hasRecord !== true) return hasRecord === false;
     const record = await store.read();
     if (!record.ok || this.#isStale || this.#isStopped) return false;
@@ -147,6 +149,7 @@ export class Leftovers {
     if (this.#hasStrayKeys === hasStrayKeys) return;
     this.#hasStrayKeys = hasStrayKeys;
     this.#deletedCount = 0;
+    // The routing table carries this flag, so it is published again.
     this.#context.onRoutes();
   }
 
@@ -155,6 +158,7 @@ export class Leftovers {
     const { logger } = this.#context;
     const node = this.#server;
     if (!(await this.#context.endTransfers(node)) || !isNeeded()) return false;
+    // A sweep without a ticket belongs to no transfer, so the next transfer to this server ends it.
     this.#sweep = this.#context.sweep(node, { ranges, isNeeded, ticket: null });
     const result = await this.#sweep.done;
     this.#deletedCount += this.#sweep.progress.keysDeleted;

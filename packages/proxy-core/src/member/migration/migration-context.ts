@@ -40,10 +40,10 @@ export interface MigrationContext extends ServerAccess {
   getSharedSource(source: NodeAddress): SharedSource;
   /**
    * Waits until no event loop uses an older routing table and the server has replied to all commands sent before.
-   * Resolves to false if that could not be confirmed.
+   * With `null`, waits only for the table. Resolves to false if that could not be confirmed.
    */
   settle(server: NodeAddress | null): Promise<boolean>;
-  /** Called when the set of locally served slots has changed. */
+  /** Publishes the routing table again, after a change in which slots are served or blocked, or have leftover keys. */
   onRoutes(): void;
   /**
    * Kills the server's connections from earlier transfers and sweeps, so that none of their commands can execute

@@ -21,7 +21,10 @@ import { findSweepBlocker } from './sweep-blocker.ts';
 /** The requests that a source sends to the destination. */
 export type MigrationVerb = 'claim' | 'prepare' | 'take';
 
-/** A reply to the source. See `PeerStatus`. `PENDING` can be followed by the reason. */
+/**
+ * A reply to the source: this server does not own the slots (`FREE`), owns them (`TAKEN`), awaits the transfer with the
+ * given ticket (`READY`), or cannot tell yet (`PENDING`, optionally with the reason).
+ */
 export type MigrationReply = 'FREE' | 'TAKEN' | `READY ${string}` | `PENDING${string}`;
 
 interface Prepared {
@@ -39,6 +42,7 @@ interface Prepared {
 /** The suffix of an error that a command has caused inside a script. */
 const SCRIPT_LOCATION = / script: .*/;
 const RETRY_MS = 100;
+/** The poll interval while a replica runs another Redis release than the server. */
 const RELEASE_RETRY_MS = 1000;
 const POLL_MS_MIN = 2;
 /** Time by which a transfer is delayed while a replica of the destination is missing. */
@@ -58,10 +62,14 @@ const FULL_WAIT_MS = 60_000;
  * Ownership is persisted on the destination server (see `MigrationRecord`); this object caches it.
  */
 export class MigrationDestination {
+  /** This end (side) of the migration: its ID, its slots, and the addresses of both servers and their proxies. */
   readonly end: TaskEnd;
   /** Whether the server has taken the slots. `unknown` until its record has been read, and again after it restarts. */
   #ownership: 'unknown' | 'non-owner' | 'owner' = 'unknown';
-  /** The run ID of the server process that is known to own the slots. */
+  /**
+   * The run ID of the server process that is known to own the slots. `null` if no process was trusted at that time, and
+   * `undefined` if any was.
+   */
   #run: string | null | undefined = undefined;
   /** A message that names the replicas still behind `REPLICA_WAIT_MS` after the handover. `null` before then. */
   #replicaWait: string | null = null;
@@ -70,6 +78,7 @@ export class MigrationDestination {
   readonly #context: MigrationContext;
   readonly #store: RecordStore;
   readonly #logger: Logger;
+  /** The monotonic time from which the wait for missing replicas counts. */
   readonly #createdAt: number;
   /**
    * The name of a canary key whose absence at the handover reveals a flush. Precomputed, because finding it takes
@@ -84,6 +93,7 @@ export class MigrationDestination {
   #claimCheck: Promise<string | null> | null = null;
   /** True if a transfer may have written to the server. */
   #hasWrittenWitness = false;
+  /** Cancels the next poll of `#loadOwnership` or `#watchReplicas`. */
   #cancelTimer: CancelTimer = () => undefined;
   #isStopped = false;
   /** True once clients have been blocked for the maximum time without a reply from the server. */
@@ -141,6 +151,7 @@ export class MigrationDestination {
     if (this.#ownership === 'owner') return 'TAKEN';
     // The server may have lost its data, in which case only its replica knows who owns the slots.
     if (this.#context.getRunId(meta.dstNodeAddress) === null) return 'PENDING';
+    // A master that may not serve may have been replaced by a failover.
     if (!this.#context.isServing(meta.dstNodeAddress)) return 'PENDING';
     if (verb === 'prepare') {
       const reply = await this.#prepare(arg);
@@ -152,6 +163,7 @@ export class MigrationDestination {
         ? (record: MigrationRecord) => withoutAttempt(record, ranges)
         : (record: MigrationRecord, run: string) =>
             withHandover(record, ranges, { attempt: arg, run });
+    // The handover is recorded only if the witness key shows that the server was not flushed.
     const witness = verb === 'take' ? this.#witness : null;
     const changed = await this.#store.change(edit, witness);
     if (!changed.ok || this.#isStopped) return 'PENDING';
@@ -233,6 +245,7 @@ export class MigrationDestination {
       return this.#prepared === existing ? `READY ${existing.ticket}` : 'PENDING';
     }
     const next = { attempt, ticket: randomBytes(8).toString('hex'), isClean: false };
+    // This sets `hasStrayKeys`, which the event loops learn from the routing table.
     this.#prepared = next;
     this.#context.onRoutes();
     void this.#makeReady(next);
@@ -254,6 +267,7 @@ export class MigrationDestination {
     await this.#waitForReplicas(prepared);
     if (this.#isStopped || this.#prepared !== prepared) return;
     const isClean = await this.#clearSlots(prepared);
+    // The record may have been written after the migration ended, so the cleanup must read it again.
     if (this.#isStopped) this.#context.onAborted(this.end.meta.dstNodeAddress);
     if (this.#prepared === prepared) this.#prepared = isClean ? { ...prepared, isClean } : null;
   }
@@ -344,6 +358,7 @@ export class MigrationDestination {
     let initialFree: number | null = null;
     while (isNeeded() && clock.monotonicMs() < until) {
       const now = await this.#store.memory();
+      // Stop once the free memory has grown by the share of `maxmemory` that lies above `FULL_SHARE`.
       if (now.ok) {
         initialFree ??= max - now.value.used;
         if (now.value.max - now.value.used > initialFree + (1 - FULL_SHARE) * max) return;
@@ -397,7 +412,7 @@ export class MigrationDestination {
 
   /**
    * Polls until every replica that can be promoted has reached `offset`. If `offset` is `null`, the
-   * master's current offset is used.
+   * master's current offset is used. `since` is the monotonic time at which the wait began.
    */
   async #watchReplicas(offset: number | null, since: number): Promise<void> {
     const run = this.#run;
@@ -413,6 +428,7 @@ export class MigrationDestination {
         return;
       }
       const count = role.replicas.length;
+      // Replicas report their offsets only once per second, so the first poll asks them to do it now.
       if (offset === null && count > 0) void this.#store.requestReplicaAcks(count);
       if (clock.monotonicMs() - since >= REPLICA_WAIT_MS) {
         this.#replicaWait = `waiting for the replica ${behind.join(' or ')}; the source keeps its keys until then`;

@@ -57,10 +57,12 @@ const RECOVERY_MS = 2000;
  * are large values whose writes cannot be replayed, so that they may have to be copied during the handover.
  */
 export class MigrationSource {
+  /** This end (side) of the migration: its ID, its slots, and the addresses of both servers and their proxies. */
   readonly end: TaskEnd;
   readonly #context: MigrationContext;
   /** Keeps attempt names distinct from those of an earlier process. */
   readonly #prefix: string;
+  /** The connection to the destination proxy. */
   readonly #peer: RedisControlClient;
   #state: SourceTask;
   /** The latest transfer, or `null` before the first and after one has failed or was cancelled. */
@@ -68,6 +70,7 @@ export class MigrationSource {
   #speed: TransferSpeed = {};
   /** Issued by the destination, and presented to it at the handover. */
   #ticket = '';
+  /** Cancels the state machine's next retry or poll. */
   #cancelTimer: CancelTimer = () => undefined;
   #isStopped = false;
   /** True once clients have been blocked for the maximum time without a reply from the destination. */
@@ -81,9 +84,14 @@ export class MigrationSource {
   /** Phase changes that have not been logged yet. */
   readonly #unreported: { readonly task: string; readonly from: string; readonly to: string }[] =
     [];
+  /** Cancels the timer that sets `#isWaitOver`. */
   #cancelWait: CancelTimer = () => undefined;
+  /** Cancels the timer that clears a reported stall after `RECOVERY_MS`. */
   #cancelRecovery: CancelTimer = () => undefined;
 
+  /**
+   * `isOwner` means that the destination cannot have taken the slots. Otherwise clients wait until it has been asked.
+   */
   constructor(end: TaskEnd, context: MigrationContext, isOwner: boolean, prefix: string) {
     this.end = end;
     this.#context = context;
@@ -123,6 +131,7 @@ export class MigrationSource {
       to: this.end.meta.dstNodeAddress,
       state: isPaused && (phase === 'preparing' || phase === 'copying') ? 'paused' : phase,
       attempt,
+      // Whether the transfer replays the replication stream (`writes`), or copies changed keys again (`keys`).
       follows: copy?.follows ?? 'writes',
       done: copy === undefined ? 0 : estimateCopiedFraction(copy),
       sourceKeys: copy?.keysTotal ?? 0,
@@ -152,6 +161,7 @@ export class MigrationSource {
 
   /** Limits how long a handover may block clients to copy large values whose writes cannot be replayed. */
   setMaxBlockingTime(ms: number): void {
+    // A new limit may be enough, so it is tried without the backoff.
     if (ms !== this.#maxBlockingMs) this.#longHandoverAt = -Infinity;
     this.#maxBlockingMs = ms;
   }
@@ -294,6 +304,7 @@ export class MigrationSource {
 
   async #request(verb: MigrationVerb): Promise<PeerReply> {
     const taskArgs = encodeMigrationTask(this.end.task).split(' ');
+    // The destination issues one ticket per attempt name, so repeating `prepare` returns the same ticket.
     const arg = verb === 'take' ? this.#ticket : `${this.#prefix}-${this.#state.attempt}`;
     const command = ['UMCTL', SUBCOMMANDS[verb], MIGRATION_VERSION, ...taskArgs, arg];
     const reply = await this.#peer.call(command);
@@ -315,6 +326,7 @@ export class MigrationSource {
     if (!this.#context.isServing(meta.srcNodeAddress)) return PENDING;
     const reply = await this.#request('prepare');
     if (this.#isStopped || (reply.status !== 'ready' && reply.status !== 'taken')) return reply;
+    // Only a destination's entries have a ticket (`attempt`) and a run ID.
     const entry = { ranges, state: 'handed-over', attempt: '', run: '' } as const;
     const store = this.#context.getStore(meta.srcNodeAddress);
     const written = await store.change((record) => withRecordEntry(record, entry));
@@ -341,9 +353,11 @@ export class MigrationSource {
       taskId,
       clock,
       logger,
+      // The destination has deleted its old keys of these slots during `prepare`.
       isDestinationSwept: true,
       // A restart would delete the keys on the destination, which may own the slots by then.
       limits: { restartsMax: 0 },
+      // Checked before the first write, so that a transfer whose ticket was revoked writes nothing.
       isAllowed: async () => (await this.#request('prepare')).ticket === taskId,
     });
     this.#transfer = transfer;
@@ -381,6 +395,7 @@ export class MigrationSource {
     const longAt = this.#longHandoverAt + LONG_HANDOVER_BACKOFF * this.#maxBlockingMs;
     const isLong = failures >= SHORT_HANDOVERS && clock.monotonicMs() >= longAt;
     const finished = await this.#catchUp(transfer, ms, isLong ? this.#maxBlockingMs : 0);
+    // Deferred values could not be copied in time.
     const isTooBusy = !finished.ok && finished.code === 'VALUE_TOO_BUSY';
     if (isTooBusy && isLong) {
       this.#longHandoverAt = clock.monotonicMs();
@@ -399,7 +414,10 @@ export class MigrationSource {
     });
   }
 
-  /** Flushes the writes of all commands sent to the source so far to the destination, then suspends the transfer. */
+  /**
+   * Flushes the writes of all commands sent to the source so far to the destination, then suspends the transfer. The
+   * time limit is `ms`, or `deferredMs` once only deferred values are left.
+   */
   async #catchUp(
     transfer: SlotTransfer,
     ms: number,
@@ -409,6 +427,7 @@ export class MigrationSource {
     const startedAt = clock.monotonicMs();
     const isSettled = await new Promise<boolean>((resolve) => {
       clock.after(ms, () => resolve(false));
+      // Waits until all event loops have the latest routes, and the server has answered their earlier commands.
       void this.#context.settle(this.end.meta.srcNodeAddress).then(resolve);
     });
     const elapsedMs = clock.monotonicMs() - startedAt;
@@ -430,7 +449,10 @@ export class MigrationSource {
   }
 }
 
-/** Checks whether the destination may have taken the slots. Unlike `blocking`, these phases have no time limit. */
+/**
+ * Checks whether the destination may have taken the slots: it is being asked whether it has (`resolving`), or to do so
+ * (`committing`). Unlike `blocking`, these phases have no time limit.
+ */
 function isOwnerUnknown({ phase }: SourceTask): boolean {
   return phase === 'resolving' || phase === 'committing';
 }

@@ -73,6 +73,10 @@ export type RecordErrorCode =
 export class RecordStore {
   readonly #client: RedisControlClient;
   readonly #getRunId: () => string | null | undefined;
+  /**
+   * Returns the command that advances the commit marker, or no arguments if the server has none. The marker is a key by
+   * which a restarted master is compared with its replicas. See protocol/commit-marker.ts.
+   */
   readonly #getMarker: () => readonly string[];
   /** The run ID of the connected server, or empty if no connection is ready. */
   #run = '';
@@ -114,7 +118,7 @@ export class RecordStore {
     const reply = await this.#client.call(['INFO', 'keyspace']);
     if (!reply.ok) return null;
     if (!(getReplyText(reply.value) ?? '').includes(`db${BOOKKEEPING_DATABASE}:`)) return false;
-    // That database usually has only the owner mark. Unlike a read, this counts no keyspace miss.
+    // That database usually has only other keys of the proxy. Unlike GET, MEMORY USAGE counts no keyspace miss.
     const [selected, size] = await Promise.all([
       // The connection must stay in this database, where the record is read and written.
       this.#client.request(['SELECT', `${BOOKKEEPING_DATABASE}`]),
@@ -227,6 +231,7 @@ export class RecordStore {
     const record = parseRecord(text);
     if (record === null) return err('ERROR_REPLY', `${RECORD_KEY} is not a valid migration record`);
     const run = this.#getRunId();
+    // The connected process is not the trusted one, or none is trusted (`null`), so its record may be outdated.
     if (run !== undefined && run !== this.#run) {
       return err('UNREACHABLE', 'the server has not yet been checked for data loss');
     }
@@ -278,6 +283,7 @@ export class RecordStore {
    */
   async #endPrevious(run: string): Promise<Outcome<null, RecordErrorCode>> {
     const previous = this.#connection;
+    // After a restart, the old connection is gone, and its ID may belong to another client.
     if (previous?.run === run) {
       const killed = await this.#client.request(['CLIENT', 'KILL', 'ID', previous.id]);
       if (!killed.ok) return killed;

@@ -26,12 +26,14 @@ import {
   MigrationDestination,
 } from './migration-destination.ts';
 
+/** Replaces the names of keys in a migration's status. */
 const HIDDEN_KEY = 'a key (named in the log of the source proxy)';
 
 export interface SlotMigratorOptions extends ServerAccess {
   readonly logger: Logger;
   readonly deadlines: MigrationContext['deadlines'];
   readonly queryLoops: QueryLoops;
+  /** Counts the keys that transfers read, so that they are subtracted from the servers' keyspace hits. */
   readonly lookups?: Pick<OwnLookups, 'add'>;
   /** Lists the local servers that are configured as masters, including those without slots. */
   readonly masters: () => readonly NodeAddress[];
@@ -105,6 +107,7 @@ export class SlotMigrator {
       isMigrationPaused,
     } = table.config;
     for (const source of this.#sources.values()) {
+      // Both rates are per proxy, so its migrations share them. 0 means no limit and no fixed rate.
       source.setSpeed({ limit: limit / this.#sources.size, fixed: fixed / this.#sources.size });
       source.setMaxBlockingTime(table.config.migration.maxBlockingTime);
       source.setPaused(isMigrationPaused);
@@ -117,6 +120,7 @@ export class SlotMigrator {
     for (const id of this.#stallReasons.keys()) {
       if (!this.#sources.has(id) && !this.#destinations.has(id)) this.#stallReasons.delete(id);
     }
+    // These sources had handed their slots over, and their servers still have the keys.
     const left = gone.filter(({ hasStrayKeys }) => hasStrayKeys);
     this.#updateLeftovers(table, ends, new Set(left.map(({ end }) => end.meta.srcNodeAddress)));
     this.#isUpdating = false;
@@ -127,6 +131,7 @@ export class SlotMigrator {
    * not show yet.
    */
   buildRoutes(table: RoutingTable): RoutingTable {
+    // `checkRunId` detects a restarted server by the run IDs in `#routed`, so it needs the new table first.
     this.#routed = table;
     this.#isUpdating = true;
     for (const destination of this.#destinations.values()) destination.checkRunId();
@@ -147,6 +152,7 @@ export class SlotMigrator {
       ...this.#destinations.values(),
       ...this.#leftovers.values(),
     ];
+    // Stray keys are those on a server that does not serve their slot.
     const hasStrayKeys = keepers.some((keeper) => keeper.hasStrayKeys);
     const shown = withMovedSlots(table, moved);
     return hasStrayKeys ? { ...shown, hasStrayKeys } : shown;
@@ -173,6 +179,7 @@ export class SlotMigrator {
       // Every ACL user and every broker token can read this.
       return { ...progress, problem: redactKeys(stallReason ?? reported ?? '', HIDDEN_KEY) };
     });
+    // A destination reports a stall only after the handover, while it waits for its replicas.
     const incoming = [...this.#destinations.values()].flatMap(({ end, stallReason: problem }) => {
       const { srcNodeAddress: from, dstNodeAddress: to } = end.meta;
       return problem === null
@@ -193,8 +200,8 @@ export class SlotMigrator {
 
   /**
    * Cancels a migration at the broker's request.
-   * @returns 'pending' if the slot owner is not known yet, or `null` if this proxy is not the source of such a
-   * migration.
+   * @returns 'committed' if the destination has already taken the slots, 'pending' if their owner is not known yet, or
+   * `null` if this proxy is not the source of such a migration.
    */
   cancel(task: MigrationTask): 'cancelled' | 'committed' | 'pending' | null {
     const end = toTaskEnd(task);
@@ -259,7 +266,7 @@ export class SlotMigrator {
     return new MigrationDestination(end, this.#context, isOwner);
   }
 
-  /** Keeps one `Leftovers` per local master. `sources` are the servers whose handed-over slots were just committed. */
+  /** Keeps a cleanup of migrated keys per local master. The migrations from `sources` have just been committed. */
   #updateLeftovers(
     table: RoutingTable,
     ends: readonly TaskEnd[],
@@ -317,6 +324,7 @@ export class SlotMigrator {
     const ask = (target: NodeAddress | null): Promise<boolean> =>
       new Promise((resolve) => {
         const request = { kind: 'settle', server: target } as const;
+        // `count` is the number of connections for which it could not be confirmed.
         this.#options.queryLoops(request, (count) => resolve(count === 0));
       });
     // Once every event loop has replied, all use the new routing table and have ended the commands that block on
@@ -333,6 +341,7 @@ export class SlotMigrator {
     return sweepSlots({
       server: servers.getOwnTransferEndpoint(address),
       isSwept: (slot) => marks[slot] === 1 && isNeeded(),
+      // Each client database other than 0 belongs to one slot, and is deleted with it.
       includesDatabases: true,
       // `endTransfers` finds the connection by this name.
       name: `um-copy-${ticket ?? 'leftovers'}`,
@@ -380,6 +389,7 @@ function isServedBy(table: RoutingTable, server: NodeAddress, ranges: SlotRanges
   if (index < 0) return false;
   for (const [start, end] of ranges) {
     for (let slot = start; slot <= end; slot++) {
+      // A slot that is blocked for a handover may already belong to another server.
       if (slots[slot] !== index || (handedOver?.[slot] ?? 0) !== 0) return false;
     }
   }

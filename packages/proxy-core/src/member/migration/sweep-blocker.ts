@@ -16,6 +16,7 @@ export async function findSweepBlocker(
   { ranges, meta: { dstNodeAddress: address } }: TaskEnd,
   record: MigrationRecord,
 ): Promise<string | null> {
+  // The keys of such slots are known copies: from an unfinished transfer to this server, or left by one from it.
   const unaccounted = record
     .filter(({ state }) => state === 'staged' || state === 'handed-over')
     .reduce((left, entry) => subtractRanges(left, entry.ranges), ranges);
@@ -44,6 +45,7 @@ async function hasKeys(client: RedisControlClient, ranges: SlotRanges): Promise<
   const keyspace = await client.request(['INFO', 'keyspace']);
   if (!keyspace.ok) return null;
   const info = parseInfo(getReplyText(keyspace.value) ?? '');
+  // Each client database other than 0 belongs to one slot as a whole, so only database 0 needs a scan.
   if (listDatabasesInSlots(info, (slot) => hasSlot(ranges, slot)).length > 0) return true;
   for (let cursor = '0'; ;) {
     const [next, page] = await request('SCAN', cursor, 'COUNT', '500');

@@ -12,6 +12,7 @@ export interface TaskEnd {
   /** The same on both sides. It changes when the broker replans the migration. */
   readonly id: string;
   readonly ranges: SlotRanges;
+  /** Names the source and destination servers, and their proxies. */
   readonly meta: MigrationMeta;
   /** The migration as UMCTL INFOMGR lists it. */
   readonly task: MigrationTask;
@@ -28,6 +29,7 @@ export function toTaskEnd(task: MigrationTask): TaskEnd | null {
   if (tag.kind === 'none') return null;
   const { meta } = tag;
   const { clusterName } = task;
+  // The destination's tag is `importing`. Both sides encode it as `migrating`, so that they get the same ID.
   const id = encodeMigrationTask({
     clusterName,
     slots: { ranges, tag: { kind: 'migrating', meta } },

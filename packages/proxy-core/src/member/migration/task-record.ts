@@ -45,6 +45,7 @@ export function withHandover(
 ): MigrationRecord | null {
   const entry = findEntry(record, ranges);
   if (entry?.state !== 'staged' || transfer.attempt === '') return null;
+  // `attempt` is the ticket that identifies a transfer. `run` is the server's run ID, which differs after a restart.
   if (entry.attempt !== transfer.attempt || entry.run !== transfer.run) return null;
   return withRecordEntry(record, { ...entry, state: 'taken', attempt: '' });
 }

@@ -65,10 +65,13 @@ export type SourceEvent =
   | { readonly kind: 'copied' | 'copy-failed'; readonly attempt: number }
   /** While commands are blocked: the destination has caught up, or the wait timed out. */
   | { readonly kind: 'finished' | 'timed-out'; readonly attempt: number }
+  /** The delay of a `pause` effect is over, or an administrator has paused or resumed migrations. */
   | { readonly kind: 'timer' | 'paused' | 'resumed' };
 
 export type SourceEffect =
+  /** Asks the destination who owns the slots (`claim`), to get ready for a transfer, or to take the slots. */
   | { readonly kind: 'call'; readonly verb: 'claim' | 'prepare' | 'take' }
+  /** Schedules a `timer` event. It is unrelated to an administrator's pause. */
   | { readonly kind: 'pause'; readonly ms: number }
   | { readonly kind: 'copy' | 'stop-copy' }
   /**
@@ -84,9 +87,12 @@ type SourceStep = Step<SourceTask, SourceEffect>;
  * takes longer, a process is probably busy for a moment, and it is better to unblock clients and retry.
  */
 const BLOCK_TIMEOUTS_MS: readonly number[] = [6, 6, 6, 12, 50];
+/** The limit for all further attempts. */
 const BLOCK_MS_MAX = 250;
+/** The bounds of the backoff after a failure. */
 const PAUSE_MS_MIN = 10;
 const PAUSE_MS_MAX = 2000;
+/** The intervals at which the destination is polled in these two phases. */
 const PREPARING_PAUSE_MS = 20;
 const HANDED_OVER_PAUSE_MS = 500;
 /** Short, because clients are blocked until the destination replies. */
@@ -148,7 +154,10 @@ export function stepSource(state: SourceTask, event: SourceEvent): SourceStep {
   }
 }
 
-/** Cancels the migration at the broker's request. Returns `null` if the slot owner is not known yet. */
+/**
+ * Cancels the migration at the broker's request. Returns `null` if the slot owner is not known yet. `isCancelled` is
+ * false if the destination has already taken the slots.
+ */
 export function cancelSource(
   state: SourceTask,
 ): (SourceStep & { readonly isCancelled: boolean }) | null {
