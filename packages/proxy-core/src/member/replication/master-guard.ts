@@ -50,7 +50,7 @@ export interface GuardedMaster {
   readonly contents: ServerContents;
   /** The connections to the proxies of the master's replicas. */
   readonly partners: PartnerLinks;
-  /** True if the previous process was shut down cleanly, and this one has loaded all of its data. */
+  /** True if the supervisor vouches that this process has all data of the one that the broker has recorded. */
   readonly isCleanRestart: boolean;
   /** The replicas whose passwords are withheld for a while, because their full syncs keep failing. */
   readonly pausedReplicas: readonly NodeAddress[];
@@ -67,6 +67,7 @@ export interface GuardedMaster {
  */
 export class MasterGuard {
   readonly #options: MasterGuardOptions;
+  /** The monotonic time at which this proxy began to manage the server. */
   readonly #startedAt: number;
   /** The run ID of the trusted process, or `null` if none is known. */
   #trustedRunId: string | null = null;
@@ -82,8 +83,8 @@ export class MasterGuard {
   #cutoffs = new Map<NodeAddress, Cutoff | undefined>();
   /**
    * The process that was last compared with the replicas, and the findings. `runId` is empty before the first
-   * comparison, `seenAt` is the monotonic time of that process's first one, and `isDisputed` stays true once a replica
-   * had, or may have had, newer data.
+   * comparison, and `seenAt` is the monotonic time of the first one for this process. `isDisputed` stays true once a
+   * replica has had data that is, or may be, newer.
    */
   #comparison = {
     runId: '',
@@ -108,7 +109,10 @@ export class MasterGuard {
     return this.#verdict.reason;
   }
 
-  /** Returns how this process compares with the replicas that can be read. */
+  /**
+   * Returns how this process compares with the replicas that can be read. It is `newest` if none has newer data,
+   * `rival` if one may have, and otherwise `undefined`.
+   */
   findRank(runId: string | null): BackendStatus['comparison'] {
     return this.#comparison.runId === runId ? this.#comparison.rank : undefined;
   }
@@ -131,6 +135,7 @@ export class MasterGuard {
   ): ReplicationUser | null | undefined {
     if (this.#isUnsupported) return null;
     if (this.#users?.runId !== runId) return undefined;
+    // With a password, the replica can receive further writes, so its cutoff no longer holds.
     this.#cutoffs.delete(replica);
     return this.#users.request(replica);
   }
@@ -158,6 +163,7 @@ export class MasterGuard {
    * yet.
    */
   async fetchIsTrusted(client: RedisControlClient, run: ServerRun | null): Promise<boolean | null> {
+    // Without a run ID or ACL commands, the guard is off, and every process counts as trusted.
     if (run === null || this.#isUnsupported) return true;
     const userReply = await client.request(['ACL', 'GETUSER', getMarkerUser(run.id)]);
     if (!userReply.ok) return isRejected(userReply) ? true : null;
@@ -166,8 +172,8 @@ export class MasterGuard {
   }
 
   /**
-   * Issues new credentials to the successor of a yielded master, provided that the process is still the trusted
-   * one.
+   * Issues new credentials to the replica that is taking over from this master and still has to catch up, provided that
+   * the process is still the trusted one.
    */
   async issueSuccessorCredentials(
     desired: ReplEntry,
@@ -192,7 +198,7 @@ export class MasterGuard {
     }
     // A master without replicas has the only copy. The broker may also have recorded this very process as the master.
     if (desired.peers.length === 0 || run.id === desired.sync?.masterRunId) this.trust(run.id);
-    // Outside a shard there is no replica to protect. Continue only if users of former replicas may have to be deleted.
+    // Outside a shard, the only work left is to delete the users of former replicas.
     if (!isInShard(desired) && this.#users === null) return;
     const name = getMarkerUser(run.id);
     if (this.#trustedRunId !== run.id)
@@ -324,6 +330,7 @@ export class MasterGuard {
       return { verdict: judgeMaster(started, info, clock.monotonicMs()), replica: info };
     };
     const comparisons = await Promise.all(desired.peers.map(compare));
+    // `lost`: the replica wins. `rival`: its data may be newer, and an administrator must decide.
     this.#comparison.isDisputed ||= comparisons.some(
       ({ verdict }) => verdict?.kind === 'lost' || verdict?.kind === 'rival',
     );

@@ -21,8 +21,8 @@ export class RoleReader {
   }
 
   /**
-   * Reads the server's role. Never rejects. A Kvrocks replica is read with INFO, because Kvrocks 2.14 crashes if it
-   * gets ROLE while it loads the data of a full sync.
+   * Reads the role. A Kvrocks replica is read with INFO, because Kvrocks 2.14 crashes if it gets ROLE while it loads
+   * the data of a full sync. `hasRunId` rules out Kvrocks, which reports no run ID. Never rejects.
    */
   async read(hasRunId: boolean): Promise<ObservedRole> {
     // Kvrocks reports no run ID.
