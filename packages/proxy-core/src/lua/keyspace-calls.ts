@@ -32,6 +32,7 @@ export function findKeyspaceUse(script: Buffer): KeyspaceUse {
       hasPattern = true;
     }
   }
+  // A string with a hash tag may be a pattern for one slot, so the decision is left to the guard.
   const mayHaveTag = source.match(STRING)?.some((text) => text.includes('{')) === true;
   return hasPattern && !mayHaveTag ? 'pattern' : 'none';
 }
@@ -40,6 +41,7 @@ export function findKeyspaceUse(script: Buffer): KeyspaceUse {
 function inlineCalledFunction(code: string): string {
   const name = findCalledFunction(code);
   if (name === undefined) return code;
+  // Matches the `function` that `convertFunctionToScript` puts around the library, or the one registered as `name`.
   const start = String.raw`(?<=server=redis;\(|['"]${name}['"]\s*,\s*(?:callback\s*=\s*)?)function\b`;
   return code.replaceAll(new RegExp(String.raw`${start}|\bfunction\s+${name}\b`, 'g'), 'do');
 }

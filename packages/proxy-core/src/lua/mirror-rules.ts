@@ -78,13 +78,17 @@ const GROUPS_BY_ID = Uint8Array.from(COMMAND_NAMES, (name, id) => {
   return getCommandGroups(name.replace(/\|.*/, '')) | (isListed ? 0 : GROUP.UNLISTED);
 });
 
-/** Patterns for all channels but the reserved ones. ACL rules have no negation. */
+/**
+ * Patterns for all channels but the reserved ones. ACL rules have no negation, so for each character of the reserved
+ * prefix, they allow the names that differ at it or end before it.
+ */
 const OTHER_CHANNELS = Array.from(RESERVED_CHANNEL_PREFIX, (next, i) => {
   const head = RESERVED_CHANNEL_PREFIX.slice(0, i);
   return [`&${head}[^${next}]*`, `&${head}`];
 }).flat();
 
 interface Permissions {
+  /** The user's root permissions, followed by its ACL selectors. */
   readonly selectors: readonly Selector[];
   /** The bit set of `GROUP` that the strict mirror lacks, unless the user is a tenant. */
   readonly removedGroups: number;
@@ -119,6 +123,7 @@ export function readsAllKeys(user: ScriptUser): boolean {
 /** Checks whether a mirror allows a client's own command whenever the gate does. */
 export function isInMirror(user: ScriptUser, id: number): boolean {
   const removed = user.kind === 'strict' ? getRemovedCommands(user, user.tenant) : 0;
+  // The commands that a tenant's scripts may call are the smallest set that any mirror starts from.
   return TENANT_SCRIPT_COMMANDS.includes(id) && (getGroupsById(id) & removed) === 0;
 }
 
@@ -165,6 +170,7 @@ function listCommands(selector: Selector, user: ScriptUser): readonly string[] {
   const removed = user.kind === 'strict' ? getRemovedCommands(user, user.tenant) : 0;
   const { commands } = describeSelector(selector);
   const listed = (removed & GROUP.UNLISTED) === 0 ? null : LISTED_COMMANDS;
+  // The only commands that may be granted, or `null` to copy the user's rules as they are.
   const ids = user.tenant === null ? listed : TENANT_SCRIPT_COMMANDS;
   return [
     ...(ids === null ? splitRules(commands) : listOneByOne(commands, ids)),
@@ -187,6 +193,7 @@ function getPermissions(user: AclUser | ScriptUser): Permissions {
   let permissions = permissionsByUser.get(user);
   if (permissions === undefined) {
     permissions = parsePermissions(
+      // Only a `ScriptUser` has a `kind`. Its `rules` are `null` if it has all rights.
       'kind' in user ? (user.rules ?? '~* &* +@all') : user.definition,
     );
     permissionsByUser.set(user, permissions);

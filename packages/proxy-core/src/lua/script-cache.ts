@@ -117,6 +117,7 @@ export class ScriptCache {
     this.#bytes = 0;
   }
 
+  /** Records that a server has a script. `isWrapped` means that `digest` is of a wrapped form, for `expireWrapped`. */
   markLoaded({ scripts }: ScriptHost, digest: string, isWrapped = false): void {
     const { digestsMax } = this.#limits;
     // Clearing only causes some scripts to be loaded again, which is harmless.

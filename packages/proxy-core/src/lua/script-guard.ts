@@ -20,6 +20,7 @@ export const ONE_SHARD_ONLY: string = `Script attempted to use keys of all shard
 /** Follows the guard's slots if the client expects KEYS and FLUSHALL to cover only database 0 of that server. */
 export const WHOLE_NODE = ' node';
 
+/** The commands that act on all keys. Each has a space on both sides, so that Lua can search for a whole name. */
 export const KEYSPACE_COMMANDS = ' flushall flushdb dbsize randomkey keys scan ';
 
 /** Longer scripts get every check without being analyzed. */
@@ -64,12 +65,14 @@ const IMPLICIT_PARAMETERS = ['self', 'arg'];
  */
 export function usesDeclaredKeysOnly(body: Buffer): boolean {
   if (body.length > ANALYZED_BYTES_MAX) return false;
+  // The variables that are passed as keys, and those that are declared as `local name = KEYS[i]`.
   const used = new Set<string>();
   const named = new Set<string>();
   // Remove every use of `redis` and `KEYS` that is known to be safe. The script passes if nothing suspect remains.
   const rest = stripCommentsAndStrings(body.toString('latin1', findCodeStart(body)))
     .replace(CALL, (call, _quote, name: string, key: string | undefined, end: string) => {
       const id = lookupCommand(Buffer.from(name), 0, name.length);
+      // The first argument is the only key: the command has no other, or the call ends after it.
       const isKnown = id >= 0 && (singleKeyIndex(id) === 1 || (end === ')' && FIRST_KEYS.has(id)));
       if (isKnown && key !== undefined) used.add(key);
       return isKnown ? end : call;

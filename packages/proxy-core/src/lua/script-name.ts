@@ -14,6 +14,7 @@ export function readScriptName(bytes: Buffer, frame: CommandFrame): string {
   const start = frame.argStart[1] ?? 0;
   const end = frame.argEnd[1] ?? 0;
   if (end - start !== DIGEST_LENGTH) return readLowerCaseArg(bytes, frame, 1);
+  // The first two characters of a digest are random enough to choose its entry.
   const index = (31 * (bytes[start] ?? 0) + (bytes[start + 1] ?? 0)) % recentDigests.length;
   const recent = recentDigests[index];
   if (recent !== undefined && startsWith(recent, bytes, start, end)) return recent;

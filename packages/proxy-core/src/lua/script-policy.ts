@@ -28,6 +28,8 @@ export const PART = {
 export type GuardMode = 'none' | 'undeclared' | 'all';
 
 /**
+ * Chooses the strict mirror if ACL rules alone can confine the script. The sandbox mirror allows more commands, whose
+ * arguments the wrapper checks.
  * @param facts `null` if the source is not known yet.
  * @param removedGroups The groups of commands that the user's strict mirror lacks.
  */
@@ -54,8 +56,9 @@ export function chooseParts(facts: ScriptFacts, user: ScriptUser | null, guard: 
 }
 
 /**
- * Checks whether a call for a Redis Cluster node needs the envelope of `peers/script-envelope.ts`. A function always
- * does, because its library can be replaced at any time.
+ * Checks whether a call for a Redis Cluster node needs the envelope: a MULTI … EXEC around it that tells a real
+ * redirect from one that the script has made up (`peers/script-envelope.ts`). A function always does, because its
+ * library can be replaced at any time.
  * @param facts `null` if the source is unknown, or if the script is wrapped.
  */
 export function needsEnvelope(id: number, facts: ScriptFacts | null): boolean {

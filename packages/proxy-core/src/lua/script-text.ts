@@ -76,6 +76,7 @@ export function avoidTailCalls(source: string): string {
     suffix.lastIndex = index + 1;
     if (start !== null && !suffix.test(code)) edits.push([start, '('], [index, ')']);
   }
+  // Nested calls were recorded from the inside out. Insert the parentheses from left to right.
   edits.sort(([a], [b]) => a - b);
   const parts = edits.map(([offset, text], i) => source.slice(edits[i - 1]?.[0], offset) + text);
   return parts.join('') + source.slice(edits.at(-1)?.[0]);

@@ -75,7 +75,10 @@ export class WrappedScripts {
     return usage.inline.get(parts) ?? this.#build(script, parts, usage);
   }
 
-  /** Reads the last argument of a call. Returns `null` unless it is an `origin` from `wrap`. */
+  /**
+   * Reads the last argument of a call. Returns `null` unless it is an `origin` from `wrap`. `digest` is that of the
+   * client's script, and `hasSource` means that the call has the runner's extra argument.
+   */
   parseOrigin(argument: string): { digest: string; hasSource: boolean } | null {
     const [, secret, form, digest = ''] = ORIGIN.exec(argument) ?? [];
     return secret === this.#secret ? { digest, hasSource: form === 'runner' } : null;
@@ -91,7 +94,9 @@ export class WrappedScripts {
     const start = findCodeStart(body);
     const shebang = body.toString('latin1', 0, start);
     const code = body.toString('latin1', start);
+    // A tail call to the wrapper's `redis.call` would lose the script's line number in errors.
     const source = body.length > ANALYZED_BYTES_MAX ? code : avoidTailCalls(code);
+    // Set if the script was converted from an FCALL.
     const name = findCalledFunction(source);
     const label = name === undefined ? digest : `${digest}:${name}`;
     const isInline = usage.compiledBytes >= COMPILED_BYTES_MAX && body.length < this.#bytesMax;
@@ -110,7 +115,7 @@ export class WrappedScripts {
       return wrapped;
     }
     usage.compiledBytes += body.length + CALL_BYTES;
-    // The line of the shebang counts in errors.
+    // A blank line replaces the shebang, so that the line numbers in errors stay the same.
     const argument = Buffer.from(shebang === '' ? source : `\n${source}`, 'latin1');
     const runner = this.#getRunner(parts, shebang);
     return { ...runner, source: argument, origin: `undermoon-${this.#secret}-runner:${label}` };

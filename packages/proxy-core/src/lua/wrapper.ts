@@ -27,7 +27,10 @@ import * as lua from './wrapper.generated.ts';
 const API_NAMES = 'redis,server';
 const SANDBOX_NAMES = `${API_NAMES},_G,loadstring,cjson,getmetatable,collectgarbage,load,getfenv,setfenv,debug,newproxy`;
 
-/** A further part, which looks up and checks the commands beyond `keyCounts`. Without it, those are denied. */
+/**
+ * A further part, which looks up and checks the commands whose key counts `buildInline` does not pass to the wrapper.
+ * Without it, those are denied.
+ */
 const ANY_COMMAND = 1 << 16;
 
 /** Commands that the proxy does not support, and those that show the arguments of other commands. */
@@ -57,6 +60,7 @@ const KEY_COUNTS: ReadonlyMap<string, number> = new Map(
   TENANT_SCRIPT_COMMANDS.flatMap((id) => {
     const finder = COMMAND_KEY_FINDER[id];
     const isListed = finder === KEY_FINDER.FIXED || finder === KEY_FINDER.RANGE;
+    // The position of the last key, where -1 is the final argument. The "key" of SPUBLISH is really a channel.
     const last = LAST_KEY[id] ?? 0;
     const name = COMMAND_NAMES[id] ?? '';
     const isLeading = FIRST_KEY[id] === 1 && KEY_STEP[id] === 1 && last >= -1 && last <= 2;
@@ -79,6 +83,7 @@ export function buildInline(parts: number, source: string): string {
   // The commands that the script names and whose keys are simple to find. If it calls no others, the wrapper can leave
   // out the code for `ANY_COMMAND`.
   const names = listNames(code).filter((name) => {
+    // A command in a group, such as SET, needs the argument checks of `PART.ACCESS`.
     const isChecked = (parts & PART.ACCESS) !== 0 && getCommandGroups(name.toLowerCase()) !== 0;
     return KEY_COUNTS.has(name.toLowerCase()) && !isChecked;
   });

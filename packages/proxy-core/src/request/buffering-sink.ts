@@ -27,6 +27,7 @@ export abstract class BufferingSink implements ReplySink {
   /** Called when the reply is lost. */
   protected abstract onLoss(source: BackendConnection, count: number, loss: BackendLoss): void;
 
+  /** Receives a chunk that ends `completed` replies. */
   onReplyBytes(
     source: BackendConnection,
     bytes: Buffer,
@@ -46,6 +47,7 @@ export abstract class BufferingSink implements ReplySink {
     this.onLoss(source, count, loss);
   }
 
+  /** Drops an incomplete reply, so that the command can be resent after a lost connection. */
   discardPartialReply(): void {
     this.buffered.discard();
   }
@@ -56,7 +58,7 @@ export function createReplyBudget({ options, loop }: ProxyContext): ReplyBudget 
   return new ReplyBudget(options.outputBytesMax, loop);
 }
 
-/** Returns the maximum size that a reply can currently have. */
+/** Returns the maximum size that a reply can currently have: the client's limit plus what is left to borrow. */
 export function replyBytesMax({ options, loop }: ProxyContext): number {
   return options.outputBytesMax + loop.spareOutputBytes;
 }

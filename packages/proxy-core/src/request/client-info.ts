@@ -31,8 +31,10 @@ export function captureClientInfo(client: Client): ClientInfo {
 }
 
 function closeClient(client: Client): void {
+  // True inside a hook that observes a reply or a denied command.
   const isInHook = isTapRunning() || client.context.plugins.isReportingDenial;
-  // Hooks run in the middle of a command or of a write, which must finish first.
+  // Hooks run in the middle of a command or of a write, which must finish first. While a command is passing through the
+  // plugins, `closesClient` closes the connection after that command.
   if (client.pluginCall !== null) client.pluginCall.closesClient = true;
   else if (isInHook) queueMicrotask(() => client.endAfterReplies());
   else client.endAfterReplies();

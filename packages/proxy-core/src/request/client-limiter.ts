@@ -53,7 +53,7 @@ export class ClientLimiter implements TurnFlush {
   #maxmemory = 0;
   /** `maxmemory-clients` in bytes, or 0 for no limit. */
   #memoryBytesMax = 0;
-  /** The time at which each client's output exceeded the soft limit. */
+  /** When each client's output exceeded the soft limit, in `loop.nowMs` time. */
   readonly #slow = new Map<LimitedClient, number>();
   /** The last known memory use of each client that counts. */
   readonly #memory = new Map<LimitedClient, number>();
@@ -87,9 +87,13 @@ export class ClientLimiter implements TurnFlush {
     this.setLimits(this.#limits, clients);
   }
 
-  /** Returns the mode of a client's `PipelineWindow`. Another proxy needs none, because each of its clients has one. */
+  /**
+   * Returns what the limit on a client's commands in flight protects: the latency of other clients, or memory as well.
+   * Another proxy needs no such limit, because each of its clients has one.
+   */
   getWindowMode(session: Session): WindowMode {
     if (isExempt(session)) return 'off';
+    // An evicting server is an upstream with `maxmemory-clients`. `isNoEvict` is set by CLIENT NO-EVICT.
     const isLimited = this.#limitsReplies || this.#parts.loop.hasEvictingServer;
     return isLimited && !session.isNoEvict ? 'memory' : 'latency';
   }
@@ -154,6 +158,7 @@ export class ClientLimiter implements TurnFlush {
   flushTurn(): void {
     this.#isEvictionDue = false;
     const { counters } = this.#parts;
+    // This gauge shows the other loops the bytes of this loop's largest client. `#count` raises it again.
     counters[LARGEST_CLIENT] = 0;
     for (const client of this.#memory.keys()) this.#count(client);
     if (!this.#isOverLimit) return;

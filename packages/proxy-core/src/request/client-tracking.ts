@@ -49,6 +49,7 @@ export interface ClientTracking {
    * is set.
    */
   onGap(source: BackendConnection | null): void;
+  /** Called periodically to reopen lost connections. */
   onTick(): void;
   /** Closes the connections. No replies may be pending unless the client has disconnected. */
   end(): void;

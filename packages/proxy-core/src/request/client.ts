@@ -61,12 +61,15 @@ export interface Watching {
   setProtocol(protocol: 2 | 3): void;
   /** Releases the connection. `isClean` means that it has no watched keys left. */
   end(isClean: boolean): void;
+  /** Closes the connection instead of releasing it for reuse. */
   cancel(): void;
 }
 
 /** The state, input and output of a client. `Client` adds its context. */
 export interface ClientBase extends Waiting, ReplySink {
+  /** Identifies the client to backend connections, so that its commands stay in order if they are resent. */
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
+  /** Measures the client's commands for the traffic statistics. */
   readonly meter: ClientMeter;
   /** Position in the event loop's client list. Only that list may set it. */
   listIndex: number;
@@ -92,7 +95,7 @@ export interface ClientBase extends Waiting, ReplySink {
   readonly pendingReplies: number;
   /** The value of `DataLoop.runningMs` when the client last sent data. */
   activeMs: number;
-  /** Set whenever the client sends data. A shutdown clears it to detect a pause. */
+  /** Set whenever the client sends data. A shutdown clears it to find out whether the client has stopped sending. */
   hasNewInput: boolean;
   /**
    * Returns this client's connection to a server. It changes only while no replies are pending, so that commands
@@ -105,6 +108,7 @@ export interface ClientBase extends Waiting, ReplySink {
   /**
    * Sends the `count` commands in `bytes[start, end)` to a server. Returns `false` if it is known to be
    * unreachable. Only for `forwardOver`: the replies would pass those that wait for a redirected command.
+   * @param mayRunLua `false` promises that none of the commands runs Lua, which saves searching them for scripts.
    */
   forward(
     backend: BackendConnection,

@@ -33,6 +33,7 @@ const MONITORING: ReadonlySet<number> = new Set([
 /** Parks the client and returns `true` if its command is a login that has to wait. It is then dispatched again. */
 export function parkForLogin(client: Client, frame: CommandFrame, bytes: Buffer): boolean {
   const { session, context } = client;
+  // No failures are on record, or this connection has had so many that its login is refused without a check.
   if (context.loginThrottle.isEmpty || context.loginThrottle.mustClose(session)) return false;
   const user = findLoginUser(frame, bytes);
   if (user === null || isSystemLogin(client, user) || waited.has(session)) return false;
@@ -47,7 +48,10 @@ export function parkForLogin(client: Client, frame: CommandFrame, bytes: Buffer)
   return true;
 }
 
-/** Checks that a login may be attempted now. One that did not wait for its turn, as within a transaction, may not. */
+/**
+ * Returns whether the password may be checked now, and uses up the wait from `parkForLogin`. It is `false` if the
+ * connection has failed too often, or if a delay is due but the login has not waited, as within a transaction.
+ */
 export function takeLoginTurn(client: LocalClient, user: string): boolean {
   const { session, context } = client;
   if (context.loginThrottle.mustClose(session)) return false;

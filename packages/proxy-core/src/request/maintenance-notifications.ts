@@ -28,7 +28,10 @@ export function notifyClient(client: Client, notification: Notification): void {
   else client.session.deferNotification(notification);
 }
 
-/** Sends the deferred notifications in front of the reply to the current command, whose container id is `container`. */
+/**
+ * Sends the deferred notifications in front of the reply to the current command. `container` is the ID of that command
+ * without its subcommand, such as CLIENT for CLIENT SETNAME.
+ */
 export function sendDeferredNotifications(client: Client, container: number): void {
   if (ROUTING_COMMANDS.includes(container)) return;
   const { session } = client;
@@ -40,8 +43,9 @@ export function sendDeferredNotifications(client: Client, container: number): vo
 }
 
 /**
- * Ends the grace period after `SMIGRATED` for one client. While its commands are forwarded, FLUSHDB, KEYS or SCAN would
- * apply to the whole cluster instead of this node, and a SCAN cursor would change its meaning.
+ * Makes one client get redirects again. For a while after `SMIGRATED`, its commands are forwarded to the new owner
+ * instead. FLUSHDB, KEYS or SCAN would then apply to the whole cluster instead of this node, and a SCAN cursor would
+ * change its meaning.
  */
 export function stopForwarding(client: Client): void {
   const { port, isReadonly, isRedirected } = client.session;

@@ -23,6 +23,7 @@ export function parseDatabase(client: LocalClient, arg: Buffer): number | Buffer
   if (Number.isNaN(index)) return NOT_AN_INTEGER;
   if (index < -(2 ** 31) || index >= 2 ** 31) return BEYOND_INT32;
   if (index !== 0 && !context.isStandalone) return IN_CLUSTER_MODE;
+  // A client of the cluster port has only database 0, even if its commands are routed as on the standalone port.
   if (isServedDatabase(options, index) && (index === 0 || !isInCluster(client))) return index;
   // If the upstream would accept the number, the limit is the proxy's own, so the error explains it.
   const isHidden = options.upstream !== null && isAcceptedByRedis(client, index);
@@ -32,6 +33,7 @@ export function parseDatabase(client: LocalClient, arg: Buffer): number | Buffer
 /** Checks whether the Redis that this port stands in for would let a client select a database. */
 export function isAcceptedByRedis({ context }: LocalClient, database: number): boolean {
   const { databases, redisDatabases } = context.options;
+  // `databases` is the proxy's limit. `redisDatabases` is that of the Redis, or `Infinity` if it is unknown.
   return context.isStandalone && database >= 0 && database < Math.max(databases, redisDatabases);
 }
 

@@ -12,7 +12,7 @@ export const REFRESH_TOPOLOGY = 'REFRESH-TOPOLOGY';
 
 const READONLY = '-READONLY ';
 
-/** The tick of the last request of each event loop or connection. */
+/** The `loop.nowMs` of the last request of each event loop or connection. That clock advances once per tick. */
 const requestedAtMs = new WeakMap<object, number>();
 
 /** Has the topology of the upstream checked, at most once per tick. Does nothing without an upstream. */

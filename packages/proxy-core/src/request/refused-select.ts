@@ -29,6 +29,7 @@ export function checkDatabaseSelected(
   const { refusedDatabase } = session;
   if (refusedDatabase === null) return null;
   if (!usesDatabase(id) && id !== COMMAND_ID.FLUSHALL && id !== COMMAND_ID.DEBUG) return null;
+  // 0, unless the upstream URL limits the proxy to one other database.
   const only = getFirstDatabase(context.options);
   const reason =
     only === 0 || only === refusedDatabase

@@ -46,8 +46,9 @@ export function isReplicatedHere(routes: Routes, slot: number): boolean {
 }
 
 /**
- * Checks whether a client may use cluster commands. With active redirection, clients of the cluster port may even
- * though they are never redirected, since cluster and standalone clients share that address.
+ * Checks whether a client may use cluster commands. With active redirection, the proxy forwards commands instead of
+ * replying MOVED, so the cluster port has standalone routes. Its clients still count as cluster clients, because both
+ * kinds share that address.
  */
 export function isInCluster(client: {
   readonly context: Routes;

@@ -20,11 +20,13 @@ const CONDITIONS = new Map<number, (client: LocalClient) => boolean>([
   [COMMAND_ID.MEMORY_DOCTOR, isTransparent],
   [COMMAND_ID.MEMORY_MALLOC_STATS, isTransparent],
   [COMMAND_ID.MEMORY_STATS, isTransparent],
+  // `acl` is `null` for a user without restrictions.
   [COMMAND_ID.MIGRATE, (client) => hasAllDatabases(client) && client.session.acl === null],
   [COMMAND_ID.MOVE, mayNameDatabases],
   [COMMAND_ID.RESTORE_ASKING, isTransparent],
   [
     COMMAND_ID.SWAPDB,
+    // It moves every key, so the user must be allowed to read them all.
     (client) => mayNameDatabases(client) && client.session.acl?.readsKeyPrefix(ALL_KEYS) !== false,
   ],
 ]);
@@ -60,6 +62,7 @@ export function mayNameDatabases(client: LocalClient): boolean {
 export function hasAllDatabases(client: LocalClient): boolean {
   const { options } = client.context;
   const coversAll = getFirstDatabase(options) === 0 && options.databases >= options.redisDatabases;
+  // Either no setting limits the databases, or the limit includes all that the server has.
   return isTransparent(client) && (options.servesAllDatabases || coversAll);
 }
 

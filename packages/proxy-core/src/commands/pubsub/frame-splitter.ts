@@ -16,6 +16,7 @@ export interface FrameHandler {
 export class FrameSplitter {
   readonly #bytesMax: number;
   readonly #handler: FrameHandler;
+  /** Finds the end of a frame that spans several reads. It `isActive` until then. */
   readonly #stream = new ReplyStream();
   /** The start of a frame that spans several reads. `null` between frames, and once the frame is too large. */
   #partial: Buffer | null = null;
@@ -41,6 +42,7 @@ export class FrameSplitter {
       if (this.#handler.shouldYield?.() === true) return pos;
       const end = scanReply(buffer, pos, length);
       if (end === MALFORMED) return MALFORMED;
+      // The frame is incomplete.
       if (end < 0) {
         this.#append(buffer, pos, length);
         return this.#stream.feed(buffer, pos, length) === MALFORMED ? MALFORMED : length;

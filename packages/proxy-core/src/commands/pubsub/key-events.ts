@@ -95,8 +95,10 @@ function findSource({ context, session }: Client, topic: Topic<Client>): string 
   const name = toClientChannel(session.tenant, topic.name);
   const [, type, number, rest = ''] = EVENT_NAME.exec(name) ?? [];
   if (type !== undefined) {
+    // Only the cluster's own servers number their databases differently from clients.
     const isUnchanged = number === '*' || context.options.upstream !== null;
     const serverDatabase = isUnchanged ? number : toServerDatabase(Number(number));
+    // A keyspace channel ends in the stored key, which has the tenant's prefix. A keyevent channel has no key.
     return `__key${type}@${serverDatabase}__:${type === 'space' ? session.keyPrefix : ''}${rest}`;
   }
   if (topic.kind === 'channel') return null;
@@ -113,6 +115,7 @@ function encodeEvent(client: Client, topic: Topic<Client>, event: KeyEvent): Buf
   const { tenant } = client.session;
   const { options } = client.context;
   const key = toClientKey(tenant, event.key);
+  // The key is internal or another tenant's, or clients cannot select its database.
   if (key === null || event.database >= options.databases) return null;
   const { database } = event;
   const [channel, payload] = event.channel.startsWith('__keyspace')

@@ -94,8 +94,10 @@ function send(
  */
 class PublishReply implements ReplySink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
+  /** The number of commands that are resent together after a lost connection. */
   readonly unitSize = 1;
   readonly #client: Client;
+  /** The receivers, as counted before the message was sent. */
   readonly #count: ReceiverCount;
   readonly #isSharded: boolean;
   /** Whether the server's reply is an error, which is passed on unchanged. `null` until its first byte arrives. */
@@ -115,6 +117,7 @@ class PublishReply implements ReplySink {
     this.#isSharded = isSharded;
   }
 
+  /** Receives one chunk of the reply. `completed` is 1 for the last chunk, and otherwise 0. */
   onReplyBytes(
     source: BackendConnection,
     bytes: Buffer,
@@ -137,6 +140,9 @@ class PublishReply implements ReplySink {
     else if (completed > 0) this.#client.onReplyBytes(source, reply, 0, reply.length, 1);
   }
 
+  /**
+   * `isCut` means that part of the reply has arrived. The client has seen that part only if it was a streamed error.
+   */
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
     this.#chunks = [];
     if (source.options.kind.redirects)
@@ -168,6 +174,7 @@ class PublishReply implements ReplySink {
 
   #buildClientReply(reply: Buffer, isFromPeer: boolean): Buffer {
     if (reply[0] === ERROR_MARKER) return reply;
+    // On the standalone port, the count already covers the whole cluster.
     if (typeof this.#count !== 'number' || !isInCluster(this.#client)) {
       return encodeReceiverCount(this.#count);
     }
@@ -176,6 +183,7 @@ class PublishReply implements ReplySink {
     return encodeIntegerReply(this.#count + (Number.isNaN(added) ? 0 : added));
   }
 
+  /** Returns the sink that follows the redirects of `source` and keeps the client's replies in order. */
   #getPeerSink(source: BackendConnection): FollowingSink {
     return this.#client.context.redirects.getSink(this.#client, source);
   }

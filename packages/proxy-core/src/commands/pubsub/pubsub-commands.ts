@@ -84,9 +84,11 @@ export function checkPubsubCommand(client: Client, id: number, slot: number): Bu
     // As in Redis, clients can subscribe on a replica to the shard channels of its master.
     const isOnReplica =
       SUBSCRIPTIONS.has(id) && !session.isPeerLink && isReplicatedHere(context, slot);
+    // `true` demands the slot's master. `checkCommandSlot` also keeps SPUBLISH from overtaking a redirected command.
     const redirect = SUBSCRIPTIONS.has(id)
       ? checkSlotServed(context, slot, true)
       : checkCommandSlot(client, slot, true);
+    // `checkSameShard` compares the slot with those of an open transaction or WATCH.
     const error = isOnReplica ? null : (redirect ?? checkSameShard(client, id, slot));
     if (error !== null) return error;
     // Never forward a peer's request to a third proxy.

@@ -85,6 +85,7 @@ export class PubsubHub implements Pubsub, LinkListener {
   /** The topics of this event loop, with their subscribers. */
   readonly book: TopicRegistry<Client> = new TopicRegistry<Client>();
   readonly #links: SubscriberLinks<Client>;
+  /** Delivers the keyspace notifications whose database number or key has to be translated for the client. */
   readonly #keyEvents: KeyEvents;
   /** The total number of subscriptions, and the number of clients that have any. */
   #subscriptionCount = 0;
@@ -118,6 +119,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     };
   }
 
+  /** Returns the local server or other proxy that PUBLISH goes to, or `null` if there is none. */
   publishRoute(channel: Buffer): PublishRoute | null {
     const routes = this.#routes;
     if (routes === null) return null;
@@ -153,6 +155,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     }
   }
 
+  /** Handles SUBSCRIBE and its variants. `names` are latin1 strings that include the prefix of the client's tenant. */
   subscribe(client: Client, kind: TopicKind, names: readonly string[]): void {
     if (isUnassigned(this.#table)) {
       client.reply(IN_NO_CLUSTER);
@@ -189,6 +192,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     client.flushPushes();
   }
 
+  /** Ends the named subscriptions, or all of this kind if `names` is empty, and returns the confirmations. */
   endSubscriptions(client: Client, kind: TopicKind, names: readonly string[]): Buffer {
     const { session } = client;
     const subscribed = session.subscriptions;
@@ -207,6 +211,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     return writer.take();
   }
 
+  /** Ends all subscriptions of a client without confirmations. */
   forget(client: Client): void {
     const { subscriptions } = client.session;
     if (subscriptions === null) return;
@@ -249,6 +254,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     if (sharesMessages && !isEvent && kind !== 'shard' && !this.#claimBusSource(link)) return;
     // During a migration, a Redis Cluster node executes commands for slots that it does not own yet.
     const isServed = event !== null && (sharesMessages || isServedKey(event, address, this.#table));
+    // Drop notifications about keys that this server stores but does not serve. Another proxy has done that itself.
     if (isEvent && !isPeer && !isServed) return;
     const frames = new SharedFrame(bytes, start, end);
     const isInternal = event?.key.startsWith(RESERVED_KEY_PREFIX) === true;
@@ -259,6 +265,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     for (const client of topic.members) {
       // As in Redis Cluster, cluster clients get only the notifications of the node that they are connected to.
       if (isForeignEvent && !client.context.isStandalone) continue;
+      // `#keyEvents` has served the clients that need a translation.
       if (isEvent && (!hasClientNumber || translatesEvents(client))) continue;
       if (isInternal && !seesInternalKeys(client)) continue;
       const frame = frames.viewAs(client.session.tenant)?.encodeFor(client);
@@ -269,6 +276,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     for (const client of topic.links) client.push(frames.encodeFor(client));
   }
 
+  /** Called when a link has dropped a message that exceeded the size limit. */
   onDropped(): void {
     this.#count(PUBSUB_MESSAGES_DROPPED);
     this.#reportGap();
@@ -279,6 +287,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     this.#reportGap();
   }
 
+  /** Called when a link has connected. Clients that were confirmed while it was down may have missed messages. */
   onReady(): void {
     this.#reportGap();
   }
@@ -288,6 +297,7 @@ export class PubsubHub implements Pubsub, LinkListener {
    * relies on getting every message for as long as it stays connected.
    */
   #reportGap(): void {
+    // In a cluster, subscribers stay connected. Redis Cluster, too, silently loses the messages of an unreachable node.
     if (!this.#table.isSingleServer) return;
     for (const client of this.#listSubscribers(['channel', 'pattern', 'shard'])) {
       client.flushPushes();
@@ -332,7 +342,10 @@ export class PubsubHub implements Pubsub, LinkListener {
     return this.#subscriptionCount + added > subscriptionsMax ? TOO_MANY : null;
   }
 
-  /** Confirms the subscriptions to the client, which receives messages from then on. */
+  /**
+   * Confirms the subscriptions to the client, which receives messages from then on. `names` are all the arguments of
+   * its command, and `topics` only those that it was not subscribed to yet.
+   */
   #confirm(
     client: Client,
     kind: TopicKind,
@@ -387,6 +400,7 @@ export class PubsubHub implements Pubsub, LinkListener {
 
   #updateClientCount({ session }: Client, before: Subscriptions | null): void {
     session.onSubscriptionsChanged();
+    // That call resets `session.subscriptions` to `null` if none is left.
     if (before !== null && session.subscriptions === null && !session.isPeerLink) {
       this.#clientCount--;
     }
@@ -400,6 +414,7 @@ export class PubsubHub implements Pubsub, LinkListener {
     const { name } = topic;
     for (const client of [...topic.members, ...topic.links]) {
       const { subscriptions } = client.session;
+      // The proxy follows the slot for standalone clients, and a replica keeps serving the channels of its master.
       const staysSubscribed =
         client.context.isStandalone || isReplicatedHere(client.context, latin1KeySlot(name));
       if ((staysSubscribed && !client.session.isPeerLink) || subscriptions === null) continue;
@@ -471,5 +486,6 @@ function checkShardOwner(
   const [name] = names;
   if (kind !== 'shard' || name === undefined || isReplicatedHere(context, latin1KeySlot(name)))
     return null;
+  // Returns MOVED or an error unless the slot is served here. `true` means that a local replica does not count.
   return checkSlotServed(context, latin1KeySlot(name), true);
 }

@@ -25,7 +25,7 @@ export interface KeyEvent {
   readonly payload: string;
   /** The stored key. */
   readonly key: string;
-  /** The database, by the number that sessions have. */
+  /** The database number that clients use, which can differ from the server's number in `channel`. */
   readonly database: number;
 }
 
@@ -55,7 +55,9 @@ export function isServedKey(
   server: NodeAddress,
   { slots, localNodes }: Pick<RoutingTable, 'slots' | 'localNodes'>,
 ): boolean {
+  // Only database 0 is sharded by key. Every other database lives in one slot.
   const slot = database === 0 ? latin1KeySlot(key) : getDatabaseSlot(database);
+  // A witness key is one that a migration stores among the client keys to notice a flush.
   return localNodes[slots[slot] ?? -1] === server && !key.startsWith(WITNESS_PREFIX);
 }
 

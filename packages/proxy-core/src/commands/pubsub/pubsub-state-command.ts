@@ -27,6 +27,7 @@ const HELP: readonly string[] = [
 export function pubsubCommand(client: LocalClient, args: readonly Buffer[]): void {
   const [, subcommand = Buffer.alloc(0), ...params] = args;
   const given = String(subcommand);
+  // Set if this port appears as a node of its own. `null` covers the entire proxy.
   const port = client.context.ownPort;
   const prefix = getChannelPrefix(client);
   switch (given.toLowerCase()) {
@@ -49,6 +50,7 @@ export function pubsubCommand(client: LocalClient, args: readonly Buffer[]): voi
   }
 }
 
+/** Handles CHANNELS and SHARDCHANNELS. `given` is the subcommand as the client spelled it. */
 function listTopics(
   client: LocalClient,
   kind: TopicKind,

@@ -57,6 +57,7 @@ export function parkForReceivers(
       counts.set(formatKey(destination), getRemoteCount(client, destination, outcome, index));
     });
     remoteCounts.set(client, counts);
+    // This dispatches the client's buffered commands, which use the counts.
     client.unpark();
     remoteCounts.delete(client);
     client.context.loop.output.flush();
@@ -64,6 +65,8 @@ export function parkForReceivers(
   let isSynchronous = true;
   let isParked = true;
   client.context.loops.query(query, (own) => {
+    // `own` covers this proxy's event loops. `relayedCount` is how many of the channels other proxies subscribe to
+    // here.
     if (!isPublishedHere || own.relayedCount > 0) {
       // The counts are valid only during `unpark`, which would be postponed within a dispatch.
       queryPeers(client, query, own, (outcome) => queueMicrotask(() => resume(outcome)));
@@ -110,6 +113,7 @@ function countOnThisLoop({ context }: Client, { channel, isSharded }: Destinatio
     return book.memberCount('shard', channel.toString('latin1'));
   }
   if (book.countActive('channel') + book.countActive('pattern') === 0) return 0;
+  // Matching every pattern against the channel counts against the time slice of this event loop turn.
   context.loop.budget.charge(book.countActive('pattern') * channel.length);
   return book.receiverCount(channel.toString('latin1'));
 }

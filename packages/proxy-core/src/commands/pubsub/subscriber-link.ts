@@ -98,8 +98,9 @@ type State = 'connecting' | 'handshake' | 'ready' | 'down' | 'closed';
  */
 export class SubscriberLink implements ConnectHandler, TurnFlush {
   readonly options: LinkOptions;
-  /** The number of topics that need this link, and the time since which there have been none. */
+  /** The number of topics that need this link. The owner maintains it, and `idleSinceMs`. */
   topicCount = 0;
+  /** When the link was last needed by a topic, in `loop.nowMs` time. */
   idleSinceMs = 0;
   readonly #loop: DataLoop;
   readonly #owner: LinkOwner;
@@ -127,8 +128,12 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   #failures = 0;
   /** When to reconnect in the state `down`, in `loop.nowMs` time. */
   #retryAtMs = 0;
+  /** When the last handshake completed, in `loop.nowMs` time. */
   #readySinceMs = 0;
-  /** When the current silence began (the last read, connect or PING), in `loop.runningMs` time. */
+  /**
+   * When the current silence began: the last read, connect or PING. It is in `loop.runningMs` time, which stops while
+   * the event loop is stalled.
+   */
   #lastReadMs = 0;
   /** True while a PING awaits its reply. */
   #isPinged = false;
@@ -178,6 +183,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     }
     const isConnecting = this.#state === 'connecting' || this.#state === 'handshake';
     if (!isConnecting || this.#hasFailed) return false;
+    // Wait for the subscriptions that the owner will make in `onReady`.
     this.#pending.awaitBegin(done);
     return true;
   }
@@ -194,6 +200,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     if (this.#state === 'down' && this.#loop.nowMs >= this.#retryAtMs) this.#connect();
     if (this.#state !== 'handshake' && this.#state !== 'ready') return;
     if (this.#state === 'ready') this.#renewLogin();
+    // Reading is paused, so silence says nothing about the server.
     if (this.#deferred !== null) return;
     // A request in flight may supersede a rejected one.
     if (this.#pending.pendingCount === 0)
@@ -223,14 +230,16 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     if (this.#transport !== transport) return;
     const { logins, kind, isExternal, expiringLogin } = this.options;
     this.#password = expiringLogin?.password;
-    // A replica repeats the messages of its master, which has its own link.
+    // `MASTER_CHECK` fails on a replica, which would repeat the messages that arrive on its master's link.
     const serverCommand = isExternal === true ? ['PING'] : MASTER_CHECK;
     const handshake = new BackendHandshake(
       // A RESP2 subscriber cannot send AUTH.
       expiringLogin ? 3 : 2,
       logins(),
       kind.speaksUmctl ? LINK_COMMAND : serverCommand,
+      // The command above is not optional: an error reply fails the handshake.
       false,
+      // Sends CLIENT NO-EVICT ON to a server.
       { avoidsEviction: !kind.speaksUmctl },
     );
     this.#lastReadMs = this.#loop.runningMs;
@@ -260,6 +269,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     this.#deferred = Buffer.concat(earlier === null ? [bytes] : [earlier, bytes]);
     if (earlier !== null) return;
     transport?.pause();
+    // Continue when Pub/Sub gets its next time slice.
     this.#loop.budget.defer(this.#loop.budget.pushes, () => {
       const deferred = this.#deferred;
       if (transport !== this.#transport || deferred === null) return;
@@ -285,6 +295,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   }
 
   // Cold path: once per tick.
+  /** Logs in again if the expiring password has been replaced since it was sent. */
   #renewLogin(): void {
     const login = this.options.expiringLogin;
     if (!login || login.password === this.#password) return;
@@ -295,7 +306,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   #newSplitter(): FrameSplitter {
     return new FrameSplitter(this.options.messageBytesMax, {
       onFrame: (bytes, start, end) => this.#onFrame(bytes, start, end),
-      // Each message can have thousands of subscribers.
+      // Each message can have thousands of subscribers, so stop when the time slice for Pub/Sub is used up.
       shouldYield: () => this.#loop.budget.isSpent(this.#loop.budget.pushes),
       onDropped: () => this.#owner.onDropped(this),
     });
@@ -330,11 +341,13 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     this.#readySinceMs = this.#loop.nowMs;
     this.#state = 'ready';
     this.#owner.onReady(this);
+    // Those who have waited for the connection now wait for the subscriptions just made.
     this.#pending.begin();
   }
 
   #onFrame(bytes: Buffer, start: number, end: number): void {
     if (this.#state !== 'ready') return;
+    // A RESP3 push becomes a RESP2 array, which is the only form that is parsed.
     convertPush(bytes, start);
     if (readMessage(bytes, start, this.#parts)) {
       this.#owner.onMessage(this, bytes, { start, end, parts: this.#parts });
@@ -350,6 +363,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     if (value?.type === 'error') return this.#onError(value.value);
     const items = getReplyItems(value);
     const [first, second] = items.map((item) => (item.type === 'bulk' ? item.value : null));
+    // PING gets +PONG, or an array in RESP2 subscriber mode. The +OK for a renewed login also ends up here.
     if (value?.type === 'simple' || first?.toString() === 'pong') {
       this.#isPinged = false;
       return true;

@@ -30,7 +30,9 @@ export interface SubscriberLinksOptions extends Omit<
 
 export interface LinkListener {
   onMessage(link: SubscriberLink, bytes: Buffer, span: MessageSpan): void;
+  /** Called when a message exceeded the size limit and was dropped. */
   onDropped(): void;
+  /** Called when a link has lost an established connection. */
   onLost(): void;
   /** Called when a link has connected, before the subscriptions that wait for it are confirmed. */
   onReady(): void;
@@ -55,7 +57,7 @@ export class SubscriberLinks<S> implements LinkOwner {
   #peerCount = 0;
   /** True if some shard channel currently has no owner. */
   #hasUnassigned = false;
-  /** When `tick` last retried the shard channels without an owner. */
+  /** When `tick` last retried the shard channels without an owner, in `loop.nowMs` time. */
   #assignedAtMs = 0;
 
   constructor(
@@ -92,7 +94,10 @@ export class SubscriberLinks<S> implements LinkOwner {
     if (this.#peerCount > 0) for (const address of peers) this.#ensureLink(address, true);
   }
 
-  /** Subscribes or unsubscribes on the links to match the current interest in `topic`. */
+  /**
+   * Subscribes or unsubscribes on the links to match the current interest in `topic`. Its `refCount` counts all
+   * subscriptions, and `clusterWideRefCount` those that also need the messages of other proxies.
+   */
   reconcile(topic: Topic<S>): void {
     if (topic.kind === 'shard') {
       this.#assignShardChannel(topic);
@@ -125,6 +130,7 @@ export class SubscriberLinks<S> implements LinkOwner {
   awaitConfirmations(topics: readonly Topic<S>[], done: () => void): boolean {
     const isSubscribedLocally = topics.some((topic) => topic.isSubscribedLocally);
     const isSubscribedOnPeers = topics.some((topic) => topic.isSubscribedOnPeers);
+    // Only a shard channel has an `owner`: the address of the one link that subscribes to it.
     const owners = new Set(topics.map(({ owner }) => owner));
     const waitMs = this.#options.briefWaitMs * LONGER_WAIT_FACTOR;
     let remaining = 0;
@@ -136,6 +142,7 @@ export class SubscriberLinks<S> implements LinkOwner {
       const isInvolved =
         owners.has(address) ||
         (link.options.kind.speaksUmctl ? isSubscribedOnPeers : isSubscribedLocally);
+      // With a single upstream server, no other link can deliver the messages, so skip the reconnect backoff.
       if (isInvolved && this.#table?.isSingleServer === true) link.retryNow();
       // If the wait gets a time limit below, `end` is replaced by the function that ends that limited wait.
       let end = onConfirmed;
@@ -147,6 +154,7 @@ export class SubscriberLinks<S> implements LinkOwner {
     return remaining > 0;
   }
 
+  /** Runs the links' timeouts, closes unused links, and retries the shard channels that have no owner. */
   tick(): void {
     const { nowMs } = this.#loop;
     for (const [address, link] of Array.from(this.#links)) {
@@ -165,6 +173,7 @@ export class SubscriberLinks<S> implements LinkOwner {
     for (const [address, link] of this.#links) this.#closeLink(address, link);
   }
 
+  /** Sends a link's subscriptions after it has connected or reconnected. */
   onReady(link: SubscriberLink): void {
     const { address } = link.options;
     const isPeer = link.options.kind.speaksUmctl;
@@ -184,6 +193,7 @@ export class SubscriberLinks<S> implements LinkOwner {
     this.#listener.onMessage(link, bytes, span);
   }
 
+  /** Schedules a retry if the server has rejected or ended the subscription to a shard channel. Others are ignored. */
   onRejected(link: SubscriberLink, { kind, name }: TopicName): void {
     const topic = kind === 'shard' ? this.#registry.find(kind, name) : undefined;
     if (topic === undefined || topic.owner !== link.options.address) return;

@@ -30,6 +30,7 @@ export class FunctionCopy {
     this.#connect = connect;
   }
 
+  /** Starts a copy for each new local server, and cancels those of removed servers. */
   onTable(table: RoutingTable): void {
     const joined = findJoinedServers(this.#table, table);
     this.#table = table;
@@ -51,6 +52,7 @@ export class FunctionCopy {
       // The server may need to be promoted first.
       await this.#pause(server);
       const isDone = await this.#tryCopy(server);
+      // The copy was canceled during the attempt.
       if (!this.#running.has(server)) return;
       if (isDone) {
         this.#running.delete(server);

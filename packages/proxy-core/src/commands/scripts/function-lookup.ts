@@ -28,6 +28,7 @@ const UNREADABLE = createScript(
 interface CacheEntry {
   /** The raw reply, kept so that an unchanged list is not parsed again. `null` if the connection failed. */
   readonly text: string | null;
+  /** When the entry expires, in `loop.nowMs` time. */
   readonly untilMs: number;
   /** The server's functions by lower-case name. `null` if the lookup failed or the reply was truncated. */
   readonly functions: KnownFunctions | null;
@@ -43,21 +44,25 @@ interface CacheEntry {
  * can be forwarded as it is, or must be converted to a script that can be wrapped in checks.
  */
 export class FunctionLookup implements FunctionFinder {
+  /** True once a function has been converted to a script, so that FUNCTION KILL may have to kill a script. */
   hasConverted = false;
   #cache = new WeakMap<BackendGroup, CacheEntry>();
   /** The clients parked until each server's lookup completes. */
   #waiting = new Map<BackendGroup, Client[]>();
 
+  /** Suspends the client and returns `true` if the functions must be fetched. Its command is then dispatched again. */
   parkForLookup(client: Client, group: BackendGroup): boolean {
     if (this.#getFresh(client, group) !== undefined) return false;
     this.#parkUntilListed(client, group);
     return true;
   }
 
+  /** Returns the analysis of a function's library, or `null` if the function is not cached. `name` is in lower case. */
   getFacts(client: Client, group: BackendGroup, name: string): ScriptFacts | null {
     return this.#getFresh(client, group)?.functions?.get(name)?.facts ?? null;
   }
 
+  /** Returns a script that is equivalent to the function, or one that only fails if the function is not cached. */
   convert(client: Client, group: BackendGroup, name: string): Script {
     const entry = this.#getFresh(client, group);
     const found = entry?.functions?.get(name);
@@ -77,6 +82,7 @@ export class FunctionLookup implements FunctionFinder {
     return entry !== undefined && entry.untilMs > context.loop.nowMs ? entry : undefined;
   }
 
+  /** Clears the cache, because functions may have changed on some server. */
   forget(): void {
     this.#cache = new WeakMap();
     // Discard lookups in flight, which may predate the change.
@@ -100,7 +106,7 @@ export class FunctionLookup implements FunctionFinder {
       // After `forget`, the list is no longer registered, and the reply may be stale.
       if (this.#waiting.get(group) === waiting) {
         this.#waiting.delete(group);
-        // After a switchover, the clients are routed again and need not fail.
+        // A failure is not cached if the routing table has changed, as in a switchover. The clients are routed again.
         const isOutdated = text?.startsWith('*') !== true && context.table !== table;
         if (!isOutdated) this.#store(context, group, text);
       }

@@ -15,7 +15,8 @@ export function findJoinedServers(
 
 /**
  * Lists the nodes to copy functions from, in order of preference: the other local servers, then a few peer proxies.
- * The choice of peers varies by server to spread the load.
+ * `joining` has the local servers that still wait for their own copy. The choice of peers varies by server to spread
+ * the load.
  */
 export function listFunctionSources(
   table: RoutingTable,

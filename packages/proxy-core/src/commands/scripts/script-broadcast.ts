@@ -36,7 +36,7 @@ export function recordScriptLoaded(
     if (isOnAll) scripts.markLoaded(group, digest);
     else group.scripts.delete(digest);
   }
-  // Clients send SCRIPT LOAD to recover from NOSCRIPT.
+  // Clients send SCRIPT LOAD to recover from NOSCRIPT, so the copies with the proxy's Lua checks may be gone too.
   scripts.expireWrapped(groups);
 }
 

@@ -33,7 +33,7 @@ import type { MirrorKind } from '../../protocol/binding.ts';
 export function needsMirror({ context, session }: Client): boolean {
   // The client has ACL restrictions, or is another proxy that forwards the scripts of a restricted user.
   if (session.acl !== null || session.boundUser !== null) return true;
-  // A mirror would keep rights that the upstream has taken from an inherited login.
+  // An inherited login gets its rights from the upstream server. A mirror would keep those that are revoked there.
   return session.database !== 0 && context.mirrors.isEnabled && !session.isInherited;
 }
 
@@ -62,10 +62,13 @@ export function chooseScriptPath(
   if (!isScript(id)) return 'unchanged';
   const { context, session } = client;
   const { scripts, functions, groups } = context;
+  // A script may reach other databases, which matters for the order of commands. See `database-order.ts`.
   session.mayCrossDatabases = true;
   const group = groups[target]!;
+  // What the analysis of the source has found, or `null` if the proxy lacks the source.
   let facts: ScriptFacts | null;
   if (isScriptText(id)) {
+    // EVAL and EVAL_RO: only a source that was run recently is recognized without hashing it.
     const script = scripts.findRun(bytes, scanner.argStart[1]!, scanner.argEnd[1]!);
     if (script === null) return 'slow';
     facts = script.facts;
@@ -78,6 +81,7 @@ export function chooseScriptPath(
   const kind = findMirrorKind(client, facts);
   if (!isBoundFor(session, kind)) return 'slow';
   const guard = getGuardMode(context, getGuardSlots(context, session.database, target));
+  // `needsOrderChecks` is true if the servers are Redis Cluster nodes.
   const path =
     needsOrderChecks(context.table) && needsEnvelope(id, facts) ? 'envelope' : 'unchanged';
   // Without the source, the call can be forwarded only if it needs neither a mirror nor the guard.
@@ -96,6 +100,7 @@ export function parkForScripts(
   bytes: Buffer,
 ): boolean {
   if (id !== COMMAND_ID.SCRIPT_EXISTS) return false;
+  // `null` means that all servers need the scripts.
   return client.context.scriptLookup.parkForLookup(client, readDigests(scanner, bytes), null);
 }
 

@@ -134,6 +134,7 @@ async function changeFunctions(client: Client, args: readonly Buffer[]): Promise
   return MERGE_IDENTICAL(parts, replies);
 }
 
+/** Caches a script on every event loop. `isOnAll` means that all servers have loaded it. */
 function announceScript({ context }: Client, body: Buffer, isOnAll: boolean): void {
   broadcastScriptLoaded(context, hashScript(body), body, isOnAll);
 }
@@ -148,6 +149,7 @@ function flushScripts(
   peers: readonly NodeAddress[],
 ): void {
   const { servers, owners, isStandalone, dedicated } = client.context;
+  // On the standalone port, the entries from `peerStart` on are other proxies.
   const locals = isStandalone ? servers.slice(0, owners.peerStart) : servers;
   if (locals.length === 0) broadcastScriptFlush(client.context);
   const command = encodeCommand(args);
@@ -186,7 +188,7 @@ export function handlePeerScript(client: Client, args: readonly Buffer[]): void 
     const { scripts, groups } = client.context;
     const digest = hashScript(rest[0]);
     scripts.add(digest, rest[0]);
-    // The other proxy repeats this after NOSCRIPT.
+    // The other proxy repeats PUT after NOSCRIPT, so forget that the servers have the script or any wrapped form of it.
     for (const group of groups) group.scripts.delete(digest);
     scripts.expireWrapped(groups);
     client.reply(encodeClientReply(client, (writer) => writer.bulk(digest)));
@@ -310,6 +312,7 @@ function convertStatsToResp3(reply: string): string {
     .replace(/(\r\nengines\r\n)\*2(\r\n\$3\r\nLUA\r\n)\*4/, '$1%1$2%2');
 }
 
+/** Sends a command to every server and replies with the merged result. `connections` replace the client's own. */
 function sendToAll(
   client: Client,
   args: readonly Buffer[],
@@ -320,7 +323,10 @@ function sendToAll(
   else sendParts(client, createParts(client, args), merge, connections);
 }
 
-/** Like `sendToAll`, for a command that does not need a server that is late or down. */
+/**
+ * Like `sendToAll`, for a command that does not need a server that is late or down. `isComplete` tells `merge` that
+ * every server has replied, and that the list of servers has not changed meanwhile.
+ */
 function sendToAvailable(
   client: Client,
   args: readonly Buffer[],
@@ -350,6 +356,7 @@ function sendToFirst(client: Client, args: readonly Buffer[]): void {
   if (group === undefined) client.reply(REPLY_SLOT_DOWN);
   else {
     const backend = client.getBackend(group, SLOT_NONE);
+    // Sends one command, whose reply goes straight to the client.
     if (forwardOver(client, backend, command, 0, command.length, 1)) return;
     client.reply(lossReply(backend, 'unreachable'));
   }

@@ -20,6 +20,10 @@ export class ScriptLookup implements ScriptFinder {
   /** The searches in flight, by digest. */
   readonly #searches = new Map<string, PeerSearch>();
 
+  /**
+   * Suspends the client and returns `true` if any script is not settled, that is, neither available nor known to be
+   * missing. Its command is dispatched again after the lookup. `group` is the command's server, or `null` for all.
+   */
   parkForLookup(client: Client, digests: readonly string[], group: BackendGroup | null): boolean {
     const { context } = client;
     const { scripts, loop, servers } = context;
@@ -42,12 +46,14 @@ export class ScriptLookup implements ScriptFinder {
       if (group === null || isTextNeeded) this.#search(context, digest, done);
       else this.#probe(client, group, digest, done);
     }
+    // All lookups have ended synchronously.
     if (remaining === 0) return false;
     isParked = true;
     client.park();
     return true;
   }
 
+  /** Resolves with the source of a script that any event loop or proxy has, or else with `null`. */
   async findBody(context: ProxyContext, digest: string): Promise<Buffer | null> {
     const { scripts, loop } = context;
     if (DIGEST.test(digest) && !scripts.isSettled(null, digest, loop.nowMs)) {

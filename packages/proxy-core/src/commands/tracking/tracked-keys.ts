@@ -39,6 +39,7 @@ export function toClientKeys(
   const keys = new Set<string>();
   for (const element of splitElements(stored)) {
     const key = toClientKey(tenant, getBulkPayload(element).toString('latin1'));
+    // The key is internal or another tenant's.
     if (key === null) continue;
     if (prefixes.length === 0 || prefixes.some((prefix) => key.startsWith(prefix))) keys.add(key);
   }

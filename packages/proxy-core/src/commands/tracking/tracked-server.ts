@@ -18,8 +18,8 @@ export interface TrackedServerEvents {
 }
 
 /**
- * The result of enabling tracking. `full` means that no dedicated connection was available; an object carries the
- * server's error reply.
+ * The result of enabling tracking. `lost` means that the connection failed, and `full` that no dedicated connection was
+ * available. An object carries the server's error reply.
  */
 export type TrackingOutcome = 'on' | 'lost' | 'full' | { readonly error: string };
 
@@ -43,7 +43,10 @@ export class TrackedServer implements DedicatedConnectionHolder {
   #prefixes: readonly string[] = [];
   /** The blocking command or WATCH that is using `data`, or `null`. Ticks and table changes are passed on to it. */
   #borrower: DedicatedConnectionHolder | null = null;
-  /** `off` is retried automatically. `failed` is final, and the caller must end tracking. */
+  /**
+   * `off` is retried automatically. `failed` is final, and the caller must end tracking. `retired` means that the
+   * server has no slots left, so the connections close once they are idle.
+   */
   #state: 'off' | 'starting' | 'on' | 'failed' | 'retired' = 'off';
   /** The monotonic time before which a lost connection is not reopened. */
   #retryAtMs = 0;
@@ -67,6 +70,7 @@ export class TrackedServer implements DedicatedConnectionHolder {
     return this.#borrower?.isBlocking === true;
   }
 
+  /** The timeout of that blocking command, or `null` if there is none. */
   get timeoutMs(): number | null {
     return this.#borrower?.timeoutMs ?? null;
   }
@@ -103,6 +107,7 @@ export class TrackedServer implements DedicatedConnectionHolder {
 
   /** Lends `data` to a blocking command or WATCH, whose reads must be tracked too. Returns `null` if there is none. */
   lend(holder: DedicatedConnectionHolder): DedicatedConnection | null {
+    // Reconnects if necessary, and switches to the client's database and user.
     this.connection();
     if (this.#data !== null) this.#borrower = holder;
     return this.#data;
@@ -141,6 +146,7 @@ export class TrackedServer implements DedicatedConnectionHolder {
 
   end(): void {
     const { dedicated } = this.#client.context;
+    // The pending commands of a client that has disconnected are not counted as failed.
     if (this.#data !== null) dedicated.drop(this.#data, this.#client.isClosed);
     this.#data = null;
     this.#dropMailbox();
@@ -162,6 +168,7 @@ export class TrackedServer implements DedicatedConnectionHolder {
     if (this.#state === 'off' && nowMs >= this.#retryAtMs) this.#reconnect();
   }
 
+  /** Called by the pool. An established connection may be reopened at once, a failed attempt only after a delay. */
   onLost(reservation: DedicatedConnection): void {
     const { options, clock } = this.#client.context;
     const wasReady = reservation.connection.state === 'ready';
@@ -203,6 +210,7 @@ export class TrackedServer implements DedicatedConnectionHolder {
     return this.#data;
   }
 
+  /** Reserves a connection in database 0 and listens for its pushes. Returns `null` if the pool is at its limit. */
   #acquire(protocol: 2 | 3): DedicatedConnection | null {
     const { context } = this.#client;
     const reservation = context.dedicated.acquire(this.address, protocol, 0, this);
@@ -221,6 +229,7 @@ export class TrackedServer implements DedicatedConnectionHolder {
       return;
     }
     sendTextCommand(mailbox.connection, ['CLIENT', 'ID'], (text) => {
+      // `null` means that the mailbox was lost. `data` may also have been lost in the meantime.
       if (text === null || data !== this.#data) done('lost');
       else if (!text.startsWith(':')) done({ error: text });
       else this.#enableTracking(data, Number(text.slice(1)), done);

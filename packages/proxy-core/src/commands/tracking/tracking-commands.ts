@@ -15,6 +15,7 @@ import { encodeClientReply } from '../../request/encode-reply.ts';
 import { POOL_EXHAUSTED } from '../../protocol/failure-replies.ts';
 
 const NO_SUCH_TARGET = errorReply('ERR The client ID you want redirect to does not exist');
+/** Turning tracking on or off changes the client's backend connections, but a WATCH has to stay on its own. */
 const WHILE_WATCHING = errorReply(
   'ERR CLIENT TRACKING is not available between WATCH and EXEC, send it before WATCH',
 );
@@ -33,6 +34,7 @@ export function tracking(client: Client, args: readonly Buffer[]): void {
 /** Handles CLIENT CACHING YES|NO. */
 export function caching(client: LocalClient, [mode = '']: readonly string[]): void {
   const current = client.tracking;
+  // The error is '' if the command is valid.
   const error = validateCaching(current?.options ?? null, mode);
   if (current !== null && error === '') current.isCaching = true;
   client.reply(error === '' ? REPLY_OK : errorReply(error));
@@ -84,6 +86,7 @@ function changeTracking(
   args: readonly Buffer[],
   done: (reply: Buffer) => void,
 ): void {
+  // `outcome` has the new options, or `null` for OFF. As in Redis, an unknown REDIRECT target is reported first.
   const { redirect, outcome } = parseTracking(args, client.tracking?.options ?? null);
   const proceed = (): void => {
     if (!outcome.ok) done(byteErrorReply(outcome.message));
@@ -143,6 +146,7 @@ function createStartError(
   { redirect }: TrackingOptions,
   outcome: Exclude<TrackingOutcome, 'on' | 'lost'>,
 ): Buffer {
+  // 'full' means that the dedicated connections are used up. Anything else is a server's error, with its leading '-'.
   if (outcome !== 'full') return byteErrorReply(outcome.error.slice(1));
   const perServer = CONNECTIONS_PER_SERVER[redirect === 0 ? 'own' : 'redirected'];
   const limit = `dedicated_connections_max is ${context.options.dedicatedConnectionsMax}`;

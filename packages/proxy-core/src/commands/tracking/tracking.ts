@@ -41,7 +41,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
   #options: TrackingOptions;
   /** The last routing table seen. `onTableChange` compares it with the next one to find slots that have moved. */
   #table: RoutingTable;
-  /** The routing table for split commands, or `null` if commands are not split. */
+  /** Like `#table`, for the parts of commands such as MGET that span servers. `null` if commands are not split. */
   #splitTable: RoutingTable | null;
   readonly #servers = new Map<NodeAddress, TrackedServer>();
   /** Invalidations buffered until the current reply is complete. */
@@ -77,6 +77,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
   set isCaching(isCaching: boolean) {
     this.#isCaching = isCaching;
     const { session } = this.#client;
+    // The bit keeps the next command off the fast path, which would not reset the flag.
     if (isCaching) session.slowPath |= SLOW_PATH.CACHING;
     else session.slowPath &= ~SLOW_PATH.CACHING;
   }
@@ -92,7 +93,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     if (remaining === 0) done('on');
     for (const group of groups) {
       this.#startServer(group, (outcome) => {
-        // An unreachable server is not a failure; it is retried later.
+        // An unreachable server ('lost') is retried later. 'full' (no dedicated connection left) outranks other errors.
         if (outcome !== 'on' && outcome !== 'lost' && worst !== 'full') worst = outcome;
         if (--remaining === 0) done(worst);
       });
@@ -109,6 +110,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     if (groups.length === 1) return server.start(this.#getServerOptions(), done);
     let result: TrackingOutcome = 'lost';
     let isReported = false;
+    // The callback runs once: when `end` is called, or at the timeout.
     const end = startBriefWait(clock, group, options.briefWaitMs * LONGER_WAIT_FACTOR, () => {
       isReported = true;
       done(result);
@@ -120,6 +122,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     });
   }
 
+  /** Returns the client's tracked connection to a server, after sending CLIENT CACHING on it if that applies. */
   getConnection(group: BackendGroup): BackendConnection {
     this.#isCacheFlushed = false;
     const { session } = this.#client;
@@ -131,12 +134,16 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     return connection;
   }
 
+  /** Repeats the client's CLIENT CACHING ahead of the current command, except within `trackAll` for that server. */
   announceCaching(connection: BackendConnection): void {
     if (!this.#isCaching || connection.options.address === this.#trackedInFull) return;
     sendTextCommand(connection, ['CLIENT', 'CACHING', this.#options.isOptIn ? 'YES' : 'NO']);
   }
 
-  /** Runs `send` with OPTIN or OPTOUT suspended on a Redis Cluster node, so that all the reads it sends are tracked. */
+  /**
+   * Runs `send` with OPTIN or OPTOUT suspended on a Redis Cluster node, so that all the reads it sends are tracked. A
+   * redirected command cannot use CLIENT CACHING, because that and ASKING each apply only to the next command.
+   */
   trackAll<T>(group: BackendGroup, send: () => T): T {
     const isSelective = this.#options.isOptIn || this.#options.isOptOut;
     const isNeeded = isSelective && getServerKind(this.#table).redirectsPerCommand;
@@ -150,11 +157,13 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     return result;
   }
 
+  /** Lends the tracked connection to a blocking command or WATCH. Returns `null` if there is none. */
   lend(group: BackendGroup, holder: DedicatedConnectionHolder): DedicatedConnection | null {
     this.getConnection(group);
     return this.#servers.get(group.address)?.lend(holder) ?? null;
   }
 
+  /** Ends the loan. With `isBroken`, the connection is closed. */
   takeBack(holder: DedicatedConnectionHolder, isBroken: boolean): void {
     for (const server of this.#servers.values()) server.takeBack(holder, isBroken);
   }
@@ -172,6 +181,10 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     for (const payload of this.#buffered.takeAll()) this.#notify(null, payload);
   }
 
+  /**
+   * Follows a new routing table, and invalidates all keys if slots have moved, because their new server does not know
+   * what the client has read. `isLosing` checks whether any slot of `from` is served elsewhere in `to`.
+   */
   onTableChange(isLosing: (from: RoutingTable, to: RoutingTable) => boolean): void {
     const { table, groups, splitBy } = this.#client.context;
     const before = this.#table;
@@ -216,7 +229,10 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     if (own !== null) this.#notify(source, own);
   }
 
-  /** Invalidates all keys, because the client may have missed an invalidation. */
+  /**
+   * Invalidates all keys, because the client may have missed an invalidation. If `source` is set, the push follows the
+   * earlier replies of that connection.
+   */
   onGap(source: BackendConnection | null): void {
     const client = this.#client;
     this.#notify(source, encodeAllKeysPayload(client.session.protocol));
@@ -304,6 +320,7 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     remaining = payloads.length;
     if (remaining === 0) this.#isRedirectInFlight = false;
     for (const bytes of payloads) {
+      // Copy the bytes, because a view would take its whole underlying buffer to the other threads.
       const payload = new Uint8Array(bytes);
       const request = { kind: 'invalidate', client: redirect, tenant, payload } as const;
       this.#client.context.loops.query(request, onDelivered);

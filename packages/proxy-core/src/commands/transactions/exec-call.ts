@@ -61,6 +61,7 @@ export type ExecForm = 'multi' | 'packed';
  * errors; the client gets the reply to EXEC. The packed form has a single reply.
  */
 export class ExecCall implements ReplySink {
+  /** Identifies the client, whose commands must stay in order if they are resent. */
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
   /** The number of commands on the wire: 1 in the packed form, and otherwise the queued ones plus MULTI and EXEC. */
   readonly unitSize: number;
@@ -85,6 +86,7 @@ export class ExecCall implements ReplySink {
   /** True once the first byte of the reply to EXEC has arrived, which decides `#isBuffering`. */
   #isStarted = false;
   readonly #buffered: Buffer[] = [];
+  /** Times the transaction for LATENCY. `null` if the slow log is disabled. */
   readonly #timed: TimedCall | null;
 
   constructor(client: Client, transaction: Transaction, form: ExecForm, owner: ExecOwner) {
@@ -98,10 +100,14 @@ export class ExecCall implements ReplySink {
     this.unitSize = this.#queuedLeft + 1;
   }
 
+  /**
+   * Called after a lost connection. Returns `true` if `#execOwner` takes over, so that the connection does not resend.
+   */
   replan(): boolean {
     return this.#execOwner.onUnsent();
   }
 
+  /** Resends the unexecuted transaction to another proxy. Returns `false` if it cannot be sent. */
   sendPacked(peer: BackendConnection): boolean {
     const call = new ExecCall(this.#client, this.#transaction, 'packed', this.#execOwner);
     const { packed } = this.#transaction;
@@ -109,6 +115,7 @@ export class ExecCall implements ReplySink {
     return peer.request(call, 1, false, packed, 0, packed.length);
   }
 
+  /** Receives a chunk that ends `completed` replies. The reply to EXEC never shares a chunk with the earlier ones. */
   onReplyBytes(
     source: BackendConnection,
     bytes: Buffer,
@@ -137,6 +144,7 @@ export class ExecCall implements ReplySink {
     }
   }
 
+  /** Called when the next `count` replies will not arrive. `isCut` means that part of the first one has. */
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
     const queued = Math.min(this.#queuedLeft, count);
     this.#queuedLeft -= queued;
@@ -207,6 +215,7 @@ export class ExecCall implements ReplySink {
     if (this.#errorLine < 0) return reply;
     if (this.#errorLine === 0) return createMultiRejectedReply(this.#error);
     const error = Buffer.from(`-${this.#error}`);
+    // A standalone client cannot follow a redirect, so it must not see one.
     const isMoved = this.#client.context.isStandalone && this.#errorRedirection() !== null;
     return isMoved ? REPLY_MOVING : execAbortReply(error);
   }
@@ -232,6 +241,7 @@ export function finishReply(
  */
 export function createMultiRejectedReply(replies: string): Buffer {
   const [cause = '', next = ''] = replies.split('\r\n');
+  // If a server is known to reject MULTI, the connection withholds each command by sending an unknown one instead.
   const text = next.startsWith(`-ERR unknown command '${WITHHELD_COMMAND}'`)
     ? 'EXECABORT Transaction discarded because the server rejected MULTI'
     : 'ERR the server rejected MULTI, the commands may have been executed individually';
@@ -243,6 +253,7 @@ export function translatePackedError({ options }: BackendConnection, reply: Buff
   if (reply[0] !== ERROR_MARKER) return reply;
   if (parseRedirection(reply) !== null) return REPLY_MOVING;
   if (hasAnyErrorCode(reply)) return reply;
+  // An error without a code comes from undermoon 0.6, which lacks UMCTL TRANSACTION.
   const reason = `proxy ${options.address} only supports single-slot transactions`;
   return errorReply(`EXECABORT Transaction discarded because of: CROSSSLOT ${reason}`);
 }
@@ -283,6 +294,7 @@ export async function composeReply(
     const run = (inner: LocalClient): void => {
       if (!handleUnsubscribe(client, inner, name, args)) handleLocalCommand(inner, name, args);
     };
+    // `given` is a fixed reply, a function that produces it, or `null` to run the built-in command.
     let localReply: Buffer;
     if (Buffer.isBuffer(given)) localReply = given;
     else if (bytesLeft < 0) localReply = REPLY_TOO_LARGE;
@@ -294,7 +306,10 @@ export async function composeReply(
   return assembleReply(client, transaction, reply, localReplies);
 }
 
-/** A queued AUTH changes the principal in the middle of EXEC, so each local command is authorized when it runs. */
+/**
+ * Returns the error for a local command that the client may not run, or else `null`. A queued AUTH changes the user in
+ * the middle of EXEC, so the check at queueing time is not enough.
+ */
 function reauthorize(client: Client, args: readonly Buffer[]): Buffer | null {
   const { context, session } = client;
   const { secondScanner: frame } = context;

@@ -60,6 +60,7 @@ export function handlePackedTransaction(
     return 'done';
   }
   const isLong = scanner.argc > ARGS_AT_ONCE_MAX || span.end - span.start > BYTES_AT_ONCE_MAX;
+  // A long request is copied, because the input buffer is reused before the next turn.
   const commands = new PackedCommands(scanner, span, isLong);
   if (isLong) {
     queueLater(client, commands, runner);
@@ -134,6 +135,7 @@ function execQueued(client: Client, commands: PackedCommands, runner: CommandRun
   const { transaction } = session;
   if (transaction === null) return 'done';
   abortIfOwnedByPeer(client, transaction);
+  // After CLIENT PAUSE, the whole request is dispatched again, so what has been queued is discarded.
   if (deferIfPaused(client, COMMAND_ID.EXEC, commands.frame, runner.rerun)) {
     session.endTransaction();
     return 'paused';
@@ -181,6 +183,7 @@ function isNotForServers(id: number): boolean {
 
 /** Aborts with MOVED if a third proxy owns any key: a transaction is forwarded only once. */
 function abortIfOwnedByPeer({ context }: Client, transaction: Transaction): void {
+  // Only standalone routes lead to other proxies. Those are the backends from index `peerStart` on.
   if (!context.isStandalone) return;
   const { slots, peerStart } = context.table;
   for (const slot of transaction.slots) {

@@ -70,7 +70,10 @@ function isValidFlush({ bytes, start, end }: Span): boolean {
   return /^\*2\r|^\*3\r\n(?:.*\r\n){5}a?sync\r\n$/i.test(bytes.toString('latin1', start, end));
 }
 
-/** Queues a command for a server, records how it affects the routing of EXEC, and replies to the client. */
+/**
+ * Queues a command for a server and replies to the client. Records what EXEC must know: whether it may write, which
+ * matters for CLIENT PAUSE WRITE, whether it runs on all servers, and which permissions it needs.
+ */
 export function queueForwarded(client: Client, id: number, span: Span, slot: number): void {
   const { transaction } = client.session;
   const isQueued = transaction?.queueForwarded(span.bytes, span.start, span.end, slot) === true;
@@ -99,12 +102,14 @@ export function queueSelect(
     span.bytes.subarray(scanner.argStart[1], scanner.argEnd[1]),
   );
   if (typeof database !== 'number') return false;
+  // This is the first SELECT, and it changes nothing.
   if (transaction.database === null && database === session.database) return false;
   transaction.database = database;
   // The single server has all slots, so slot 0 routes the SELECT to it.
   if (transaction.isFlushingLater) replyQueued(client, true, SELECT_AFTER_FLUSH);
   else queueForwarded(client, COMMAND_ID.SELECT, span, 0);
   if (transaction.isAborted) return true;
+  // The callback runs after the server has executed the transaction.
   transaction.completeLocally([], () => {
     session.select(database);
     return Promise.resolve(REPLY_OK);
@@ -202,6 +207,7 @@ export function queueKeyless(
   span: Span,
   id: number,
 ): void {
+  // `null` unless this is a CONFIG GET that names only parameters of the servers.
   const configGet = buildServerConfigGet(scanner, span, id);
   const args = copyArgs(scanner, span.bytes);
   if (configGet !== null) queueForwarded(client, id, configGet, SLOT_NONE);
@@ -221,10 +227,12 @@ export function queueKeyless(
 function queueFlushAll(client: Client, args: readonly Buffer[]): void {
   if (!hasValidFlushMode(args)) return queueLocal(client, args, REPLY_SYNTAX);
   const { transaction, databaseSlot } = client.session;
+  // FLUSHALL is sent as it is only if the client may empty every database of the servers. Otherwise it becomes FLUSHDB.
   const isForwarded = forwardsFlushAll(client) || hasAllDatabases(client);
   const bytes = encodeCommand(isForwarded ? args : toFlushPart(args));
   const id = isForwarded ? COMMAND_ID.FLUSHALL : COMMAND_ID.FLUSHDB;
   queueForwarded(client, id, { bytes, start: 0, end: bytes.length }, databaseSlot);
+  // `databaseSlot` is `SLOT_NONE` in database 0, which spans all servers. Any other database is on one server.
   const reachesAllServers = databaseSlot === SLOT_NONE || client.context.servers.length === 1;
   if (transaction === null || transaction.isAborted || (isForwarded && reachesAllServers)) return;
   transaction.isFlushingLater = true;
@@ -239,6 +247,7 @@ function queueFlushAll(client: Client, args: readonly Buffer[]): void {
 function queueCaching(client: Client, args: readonly Buffer[]): void {
   const { tracking } = client;
   const error = validateCaching(tracking?.options ?? null, String(args[2]));
+  // '' means valid. With OPTOUT, CLIENT CACHING NO is ignored, because tracking too many keys is harmless.
   if (error === '' && tracking?.options.isOptIn === true) tracking.isCaching = true;
   queueLocal(client, args, error === '' ? REPLY_OK : errorReply(error));
 }

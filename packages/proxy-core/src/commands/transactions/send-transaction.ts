@@ -81,7 +81,9 @@ function send(
   for (const digest of transaction.scripts) ensureScriptLoaded(client, group, backend, digest);
   // This may load scripts, so it precedes MULTI.
   const commands = encodeQueued(client, transaction, { group, backend }, transaction.body);
+  // The connection refuses writes that no replica would acknowledge. That must be known before MULTI is sent.
   if (backend.refuses(commands)) return false;
+  // Sends CLIENT CACHING if the client has sent it for this transaction.
   client.tracking?.announceCaching(backend);
   if (isPacked(transaction, backend)) {
     return request(
@@ -181,6 +183,7 @@ class FollowedExec implements Redirected<Client>, ExecOwner {
     else this.#output.onReplyLoss(this.#replyConnection, count, loss, isCut);
   }
 
+  /** Returns the sink that keeps the client's replies from `source` in order while some of them are redirected. */
   #getSink(source: BackendConnection): FollowingSink {
     return this.client.context.redirects.getSink(this.client, source);
   }
@@ -201,6 +204,7 @@ class FollowedExec implements Redirected<Client>, ExecOwner {
     // Retries are ordered per slot, so one with several slots could pass the client's other retries, or fall behind
     // them.
     const mayReorder = this.#transaction.hasSeveralSlots && client.pendingReplies > 1;
+    // Runs when it is this retry's turn. `usesTable` means that the redirect is outdated, so the routing table decides.
     const start = (output: ReservedSink, usesTable: boolean): void => {
       this.#output = this.#reserved = output;
       if (mayReorder) this.#fail(REPLY_MOVING);
@@ -210,6 +214,7 @@ class FollowedExec implements Redirected<Client>, ExecOwner {
     this.#getSink(source).reserve(source, this.#transaction.slot, redirection, start);
   }
 
+  /** Routes an unexecuted transaction again. Returns `false` to leave a pipelined one to its connection. */
   onUnsent(): boolean {
     if (this.#output === null) return false;
     const { client } = this;
@@ -229,19 +234,22 @@ class FollowedExec implements Redirected<Client>, ExecOwner {
     return this.#output === this.client && this.client.watching !== null;
   }
 
+  /** Sends the transaction again after a redirect. `isAsking` puts ASKING in front of it. */
   retry(group: BackendGroup, isAsking = false): void {
     const backend = this.client.getBackend(group, group.pickSlot(this.slots));
     const { compression, slot } = this.#transaction;
     const isStored =
       !backend.options.kind.decompressesValues &&
       getCompression(this.client.context, slot) !== null;
-    // The values were queued for a peer, uncompressed, but this local server stores compressed values.
+    // The values were queued for a peer, uncompressed, but this local server stores compressed values. `compression` is
+    // `undefined` if no command has values.
     if (isStored && compression !== undefined) this.#fail(REPLY_OTHER_COMPRESSION);
     else if (!send(this.client, this.#transaction, { group, backend, owner: this, isAsking })) {
       this.#fail(lossReply(backend, 'unreachable'));
     }
   }
 
+  /** Gives up and answers EXEC with `reply`. Unlike `#fail`, this also fails the retries that wait behind this one. */
   reject(reply: Buffer): void {
     if (this.#reserved === null) this.#fail(reply);
     else this.#reserved.abandon(reply);

@@ -64,6 +64,7 @@ export function multi(client: Client): void {
   }
   const transaction = new Transaction(
     getTransactionLimits(client),
+    // Where the keys may be: in any slots of one server, or in one slot as in Redis Cluster.
     context.isStandalone ? 'shard' : 'slot',
   );
   transaction.canBeSplit = context.isStandalone && maySplit(context);
@@ -91,7 +92,7 @@ export function discard(client: Client): void {
   client.reply(REPLY_OK);
 }
 
-/** Discards the queued commands and unwatches all keys. */
+/** Discards the queued commands and unwatches all keys. `endWatch` with `false` sends UNWATCH to the server. */
 export function abandon(client: Client): void {
   client.session.endTransaction();
   if (client.watching !== null) client.afterReplies(() => endWatch(client, false));
@@ -134,6 +135,7 @@ export function exec(client: Client): void {
 /** Runs a delayed EXEC, checking it again because the routing table may have changed in the meantime. */
 function execLate(client: Client, transaction: Transaction, user: ScriptUser | null): void {
   const { context, session } = client;
+  // A slot is blocked while it waits for a new routing table, as in a handover. Suspend the client until then.
   if (isAnySlotBlocked(context, transaction.slots)) {
     context.park(client);
     client.whenUnparked(() => execLate(client, transaction, user));
@@ -143,7 +145,7 @@ function execLate(client: Client, transaction: Transaction, user: ScriptUser | n
   if (error !== null) return rejectExec(client, error);
   // Switch to the backend connections of the server user as which the transaction's scripts must run.
   bindToUser(client, user);
-  // The client's rules may have changed since `user` was determined.
+  // If the client's rules have changed since `user` was determined, its next command must leave these connections.
   if (user !== null && user.rules !== getScriptUser(session, user.kind)?.rules)
     session.slowPath |= SLOW_PATH.REBIND;
   routeExec(client, transaction);
@@ -183,7 +185,7 @@ function isCrossShard(client: Client, transaction: Transaction): boolean {
 /** Sends a transaction that has passed `checkExec`, whole or in parts. */
 function routeExec(client: Client, transaction: Transaction): void {
   const { watching } = client;
-  // The peer may have the keys on several of its servers.
+  // If the backend is another proxy, it may have the keys on several of its servers.
   const maySpanPeerServers =
     transaction.canBeSplit && transaction.hasSeveralSlots && mayBeRedirected(client, transaction);
   if (watching === null && (maySpanPeerServers || isCrossShard(client, transaction))) {
@@ -248,7 +250,8 @@ function execWatched(client: Client, transaction: Transaction, watching: Watchin
     group !== undefined &&
     group.address !== watching.address;
   const isSplit = isCrossShard(client, transaction) || (isElsewhere && transaction.canBeSplit);
-  // The routing table does not show the importing node, so only a transaction for the watched slot can run there.
+  // A broken watch makes EXEC reply with null, as if a key had changed. A transaction with SELECT cannot be split. The
+  // routing table does not show an importing node, so only a transaction for the watched slot can run there.
   const isBroken =
     watching.isBroken ||
     (isElsewhere && transaction.database !== null) ||
@@ -266,6 +269,7 @@ function execWatched(client: Client, transaction: Transaction, watching: Watchin
     client.afterReplies(() => endWatch(client, false));
     return;
   }
+  // Another proxy may have the watched slot on a different server, so it must then get UMCTL TRANSACTION.
   transaction.watchesOtherSlot =
     transaction.canBeSplit &&
     transaction.slot !== SLOT_NONE &&
@@ -286,6 +290,7 @@ function execOnServer(client: Client, transaction: Transaction): void {
   const backend = client.getBackend(group, group.pickSlot(transaction.slots));
   const isSent = sendOrReject(client, transaction, backend);
   const isPipelined = canPipeline(client, transaction, backend.options.kind);
+  // Make the client's next command wait for the reply to EXEC, so that it cannot overtake the transaction.
   if (isSent && !isPipelined && mayReplyLate(transaction, backend)) client.holdInput();
 }
 
@@ -313,6 +318,7 @@ function sendOrReject(
   if (transaction.isFlushingScripts) flushEverywhere(client.context);
   const isSent = group !== undefined && sendTransaction(client, transaction, group, backend);
   if (!isSent) {
+    // A queued SELECT has not run. Reject further data commands, which would use the wrong database.
     if (transaction.database !== null) recordRefusedSelect(client, transaction.database);
     client.reply(lossReply(backend, 'unreachable'));
   }
