@@ -1,5 +1,6 @@
 import { deriveDeadlines, UNTRACKED, type NodeAddress } from '@undermoon/cluster-meta';
-import { silentLogger, systemClock } from '@undermoon/runtime';
+import { silentLogger } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 import { expect, it, vi } from 'vitest';
 import { ShardRunner, type ShardRunnerOptions, type ShardServer } from './shard-runner.ts';
 
