@@ -1,6 +1,8 @@
 // The authorization policy. Nothing else in the proxy decides whether a principal may run a command.
 //
 // A principal is the identity of a connection. Permissions are bit masks of `PERMISSION`, so 0 requires nothing.
+//
+// `DATA` allows Redis commands, `CONTROL` admin commands, and `INTERNAL` the keys and channels with reserved names.
 import type { Buffer } from 'node:buffer';
 import {
   argumentIs,
@@ -79,6 +81,7 @@ export function isReportQuery(id: number, bytes: Buffer, frame: CommandFrame): b
 /** Returns the error reply for a principal that lacks one of the `required` permissions, or `null` if it has all. */
 export function findDenial(principal: Principal, required: number): Buffer | null {
   if (hasPermissions(principal, required)) return null;
+  // A login has failed for a temporary reason, which says more than NOAUTH.
   if (principal.loginError !== undefined) return errorReply(principal.loginError);
   if (principal.user === null) return NOT_AUTHENTICATED;
   return hasPermissions(principal, required & ~INTERNAL) ? RESERVED_NAME : NOT_CONTROL;
@@ -88,6 +91,7 @@ export function findDenial(principal: Principal, required: number): Buffer | nul
 function getUmctlPermissions(bytes: Buffer, frame: CommandFrame): number {
   if (frame.argc < 2) return CONTROL;
   const permissions = getSubcommandPermission(readLowerCaseArg(bytes, frame, 1));
+  // UMCTL PUBSUB can publish for another proxy's client. Argument 3 is then the channel.
   const isPublish = frame.argc > 3 && argumentIs('PUBSUB', bytes, frame, 1);
   return isPublish ? permissions | getChannelPermissions(bytes, frame, 3) : permissions;
 }

@@ -28,6 +28,7 @@ export type DeniedAttempt = Pick<
 
 /** As in Redis, similar failures within this window share one entry. */
 const GROUPING_WINDOW_MS = 60_000;
+/** How many of the newest entries are searched for a similar one. */
 const GROUPING_SCAN_MAX = 10;
 const USERNAME_BYTES_MAX = 1024;
 const CLIENT_BYTES_MAX = 4096;

@@ -43,6 +43,7 @@ export interface ParsedGrant {
   readonly user: string;
   /** A canonical ACL definition, or `null` if the rules are those of the ACL user. */
   readonly rules: string | null;
+  /** The prefixes of the client's keys and channels, or `null` if it has none. */
   readonly tenant: Tenant | null;
   /** `Infinity` if the grant never expires. */
   readonly expiresAtMs: number;
@@ -59,7 +60,10 @@ const FIELDS = Object.keys({
 } satisfies Record<keyof Grant, 0>);
 
 const ALL_PERMISSIONS = '~* &* +@all';
-/** As milliseconds this is in 1973, and as seconds in the year 5138. */
+/**
+ * As milliseconds this is in 1973, and as seconds in the year 5138. A smaller `expiresAt` was given in seconds by
+ * mistake.
+ */
 const EXPIRY_MS_MIN = 1e11;
 const COMPILED_RULES_MAX = 1000;
 
@@ -75,6 +79,7 @@ export function parseGrant(
   const error = findUnknownOption(input, FIELDS) ?? findFieldError(input, prefixSegments);
   if (error !== null) return err('INVALID', error);
   const { user, keyPrefix, channelPrefix, expiresAt, data, ...grant }: Grant = input;
+  // A grant with only a key prefix may do everything within it. `null` uses the rules of the named user.
   const text = grant.rules ?? (user === undefined ? ALL_PERMISSIONS : null);
   const rules = text === null ? ok(null) : parseRules(text);
   if (!rules.ok) return rules;

@@ -48,7 +48,9 @@ interface Password {
 /** The options that decide who can authenticate. */
 export interface AuthOptions {
   readonly users: UserTable;
+  /** The settings `password` and `control_password`, each `null` if unset. */
   readonly secrets: { readonly client: Password | null; readonly control: Password | null };
+  /** Allows admin commands without a login, for the components of undermoon 0.6, which cannot send one. */
   readonly allowUnauthenticatedControl: boolean;
   /** Set in upstream mode, which has no system users and no admin commands. */
   readonly upstream?: { readonly database: number } | null;
@@ -107,6 +109,7 @@ export function getCertificatePrincipal(options: AuthOptions, name: string): Pri
     return { ...createPrincipal(options, user), certificateName: name };
   }
   const principal = { ...getInitialPrincipal(options), certificateName: name };
+  // The proxy has no cluster's users yet, so the client gets LOADING, which it retries, instead of NOAUTH.
   const mayArrive = user === null && users.realm === null && principal.user === null;
   return mayArrive ? { ...principal, loginError: USERS_LOADING } : principal;
 }
@@ -147,6 +150,7 @@ export function refreshPrincipal(options: AuthOptions, principal: Principal): Pr
   // A grant without rules of its own lasts only as long as the ACL user that it names.
   if (principal.grant?.rules === null) return users.get(name ?? '') === null ? null : principal;
   if (principal.grant !== undefined) return principal;
+  // The login stands if the current realm has verified it, or if there is no realm to verify it against.
   const isVerified = realm === null || realm === principal.realm;
   // There is no password to verify again, so the connection starts over like a new one.
   if (!isVerified && passwordHash === undefined) {
@@ -161,6 +165,9 @@ export function refreshPrincipal(options: AuthOptions, principal: Principal): Pr
   return realm === principal.realm ? principal : { ...principal, realm };
 }
 
+/**
+ * Returns `system` if the password `given` is accepted, `null` if it is wrong, or `current` if the login is ignored.
+ */
 function authenticateSystemUser(
   options: AuthOptions,
   current: Principal,

@@ -39,6 +39,7 @@ export function redactArguments(args: readonly Uint8Array[]): readonly Uint8Arra
     Buffer.from(args[index]?.subarray(0, NAME_BYTES_MAX) ?? [])
       .toString('latin1')
       .toLowerCase();
+  // Another proxy wraps a client's command in UMFORWARD. The rule is that of the command inside.
   let start = 0;
   while (readName(start) === 'umforward') start += FORWARD_ARGS;
   const rule = SECRET_RULES.get(readName(start));
@@ -51,6 +52,7 @@ export function redactArguments(args: readonly Uint8Array[]): readonly Uint8Arra
 /** Copies a client's input as Latin-1 text without credentials. Inline commands and anything malformed are left out. */
 export function redactInput(bytes: Buffer): string {
   let text = '';
+  // The input before `copied` is done. Commands without credentials are copied together, from there up to `pos`.
   let copied = 0;
   let pos = 0;
   for (let end = 0; pos < bytes.length; pos = end) {

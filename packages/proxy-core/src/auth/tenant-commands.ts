@@ -11,6 +11,7 @@ import {
   takesKeys,
 } from '@undermoon/commands';
 
+/** The groups of commands that are allowed as a whole. */
 const FAMILIES: ReadonlySet<number | undefined> = new Set([
   FAMILY.CHANNELS,
   FAMILY.COMMAND,
@@ -27,6 +28,7 @@ const LIMITED_TO_TENANT = `keys scan dbsize randomkey flushdb flushall info clie
 
 const LISTED: ReadonlySet<string> = new Set(`${OWN_CONNECTION} ${LIMITED_TO_TENANT}`.split(/\s+/));
 
+/** Indexed by command id. */
 const ALLOWED: readonly boolean[] = COMMAND_NAMES.map(
   (name, id) => isKeyCommand(id) || FAMILIES.has(COMMAND_FAMILY[id]) || LISTED.has(name),
 );

@@ -1,4 +1,6 @@
 // Applies the rules of a restricted ACL user, and the checks that the proxy adds to those of Redis.
+//
+// The `index` of a denial is the argument that was denied, or 0 if it concerns the command as a whole.
 import { Buffer } from 'node:buffer';
 import type { AclDenial, AclUser } from '@undermoon/acl';
 import {
@@ -59,6 +61,7 @@ export function checkDiscoveredRules(
 ): AclDenial | null {
   const count = findDiscoveredKeys(command, bytes, frame, discoveredKeys);
   const mayWriteAnyKey = count === 0 && command.flags.has('write') && command.isCustom !== true;
+  // `null` stands for any key: only the server can locate the keys, or the command writes without naming one.
   const keys = count === KEYS_UNKNOWN || mayWriteAnyKey ? null : discoveredKeys;
   const denial = acl.checkDiscovered(command, keys, bytes, frame);
   // A plugin's custom command reaches data only through further commands, which are checked in turn.

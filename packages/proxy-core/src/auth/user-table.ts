@@ -98,6 +98,7 @@ export class UserTable {
       users.map((user) => {
         const existing = before.get(user.name);
         if (existing !== undefined && isSameUser(existing, user)) return [user.name, existing];
+        // A changed user keeps its counts. A new one from another thread brings the memory that all threads share.
         const usage =
           existing?.usage ?? new UserUsage('memory' in user ? user.memory : createUsageMemory());
         const acl = existing?.rules === user.rules ? existing.acl : compileUser(user.rules);

@@ -30,6 +30,7 @@ export class UserUsage {
   #credit = 0;
   /** Commands that this thread may run from `#dueAt` on. */
   #reserved = 0;
+  /** A time of the shared clock, in nanoseconds. */
   #dueAt = 0n;
   /** The limit under which the credit was reserved. */
   #perSecond = 0;
@@ -40,7 +41,9 @@ export class UserUsage {
     this.#connections = new Int32Array(memory, 8, 2);
   }
 
-  /** Counts a connection, unless there are already `max` of its kind. 0 means no limit. */
+  /**
+   * Counts a connection, unless there are already `max` of its kind. 0 means no limit. Returns whether it was counted.
+   */
   addConnection(max: number, isHalfClosed = false): boolean {
     const isAllowed = Atomics.add(this.#connections, Number(isHalfClosed), 1) < max || max === 0;
     if (!isAllowed) this.removeConnection(isHalfClosed);
@@ -78,6 +81,7 @@ export class UserUsage {
   #reserve(perSecond: number, now: bigint): void {
     this.#reserved = Math.ceil(perSecond / BATCHES_PER_SECOND);
     const cost = (BigInt(this.#reserved) * NS_PER_SECOND) / BigInt(perSecond);
+    // Unused time counts for at most one second, which limits the burst.
     const earliest = now - NS_PER_SECOND;
     for (;;) {
       const until = Atomics.load(this.#reservedUntil, 0);

@@ -1,5 +1,9 @@
 // BLPOP, XREAD BLOCK and the like, for keys on one server. They would stall a shared backend connection, so each
 // reserves a dedicated one. `cross-shard/polling-call.ts` handles keys on several servers.
+//
+// A handover is the last step of moving a slot to another server, during which the slot's commands wait. An upstream
+// (`isExternal`) is a server that the proxy does not manage. `secondScanner` is a reusable parser, which holds the
+// argument positions of the command that it scanned last.
 import { COMMAND_FLAG, hasFlag, resolveCommand, SLOT_NONE } from '@undermoon/commands';
 import { parseBlockingTimeoutMs, shortenTimeout } from './blocking-timeout.ts';
 import { parseRedirection } from '../../routing/read-redirection.ts';
@@ -35,6 +39,7 @@ const BLOCKED_AFTER_MS = 500;
 /**
  * Runs a blocking command on a dedicated connection. The client's later commands wait until it has been answered.
  * @param slot The slot of the command's keys, or `SLOT_NONE` for WAIT and WAITAOF.
+ * @param needsMaster True if a local replica may not serve the command, even in READONLY mode.
  */
 export function runBlocking(client: Client, span: Span, slot: number, needsMaster: boolean): void {
   const command = Buffer.from(span.bytes.subarray(span.start, span.end));
@@ -46,6 +51,7 @@ function begin(client: Client, command: Buffer, slot: number, needsMaster: boole
   // The client half-closed its connection after this command; do not pop an element that it may never read.
   if (client.isEnding) return client.endAfterReplies();
   const { context } = client;
+  // During a handover the client is parked (suspended), and this function runs again afterwards.
   const mustWait = slot === SLOT_NONE ? parkForTable(client) : parkForSlot(client, slot);
   if (mustWait) {
     client.whenUnparked(() => begin(client, command, slot, needsMaster), command);
@@ -55,6 +61,7 @@ function begin(client: Client, command: Buffer, slot: number, needsMaster: boole
     waitForReplicas(client, command, getTimeoutMs(client, command));
     return;
   }
+  // `error` is MOVED if another node serves the slot. A group is the set of connections to one server or proxy.
   const error = checkSlotServed(context, slot, needsMaster);
   const group = context.groups[context.table.slots[slot] ?? 0];
   if (error !== null || group === undefined) {
@@ -91,13 +98,16 @@ function isReadOnly({ context }: Client, command: Buffer): boolean {
  * Invariant: a command that may have popped an element is never sent again.
  */
 class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Redirected<Client> {
+  /** `null`, because the command need not be kept in order with others if its connection breaks. */
   readonly owner = null;
   readonly client: Client;
   readonly slot: number;
+  /** The client's timeout, or `null` if the command may block forever. */
   readonly timeoutMs: number | null;
   readonly slots: readonly [number];
   readonly #command: Buffer;
   readonly #needsMaster: boolean;
+  /** The monotonic time of the first attempt, from which the client's timeout counts. */
   readonly #startedAtMs: number;
   /** The connection of the current attempt. `null` between attempts and after the end. */
   #reservation: DedicatedConnection | null = null;
@@ -150,6 +160,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     return (this.#retryBudget ??= this.client.context.redirects.createRetryBudget(this.client));
   }
 
+  /** Sends the first attempt. The client counts as blocked until it has a reply, from whichever attempt. */
   begin(reservation: DedicatedConnection): void {
     const { connection } = reservation;
     const command = this.#command;
@@ -166,6 +177,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.client.afterReplies(() => this.#finish());
   }
 
+  /** Implements CLIENT UNBLOCK. `callback` gets `true` if the server has unblocked the command. */
   unblock(reason: 'TIMEOUT' | 'ERROR', callback: (isEnded: boolean) => void): void {
     if (this.#reservation === null) callback(false);
     else {
@@ -174,6 +186,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     }
   }
 
+  /** Interrupts the command and replies with `error`, unless the server has already produced a result. */
   fail(error: Buffer): void {
     this.#failure = error;
     if (this.#reservation === null || this.#redirection !== null) return;
@@ -221,8 +234,10 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     if (this.#redirection === null || this.#reservation === null) return;
     // Closing the connection fails the command, so a switchover waits for a server or proxy that is only slow.
     const { isExternal = false } = this.#reservation.connection.options;
+    // `giveUpMs` is several times as long as `replyMs`.
     const isSwitchover = !isExternal && this.#failure === null && !this.#isUnblockRejected;
     const replyMs = isSwitchover ? timeouts.giveUpMs : timeouts.replyMs;
+    // An upstream server that has left the routing table (`isReplaced`) gets only as long as a connection attempt.
     const waitMs = dedicated.isReplaced(this.#reservation)
       ? options.backendConnectTimeoutMs
       : replyMs;
@@ -233,6 +248,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     }
   }
 
+  /** Passes a chunk of the reply on, or collects it if it may cause a retry. `completed` is 1 for the last chunk. */
   onReplyBytes(
     source: BackendConnection,
     bytes: Buffer,
@@ -254,6 +270,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     if (completed > 0) this.#handleError(source);
   }
 
+  /** Called if the reply will never arrive. `isCut` means that a part of it already has. */
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
     // The command was never sent, and its slot is changing hands, so it can safely go to the new owner.
     if (loss === 'unreachable' && (this.#redirection !== null || wasWithdrawn(source))) {
@@ -273,7 +290,10 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.reject(reportsLoss ? lossReply(source, loss) : this.#redirection);
   }
 
-  /** Sends the command to `group` with the rest of its timeout. If that is still the demoted master, it waits. */
+  /**
+   * Sends the command to `group` with the rest of its timeout. If that is still the demoted master, it waits.
+   * @param isAsking Set after an ASK redirect, when the command must follow ASKING.
+   */
   retry(group: BackendGroup, isAsking = false): void {
     if (this.#failure !== null) return this.reject(this.#failure);
     const { context } = this.client;
@@ -301,6 +321,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     }
   }
 
+  /** Ends the command with an error reply, delivered as if it came from the connection of the first attempt. */
   reject(reply: Buffer): void {
     if (this.#failure === NO_REPLY) return this.client.destroy();
     if (this.#replyConnection !== null)
@@ -337,11 +358,13 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.#isStarted = false;
     this.#redirection = null;
     this.#isSuspended = false;
+    // A demoted server closes the connection after this error, so it cannot go back to the pool.
     if (isForcedUnblock(String(error))) this.cancel();
     else if (this.#reservation !== null) returnConnection(this.client, this.#reservation, this);
     this.#reservation = null;
     // Time spent blocked since the last retry does not count against the deadline.
     if (loop.runningMs - this.#retriedAtMs >= BLOCKED_AFTER_MS) this.#retryBudget = null;
+    // `follow` obeys the backend's redirect. `again` uses this proxy's routing table, and `defer` does so a bit later.
     if (peerRedirect !== null) redirects.follow(this, source.options, peerRedirect);
     // Without a reply, the command was withdrawn by `onTableChange`, which may still be on the stack.
     else if (error.length === 0) redirects.defer(this);
@@ -363,7 +386,8 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     };
     this.#unblockMissedOn = null;
     const { state, isHeld, sentCount } = reservation.connection;
-    // The command has not reached the server yet.
+    // The command has not reached the server yet. The connection is still opening, or holds the command back in the
+    // proxy (`isHeld`).
     if (state !== 'ready' || (isHeld && sentCount === 0)) drop();
     else {
       const { dedicated } = this.client.context;
@@ -374,6 +398,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
           kind.speaksUmctl &&
           this.#failure === null &&
           dedicated.control(address).hasFailedToConnect;
+        // ":0" means that the server has found no blocked command.
         if (text === ':0' || isLinkDown) this.#unblockMissedOn = reservation;
         else if (loss === 'unreachable') drop();
         else if (text?.startsWith('-') === true) this.#isUnblockRejected = true;

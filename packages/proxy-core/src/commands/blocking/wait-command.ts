@@ -3,6 +3,9 @@
 // Invariant: a write is confirmed only by a master that has it. In Redis, a failover ends the connection. Here the
 // connection survives, so each proxy on the way checks that the slots have kept their master since the write. If one
 // has changed, the new master's proxy must know that it took over from that master without loss.
+//
+// `owners` is the routing table of masters. Its `localNodes` are this proxy's servers, followed from `peerStart` on by
+// other proxies. `findLocalRanges` lists the slots of the given nodes, or by default of all of them.
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand } from '@undermoon/resp';
 import type { CancelTimer } from '@undermoon/runtime';
@@ -65,6 +68,7 @@ const RETRY_MS = 10;
 interface WaitRequest {
   /** The client's command. */
   readonly args: readonly Buffer[];
+  /** `null` if the command may block forever. */
   readonly timeoutMs: number | null;
   /** The slots whose masters are asked. Empty for all servers of the port. */
   readonly slots: SlotRanges;
@@ -79,6 +83,7 @@ interface WaitRequest {
   readonly isForwarded: boolean;
 }
 
+/** The command for one server or proxy. */
 interface WaitPart {
   readonly group: BackendGroup;
   readonly command: Buffer;
@@ -103,6 +108,7 @@ export function waitForReplicas(client: Client, command: Buffer, timeoutMs: numb
       // Without a timeout, callers take any number for success.
       if (timeoutMs !== null || !hasDemand) return counts.length === 1 ? ':0' : '*2\r\n:0\r\n:0';
     }
+    // The acknowledgements in the reply: one number for WAIT, and two for WAITAOF.
     const reached = [...reply.matchAll(/^:(\d+)/gm)].map(([, count]) => Number(count));
     if (hasDemand && counts.every((count, i) => (reached[i] ?? -1) >= count))
       writes.confirm(condition);
@@ -138,6 +144,7 @@ export function handlePeerWait(client: Client, all: readonly Buffer[]): void {
     isForwarded: true,
   };
   const begin = (): void => {
+    // Wait while any slot is being handed over, because the masters may be about to change.
     if (parkForTable(client)) return client.whenUnparked(begin, encodeCommand(all));
     new WaitCall(client, client.context.getContext(STANDALONE), request, (reply) => reply).begin();
   };
@@ -152,6 +159,9 @@ const STANDALONE = {
   wantsMigrationNotifications: false,
 } as const;
 
+/**
+ * Encodes changes for UMCTL WAIT. `from` is the old master or its proxy, or `null` after a restart or several changes.
+ */
 function formatChanges(changes: readonly MasterChange[]): string {
   return changes.map(({ slots, from }) => `${formatRanges(slots)}@${from}`).join(';');
 }
@@ -173,6 +183,7 @@ function canConfirm({ owners, clock }: ProxyContext, request: WaitRequest): bool
   const isServedBy = (masters: typeof servers, slots: SlotRanges): boolean =>
     subtractRanges(slots, findLocalRanges(owners, [...masters, ...proxies])).length === 0;
   if (request.isForwarded && !isServedBy(servers, request.slots)) return false;
+  // Converted to Unix time, like `predecessor.since`.
   const writtenAt = clock.now() - (clock.monotonicMs() - request.sinceMs);
   // A server has the write if it took over from `from`, and that predecessor had not restarted since the write.
   return request.changes.every(({ slots, from }) => {
@@ -206,6 +217,7 @@ function planParts(routes: ProxyContext, request: WaitRequest): WaitPart[] {
     const head = ['UMCTL', 'WAIT', ...scope, `${ageMs}`, formatChanges(changes), `${hopsLeft - 1}`];
     return [{ group, command: encodeCommand([...head, ...args]) }];
   });
+  // If no backend has any of the slots, as for a client that has written nothing, the port's servers are all asked.
   return parts.length > 0 ? parts : listServers(routes).map((group) => ({ group, command }));
 }
 
@@ -253,6 +265,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
   #changes: readonly MasterChange[] = [];
   /** True after CLIENT UNBLOCK or `cancel`. An outdated result is then not retried. */
   #isLastAttempt = false;
+  /** Cancels the timer of `#retry`, which runs between attempts. */
   #cancelRetry: CancelTimer | null = null;
 
   /** @param finish Turns the merged reply into the client's. Neither has a line end. */
@@ -276,6 +289,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
     this.#attempt(this.#request.args);
   }
 
+  /** Sends `args`, the command with its remaining timeout, to the current masters of the slots. */
   #attempt(args: readonly Buffer[]): void {
     const routes = this.#routes;
     this.#replies = [];
@@ -294,6 +308,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
     else this.#end(REPLY_NO_CONNECTION);
   }
 
+  /** Lists the master changes since the writes. A cluster port ignores those between other proxies. */
   #listChanges(): MasterChange[] {
     const { masterChanges, isStandalone } = this.#routes;
     return masterChanges.list(this.#request.recent, this.#request.sinceMs, !isStandalone);
@@ -327,6 +342,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
       markOffset(connection, (error) => (markError = error));
       const lost = `-ERR connection to ${address} was lost`;
       const sink = new ReplyText((text) => {
+        // The master is becoming a replica and will close the connection, so it must not be reused.
         if (text !== null && isForcedUnblock(text))
           this.#client.context.dedicated.drop(reservation);
         this.#onReply(markError ?? text ?? lost);
@@ -344,6 +360,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
     this.reservations = [];
   }
 
+  /** Implements CLIENT UNBLOCK on every backend. Between attempts nothing is blocked, and `callback` gets `false`. */
   unblock(reason: 'TIMEOUT' | 'ERROR', callback: (isEnded: boolean) => void): void {
     const { dedicated } = this.#client.context;
     const { reservations } = this;
@@ -362,6 +379,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
       unblockClient(dedicated, reservation, reason, onUnblockReply);
   }
 
+  /** Abandons the command without a reply. Closing the connections ends it on the servers. */
   cancel(): void {
     this.#isLastAttempt = true;
     this.#cancelRetry?.();
@@ -380,6 +398,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
     // A server that fails and keeps its slots may have restarted, so it is not asked again.
     const isOutdated =
       (isError && this.#hasBlockedSlots) || !isDeepEqual(this.#changes, this.#listChanges());
+    // An outdated count that cannot be retried may come from a former master, so it is reported as a possible loss.
     if (!isOutdated || reply === MASTER_CHANGED || this.#isLastAttempt)
       return this.#end(toReply(this.#finish(isOutdated && !isError ? MASTER_CHANGED : reply)));
     this.#releaseConnections();

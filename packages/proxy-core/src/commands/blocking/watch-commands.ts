@@ -71,6 +71,7 @@ export function endWatch(client: Client, isClean: boolean): void {
 /** Begins a watch, or adds keys to the existing one. All watched keys must be on one server. */
 function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<number>): void {
   const { context, session } = client;
+  // While one of the slots is being handed over to another server, the client is parked (suspended).
   if (parkForSlots(client, slots)) {
     client.whenUnparked(() => start(client, keys, slots));
     return;
@@ -81,6 +82,7 @@ function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<numbe
   const isSingleSlot =
     getServerKind(context.table).isSingleSlot && client.watching?.isBroken === false;
   const checkedSlots = isSingleSlot ? [...slots, ...(client.watching?.slots ?? [])] : slots;
+  // `areTogether`: one backend can use all the slots in a transaction. `false`: the slot need not be on a master.
   const error = areTogether(context, checkedSlots)
     ? checkSlotServed(context, slot, false)
     : REPLY_CROSS_SHARD_TRANSACTION;
@@ -104,6 +106,7 @@ function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<numbe
       return;
     }
     client.watching = watching;
+    // Keep the session off the fast path, and never ask it to reconnect elsewhere, which would lose the watch.
     session.slowPath |= SLOW_PATH.WATCH;
     session.isStateful = true;
     watching.begin(reservation, keys, slots);
@@ -158,6 +161,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
     this.add(keys, slots);
   }
 
+  /** Sends WATCH for `keys` on the dedicated connection, and answers the client. */
   add(keys: readonly Buffer[], slots: ReadonlySet<number>): void {
     const isFirst = this.slots.size === 0;
     for (const slot of slots) this.slots.add(slot);
@@ -172,6 +176,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
       this.#addAtPeer(connection, slots.size > 1 ? groupKeysBySlot(keys) : [keys]);
     else {
       const command = encodeCommand(['WATCH', ...keys]);
+      // `1, false`: one command, which runs no Lua. It returns `false` if the server is unreachable.
       if (forwardOver(this.#client, connection, command, 0, command.length, 1, false)) return;
       this.invalidate();
       this.#client.reply(lossReply(connection, 'unreachable'));
@@ -191,6 +196,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
         this.#replyToClient(connection, failures.length === 0 ? '+OK' : failures[0]);
     };
     this.#client.expectReplies(connection);
+    // `false`: this is a client's command, not one of the proxy's own.
     for (const part of parts) sendTextCommand(connection, ['WATCH', ...part], onReply, false);
   }
 
@@ -204,6 +210,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
     const { context } = this.#client;
     const onReply = (text: string | null): void => {
       const to = parseRedirection(Buffer.from(`${text}\r\n`, 'latin1'), connection.options.kind);
+      // The importing node, if the reply is an ASK that names another known node.
       const group = context.groups.find(
         ({ address }) =>
           to?.isAsk === true &&
@@ -214,10 +221,12 @@ class Watch implements Watching, DedicatedConnectionHolder {
         this.#addAtNode(source, keys, false);
         return;
       }
+      // After a redirect that is not followed, nothing watches the keys. The client gets OK, and its EXEC fails.
       this.#isOutdated ||= to !== null;
       this.#replyToClient(source, to === null ? text : '+OK');
     };
-    // The key may not have migrated yet, and then the importing node does not see its changes.
+    // The key may not have migrated yet, and then the importing node does not see its changes. That concerns a later
+    // WATCH (`source === connection`), not the one that has just been redirected here.
     if (this.isAsking && source === connection) this.#isOutdated = true;
     else if (this.isAsking) sendAsking(connection);
     sendTextCommand(connection, ['WATCH', ...keys], onReply, false);
@@ -233,6 +242,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
     returnConnection(this.#client, former, this);
     this.#reservation = reservation;
     this.isAsking = true;
+    // Tells WAIT that this node may have writes for a slot that it does not own yet.
     group.isRedirectTarget = true;
     return true;
   }
@@ -241,12 +251,14 @@ class Watch implements Watching, DedicatedConnectionHolder {
     this.#isOutdated = true;
   }
 
+  /** Follows the client's HELLO, so that the reply to EXEC has its new RESP version. */
   setProtocol(protocol: 2 | 3): void {
     if (this.#reservation === null) return;
     this.#reservation.protocol = protocol;
     sendTextCommand(this.connection, ['HELLO', String(protocol)]);
   }
 
+  /** Returns the connection to the pool. `isClean` means that the server no longer watches any key. */
   end(isClean: boolean): void {
     if (this.#reservation === null) return;
     if (!isClean) sendTextCommand(this.#reservation.connection, ['UNWATCH']);
@@ -254,6 +266,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
     this.#reservation = null;
   }
 
+  /** Closes the connection instead of returning it, which also ends the watch on the server. */
   cancel(): void {
     if (this.#reservation !== null) closeConnection(this.#client, this.#reservation, this);
     this.#reservation = null;

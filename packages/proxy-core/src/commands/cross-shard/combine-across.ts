@@ -97,6 +97,7 @@ function planCopies(
   return copies;
 }
 
+/** Runs the command, and plans it again if it could not be sent and the routing table has changed since. */
 async function combineWithRetry(
   client: Client,
   command: {
@@ -123,6 +124,7 @@ async function copyAndRun(
   args: readonly Buffer[],
   copies: ReadonlyMap<number, Buffer>,
 ): Promise<Buffer> {
+  // `restoreFrom` uses DUMP and RESTORE. A missing key gives a null reply, and its copy is then missing too.
   const copied = await sendInBatches([...copies], ([index, copy]) =>
     restoreFrom(client, args[index] ?? copy, copy, {
       isReplacing: true,

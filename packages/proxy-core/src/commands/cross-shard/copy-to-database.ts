@@ -37,6 +37,7 @@ export function copyToDatabase(
   [, source = EMPTY, destination = EMPTY]: readonly Buffer[],
   { database, isReplacing }: CopyOptions,
 ): void {
+  // A client without a socket, which sends RESTORE in the destination database.
   const writer = client.context.createInternalClient(database);
   replyAsync(client, copyValue(client, { source, destination }, { isReplacing, writer }));
 }

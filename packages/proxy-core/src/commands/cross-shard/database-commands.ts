@@ -30,7 +30,9 @@ import { listDatabases, toClientInfo } from '../inspect/keyspace-info.ts';
 const KEYS_PER_PAGE = '1000';
 /** RANDOMKEY stops scanning once it has this many candidates. */
 const RANDOM_CANDIDATES = 100;
+/** How often to check whether the handover of a slot to another server has ended. */
 const BLOCKED_RETRY_MS = 5;
+/** The delay before INFO is repeated if it lacked the current data of some server. */
 const OUTDATED_RETRY_MS = 100;
 const INFO_KEYSPACE = encodeCommand(['INFO', 'keyspace']);
 
@@ -60,6 +62,7 @@ export function forwardsFlushAll({ context, session }: Client): boolean {
 
 /** Returns the FLUSHDB that does one database's share of FLUSHALL, which would also delete the bookkeeping database. */
 export function toFlushPart(args: readonly Buffer[]): readonly (string | Buffer)[] {
+  // A tagged command is spelled in a special mix of cases, from which a backup can tell why keys were deleted.
   return [TAGGED_COMMANDS.flushAll, ...args.slice(1)];
 }
 
@@ -78,6 +81,7 @@ export async function flushOtherDatabases(
   const { upstream, databases } = context.options;
   // The proxy serves only the database in the upstream's URL, so there are no others.
   if (upstream !== null && databases === upstream.database + 1) return REPLY_OK;
+  // `KEYS_UNKNOWN` is the error for a server that is late. Retry for as long as a backend without slots may be silent.
   const endAtMs = context.clock.monotonicMs() + context.timeouts.slotlessMs;
   let used = await fetchUsedDatabases(client);
   while (used === KEYS_UNKNOWN && context.clock.monotonicMs() < endAtMs) {
@@ -85,6 +89,7 @@ export async function flushOtherDatabases(
     used = await fetchUsedDatabases(client);
   }
   if (Buffer.isBuffer(used)) return used;
+  // An upstream may have more databases than the proxy serves. Those are left alone.
   const others = [...used].filter(
     (database) => database !== session.database && (upstream === null || database < databases),
   );
@@ -137,7 +142,7 @@ async function flushDatabase(
   const error = await scanPages(sender, keyPrefix, (keys) =>
     unlink(sender, name, keys.map(getBulkPayload)),
   );
-  // NOLOOP hides these deletions from the client, but does not apply to a flush.
+  // NOLOOP hides these deletions from the client, but does not apply to a flush. `onGap` invalidates its whole cache.
   if (sender.tracking?.options.isNoLoop === true) sender.tracking.onGap(null);
   return error ?? REPLY_OK;
 }
@@ -156,8 +161,10 @@ async function pickRandomKey(client: Client): Promise<Buffer> {
   const found: Buffer[] = [];
   const end = await scanPages(client, keyPrefix, (keys) => {
     found.push(...keys);
+    // Any buffer stops the scan. This one never reaches the client.
     return found.length < RANDOM_CANDIDATES ? null : REPLY_OK;
   });
+  // A round-robin counter stands in for a random number.
   const key = found[client.context.loop.nextTurn() % found.length];
   if (key !== undefined) return stripKeyPrefix(key, keyPrefix);
   return end ?? encodeClientReply(client, (writer) => writer.null());
@@ -191,6 +198,7 @@ async function waitForHandover({ context }: Client): Promise<void> {
   while (context.slots !== context.table.slots) await sleep(context.clock, BLOCKED_RETRY_MS);
 }
 
+/** Runs a command on the servers that have the client's database, and resolves with the merged reply. */
 async function sendToAll(
   client: Client,
   id: number,
@@ -221,6 +229,7 @@ async function unlink(
   const commands = groups.map((group) => encodeCommand([name, ...group]));
   for (;;) {
     const replies = await sendEachByKey(client, firstKeys, commands);
+    // 'blocked': nothing was sent, because a slot is being handed over.
     if (replies !== 'blocked') return replies.find((reply) => isError(reply)) ?? null;
     await sleep(client.context.clock, BLOCKED_RETRY_MS);
   }

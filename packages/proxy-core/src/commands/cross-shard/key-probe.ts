@@ -92,6 +92,7 @@ export function handlePeerProbe(client: Client, args: readonly Buffer[]): void {
   if (args.length < 3) return client.reply(REPLY_INVALID_SUBCOMMAND);
   const items = args.slice(2).map((key) => ({ key, state: KEY_STATE.UNKNOWN as string }));
   const probes = batchKeys(client.context, items).map(async ({ group, items: batch }) => {
+    // A probe is not forwarded again, so keys that are not served here stay unknown.
     if (group === undefined || group.isProxy) return;
     const keys = batch.map(({ key }) => key);
     const states = await probeKeys(client.getBackend(group, SLOT_NONE), keys);
@@ -163,6 +164,7 @@ export class ProbeLinks {
 /** A dedicated connection, because another proxy runs nothing else on it during a probe. It never reconnects. */
 class ProbeLink implements DedicatedConnectionHolder {
   readonly isBlocking = false;
+  /** When the link was created, in `loop.runningMs` time. */
   readonly openedMs: number;
   /** When the link was last needed, in `loop.runningMs` time. */
   usedMs = 0;
@@ -204,6 +206,7 @@ class ProbeLink implements DedicatedConnectionHolder {
     this.#context.dedicated.drop(reservation);
   }
 
+  /** Called when the connection ends. Its tracking ends with it, so any key may change unreported. */
   onLost(): void {
     this.#reservation = null;
     if (this.hasWorked) this.#onChange?.(null);

@@ -5,6 +5,9 @@
 //
 // Invariant: a key with an idle waiter is being checked, or has a check scheduled. CLIENT TRACKING only brings that
 // check forward, so a lost notification delays a waiter by one interval at most.
+//
+// A probe is the EXISTS that a check sends, and a link is a connection for probes. A waiter is idle between its polls.
+// A key is tracked if its server will report the next change through CLIENT TRACKING.
 import { groupBy, withDeadline, type CancelTimer, type Clock } from '@undermoon/runtime';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { ProxyContext } from '../../request/context.ts';
@@ -33,6 +36,7 @@ const FUTILE = { notifications: 16, suspendMs: 1000 } as const;
 const RETAIN_MS = 10_000;
 /** A probe or poll that takes longer is no longer waited for, so that a slow server does not delay the others' keys. */
 const STALLED_MS = 250;
+/** How often `tick` looks for unused keys and links. */
 const SWEEP_MS = 1000;
 
 /** A key that blocked commands (its waiters) are waiting for. All times are monotonic. */
@@ -109,6 +113,7 @@ export class KeyWatcher implements KeyWatching {
   #ownLinks: ProbeLinks | null = null;
   /** The single timer for the earliest check in `#scheduled`, or `null` if none is set. */
   #timer: { readonly atMs: number; readonly cancel: CancelTimer } | null = null;
+  /** The monotonic time at which `tick` last looked for unused keys. */
   #sweptMs = 0;
   /** The age from which new keys are tracked. It only grows: see `DELAY_PER_ABANDONED_KEY_MS`. */
   #trackAfterMs = TRACK_AFTER_MS;
@@ -128,6 +133,10 @@ export class KeyWatcher implements KeyWatching {
     ));
   }
 
+  /**
+   * Registers a waiter until it calls `end` on the result. It must call `onIdle` whenever it starts to wait, with the
+   * time at which its last poll began. `isConfirmed` means that every key has been found empty since this call.
+   */
   watch(waiter: KeyWaiter, awaited: AwaitedKeys): KeyWatch {
     const startMs = this.#clock.monotonicMs();
     const keys = awaited.keys.map((key) => this.#add(key, waiter, awaited, startMs));
@@ -159,6 +168,7 @@ export class KeyWatcher implements KeyWatching {
       for (const { name, waiters, usedMs, trackFromMs } of keys.values()) {
         if (waiters.size > 0 || nowMs - usedMs < RETAIN_MS) continue;
         keys.delete(name);
+        // The key was awaited long enough to be tracked, so its server may still remember it.
         if (usedMs >= trackFromMs) this.#trackAfterMs += DELAY_PER_ABANDONED_KEY_MS;
       }
     }
@@ -166,6 +176,7 @@ export class KeyWatcher implements KeyWatching {
   }
 
   #add(bytes: Buffer, waiter: KeyWaiter, awaited: AwaitedKeys, nowMs: number): WatchedKey {
+    // Only the readers of streams have a position.
     const isStream = awaited.getPosition !== undefined;
     const keys = isStream ? this.#streams : this.#popKeys;
     const name = bytes.toString('latin1');
@@ -177,6 +188,7 @@ export class KeyWatcher implements KeyWatching {
     }
     key.waiters.set(waiter, awaited);
     key.usedMs = nowMs;
+    // A new waiter restarts the backoff of an untracked key, but never delays a check that others are waiting for.
     if (key.isTracked) return key;
     const dueMs = key.getNextCheckMs(nowMs);
     key.dueMs = key.waiters.size === 1 ? dueMs : Math.min(key.dueMs, dueMs);
@@ -190,6 +202,7 @@ export class KeyWatcher implements KeyWatching {
       if (!key.waiters.delete(waiter) || key.waiters.size > 0) continue;
       this.#scheduled.delete(key);
       key.usedMs = nowMs;
+      // A key this young was never tracked, so there is nothing worth keeping. `tick` removes the older ones.
       if (nowMs - key.createdMs < TRACK_AFTER_MS)
         (key.isStream ? this.#streams : this.#popKeys).delete(key.name);
     }
@@ -222,6 +235,7 @@ export class KeyWatcher implements KeyWatching {
     this.#setTimer(key.dueMs);
   }
 
+  /** Sets the timer for the monotonic time `atMs`, unless it already fires by then. */
   #setTimer(atMs: number): void {
     if (atMs >= (this.#timer?.atMs ?? Number.POSITIVE_INFINITY)) return;
     this.#timer?.cancel();
@@ -264,6 +278,10 @@ export class KeyWatcher implements KeyWatching {
     }
   }
 
+  /**
+   * Asks one backend which keys exist. `group` is `undefined` if their slots are being handed over or have no owner.
+   * Then, as after a late reply, their state is unknown, and the waiters poll for themselves.
+   */
   async #probe(
     group: BackendGroup | undefined,
     keys: readonly WatchedKey[],
@@ -277,7 +295,11 @@ export class KeyWatcher implements KeyWatching {
       void this.#settle(key, states?.[i] ?? KEY_STATE.UNKNOWN, isTracked, startMs);
   }
 
-  /** Completes the check of a key, and schedules the next. */
+  /**
+   * Completes the check of a key, and schedules the next.
+   * @param state The `KEY_STATE` that the check has found.
+   * @param isTracked True if the probe used CLIENT TRACKING.
+   */
   async #settle(
     key: WatchedKey,
     state: string,

@@ -5,6 +5,7 @@ import type { Merge } from '../../protocol/split-command.ts';
 const PLUS = 0x2b;
 const DIGEST = /[\da-f]{40}/g;
 const NO_SUCH_KEY = 'ERR no such key';
+/** The digest of an empty database or a missing key. */
 const NO_KEYS = '0'.repeat(40);
 /** Redis mixes this into the digest of a non-empty database: the double SHA-1 of the database number, 0. */
 const DATABASE_0 = 'aa3098f3aae94baac14e3b8b8dcae989af93f6a2';
@@ -22,6 +23,7 @@ export const mergeDebugReplies: Merge = (_, replies) => {
   const digests = successes.map((reply) => reply.toString('latin1').match(DIGEST) ?? []);
   // Only the digest of the entire database is a top-level simple string.
   const isDatabaseDigest = first[0] === PLUS;
+  // The first reply is the template: its nth digest becomes the XOR of the nth digests of all replies.
   let index = 0;
   const merged = first.toString('latin1').replace(DIGEST, () => {
     const nonEmpty = digests

@@ -30,6 +30,7 @@ export function writeHistograms(writer: RespWriter, replies: readonly Buffer[]):
   }
 }
 
+/** Adds one server's reply, which alternates command names and `["calls", n, "histogram_usec", buckets]`. */
 function addReply(histograms: Map<string, Histogram>, elements: readonly Buffer[]): void {
   for (let i = 0; i + 1 < elements.length; i += 2) {
     const [name, value] = [elements[i], elements[i + 1]];
@@ -43,6 +44,7 @@ function addReply(histograms: Map<string, Histogram>, elements: readonly Buffer[
   }
 }
 
+/** `elements` alternates buckets and their cumulative counts. */
 function addBuckets(counts: Map<number, number>, elements: readonly Buffer[]): void {
   let before = 0;
   for (let i = 0; i + 1 < elements.length; i += 2) {

@@ -3,6 +3,9 @@
 // get the same element. See `move-journal.ts` for what happens if a later step fails.
 //
 // In `moves.run`, `take` moves the data to the temporary key, and `store` writes it to the destination.
+//
+// `store` gets `own`, the journal's client, which outlives the caller. `detail` is what a rollback needs to put the
+// data back. `isNothing` matches a null reply or 0. BUSYKEY is the error of RESTORE for a destination that exists.
 import { COMMAND_ID, readKeyword } from '@undermoon/commands';
 import { randomBytes } from 'node:crypto';
 import { encodeCommand } from '@undermoon/resp';
@@ -71,6 +74,7 @@ export function moveAcross(client: Client, id: number, args: readonly Buffer[]):
       return true;
     case COMMAND_ID.COPY: {
       const isReplacing = readKeyword(rest[0]) === 'REPLACE';
+      // Any other option, such as DB, is not emulated here.
       if (rest.length > (isReplacing ? 1 : 0)) return false;
       replyAsync(client, copyValue(client, keys, { isReplacing }));
       return true;
@@ -106,9 +110,11 @@ function moveElement(
   const timeoutReply = () => encodeClientReply(client, (writer) => writer.null());
   const poll = async (): Promise<PollResult> => {
     const lengths = await sendEachByKey(client, [source], [encodeCommand(['LLEN', source])]);
+    // The source's slot is being handed over to another server. The poll is repeated shortly.
     if (lengths === 'blocked') return lengths;
     const [length = REPLY_SLOT_DOWN] = lengths;
     if (isNothing(length)) return 'empty';
+    // LLEN finds a destination of the wrong type before anything is popped.
     const checked = isError(length)
       ? length
       : await sendByKey(client, destination, ['LLEN', destination]);
@@ -129,6 +135,7 @@ function moveElement(
     );
     return isNothing(reply) ? 'empty' : reply;
   };
+  // A poll of an absent source has no effect, so it may be skipped while the key is known to be absent.
   pollAcross(client, timeout, { keys: [source], maySkipPoll: true, poll, timeoutReply });
 }
 
@@ -180,5 +187,6 @@ export async function copyValue(
 ): Promise<Buffer> {
   const stored = await restoreFrom(client, source, destination, options);
   if (stored.equals(REPLY_OK)) return ONE;
+  // COPY replies 0 if the destination exists, or if the source does not, which gives a null reply here.
   return hasErrorCode(stored, 'BUSYKEY') || !isError(stored) ? ZERO : stored;
 }

@@ -10,6 +10,8 @@
 // then be in both keys. No clocks are compared, and a rollback is idempotent, so several proxies may attempt it.
 //
 // Every step is a single command, because other proxies do not let scripts access reserved keys.
+//
+// Times are in `loop.runningMs`, a clock that stops while the event loop is not running.
 import { encodeCommand } from '@undermoon/resp';
 import { SLOT_COUNT, keySlot, stringKeySlot } from '@undermoon/slots';
 import { sendTextCommand } from '../../backend/reply-text.ts';
@@ -27,7 +29,9 @@ import { hasErrorCode, isNothing, isOutcomeUnknown, sendByKey } from '../fan-out
 
 /** Each journal is in its own range of 1,024 slots. All proxies must agree on their names. */
 const JOURNAL_COUNT = 16;
+/** How often the counter of a move in progress is incremented. */
 const RENEW_MS = 1000;
+/** The polling interval for a journal that is on a local server or has entries. */
 const POLL_MS = 2000;
 /** The interval for the journals of other proxies. Those poll their own, but only if they have standalone clients. */
 const SLOW_POLL_MS = 60_000;
@@ -55,6 +59,7 @@ interface Journal {
 /** A move that this event loop is working on. */
 interface Lease {
   readonly journal: Journal;
+  /** The encoded move, which is its field name in the journal's hash. */
   readonly entry: Buffer;
   /** When the last renewal ended. Infinite while one is in flight. */
   renewedMs: number;
@@ -63,6 +68,7 @@ interface Lease {
 }
 
 export class MoveJournal implements Moves<Client> {
+  /** Set when the event loop is destroyed, so that steps stop waiting for their slots. */
   isStopped = false;
   /** False if the proxy has no standalone clients. It then polls no journals. */
   readonly isEnabled: boolean;
@@ -101,6 +107,7 @@ export class MoveJournal implements Moves<Client> {
     const lease = await this.#begin(move);
     if (Buffer.isBuffer(lease)) return lease;
     const taken = await sendByKey(client, move.temporary, take);
+    // A null reply or 0: the source had nothing to move.
     if (isNothing(taken)) {
       this.#end(lease);
       return taken;
@@ -111,6 +118,7 @@ export class MoveJournal implements Moves<Client> {
       return taken;
     }
     const result = await rollBack(client, move);
+    // 'absent': there is no temporary key. That is final unless the reply to step 2 was lost, as it may still run.
     if (result === 'done' || (result === 'absent' && !isOutcomeUnknown(taken))) this.#end(lease);
     else {
       // The temporary key may exist. Let the lease expire, so that a later poll repeats the rollback.
@@ -135,6 +143,7 @@ export class MoveJournal implements Moves<Client> {
       if (loopIndex > 0 && !journal.isInUse) continue;
       // The index of the journal's backend. It is negative if the slot is blocked or has no owner.
       const target = slots[journal.slot] ?? -1;
+      // The backends from `peerStart` on are other proxies.
       const isLocal = target < table.peerStart;
       const intervalMs = (isLocal || journal.isInUse) && !journal.isDenied ? POLL_MS : SLOW_POLL_MS;
       if (target < 0 || nowMs - journal.polledMs < intervalMs) continue;
@@ -219,6 +228,7 @@ export class MoveJournal implements Moves<Client> {
       const last = before.get(id);
       const polls = last?.counter === counter ? last.polls + 1 : 0;
       seen.set(id, { counter, polls });
+      // The lease has not expired yet, or the entry has an unknown format: `null` leaves it alone.
       const move = polls < expiredPolls ? null : parseEntry(entry);
       if (move === null) return;
       const result = await rollBack(this.#client, move);

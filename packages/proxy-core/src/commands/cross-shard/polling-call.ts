@@ -43,6 +43,7 @@ export class PollingCall implements Blocking, KeyWaiter {
   #watch: KeyWatch | null = null;
   /** The monotonic time at which the command times out. Infinite if it waits forever. */
   #untilMs = 0;
+  /** Cancels the timer for the timeout or the next poll. There is none during a poll. */
   #cancelTimer: CancelTimer | null = null;
   /** The callers of `wake` that wait for the next poll. */
   #wakers: ((foundNothing: boolean) => void)[] = [];
@@ -70,6 +71,7 @@ export class PollingCall implements Blocking, KeyWaiter {
   begin(timeoutMs: number | null): void {
     const client = this.#client;
     client.afterReplies(() => {
+      // The connection is closing. Do not pop an element that the client may never read.
       if (client.isEnding) return client.endAfterReplies();
       client.blocked = this;
       client.deferReply();
@@ -77,6 +79,7 @@ export class PollingCall implements Blocking, KeyWaiter {
       const endMs = clock.monotonicMs() + (timeoutMs ?? 0);
       this.#untilMs = timeoutMs === 0 ? Number.POSITIVE_INFINITY : endMs;
       if (timeoutMs !== null) this.#watch = keyWatcher.watch(this, this.#command);
+      // `isUnchanged`: the watcher's last check found nothing in any key, and it would notice a change promptly.
       if (this.#command.maySkipPoll && this.#watch?.isUnchanged === true)
         this.#wait(Number.NEGATIVE_INFINITY);
       else void this.#poll();
@@ -98,12 +101,14 @@ export class PollingCall implements Blocking, KeyWaiter {
     callback(true);
   }
 
+  /** Ends the command early with `reply`. */
   fail(reply: Buffer): void {
     // A poll in flight may pop an element, which must reach the client. Its result takes precedence.
     if (this.#state === 'polling') this.#unblockReply = reply;
     else this.#finish(reply);
   }
 
+  /** Stops waiting and polling, without a reply. */
   cancel(): void {
     this.#state = 'ended';
     this.#cancelTimer?.();
@@ -129,6 +134,7 @@ export class PollingCall implements Blocking, KeyWaiter {
       this.#state = 'retrying';
       this.#cancelTimer = clock.after(BLOCKED_RETRY_MS, () => void this.#poll());
     } else if (clock.monotonicMs() >= this.#untilMs) this.#finish(this.#command.timeoutReply());
+    // A `wake` during the poll may concern a key that had already been tried, so it needs another poll.
     else if (this.#wakers.length === 0) this.#wait(polledMs);
     else void this.#poll();
   }
@@ -148,10 +154,12 @@ export class PollingCall implements Blocking, KeyWaiter {
     this.#cancelTimer = clock.after(delayMs, () => {
       if (isUnshared) void this.#poll();
       else if (clock.monotonicMs() < this.#untilMs) this.#wait(polledMs);
+      // `isConfirmed`: every key has been found empty since this command began.
       else if (this.#watch?.isUnchanged === true && this.#watch.isConfirmed)
         this.#finish(this.#command.timeoutReply());
       else void this.#poll();
     });
+    // The watcher schedules checks only for keys that have an idle waiter.
     this.#watch?.onIdle(polledMs);
   }
 

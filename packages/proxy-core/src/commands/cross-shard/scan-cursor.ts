@@ -27,8 +27,10 @@ const WIDE_MARK = 1n << (64n + POSITION_BITS);
 export function parseCursor(text: string): ScanCursor | null {
   if (!/^\d{1,28}$/.test(text)) return null;
   const given = BigInt(text);
+  // With bit 92 as the mark, it belongs to the inner cursor and stays. A mark at bit 78 is removed.
   const isNested = (given >> POSITION_BITS) / WIDE_MARK === 1n;
   const value = isNested ? given : given % WIDE_MARK;
+  // Accept only what `formatCursor` can produce.
   if (given !== markIfWide(value)) return null;
   return { inner: value >> POSITION_BITS, position: Number(value & POSITION_MASK) };
 }
@@ -72,6 +74,7 @@ export function findScanStep(
   const targets = new Map<string, number>();
   let layout = '';
   let previous: string | undefined;
+  // A run is a range of slots with the same target (`value`), which is negative if they have no owner.
   for (const { start, value } of getSlotRuns(slots)) {
     const node = value < 0 ? undefined : getNode(value);
     if (node !== previous) layout += `${start} ${node} `;
@@ -90,6 +93,7 @@ export function findScanStep(
     target: nodes[index]?.target ?? -1,
     cursor: found < 0 ? '0' : String(given.inner),
     advance(next) {
+      // When a node is finished, go on to the next. After the last one, the cursor becomes 0.
       const position = nodes[next === '0' ? index + 1 : index]?.position ?? 0;
       return formatCursor({ inner: BigInt(next), position });
     },

@@ -77,6 +77,7 @@ async function replaceAll(
 ): Promise<Buffer> {
   const counts = await countExisting(client, slots);
   const missing = counts.find((reply, i) => String(reply) !== `:${slots[i]?.length}\r\n`);
+  // An integer reply means that a key is missing. Anything else is an error, which is passed on.
   if (missing !== undefined) return missing[0] === COLON ? ZERO : missing;
   const unconditional = options.filter((option) => readKeyword(option) !== 'XX');
   for (const [i, pairs] of slots.entries()) {
@@ -95,10 +96,12 @@ async function setAll(
 ): Promise<Buffer> {
   const counts = await countExisting(client, slots);
   const existing = counts.find((reply) => !reply.equals(ZERO));
+  // An integer reply means that a key exists. Anything else is an error, which is passed on.
   if (existing !== undefined) return existing[0] === COLON ? ZERO : existing;
   for (const [i, pairs] of slots.entries()) {
     const reply = await sendByKey(client, getFirstKey(pairs), buildCommand(pairs));
     if (reply.equals(ONE)) continue;
+    // If this slot's reply was lost, its keys may have been set too.
     const mayBeSet = slots.slice(0, isOutcomeUnknown(reply) ? i + 1 : i);
     await Promise.all(
       mayBeSet

@@ -7,12 +7,14 @@ import { ok, type Outcome, err } from '@undermoon/runtime';
 export interface SortRequest {
   /** The BY pattern, or `null` to sort by the elements themselves. */
   readonly by: Buffer | null;
+  /** The GET patterns, in order. */
   readonly gets: readonly Buffer[];
   readonly offset: number;
   /** A negative count selects all remaining elements. */
   readonly count: number;
   readonly isDescending: boolean;
   readonly isAlpha: boolean;
+  /** The destination key of STORE, or `null` to reply with the result. */
   readonly store: Buffer | null;
 }
 
@@ -89,11 +91,13 @@ export function sortElements(
   return ok(rows.map(({ element }) => element));
 }
 
+/** Compares bytewise. A missing value sorts first. */
 function compareTexts(one: Buffer | null, other: Buffer | null): number {
   if (one === null || other === null) return Number(one !== null) - Number(other !== null);
   return Buffer.compare(one, other);
 }
 
+/** Returns NaN for an invalid number. Infinity becomes the largest finite one, so that scores can be subtracted. */
 function parseScore(weight: Buffer): number {
   const text = weight.toString('latin1');
   const [, sign] = INFINITE.exec(text) ?? [];

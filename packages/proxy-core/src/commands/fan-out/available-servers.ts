@@ -9,6 +9,7 @@ import { fetchReplies } from './fan-out-call.ts';
 
 type Replies = readonly Buffer[];
 
+/** The commands that were sent to one server. It is late once it has left a request unanswered for `briefWaitMs`. */
 interface Query {
   readonly replies: Promise<Replies>;
   /** Resolves with `null` if the server is late. */

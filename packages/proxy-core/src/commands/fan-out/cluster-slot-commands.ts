@@ -52,6 +52,7 @@ export function clusterCommand(client: LocalClient, args: readonly Buffer[]): vo
 function run(client: LocalClient, query: SlotQuery): void {
   const { slotScans, options } = client.context;
   const server = query.keysMax === 0 ? undefined : getLocalOwner(client, query.slot);
+  // As in Redis Cluster, a node has no keys in a slot that it does not serve.
   if (server === undefined) {
     client.reply(encodeSlotReply(client, query, []));
   } else if (slotScans.count >= options.slotScansMax) {
@@ -60,6 +61,7 @@ function run(client: LocalClient, query: SlotQuery): void {
   } else replyAsync(client, scan(client, query, server));
 }
 
+/** Runs the scan, and discards its result if the slot has left `server` meanwhile. `slotScans` counts running scans. */
 async function scan(client: LocalClient, query: SlotQuery, server: NodeAddress): Promise<Buffer> {
   const { slotScans } = client.context;
   slotScans.count++;

@@ -75,6 +75,8 @@ export class FanOutCall {
   /** Handles the reply to one part, following redirects. */
   onPartReply(index: number, source: BackendConnection, reply: Buffer): void {
     const part = this.#parts[index];
+    // Only other proxies and Redis Cluster nodes redirect. With `isPassedOn`, a redirect is the part's final reply. So
+    // is an ambiguous error: a script may have returned it, and must not run twice.
     const isFollowed = source.options.kind.redirects && part?.isPassedOn !== true;
     const redirection = isFollowed ? parseRedirection(reply, source.options.kind) : null;
     if (
@@ -165,6 +167,7 @@ export function fetchReplies(
 /** Buffers the reply to one part, and passes it to the `FanOutCall` when it is complete. */
 class PartSink extends BufferingSink {
   readonly isPart = true;
+  /** True for the cluster's own commands, which the metrics leave out. Those of another proxy's clients do count. */
   readonly isInternal: boolean;
   readonly #call: FanOutCall;
   readonly #index: number;

@@ -1,5 +1,9 @@
 // Clients see one configuration, but a parameter can belong to the proxy, to its Redis servers, or to both. This file
 // does the servers' part of CONFIG, and leaves the proxy's part to the admin handler.
+//
+// A spare is a proxy that serves a cluster without being a member of it. The `find…Name` functions return a parameter's
+// canonical name, or `null` unless it is of their kind: clients may read it (`Readable`) or set it (`Writable`) on the
+// servers, the proxy and the servers both have it (`Shared`), or a cluster can store it (`RedisSetting`).
 
 import {
   checkRedisSettingValue,
@@ -60,6 +64,7 @@ export function handleServerConfig(
   // The first case: every parameter is one that the servers or the broker store.
   const args = readServerArgs(scanner, span, (name, value) => {
     const stored = findRedisSettingName(name);
+    // `findServerValue` returns the servers' part of a value. Of client-output-buffer-limit, that is the replica class.
     const isReplicaLimit =
       stored === OUTPUT_LIMIT_SETTING && findServerValue(name, value) === value;
     return findWritableName(name) ?? (hasBroker || isReplicaLimit ? stored : null);
@@ -97,6 +102,7 @@ export function buildServerConfigGet(scanner: RequestScanner, span: Span, id: nu
   for (let i = 2; i < scanner.argc; i++) {
     const given = getArgText(scanner, span, i);
     const name = findReadableName(given);
+    // The proxy has its own part of client-output-buffer-limit, so a server's value would be wrong.
     if (name === OUTPUT_LIMIT_SETTING) return null;
     if (name !== null) names.push(given.toLowerCase() === name ? given : name);
     else if (!NO_PARAMETER.test(given)) return null;
@@ -150,6 +156,7 @@ function encodeConfigSet(args: ConfigArgs): Buffer {
 
 /** Has the admin handler store the settings in the broker, from where they reach the whole cluster. */
 function storeInBroker(client: Client, args: ConfigArgs): void {
+  // Times the command for the slow log.
   const timed = startFanOutTimer(client, encodeConfigSet(args));
   client.deferReply();
   client.context.admin.execute([STORE_SETTINGS, ...args], (reply) => {
@@ -187,6 +194,7 @@ function setWithUpstream(client: Client, scanner: RequestScanner, span: Span): b
   );
   // The parameters that the proxy applies itself. `findWritableName` finds those that only the servers have.
   const own = pairs.filter(([name]) => findWritableName(name) === null);
+  // `READ_LIMITS` is the CONFIG GET for the limits at which a server closes a connection, so it has their names.
   const hasLimit = own.some(([name]) => READ_LIMITS.includes(name.toLowerCase()));
   if (!hasLimit && own.length === pairs.length) return false;
   if (rejectIfInvalid(client, args)) return true;
@@ -208,6 +216,7 @@ async function updateUpstream(client: Client, pairs: readonly Pair[]): Promise<B
   if (Buffer.isBuffer(reply)) return reply;
   const limits = parseLimitsReply(reply);
   const args = pairs.flatMap(([name, value]) => {
+    // `null` if the parameter takes effect without a change on the server.
     const needed = findUpstreamValue(name, value, limits);
     return needed === null ? [] : [name, needed];
   });
@@ -233,7 +242,10 @@ async function refreshLimits(client: Client): Promise<RespValue | Buffer> {
   return value;
 }
 
-/** Replies to CONFIG GET with the values of the proxy and of its first available server. */
+/**
+ * Replies to CONFIG GET with the values of the proxy and of its first available server. Returns `false`, without a
+ * reply, if no pattern concerns the servers or there is no server.
+ */
 function getFromServer(client: Client, scanner: RequestScanner, span: Span): boolean {
   const patterns: string[] = [];
   for (let i = 2; i < scanner.argc; i++) patterns.push(getArgText(scanner, span, i));
@@ -247,7 +259,10 @@ function getFromServer(client: Client, scanner: RequestScanner, span: Span): boo
   return true;
 }
 
-/** Runs CONFIG RESETSTAT on the servers and on the proxy. */
+/**
+ * Runs CONFIG RESETSTAT on the servers and on the proxy. Returns `false` to leave the command to the admin handler
+ * alone.
+ */
 function resetStats(client: Client, scanner: RequestScanner, span: Span): boolean {
   const groups = getConfigTargets(client);
   if (scanner.argc !== 2 || groups.length === 0) return false;
@@ -287,6 +302,7 @@ function replyAfterServers(
   void fromServers.then(onReplies).catch((error: unknown) => failClient(client, error));
 }
 
+/** The session mode for which `getContext` returns the routes of the cluster port. */
 const CLUSTER_PORT = {
   port: 'cluster',
   isRedirected: false,

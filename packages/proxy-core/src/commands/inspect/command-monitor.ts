@@ -39,15 +39,18 @@ export class CommandMonitor implements Monitoring, TurnFlush {
     this.#loop = loop;
   }
 
+  /** True if a client on any event loop is running MONITOR. */
   get isOn(): boolean {
     return this.#count > 0;
   }
 
+  /** Starts MONITOR for a client, which gets its OK in a later `tick`. */
   add(client: Client): void {
     client.deferReply();
     const { loop, loops } = client.context;
     const start = { sinceMs: loop.nowMs, isAnnounced: this.#clients.has(client) };
     this.#starting.set(client, start);
+    // A client that repeats MONITOR has already been counted.
     if (start.isAnnounced) return;
     // Any command sent after the OK must be reported, whichever event loop receives it.
     loops.query({ kind: 'monitors', change: 1 }, () => (start.isAnnounced = true));
@@ -63,6 +66,7 @@ export class CommandMonitor implements Monitoring, TurnFlush {
     client.context.loops.query({ kind: 'monitors', change: -1 }, () => undefined);
   }
 
+  /** Confirms the starting clients once each server's MONITOR is running, has failed, or has taken too long. */
   tick(context: ProxyContext): void {
     if (this.#clients.size + this.#starting.size + this.#servers.size === 0) return;
     this.#reconcileServers(context);
@@ -80,14 +84,17 @@ export class CommandMonitor implements Monitoring, TurnFlush {
     for (const server of this.#servers.values()) server.end();
   }
 
+  /** Called with 1 or -1 when a client on any event loop starts or ends MONITOR. */
   onChange(change: number): void {
     this.#count += change;
   }
 
+  /** Sends lines from any event loop or server to this loop's MONITOR clients. */
   onLines(lines: Uint8Array): void {
     for (const client of this.#clients) client.push(lines);
   }
 
+  /** Returns the line for the scanned command, or `null` if MONITOR omits it. */
   formatLine(client: Client, scanner: RequestScanner, bytes: Buffer): Buffer | null {
     const findDiscovered = () => findCachedCommand(client.context, scanner, bytes);
     if (!isMonitored(bytes, scanner, client.session.isAuthenticated, findDiscovered)) return null;
@@ -96,6 +103,7 @@ export class CommandMonitor implements Monitoring, TurnFlush {
     return formatMonitorLine(bytes, scanner, { atMs, peer: client.peer, database });
   }
 
+  /** Queues a line for all event loops, unless its client is one of the cluster's own (internal) connections. */
   show(client: Client, line: Buffer): void {
     // This is checked after the command has run, because the command itself may have marked the session as internal.
     if (client.session.isInternal) return;

@@ -51,6 +51,7 @@ const NAMES: readonly string[] = [...SERVER_SECTIONS, 'REPLICATION', ...ALL_SECT
 export function handleInfo(client: LocalClient, args: readonly Buffer[]): void {
   const { context, session } = client;
   const { admin, options } = context;
+  // A tenant, which is confined to a key prefix, gets no statistics: they would reveal the activity of others.
   if (session.tenant !== null) return handleTenantInfo(client, args);
   const requested = parseSections(args);
   const isStandalone = !isInCluster(client);
@@ -63,6 +64,7 @@ export function handleInfo(client: LocalClient, args: readonly Buffer[]): void {
   const frame = encodeCommand(args);
   const waitMs = options.briefWaitMs * (HEALTH_CHECKS.has(section ?? '') ? 1 : LONGER_WAIT_FACTOR);
   const onFields = ([fields, counts]: [Fields, Fields]): void => {
+    // Reply with TRYAGAIN instead of key counts that are too low.
     if (section === 'KEYSPACE' && lacksServer(fields)) client.replyDeferred(KEYS_UNKNOWN);
     else if (!client.underlying.isClosed) {
       const own = isStandalone ? withClientReplication(client, fields) : fields;
@@ -141,6 +143,7 @@ function isRequested(requested: ReadonlySet<string>, name: string): boolean {
 function chooseServerSection(client: LocalClient, requested: ReadonlySet<string>): string | null {
   if (isDefault(requested) && requested.size <= 1) return DEFAULT;
   const names = SERVER_SECTIONS.filter((name) => isRequested(requested, name));
+  // Standalone clients see the replication of all shards combined, and other proxies ask on behalf of such clients.
   const needsShards = !isInCluster(client) || isPeerProxy(client.underlying);
   if (needsShards && isRequested(requested, 'REPLICATION')) names.push('REPLICATION');
   // Redis before 7.0 accepts only one section.

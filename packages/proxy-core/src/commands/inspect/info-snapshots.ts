@@ -19,6 +19,7 @@ export const KEYS_UNKNOWN: Buffer = errorReply(
   'TRYAGAIN cannot count the keys: a Redis server does not respond',
 );
 
+/** Starts the section that is added to INFO only while the current data of some server is unavailable. */
 const FRESHNESS_HEADER = `# ${FRESHNESS}\r\n`;
 /** Stands in for the INFO of an unavailable server of which no earlier reply is known. */
 const MISSING = Buffer.from(
@@ -53,6 +54,9 @@ class InfoSnapshot {
     });
   }
 
+  /**
+   * Keeps a reply that arrived at the monotonic time `atMs`, unless it is another proxy's and itself has stale data.
+   */
   store(info: Buffer, atMs: number): void {
     if (isOutdated(info)) return;
     for (const text of info.toString('latin1').split(/^(?=# )/m)) {
@@ -64,6 +68,7 @@ class InfoSnapshot {
   /** Returns the last text for an argument of INFO, with a section that gives its age. */
   recall(section: string, nowMs: number): Buffer {
     const isSeveral = section === 'DEFAULT' || section === 'ALL';
+    // Both DEFAULT and ALL include Keyspace, so its age stands for that of the whole text.
     const main = this.#sections.get(isSeveral ? 'KEYSPACE' : section);
     if (main === undefined) return MISSING;
     const texts = (isSeveral ? [...this.#sections.values()] : [main]).map(({ text }) => text);
@@ -91,6 +96,7 @@ export async function fetchServerFields(
     servers.map(async (group, target) => {
       const snapshot = getOrCreate(SNAPSHOTS, group, () => new InfoSnapshot());
       const reply = snapshot.refresh(section, createSender(context, target, snapshot, section));
+      // `null` if the server is unavailable, or has left a request unanswered for `waitMs`.
       const info = await waitBriefly(clock, snapshot, waitMs, reply);
       return info ?? snapshot.recall(section, clock.monotonicMs());
     }),
@@ -126,6 +132,7 @@ function createSender(
       // A server that does not allow INFO has no fields.
       if (text.startsWith('-'))
         return callback(isRejected(err('ERROR_REPLY', text.slice(1))) ? Buffer.alloc(0) : null);
+      // Add a master's slots and replication offsets, and use the clients' database numbers. Proxies have done both.
       const full = group.isProxy ? text : addShardField(context.owners, group.address, text);
       const info = toClientInfo({ options, table }, target, Buffer.from(full, 'latin1'));
       snapshot.store(info, clock.monotonicMs());

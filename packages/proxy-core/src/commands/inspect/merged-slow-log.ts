@@ -58,6 +58,7 @@ export function mergeSlowLogs(
 /** Checks whether a server's entry is for a command that undermoon has sent for its own purposes. */
 function isInternal({ args, client, clientName }: SlowEntry): boolean {
   return (
+    // A command that is typical of the cluster's own work, or a connection that migrates or measures keys.
     isHousekeeping(args[0] ?? '') ||
     isHousekeeper(clientName) ||
     // Redis shows the caller of a script's command as "?:0" or not at all. The script of a client has an entry of its
@@ -67,6 +68,7 @@ function isInternal({ args, client, clientName }: SlowEntry): boolean {
   );
 }
 
+/** Returns the entry as a list of one, or an empty list if it is malformed. */
 function parseServerEntry(element: Buffer): SlowEntry[] {
   const head = HEAD.exec(element.toString('latin1', 0, HEAD_BYTES_MAX));
   if (head === null) return [];

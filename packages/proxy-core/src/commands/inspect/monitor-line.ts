@@ -23,6 +23,7 @@ export function isMonitored(
 ): boolean {
   if (frame.argc === 0) return false;
   const id = resolveCommand(bytes, frame);
+  // A negative id: the command is not in the command table, but the servers may know it, as with module commands.
   if (id < 0) return isLoggedIn && isDiscoveredMonitored(findDiscovered(), frame.argc);
   if (!isArityOk(id, frame.argc) || getUnsupportedError(id) !== '') return false;
   if (!isLoggedIn && !hasFlag(id, COMMAND_FLAG.NO_AUTH)) return false;
@@ -36,7 +37,10 @@ function isDiscoveredMonitored(command: DiscoveredCommand | null, argc: number):
   return !command.flags.has('admin') && !command.flags.has('skip_monitor');
 }
 
-/** Formats a command as a MONITOR line, with passwords and user names redacted. */
+/**
+ * Formats a command as a MONITOR line, with passwords and user names redacted.
+ * @param from The Unix time of the command in milliseconds, and its client's address and database.
+ */
 export function formatMonitorLine(
   bytes: Uint8Array,
   frame: CommandFrame,

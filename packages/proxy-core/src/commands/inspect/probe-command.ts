@@ -6,6 +6,8 @@
 // until a replica has acknowledged it. The replicas are judged by their periodic acknowledgements instead.
 //
 // Anyone may send it, so all callers on an event loop share one result, and that contains no address.
+//
+// A lease is a master's temporary permission to serve clients. A peer is another proxy.
 import { encodeProbeReply, PROBE_WAIT_MS, type ProbedBackend } from '@undermoon/cluster-meta';
 import { SLOT_NONE } from '@undermoon/commands';
 import { RespWriter } from '@undermoon/resp';
@@ -69,6 +71,7 @@ async function probePort(context: ProxyContext): Promise<Buffer> {
     const slots = findLocalRanges(table, [address]);
     return slots.length === 0 ? [] : probeBackend(context, group, slots, send);
   });
+  // Peers are reported only if they fail.
   const backends = (await Promise.all(probes)).filter(
     ({ isPeer, readError }) => !isPeer || readError !== null,
   );
@@ -77,6 +80,7 @@ async function probePort(context: ProxyContext): Promise<Buffer> {
   return new RespWriter(2).bulk(encodeProbeReply({ backends })).take();
 }
 
+/** Checks whether any connection to a backend is already silent or failing. */
 function isSuspect(group: BackendGroup): boolean {
   return (
     group.isUnresponsive ||
@@ -111,14 +115,17 @@ function findBlocker(
   connection: BackendConnection,
   ranges: ProbedBackend['slots'],
 ): string | null {
+  // `slots` is the table's own array, unless it is a copy that marks the slots in a handover.
   const isBlocked =
     slots !== table.slots &&
     ranges.some(([start, end]) => slots.subarray(start, end + 1).includes(SLOT_BLOCKED));
   if (isBlocked) return 'commands wait for a handover of slots';
+  // `false` asks about reads, and `true` about writes.
   if (directory.isPaused(false)) return PAUSED;
   // A master's gate holds back commands while it has no valid lease.
   const { gate } = connection.options;
   if (gate === null || gate.isOpen || gate.isReplica) return null;
+  // Ping the server in the background, so that a later error can say why it is unavailable.
   gate.refusal.probe();
   return toError(lossReply(connection, 'unreachable').toString('latin1'));
 }
@@ -144,10 +151,12 @@ async function probeWrite(
     port: Number(port),
     hasReached: state === 'online' && Number(lag) <= ACK_AGE_SECONDS_MAX,
   }));
+  // `isRequired` may have changed during INFO.
   if (!gate.acks.isRequired || gate.acks.isReplicated(replicas)) return null;
   return toError(info) ?? "no replica acknowledges writes, which the cluster's durability requires";
 }
 
+/** Sends a command at once, and never resends it. Resolves with its raw reply, or with an error in its place. */
 function request(connection: BackendConnection, args: readonly string[]): Promise<string> {
   return new Promise((resolve) => {
     if (awaited.has(connection)) return resolve(`-${NO_REPLY}`);

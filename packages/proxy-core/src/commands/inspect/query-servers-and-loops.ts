@@ -29,6 +29,7 @@ export function queryServersAndLoops<Kind extends LoopKind>(
 ): void {
   const { servers, dedicated, loops } = client.context;
   const commands = queries.servers.map((args) => encodeCommand(args));
+  // `isPassedOn`: a redirect counts as the server's reply, and is not followed.
   const parts = servers.flatMap((_, target) =>
     commands.map((command) => ({ target, command, isPassedOn: true })),
   );
@@ -40,6 +41,7 @@ export function queryServersAndLoops<Kind extends LoopKind>(
       const reply = buildReply(response, replies, done);
       if (reply) done(reply);
     });
+  // `atOnce` runs if no server had to be waited for. The client's reply has then not been deferred yet.
   const finish = {
     atOnce: (replies: readonly Buffer[]) => replyWhenDone(client, (done) => query(replies, done)),
     later: (replies: readonly Buffer[]) => query(replies, (reply) => client.replyDeferred(reply)),

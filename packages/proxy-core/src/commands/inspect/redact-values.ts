@@ -11,6 +11,7 @@ import {
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { type DiscoveredCommand, findDiscoveredKeys } from '../../protocol/discovered-command.ts';
 
+/** Describes a command that only the servers know. `null`: they do not know it; `undefined`: it was not looked up. */
 type FindDiscovered = (name: string) => DiscoveredCommand | null | undefined;
 
 /** Matches the last argument of a slow log entry that was truncated. */
@@ -43,6 +44,7 @@ function findNames(args: readonly string[], findDiscovered: FindDiscovered): num
   scanner.scan(bytes, 0, bytes.length);
   const listKeys = (count: number): Int32Array => keys.indexes.subarray(0, Math.max(0, count));
   const container = lookupCommand(bytes, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
+  // `container` is the id of the command without its subcommand. An id is negative if the command table lacks the name.
   if (container >= 0) {
     const id = resolveSubcommand(container, bytes, scanner);
     if (id < 0) return [0];

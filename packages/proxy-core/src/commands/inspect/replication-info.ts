@@ -1,6 +1,8 @@
 // INFO replication and ROLE for clients that see one server. Clients act on them: Redisson confirms a lock with WAIT
 // for `connected_slaves` replicas, and Lettuce reads from the listed addresses. So these are always addresses of this
 // proxy, which has all keys, and never those of one shard's servers.
+//
+// The reader port (`session.isReader`) presents itself as a replica of the standalone port.
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
 import { formatRanges, hasSlot, parseRanges } from '@undermoon/slots';
@@ -15,6 +17,7 @@ const SECTION = 'Replication.';
 /** Slot transfers and archivers report port 0. Like replicas that are still syncing, they never count for WAIT. */
 const ONLINE_REPLICA = /^slave\d+:.*,port=[1-9]\d*,(?:state=online,)?offset=(\d+),lag=(\d+)/gm;
 
+/** The replication offset of a master and its replicas, the most advanced first. `lag` is in seconds. */
 interface Replication {
   readonly offset: number;
   readonly replicas: readonly { readonly offset: number; readonly lag: number }[];
@@ -43,7 +46,8 @@ export function mergeShards(fields: Fields, slot: number): Replication {
     .map(([, value]) => parseShard(String(value)));
   const shards = slot < 0 ? all : all.filter(({ slots }) => hasSlot(slots, slot));
   if (shards.length === 0) {
-    // A client that sees no replica stops sending WAIT, whereas WAIT corrects a count that is too high.
+    // A client that sees no replica stops sending WAIT, whereas WAIT corrects a count that is too high. The `FRESHNESS`
+    // section is present only while some server's current data is missing.
     const isLate = fields.some(([name]) => name.startsWith(FRESHNESS));
     return { offset: 0, replicas: isLate ? [{ offset: 0, lag: 0 }] : [] };
   }
@@ -82,6 +86,7 @@ function listFields({ context, session }: LocalClient, fields: Fields): Fields {
   const replication = mergeShards(fields, session.databaseSlot);
   const { host, port } = findCounterpart(context, session.isReader);
   if (session.isReader) {
+    // Report the replica that is furthest behind or, without replicas, the masters' own offset.
     const { offset } = replication.replicas.at(-1) ?? replication;
     return Object.entries({
       role: 'slave',
@@ -131,6 +136,7 @@ function findCounterpart({ options, addresses }: ProxyContext, isReader: boolean
     kind === 'reader' ? options.announceReaderAddress : options.announceStandaloneAddress;
   const address = announced ?? getPortAddress(addresses, kind);
   const host = (announced === null ? options.clientHost : null) ?? getAddressHost(address);
+  // Clients cannot connect to a wildcard address, so the host of the proxy's main address stands in.
   const isWildcard = host === '0.0.0.0' || host === '::';
   return {
     host: isWildcard ? getAddressHost(options.announceAddress ?? addresses.address) : host,

@@ -57,9 +57,11 @@ function mergeValues(name: string, values: Values): string {
   if (name === 'aof_enabled' && values.includes('0')) return '0';
   // 0 means no limit, so one such server makes the total unlimited.
   if (name === 'maxmemory' && values.includes('0')) return '0';
+  // If any server evicts keys, clients must not be told that none does.
   if (name === 'maxmemory_policy') return values.find((value) => value !== NO_EVICTION) ?? first;
   if (values.every((value) => NUMBER.test(value))) return mergeNumbers(name, values);
   if (first.includes('=')) return mergeLists(values);
+  // A status such as `rdb_last_bgsave_status` is "ok" or "err".
   return values.find((value) => value === 'err') ?? first;
 }
 

@@ -14,6 +14,7 @@ import type { LocalClient } from '../../request/context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 
 const DEFAULT_COUNT = 10;
+/** Asks the event loops for all of their entries. */
 const ALL = { kind: 'slow-log', count: Number.MAX_SAFE_INTEGER } as const;
 const BAD_COUNT = errorReply('ERR count should be greater than or equal to -1');
 const NO_SUBCOMMAND = errorReply('invalid slowlog sub-command');
@@ -53,6 +54,7 @@ function writeEntries(writer: RespWriter, entries: readonly SlowEntry[]): void {
   }
 }
 
+/** Writes the entries as JSON. `redactedArgs` has only the names of each command and its keys. */
 function writeJson(writer: RespWriter, entries: readonly SlowEntry[], client: LocalClient): void {
   const { discovered, loop } = client.context;
   const completed = entries.map((entry) => ({
@@ -125,6 +127,7 @@ export function umctlSlowLog(client: LocalClient, args: readonly Buffer[]): void
   }
 }
 
+/** Drops the entries that mention one of the proxy's internal keys. */
 function withoutHiddenKeys(
   client: LocalClient,
   slow: readonly SlowCommand[],

@@ -65,11 +65,13 @@ export function aclCommand(client: LocalClient, args: readonly Buffer[]): void {
   }
 }
 
+/** Handles ACL CAT, which includes the commands that only the servers know, such as those of modules. */
 function categories(client: LocalClient, category: string | null): void {
   const { context } = client;
   const { discovered } = context;
   const buildReply = (): Buffer =>
     encodeClientReply(client, (writer) => writeAclCategories(writer, category, discovered));
+  // `true` means that the servers are being asked. Only then does the callback run.
   if (discovered.discoverAll(context, () => client.replyDeferred(buildReply())))
     client.deferReply();
   else client.reply(buildReply());

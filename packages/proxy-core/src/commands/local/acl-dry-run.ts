@@ -21,9 +21,11 @@ const NAME_BYTES_MAX = 512;
 
 interface DryRun {
   readonly userName: Buffer;
+  /** The command to test. `bytes` is its encoding, and `frame` has the positions of the arguments in that. */
   readonly args: readonly Buffer[];
   readonly bytes: Buffer;
   readonly frame: RequestScanner;
+  /** Its index in the command table, or a negative number if it is not there. */
   readonly id: number;
   /** The name under which the servers may know a command that is optional or not in the command table. */
   readonly discoveryName: string | null;
@@ -37,12 +39,14 @@ export function aclDryRun(client: LocalClient, userName: Buffer, args: readonly 
   frame.scan(bytes, 0, bytes.length);
   const id = resolveCommand(bytes, frame);
   const container = lookupCommand(bytes, frame.argStart[0] ?? 0, frame.argEnd[0] ?? 0);
+  // An optional command, such as HEXPIRE, is in the table, but only some server versions have it.
   const optionalName = isOptional(id) ? commandName(id) : null;
   const discoveryName = id < 0 ? getDiscoveryName(frame, bytes, container) : optionalName;
   replyWhenDone(client, (done) => {
     const finish = (): void =>
       done(buildReply(client, { userName, args, bytes, frame, id, discoveryName }));
     const names = discoveryName === null ? [] : [discoveryName];
+    // Discovery asks the servers to describe the command. It returns `false`, without a callback, if nothing was sent.
     if (!context.discovered.discover(context, names, finish)) finish();
   });
 }

@@ -23,6 +23,7 @@ const DEFAULT_COUNT = 10;
 const SERVER_ENTRIES_MAX = '128';
 const COMMAND_BYTES_MAX = 16;
 const OBJECT_BYTES_MAX = 1024;
+/** For each reason, the index of its INFO counter in `context.counters`. */
 const COUNTERS = {
   auth: LOGINS_DENIED,
   command: COMMANDS_DENIED,
@@ -47,7 +48,10 @@ export function aclLog(client: LocalClient, given: Buffer | undefined): void {
   }
 }
 
-/** Queries the logs of the servers and of the event loops, and replies with `toReply` of both results. */
+/**
+ * Queries the logs of the servers and of the event loops, and replies with `toReply` of both results.
+ * @param argument What the servers get after ACL LOG: a count or RESET.
+ */
 function queryLogs<Kind extends LoopKind>(
   client: LocalClient,
   argument: string,
@@ -83,6 +87,7 @@ export function recordDenial(
   frame: CommandFrame,
 ): Buffer {
   const { reason, command, index } = denial;
+  // A denied BY or GET pattern of SORT only gets an error. ACL LOG has no reason for it.
   if (reason !== 'sort-by' && reason !== 'sort-get') {
     const start = frame.argStart[index] ?? 0;
     const end = Math.min(frame.argEnd[index] ?? 0, start + OBJECT_BYTES_MAX);

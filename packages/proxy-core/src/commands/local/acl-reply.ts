@@ -22,6 +22,7 @@ export function writeAclUser(writer: RespWriter, rules: string | null): void {
     writer.null();
     return;
   }
+  // `root` has the user's main rules, and `selectors` the additional sets in parentheses.
   const { passwordHashes, root, selectors } = parsed.value;
   const flags = describeFlags(parsed.value);
   writer.map(6).bulk('flags').set(flags.length);
@@ -44,6 +45,7 @@ export function writeAclCategories(
   category: string | null,
   catalog: CommandCatalog,
 ): void {
+  // The commands that the servers have beyond the proxy's command table, such as those of modules.
   const discovered = catalog.byName;
   const ids = listCommandIds(catalog).flatMap((id) => [id, ...listedSubcommands(id)]);
   const builtIn = ACL_CATEGORY_NAMES.filter((name) => ids.some((id) => isInCategory(id, name)));

@@ -88,6 +88,7 @@ export function hello(client: LocalClient, args: readonly Buffer[]): void {
   const error = request.credentials === null ? null : tryLogIn(client, args, request.credentials);
   if (error !== null) client.reply(error);
   else if (!session.isAuthenticated) {
+    // `loginError` is set if a login without a password, such as by certificate, failed for a temporary reason.
     const denial = errorReply(session.principal.loginError ?? HELLO_NOAUTH);
     reportDenial(client, args, denial);
     client.reply(denial);
@@ -108,6 +109,7 @@ export function checkQueuedLogin(
 ): Buffer | null {
   // The shortest HELLO with a login has five words: HELLO 3 AUTH user password.
   const mayLogIn = id === COMMAND_ID.AUTH || (id === COMMAND_ID.HELLO && frame.argc >= 5);
+  // `upstreamGate` is set if clients can log in with the proxy's own credentials for the upstream.
   return mayLogIn && (usesGrants(client) || client.context.upstreamGate !== null)
     ? LOGIN_IN_MULTI
     : null;
@@ -118,7 +120,10 @@ function usesGrants({ context, session }: LocalClient): boolean {
   return context.options.hasAuthenticate || session.pinned !== null;
 }
 
-/** Tries the proxy's own users first, so that they can log in while the application's identity provider is down. */
+/**
+ * Tries the proxy's own users first, so that they can log in while the application's identity provider is down.
+ * @param succeed Builds the reply once the client is logged in.
+ */
 function logInWithGrants(
   { underlying: client }: LocalClient,
   args: readonly Buffer[],
@@ -128,12 +133,14 @@ function logInWithGrants(
   const [command] = args;
   const { options } = client.context;
   const user = credentials.user.toString('latin1', 0, USER_BYTES_MAX);
-  // Failed logins are throttled. Without a turn, the attempt fails and its password is not checked.
+  // Failed logins are throttled. Without a turn, the attempt fails and its password is not checked. A client has a turn
+  // if its host has no delay from earlier failures, or if it has waited that delay out.
   const hasTurn = takeLoginTurn(client, user);
   const run = (done: (error: string | null) => void): void => {
     const portError = checkLoginPort(client, command, credentials.user);
     if (portError !== null) return done(portError);
     const { principal: current, pinned } = client.session;
+    // The result from the proxy's own users: a principal, 'loading' if they have not arrived yet, or else `null`.
     const own =
       hasTurn && pinned === null
         ? authenticate(options, current, user, credentials.password)
@@ -143,7 +150,9 @@ function logInWithGrants(
       done(own === 'loading' ? USERS_LOADING : error);
     };
     if (own !== null && own !== 'loading') done(switchPrincipal(client, own));
+    // Without an `authenticate` callback, only a pinned session gets here.
     else if (!options.hasAuthenticate) done(ALREADY_LOGGED_IN);
+    // The passwords of the cluster's own (system) users are never passed to the application.
     else if (!hasTurn || isSystemUser(user)) reject();
     else verifyLogin(client, credentials, done, reject);
   };
@@ -191,10 +200,14 @@ function logIn(
   const portError = checkLoginPort(client, command, credentials.user);
   if (portError !== null) return portError;
   const user = credentials.user.toString('latin1', 0, USER_BYTES_MAX);
+  // Failed logins delay a host's next ones. An attempt that has not waited for its turn, as within a transaction, fails
+  // without a check of its password.
   const principal = takeLoginTurn(client, user)
     ? authenticate(context.options, session.principal, user, credentials.password)
     : null;
+  // The user is unknown, but the proxy has not received its cluster's users yet.
   if (principal === 'loading') return USERS_LOADING;
+  // This can still fail, if the user has reached its connection limit.
   if (principal !== null) return completeLogin(client, principal);
   return rejectLogin(client, command, credentials.user);
 }
@@ -205,9 +218,11 @@ function completeHello(client: LocalClient, request: HelloRequest): Buffer {
   if (session.protocol !== request.protocol) {
     // Queued messages are encoded in the old protocol.
     client.underlying.flushPushes();
+    // Switch the client's dedicated backend connections too. With tracking, WATCH uses one of the tracking connections.
     (client.tracking ?? client.watching)?.setProtocol(request.protocol);
   }
   session.protocol = request.protocol;
+  // A subscriber is limited to Pub/Sub commands only in RESP2, so that limit is evaluated again.
   session.onSubscriptionsChanged();
   if (request.name !== null) session.name = request.name;
   const { zone } = client.context.table;

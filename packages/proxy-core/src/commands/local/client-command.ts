@@ -1,5 +1,8 @@
 // The CLIENT subcommands. They concern the connections to the proxy, since the servers see only shared ones. CLIENT
 // REPLY and CLIENT TRACKING are dispatched in `connection-commands.ts`.
+//
+// `queryClients` runs a request on every event loop, for standalone clients on every proxy, and replies with the
+// result.
 import { parseRedisInteger } from '@undermoon/commands';
 import {
   createAddressFilter,
@@ -114,6 +117,7 @@ function setInfo(
 
 /** Handles Valkey's CLIENT CAPA. Its only capability concerns redirects from replicas, which the proxy never sends. */
 function declareCapabilities(client: LocalClient, names: readonly string[]): void {
+  // The letter is kept only for the filters of CLIENT LIST and KILL.
   if (names.some((name) => name.toLowerCase() === 'redirect')) client.session.capabilities = 'r';
   client.reply(REPLY_OK);
 }
@@ -147,6 +151,7 @@ function readFilter(
 /**
  * Clients of the standalone port see only each other. The other ports also carry the connections between proxies, and
  * their client ids are not unique in the cluster.
+ * @returns The port whose clients the caller sees, or `null` for all ports.
  */
 function getVisiblePort({ session }: LocalClient): PortKind | null {
   return session.port === 'standalone' ? 'standalone' : null;
@@ -156,10 +161,12 @@ function list(client: LocalClient, args: readonly string[]): void {
   const requested = readFilter(client, 'list', args);
   if (requested === null) return;
   const { ownPort, addresses } = client.context;
+  // `ownPort` is set on the replica port, which acts as a separate node and lists only its own clients.
   const localAddress = ownPort === null ? null : getPortAddress(addresses, ownPort);
   const tenant = client.session.tenant?.keyPrefix ?? null;
   const excludedIds = new Set(requested.excludedIds);
   if (requested.skipsCaller) excludedIds.add(client.session.id);
+  // The cluster's own (internal) connections are listed only to each other.
   const skipsInternal = !client.session.isInternal;
   const port = getVisiblePort(client);
   const filter = { ...requested, excludedIds, tenant, localAddress, port, skipsInternal };
@@ -249,6 +256,7 @@ function maintenanceNotifications(client: LocalClient, args: readonly string[]):
   const isOn = handleOnOff(client, mode);
   if (isOn === null) return;
   client.session.wantsMigrationNotifications = isOn;
+  // The `MOVING` notification asks a client to reconnect: to a given 'address', or without one ('reconnect').
   const wanted = endpointType.toLowerCase() === 'none' ? 'reconnect' : 'address';
   client.session.moving = isOn ? wanted : 'off';
 }

@@ -26,7 +26,10 @@ export class LoopClients implements ClientDirectory {
   readonly #blocked = new Set<Client>();
   /** The CLIENT PAUSE in effect, or `null`. While it is set, every client has `SLOW_PATH.PAUSE`. */
   #pause: ClientPause | null = null;
-  /** The clients from `watchPaused`. Each is polled on every tick until its `pollPaused` returns `false`. */
+  /**
+   * The clients from `watchPaused`. Each is polled on every tick until its `pollPaused` returns `false`. They are not
+   * being read because of output backpressure, which is unrelated to CLIENT PAUSE.
+   */
   readonly #paused = new Set<PausedClient>();
   /** The clients that have closed their sending side, oldest first. */
   readonly halfClosed: Set<Client> = new Set();
@@ -59,6 +62,10 @@ export class LoopClients implements ClientDirectory {
     this.halfClosed.delete(client);
   }
 
+  /**
+   * Records that a client has closed its sending side with commands pending. Closes it if its user has too many such
+   * connections. The control port is exempt.
+   */
   addHalfClosed(client: Client): void {
     if (client.session.port === 'control') return;
     client.context.counters[HALF_CLOSED_CLIENTS] = this.halfClosed.add(client).size;
@@ -125,12 +132,14 @@ export class LoopClients implements ClientDirectory {
     for (const client of iterateSnapshot(this.#blocked)) this.release(client);
   }
 
+  /** Lets a client that waits for the end of CLIENT PAUSE run its command. */
   release(client: Client): void {
     if (!this.#blocked.delete(client)) return;
     client.release();
     client.context.loop.output.flush();
   }
 
+  /** If CLIENT PAUSE applies to the command, saves `action` for its end and returns `true`. */
   deferIfPaused(client: Client, isWrite: boolean, action: () => void): boolean {
     if (!this.isPaused(isWrite)) return false;
     this.#blocked.add(client);
@@ -166,6 +175,7 @@ export class LoopClients implements ClientDirectory {
   }
 }
 
+/** Collects what CLIENT LIST shows and filters by. */
 export function getClientInfo(client: Client): ClientInfo {
   const { session, context, tracking, inputBytes, outputBytes } = client;
   const nowMs = context.clock.monotonicMs();

@@ -40,6 +40,7 @@ export function connectionCommand(
   }
 }
 
+/** Handles CLIENT REPLY. The mode changes only after the earlier replies, to which it must not apply. */
 function replyMode(client: Client, mode: string): void {
   switch (mode.toLowerCase()) {
     case 'on':
@@ -60,6 +61,7 @@ function replyMode(client: Client, mode: string): void {
 }
 
 function unwatch(client: Client): void {
+  // `false`: the server still watches the keys, and needs an UNWATCH.
   if (client.watching !== null) client.afterReplies(() => endWatch(client, false));
   client.reply(REPLY_OK);
 }

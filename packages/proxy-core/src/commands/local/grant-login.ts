@@ -1,5 +1,9 @@
 // Logs clients in with grants. A grant is the identity that the embedding application gives a connection: a user, and
 // optionally ACL rules, a key prefix and an expiry time. It comes from `authenticate` or `ProxyServer.handle`.
+//
+// A principal is a connection's user and permissions. The pinned one is that to which RESET returns. A login can fail
+// as REJECTED (wrong or expired), LOADING (the cluster's users have not arrived), FAILED (`authenticate` gave no
+// answer) or INVALID (the grant is unusable).
 import { isUtf8 } from 'node:buffer';
 import { err, ok, type Outcome } from '@undermoon/runtime';
 import type { ParsedGrant } from '../../auth/grant.ts';
@@ -77,6 +81,7 @@ export function verifyLogin(
     }
   };
   const login = { username: user.toString(), password: password.toString() };
+  // Closing the session calls `abortLogin`, which cancels the verification.
   session.abortLogin = authenticator.verify(login, describeClient(client), (result) => {
     session.abortLogin = null;
     try {
@@ -108,16 +113,19 @@ export function switchPrincipal(client: Client, principal: Principal): string | 
   const error = completeLogin(client, principal);
   if (error !== null) return error;
   if (!isSameTenant(tenant, session.tenant)) endListening(client);
-  // A refreshed token may grant less than the one with which the client has subscribed.
+  // A refreshed token may grant less than the one with which the client has subscribed. `refresh` then closes the
+  // client.
   else if (principal.grant !== undefined) context.refresh(client);
   return null;
 }
 
-/** Closes the connections whose grants have expired. */
+/** Closes the connections whose grants have expired. `nowMs` is a Unix time. */
 export function closeExpired(clients: Iterable<Client>, nowMs: number): void {
   for (const client of clients) {
     const lateMs = nowMs - (client.session.principal.grant?.expiresAtMs ?? Infinity);
     if (lateMs < 0) continue;
+    // A client that can run commands gets its pending replies first. One that is waiting, as in BLPOP, is closed at
+    // once.
     if (client.isAccepting) client.endAfterReplies();
     else if (!client.isEnding || lateMs > EXPIRY_GRACE_MS) client.destroy();
   }

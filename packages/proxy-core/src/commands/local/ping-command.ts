@@ -30,6 +30,7 @@ export function ping(client: LocalClient, args: readonly Buffer[]): void {
       sumOverLoops(client.context.counters, HAS_LONG_QUEUE) > 0)
   )
     return client.reply(REPLY_DELAYED);
+  // The servers that may be running a script: they are silent, or replied BUSY to the previous check.
   const suspects = client.context.servers.filter((group) => group.isUnresponsive || group.wasBusy);
   // With replies pending, this PING would only run on Redis after the script has finished.
   if (suspects.length === 0 || client.underlying.pendingReplies > 0)
@@ -42,6 +43,7 @@ export function ping(client: LocalClient, args: readonly Buffer[]): void {
 }
 
 function encodePong(client: LocalClient, [, message]: readonly Buffer[]): Buffer {
+  // As in Redis, a RESP2 subscriber gets the reply in the form of a message.
   if (client.session.isSubscriberOnly) {
     return encodeClientReply(client, (writer) =>
       writer
@@ -66,8 +68,10 @@ function checkBusy(
 ): void {
   let remaining = servers.length;
   for (const server of servers) {
+    // An urgent connection can be opened even while a script blocks the server.
     const connection = context.dedicated.urgent(server.address);
     let busy: Buffer | null = null;
+    // The function runs once: at `end()`, or when the server is late. `remaining` is 0 once `callback` has been called.
     const end = startBriefWait(context.clock, connection, context.options.briefWaitMs, () => {
       if (remaining === 0) return;
       remaining = busy === null ? remaining - 1 : 0;

@@ -25,8 +25,10 @@ export function checkLoginPort(
   // One byte more than the longest system user's name, so that a longer name cannot match.
   const name = user.toString('latin1', 0, PEER_USER.length + 1);
   const isControlPort = session.port === 'control';
+  // `allowUnauthenticatedControl` is the setting for running next to 0.6. Upstream mode has no system users.
   const isSeparated = !options.allowUnauthenticatedControl && options.upstream === null;
   if (isSeparated && isControlPort !== isSystemUser(name)) {
+    // Counts as a failed login, for throttling and in ACL LOG.
     rejectLogin(client, command, user);
     return isControlPort ? NOT_CLIENT_PORT : NOT_CONTROL_PORT;
   }

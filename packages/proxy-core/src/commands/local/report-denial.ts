@@ -33,6 +33,7 @@ export function reportDenial(
   reply: Buffer,
   call: PluginCall | null = null,
 ): void {
+  // The name of the plugin that has refused the command, or `undefined` if the proxy itself has.
   const plugin = call?.decidedBy;
   const error = reply.toString().slice(1, -2);
   const reason = plugin === undefined ? REASONS.get(error.split(' ', 1)[0] ?? '') : 'plugin';
@@ -60,6 +61,7 @@ export function reportFailedLogin(
   report(client, args, { reason: 'login', error, plugin: undefined, username });
 }
 
+/** @param seen The command object that other hooks have already received, if any. */
 function report(
   { underlying: client }: LocalClient,
   args: readonly Buffer[],
@@ -67,6 +69,7 @@ function report(
   seen?: Command,
 ): void {
   const { context, session } = client;
+  // `isPlugin`: the command is a plugin's own call, not a client's.
   if (!context.plugins.hasDenialHooks || session.isPlugin) return;
   const isOpaque = OPAQUE_COMMAND.test(String(args[0]));
   const bytes = encodeCommand(args.map((arg, i) => (isOpaque && i > 1 ? REDACTED_ARGUMENT : arg)));
@@ -78,10 +81,13 @@ function report(
   context.plugins.onDenied(type, Object.freeze(denial), command, captureClientInfo(client));
 }
 
+/** Returns the description of a command that the plugin host works with, even if the command is unknown. */
 function findType({ context }: Client, bytes: Buffer): CommandType {
   scanner.scan(bytes, 0, bytes.length);
   const id = resolveCommand(bytes, scanner);
   if (id >= 0) return context.plugins.getType(id);
+  // A negative id means that the command table lacks the command, but the servers may have described it earlier. Its
+  // discovery name is the key for that description: "name" or "container|subcommand", or `null` if it can have none.
   const container = lookupCommand(bytes, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
   const name = getDiscoveryName(scanner, bytes, container);
   const info = name === null ? null : findDiscoveredCommand(context, name, scanner, bytes);

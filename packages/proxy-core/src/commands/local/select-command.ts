@@ -27,13 +27,16 @@ export function select(client: LocalClient, args: readonly Buffer[]): void {
   const [, arg = EMPTY] = args;
   const database = parseDatabase(client, arg);
   if (typeof database !== 'number') {
+    // Many clients ignore this error, so the session may reject data commands rather than run them in the old database.
     recordRefusedSelect(client, parseRedisInteger(arg));
     client.reply(database);
   } else if (database === client.session.database) {
+    // Not redundant: it lifts the effect of an earlier SELECT that was refused.
     client.session.select(database);
     client.reply(REPLY_OK);
   } else if (isUsable(client, database) && maySelectAtOnce(client.underlying)) {
     // Each database has its own connections, so later commands could overtake those that are still in flight.
+    // `maySelectAtOnce` has checked that those are confined to their database and use shared connections.
     if (client.underlying.pendingReplies > 0) client.session.slowPath |= SLOW_PATH.DATABASE_ORDER;
     client.session.select(database);
     client.reply(REPLY_OK);
@@ -50,11 +53,13 @@ function isUsable(client: LocalClient, database: number): boolean {
 
 /** Switches once the earlier replies have arrived. An unconfirmed database is first tested with DBSIZE. */
 function confirmAndSwitch(client: LocalClient, database: number): void {
+  // The flag marks a command in flight that uses other databases, and nothing is in flight now.
   client.session.mayCrossDatabases = false;
   if (isUsable(client, database)) {
     client.session.select(database);
     return client.reply(REPLY_OK);
   }
+  // A database other than 0 lives in one slot, so any key, even an empty one, leads to its server.
   const probe = sendByKey(client.context.createInternalClient(database), EMPTY, ['DBSIZE']);
   const onReply = (reply: Buffer): Buffer => {
     // The backend connection could not select the database.

@@ -95,11 +95,13 @@ class SnapshotTunnel implements ConnectHandler, Blocking {
     if (!this.#isStreaming) this.#fail('the Redis server is unreachable');
     else {
       this.#client.blocked = null;
+      // The snapshot has already been passed on, so an empty reply completes the command. Then the client is closed.
       this.#client.endAfterReplies();
       this.#client.replyDeferred(EMPTY);
     }
   }
 
+  /** CLIENT UNBLOCK cannot interrupt a snapshot. */
   unblock(_: 'TIMEOUT' | 'ERROR', callback: (isEnded: boolean) => void): void {
     callback(false);
   }
