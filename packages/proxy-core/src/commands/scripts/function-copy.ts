@@ -68,9 +68,10 @@ export class FunctionCopy {
     const libraries = await this.#send(server, ['FUNCTION', 'LIST']);
     // Skip a server that already has functions or does not support them.
     if (libraries !== '*0') return libraries !== null;
-    let dump: string | null = '';
+    let haveAllReplied = true;
     for (const source of listFunctionSources(this.#table, server, this.#running)) {
-      dump = await this.#send(source, ['FUNCTION', 'DUMP']);
+      const dump = await this.#send(source, ['FUNCTION', 'DUMP']);
+      haveAllReplied &&= dump !== null;
       if (!this.#running.has(server)) return true;
       const payload = dump === null ? null : parseDumpPayload(dump);
       if (payload === null) continue;
@@ -80,8 +81,8 @@ export class FunctionCopy {
       this.#options.logger.info({ server, source }, 'copied functions to new server');
       return true;
     }
-    // No source had functions. That is final unless the last one was unreachable.
-    return dump !== null;
+    // No source had functions. One that did not reply may still have some.
+    return haveAllReplied;
   }
 
   /** Waits before the next attempt. Never resolves if the server is removed in the meantime. */
