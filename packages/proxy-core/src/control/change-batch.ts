@@ -31,6 +31,7 @@ export interface ChangeBatch<T> {
   readonly rejected: (readonly [T, UserOutcome])[];
   /** The users after all accepted changes. */
   users: readonly ClusterUser[];
+  /** The combined settings of the accepted changes, or `undefined` if they have none. */
   redis: RedisSettings | undefined;
 }
 
@@ -57,6 +58,7 @@ export function planBatch<T extends Change>(
     // A user that this batch deletes is created again only in the next. Its clients are disconnected only if the
     // proxies see the user disappear.
     if (set.some(({ name }) => removed.has(name))) break;
+    // Fails if the result exceeds one of the `USER_LIMITS`.
     const applied = applyUserChange(batch.users, { set, remove });
     if (!applied.ok) {
       batch.rejected.push([change, err('ERR', applied.message)]);
@@ -64,6 +66,7 @@ export function planBatch<T extends Change>(
     }
     batch.accepted.push(change);
     batch.users = applied.value;
+    // A later value wins, but one for `client-output-buffer-limit` keeps the client classes that it omits.
     for (const [name, value] of Object.entries(change.redis ?? {}))
       batch.redis = { ...batch.redis, [name]: mergeRedisSetting(name, batch.redis?.[name], value) };
     for (const name of remove) removed.add(name);

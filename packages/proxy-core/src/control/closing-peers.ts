@@ -41,6 +41,7 @@ export class ClosingPeers {
 
   /** Asks the other proxies to keep serving this one for at most `durationMs`. */
   begin(table: RoutingTable, durationMs: number): void {
+    // `formerRoutes` is the cluster's last table, if a scale-in has just removed this proxy.
     this.#owners = getPeerAddresses(table.formerRoutes ?? table);
     // Stay up briefly in any case, because another proxy may be about to stop. That includes proxies without slots,
     // which the table may not list.
@@ -55,6 +56,7 @@ export class ClosingPeers {
     this.stop();
   }
 
+  /** Closes the connections to the other proxies without telling them anything. */
   stop(): void {
     this.#owners = [];
     this.#calls.retain([]);

@@ -129,6 +129,7 @@ export class ClusterReplies {
   /** Returns the cache for this table and the current roles, discarding a stale one. */
   #getCache(table: RoutingTable): ReplyCache {
     if (this.#cache?.table !== table) {
+      // `listed` is `null` if the metadata advertises no replicas.
       const links =
         table.listed ??
         deriveReplicaLinks(this.#roles, { ...table, replicas: this.#replicas }, this.#self);

@@ -84,6 +84,8 @@ export function deriveReplicaLinks(
   if (findSlotOwners(table, self).addresses.size !== 1) return [];
   return entries.flatMap(({ role, nodeAddress, peers, sync }) =>
     peers.flatMap(({ proxyAddress, nodeAddress: server }): ListedReplica | [] => {
+      // Omit a replica that the broker has recorded as out of sync. If the local server is the master, the replica is
+      // the other `server`.
       if (getReplicaState(sync, role === 'master' ? server : nodeAddress) === 'out-of-sync')
         return [];
       if (role === 'master') {
@@ -138,6 +140,7 @@ export function findListedMasters(
   for (const [address, own] of groupBy(visible, (link) => link.address)) {
     let most = -1;
     for (const [master, shared] of groupBy(own, (link) => link.master)) {
+      // A link without `shard` covers all slots of its master, so it outweighs any partial one.
       const count = shared.reduce(
         (sum, { shard }) => sum + (shard ? countSlots(shard.slots) : SLOT_COUNT),
         0,
@@ -162,6 +165,7 @@ export function listNodes({
   links,
 }: Pick<ViewSource, 'table' | 'self' | 'links'>): readonly NodeAddress[] {
   const replicas = findListedMasters(links, findSlotOwners(table, self)).keys();
+  // A member has a `state` only if it is on standby, drained or failed.
   const withoutMasters = table.meta?.members?.filter(({ state }) => state !== undefined) ?? [];
   const proxies = [...table.peers, ...withoutMasters].map(({ address }) => address);
   return [...new Set([...replicas, ...proxies, self])].toSorted();
@@ -254,6 +258,7 @@ function assignRanges(
 ): readonly OwnedRange[] {
   const ranges: { start: number; end: number; owner: MutableMember }[] = [];
   for (const { start, end, value } of getSlotRuns(slots)) {
+    // Unassigned slots match no peer. The `end` of a run is exclusive, and that of a range inclusive.
     const owner = value >= 0 ? self : peers[toPeerIndex(value)];
     if (owner === undefined) continue;
     const last = ranges.at(-1);

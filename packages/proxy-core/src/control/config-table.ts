@@ -118,6 +118,7 @@ export function planConfigSet(source: ConfigSource, args: readonly string[]): Co
   }
   const steps: (() => void)[] = [];
   for (const [parameter, text] of requested) {
+    // Only narrows the type: read-only parameters were rejected above.
     if (typeof parameter.write === 'string') continue;
     const outcome = parameter.write(text);
     if (!outcome.ok) return rejectValue(parameter.name, outcome.message);

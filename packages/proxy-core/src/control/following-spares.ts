@@ -17,7 +17,7 @@ const CHECK_INTERVAL_MS = 10;
 /** The spares that copy this proxy's users. Nobody else knows them, so this proxy confirms changes on their behalf. */
 export class FollowingSpares {
   readonly #clock: Clock;
-  /** The last poll of each spare, oldest first. */
+  /** Each spare's epoch, and the monotonic time at which its last poll arrived or stopped being held. Oldest first. */
   readonly #polls = new Map<NodeAddress, { readonly epoch: Epoch; readonly atMs: number }>();
   /** The polls that are waiting for new metadata. */
   readonly #held = new Set<{ readonly epoch: Epoch; readonly end: () => void }>();

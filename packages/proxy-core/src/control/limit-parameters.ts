@@ -48,6 +48,7 @@ const LIMIT_PARAMETERS: readonly LimitParameter[] = [
     name: 'maxmemory-clients',
     description: 'The setting `maxmemory_clients`, or a percentage of `maxmemory`.',
     fields: ['maxmemoryClients'],
+    // A percentage is stored as a negative number.
     format: ({ maxmemoryClients: limit }) => (limit < 0 ? `${-limit}%` : String(limit)),
     parse: (text) =>
       mapValue(parseClientMemoryLimit(text), (limit) => ({ maxmemoryClients: limit })),
@@ -91,9 +92,11 @@ export function createLimitParameters(
       useStored: (text) => {
         if (text === stored) return;
         stored = text;
+        // Start from the proxy's own values, because the stored text may be gone or set only some of the fields.
         const unset = Object.fromEntries(fields.map((field) => [field, own[field]]));
         change({ ...unset, ...parseValid(text) });
       },
+      // A value found on a Redis server becomes the proxy's own. A stored one still overrides it.
       useServerValue: (text) => {
         own = { ...own, ...parseValid(text) };
         change({ ...parseValid(text), ...parseValid(stored) });

@@ -10,6 +10,7 @@ let identity: MachineIdentity | undefined;
 /** Returns what reveals that two proxies run on one machine, whatever their addresses. It is empty without /proc. */
 export function getMachineIdentity(): MachineIdentity {
   try {
+    // Containers on one machine share the kernel's boot ID. The inode identifies the network namespace.
     identity ??= {
       kernelId: createHash('sha256')
         .update(readFileSync('/proc/sys/kernel/random/boot_id'))

@@ -7,7 +7,7 @@ export const COORDINATOR_CONTACT_MS = 3000;
 export class MemberDeadlines {
   current: Deadlines;
   readonly #onChange: (deadlines: Deadlines) => void;
-  /** When a coordinator last named the current failure timeout. */
+  /** The `nowMs` of the last heartbeat that named the current failure timeout. */
   #confirmedAtMs = -Infinity;
 
   /** @param failureTimeoutMs Applies until the first heartbeat. */
@@ -23,6 +23,7 @@ export class MemberDeadlines {
     if (failureTimeoutMs < silentMs && nowMs - this.#confirmedAtMs < COORDINATOR_CONTACT_MS) return;
     this.#confirmedAtMs = nowMs;
     const next = deriveDeadlines(failureTimeoutMs, leaseMs);
+    // `commandWaitMs`, how long a command waits for a failover, can also change with the lease duration.
     if (failureTimeoutMs === silentMs && next.commandWaitMs === commandWaitMs) return;
     this.current = next;
     this.#onChange(next);

@@ -25,6 +25,7 @@ export function writeProxyReport(
   { writer, session }: ControlCall,
   fields: ControlFields,
 ): void {
+  // Only a control plane without event loops, as in tests, has no source.
   if (options.getReportSource === undefined) return writeError(writer, 'Invalid sub command');
   const { stats, traffic, ...own } = options.getReportSource();
   const { families, errors, commands, latency } = stats.requests;
@@ -61,6 +62,7 @@ export function writeProxyReport(
     latency,
     servers: (fields.servers ?? stats.servers).map((server) => ({
       ...server,
+      // A tag is an internal marker in an address, which users must not see.
       address: removeTag(server.address),
       slotRanges: findLocalRanges(table, [server.address]),
       traffic: readBackend(traffic, removeTag(server.address)),

@@ -3,7 +3,9 @@
 /** The options that determine how many file descriptors a proxy needs. */
 export interface FileUse {
   readonly clientsMax: number;
+  /** The file descriptors for incoming connections and for backend connections that are reserved for one client. */
   readonly connectionFilesMax: number;
+  /** The number of shared connections to each server: normally, and while pipelined requests are large. */
   readonly backendConnNum: number;
   readonly backendConnNumLarge: number;
 }
@@ -37,6 +39,7 @@ export function fitOpenFiles(
  * on demand, so that is at most half of `connectionFilesMax`.
  */
 export function countServerFiles(use: FileUse, serverCount: number): number {
+  // Each server has two pools, for RESP2 and RESP3.
   const files = Math.max(0, serverCount - 2) * (2 * getPoolSize(use) + SERVER_CONTROL_FILES);
   return Math.min(files, Math.floor(use.connectionFilesMax / 2));
 }

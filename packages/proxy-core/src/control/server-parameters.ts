@@ -38,6 +38,7 @@ const NOT_WRITABLE = 'it cannot be changed through the proxy: set it on the Redi
 /** Returns the servers' name for a parameter that clients may change there, or `null`. */
 export function findWritableName(name: string): string | null {
   const folded = foldName(name);
+  // Either a broker cannot store it, or it stores it as a setting that only the servers apply.
   const isWritable =
     UNSTORED_SERVER_PARAMETERS.has(folded) || findRedisSettingScope(folded) === 'servers';
   return isWritable ? folded : null;
@@ -86,6 +87,7 @@ export function patternsForServers(patterns: readonly string[]): readonly string
 export function parseServerValues(replies: readonly Buffer[]): Fields {
   const values = new Map<string, string>();
   for (const reply of replies) {
+    // Strip the length line and the final CRLF of each bulk string. Names and values alternate.
     const items = splitElements(reply).map((item) =>
       item.toString('latin1', item.indexOf('\n') + 1, item.length - 2),
     );

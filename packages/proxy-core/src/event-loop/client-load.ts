@@ -2,12 +2,13 @@
 export interface ClientLoad {
   readonly bytes: number;
   readonly requests: number;
+  /** Number of socket reads that delivered those bytes and requests. */
   readonly reads: number;
   /** Number of clients that sent data and are still connected. */
   readonly activeClients: number;
 }
 
-/** With fewer active clients, most of them could be waiting for the same reply or the same pause. */
+/** With fewer active clients, most of them could be waiting for the same reply or the same batching pause. */
 export const ACTIVE_CLIENTS_MIN = 32;
 /** Minimum number of requests per read for traffic to count as pipelined. */
 const PIPELINED_REQUESTS = 2;

@@ -73,9 +73,12 @@ export function encodeClientQuery<Kind extends ClientQueryKind>(
 
 /** Parses the arguments that follow UMCTL CLIENTS, one character per byte. Returns `null` if they are invalid. */
 export function parseClientQuery([name = '', ...args]: readonly string[]): ClientQuery | null {
+  // CLIENT LIST, KILL and UNBLOCK reach only standalone clients, which see all proxies as one server. Pub/Sub queries
+  // cover every port (`port: null`).
   const [first = '', ...rest] = args;
   switch (name.toLowerCase()) {
     case 'list': {
+      // `TENANT <key prefix>` limits the list to that tenant. `skipsInternal` hides the cluster's own connections.
       const tenant = first === 'TENANT' ? (rest[0] ?? '') : null;
       const filter = parseClientFilter('list', tenant === null ? args : args.slice(2));
       if (!filter.ok) return null;

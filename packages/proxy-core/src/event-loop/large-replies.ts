@@ -52,6 +52,7 @@ export class LargeReply {
       this.#target.onLargeReplySent();
       return false;
     }
+    // False if the socket has had to queue some of the part.
     return isWritten || this.#stop();
   }
 

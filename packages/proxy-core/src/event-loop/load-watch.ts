@@ -13,15 +13,17 @@ import {
 } from '../stats/loop-counters.ts';
 import type { RequestBatcher } from './request-batching.ts';
 
-/** The time constant of the moving average in `BUSY_SHARE`. */
+/** The time constant of the exponential moving average of the loop's utilization, which is kept in `BUSY_SHARE`. */
 const BUSY_AVERAGE_MS = 500;
 
-/** A snapshot of the traffic counters. */
+/** Running totals since the start. The difference between two samples is the load of the period between them. */
 interface Sample {
   readonly bytes: number;
   readonly requests: number;
   readonly reads: number;
+  /** Grows by one for each client in each 100 ms period in which it connects or sends data. */
   readonly activeClients: number;
+  /** How often the batcher has slept before a write. */
   readonly pauses: number;
 }
 
@@ -66,6 +68,7 @@ export class LoadWatch {
       bytes: now.bytes - before.bytes,
       requests: now.requests - before.requests,
       reads: now.reads - before.reads,
+      // Some of them may have disconnected since.
       activeClients: Math.min(now.activeClients - before.activeClients, clientCount),
     };
     const period = this.#meter.next();

@@ -46,6 +46,7 @@ const KINDS = {
   movable: sum as Query<number>,
   /** Sends `MOVING` to standalone clients, and counts those that have been sent it and are still connected. */
   move: sum as Query<number, MoveRequest>,
+  /** CLIENT PAUSE: delays all commands if `isForAll` is set, and otherwise only writes. */
   pause: ignore as Action<{ isForAll: boolean; forMs: number }>,
   unpause: ignore as Action,
   /** CLIENT UNBLOCK: counts the clients that were unblocked. */
@@ -66,18 +67,18 @@ const KINDS = {
   'scripts-flushed': ignore as Action,
   /** Announces that functions were loaded into or deleted from the servers. */
   'functions-changed': ignore as Action,
-  /** Checks whether a function has run as a script. */
+  /** Checks whether an FCALL has been converted to a script, in which case a running script may be a function. */
   'functions-converted': some as Query<boolean>,
   /** SLOWLOG GET: returns the newest entries of each event loop. */
   'slow-log': concat as ListQuery<SlowCommand, { count: number }>,
-  /** Returns the entries whose callers are clients of this proxy. */
+  /** Finds the clients of this proxy that sent these slow commands. A server's log names only the proxy. */
   'slow-callers': concat as ListQuery<SlowEntry, { entries: readonly SlowEntry[] }>,
   'slow-log-clear': ignore as Action,
   /** UMCTL SLOTSTATS TRAFFIC: returns the key accesses of each slot so far. */
   'slot-traffic': sumByIndex as ListQuery<number>,
   /** UMCTL KEYSTATS: returns one entry for each event loop. */
   'key-traffic': concat as ListQuery<KeyTraffic, { includeNames: boolean }>,
-  /** UMCTL KEYSTATS SCAN: returns stored names in Latin-1. */
+  /** UMCTL KEYSTATS SCAN: returns the keys that traffic sampling has seen, in the form that `parseKeyId` reads. */
   'sampled-keys': union as ListQuery<string>,
   /** Applies the settings after CONFIG SET. */
   settings: ignore as Action<{ settings: LiveSettings }>,
@@ -140,6 +141,7 @@ export type QueryLoops = <Kind extends LoopKind>(
   callback: LoopCallback<Kind>,
 ) => void;
 
+/** The parameters of one round of `MOVING` pushes, all of which carry its `id`. */
 export interface MoveRequest {
   readonly id: number;
   /** The standalone addresses that clients may be sent to. */

@@ -62,5 +62,6 @@ export function nextPausing(
     clients.requests >= REQUESTS_MIN &&
     busyShare >= busyShareMin &&
     busyShare < BUSY_SHARE_MAX;
+  // Any pauses of this period were short, which resets the backoff. A period without pauses proves nothing.
   return { isOn, cooldownPeriods: 0, backoffPeriods: pauseMs > 0 ? 1 : before.backoffPeriods };
 }

@@ -77,7 +77,10 @@ export class RequestBatcher {
     this.#isConnecting = true;
   }
 
-  /** Counts a request. If `flush` is given, it is called once when the batch ends. */
+  /**
+   * Counts a request. A connection passes itself as `flush` with its first request of a batch, and `null` with further
+   * ones. It is flushed once, when the batch ends.
+   */
   add(flush: TurnFlush | null): void {
     this.#fresh++;
     if (flush === null) return;

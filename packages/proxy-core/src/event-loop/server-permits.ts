@@ -12,15 +12,18 @@ export interface ServerPermit {
    * `replicated` acknowledges at once, and `replicated_strict` not at all.
    */
   readonly neededReplicas: readonly NodeAddress[];
-  /** True if the server's role is replica. It can then be read without a permit, and held replies fail at once. */
+  /**
+   * True if the server's role is replica. It can then be read regardless of `until`, and replies that were held back
+   * while it was a master fail at once.
+   */
   readonly isReplica?: boolean;
   /**
    * The other servers of the shard, needed or not. They show whether a port alone identifies a replica. Default: none.
    */
   readonly peers?: readonly NodeAddress[];
   /**
-   * The shard's version, for commit markers (see `protocol/commit-marker.ts`). Default: `null`, which means that none
-   * are written.
+   * The shard's version, for the commit marker: a key that dates a server's data (see `protocol/commit-marker.ts`).
+   * Default: `null`, which means that none is written.
    */
   readonly markerVersion?: number | null;
 }
@@ -57,7 +60,7 @@ const NEEDED = 5;
 const NEEDED_MAX = 8;
 const RECORD_LENGTH = NEEDED + NEEDED_MAX;
 const PORT_COUNT = 65_536;
-/** The key of a replica that no master lists. */
+/** A key that matches no replica in any reply to ROLE. */
 const UNMATCHED = -1;
 /** The offset of the record for all servers that have no permit of their own. */
 const UNRESTRICTED = 1;
@@ -205,6 +208,7 @@ export class PermitView {
       candidates++;
       if (hasReached) reached++;
     }
+    // A negative key means that another server of the shard has the same port.
     const isPortEnough = signedKey > 0 && this.#listedKeys[index] !== key;
     return isPortEnough && candidates > 0 && reached === candidates;
   }
@@ -248,7 +252,10 @@ function writeNeeded(
   for (const key of keys) if (!stored.includes(key)) stored[stored.indexOf(FREE)] = key;
 }
 
-/** Packs 36 bits of the host's hash and the port into one number, so that both are written at once. */
+/**
+ * Packs 36 bits of the host's hash and the port into one number, so that both are written at once. Adding 1 keeps it
+ * apart from `FREE` and `UNMATCHED`.
+ */
 function getReplicaKey(host: string, port: number): number {
   return ((hash(host) % 2 ** 36) + 1) * PORT_COUNT + port;
 }

@@ -17,5 +17,6 @@ export function findCertificateUser(socket: TLSSocket, options: ProxyOptions): s
     .filter((name) => name.startsWith('URI:'))
     .map((name) => name.slice('URI:'.length))
     .map((uri) => (uri.startsWith('"') ? String(JSON.parse(uri)) : uri));
+  // Of several URIs, prefer one that names an enabled user.
   return uris.find((uri) => users.get(uri)?.acl.isEnabled === true) ?? uris[0] ?? null;
 }

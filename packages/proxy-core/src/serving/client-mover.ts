@@ -8,7 +8,7 @@ import { findLocalRanges } from '../routing/departures.ts';
 import { EMPTY_TABLE, getServedCluster, type RoutingTable } from '../routing/routing-table.ts';
 
 const POLL_INTERVAL_MS = 20;
-/** Time limits for other proxies to name their addresses. */
+/** Time limits for other proxies to name their addresses: normally, and during a shutdown. */
 const LOOKUP_MS = 3000;
 const CLOSING_LOOKUP_MS = 500;
 
@@ -62,7 +62,10 @@ export class ClientMover {
     }
   }
 
-  /** Has every event loop send `MOVING`. Returns the request so that it can be repeated, or `null` if none was made. */
+  /**
+   * Has every event loop send `MOVING`. Returns the request so that it can be repeated, or `null` if none was made.
+   * `isClosing` is true in a shutdown, and false if the proxy keeps listening.
+   */
   async #move(isClosing: boolean): Promise<LoopRequest<'move'> | null> {
     const { fetchTargets, announced } = this.#options;
     if ((await this.#askLoops({ kind: 'movable' })) === 0) return null;

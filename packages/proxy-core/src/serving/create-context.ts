@@ -35,12 +35,15 @@ export interface ServingLoopParts {
   readonly addresses: PortAddresses;
   readonly loop: DataLoop;
   readonly network: Network;
+  /** Passes commands such as CLUSTER, CONFIG and UMCTL to the control plane. */
   readonly admin: AdminCommands;
   readonly plugins?: PluginHost | undefined;
   /** Sends a request to every event loop of the proxy. `null` if this is the only one. */
   readonly loops: AllLoops | null;
+  /** This event loop's statistics, indexed by the constants in `loop-counters.ts`. */
   readonly counters: Float64Array;
   readonly logger: Logger;
+  /** Shows that the main thread has sent users or routes, which must be installed before more input is handled. */
   readonly signal: ControlSignal;
   /** Number of event loops in the proxy. The connection limits for each backend are divided among them. */
   readonly loopCount: number;
@@ -80,6 +83,7 @@ export function createInitialContext(
   return {
     ...parts,
     ...own,
+    // With active redirection, even the cluster port forwards commands instead of replying with MOVED.
     isStandalone: options.activeRedirection,
     clock: options.clock,
     refresh: refreshClient,

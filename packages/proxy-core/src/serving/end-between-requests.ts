@@ -19,6 +19,7 @@ export function endBetweenRequests(
   const startedAtMs = clock.monotonicMs();
   const check = (): void => {
     const elapsedMs = clock.monotonicMs() - startedAtMs;
+    // Every read sets `hasNewInput`. If it is still clear at the next check, the client has stopped sending.
     for (const client of remaining) {
       if (client.isClosed || client.isEnding) remaining.delete(client);
       else if (elapsedMs < Math.min(graceMs, getWaitMs(client))) client.hasNewInput = false;
@@ -39,9 +40,10 @@ export function endBetweenRequests(
  */
 function getWaitMs(client: Client): number {
   const { port, isAuthenticated, transaction } = client.session;
-  // Only logged-in data clients get a grace period, and not while they wait in a blocking command or CLIENT PAUSE.
+  // Only logged-in data clients get extra time, and not while they wait in a blocking command or CLIENT PAUSE.
   if (port === 'control' || !isAuthenticated || client.blocked !== null || client.isPaused)
     return 0;
+  // It has unprocessed input or an open MULTI, or cannot run further commands yet.
   if (client.inputBytes > 0 || transaction !== null || !client.isAccepting) return Infinity;
   return client.hasNewInput || client.pendingReplies > 0 ? PAUSE_WAIT_MS : 0;
 }

@@ -16,7 +16,10 @@ interface EndpointParts {
   readonly network: Network;
 }
 
-/** Returns the endpoint of a Redis server. A login in the upstream's URL takes precedence over the configured one. */
+/**
+ * Returns the endpoint of a Redis server. A login in the upstream's URL takes precedence over the configured one. The
+ * caller supplies `getExpectedRunId`, which detects a restarted server.
+ */
 export function createServerEndpoint(
   { options, network }: EndpointParts,
   address: NodeAddress,
@@ -31,6 +34,7 @@ export function createServerEndpoint(
   return {
     connector: network.servers,
     logins: () => logins,
+    // Set if the password expires, and so has to be renewed on open connections.
     expiringLogin: options.upstreamLogin,
     isExternal: upstream !== null,
     // DNS or a virtual IP can lead a configured address to another server. Sentinel and Redis Cluster (the kind that

@@ -15,6 +15,7 @@ export class FormerKeys {
     const { sampler, slowLog, denialLog, loop } = context;
     const served = this.#cluster;
     this.#cluster = served === undefined ? (next ?? undefined) : next;
+    // Any new table drops the recent errors that an outage causes. A change of cluster drops all recent counts.
     loop.meter.window.forget(served !== next);
     if (served === undefined || served === next) return;
     clearScriptCache(context);

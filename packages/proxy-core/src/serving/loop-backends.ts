@@ -36,6 +36,7 @@ export class LoopBackends {
       timeouts: connection.timeouts,
       counters,
       logger,
+      // An urgent connection can be opened even while a script blocks the server.
       ping: (callback) => sendTextCommand(this.dedicated.urgent(address), ['PING'], callback),
       connect: (probe) =>
         new BackendConnection(loop, {
@@ -96,12 +97,14 @@ export class LoopBackends {
   /** Logs in again on every open connection. */
   renewLogins(login: BackendCredentials): void {
     for (const connection of this.listAll()) {
+      // 'idle' means not connected.
       if (connection.state !== 'idle') renewLogin(connection, login);
     }
   }
 
   tick(): void {
     this.gates.tick();
+    // The shared pool returns the servers whose replies are overdue.
     this.dedicated.tick(this.pool.tick());
   }
 
@@ -116,6 +119,7 @@ type ConnectionOptions = ReturnType<typeof createConnectionOptions>;
 
 function createConnectionOptions(parts: ServingLoopParts, getContexts: () => PortContexts) {
   const { options, counters, logger } = parts;
+  // The `run_id` that a local master must report, so that one that has restarted without its data is not used.
   const getExpectedRunId = (address: NodeAddress) => getContexts().cluster.owners.runs.get(address);
   return {
     getEndpoint: (address: NodeAddress) =>
@@ -128,6 +132,7 @@ function createConnectionOptions(parts: ServingLoopParts, getContexts: () => Por
     connectTimeoutMs: options.backendConnectTimeoutMs,
     timeouts: new BackendTimeouts(options),
     retryDelayMs: options.backendRetryDelayMs,
+    // If connecting fails, commands wait for the server instead of failing at once.
     mayWait: true,
     resendBytesMax: options.backendResendBytesMax,
     redirectBytesMax: options.redirectBytesMax,

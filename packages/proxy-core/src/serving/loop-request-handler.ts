@@ -40,6 +40,7 @@ export function createLoopRequestHandler(parts: LoopParts): AllLoops {
   return { query: (request, callback) => handlers[request.kind](request, callback) };
 }
 
+/** `KINDS` in event-loop/loop-request.ts documents each request and its response. */
 function createHandlers({
   index,
   clients,
@@ -132,6 +133,7 @@ function releaseMaster(
   connections: readonly BackendConnection[],
   { epoch, isNow }: LoopRequest<'leave'>,
 ): number {
+  // The master gets no client commands until a routing table with this epoch arrives.
   if (isNow) gate.closeUntil(epoch);
   // Commands that are held until the lease permits this master have not reached it. The next table redirects them.
   const busy = connections.filter(
@@ -162,7 +164,10 @@ function countReceivers(
   return { counts, relayedCount };
 }
 
-/** Pushes an invalidation message. Returns whether the client is on this event loop. */
+/**
+ * Pushes a CLIENT TRACKING invalidation. Returns false if the client is not on this event loop, or now belongs to
+ * another tenant than the sender, whose key names it must not see.
+ */
 function pushInvalidation(
   client: Client | undefined,
   { tenant, payload }: LoopRequest<'invalidate'>,
@@ -175,8 +180,8 @@ function pushInvalidation(
 }
 
 /**
- * Waits until the server has replied to everything already sent on these connections. Replies arrive in order, so a
- * PING on each connection serves as a fence. `callback` receives the number of connections whose PING failed.
+ * Waits until the server has replied to everything already sent on these connections. Replies arrive in order, so the
+ * reply to a final PING proves that. `callback` receives the number of connections whose PING failed.
  */
 function settleConnections(
   connections: readonly BackendConnection[],

@@ -10,8 +10,9 @@ import { DEDICATED_CONNECTIONS, sumOverLoops } from '../stats/loop-counters.ts';
 
 /** Above this share of a limit, connections are short. */
 const CROWDED_RATIO = 0.9;
+/** The time that a new client has to log in while connections are short. */
 const CROWDED_GRACE_MS = 2000;
-/** Long enough for thousands of clients that reconnect at once to get through the queue of TLS handshakes. */
+/** The time to log in otherwise. Thousands of clients that reconnect at once must get through the TLS handshakes. */
 const GRACE_MS = 10_000;
 /** How much input of a waiting client is searched for its EOF once half of `clientsMax` is in use. */
 const CROWDED_READ_AHEAD_BYTES = 1_048_576;
@@ -49,6 +50,7 @@ function closeUnauthenticated(clients: LoopClients, threads: number, nowMs: numb
   let lateCount = 0;
   for (const client of clients.all()) {
     const { principal, createdMs } = client.session;
+    // A client has no permissions until it has logged in.
     const isLate = principal.permissions === 0 && nowMs - createdMs > graceMs;
     if (isLate && ++lateCount > allowedCount) client.destroy();
   }

@@ -8,6 +8,7 @@ const INTERVAL_MS = 1000;
 /** Reads `maxmemory` of the proxy's masters while there is traffic, if `maxmemory-clients` is a percentage of it. */
 export class MaxmemoryWatch {
   readonly #onValue: (bytes: number) => void;
+  /** The earliest monotonic time of the next query. */
   #dueAtMs = -Infinity;
   /** The loop's input counter at the last query, or -1 before the first. If it is unchanged, there was no traffic. */
   #inputBytes = -1;

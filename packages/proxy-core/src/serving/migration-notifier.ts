@@ -88,11 +88,13 @@ export class MigrationNotifier {
     }
   }
 
+  /** Sends `SMIGRATING`, on which a client extends its timeouts. */
   #sendStart(client: Client, ranges: SlotRanges): void {
     const push = encodeMigratingPush(this.#getId(ranges), ranges);
     notifyClient(client, { push, isStart: true });
   }
 
+  /** Sends `SMIGRATED`, which names `to` as the owner of the slots, or this proxy if that is `undefined`. */
   #sendEnd(client: Client, id: number, to: NodeAddress | undefined, ranges: SlotRanges): void {
     const { options, addresses } = client.context;
     const self = options.announceAddress ?? addresses.address;
@@ -105,6 +107,7 @@ export class MigrationNotifier {
   /** go-redis rejects an `SMIGRATED` without entries, so this one restates the owner of slot 0. */
   #sendEndWithoutMove(client: Client): void {
     const { slots, peers, formerPeer } = this.#table;
+    // `formerPeer` is a member of the cluster that this proxy has left. A local slot yields `undefined`.
     const owner = peers[toPeerIndex(slots[0] ?? 0)]?.address ?? formerPeer ?? undefined;
     this.#sendEnd(client, NO_MOVE_ID, owner, [[0, 0]]);
   }

@@ -46,6 +46,7 @@ function canMove({ session, tracking }: Client): boolean {
   // After a reconnect, its handshake also has a database that was chosen with `select()`, which `MOVING` would lose.
   if (session.database !== 0 && !keepsDatabaseWhenMoved(session.libraryName)) return false;
   const hasState = subscriptions !== null || transaction !== null || tracking !== null || isMonitor;
+  // `isStateful`: it has used WATCH or switched databases since its handshake, and may do so again at any moment.
   return !hasState && !session.isStateful;
 }
 

@@ -30,6 +30,7 @@ export function createNetwork(options: ProxyOptions): Network {
       logger,
       peers: {
         hasControlPassword: options.secrets.control !== null,
+        // The peers may then be proxies of undermoon 0.6, which have no control port.
         forwardsToClusterPort: options.allowUnauthenticatedControl,
       },
     }),
@@ -42,6 +43,7 @@ function createTlsContext({ tls, logger, upstream }: ProxyOptions): TlsContext {
     tls.mode ?? (upstream !== null && tls.certFile === undefined ? 'disabled' : undefined);
   try {
     const context = new TlsContext({ ...tls, mode }, logger);
+    // Throws if the mode accepts TLS but there is no certificate.
     context.checkCanAccept();
     return context;
   } catch (cause) {

@@ -65,6 +65,7 @@ export class ParkedClients {
         client.unpark();
         output.flush();
       };
+      // Once this iteration of the event loop has used up its time, the remaining clients join the `resumed` queue.
       if (budget.isSpent(budget.resumed)) budget.defer(budget.resumed, resume);
       else resume();
     }

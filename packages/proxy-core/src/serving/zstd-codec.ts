@@ -55,8 +55,12 @@ async function load(): Promise<Zstd> {
   return zstd;
 }
 
-/** Implements `ValueCodec.decode`. If the frame does not declare its size, it retries with growing buffers. */
+/**
+ * Returns the original value, or an error message if it is invalid or longer than `bytesMax`. If the frame does not
+ * declare its size, it retries with growing buffers.
+ */
 function decode(zstd: Zstd, stored: Uint8Array, bytesMax: number): Uint8Array | string {
+  // The value was stored before compression was enabled.
   if (!MAGIC.every((byte, i) => stored[i] === byte)) return stored;
   const declaredSize = readContentSize(stored);
   if (declaredSize > bytesMax) return formatTooLong(bytesMax);
@@ -84,8 +88,10 @@ function readContentSize(frame: Uint8Array): number {
   const sizeFlag = descriptor >> 6;
   if (sizeFlag === 0 && !isSingleSegment) return -1;
   const dictionaryBytes = [0, 1, 2, 4][descriptor & 3] ?? 0;
+  // The size follows the descriptor byte, a window byte (absent for a single segment) and the dictionary ID.
   const start = MAGIC.length + 1 + (isSingleSegment ? 0 : 1) + dictionaryBytes;
   const length = 1 << sizeFlag;
+  // It is little-endian, and the two-byte form counts from 256.
   let size = length === 2 ? 256 : 0;
   for (let i = 0; i < length; i++) size += (frame[start + i] ?? 0) * 2 ** (8 * i);
   return size;

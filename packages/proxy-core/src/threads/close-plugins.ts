@@ -6,7 +6,7 @@ import type { Ports } from '../sockets/ports.ts';
 import type { LoopGroup } from './loop-group.ts';
 
 const CHECK_INTERVAL_MS = 10;
-/** Another proxy whose clients stay until the drain timeout runs its `close` hooks only then. */
+/** How long to serve other proxies beyond the deadline. One whose clients stay to the end runs its hooks only then. */
 const PEER_GRACE_MS = 500;
 const CLIENT_GRACE_MS = 1000;
 
@@ -41,6 +41,7 @@ export function announceClosing(
   plugins: StartedPlugins | null,
 ): ((ports: Ports) => Promise<void>) | null {
   const peers = running?.control.closingPeers;
+  // `closeMs` is the longest time that the hooks take, or 0 if there are none.
   if (running === null || peers === undefined || plugins === null || plugins.closeMs === 0)
     return null;
   const { control, loops } = running;
@@ -48,6 +49,7 @@ export function announceClosing(
   return async (ports) => {
     for (const port of ['cluster', 'standalone', 'replica', 'sentinel', 'reader'] as const)
       ports.closeListener(port);
+    // The scope 'clients' spares the connections to the control port.
     loops.endClients('clients', getClientGraceMs(drain));
     await drainUntil(drain, () => loops.clientCount === 0);
     await Promise.all([loops.stopServing(), plugins.close()]);

@@ -34,6 +34,7 @@ export class EventHub {
   readonly #clients = new Map<number, ClientInfo>();
   /** The state that was last emitted for each backend, by its address. */
   #backends = new Map<string, 'up' | 'down'>();
+  /** The epoch of the last `routingChange`. */
   #epoch = 0;
   #isDestroyed = false;
 
@@ -48,6 +49,7 @@ export class EventHub {
     if (this.#hasListeners('clientConnect', 'clientClose')) this.reportsClients[0] = 1;
   }
 
+  /** Emits a client event, except for the close of a client that connected before there was a listener. */
   onClient(change: ClientChange, client: ClientInfo): void {
     if (this.#isDestroyed) return;
     if (change === 'clientConnect') this.#clients.set(client.id, client);

@@ -52,6 +52,7 @@ export class LoopBroadcaster implements AllLoops {
     this.#own?.query(request, (response) => this.onResponse(number, response));
   }
 
+  /** Runs a broadcast for a worker thread, and sends it the merged response under its own `requestId`. */
   onBroadcast(thread: LoopThread, requestId: number, request: LoopRequest): void {
     this.query(request, (response) =>
       thread.send({ kind: 'broadcast-result', requestId, response }),

@@ -35,6 +35,7 @@ interface LoopGroupParts extends TableBarrierParts {
  * decisions. Every other loop runs in a worker thread. Without threads, all calls go directly to the control loop.
  */
 export class LoopGroup {
+  /** The control loop, which serves clients too. */
   readonly #own: ServingLoop;
   #threads: readonly LoopThread[];
   readonly #counters: LoopCounters;
@@ -109,13 +110,14 @@ export class LoopGroup {
 
   /**
    * Replaces the ACL users, and resolves when every event loop has them. Every loop gets them before its next chunk of
-   * input, and before any routing table that is set after this call.
+   * input, and before any routing table that is set after this call. `realm` names their origin; logins from another
+   * origin are verified again.
    */
   installUsers(users: readonly ClusterUser[], realm: string | null): Promise<void> {
     this.#own.users.install(users, realm);
     const shared = this.#own.users.share();
     this.#barrier.broadcast((number) => ({ kind: 'users', number, users: shared, realm }));
-    // A thread handles its pending signals before any request.
+    // This request does nothing, but a thread responds only after it has handled the message above.
     return new Promise((resolve) => this.query({ kind: 'settle', server: null }, () => resolve()));
   }
 
@@ -162,6 +164,9 @@ export class LoopGroup {
     all.query(request, callback);
   }
 
+  /**
+   * Closes connections between two requests, waiting at most `graceMs`. The scope 'clients' spares the control port.
+   */
   endClients(scope: DrainScope, graceMs: number): void {
     this.#own.endClients(scope, graceMs);
     for (const thread of this.#threads) thread.send({ kind: 'drain', scope, graceMs });

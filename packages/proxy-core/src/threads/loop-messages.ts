@@ -49,7 +49,10 @@ export interface LoopBoot {
  * number that is also written to the shared signal.
  */
 export type SignalMessage = Variants<{
-  /** The first phase of a routing change: block the commands for these slots, and reply with `held`. */
+  /**
+   * The first phase of a routing change: block the commands for these slots, and reply with `held`. `generation`
+   * identifies the change, so that a late reply to an earlier one is ignored.
+   */
   hold: { number: number; generation: number; slots: SlotMarks };
   /** The second phase: install the new table, and resume the blocked commands. */
   commit: { number: number; table: SharedTable };
@@ -61,9 +64,11 @@ export type SignalMessage = Variants<{
 
 /** All other messages from the control loop to a worker. */
 export type MessageToWorker = Variants<{
+  /** The actual addresses of the ports, once they are bound. */
   listening: PortAddresses;
   /** A new result of `upstreamCredentials`. */
   'upstream-login': { login: RedisCredentials };
+  /** The result of checking whether the configured Unix socket leads to the same Redis server as its address. */
   'socket-check': { check: SocketCheck };
   /** Tells the loop to close each client after its pending replies, and to accept no new ones. */
   drain: { scope: DrainScope; graceMs: number };
@@ -102,13 +107,14 @@ export interface LoopStats {
   readonly backends: readonly BackendStats[];
   readonly dedicated: DedicatedStats;
   readonly pubsub: PubsubStats;
-  /** Views of shared memory, so their values are always current. */
+  /** Absent before the first report. Its counters are views of shared memory, but `recent` and `waits` are copies. */
   readonly traffic?: TrafficCounters;
 }
 
 export interface AdminRequest {
   /** The request id, which identifies the client that waits for the reply. */
   readonly requestId: number;
+  /** One complete command in RESP. */
   readonly frame: Uint8Array;
   readonly session: ControlSession;
 }

@@ -47,6 +47,7 @@ export interface LoopThreadOptions {
   readonly index: number;
   readonly file: URL;
   readonly boot: Omit<LoopBoot, 'connectionsFd' | 'signalPort' | 'loginPort'>;
+  /** Runs the application's `authenticate` for the thread's clients. `null` if there is no such callback. */
   readonly authenticator: LoginVerifier | null;
   /** The transport factory of the event loop that accepts clients. */
   readonly transports: TransportFactory;
@@ -63,14 +64,17 @@ export class LoopThread {
   #connectionsSent = 0;
   readonly #plan: LoopThreadOptions;
   readonly #worker: Worker;
+  /** Passes accepted sockets to the thread. */
   readonly #sender: HandleSender;
   readonly #signalPort: MessagePort;
   /** Set once the thread serves clients. From then on, its exit is fatal for the proxy. */
   #isServing = false;
   /** The longest time that the thread's plugins take to close, or 0 if there is nothing to close. */
   #closeMs = 0;
+  /** Set by `closePlugins`. `#settleClose` resolves it when the thread has closed its plugins or has exited. */
   #closing: Promise<void> | undefined;
   #settleClose: (() => void) | undefined;
+  /** Resolves `#waitUntilReady`. An empty string means success. */
   #settleStart: (failure: string) => void = () => undefined;
 
   private constructor(plan: LoopThreadOptions, sender: HandleSender) {
@@ -103,6 +107,7 @@ export class LoopThread {
     const failure = await thread.#waitUntilReady();
     if (failure === '') {
       const send = (connection: AcceptedConnection): void => {
+        // The thread only echoes on a trial connection. A failure to send shows as a missing echo.
         sender.send(connection, { kind: 'trial', id: 0 }, () => undefined);
       };
       thread.#isServing = await checkHandlePassing(plan.transports, send);
@@ -129,6 +134,7 @@ export class LoopThread {
     });
   }
 
+  /** Sends users or a routing change, on a separate port that the thread can read ahead of its clients' input. */
   sendSignal(message: SignalMessage): void {
     this.#signalPort.postMessage(message);
   }

@@ -18,6 +18,7 @@ type ToWorker =
 
 /** Verifies the logins of a worker thread until its port closes. */
 export function serveLogins(port: MessagePort, verifier: LoginVerifier): void {
+  // The function that cancels each running verification, by client id.
   const aborts = new Map<number, () => void>();
   const send = (message: ToWorker): void => port.postMessage(message);
   port.on('message', (message: ToMain) => {

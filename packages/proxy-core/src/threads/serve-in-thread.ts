@@ -130,6 +130,7 @@ class ThreadLoop {
     this.#signal = new ControlSignal(boot.signalWord, () => this.#drainSignals());
     this.serving = new ServingLoop({
       options,
+      // Placeholders until the `listening` message brings the bound addresses.
       addresses: { ...options, ...NO_OPTIONAL_PORTS },
       loop,
       network: this.#network,
@@ -241,6 +242,7 @@ function reportStats(serving: ServingLoop, report: (message: MessageFromWorker) 
       dedicated: serving.dedicatedStats(),
       pubsub: serving.pubsubStats(),
     };
+    // Send only after a change. The traffic counters are shared memory, so only their set of backends is compared.
     const text = JSON.stringify([stats, traffic.recent, traffic.waits, ...traffic.backends.keys()]);
     if (text === last) return;
     last = text;

@@ -36,6 +36,7 @@ export class TableBarrier {
   /** The routing table that all event loops currently use. */
   #committed = EMPTY_TABLE;
   #messageCount = 0;
+  /** Cancels the timer that commits without the missing acknowledgements. `null` while no hold is in progress. */
   #cancelTimeout: CancelTimer | null = null;
 
   constructor(parts: TableBarrierParts) {
@@ -53,6 +54,7 @@ export class TableBarrier {
     this.#commit(table);
   }
 
+  /** Called when the event loop with this index acknowledges the hold with the number `generation`. */
   onBlocked(loop: number, generation: number): void {
     this.#dispatch({ kind: 'held', loop, generation });
   }

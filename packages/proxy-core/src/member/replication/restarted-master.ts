@@ -6,9 +6,6 @@
 //    `hasAllWritesOf`.
 //
 // `judgeMaster` compares the master with one replica, and `chooseComparison` combines the results.
-//
-// The record is the broker's `ShardSync`. Its `requestId` is `null` until a master has reported in the current term,
-// that is, since the last promotion or reset.
 
 import {
   compareMarkers,
@@ -32,8 +29,9 @@ export interface StartedMaster extends Pick<
 > {
   /**
    * The broker's record of the shard. It is `untracked` until any master has reported, and `promoting` from a failover
-   * until the new master has. `requestId` is `null` until the master's first report in the current term. Replicas that
-   * are `in-sync` or `lagging` may be promoted, but the latter may lack recent writes.
+   * until the new master has. `requestId` is `null` until the master's first report in the current term, that is, since
+   * the last promotion or reset. Replicas that are `in-sync` or `lagging` may be promoted, but the latter may lack
+   * recent writes.
    */
   readonly sync: ShardSync;
   readonly contents: ServerContents;

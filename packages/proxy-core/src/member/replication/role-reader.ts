@@ -25,7 +25,6 @@ export class RoleReader {
    * the data of a full sync. `hasRunId` rules out Kvrocks, which reports no run ID. Never rejects.
    */
   async read(hasRunId: boolean): Promise<ObservedRole> {
-    // Kvrocks reports no run ID.
     if (hasRunId) this.isKvrocks ??= false;
     if (this.isKvrocks === null) {
       const reply = await this.#client.request(['INFO', 'server']);

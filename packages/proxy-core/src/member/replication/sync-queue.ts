@@ -12,7 +12,7 @@ const EXPIRY_MS = 5000;
 /** A sync without progress stops counting after this time, the default `repl-timeout`. It is not interrupted. */
 const STALL_MS = 60_000;
 
-/** A sync that has been waiting from `since`. It counts as waiting up to `until`, unless it is renewed. */
+/** A sync that is waiting for its turn. */
 interface Request {
   readonly rank: number;
   /** When the request was first made. Repeating it moves only `until`, its expiry. */

@@ -58,10 +58,12 @@ export function findCommand(
   const isContainer = first === 'sentinel' || first === 'client';
   if (isContainer && second === undefined) return arityReply(first);
   const name = isContainer ? `${first}|${second}` : first;
+  // A client must not reach a subcommand by sending its key in the table, such as `client|id`, as one word.
   const command = first.includes('|') ? undefined : COMMANDS.get(name);
   if (command === undefined)
     return isContainer ? unknownSubcommandReply(args) : unknownCommandReply(args);
   const { arity } = command;
+  // As in Redis, a negative arity is a minimum.
   if (arity > 0 ? args.length !== arity : args.length < -arity) return arityReply(name);
   if (!session.isAuthenticated && !BEFORE_LOGIN.test(name))
     return errorReply('NOAUTH Authentication required.');
@@ -120,6 +122,7 @@ function logIn({ session, writer }: SentinelCall, user: string, given: Buffer | 
     return true;
   }
   if (password !== null) throttle.recordFailure(session.ip, session);
+  // After too many failures, the connection closes with this reply.
   session.isEnding = throttle.mustClose(session);
   writer.error('WRONGPASS invalid username-password pair or user is disabled.');
   return false;
@@ -167,6 +170,7 @@ function unsubscribe(call: SentinelCall, subscriptions: Set<string>): void {
   }
 }
 
+/** Confirms one change of a subscription. `name` is `null` if there was nothing to unsubscribe from. */
 function confirm({ session, args, writer }: SentinelCall, name: string | null): void {
   writer.push(3).bulk(String(args[0]).toLowerCase());
   if (name === null) writer.null();

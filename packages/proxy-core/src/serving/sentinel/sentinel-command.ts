@@ -76,7 +76,10 @@ export const DISCOVERY_COMMANDS: Readonly<Record<string, SentinelCommand>> = {
   'sentinel|slaves': REPLICAS,
 };
 
-/** A proxy without metadata cannot tell whether a name exists, so it calls none unknown. */
+/**
+ * Resolves the master name in `args[2]`. It is 'unavailable' if this proxy has no address to offer. A proxy without
+ * metadata cannot tell whether a name exists, so it calls none 'unknown'.
+ */
 function findMaster(
   { session, args }: SentinelCall,
   view: SentinelView,
@@ -105,6 +108,7 @@ function describeProblem({ cluster, problem }: SentinelView): string {
   return `This proxy cannot name a working master: ${reason ?? 'no proxy is available'}. Try another Sentinel.`;
 }
 
+/** Handles GET-MASTER-ADDR-BY-NAME. If no address is available, it closes the connection without a reply. */
 function writeAddress(call: SentinelCall, view: SentinelView): void {
   const { session, writer } = call;
   const master = findMaster(call, view);
@@ -126,6 +130,7 @@ function writeQuorum(call: SentinelCall, view: SentinelView): void {
   else writer.simple(`OK ${usable} Quorum and failover authorization can be reached`);
 }
 
+/** Checks whether no proxy can take new clients. */
 function isDown({ candidates }: SentinelView): boolean {
   return candidates.length === 0;
 }

@@ -113,6 +113,7 @@ export class SentinelConnection implements TransportHandler {
     }
     const args = scanner.isInline ? splitInline(input, 0, end) : copyArgs(scanner, input);
     this.#input = end === input.length ? EMPTY : input.subarray(end);
+    // An empty command is skipped. HTTP is dropped as in Redis, because a web page could send commands in its body.
     if (args === null) this.#end(UNBALANCED_QUOTES_TEXT);
     else if (args[0] === undefined) this.#host.schedule(this);
     else if (isHttpCommand(args[0])) this.destroy();

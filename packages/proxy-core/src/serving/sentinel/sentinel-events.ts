@@ -27,6 +27,7 @@ type SentinelEvent = readonly [channel: string, message: string];
 export class SubscriberWatch {
   /** The last view that was applied. */
   view: SentinelView;
+  /** The subscriber's "host:port". Its host determines which proxy it is given as the master. */
   readonly #peer: string;
   /** What the subscriber has been told, by master name. */
   readonly #masters = new Map<string, MasterWatch>();
@@ -85,6 +86,7 @@ export function writeEvents(
   events: readonly SentinelEvent[],
   { channels, patterns }: SentinelSession,
 ): void {
+  // The client's patterns that match each channel, cached because many events share a channel.
   const matches = new Map<string, readonly Buffer[]>();
   for (const [channel, message] of events) {
     if (channels.has(channel)) writer.push(3).bulk('message').bulk(channel).bulk(message);
@@ -101,7 +103,8 @@ export function writeEvents(
 
 /**
  * Returns the events that take a subscriber to the current address of a name. Clients drop their connections on
- * `+switch-master`, so it waits while their proxy is only a suspect.
+ * `+switch-master`, so it waits while their proxy is only a suspect. `current` is `null` while the name has no working
+ * master.
  */
 function advanceWatch(
   { addresses, isDown }: MasterWatch,
@@ -115,6 +118,7 @@ function advanceWatch(
     const events: SentinelEvent[] = isNews ? [['+sdown', `master ${name} ${format(last)}`]] : [];
     return { watch: { addresses, isDown: last !== undefined }, events };
   }
+  // Any proxy can serve the cluster's name. The other names stand for one database each, and switch at once.
   const usable = name === view.cluster ? view.suspects : [];
   const others = addresses.filter((address) => address !== current);
   const lost = others.find((address) => !usable.includes(address));

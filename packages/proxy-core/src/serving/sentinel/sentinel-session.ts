@@ -6,6 +6,7 @@ import type { SentinelView } from '../../control/sentinel-view.ts';
 /** What the clients of a Sentinel port share. */
 export interface SentinelContext {
   readonly clock: Clock;
+  /** The monotonic time from which INFO counts the uptime. */
   readonly startedMs: number;
   /** The password of the Sentinel port, or `null` if clients need no login. */
   readonly password: Secret | null;
