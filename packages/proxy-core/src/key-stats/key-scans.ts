@@ -58,6 +58,8 @@ export class KeyScans {
       const step = await this.#scanner.step(master, cursor, (key) => tally.addScanned(key));
       if (!step.ok) return step;
       ({ cursor } = step.value);
+      // Only a pass from start to end gives an exact count. A resumed scan wraps around, and is complete once it has
+      // seen as many keys as the server has.
       const isExact = from === '0' && cursor === '0';
       // DBSIZE also counts keys that have expired but are not yet deleted.
       const keyCount = isExact ? tally.scannedKeys : step.value.keyCount;

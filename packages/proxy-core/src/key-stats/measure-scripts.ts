@@ -17,7 +17,7 @@ const MEASURE = `
     return size
   end`;
 
-/** Takes a cursor and a page size. Returns the next one, a page of keys and their sizes. */
+/** Takes a cursor and a page size after the tag. Returns the next cursor, a page of keys and their sizes. */
 export const MEASURE_PAGE: string = toOneLine(`${MEASURE}
   local page = redis.call('SCAN', ARGV[2], 'COUNT', ARGV[3])
   local sizes = {}

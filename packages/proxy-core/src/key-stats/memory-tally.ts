@@ -98,6 +98,7 @@ export class MemoryTally {
     };
   }
 
+  /** Adds a key `weight` times to the total, to its prefix and to each user whose patterns match it. */
   #count({ database, key, bytes }: MeasuredKey, weight: number): void {
     const add = (usage: Usage): void => {
       usage.keyCount += weight;
@@ -116,6 +117,7 @@ export class MemoryTally {
     }
   }
 
+  /** Keeps a key if it may be among the biggest. `scanCount` is 1 if it comes from the random sample, or else 0. */
   #offer({ database, key, bytes }: MeasuredKey, scanCount: number): void {
     if (bytes < this.#smallBytes) return;
     const name = formatKeyId({ database, key });

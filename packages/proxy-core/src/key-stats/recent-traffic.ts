@@ -22,11 +22,15 @@ const BUCKET_SLOTS = SLOT_COUNT / HEAT_BUCKET_COUNT;
 /** A scratch buffer for encoding a user name without allocating. */
 const userName = Buffer.alloc(NAME_BYTES_MAX);
 
-/** The samples of two seconds. */
+/**
+ * The samples of two seconds. Each `SpaceSaving` keeps only the most frequent names. Prefixes and users have no slot,
+ * and use 0.
+ */
 class Period {
   readonly keys = new SpaceSaving(KEYS_MAX);
   readonly prefixes = new SpaceSaving(GROUPS_MAX);
   readonly users = new SpaceSaving(GROUPS_MAX);
+  /** The accesses to each range of `BUCKET_SLOTS` slots. */
   readonly heat = new Float64Array(HEAT_BUCKET_COUNT);
   reads = 0;
   writes = 0;
@@ -98,6 +102,7 @@ export class RecentTraffic {
   }
 
   // Cold path: runs for a report.
+  /** Returns the access rates in the window. Without `includeNames`, it lists no keys and prefixes. */
   report(nowMs: number, includeNames: boolean): KeyTraffic {
     const oldestMs = this.#startMs + PERIOD_MS * Math.max(0, this.#number + 1 - PERIOD_COUNT);
     const seconds = Math.max(1, (nowMs - oldestMs) / 1000);

@@ -66,6 +66,7 @@ export class SpaceSaving {
     for (let i = 0; i < headLength; i++) hash = Math.imul(hash ^ bytes[start + i]!, FNV_PRIME);
     const hashes = this.#hashes;
     const counts = this.#counts;
+    // Scales the upper 16 bits of the hash to the number of sets, without a division.
     const set = ((Math.imul(hash, GOLDEN_RATIO) >>> 16) * this.#sizes.length) >>> 16;
     const size = this.#sizes[set]!;
     let index = set * SET_SIZE;

@@ -28,6 +28,7 @@ export class TrafficSampler {
   weight = 1;
   /** Estimated key accesses per slot since the start. The counters never decrease. */
   readonly slotAccesses: Float64Array = new Float64Array(SLOT_COUNT);
+  /** The sampled keys, prefixes and users of the last 8 to 10 seconds. */
   readonly recent: RecentTraffic;
   readonly #samplesPerSecond: number;
   readonly #randomState = new Int32Array(1);
@@ -35,6 +36,7 @@ export class TrafficSampler {
   #nowMs: number;
   /** The mean of the distribution that `countdown` was drawn from. */
   #interval = 1;
+  /** The value of `#nowMs` when `#interval` was last adapted. */
   #adaptedMs: number;
   /** The samples taken since `#adaptedMs`. */
   #spent = 0;

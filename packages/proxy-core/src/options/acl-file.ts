@@ -22,6 +22,7 @@ export function loadUsers(
   if (users.has(DEFAULT_USER) && secrets.client !== null)
     throw invalid(`its user '${DEFAULT_USER}' would override password; remove one of the two`);
   checkProtectedMode(options, secrets, users.get(DEFAULT_USER));
+  // An ACL file cannot express these limits. 0 means unlimited.
   const limits = { maxConnections: 0, maxCommandsPerSecond: 0 };
   return Array.from(users, ([name, rules]) => ({ name, rules, ...limits }));
 }

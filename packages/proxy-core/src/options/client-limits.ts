@@ -5,7 +5,7 @@ import type { ProxyOptions } from './options.ts';
 export interface ClientLimits {
   /** `maxmemory-clients` in bytes. Negative for a percentage of `maxmemory`, and 0 for no limit. */
   readonly maxmemoryClients: number;
-  /** The classes of `client-output-buffer-limit`. `hardBytes` is -1 until it is set. */
+  /** The classes of `client-output-buffer-limit`. Until it is set, `hardBytes` is -1 and `outputBytesMax` applies. */
   readonly normalOutput: OutputLimit;
   readonly pubsubOutput: OutputLimit;
   /** The maximum size of one command: `client-query-buffer-limit`. */

@@ -40,10 +40,12 @@ interface ClientLoginOptions {
   /** The expiring login that the `upstreamCredentials` callback supplies, or `null` without that option. */
   readonly upstreamLogin: object | null;
   readonly protectedMode: boolean;
+  /** True if the application verifies logins with its `authenticate` callback. */
   readonly hasAuthenticate: boolean;
 }
 
 export interface ProtectedModeOptions extends ClientLoginOptions {
+  /** False if the proxy does not listen on `address`, as when the application hands it the connections. */
   readonly hasMainPort: boolean;
   readonly address: NodeAddress | null;
   readonly standaloneAddress: NodeAddress | null;
@@ -117,6 +119,7 @@ function findUpstreamLogin(
       passwords: backend,
       isInherited: true,
     };
+  // Clients can share neither the proxy's certificate nor an expiring password.
   const hasCertificate = (tls.clientCertFile ?? tls.certFile) !== undefined;
   const presentsCertificate = hasCertificate && (upstream.usesTls || options.backendTls);
   return presentsCertificate || options.upstreamLogin !== null ? NO_PASSWORDS : null;
@@ -133,6 +136,7 @@ export function checkUpstreamCredentials(
   upstream: Upstream | null,
   secrets: ProxySecrets,
 ): void {
+  // `undefined` without an upstream.
   const hasLogin = upstream?.seeds.some(({ address }) => findServerCredentials(upstream, address));
   if (typeof callback === 'function' && hasLogin === false && secrets.backend === null) return;
   const text =
@@ -200,6 +204,8 @@ export function checkProtectedMode(
       'Set control_password (UNDERMOON_CONTROL_PASSWORD), the same as on the coordinators and brokers.',
     );
   }
+  // Clients get in freely with an empty password, or with none unless `authenticate` checks them. The default user of
+  // the ACL file decides that if there is one, and otherwise `login`.
   if (options.protectedMode && defaultRules !== undefined) {
     const user = compileUser(defaultRules);
     const isOpen = user.hasNoPassword ? !options.hasAuthenticate : user.checkPassword('');

@@ -3,7 +3,8 @@ import { DEFAULT_FAILURE_TIMEOUT_MS } from '@undermoon/cluster-meta';
 /**
  * The proxy options that are also settings. This table is the single source for their types, defaults, ranges,
  * validation and tooltips, for CONFIG GET, and for the settings of undermoon-proxy and their documentation. INFO lists
- * the entries marked `isLimit`.
+ * the entries marked `isLimit`. `unset` describes what a default of `null` means. `setting` replaces the option's name
+ * in snake case, or is `false` for an option of the library only.
  */
 export const PROXY_OPTIONS = {
   address: {

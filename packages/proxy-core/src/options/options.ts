@@ -232,6 +232,7 @@ export function resolveOptions<Data>(input: ProxyServerOptions<Data>): ProxyOpti
     ...logins,
     hasMainPort: input.address !== null,
     tls: input.tls ?? {},
+    // A placeholder, which the first call of the callback fills in.
     upstreamLogin: upstreamCredentials ? { username: null, password: '' } : null,
   };
   const fileUsers = loadUsers(access, secrets, logger);
@@ -303,6 +304,7 @@ function resolveSlowLog(input: Partial<SlowLogSettings>): SlowLogSettings {
 /** The heap memory that one argument can take while a command is split, prefixed or queued. */
 const BYTES_PER_ARGUMENT = 256;
 
+/** Returns the parser's limits. By default, a command may have as many arguments as fit into `queryBufferBytesMax`. */
 function resolveLimits(input: Partial<RespLimits>, queryBufferBytesMax: number): RespLimits {
   const fitting = Math.min(
     Math.floor(queryBufferBytesMax / BYTES_PER_ARGUMENT),

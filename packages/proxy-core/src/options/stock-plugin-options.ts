@@ -6,6 +6,7 @@ import { check, checkOptionNames, isStringArray } from '../plugins/policies/chec
 import { createPluginCounters } from '../stats/plugin-counters.ts';
 
 const NAMES: readonly string[] = ['cache', 'audit-log'];
+/** The size of the shared counters with which threads invalidate each other's entries. Replies are not stored there. */
 const CACHE_MEMORY_BYTES = 2 ** 20;
 const KEY_PATTERN = /^[^*]+\*?$|^\*$/;
 
@@ -29,6 +30,7 @@ export interface CacheSettings {
 export interface AuditLogSettings {
   /** The absolute path of the log file, or `null` for stdout. */
   readonly path: string | null;
+  /** The commands to record, or `undefined` for all. With `args`, their arguments are recorded too. */
   readonly match: readonly string[] | undefined;
   readonly args: boolean;
   readonly bytesMax: number;
@@ -39,6 +41,7 @@ export interface AuditLogSettings {
 export interface StockPluginSettings {
   readonly cache: CacheSettings | null;
   readonly auditLog: AuditLogSettings | null;
+  /** The hits and misses of the cache, and the written and dropped audit records, of each thread. */
   readonly counters: Float64Array;
 }
 

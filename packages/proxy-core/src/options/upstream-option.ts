@@ -60,7 +60,10 @@ export interface UpstreamSeed {
   readonly url: string;
 }
 
-/** The validated `upstream` option. It is plain data, so that it can be sent to other threads. */
+/**
+ * The validated `upstream` option. It is plain data, so that it can be sent to other threads. The kind 'detect' stands
+ * for bare URLs, whose servers tell at startup whether they are a cluster.
+ */
 export type Upstream = {
   readonly seeds: readonly UpstreamSeed[];
   readonly usesTls: boolean;
@@ -121,6 +124,7 @@ export function findServerCredentials(
   { kind, seeds }: Upstream,
   address?: NodeAddress,
 ): RedisCredentials | null {
+  // The logins in those URLs are for the Sentinels, not for the servers.
   if (kind === 'sentinel') return null;
   return (
     seeds.find((seed) => seed.address === address)?.credentials ?? seeds[0]?.credentials ?? null

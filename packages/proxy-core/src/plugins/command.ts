@@ -99,6 +99,7 @@ export class LazyCommand implements Command {
     const bytes = this.#bytes;
     const { id, info } = this.#type;
     scanner.scan(bytes, this.#start, this.#end);
+    // Negative, so the list stays empty unless the keys can be located. `positions` receives their argument indexes.
     let count = KEYS_UNKNOWN;
     if (info !== null) count = findDiscoveredKeys(info, bytes, scanner, positions);
     else if (id >= 0 && takesKeys(id)) count = locateKeys(id, bytes, scanner, positions);

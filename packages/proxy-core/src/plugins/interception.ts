@@ -47,6 +47,7 @@ export class Interception {
 
   /** Passes the reply to the interceptor, and resolves with what to send in its place. It never rejects. */
   onReply(reply: Buffer): Promise<Buffer> {
+    // `reply` is valid only during this call.
     const copy = Buffer.from(reply);
     this.#settleNext?.(copy);
     this.#settleNext = null;

@@ -45,6 +45,7 @@ export interface Plugin {
   readonly onCommand: NonNullable<ProxyPlugin['onCommand']> | null;
   readonly onReply: NonNullable<ProxyPlugin['onReply']> | null;
   readonly onDenied: NonNullable<ProxyPlugin['onDenied']> | null;
+  /** This hook and `onLogin` exist only on the built-in cache and audit log. */
   readonly observe: NonNullable<InternalPlugin['observe']> | null;
   readonly onLogin: NonNullable<InternalPlugin['onLogin']> | null;
   readonly commands: readonly PluginCommand[];
@@ -115,6 +116,7 @@ function parseMatch(plugin: string, match: unknown): readonly string[] {
     else if (id >= 0 && hasFlag(id, COMMAND_FLAG.NO_AUTH)) {
       fail(plugin, `cannot match "${name}": AUTH, HELLO, QUIT and RESET never reach plugins`);
     } else if (id < 0 && !isDiscoverableCommand(name.replace(/\|[\w-]+$/, ''))) {
+      // The name is neither in the command table, nor one that a module or a newer server could have.
       fail(plugin, `unknown command "${name}"${suggestion(name, COMMAND_NAMES, '"')}`);
     }
   }

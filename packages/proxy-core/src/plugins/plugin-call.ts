@@ -27,6 +27,7 @@ interface Connection {
   readonly session: Required<Caller>;
   /** The command that the connection is currently dispatching through the plugins, if any. */
   readonly pluginCall: PluginCall | null;
+  /** Runs `action` once the client's earlier commands have their replies. */
   afterReplies(action: () => void): void;
 }
 
@@ -85,6 +86,7 @@ export class PluginCall implements ReplyObserver {
   #replyHooks: ReplyHook | null = null;
   /** The message for the diagnostics channels. `null` unless the command is being traced. */
   #trace: Trace | null = null;
+  /** The monotonic time at which the trace started. */
   #startMs = 0;
 
   constructor(
@@ -103,6 +105,7 @@ export class PluginCall implements ReplyObserver {
     this.protocol = connection.session.protocol;
   }
 
+  /** True while a hook's promise is pending. */
   get isWaiting(): boolean {
     return this.#cancelTimer !== null;
   }
@@ -114,10 +117,12 @@ export class PluginCall implements ReplyObserver {
     );
   }
 
+  /** True if a trace or a hook waits for the reply. */
   get isObserved(): boolean {
     return this.#trace !== null || this.#replyHooks !== null;
   }
 
+  /** True if a hook needs the whole reply, which must then be buffered instead of streamed to the client. */
   get needsBytes(): boolean {
     let hook = this.#replyHooks;
     while (hook?.observer?.needsBytes === false) hook = hook.next;
@@ -188,7 +193,10 @@ export class PluginCall implements ReplyObserver {
     return this.#connect()(request);
   }
 
-  /** Passes the reply through the remaining hooks. After an interceptor, it calls itself with that one's result. */
+  /**
+   * Passes the reply through the remaining hooks. After an interceptor, it calls itself with that one's result. Returns
+   * what to send. `null` stands for a reply that has already been streamed to the client.
+   */
   onReply(reply: Buffer | null): TappedReply {
     let bytes = reply;
     for (let hook = this.#replyHooks; hook !== null; hook = hook.next) {
@@ -204,6 +212,9 @@ export class PluginCall implements ReplyObserver {
     return bytes;
   }
 
+  /**
+   * Finishes the call and its trace, and tells the remaining hooks that they get no reply. `error` is why it failed.
+   */
   end(error?: string): void {
     this.#cancelTimer?.();
     this.#cancelTimer = null;
@@ -222,6 +233,7 @@ export class PluginCall implements ReplyObserver {
     END_CHANNEL.publish(trace);
   }
 
+  /** Applies the result of a stock plugin's hook: a reply to send, an observer for the server's reply, or nothing. */
   #observe(plugin: Plugin, observer: Buffer | CommandObserver | null): void {
     const { command } = this;
     if (Buffer.isBuffer(observer)) this.#decide(plugin, { kind: 'reply', bytes: observer });
@@ -229,6 +241,9 @@ export class PluginCall implements ReplyObserver {
       this.#replyHooks = { plugin, command, interception: null, observer, next: this.#replyHooks };
   }
 
+  /**
+   * Starts an interceptor. Returns a promise for the wait until it calls `next` or answers, or `null` if there is none.
+   */
   #intercept(plugin: Plugin): unknown {
     const { command, client, protocol } = this;
     const run = { plugin, hook: 'intercept', command, calls: this.#createCalls() };
@@ -241,11 +256,13 @@ export class PluginCall implements ReplyObserver {
     return new ServerCalls(this.protocol, this.#connect());
   }
 
+  /** Returns the function that sends a plugin's own commands, with the client's current user and database. */
   #connect(): SendRequest {
     const { principal, database, protocol, lane, isReader, writes } = this.#connection.session;
     const caller = { principal, database, protocol, lane, isReader, writes };
     // Calls use another connection, but must see the client's earlier writes.
     const prepare = (): Promise<void> | null => {
+      // Once this command has been dispatched, waiting could include its own reply, which may depend on the call.
       if (this.#connection.pluginCall !== this) return null;
       return (this.#earlierReplies ??= new Promise((resolve) => {
         this.#releaseCalls = resolve;
@@ -311,6 +328,7 @@ export class PluginCall implements ReplyObserver {
       if (decision?.kind === 'rewrite') throw new InvalidResult('it cannot rewrite the command');
       return decision === null ? reply : restoreTypes(decision.bytes, reply, this.protocol);
     } catch (error) {
+      // `true` makes the error say that the command may have been executed.
       return this.#host.fail(plugin, 'onReply', command.name, error, true);
     }
   }

@@ -70,6 +70,7 @@ export class PluginHost {
   readonly #denialPlugins: readonly Plugin[];
   /** The cache of `getType`, indexed by command id. */
   readonly #types: (CommandType | undefined)[] = COMMAND_NAMES.map(() => undefined);
+  /** The running timeouts of `limit`. */
   readonly #timers = new Set<CancelTimer>();
   readonly #log: ThrottledLog;
 
@@ -187,6 +188,7 @@ export class PluginHost {
     try {
       return calls.encode(await this.limit(plugin, () => result), replaced);
     } catch (error) {
+      // An error reply to `call` or `next` that the plugin did not catch goes to the client. It is no plugin failure.
       if (error instanceof ReplyError) return calls.encode(error);
       return this.fail(plugin, hook, command.name, error, replaced !== undefined);
     }

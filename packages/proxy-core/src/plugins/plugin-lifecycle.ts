@@ -87,6 +87,7 @@ export class PluginLifecycle {
     const host = this.#host;
     let onCall: (() => void) | undefined;
     const called = new Promise<void>((resolve) => (onCall = resolve));
+    // These calls use RESP2.
     const { call } = new ServerCalls(2, (request) => {
       onCall?.();
       return this.#sendWhenReady(request);
@@ -95,6 +96,7 @@ export class PluginLifecycle {
     const done = markHandled((async () => plugin.setup?.(context))().then(() => true));
     // A hook that does not await its call is done by the next turn.
     const waits = called.then(() => setImmediate(false));
+    // `false` comes from `waits`. `limit` rejects after the plugin's timeout.
     if ((await host.limit(plugin, () => Promise.race([done, waits]))) === false) {
       onWait();
       await this.#ready;
@@ -127,8 +129,10 @@ export class PluginLifecycle {
 
 /** Creates the identity for the `call` of `setup` and `close`: all permissions, and no key prefix. */
 function createCaller(database: number): Caller {
+  // 1 is the number of segments in a key prefix, which this grant does not have.
   const grant = parseGrant({ rules: '~* &* +@all' }, 1);
   assert(grant.ok);
   const principal = createGrantedPrincipal(grant.value);
+  // Lane 0 is the first of the shared connections to each backend.
   return { principal, database, protocol: 2, lane: 0 };
 }

@@ -37,6 +37,7 @@ export interface ReplyObserver {
   onReply(reply: Buffer | null): TappedReply;
   /** Called if the reply will not be seen, with the reason if the command failed. */
   end(error?: string): void;
+  /** Receives the address of the server that gets the command, for tracing. */
   noteServer?(address: string): void;
 }
 
@@ -73,8 +74,10 @@ export function isTapRunning(): boolean {
  * exactly one reply.
  */
 export class ReplyTap {
+  /** Collects a reply that spans several writes. It yields `null` if the reply exceeds the memory budget. */
   readonly #buffered: BufferedReply;
   readonly #createTooLargeReply: () => Buffer;
+  /** Finds the end of each reply. It `isActive` in the middle of one. */
   readonly #stream = new ReplyStream();
   /** One entry per command, oldest first. Those before the index `#first` have had their replies. */
   #expected: ExpectedReply[] = [];
@@ -136,6 +139,7 @@ export class ReplyTap {
       const reply = original === null ? null : this.#complete(original);
       // The observer has left the reply as it was, so it can stay in place.
       if (whole !== null && reply === whole) continue;
+      // The part of the reply in this write is already included in `bytes.length`.
       if (isThenable(reply))
         heldBytes += (original?.length ?? 0) + INTERCEPTION_BYTES - (pos - start);
       parts.push(bytes.subarray(copied, start), reply);
@@ -153,6 +157,7 @@ export class ReplyTap {
     for (const reply of this.#expected.splice(this.#first)) getObserver(reply)?.end(reason);
   }
 
+  /** Decides, from the type byte of a new frame, whether to buffer it. */
   #begin(marker: number | undefined): void {
     const reply = this.#expected[this.#first] ?? null;
     this.#isPush = marker === PUSH_MARKER;
@@ -162,6 +167,7 @@ export class ReplyTap {
 
   #needsBytes(reply: ReplyObserver | TransactionStep): boolean {
     if (!(reply instanceof TransactionStep)) return reply.needsBytes;
+    // Replies after MULTI are compared with QUEUED, and the reply to EXEC is split among the queued observers.
     return reply.position !== 'end' || this.#queued !== null || reply.observer?.needsBytes === true;
   }
 
@@ -203,6 +209,7 @@ export class ReplyTap {
     return isThenable(bytes) ? bytes.then((all) => observer.onReply(all)) : observer.onReply(bytes);
   }
 
+  /** Passes each element of the reply to EXEC through the observer of its command. */
   #filterExecReply(reply: Buffer): TappedReply {
     const queued = this.#queued;
     if (queued === null) return reply;

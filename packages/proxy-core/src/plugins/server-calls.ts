@@ -7,7 +7,10 @@ import type { Call } from './api/plugin.ts';
 import { encodeArguments, encodeValue, isRecord, markHandled, ReplyError } from './hook-result.ts';
 import { restoreTypes } from './reply-types.ts';
 
-/** The state of a client that a plugin's commands inherit. */
+/**
+ * The state of a client that a plugin's commands inherit. `principal` is its user and rights, `lane` selects its shared
+ * backend connection, `isReader` marks the read-only port, and `writes` has the slots that it has written to, for WAIT.
+ */
 export type Caller = Pick<Session, 'principal' | 'database' | 'protocol' | 'lane'> &
   Partial<Pick<Session, 'isReader' | 'writes'>>;
 
@@ -54,6 +57,8 @@ export class ServerCalls {
    * @throws InvalidResult
    */
   encode(value: unknown, replaced?: Buffer): Buffer {
+    // A value lacks some RESP types, such as double versus integer. Take them from the reply that it most likely came
+    // from.
     const own = isRecord(value) ? ORIGINALS[this.#protocol].get(value) : undefined;
     const last = this.#last?.value === value ? this.#last?.bytes : undefined;
     return restoreTypes(

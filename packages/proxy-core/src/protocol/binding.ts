@@ -7,11 +7,15 @@ import { getDatabaseSlot } from '@undermoon/slots/internal';
 import type { Tenant } from './tenant.ts';
 
 /**
- * A `strict` mirror confines scripts by its rules alone. A `sandbox` mirror has more commands, which a wrapper checks.
+ * A `strict` mirror confines scripts by its ACL rules alone. A `sandbox` mirror may run more commands, which Lua code
+ * that the proxy puts around each script checks.
  */
 export type MirrorKind = 'strict' | 'sandbox';
 
-/** Everything that determines the rules of a mirror, apart from its database. */
+/**
+ * Everything that determines the rules of a mirror, apart from its database. `tenant` has the client's key and channel
+ * prefixes, if any.
+ */
 export interface ScriptUser {
   readonly kind: MirrorKind;
   readonly name: string;

@@ -127,6 +127,7 @@ export class BlockPool {
     this.#free[block.sizeIndex] = block;
   }
 
+  /** Cuts a new block from the region for its size, or allocates one if there is no room. */
   #create(index: number, size: number): Block {
     const used = this.#usedBytes[index]!;
     if (this.#base < 0 || used === BYTES_PER_SIZE) return new Block(Buffer.allocUnsafe(size));

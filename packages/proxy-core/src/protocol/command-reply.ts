@@ -214,6 +214,7 @@ function writeKeys(writer: RespWriter, args: readonly Uint8Array[], hasFlags: bo
     writer.error('ERR Invalid number of arguments specified for command');
   } else {
     const keys = new KeyPositions();
+    // The keys as Redis reports them, which in corner cases differ from those by which the proxy routes.
     const count = locateReportedKeys(id, bytes, frame, keys);
     if (count > 0) {
       const indexes = [...keys.indexes.subarray(0, count)];

@@ -95,6 +95,7 @@ export class CommandSplitter {
     // MSETEX has the number of keys before them, and options after them that apply to every part.
     const optionsStart = argEnd[indexes[count - 1]! + step - 1]! + 2;
     const end = argEnd[argc - 1]! + 2;
+    // An upper bound on what every part repeats: the array header, everything before the first key, and the options.
     const sharedBytes =
       LINE_BYTES_MAX + argEnd[indexes[0]! - 1]! + 2 - nameStart + end - optionsStart;
     const out = pool.acquire(optionsStart - nameEnd + this.#partCount * sharedBytes);
@@ -190,6 +191,7 @@ function appendNumber(out: Block, value: number): void {
 /** Like `scanReply`, but faster for a bulk string, because the bytes have been validated. */
 function skipElement(bytes: Buffer, start: number, end: number): number {
   let length = bytes[start + 1]! - 0x30;
+  // `length` is negative for the minus sign of a null reply.
   if (bytes[start] !== BULK_MARKER || length < 0) return scanReply(bytes, start, end);
   let pos = start + 2;
   for (let byte = bytes[pos]!; byte !== CR; byte = bytes[++pos]!)
@@ -233,6 +235,7 @@ export class ReplyMerger {
     // that the elements can then be copied in the order of the client's keys.
     let total = 0;
     for (let pos = start; pos < end;) {
+      // Another type is usually an error. A negative integer or a null array cannot be merged either.
       if (bytes[pos] !== marker) return pickReply(bytes, pos, end, pool);
       if (bytes[pos + 1] === MINUS) return pool.copy(UNEXPECTED_REPLY, 0, UNEXPECTED_REPLY.length);
       let value = 0;

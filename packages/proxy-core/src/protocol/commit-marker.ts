@@ -19,10 +19,13 @@ export interface StoredMarker extends CommitMarker {
   readonly isAsync?: boolean;
 }
 
-/** Reads the marker. `BOOKKEEPING_DATABASE` must be selected. */
+/** Reads the marker. `BOOKKEEPING_DATABASE`, the server database for the proxies' own keys, must be selected. */
 export const READ_MARKER: readonly string[] = ['XREVRANGE', COMMIT_KEY, '+', '-', 'COUNT', '1'];
 
-/** Builds the command that advances the marker. `BOOKKEEPING_DATABASE` must be selected. */
+/**
+ * Builds the command that advances the marker. `BOOKKEEPING_DATABASE` must be selected. `version` is that of the
+ * shard's record in the metadata.
+ */
 export function buildMarkerCommand(
   master: NodeAddress,
   version: number,

@@ -90,6 +90,7 @@ export function parseCommandInfo(reply: RespValue): readonly (DiscoveredCommand 
   return getItems(reply).map((item) => parseEntry(item, true));
 }
 
+/** Parses one command, or returns `null` without a valid name. `hasSubcommands` is false for a subcommand itself. */
 function parseEntry(entry: RespValue, hasSubcommands: boolean): DiscoveredCommand | null {
   const [name, arity, flags, first, last, step, categories, tips, specs, subcommands] =
     getItems(entry);
@@ -199,6 +200,7 @@ export function findDiscoveredKeys(
     return addRange(out, frame, range) ? out.count : KEYS_UNKNOWN;
   }
   for (const spec of specs) {
+    // Such an argument only determines the slot, as a shard channel does.
     if (spec.flags.includes('not_key')) continue;
     const first = findSearchStart(spec.begin, bytes, frame);
     if (first > 0 && !addFound(spec.find, first, { bytes, frame }, out)) return KEYS_UNKNOWN;
@@ -249,6 +251,7 @@ function addFound(
   return addRange(out, frame, { first, last, step: find.step });
 }
 
+/** Adds the indexes from `first` to `last`. Returns `false` if the range is empty or outside the arguments. */
 function addRange(
   out: KeyPositions,
   frame: CommandFrame,
@@ -259,6 +262,7 @@ function addRange(
   return true;
 }
 
+/** Writes a command's entry in the reply to COMMAND INFO. */
 export function writeDiscoveredInfo(writer: RespWriter, command: DiscoveredCommand): void {
   const { specs, subcommands, tips } = command;
   writer.array(10).bulk(command.name).integer(command.arity);

@@ -44,6 +44,7 @@ export function findLineEnd(bytes: Buffer, at: number): number {
 /** Writes a bulk string at `at`, and returns its end. Its payload and CRLF are further on, at `bytes[start, end)`. */
 export function moveBulk(bytes: Buffer, at: number, start: number, end: number): number {
   const length = end - 2 - start;
+  // Find the position of the length's last digit, then write the digits backwards.
   let last = at + 1;
   for (let limit = 10; length >= limit; limit *= 10) last++;
   bytes[at] = BULK;

@@ -113,6 +113,7 @@ function stripAllPrefixes(reply: Buffer, prefix: string): Buffer {
   for (let at = 0, end = 0; at < reply.length; at = end) {
     const start = findLineEnd(reply, at);
     end = AGGREGATES.has(reply[at] ?? 0) ? start : scanReply(reply, at, reply.length);
+    // The reply is incomplete or malformed.
     if (end <= at) return reply;
     if (reply[at] === BULK && startsWith(prefix, reply, start, end - 2))
       length = moveBulk(stripped, length, start + prefix.length, end);

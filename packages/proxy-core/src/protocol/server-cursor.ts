@@ -30,6 +30,7 @@ export function markPage(cursor: string, reply: Buffer, address: string): Buffer
   // Compare the upper bits of the client's cursor with those that stand for this server.
   const own = MARK + (1 + stringKeySlot(address)) * CURSOR_LIMIT;
   const given = Number(cursor) - (Number(cursor) % CURSOR_LIMIT);
+  // The cursor is marked for another server. An unmarked one, or `MARK` itself, is valid on any.
   if (given > MARK && given < 2 * MARK && given !== own) return RESTART_PAGE;
   // Clients recognize the end of the iteration by an unmarked 0.
   if (next === '0') return reply;

@@ -43,6 +43,7 @@ export interface Plan {
 }
 
 const SPLITTER = new CommandSplitter();
+/** A pool without memory: each block is a new buffer that starts at offset 0, and need not be released. */
 const UNPOOLED = new BlockPool();
 /** Routes that yield one part per slot. All parts get the placeholder target 0. */
 const BY_SLOT: SplitRoutes = { slots: new Int16Array(SLOT_COUNT), isSingleSlot: () => true };
@@ -84,7 +85,7 @@ export function findMsetexOptions(bytes: Buffer, frame: CommandFrame): number {
   return 2 + 2 * integerArgument(bytes, frame, 1);
 }
 
-/** Returns the condition of an MSETEX whose `numkeys` is valid. */
+/** Returns the condition of an MSETEX whose `numkeys` is valid. 'invalid' means that its options are too long. */
 export function classifyMsetex(
   bytes: Buffer,
   frame: CommandFrame,

@@ -10,6 +10,7 @@ const MESSAGE_HEADER_BYTES = 4;
  * 8446, sections 4 and 5.1). Input that cannot be a handshake counts as complete, so that OpenSSL reports the error.
  */
 export function isHelloComplete(bytes: Buffer): boolean {
+  // The first bytes of the payload. Even the message header may be split between records.
   const header: number[] = [];
   let payloadBytes = 0;
   for (let start = 0; start + RECORD_HEADER_BYTES <= bytes.length;) {

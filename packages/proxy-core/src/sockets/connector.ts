@@ -116,6 +116,7 @@ export class Connector {
     const { credentials, logins } = { ...this.#options, ...options };
     const socketPath = options.isOwnServer ? this.#getSocketPath(address) : undefined;
     return new RedisControlClient({
+      // `fallbackAddress` is tried if `address` refuses the connection, or if the Unix socket fails.
       ...(options.isDirect ? { address, fallbackAddress: null } : this.#resolve(address)),
       ...(socketPath !== undefined && { fallbackAddress: address }),
       socketPath,
@@ -123,6 +124,7 @@ export class Connector {
         socketPath === undefined ? undefined : () => this.#checkSocket(options, socketPath),
       connectTimeoutMs,
       commandTimeoutMs,
+      // Unused, but `satisfies` demands every option, so that a new one is not forgotten.
       serve: undefined,
       slow,
       clock,
@@ -185,6 +187,7 @@ export class Connector {
       return reply;
     };
     let reply = await readInfo(path);
+    // The socket refuses connections although the server replies at its address.
     if (isRefused(reply) && (await readInfo()).ok) {
       // The server may have started between the two reads.
       reply = await readInfo(path);

@@ -69,6 +69,10 @@ export class DuplexTransport implements Transport {
     return this.queuedBytes - this.#writingBytes;
   }
 
+  /**
+   * Queues the bytes, and returns `false` unless there is nothing to send. If they are in `slab`, a pooled output
+   * buffer, they are copied so that it can return to its pool (the arena) at once.
+   */
   write(bytes: Uint8Array, slab: Slab | null = null): boolean {
     if (bytes.length === 0 || this.#isEnding || this.#isClosed) return true;
     this.#queue.push(slab === null ? bytes : Buffer.from(bytes));

@@ -32,6 +32,7 @@ interface PipeBinding {
   readonly Pipe: new (type: number) => PipeHandle;
   readonly PipeConnectWrap: new () => PipeRequest;
   readonly WriteWrap: new () => PipeRequest;
+  /** The `type` of a pipe that can carry handles. */
   readonly ipc: number;
   /** Where Node.js stores the result of the current read. The next two fields are indexes into it. */
   readonly streamBaseState: Int32Array;
@@ -47,7 +48,7 @@ interface ClosableHandle {
 /** A longer path is truncated, which could put the socket outside its private directory. */
 const SOCKET_PATH_BYTES_MAX = 103;
 
-/** Placeholder label for duplicated handles. */
+/** Each handle travels with a label: its port and client id. A duplicated handle has neither, so it gets this one. */
 const COPY: ConnectionLabel = { kind: 'trial', id: 0 };
 
 /** The sending end of the channel, owned by the event loop that accepts connections. */
@@ -193,6 +194,7 @@ export function receiveHandles(
     const length = streamBaseState[kReadBytesOrError] ?? -1;
     const handle = pipe.pendingHandle;
     pipe.pendingHandle = null;
+    // A negative length is EOF or an error.
     if (length < 0) pipe.close();
     if (length < 0 || bytes === undefined) return;
     const offset = streamBaseState[kArrayBufferOffset] ?? 0;

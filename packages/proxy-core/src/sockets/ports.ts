@@ -17,7 +17,9 @@ const PORT_ATTEMPTS_MAX = 20;
 /** The listeners of a proxy: the cluster port and its control port, and the optional ports. */
 export class Ports {
   readonly #configured: PortAddresses;
+  /** False if the `address` option is `null`, so that there is no cluster port. */
   readonly #hasMainPort: boolean;
+  /** The control port serves brokers, coordinators and other proxies, which upstream mode does not have. */
   readonly #hasControlPort: boolean;
   readonly #listeners = new Map<PortKind, Listener>();
   readonly #onAccepted: (connection: AcceptedConnection, port: PortKind) => void;
@@ -97,6 +99,7 @@ export class Ports {
     for (const listener of this.#listeners.values()) listener.close();
     const early = this.#early?.splice(0) ?? [];
     for (const { connection } of early) {
+      // An accepted connection is opaque, and can be closed only through a transport.
       this.#transports?.accepted(connection, IGNORING_HANDLER).destroy();
     }
   }

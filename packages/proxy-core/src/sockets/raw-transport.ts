@@ -117,6 +117,10 @@ export class RawTransport implements Transport {
     return formatPeer(name.address, name.port);
   }
 
+  /**
+   * Returns `true` if the caller may reuse the memory, because the bytes were written or dropped. Otherwise they are
+   * queued, and `onWritten` releases `slab`.
+   */
   write(bytes: Uint8Array, slab: Slab | null = null): boolean {
     const handle = this.#handle;
     if (handle === null) {
@@ -144,6 +148,7 @@ export class RawTransport implements Transport {
     return false;
   }
 
+  /** Writes what the kernel accepts now, queues nothing, and returns the number of bytes written. */
   tryWrite(bytes: Uint8Array, start: number, end: number): number {
     const fd = this.#handle?.fd ?? -1;
     if (fd < 0 || this.queuedBytes > 0 || this.#isEnding) return 0;
@@ -157,6 +162,7 @@ export class RawTransport implements Transport {
   }
 
   // Cold path: once per connection.
+  /** A lower bound on the written bytes that have not reached the kernel. */
   get unsentBytes(): number {
     return this.#droppedBytes + (this.#handle?.writeQueueSize ?? 0);
   }

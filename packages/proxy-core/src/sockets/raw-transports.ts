@@ -109,6 +109,7 @@ class RawTransports implements TransportFactory {
     socket.once('error', (error) => {
       failure = error;
     });
+    // This reports only a failed attempt: once connected, the socket has given up its handle.
     socket.once('close', () => transport.onRefused(failure));
     return transport;
   }
@@ -240,6 +241,7 @@ class SelfTestEndpoint implements ConnectHandler {
     this.#onChunk(buffer.subarray(0, length));
   }
 
+  /** Compares the next part of the echo with what was sent, and ends the test at a mismatch or the last byte. */
   count(bytes: Buffer): void {
     const start = this.#received;
     this.#received += bytes.length;

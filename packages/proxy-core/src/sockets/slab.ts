@@ -19,6 +19,7 @@ const ALIGNMENT_BYTES = 48;
 export class Slab {
   length = 0;
   readonly #memory: Buffer;
+  /** A view of `#memory` for copying four bytes at a time. */
   readonly #words: DataView;
   readonly #base: number;
   /** The cached results of `view`, by length. */
@@ -70,6 +71,7 @@ export class Arena {
   readonly memory: Buffer = Buffer.allocUnsafeSlow(
     ALIGNMENT_BYTES + BACKEND_READ_BYTES + ARENA_SLABS * SLAB_BYTES + POOL_BYTES,
   ).subarray(ALIGNMENT_BYTES);
+  /** Reusable memory for rewritten commands and buffered replies, at the end of `memory`. */
   readonly blocks: BlockPool = new BlockPool(this.memory);
   /** The first `READ_BYTES` of `memory`. */
   readonly readBuffer: Buffer = this.memory.subarray(0, READ_BYTES);

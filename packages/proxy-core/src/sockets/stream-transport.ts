@@ -61,6 +61,7 @@ class SocketTransport implements Transport {
     return formatPeer(this.#socket.remoteAddress, this.#socket.remotePort);
   }
 
+  /** Returns `true` if nothing stays queued, so that the caller may reuse the memory. */
   write(bytes: Uint8Array): boolean {
     const socket = this.#socket;
     const isBelowMark = socket.write(bytes);
@@ -169,6 +170,7 @@ export class SharedBufferTransports implements TransportFactory {
       buffer,
       callback: (length) => {
         handler.onBytes(buffer, length);
+        // Returning `false` would pause the socket.
         return true;
       },
     };

@@ -75,6 +75,7 @@ export class TlsAcceptor {
     return this.#shared.queue.hasWaiting;
   }
 
+  /** Lets waiting handshakes replace stalled ones. Called periodically. */
   tick(): void {
     this.#shared.queue.tick();
   }
@@ -91,6 +92,7 @@ interface Negotiation {
   /** The writes that wait until the protocol is known. */
   readonly output: Buffer[];
   readonly peer: string;
+  /** Closes the connection if the negotiation takes too long, or if a rejected plaintext client does not leave. */
   timer: NodeJS.Timeout | null;
   /** True if `end` was called. The connection is ended after `output` has been written. */
   isEnding: boolean;
@@ -151,6 +153,7 @@ class NegotiatedTransport implements Transport, QueuedHandshake {
     return this.#negotiation?.peer ?? this.#transport?.peer ?? UNKNOWN_PEER;
   }
 
+  /** Returns `true` if the caller may reuse the memory. During the negotiation, the bytes are copied for later. */
   write(bytes: Uint8Array, slab: Slab | null = null): boolean {
     if (this.#transport !== null) return this.#transport.write(bytes, slab);
     this.#negotiation?.output.push(Buffer.from(bytes));
@@ -170,6 +173,7 @@ class NegotiatedTransport implements Transport, QueuedHandshake {
     if (negotiation === null) this.#transport?.end();
     else if (negotiation.output.length === 0) this.#fail(null);
     else {
+      // The output, such as an error for too many clients, can be sent only once the protocol is known.
       negotiation.isEnding = true;
       this.#startTimer(negotiation);
     }
@@ -196,6 +200,7 @@ class NegotiatedTransport implements Transport, QueuedHandshake {
     );
   }
 
+  /** Called by the queue when it gives this handshake's place to a waiting one. */
   evict(): void {
     this.#fail('the client stalled while too many handshakes were unfinished');
   }

@@ -85,6 +85,7 @@ export class TlsTransport implements Transport {
    */
   get unsentBytes(): number {
     const encrypted = this.#socket.destroyed ? 0 : (this.#tcp?.writeQueueSize ?? 0);
+    // Halving is a generous allowance for that growth. Too high a result could get a command sent twice.
     const unsent = Math.max(0, Math.floor(encrypted / 2) - OVERHEAD_BYTES_MAX);
     return this.queuedBytes - this.#writingBytes + Math.min(unsent, this.#writingBytes);
   }
@@ -93,6 +94,7 @@ export class TlsTransport implements Transport {
     return formatPeer(this.#socket.remoteAddress, this.#socket.remotePort);
   }
 
+  /** Returns `true` if the caller may reuse the memory. Otherwise the bytes count as queued, and `slab` is released. */
   write(bytes: Uint8Array, slab: Slab | null = null): boolean {
     const { length } = bytes;
     if (length === 0 || this.#isEnding) return true;
@@ -160,6 +162,7 @@ export class TlsTransport implements Transport {
   }
 
   #afterWrite(error: Error | null): void {
+    // The socket's 'close' event reports the failure.
     if (error !== null || this.#socket.destroyed) return;
     const wasQueued = this.queuedBytes > 0;
     this.#isWriting = false;

@@ -40,6 +40,8 @@ const PEER_SHARE = 3 / 4;
  * `counters` are those of any event loop.
  */
 export function countFreeFiles(limits: ConnectionLimits, counters: Float64Array): number {
+  // Incoming connections include those of the control port, which has its own share, except for peers. `SERVER_FILES`
+  // are set aside for additional local servers.
   const used =
     sumOverLoops(counters, INCOMING_CONNECTIONS) -
     sumOverLoops(counters, CONTROL_CONNECTIONS) +
@@ -59,6 +61,7 @@ export function countFreeClients(limits: ConnectionLimits, counters: Float64Arra
 
 /** Returns how many more dedicated connections may be opened. */
 export function countFreeDedicated(limits: ConnectionLimits, counters: Float64Array): number {
+  // The shortfall is the amount by which `maxclients` of the local servers lowers the limit.
   const countMax = limits.dedicatedConnectionsMax - sumOverLoops(counters, DEDICATED_SHORTFALL);
   return Math.min(
     countMax - sumOverLoops(counters, DEDICATED_CONNECTIONS),

@@ -140,6 +140,7 @@ export function renderInfo(info: InfoSnapshot, sections: readonly string[]): str
   }).join('\r\n');
 }
 
+/** Defines a section about commands. `list` builds it from the proxy's counts and the servers' durations. */
 function createCommandSection(title: string, list: CommandSection): Section {
   const fields = ({ collected, stats, hasServerCommands }: InfoSnapshot): Fields => {
     const fromServers = getSectionFields(collected, title);
@@ -236,6 +237,7 @@ function persistenceFields({ collected }: InfoSnapshot): Fields {
 function statsFields({ stats, collected, probedServers = [] }: InfoSnapshot): Fields {
   const byName = new Map(collected);
   const { pubsub, calls } = stats;
+  // The servers also count the keys that the proxy looks up for itself, so those are subtracted.
   const lookups = (['hits', 'misses'] as const).flatMap((kind): Fields => {
     const reported = byName.get(`Stats.keyspace_${kind}`);
     if (reported === undefined) return [];
@@ -277,6 +279,7 @@ function replicationFields({
   collected,
 }: InfoSnapshot): Fields {
   const fromServers = getSectionFields(collected, 'Replication');
+  // A standalone client sees the servers as one, so it gets their collected fields.
   if (isStandalone && fromServers.length > 0) {
     const hasId = fromServers.some(([name]) => name === 'master_replid');
     return hasId
@@ -325,6 +328,8 @@ function cpuFields({ process }: InfoSnapshot): Fields {
 }
 
 function undermoonFields(info: InfoSnapshot): Fields {
+  // A dedicated connection is a backend connection for one client, and a pub/sub link carries subscriptions. Solo
+  // writes were acknowledged without a replica. Request pauses are short sleeps that batch requests.
   const { count: readCounter, dedicated, pubsub } = info.stats;
   return [
     ['undermoon_version', info.version],

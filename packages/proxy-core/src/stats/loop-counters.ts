@@ -29,6 +29,7 @@ export const COMMANDS_LOST = 11;
 /** Commands that failed because their server was unreachable. */
 export const COMMANDS_UNREACHABLE = 12;
 
+/** Socket reads from clients, not read commands. */
 export const CLIENT_READS = 13;
 
 export const LOGINS_DENIED = 14;
@@ -56,10 +57,14 @@ export const CONTROL_CONNECTIONS = 21;
 export const PEER_CONNECTIONS = 22;
 /** Open connections to all ports but the Sentinel port. */
 export const INCOMING_CONNECTIONS = 23;
+/** Open backend connections that each serve one client at a time, as for blocking commands. */
 export const DEDICATED_CONNECTIONS = 24;
 /** By how much `maxclients` of the local servers lowers the limit on dedicated connections. Set by the first loop. */
 export const DEDICATED_SHORTFALL = 25;
-/** Shared backend connections that close when idle: for a mirror, a database other than 0, or a separate queue. */
+/**
+ * Open shared backend connections that close when idle: for a mirror (a server user with a client's permissions), a
+ * database other than 0, or a separate queue.
+ */
 export const ON_DEMAND_CONNECTIONS = 26;
 /** The file descriptors that are set aside for additional local servers. Set by the first loop. */
 export const SERVER_FILES = 27;

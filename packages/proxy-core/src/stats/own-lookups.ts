@@ -50,6 +50,7 @@ export class OwnLookups {
       (runId !== last.runId ||
         reported.hits < last.reported.hits ||
         reported.misses < last.reported.misses);
+    // The moment of the reset is unknown, so all own lookups since the previous call are taken to follow it.
     if (isReset) server.baseline = last.own;
     const floor = isReset || last === null ? NONE : last.corrected;
     const corrected = combine(combine(reported, this.count(address), subtract), floor, Math.max);

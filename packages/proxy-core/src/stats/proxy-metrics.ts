@@ -73,6 +73,7 @@ const family = defineFor<FamilyStats>(({ requests }) => requests.families, {
 const errorClass = defineFor(({ requests }) => Object.entries(requests.errors), {
   class: ([name]) => name,
 });
+// The backend is empty for commands that wait in the proxy until their slots have an owner.
 const wait = defineFor(({ waits }) => waits, { backend: (item) => item.backend || 'routes' });
 const getName = ([name]: [string, number]): string => name;
 const errorType = defineFor(({ requests }) => Object.entries(requests.errorTypes), {
@@ -94,6 +95,7 @@ const backend = defineFor<BackendLoad>(({ backendLoad }) => backendLoad, {
   backend: (item) => item.backend,
 });
 const server = defineFor<ServerState>(({ servers }) => servers, SERVER_LABELS);
+// Only masters that have a replica (`peer`).
 const master = defineFor<ServerState>(
   ({ servers }) => servers.filter(({ role, peer }) => role === 'master' && peer !== null),
   SERVER_LABELS,

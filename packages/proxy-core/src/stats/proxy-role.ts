@@ -37,7 +37,9 @@ export interface ConnectedReplica {
 }
 
 interface LocalServer {
+  /** The role that the metadata assigns. Its `peers` are the replicas of a master, or the master of a replica. */
   readonly desired: ReplEntry;
+  /** The role that the server itself reports. */
   readonly observed: ObservedRole;
 }
 
@@ -55,6 +57,7 @@ export function getProxyRole(
   followed: NodeAddress | null = null,
 ): ProxyRole {
   const filterByRole = (role: string) => servers.filter(({ desired }) => desired.role === role);
+  // A standalone client sees the whole cluster as one server, which the local masters do not represent.
   const masters = isStandalone ? [] : filterByRole('master');
   if (isReplicaPort && !isStandalone && followed !== null) {
     const replicas = filterByRole('replica');

@@ -19,10 +19,12 @@ export interface BackendStats {
 
 /** Statistics about backend connections that are dedicated to a single client. */
 export interface DedicatedStats {
+  /** Number of connections that clients are using. The idle ones are open and wait for reuse. */
   readonly reservedCount: number;
   readonly idleCount: number;
   /** Number of clients in a blocking command. */
   readonly blockedCount: number;
+  /** Number of clients with CLIENT TRACKING on. */
   readonly trackingCount: number;
   /** Number of requests for a dedicated connection that were rejected since startup because the pool was full. */
   readonly refusedCount: number;
@@ -73,6 +75,7 @@ export interface StatsSource {
   readonly connectionsReceived: number;
   readonly connectionsRejected: number;
   readonly pubsub: PubsubStats;
+  /** The configured limits by setting name. */
   readonly limits: readonly (readonly [name: string, value: number])[];
   readonly backends: readonly BackendStats[];
   /** The current number of clients on each event loop. */

@@ -5,6 +5,7 @@ import { TYPES_BY_CLASS } from './error-classes.ts';
 /** Beyond this many rows, errors and slow commands are counted by type only. */
 const DETAILED_ROWS_MAX = 64;
 const USER_LENGTH_MAX = 128;
+/** Slow replies, and the errors of an unavailable server, such as CLUSTERDOWN. */
 const OUTAGE_TYPES = new Set(['slow', ...TYPES_BY_CLASS.unavailable.split(' ')]);
 const NO_DETAILS = { user: '', backend: '', command: '' };
 
@@ -54,6 +55,7 @@ export class RecentCounts {
       if (isAll || OUTAGE_TYPES.has(type)) this.#rows.delete(key);
   }
 
+  /** Returns the rows without the current second, which is incomplete. */
   list(): RecentCount[] {
     return Array.from(this.#rows.values(), (row) => ({ ...row, counts: row.counts.slice(1) }));
   }

@@ -41,7 +41,7 @@ interface Wait {
   readonly keyPrefix: string;
   /** Encoded commands in Latin-1, without credentials. */
   readonly input: string;
-  /** Unix milliseconds. */
+  /** When the wait ended, in Unix milliseconds. */
   readonly endMs: number;
   readonly waitedMs: number;
   /** The client has disconnected, so its command may have run for longer than it waited. */
@@ -50,6 +50,7 @@ interface Wait {
 
 /** Finds the clients of one event loop that have sent slow commands. */
 export class SlowCallers {
+  /** The waits below each limit, oldest first, and their `size` in bytes. */
   readonly #tiers = TIER_LIMITS_MS.map((limitMs) => ({ limitMs, size: 0, waits: [] as Wait[] }));
 
   /** Copies the commands for which a client has waited until `endMs`. */
@@ -60,6 +61,7 @@ export class SlowCallers {
     waitedMs: number,
   ): void {
     const { name, keyPrefix, principal } = session;
+    // The client has not logged in.
     if (principal.user === null) return;
     const caller = { client: peer, clientName: name, user: principal.user };
     const wait = { caller, keyPrefix, input: redactInput(bytes), endMs, waitedMs, isClosed };
@@ -114,6 +116,7 @@ function isDuring({ second, durationUs, user, client }: SlowEntry, wait: Wait): 
 /** Prefers the shortest wait that covers the command. Clients that were queued behind it have waited less. */
 function rank({ durationUs }: SlowEntry, { waitedMs }: Wait): number {
   const excessMs = waitedMs - durationUs / 1000;
+  // Lower is better. A wait that is shorter than the command gets a penalty.
   return excessMs >= 0 ? excessMs : CLOCK_TOLERANCE_MS - excessMs;
 }
 
@@ -132,6 +135,7 @@ function isRewritten(logged: readonly string[], sent: readonly string[], prefix:
   const [loggedName = '', sentName = ''] = [logged[0]?.toLowerCase(), sent[0]?.toLowerCase()];
   const isScript = SCRIPT.test(loggedName) && SCRIPT.test(sentName);
   if (!isScript && loggedName !== sentName) return false;
+  // The command of a tenant has its key prefix somewhere. The empty prefix always passes.
   if (!logged.some((arg) => arg.includes(prefix))) return false;
   const own = sent.map((arg) => getHead(arg, ''));
   const theirs = logged.map((arg) => getHead(arg, prefix));
@@ -159,6 +163,7 @@ function getFirstKey(args: readonly string[]): string {
   return keyCount === '0' ? '' : key;
 }
 
+/** Returns the index of the first key of a command that the proxy can split, such as MGET, or else -1. */
 function findSplitKey(name: string): number {
   return getFirstSplitKey(findCommandId(Buffer.from(name)));
 }

@@ -42,6 +42,7 @@ const CLIENT_NAME_BYTES_MAX = 1024;
 export class SlowLog {
   /** The 1-based sequence number of the next command to time, or `Infinity` if the log is disabled. */
   nextAt: number;
+  /** The input for which clients have waited long, with which entries in the servers' slow logs are traced to them. */
   callers: SlowCallers = new SlowCallers();
   #settings: SlowLogSettings;
   #entries: SlowCommand[] = [];
@@ -122,6 +123,7 @@ const LEGACY_ARG_BYTES_MAX = 100;
  */
 export function formatLegacySlowEntry(command: SlowCommand, created: string): readonly string[] {
   const { session, firstReplyUs, durationUs, args } = command;
+  // The format has nanoseconds.
   const received = Math.max(0, firstReplyUs) * 1000;
   return [
     `session_id: ${session}`,

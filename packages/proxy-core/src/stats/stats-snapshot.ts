@@ -203,6 +203,7 @@ export function createSnapshot(
   };
 }
 
+/** Lists each server, even a managed one without connections, and all other proxies as one entry. */
 function listBackendLoad(
   backends: readonly BackendStats[],
   servers: readonly ServerState[],

@@ -21,6 +21,7 @@ export const OWN_HITS = 3;
 export const OWN_MISSES = 4;
 /** Only for a backend: its fastest reply, or 0 if none has been timed. */
 export const FASTEST_MS = 5;
+/** The start of the latency histogram: one counter per bound, and one for everything above. */
 const BUCKETS = 6;
 export const ROW_LENGTH: number = BUCKETS + LATENCY_BOUNDS_MS.length + 1;
 
@@ -158,6 +159,7 @@ export function readCalls(loops: readonly TrafficCounters[], baseline: Float64Ar
   for (const [id, name] of COMMAND_NAMES.entries())
     if (read(COMMAND_REQUESTS + id) > 0)
       requests.set(name, { id, count: read(COMMAND_REQUESTS + id) });
+  // A subcommand such as `client|list` was counted for `client` too. INFO reports each call once.
   for (const [name, { count }] of requests) {
     const container = name.includes('|') ? requests.get(name.split('|')[0]!) : undefined;
     if (container !== undefined) container.count -= count;
@@ -167,6 +169,7 @@ export function readCalls(loops: readonly TrafficCounters[], baseline: Float64Ar
     const failed = read(COMMAND_FAILURES + id);
     return { name, calls: Math.max(0, count - rejected), rejected, failed };
   });
+  // These rows count all commands of an event loop per second, newest first.
   const totals = loops
     .flatMap(({ recent = [] }) => recent)
     .filter(({ type, backend }) => type === 'all' && backend === '');

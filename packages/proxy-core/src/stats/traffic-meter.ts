@@ -68,6 +68,7 @@ interface MeteredSession {
 /** The connection that a reply came from, or `null` if the proxy has produced it. */
 type ReplySource = {
   readonly options: { readonly address: string };
+  /** Returns the id of the command whose error is being read, or a negative number if that is unknown. */
   findFailedCommand(): number;
 } | null;
 
@@ -120,6 +121,7 @@ class BatchTimer {
   /** The number of commands of each family. */
   readonly counts: Int32Array = new Int32Array(FAMILY_NAMES.length);
   weight = 0;
+  /** The monotonic time at which the batch began, or at which its client was parked before that. */
   startMs: number = Number.NaN;
   /** The batch is complete when the client has had this many replies. */
   dueAt = 0;
@@ -236,7 +238,7 @@ export class TrafficMeter implements TrafficCounters {
  * matched to commands, so errors are attributed by what the client has in flight.
  */
 export class ClientMeter {
-  /** 1 if the current batch has a command in `MAY_BE_SLOW`. */
+  /** 1 if the current batch has a command that can keep a server busy. Its input is then kept for the slow log. */
   mayBeSlow = 0;
   readonly #loop: TrafficMeter;
   readonly #counters: Float64Array;
@@ -329,6 +331,7 @@ export class ClientMeter {
    */
   endBatch(pendingReplies: number, isParked: boolean): void {
     this.#addRepeats();
+    // Only one wait is watched for slow replies at a time. The next starts once its replies have all arrived.
     if (this.#awaited <= 0) {
       this.#awaited = pendingReplies;
       this.#awaitedSince = this.#loop.ticks;
@@ -384,6 +387,7 @@ export class ClientMeter {
     this.#counters[TYPE_ERRORS + ERROR_TYPES.indexOf(type)]!++;
     const id = this.#findFailedCommand(source);
     if (id >= 0) {
+      // As in INFO commandstats, a rejected command did not run, and a failed one did.
       const counter = isRejection(type, text) ? COMMAND_REJECTIONS : COMMAND_FAILURES;
       this.#counters[counter + (id === this.#runningId ? this.#runningSubcommand : id)]!++;
     }
@@ -409,6 +413,7 @@ export class ClientMeter {
   }
 
   // Cold path: only after a wait of 100 ms or more.
+  /** Adds the awaited ones among `count` replies to the recent slow replies. */
   #countSlow(count: number, source: ReplySource): void {
     if (this.#session.isInternal || (this.#families & UNTIMED_FAMILIES) !== 0) return;
     const user = this.#session.principal.user ?? '';
@@ -429,6 +434,7 @@ export class ClientMeter {
   #add(id: number, count: number): void {
     if (this.#session.isInternal) return;
     const family = getCommandFamily(id);
+    // A command that is not in the command table, such as that of a module, may do anything.
     if (id < 0) this.mayBeSlow = 1;
     else if (family !== INTERNAL_FAMILY) {
       this.#counters[COMMAND_REQUESTS + id]! += count;

@@ -16,7 +16,9 @@ const WINDOW_MS = 90_000;
 const LINGER_MS_MAX = 30_000;
 
 interface Stall {
+  /** The time of the last `record` that saw the stall. */
   readonly endMs: number;
+  /** The highest age that a command reached during it. */
   readonly waitedMs: number;
 }
 

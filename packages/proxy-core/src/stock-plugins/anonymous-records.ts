@@ -12,6 +12,7 @@ export class AnonymousRecords {
   readonly #onSuppressed: (kind: string, count: number) => void;
   /** The number of records of each kind in the current period, including the suppressed ones. */
   readonly #counts = new Map<string, number>();
+  /** Cancels the end of the current period. `null` until a record starts one. */
   #cancelTimer: CancelTimer | null = null;
 
   /** @param onSuppressed Called at the end of a period, for each kind that has exceeded its limit. */

@@ -27,6 +27,7 @@ const ENDS_MID_LINE = 1;
 const IS_STALLED = 2;
 
 const { O_APPEND, O_CREAT, O_NONBLOCK, O_WRONLY } = constants;
+/** `O_NONBLOCK` keeps a named pipe without a reader from blocking the thread. */
 const FLAGS = O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK;
 const MODE = 0o600;
 const STDOUT = 1;
@@ -81,6 +82,7 @@ export class AuditFile {
     }
   }
 
+  /** Queues a line. If the queue is full and cannot be written at once, this line is dropped. */
   append(line: string): void {
     this.#lines.push(line);
     this.#bytes += line.length + LINE_OVERHEAD_BYTES;
@@ -172,12 +174,14 @@ export class AuditFile {
         batch?.finish(offset);
         if (path !== null) closeSync(fd);
       }
+      // The write was partial, or the output is not a regular file.
       if (offset !== batch?.bytes.length) Atomics.store(this.#shared, IS_STALLED, 1);
     } catch (error) {
       this.#onFailure(error);
     }
   }
 
+  /** Takes all queued lines, followed by a record with the number of dropped ones, if any. */
   #takeBatch(): Batch {
     const head = Atomics.load(this.#shared, ENDS_MID_LINE) === 1 ? '\n' : '';
     const dropped = this.#dropped;

@@ -19,6 +19,7 @@ const ITEM_BYTES_MAX = 256;
 /** Only an error's code is recorded, since its text can quote arguments. Scripts can make up codes of any length. */
 const ERROR_CODE = /^[A-Z]{2,16}(?=\s|$)/;
 
+/** How a command ended. 'unknown' means that it may have run. The last three fields describe a denial. */
 interface Outcome {
   readonly outcome: 'ok' | 'error' | 'denied' | 'unknown';
   readonly error?: string | undefined;
@@ -50,6 +51,7 @@ export function createAuditLog(
     outcome: Outcome,
   ): void => {
     const isAnonymous = client.user === null;
+    // Anyone can cause these records, so only a few per reason and minute are written.
     if (isAnonymous && !anonymous.admit(outcome.reason ?? 'unauthenticated')) return;
     const detail = {
       hasArgs: settings.args,
@@ -71,6 +73,7 @@ export function createAuditLog(
     return {
       needsBytes: false,
       onReply(reply) {
+        // `null` is a reply that was streamed to the client, which an error never is.
         if (reply === null || !isError(reply)) finish({ outcome: 'ok' });
         else
           finish({
@@ -119,6 +122,7 @@ function formatRecord(
     ...outcome,
     username: outcome.username?.slice(0, ITEM_BYTES_MAX),
   });
+  // `AuditFile` counts one byte per character, so the line must be ASCII.
   return `${line.replaceAll(/[^ -~]/g, escapeCharacter)}\n`;
 }
 
@@ -137,7 +141,9 @@ function escapeCharacter(character: string): string {
   return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
 }
 
-/** Checks whether a command may have run, given the argument of `CommandObserver.end`. */
+/**
+ * Checks whether a command may have run, given why its reply is missing. `undefined`: it was sent, but not observed.
+ */
 function mayHaveRun(error: string | undefined): boolean {
   return (
     error === undefined || error === 'connection closed' || isOutcomeUnknown(errorReply(error))

@@ -36,6 +36,7 @@ interface Entry {
   readonly reply: Buffer;
   /** The sum of the versions of its buckets before the read. The entry is valid only while that is unchanged. */
   readonly version: number;
+  /** The monotonic time at which it expires. Its lifetime starts when the read is sent. */
   readonly expiresMs: number;
   readonly size: number;
 }
@@ -70,6 +71,9 @@ export class ReadCache implements InternalPlugin {
     this.#writes = memory.subarray(memory.length / 2);
   }
 
+  /**
+   * Sees each command before it is sent. Returns a cached reply, an observer of its outcome, or `null` to ignore it.
+   */
   observe(call: ObservedCall, client: Client): Buffer | CommandObserver | null {
     const { name, categories } = call.command;
     if (CACHEABLE.has(name))
@@ -77,6 +81,7 @@ export class ReadCache implements InternalPlugin {
     const { info } = call.type;
     const isWrite = categories.includes('@write');
     const isScript = isWritingScript(name);
+    // If its source shows that a script uses only `KEYS`, only those are invalidated.
     if (isScript && findScript(call, client)?.facts.usesDeclaredKeysOnly === true)
       return this.#write(this.#findBuckets(call), client.session);
     // Other scripts and the commands of plugins can write to keys that they do not name.
@@ -98,6 +103,7 @@ export class ReadCache implements InternalPlugin {
       session.port === 'replica' ||
       session.isSubscriberOnly;
     if (isSpecial || this.#untracked.has(session)) return false;
+    // 8 bytes approximate the framing of an argument.
     if (command.args.reduce((sum, arg) => sum + arg.length + 8, 0) > REQUEST_BYTES_MAX)
       return false;
     return command.keys.every((key) =>
@@ -112,6 +118,7 @@ export class ReadCache implements InternalPlugin {
     const { user, keyPrefix, database } = call.client;
     const { name, args } = call.command;
     const words = args.map((arg) => arg.toString('latin1'));
+    // Clients share an entry only if they agree in everything that can affect the reply or the right to read it.
     const id = JSON.stringify([
       user,
       keyPrefix,
@@ -137,6 +144,7 @@ export class ReadCache implements InternalPlugin {
     const expiresMs = nowMs + Math.min(this.#settings.ttlMs, ttlMsMax);
     const onReply = (bytes: Buffer | null): void => {
       if (bytes === null || isError(bytes)) return;
+      // A string takes up to two bytes per character.
       const size = bytes.length + 2 * id.length + ENTRY_OVERHEAD_BYTES;
       if (size > this.#settings.bytesMax * ENTRY_SHARE_MAX) return;
       this.#store(id, { reply: copyToRetain(bytes), version, expiresMs, size });
@@ -167,6 +175,7 @@ export class ReadCache implements InternalPlugin {
       }
     };
     const end = (error: string | undefined): void => {
+      // Ending without a reply or an error means that the write was sent, but its reply cannot be seen.
       if (error === undefined) this.#untracked.add(session);
       finish();
     };
@@ -199,6 +208,7 @@ function findScript({ command }: ObservedCall, { context: { scripts } }: Client)
   const [source] = command.args;
   if (source === undefined || command.name === 'fcall') return null;
   if (command.name === 'evalsha') return scripts.peek(source.toString('latin1').toLowerCase());
+  // Recently run scripts are found by their text, which saves hashing it.
   const recent = scripts.findRun(source, 0, source.length);
   if (recent !== null) return recent;
   const digest = hashScript(source);

@@ -28,7 +28,10 @@ interface Server {
  * connection with the one behind the witness, a connection that is at least as old as those of the data path.
  */
 export class AddressFollower {
-  /** The address for the routing table. Each move adds a new tag to it, so that the data path opens new connections. */
+  /**
+   * The address for the routing table. After each move (a switch to another server), it has a new tag: a number that
+   * makes it differ as a string, so that the data path opens new connections to the same host and port.
+   */
   address: NodeAddress;
   /** The configured address, without a tag. */
   readonly #seed: NodeAddress;
@@ -127,6 +130,7 @@ export class AddressFollower {
       if (!held.isMaster && held.replication?.isConnected === false) return 'disconnected';
       const isItsMaster =
         held.replication?.replicationIds[0] === found.replication.replicationIds[0];
+      // Do not leave a working master for its own replica.
       if (held.isMaster && isItsMaster) return null;
     }
     // What remains is weak evidence: a report from the data path, or just another run ID. See `DAMPING_MS`.
@@ -159,6 +163,7 @@ export class AddressFollower {
     return true;
   }
 
+  /** Replaces `#probe` with a new connection, and identifies its server. Returns `null` on any failure. */
   async #identifyNew(): Promise<Server | null> {
     if (this.#poller.isStopped) return null;
     this.#probe?.destroy();
@@ -178,6 +183,7 @@ export class AddressFollower {
     let text = '';
     // Servers before Redis 7 take one section per command.
     for (const section of isMaster && !needsReplication ? ['server'] : ['server', 'replication']) {
+      // If the server denies or lacks INFO (`isRejected` below), only its role is known.
       if (!this.#allowsInfo) break;
       const reply = await client.request(['INFO', section]);
       if (reply.ok) text += getReplyText(reply.value) ?? '';

@@ -47,6 +47,7 @@ export function applyView(
     let lost = own === undefined ? [] : subtractRanges(contested, own.slots);
     for (const other of view) {
       const claim = claims.get(other.address);
+      // Skip a node that has made no claim, or whose address now belongs to another node.
       if (claim?.id !== other.id) continue;
       // If the old owner did not reply, it is enough that the view is not older than that owner's last epoch.
       const isOutranked = own === undefined ? viewEpoch >= master.epoch : claim.epoch > own.epoch;

@@ -22,6 +22,7 @@ const NO_SLOTS =
 /** Follows the topology of a Redis Cluster. Each check starts at another node. */
 export class ClusterSource implements TopologySource {
   readonly #context: SourceContext;
+  /** One connection per node. `retain` closes all but the listed ones. */
   readonly #clients: UpstreamClients;
   readonly #poller: Poller;
   /** The nodes whose last query failed. They are queried last. */
@@ -76,6 +77,7 @@ export class ClusterSource implements TopologySource {
     const { seeds, usesTls } = this.#context.upstream;
     const knownIds = new Set([...this.#view, ...this.#masters].map(({ id }) => id));
     const problems: string[] = [];
+    // A seed's view of an unknown cluster. It is used only if no node reports the known one.
     let replacement: ClusterView | null = null;
     for (const address of this.#listCandidates()) {
       const view = await this.#fetchView(address);
@@ -141,6 +143,7 @@ export class ClusterSource implements TopologySource {
   /** Stores the result of a check, and publishes the topology. */
   #use(view: ClusterView, masters: readonly ClusterNode[]): void {
     if (this.#poller.isStopped) return;
+    // Update `#replaced`: add the unreachable former owners, then keep only those that are now masters without slots.
     for (const { address } of this.#masters.filter(hasSlots)) {
       if (this.#unreachable.has(address)) this.#replaced.add(address);
     }

@@ -50,6 +50,7 @@ export function parseClusterView(
   const usesHostnames = lines.some(
     ({ id, hostname }) => hostname !== '' && endpoints.get(id)?.host === hostname,
   );
+  // With the endpoint type `unknown-endpoint`, all hosts are empty although the IP addresses are known.
   const usesNoHosts =
     lines.some(({ id, ip }) => ip !== '' && endpoints.get(id)?.host === '') &&
     [...endpoints.values()].every(({ host }) => host === '');

@@ -16,6 +16,7 @@ export class LoginRefresher {
   readonly #options: ProxyOptions;
   /** Aborts the latest call of the callback. `null` before the first call and after `stop`. */
   #call: AbortController | null = null;
+  /** Cancels the next refresh. */
   #cancelTimer: CancelTimer | null = null;
 
   constructor(options: ProxyOptions) {
@@ -55,6 +56,7 @@ export class LoginRefresher {
     // Refreshing at half of the remaining lifetime leaves time for retries.
     this.#schedule(expiresAt === undefined ? DEFAULT_INTERVAL_MS : (expiresAt - clock.now()) / 2);
     if (username === login.username && password === login.password) return;
+    // The login is updated in place, because this thread's connections share the object.
     this.onChange(Object.assign(login, { username, password }));
   }
 
@@ -63,6 +65,7 @@ export class LoginRefresher {
     const limitedMs = Math.min(Math.max(delayMs, INTERVAL_MS_MIN), INTERVAL_MS_MAX);
     this.#cancelTimer = clock.after(limitedMs, () => {
       this.#refresh().catch((error: unknown) => {
+        // The proxy has stopped.
         if (this.#call === null) return;
         logger.warn({ error: getErrorMessage(error) }, 'upstreamCredentials failed; retrying');
         this.#schedule(0);

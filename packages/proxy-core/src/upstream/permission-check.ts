@@ -54,6 +54,7 @@ export class PermissionCheck {
 
   async #checkAll(): Promise<void> {
     const topology = this.#getTopology();
+    // `removeTag` gives the configured address, which stays the same when DNS moves it to another server.
     const masters = topology.masters.map(({ address }) => removeTag(address));
     const listUnchecked = () => masters.filter((address) => !this.#checked.has(address));
     await Promise.all(listUnchecked().map((address) => this.#check(address, topology)));
@@ -66,6 +67,7 @@ export class PermissionCheck {
   async #check(address: NodeAddress, topology: Topology): Promise<void> {
     const { upstream, servers, options } = this.#context;
     const login = findServerCredentials(upstream, address) ?? servers.credentials;
+    // Only a configured login is checked.
     if (login === null) return void this.#checked.add(address);
     const probes = listProbes(options, topology);
     const missing = await listMissingRules(this.#clients.get(address), probes, isSplit(topology));
@@ -123,6 +125,7 @@ async function listMissingRules(
     // The text of NOPERM tells whether the command, the channel or the key was denied.
     if (reply.message.includes(' to run ')) rules.add(`+${probe.split(' ')[0]}`);
     else if (/access .*channel/.test(reply.message)) rules.add('allchannels');
+    // The proxy creates keys of its own only to emulate cross-slot commands.
     else if (usesOwnKeys) rules.add(`~${RESERVED_KEY_PREFIX}*`);
   }
   return { ok: true, value: [...rules] };

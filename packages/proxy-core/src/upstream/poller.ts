@@ -35,6 +35,7 @@ export class Poller {
     });
   }
 
+  /** Runs the next check after `debounceMs`, counted from the end of the current check if one is running. */
   request(): void {
     if (this.#isRequested) return;
     this.#isRequested = true;

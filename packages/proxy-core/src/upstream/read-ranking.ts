@@ -27,6 +27,7 @@ export function parseReplicationState(info: ReadonlyMap<string, string>): Replic
   return {
     isServing: true,
     isConnected: info.get('master_link_status') === 'up',
+    // A server without a previous ID reports all zeros.
     replicationIds: ids.flatMap((id) => (id === undefined || /^0+$/.test(id) ? [] : id)),
     offset: Number(info.get('master_repl_offset') ?? 0),
   };

@@ -20,6 +20,7 @@ const CLOSER_MS = 0.2;
 /** The replies to PING of a server that rejects reads. */
 const NOT_SERVING = /^(?:LOADING|MASTERDOWN|BUSY) /;
 
+/** One server's state at its last check. `earlierOffset` is its replication offset of `LAG_MAX_MS` ago. */
 interface Sample extends MasterState {
   /** The offsets that are newer than `earlierOffset`, oldest first, with monotonic times. */
   readonly recentOffsets: readonly { readonly atMs: number; readonly offset: number }[];
@@ -41,6 +42,7 @@ const NOT_SAMPLED: Sample = {
 export class ReplicaSelector implements TopologySource {
   readonly #context: SourceContext;
   readonly #source: TopologySource;
+  /** One connection per server. `retain` closes all but the listed ones. */
   readonly #clients: UpstreamClients;
   readonly #poller: Poller;
   /** The latest topology of the wrapped source, with all replicas. */
@@ -64,6 +66,7 @@ export class ReplicaSelector implements TopologySource {
       this.#reported = topology;
       this.#publish();
     });
+    // Set only now, so that the caller gets no topology while the wrapped source is still starting.
     this.#onTopology = onTopology;
     if (!this.#poller.isStopped) await this.#check();
     this.#poller.start();
@@ -106,6 +109,7 @@ export class ReplicaSelector implements TopologySource {
       client.call(['PING']),
       client.call(['INFO', 'replication']),
     ]);
+    // INFO succeeds even on a server that rejects reads, so only PING reveals that state.
     const reply = !ping.ok && NOT_SERVING.test(ping.message) ? ping : info;
     if (!reply.ok) {
       if (before?.isServing !== false && !this.#poller.isStopped) {
@@ -146,6 +150,7 @@ export class ReplicaSelector implements TopologySource {
       new Map(replicas.toSorted().map((each) => [each, this.#samples.get(each) ?? NOT_SAMPLED])),
     );
     if (this.#context.options.upstreamReadFrom !== 'nearest') return usable;
+    // Infinite for a server without measured round trips.
     const getDistanceMs = (address: NodeAddress): number =>
       Math.min(...(this.#samples.get(address)?.roundTripsMs ?? []));
     let nearest = usable.find((address) => this.#selected.has(address)) ?? master;

@@ -69,6 +69,7 @@ export class SentinelLink {
   #eventCount = 0;
   /** The poll in flight, which concurrent callers share, or `null`. */
   #polling: Promise<void> | null = null;
+  /** Cancels the next periodic poll. */
   #cancelTimer: CancelTimer | null = null;
   #isStopped = false;
 
@@ -203,11 +204,13 @@ interface SentinelState {
   readonly report: SentinelReport;
   /** The master that a failover in progress replaces. */
   readonly replaced: NodeAddress | null;
+  /** True if this Sentinel flags the master as not responding. */
   readonly isMasterDown: boolean;
   readonly others: readonly NodeAddress[];
   readonly replicas: readonly NodeAddress[];
 }
 
+/** Parses the reply to SENTINEL SENTINELS or REPLICAS. The list is empty if the command failed or was not sent. */
 function listAddresses(reply: ControlResult | null): readonly NodeAddress[] {
   const items = reply?.ok === true && reply.value.type === 'array' ? reply.value.items : [];
   return items.flatMap((item) => readAddress(parseFields(item)) ?? []);

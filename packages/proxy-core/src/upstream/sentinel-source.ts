@@ -53,7 +53,9 @@ export class SentinelSource implements TopologySource {
   /** Whether the last topology held commands. It serves only to log changes. */
   #isHolding = false;
   #isStopped = false;
+  /** Cancels the update that releases the held commands after `upstreamHoldMs`. */
   #cancelHoldTimer: CancelTimer | null = null;
+  /** Cancels the next attempt to confirm the candidate's role. */
   #cancelVerifyTimer: CancelTimer | null = null;
 
   constructor(context: SourceContext, name: string) {
@@ -106,6 +108,7 @@ export class SentinelSource implements TopologySource {
   async #discover(): Promise<void> {
     if (this.#isStopped) return;
     const { seeds } = this.#context.upstream;
+    // A link's `report` is `null` unless its last poll succeeded, and `others` are the Sentinels that it lists.
     const reachable = [...this.#links.values()].filter(({ report }) => report !== null);
     if (reachable.length === 0) return;
     const listed = new Set(reachable.flatMap(({ others }) => others));
@@ -121,6 +124,7 @@ export class SentinelSource implements TopologySource {
     await Promise.all(added.map((address) => this.#follow(address, seeds[0]?.credentials ?? null)));
   }
 
+  /** Publishes the topology again, after news from a Sentinel, a change of master or the end of a hold. */
   #update(): void {
     if (this.#onTopology === null || this.#isStopped) return;
     void this.#discover();
@@ -143,6 +147,7 @@ export class SentinelSource implements TopologySource {
       reports.some(({ address, epoch }) => address === current?.address && epoch === current.epoch)
     )
       this.#confirmedMs = nowMs;
+    // The master with a higher epoch or, once `current` has long been unconfirmed, the one that a majority names.
     const found = findNewMaster(current, reports, nowMs - this.#confirmedMs);
     if (found === null) return this.#candidate;
     if (current !== null && found.epoch <= current.epoch && found.address !== current.address) {
@@ -152,8 +157,10 @@ export class SentinelSource implements TopologySource {
       );
     }
     this.#confirmedMs = nowMs;
+    // A change of candidate does not extend the hold.
     const sinceMs = this.#candidate?.sinceMs ?? nowMs;
     this.#dropCandidate();
+    // The current master has already confirmed its role, so only its epoch changes.
     if (found.address === this.#master?.address) this.#master = found;
     else {
       const client = createUpstreamClient(this.#context, found.address);

@@ -29,6 +29,7 @@ export function createUpstreamClient(
   tagged: NodeAddress,
   overrides: Partial<ControlClientOptions> = {},
 ): RedisControlClient {
+  // Addresses in a routing table can have a tag, which only tells connections to the same host and port apart.
   const address = removeTag(tagged);
   return servers.createClient({
     address,

@@ -46,6 +46,7 @@ function describeMaster(
   reply: ControlResult,
   isServed: (database: number) => boolean,
 ): ServerState {
+  // An error reply, such as NOPERM, still shows that the server runs.
   const isUp = reply.ok || reply.code === 'ERROR_REPLY';
   const info = reply.ok ? parseInfo(getReplyText(reply.value) ?? '') : null;
   const counts = info && parseKeyCounts(info, (each) => (isServed(each) ? each : null));

@@ -16,7 +16,9 @@ export interface Topology {
   }[];
   /** Slots whose commands wait for the next topology. The source must limit how long they are held. */
   readonly heldSlots?: SlotRanges;
-  /** Servers that may acknowledge writes which the next master lacks. See `RoutingTable.fenced`. */
+  /**
+   * Servers whose replies are withheld from clients, because they may acknowledge writes that the next master lacks.
+   */
   readonly fenced?: readonly NodeAddress[];
 }
 

@@ -24,11 +24,15 @@ export function buildUpstreamTable(topology: Topology, epoch: Epoch): RoutingTab
     clusterName: UPSTREAM_NAME,
     slots,
     localNodes,
+    // The index in `localNodes` at which other proxies would begin.
     peerStart: localNodes.length,
     serverKind: isCluster ? 'clusterNode' : 'server',
+    // Commands for held slots wait in the proxy, as they do at the end of a slot migration.
     handoverSlots: heldSlots.length === 0 ? null : held,
     isSingleServer: !isCluster && localNodes.length === 1,
+    // Servers that a failover replaces. They get no commands, and their replies are withheld.
     fenced,
+    // The tag gives replica reads their own connections, even if that server becomes a master.
     readReplicas: masters.map(({ replicas = [] }) =>
       replicas.map((each) => addTag(each, 'replica')),
     ),

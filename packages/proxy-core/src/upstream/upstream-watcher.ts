@@ -23,6 +23,7 @@ import {
 import { ReplicaSelector } from './replica-selector.ts';
 
 const HEALTH_INTERVAL_MS = 500;
+/** The topology until the source has reported one. */
 const UNKNOWN: Topology = { kind: 'servers', masters: [] };
 
 /**
@@ -38,8 +39,10 @@ export class UpstreamWatcher {
   topology: Topology = UNKNOWN;
   onChange: () => void = () => undefined;
   readonly #context: SourceContext;
+  /** The connections for startup queries and health checks. `retain` closes all but the listed ones. */
   readonly #clients: UpstreamClients;
   readonly #permissions: PermissionCheck;
+  /** Follows the topology. `null` until `start` has found out the kind of upstream. */
   #source: TopologySource | null = null;
   #isHealthy = true;
   #isStopped = false;
@@ -89,7 +92,10 @@ export class UpstreamWatcher {
     if (this.#isStopped) throw new ProxyError('CLOSED', 'the proxy was closed during startup');
   }
 
-  /** Returns the options that depend on the databases of the upstream, according to the first master that tells. */
+  /**
+   * Returns how many databases the proxy serves (`databases`), and how many the upstream has (`redisDatabases`,
+   * infinite if unknown), according to the first master that tells.
+   */
   async findDatabases(
     options: ProxyOptions,
   ): Promise<Pick<ProxyOptions, 'databases' | 'redisDatabases'>> {
@@ -102,6 +108,7 @@ export class UpstreamWatcher {
     });
     const count = await Promise.any(counts).catch(() => Infinity);
     this.#clients.retain([]);
+    // `servesAllDatabases` means that neither a setting nor the URL limits them.
     const isAll = options.servesAllDatabases && count !== Infinity;
     return { databases: isAll ? count : options.databases, redisDatabases: count };
   }
@@ -111,6 +118,7 @@ export class UpstreamWatcher {
     void this.#checkHealth();
   }
 
+  /** Checks the topology soon. `demoted` is the address of a master that has turned out to be a replica. */
   refresh(demoted?: string): void {
     this.#source?.refresh(demoted);
   }
@@ -147,6 +155,7 @@ export class UpstreamWatcher {
     if (found[0] === undefined || failed.some(({ isRejected }) => isRejected)) {
       throw createUnavailableError(failed.map(({ problem }) => problem));
     }
+    // 'detect' means that the option was only a list of URLs, so the first reachable server decides.
     const isCluster =
       upstream.kind === 'detect' ? found[0].mode === 'cluster' : upstream.kind === 'cluster';
     const other = found.find(({ mode }) => mode !== (isCluster ? 'cluster' : 'standalone'));

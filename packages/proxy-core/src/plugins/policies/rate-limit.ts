@@ -97,6 +97,7 @@ function createBuckets(
   return (key) => {
     const nowMs = performance.now();
     const fullAtMs = Math.max(nowMs, recent.get(key) ?? older.get(key) ?? 0);
+    // A bucket has one token `burst - 1` intervals before it is full. At 0 or less, that token is available now.
     const delayMs = fullAtMs - nowMs - (burst - 1) * intervalMs;
     recent.set(key, delayMs > maxDelayMs ? fullAtMs : fullAtMs + intervalMs);
     if (recent.size >= maxKeys) [older, recent] = [recent, new Map<string | number, number>()];

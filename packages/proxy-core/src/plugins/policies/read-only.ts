@@ -32,6 +32,7 @@ export function readOnly(options: ReadOnlyOptions = {}): ProxyPlugin {
     name: 'read-only',
     onCommand(command) {
       const { name } = command;
+      // Allowing a container, such as `pubsub`, allows all its subcommands.
       if (isRead(command) || allowed.has(name) || allowed.has(name.replace(/\|.*/s, ''))) return;
       if (isWritingScript(name)) return { rewrite: [`${name}_ro`, ...command.args] };
       return { error: `NOPERM the '${name}' command is not allowed on this read-only proxy` };
