@@ -52,9 +52,9 @@ function fileIn(name: string, place: string): string {
   return `packages/${name}/src/${place.endsWith('.ts') ? place : `${place}/all-folders.ts`}`;
 }
 
-/** Writes a file that imports a type from all other layers into each layer but the first. */
+/** Writes a file that imports a type from all other layers into each layer. */
 function writeLayers({ name, places }: (typeof layered)[number]): void {
-  for (const place of places.slice(1)) {
+  for (const place of places) {
     const file = fileIn(name, place);
     const others = places.filter((other) => other !== place);
     const lines = others.map((other, i) => {
