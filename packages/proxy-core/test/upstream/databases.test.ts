@@ -44,6 +44,10 @@ test('serves the database in the URL only to clients that select it', async () =
     expect(await send('FLUSHALL')).toBe('OK');
   }
   expect(await direct('KEYS', '*')).toEqual(['job']);
+  await direct('SET', 'hidden', '1');
+  await send('SET', 'served', '1');
+  const report = JSON.stringify(await proxy.keyStats({ scanMs: 60_000 }));
+  expect([report.includes('served'), report.includes('hidden')]).toEqual([true, false]);
 });
 
 test.each([1, 2])('runs FLUSHALL on %i servers only if they allow it', async (count) => {

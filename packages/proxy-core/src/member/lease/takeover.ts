@@ -51,9 +51,9 @@ interface TakeoverBase {
   readonly rivals: readonly NodeAddress[];
 }
 
+/** While `fencing`, the old master's final position is awaited until `replyDeadline`, even if its lease expires sooner. */
 export type Takeover = TakeoverBase &
   (
-    /** The old master's final position is awaited until `replyDeadline`, even if its lease expires sooner. */
     | { readonly phase: 'fencing'; readonly replyDeadline: number }
     | {
         readonly phase: 'catching-up';

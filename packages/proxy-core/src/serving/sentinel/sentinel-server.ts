@@ -53,7 +53,7 @@ export class SentinelServer {
       clock,
       startedMs: clock.monotonicMs(),
       password: secrets.sentinel,
-      throttle: new LoginThrottle(clock, logger),
+      throttle: new LoginThrottle(clock, logger, options.loginDelayMs),
       connections: this.#connections,
       fetchView: (names, callback) =>
         control.sentinel?.fetchView(names, callback) ?? (() => undefined),
