@@ -99,7 +99,7 @@ describe('leniency', () => {
 });
 
 describe('errors name the path of the field', () => {
-  it.each<[unknown, string]>([
+  it.each<[unknown, string, string?]>([
     [null, 'not an object'],
     [[], 'not an object'],
     ['text', 'not an object'],
