@@ -56,7 +56,11 @@ export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
   const supported = all.supported.filter(({ name }) => !excluded.includes(name));
   // A transaction with a script runs as a mirrored user, which has no admin commands. See docs/security/users.md.
   const isMirrored = database !== 0 || user !== 'default';
-  const notInTransaction = user === 'tenant' ? TENANT_SCANS : all.admin;
+  const notInTransaction = new Set([
+    ...(user === 'tenant' ? TENANT_SCANS : all.admin),
+    // COPY with "DB 0" then names another database, which the proxy rejects in a transaction. See docs/reference/standalone-port.md.
+    ...(database === 0 ? [] : ['copy']),
+  ]);
   const list = { ...all, supported, ...(isMirrored && { notInTransaction }) };
   const runner = new Runner(servers.ours, servers.theirs, [
     ...getKnownDifferences(options.port),
