@@ -100,6 +100,18 @@ test('shows commands called by scripts, also after a server restart', async () =
   await fixture.stop();
 });
 
+test("shows the commands of clients even if the server denies the proxy's MONITOR", async () => {
+  const fixture = await startFixture([ALL_SLOTS]);
+  await using server = await RawClient.connect(fixture.redis[0]?.address ?? '');
+  await server.command('ACL', 'SETUSER', 'default', '-monitor');
+  await using monitor = await fixture.connect();
+  await using client = await fixture.connect();
+  expect(await monitor.command('MONITOR')).toMatchObject({ value: 'OK' });
+  await client.command('GET', 'a');
+  await expect.poll(() => listCommands(monitor)).toEqual(['"GET" "a"']);
+  await fixture.stop();
+});
+
 test('closes a monitor that does not read and frees its output', async () => {
   const fixture = await startFixture([ALL_SLOTS], { outputBytesMax: 500_000 });
   const [monitor, client] = [await fixture.connect(), await fixture.connect()];

@@ -32,6 +32,8 @@ export interface Topic<S> {
   isSubscribedOnPeers: boolean;
   /** For a shard channel, the server or proxy on which this proxy is subscribed, or `null` if there is none. */
   owner: NodeAddress | null;
+  /** The error with which a server or another proxy has rejected the topic, or `null`. It then has no subscribers. */
+  rejection: string | null;
 }
 
 /** The subscriptions of all clients of one event loop. */
@@ -67,6 +69,7 @@ export class TopicRegistry<S> {
         isSubscribedLocally: false,
         isSubscribedOnPeers: false,
         owner: null,
+        rejection: null,
       };
       this.#topics[kind].set(name, topic);
     }

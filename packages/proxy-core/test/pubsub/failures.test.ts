@@ -1,7 +1,7 @@
 import { createServer } from 'node:net';
 import { RawClient, listenAsProxy } from '@undermoon/testkit';
 import { stringKeySlot } from '@undermoon/slots';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { createProxyServer } from '../program-proxy.ts';
 import { ALL_SLOTS, setCluster, SHORT_HOLD, startFixture } from '../fixture.ts';
 import { query, next, type Proxies, startProxies } from './pubsub-fixture.ts';
@@ -185,6 +185,45 @@ test('delivers no duplicates when a replica is prematurely treated as a master',
   expect(received.toSorted()).toEqual(['1', '2', '3', '4', '5'].map((i) => `message a ${i}`));
   await closeAll([subscriber, publisher, admin]);
   await group.stop();
+});
+
+describe('a subscription that a server rejects', () => {
+  /** Starts two proxies. `setRules` changes the rules of the user with which the second one logs in to its server. */
+  async function start() {
+    const group = await startProxies(2);
+    onTestFinished(() => group.stop());
+    const setRules = async (rules: string): Promise<void> => {
+      await using direct = await RawClient.connect(group.servers[1]!.address);
+      expect(await query(direct, `ACL SETUSER default ${rules}`)).toBe('OK');
+    };
+    return { group, setRules };
+  }
+
+  test.each([0, 1])('fails on proxy %i, and can be repeated once it is allowed', async (index) => {
+    const { group, setRules } = await start();
+    await setRules('resetchannels &open');
+    await using client = await group.connectStandalone(index);
+    // The slot of `a` is on the second server.
+    for (const line of ['SUBSCRIBE open a', 'PSUBSCRIBE a*', 'SSUBSCRIBE a'])
+      expect(await query(client, line), line).toMatch(/^NOPERM /);
+    expect(await query(client, 'SUBSCRIBE open')).toBe('subscribe open 1');
+    await setRules('allchannels');
+    expect(await query(client, 'SUBSCRIBE a')).toBe('subscribe a 2');
+    await using publisher = await group.connect(1);
+    await query(publisher, 'PUBLISH a x');
+    expect(await next(client, 1)).toEqual(['message a x']);
+  });
+
+  test('disconnects the clients that already have it', async () => {
+    const { group, setRules } = await start();
+    const clients = await Promise.all([0, 1].map((index) => group.connect(index)));
+    await using bystander = await group.connect(0);
+    await query(bystander, 'SUBSCRIBE open');
+    for (const client of clients) await query(client, 'SUBSCRIBE a');
+    await setRules('resetchannels &open');
+    await Promise.all(clients.map((client) => client.closed));
+    expect(await query(bystander, 'PING')).toBe('pong ');
+  });
 });
 
 test('rejects PUBLISH but accepts SUBSCRIBE without a cluster', async () => {

@@ -79,7 +79,7 @@ export function getPubsubOptions(
  * per link (a subscriber connection to a server or another proxy), and copies each message to those clients. A topic's
  * `members` are ordinary clients, and its `links` are other proxies that subscribe through this one.
  */
-export class PubsubHub implements Pubsub, LinkListener {
+export class PubsubHub implements Pubsub, LinkListener<Client> {
   readonly #options: PubsubHubOptions;
   readonly #counters: Float64Array;
   /** The topics of this event loop, with their subscribers. */
@@ -282,6 +282,11 @@ export class PubsubHub implements Pubsub, LinkListener {
     this.#reportGap();
   }
 
+  /** Disconnects the topic's subscribers, as Redis does when their user loses the permission for a channel. */
+  onRejected({ members, links }: Topic<Client>): void {
+    this.#disconnect([...members, ...links]);
+  }
+
   onLost(): void {
     this.#count(PUBSUB_LINKS_LOST);
     this.#reportGap();
@@ -299,7 +304,11 @@ export class PubsubHub implements Pubsub, LinkListener {
   #reportGap(): void {
     // In a cluster, subscribers stay connected. Redis Cluster, too, silently loses the messages of an unreachable node.
     if (!this.#table.isSingleServer) return;
-    for (const client of this.#listSubscribers(['channel', 'pattern', 'shard'])) {
+    this.#disconnect(this.#listSubscribers(['channel', 'pattern', 'shard']));
+  }
+
+  #disconnect(subscribers: Iterable<Client>): void {
+    for (const client of subscribers) {
       client.flushPushes();
       this.forget(client);
       client.endAfterReplies();
@@ -354,7 +363,9 @@ export class PubsubHub implements Pubsub, LinkListener {
   ): void {
     const { session } = client;
     // A client that has disconnected is cleaned up like one that gets an error, but there is nothing to send.
-    const error = client.isClosed ? EMPTY : checkShardOwner(client, kind, names);
+    const error = client.isClosed
+      ? EMPTY
+      : (checkShardOwner(client, kind, names) ?? findRejection(topics));
     if (error !== null) {
       for (const topic of topics) this.#leave(client, topic);
       if (error.length > 0) client.push(error);
@@ -475,6 +486,11 @@ function needsClusterScope({ context, session }: Client, kind: TopicKind, name: 
     isStandalone: context.isStandalone,
     isPeerLink: session.isPeerLink,
   });
+}
+
+function findRejection(topics: readonly Topic<Client>[]): Buffer | null {
+  const text = topics.find(({ rejection }) => rejection !== null)?.rejection ?? null;
+  return text === null ? null : errorReply(text);
 }
 
 /** Checks slot ownership again, since the slot may have migrated while the server was confirming the subscription. */

@@ -51,7 +51,7 @@ export class RequestQueue<Request> {
     this.#waiters.push({ replyCount: Infinity, done });
   }
 
-  /** Signals that the initial requests of a new connection have been sent. */
+  /** Makes all waiters wait for the requests that are pending now, such as the initial ones of a new connection. */
   begin(): void {
     for (const waiter of this.#waiters) waiter.replyCount = this.#repliedCount + this.pendingCount;
     this.#release();

@@ -20,6 +20,7 @@ import {
 } from '../../backend/backend-handshake.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
 import type { BackendTimeouts } from '../../backend/backend-timeouts.ts';
+import { isRejected } from '../../sockets/is-rejected.ts';
 import type { ConnectHandler, Transport } from '../../sockets/transport.ts';
 import type { TurnFlush } from '../../event-loop/turn-flush.ts';
 import { STEP_COST } from '../../event-loop/turn-budget.ts';
@@ -58,8 +59,13 @@ export interface LinkOwner {
   onReady(link: SubscriberLink): void;
   /** Called for each message. `span` locates the message and its parts in `bytes`. */
   onMessage(link: SubscriberLink, bytes: Buffer, span: MessageSpan): void;
-  /** Called when the server rejects or ends a subscription. */
-  onRejected(link: SubscriberLink, topic: TopicName): void;
+  /** Called when the server ends a subscription, or answers it with an error that may pass, such as MOVED. */
+  onEnded(link: SubscriberLink, topic: TopicName): void;
+  /**
+   * Called when the server does not allow or support a subscription.
+   * @param error `null` if its command had several names, so that another one may be the cause.
+   */
+  onRejected(link: SubscriberLink, topic: TopicName, error: string | null): void;
   /** Called when a message exceeded the size limit and was dropped. */
   onDropped(link: SubscriberLink): void;
   /** Called when an established connection is lost. */
@@ -156,19 +162,25 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
    * Subscribes or unsubscribes on the server. Does nothing while disconnected, because the owner resubscribes in
    * `onReady`.
    */
-  setSubscribed(topic: TopicName, isOn: boolean): void {
+  setSubscribed(topic: TopicName, isOn: boolean, isAlone = false): void {
     if (this.#state !== 'ready') return;
     const { kind, name } = topic;
     const command = getSubscriptionCommand(kind, isOn).toUpperCase();
     // Consecutive names for another proxy are joined into one command, because that proxy needs a round trip to its
     // servers for each command, while the later subscriptions wait.
-    const mayJoin = this.options.kind.speaksUmctl && kind !== 'shard';
+    const mayJoin = this.options.kind.speaksUmctl && kind !== 'shard' && !isAlone;
     const last = this.#unsent.at(-1);
     const args =
       mayJoin && last?.[0] === command && last.length <= BATCH_NAMES_MAX ? last : [command];
     if (args !== last) this.#write(args);
     args.push(Buffer.from(name, 'latin1'));
     this.#pending.add({ kind, name, isOn, args });
+  }
+
+  /** Repeats a subscription in a command of its own. Pending calls of `awaitConfirmations` wait for it too. */
+  resubscribeAlone(topic: TopicName): void {
+    this.setSubscribed(topic, true, true);
+    this.#pending.begin();
   }
 
   /**
@@ -383,7 +395,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     }
     // The server unsubscribes from a shard channel on its own when the slot migrates.
     if (confirmation.kind !== 'shard' || confirmation.isOn) return false;
-    this.#owner.onRejected(this, { kind: 'shard', name });
+    this.#owner.onEnded(this, { kind: 'shard', name });
     return true;
   }
 
@@ -404,7 +416,9 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     if (isBusy) this.#retries.set(getTopicKey(request), request);
     else if (request.isOn) {
       logger.warn({ address, reason: text }, 'server rejected subscription');
-      this.#owner.onRejected(this, request);
+      if (isRejected({ ok: false, code: 'ERROR_REPLY', message: text }))
+        this.#owner.onRejected(this, request, request.args.length === 2 ? text : null);
+      else this.#owner.onEnded(this, request);
     }
     this.#pending.shift();
     // One error rejects all names of a command.

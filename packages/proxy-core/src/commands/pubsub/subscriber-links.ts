@@ -28,10 +28,12 @@ export interface SubscriberLinksOptions extends Omit<
   readonly briefWaitMs: number;
 }
 
-export interface LinkListener {
+export interface LinkListener<S> {
   onMessage(link: SubscriberLink, bytes: Buffer, span: MessageSpan): void;
   /** Called when a message exceeded the size limit and was dropped. */
   onDropped(): void;
+  /** Called when `topic.rejection` has been set. */
+  onRejected(topic: Topic<S>): void;
   /** Called when a link has lost an established connection. */
   onLost(): void;
   /** Called when a link has connected, before the subscriptions that wait for it are confirmed. */
@@ -46,7 +48,7 @@ export class SubscriberLinks<S> implements LinkOwner {
   readonly #loop: DataLoop;
   readonly #options: SubscriberLinksOptions;
   readonly #registry: TopicRegistry<S>;
-  readonly #listener: LinkListener;
+  readonly #listener: LinkListener<S>;
   readonly #links = new Map<NodeAddress, SubscriberLink>();
   #table: RoutingTable | null = null;
   /**
@@ -63,7 +65,7 @@ export class SubscriberLinks<S> implements LinkOwner {
   constructor(
     loop: DataLoop,
     options: SubscriberLinksOptions,
-    parts: { readonly book: TopicRegistry<S>; readonly listener: LinkListener },
+    parts: { readonly book: TopicRegistry<S>; readonly listener: LinkListener<S> },
   ) {
     this.#loop = loop;
     this.#options = options;
@@ -193,8 +195,17 @@ export class SubscriberLinks<S> implements LinkOwner {
     this.#listener.onMessage(link, bytes, span);
   }
 
-  /** Schedules a retry if the server has rejected or ended the subscription to a shard channel. Others are ignored. */
-  onRejected(link: SubscriberLink, { kind, name }: TopicName): void {
+  onRejected(link: SubscriberLink, { kind, name }: TopicName, error: string | null): void {
+    const topic = this.#registry.find(kind, name);
+    if (topic === undefined) return;
+    if (error !== null) {
+      topic.rejection = error;
+      this.#listener.onRejected(topic);
+    } else if (topic.isSubscribedOnPeers) link.resubscribeAlone(topic);
+  }
+
+  /** Schedules a retry if the topic is a shard channel. */
+  onEnded(link: SubscriberLink, { kind, name }: TopicName): void {
     const topic = kind === 'shard' ? this.#registry.find(kind, name) : undefined;
     if (topic === undefined || topic.owner !== link.options.address) return;
     // The slot has migrated, and the routing table does not show its new owner yet.
