@@ -175,6 +175,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
     }
     if (target >= 0) meter.count(id);
     if (--sampler.countdown === 0) sampleCommand(client, bytes, pos, end);
+    session.isCommandCharged = false;
     pos = end;
   }
   if (runCount > 0)

@@ -13,7 +13,7 @@ import type { Client } from '../request/context.ts';
 const queues = new WeakMap<UserUsage, Set<Client>>();
 
 /**
- * Counts a command. Parks the client and returns `true` if it has to wait.
+ * Counts a command, once however often it is dispatched. Parks the client and returns `true` if it has to wait.
  * @param scanner The scanner that has just read the command, or `null` for a key command, which is never exempt, that
  * the fast path has recognized without a full scan.
  */
@@ -25,11 +25,12 @@ export function parkForRate(
   const { limitedUser: user } = client.session;
   // A user from the proxy's settings has no `usage` counters, and no limits.
   if (user === null || user.usage === null) return false;
-  // The command was counted before it waited for a plugin, and the plugin's own are free.
-  if (client.pluginCall !== null || client.session.isPlugin) return false;
+  // The commands that a plugin sends are free.
+  if (client.session.isCommandCharged || client.session.isPlugin) return false;
   if (scanner !== null && isExempt(client, scanner, bytes)) return false;
   const { usage, maxCommandsPerSecond } = user;
-  if (usage.takeCommand(maxCommandsPerSecond, getNow)) return false;
+  client.session.isCommandCharged = usage.takeCommand(maxCommandsPerSecond, getNow);
+  if (client.session.isCommandCharged) return false;
   client.park();
   enqueue(client, usage, usage.getWaitMs(maxCommandsPerSecond, getNow));
   return true;

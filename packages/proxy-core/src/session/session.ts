@@ -97,6 +97,8 @@ export class Session {
   readonly lane: number;
   /** True if the commands in flight are on the connections for reads. See `dispatch/admit-command.ts`. */
   usesReadQueue = false;
+  /** True if the current command has been counted against the user's rate limit. It stays set while that is parked. */
+  isCommandCharged = false;
   readonly window: PipelineWindow = new PipelineWindow();
   /** When the client connected, by the monotonic `DataLoop.nowMs`. 0 for a session without a socket. */
   readonly createdMs: number;

@@ -8,6 +8,7 @@ import {
 import { RespWriter } from '@undermoon/resp';
 import { RawClient, type RedisServer, startRedis, until } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { UserUsage } from '../../src/auth/user-usage.ts';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
 import { createUser, RELAXED_TIMEOUTS, setCluster } from '../fixture.ts';
 import { connectAsAdmin, createProxyServer } from '../program-proxy.ts';
@@ -438,6 +439,18 @@ describe('limits', () => {
     const logsIn = async (): Promise<boolean> =>
       (await send(clients[0]!, 'AUTH app pw'))[0] === 'OK';
     await until('the closed connection no longer counts', logsIn, WAIT);
+  });
+
+  test('a command counts once, even if it has to wait and is dispatched again', async () => {
+    const { proxy, setUsers } = await startPair();
+    await setUsers([createUser('app', ALL, { maxCommandsPerSecond: 1000 })]);
+    const client = await open(proxy.standaloneAddress, 'app pw');
+    const takeCommand = vi.spyOn(UserUsage.prototype, 'takeCommand');
+    onTestFinished(() => takeCommand.mockRestore());
+    // DBSIZE waits for the reply from the other proxy.
+    const lines = [`SET ${HIGH} 1`, 'DBSIZE', `GET ${HIGH}`];
+    expect(await send(client, ...lines)).toEqual(['OK', '1', '1']);
+    expect(takeCommand).toHaveBeenCalledTimes(lines.length);
   });
 
   test('a limit on the default user does not lock out other users', async () => {
