@@ -80,6 +80,18 @@ test('applies the hop limit to the parts of a multi-key command', async () => {
   expect(replyToString(await redirecting.command('UMFORWARD', '1', ...MGET))).toMatch(/^CROSSSLOT/);
 });
 
+test.each([
+  ['SET', high, 'v'],
+  ['MSET', low, 'v', high, 'v'],
+])("includes the other proxy's server in a WAIT after %s", async (...write) => {
+  await using client = await RawClient.connect(proxies[0]?.address ?? '');
+  await using server = await RawClient.connect(servers[1]?.address ?? '');
+  await server.command('CONFIG', 'RESETSTAT');
+  expect(replyToString(await client.command('UMFORWARD', '1', ...write))).toBe('OK');
+  expect(replyToString(await client.command('WAIT', '0', '0'))).toBe('0');
+  expect(replyToString(await server.command('INFO', 'commandstats'))).toContain('cmdstat_wait:');
+});
+
 test('blocks a forwarded command during CLIENT PAUSE and keeps its hop limit', async () => {
   await using other = await RawClient.connect(proxies[0]?.address ?? '');
   await other.command('CLIENT', 'PAUSE', '100000', 'WRITE');

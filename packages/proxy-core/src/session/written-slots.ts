@@ -10,7 +10,7 @@ const LISTED_MAX = 32;
 export class WrittenSlots {
   /** The monotonic time of the first write that no WAIT has covered, or `Infinity` if there is none. */
   sinceMs: number = Infinity;
-  /** True once a write was split, so that even a client of the cluster port may have written through other proxies. */
+  /** True once even a client of the cluster port may have written through other proxies: by a split or UMFORWARD. */
   hasSplit = false;
   /**
    * All slots in `[low, high]` are recorded, so `add` can skip them. The range starts empty, and is the last written
