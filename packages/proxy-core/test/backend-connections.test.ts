@@ -1,6 +1,8 @@
 import { encodeCommand } from '@undermoon/resp';
 import { RawClient, startRedis, toRedis7Wording } from '@undermoon/testkit';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { BackendConnection } from '../src/backend/backend-connection.ts';
+import { startProxies } from './pubsub/pubsub-fixture.ts';
 import { RecordingLogger } from './control/control-fixture.ts';
 import { createProxyServer, PRODUCTION_DEFAULTS } from './program-proxy.ts';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
@@ -146,3 +148,21 @@ test.each([
     await fixture.stop();
   },
 );
+
+test('estimates the round trip to each other proxy separately', async () => {
+  const group = await startProxies(3);
+  onTestFinished(() => group.stop());
+  const request = vi.spyOn(BackendConnection.prototype, 'request');
+  onTestFinished(() => request.mockRestore());
+  await using client = await group.connectStandalone(0);
+  // These keys are on the second and the third proxy.
+  for (const key of ['c', 'a']) await query(client, `GET ${key}`);
+  const connections = request.mock.contexts.filter((each) => each instanceof BackendConnection);
+  const [near, far] = group.proxies
+    .slice(1)
+    .map(
+      ({ address }) => connections.findLast(({ options }) => options.address === address)!.meter,
+    );
+  near!.recordRoundTrip(Number.EPSILON);
+  expect(far!.fastestMs).toBeGreaterThan(Number.EPSILON);
+});

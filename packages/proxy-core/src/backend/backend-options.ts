@@ -4,6 +4,7 @@ import type { BackendEndpoint } from './backend-endpoint.ts';
 import type { ConnectionGate } from './connection-gate.ts';
 import type { ServerLimits } from './server-limits.ts';
 import type { Binding } from '../protocol/binding.ts';
+import type { RoundTrip } from '../stats/traffic-meter.ts';
 import type { BackendTimeouts } from './backend-timeouts.ts';
 
 /** The fixed settings of one `BackendConnection`. */
@@ -29,6 +30,8 @@ export interface BackendOptions extends BackendEndpoint {
   readonly gate: ConnectionGate | null;
   /** The limits at which an upstream server would close a shared connection. Unset for other connections. */
   readonly serverLimits?: ServerLimits | undefined;
+  /** Common to a backend's shared connections, because one may carry only slow commands. Unset for the others. */
+  readonly roundTrip?: RoundTrip;
   /** True if clients do not share the connection. Its in-flight commands are never resent on a new connection. */
   readonly isDedicated: boolean;
   /** Reading from clients pauses while more than this many bytes are queued for the socket. */

@@ -132,6 +132,7 @@ export class BackendGroup {
       address,
       gate: endpoint.kind.needsPermit ? options.gates.get(address) : null,
       isDedicated: false,
+      roundTrip: { fastestMs: 0 },
       serverLimits:
         endpoint.isExternal === true ? new ServerLimits(() => this.#updateIsolation()) : undefined,
     };

@@ -19,10 +19,8 @@ const LATENCY_SUM_MS = 2;
 /** Only for a server: the keys that the proxy has looked up for itself. */
 export const OWN_HITS = 3;
 export const OWN_MISSES = 4;
-/** Only for a backend: its fastest reply, or 0 if none has been timed. */
-export const FASTEST_MS = 5;
 /** The start of the latency histogram: one counter per bound, and one for everything above. */
-const BUCKETS = 6;
+const BUCKETS = 5;
 export const ROW_LENGTH: number = BUCKETS + LATENCY_BOUNDS_MS.length + 1;
 
 const BOUNDS_US = Int32Array.from(LATENCY_BOUNDS_MS, (ms) => Math.round(ms * 1000));

@@ -26,7 +26,6 @@ import {
   COMMAND_REQUESTS,
   createCounters,
   ERRORS,
-  FASTEST_MS,
   OWN_HITS,
   OWN_MISSES,
   REQUESTS,
@@ -447,11 +446,17 @@ export class ClientMeter {
   }
 }
 
+/** The fastest reply of a backend, or 0 if none has been timed. */
+export interface RoundTrip {
+  fastestMs: number;
+}
+
 /** Measures the commands on one backend connection. It times one batch at a time. */
 export class BackendMeter {
   readonly #loop: TrafficMeter;
   readonly #row: Float64Array;
   readonly #isTimed: boolean;
+  readonly #roundTrip: RoundTrip;
   /** The number of commands that the running timer stands for, or 0 if there is none. */
   #weight = 0;
   #startMs = Number.NaN;
@@ -466,19 +471,20 @@ export class BackendMeter {
   #markedMs = 0;
 
   /** @param isTimed `false` for a connection whose commands may block. */
-  constructor(loop: TrafficMeter, name: string, isTimed: boolean) {
+  constructor(loop: TrafficMeter, name: string, isTimed: boolean, roundTrip?: RoundTrip) {
     this.#loop = loop;
     this.#row = loop.getBackendRow(name);
     this.#isTimed = isTimed;
+    this.#roundTrip = roundTrip ?? { fastestMs: 0 };
   }
 
-  /** The backend's fastest reply on any connection, which approximates the latency of the network. */
+  /** The backend's fastest reply, which approximates the latency of the network. */
   get fastestMs(): number {
-    return this.#row[FASTEST_MS]!;
+    return this.#roundTrip.fastestMs;
   }
 
   recordRoundTrip(ms: number): void {
-    if (this.fastestMs === 0 || ms < this.fastestMs) this.#row[FASTEST_MS] = ms;
+    if (this.fastestMs === 0 || ms < this.fastestMs) this.#roundTrip.fastestMs = ms;
   }
 
   /** Counts commands that are complete when the connection has had `dueAt` replies. */
