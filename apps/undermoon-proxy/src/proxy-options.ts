@@ -2,6 +2,7 @@ import { PROXY_OPTIONS, type ProxyServerOptions, type StockPlugin } from '@under
 import { SettingsError, type SettingValues, toOptions, toTlsOptions } from '@undermoon/settings';
 
 import type { PROXY_SETTINGS } from './settings.ts';
+import { findLoginInUrl, toUpstream } from './upstream-settings.ts';
 
 /** Converts the command's settings to options for `createProxyServer`. */
 export function toProxyOptions(values: SettingValues<typeof PROXY_SETTINGS>): ProxyServerOptions {
@@ -27,9 +28,8 @@ export function toProxyOptions(values: SettingValues<typeof PROXY_SETTINGS>): Pr
 export function formatLoginFlags(values: SettingValues<typeof PROXY_SETTINGS>): string {
   if ((values.password ?? values.password_file) !== null) return ' --askpass';
   if (values.acl_file !== null) return ' --user NAME --askpass   # A user of the ACL file';
-  const url = values.upstream_sentinel_name === null ? addSchemes(values.upstream ?? '') : '';
-  const inUrl = /^\w+:\/\/([^:@/]*):[^/]*@/.exec(url)?.[1];
-  const user = inUrl === undefined ? values.backend_username : decodeURIComponent(inUrl);
+  const login = findLoginInUrl(values);
+  const user = login === null ? values.backend_username : login.username;
   return `${user ? ` --user ${user}` : ''} --askpass   # The password of the upstream`;
 }
 
@@ -53,21 +53,6 @@ function listStockPlugins(values: SettingValues<typeof PROXY_SETTINGS>): readonl
     });
   }
   return plugins;
-}
-
-function toUpstream(
-  values: SettingValues<typeof PROXY_SETTINGS>,
-): Required<ProxyServerOptions>['upstream'] {
-  const name = values.upstream_sentinel_name;
-  const upstream = values.upstream && addSchemes(values.upstream);
-  return name === null || upstream === null ? upstream : { sentinel: [upstream], name };
-}
-
-/** Turns a list of `host:port` into URLs. Commas before an `@` belong to a password. */
-function addSchemes(upstream: string): string {
-  return upstream.includes('://')
-    ? upstream
-    : `redis://${upstream.replaceAll(/,\s*(?!.*@)/g, ',redis://')}`;
 }
 
 /** An embedded proxy can get its metadata from its host program, but this command needs a coordinator to log in. */

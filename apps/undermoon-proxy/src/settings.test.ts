@@ -1,6 +1,7 @@
 import { printConfig, readSettings } from '@undermoon/settings';
 import { expect, test } from 'vitest';
 
+import { formatLoginFlags } from './proxy-options.ts';
 import { PROXY_PROGRAM } from './settings.ts';
 
 const read = (line: string, file = '') =>
@@ -16,6 +17,14 @@ test.each([
 ])('warns about "%s" unless %s is added', (line, fix) => {
   expect(read(line).warnings).toMatchObject([{ code: 'NO_EFFECT' }]);
   expect(read(`${line} ${fix}`).warnings).toEqual([]);
+});
+
+test.each([
+  ['redis://a%40b:c@d,redis://e', ' --user a@b --askpass'],
+  ['redis://:a@b --backend-username=c', ' --askpass'],
+  ['redis://a:b@c --upstream-sentinel-name=d --backend-username=e', ' --user e --askpass'],
+])('tells redis-cli how to log in with "%s"', (line, flags) => {
+  expect(formatLoginFlags(read(line).values)).toBe(`${flags}   # The password of the upstream`);
 });
 
 test('accepts a file with all defaults silently', () => {

@@ -9,6 +9,8 @@ import {
   toSettings,
 } from '@undermoon/settings';
 
+import { findLoginInUrl } from './upstream-settings.ts';
+
 /**
  * Settings that do not map directly to a library option. Those inherited from undermoon 0.6 keep their names, units
  * and defaults.
@@ -210,12 +212,6 @@ function isTlsUrl(url: string | null): boolean {
   return /^\s*(?:redis|valkey)s:/i.test(url ?? '');
 }
 
-/** The login of the first URL applies to all servers, unless it is that of a Sentinel. */
-function hasLoginInUrl({ upstream, upstream_sentinel_name: name }: Values): boolean {
-  const [first = ''] = (upstream ?? '').split(/,\s*\w+:\/\//);
-  return name === null && first.includes('@');
-}
-
 const REQUIREMENTS: readonly SettingRequirement<typeof PROXY_SETTINGS>[] = [
   {
     names: ['upstream_sentinel_name'],
@@ -251,7 +247,7 @@ const REQUIREMENTS: readonly SettingRequirement<typeof PROXY_SETTINGS>[] = [
   },
   {
     names: ['backend_username', 'backend_password', 'backend_password_file'],
-    isMet: (values) => !hasLoginInUrl(values),
+    isMet: (values) => findLoginInUrl(values) === null,
     otherwise: 'while the URL in upstream has a login',
   },
   {
