@@ -138,6 +138,16 @@ describe('replicated_strict without a working replica', () => {
     thaw();
     await expect.poll(() => query(client, 'SET a 2')).toBe('OK');
   });
+
+  test('ends a watch whose EXEC is not sent', async () => {
+    const { client, direct, replica } = await startStrict(SHORTEST_HOLD);
+    const thaw = freeze(replica);
+    expect(await begin(client, 'MULTI', 'INCR a', 'EXEC').done).toMatch(/^NOREPLICAS /);
+    expect(await begin(client, 'WATCH a', 'MULTI', 'INCR a', 'EXEC').done).toMatch(/^NOREPLICAS /);
+    await query(direct, 'SET a 1');
+    expect(await begin(client, 'MULTI', 'GET a', 'EXEC').done).toBe('[1]');
+    thaw();
+  });
 });
 
 test.each(['frozen', 'disconnected'])(

@@ -1,4 +1,5 @@
 // Function libraries are copied to servers that join a cluster without any.
+import { getReplyText } from '@undermoon/resp';
 import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { ProxyServer } from '../src/index.ts';
@@ -91,4 +92,26 @@ test('copies functions between local servers, but not to one that has its own', 
   expect(await listLibraries(one)).toBe('lib');
   expect(await listLibraries(two)).toBe('');
   expect(await listLibraries(three)).toBe('other');
+});
+
+test('tries again if a source did not reply, even if a later one has no functions', async () => {
+  const [first, second] = proxies;
+  const [one, two, three] = servers;
+  await load(one, LIBRARY);
+  await using busy = await RawClient.connect(one!.address);
+  await using direct = await RawClient.connect(one!.address);
+  await direct.command('CONFIG', 'SET', 'busy-reply-threshold', '1');
+  const script = busy.command('EVAL', 'while true do end', '0');
+  await expect.poll(() => direct.command('PING')).toMatchObject({ type: 'error' });
+  await setCluster(second!, [[three!.address, '2-16383']]);
+  const local = [one!, two!].map(({ address }, i) => [address, `${i}-${i}`] as const);
+  await setCluster(first!, local, { peers: [[second!.address, '2-16383']], roles: false });
+  // The other proxy is the last source.
+  await using empty = await RawClient.connect(three!.address);
+  await expect
+    .poll(async () => getReplyText(await empty.command('INFO', 'commandstats')))
+    .toContain('cmdstat_function|dump');
+  await direct.command('SCRIPT', 'KILL');
+  await script;
+  await expect.poll(() => listLibraries(two)).toBe('lib');
 });
