@@ -194,6 +194,60 @@ it('starts a new incident when a host with an old problem dies', () => {
   ]);
 });
 
+it.each<[string, number, string, Details]>([
+  ['REPLICA_LAGGING', -21, 'ra:2', { shards: [1] }],
+  ['LATENCY_HIGH', -21, 'demo', {}],
+  ['ERROR_RATE_HIGH', -21, 'a:1', {}],
+  ['BACKUP_STALE', -21, 'demo', {}],
+  ['MEMORY_HIGH', -21, 'a:2', { shards: [1] }],
+  ['MEMORY_HIGH', 5, 'a:2', { shards: [1] }],
+  ['DISK_FULL', -21, 'a', { cluster: null, hosts: ['a'] }],
+  ['CLOCK_SKEW', 5, 'a', { cluster: null, hosts: ['a'] }],
+  ['BROKER_LOGIN_FAILED', -21, 'broker', { cluster: null }],
+  ['BACKUP_DAMAGED', 5, 'demo', {}],
+])('leaves %s at %i s out of the failure of a host', (code, offset, subject, details) => {
+  const member = during(100, null, 'BROKER_DOWN', 'b1', { cluster: null, hosts: ['a'] });
+  const failure = [...killHost(100, 'a', 1), ...member];
+  const warning = during(100 + offset, 110, code, subject, details);
+  const incident = findIncidents(toTimeline([warning, failure])).find(
+    ({ severity }) => severity === 'critical',
+  );
+  expect(incident).toMatchObject({ startedAt: 100_000, events: { length: failure.length } });
+});
+
+it.each(['REPLICA_LAGGING', 'MEMORY_HIGH'])(
+  'does not date an outage from an earlier %s',
+  (code) => {
+    const events = toTimeline([
+      during(0, 40, code, 'a:2', { shards: [1] }),
+      unavailable(21, 30, 1),
+    ]);
+    expect(findIncidents(events)).toMatchObject([{ startedAt: 0 }, { startedAt: 21_000 }]);
+  },
+);
+
+it.each([
+  ['REPLICA_LAGGING', 5, 'REPLICA_UNREACHABLE'],
+  ['REPLICA_LAGGING', 21, 'LINK_DOWN'],
+  ['REPLICA_LAGGING', 21, 'REPLICA_OUT_OF_SYNC'],
+  ['SERVER_BUSY', 21, 'REPLICA_UNREACHABLE'],
+])('takes %s for an early sign if %i s later %s follows', (sign, time, code) => {
+  const events = toTimeline([
+    during(0, 40, sign, 'a:2', { shards: [1] }),
+    during(time, 40, code, 'a:2', { shards: [1] }),
+  ]);
+  expect(findIncidents(events)).toMatchObject([{ startedAt: 0, events }]);
+});
+
+it('tells memory that fills up and the outage that follows as one incident', () => {
+  const events = toTimeline([
+    during(0, 21, 'MEMORY_HIGH', 'a:2', { shards: [1], endsAs: 'problem-changed' }),
+    during(21, 40, 'MEMORY_FULL', 'a:2', { severity: 'critical', shards: [1] }),
+    unavailable(23, 40, 1, 'writes'),
+  ]);
+  expect(findIncidents(events)).toMatchObject([{ events }]);
+});
+
 it('infers an outage from a failover that no probe noticed, unless it was planned', () => {
   const failover = { proxy: 'a:1', shard: 1, master: 'a:2', replica: 'b:2', durability: 'async' };
   expect(tell(at(0, 'proxy-down', { proxy: 'a:1' }), at(2, 'failover', failover))).toEqual([

@@ -2,6 +2,7 @@
 // that fits it best in place and time, so the order in which things were noticed does not matter.
 import type { TimelineEvent } from '@undermoon/broker-api/client';
 
+import { PROBLEM_KINDS } from '../status/problem-codes.ts';
 import { describeIncident } from './describe-incident.ts';
 import { isAftermath, isFailure, listFacts, type Fact } from './facts.ts';
 import type { Incident } from './incident.ts';
@@ -42,8 +43,10 @@ export function findIncidents(events: readonly TimelineEvent[]): Incident[] {
   const failureGroups = groups.filter((group) => group.some(isFailure));
   for (const group of groups.filter(([first]) => first.hosts.length === 0 && !isFailure(first))) {
     // A problem of the control plane is a symptom if one of its members was lost at that time, as during an election.
-    const [{ start }] = group;
-    const owner = failureGroups.find((each) => each.some((fact) => isLostMember(fact, start)));
+    const symptom: Fact = { ...group[0], part: 'symptom' };
+    const owner = failureGroups.find((each) =>
+      each.some((fact) => isLostMember(fact, symptom.start) && !areUnrelated(symptom, fact)),
+    );
     if (owner === undefined) continue;
     owner.push(...group.map((fact): Fact => ({ ...fact, part: 'symptom' })));
     groups.splice(groups.indexOf(group), 1);
@@ -66,7 +69,7 @@ function hasSameCause(fact: Fact, group: Group): boolean {
   return group.some((earlier) => {
     const isRelated = fact.subject === earlier.subject || fact.proxy === earlier.subject;
     const isParent = fact.subject === earlier.proxy;
-    if (fact.start > earlier.end + GAP_MS) return false;
+    if (fact.start > earlier.end + GAP_MS || areUnrelated(fact, earlier)) return false;
     // The broker's events name only the proxy. They belong to an old problem of one of its servers only if the shard matches.
     const isSameShardEvent = fact.event.problem === undefined && sharesShard(fact, earlier);
     const isLate = isAftermath(fact) || isSameShardEvent;
@@ -79,6 +82,26 @@ function hasSameCause(fact: Fact, group: Group): boolean {
   });
 }
 
+/** Checks whether one of two facts is a warning that has nothing to do with the other, even in the same place. */
+function areUnrelated(a: Fact, b: Fact): boolean {
+  return isUnrelatedWarning(a, b) || isUnrelatedWarning(b, a);
+}
+
+function isUnrelatedWarning(fact: Fact, other: Fact): boolean {
+  const kind = PROBLEM_KINDS.get(fact.name);
+  if (kind === undefined || fact.event.severity === 'critical' || fact.name === other.name)
+    return false;
+  if (REMEDY_KINDS.test(other.name)) return false;
+  if (kind.isIndependent)
+    return kind.check === 'health' || kind.check !== PROBLEM_KINDS.get(other.name)?.check;
+  // A consequence is noticed at most a few polls before its cause. Only links are checked less often.
+  const isConsequence = fact.part !== 'cause' || kind.trafficEffect !== undefined;
+  const isFault = other.part === 'cause' || other.event.severity === 'critical';
+  return (
+    isConsequence && isFault && other.name !== 'LINK_DOWN' && fact.start < other.start - GAP_MS
+  );
+}
+
 function isLostMember({ name, start }: Fact, time: number): boolean {
   const isMember = ['ETCD_MEMBER_DOWN', 'BROKER_DOWN', 'COORDINATOR_DOWN'].includes(name);
   return isMember && Math.abs(start - time) <= ONSET_MS;
@@ -87,6 +110,7 @@ function isLostMember({ name, start }: Fact, time: number): boolean {
 function findBestGroup(fact: Fact, groups: readonly Group[]): Group | undefined {
   let best: { group?: Group; rank: number } = { rank: 0 };
   for (const group of groups) {
+    if (group.every((other) => other.part === 'note' || areUnrelated(fact, other))) continue;
     const rank = Math.max(...group.map((other) => rankFit(fact, other)));
     const isLater = group[0].start >= (best.group?.[0].start ?? 0);
     if (rank > best.rank || (rank > 0 && rank === best.rank && isLater)) best = { group, rank };

@@ -37,6 +37,8 @@ export interface ProblemKind {
   readonly downComponent?: string;
   /** Its subject can be healthy itself, and only suffer from a fault elsewhere. */
   readonly isSymptom?: true;
+  /** As a warning, it is unrelated to the failures around it. It shares an incident only with problems of its own kind. */
+  readonly isIndependent?: true;
   /** It leaves a shard with fewer usable copies of its data. */
   readonly losesCopy?: true;
   /** A drained proxy and its servers pass through this state when they restart. */
@@ -262,11 +264,13 @@ const GROUPS = {
     },
     BACKUP_DAMAGED: {
       severities: ['warning'],
+      isIndependent: true,
       check: 'backup',
       text: "Objects of a cluster's backup are [missing or altered](../operations/backup.md#damage).",
     },
     BACKUP_RETENTION_FAILING: {
       severities: ['warning'],
+      isIndependent: true,
       check: 'backup',
       text: 'An archiver with `--keep` cannot delete expired objects.',
     },
@@ -283,6 +287,7 @@ const GROUPS = {
     },
     MEMORY_HIGH: {
       severities: ['warning'],
+      isIndependent: true,
       check: 'memory',
       text: 'A master that does not evict keys uses 90% of `maxmemory`.',
     },
@@ -363,11 +368,13 @@ const GROUPS = {
     },
     DISK_FULL: {
       severities: ['warning'],
+      isIndependent: true,
       check: 'persistence',
       text: "A server's disk has less than 32 MiB and less than 5% free.",
     },
     CLOCK_SKEW: {
       severities: ['warning'],
+      isIndependent: true,
       text: "A host's clock is off by 2 seconds or more, so keys would expire early or late after a failover.",
     },
     NO_WITNESS: {
@@ -377,6 +384,7 @@ const GROUPS = {
     },
     PROXY_UNSUPPORTED: {
       severities: ['warning'],
+      isIndependent: true,
       check: 'versions',
       text: 'A proxy sends no report that this release can read, as with undermoon 0.6. Its traffic and the slots that it serves are unknown.',
     },
@@ -396,6 +404,7 @@ const GROUPS = {
     },
     USERS_WITHOUT_CONTROL_PASSWORD: {
       severities: ['warning'],
+      isIndependent: true,
       check: 'security',
       text: 'Clients can bypass the ACL users.',
     },
@@ -406,11 +415,13 @@ const GROUPS = {
     },
     REDIS_SETTING_REJECTED: {
       severities: ['warning'],
+      isIndependent: true,
       check: 'configuration',
       text: 'A server has rejected a stored Redis setting.',
     },
     CERTIFICATE_EXPIRES: {
       severities: ['critical', 'warning'],
+      isIndependent: true,
       check: 'security',
       text: 'A certificate or CA expires within 30 days. It is critical once one has expired.',
     },
