@@ -29,6 +29,7 @@ export {
   listLiveProxies,
   selectBlockedLinks,
 } from './proxies/check-connectivity.ts';
+export { isDemoting } from './proxies/role-changes.ts';
 export {
   countTaggedSlots,
   formatSlots,

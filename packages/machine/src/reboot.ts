@@ -1,5 +1,6 @@
 // A reboot is a drain with a grace period. systemd runs these steps, in the order that unit-files.ts gives them.
 // Safety depends on none of them: a machine that stops without a handover is failed over like any other.
+import { isDemoting } from '@undermoon/admin/internal';
 import { SWITCHOVERS_MS_MAX } from '@undermoon/broker-api/internal';
 import { getReplicaState, getSyncState } from '@undermoon/cluster-meta';
 import { getErrorMessage } from '@undermoon/runtime';
@@ -63,14 +64,24 @@ async function handOver(machine: Machine, graceMs: number): Promise<void> {
       .then(() => null, getErrorMessage);
   });
   // A former master can continue with a partial sync only if it follows its successor before it stops.
-  await waitAtShutdown(machine, 'wait for the new masters', SETTLE_MS, ({ shards }) => {
-    const pending = shards.find(({ id, sync, own }) =>
-      handedOver.has(id)
-        ? getReplicaState(sync, own) !== 'in-sync'
-        : getSyncState(sync) === 'promoting',
-    );
-    return pending === undefined ? null : `shard ${pending.id} is switching over`;
-  });
+  await waitAtShutdown(
+    machine,
+    'wait for the new masters',
+    SETTLE_MS,
+    async ({ proxy, shards }) => {
+      const pending = shards.find(({ id, sync, own }) =>
+        handedOver.has(id)
+          ? getReplicaState(sync, own) !== 'in-sync'
+          : getSyncState(sync) === 'promoting',
+      );
+      if (pending !== undefined) return `shard ${pending.id} is switching over`;
+      if (proxy?.isDrained !== true) return null;
+      const isWaiting = await machine.withBroker((broker) =>
+        isDemoting(broker, proxy.proxyAddress),
+      );
+      return isWaiting ? 'a former master does not follow its successor yet' : null;
+    },
+  );
 }
 
 /**

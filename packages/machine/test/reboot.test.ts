@@ -31,6 +31,13 @@ it('takes its masters back after a reboot, unless an operator drained it', CPU_B
   expect([countMasters(), await client.drainedProxies()]).toEqual([0, ['10.0.0.1:6001']]);
 });
 
+it('ends a handover only once its former masters are replicas', CPU_BOUND, async () => {
+  const [site, first] = await createCluster();
+  site.cluster.demotesUntilMs = site.scheduler.nowMs + 5000;
+  await runStep(site, first, 'handover');
+  expect(site.scheduler.nowMs).toBeGreaterThanOrEqual(site.cluster.demotesUntilMs);
+});
+
 it('does not hold up a shutdown without a partner or a quorum', CPU_BOUND, async () => {
   const [site, first, ...others] = await createCluster();
   const startedAt = site.scheduler.nowMs;

@@ -149,21 +149,24 @@ async function describeNeededReplica(
 }
 
 /**
- * A server that stops as a master needs a full sync, and its shard's record lists it as in sync before it follows its
- * successor. No data depends on this wait, so it ends without an error.
+ * Checks whether a server of a drained proxy still runs as a master. It would need a full sync if it stopped now, although
+ * its shard's record may already list it as in sync.
  */
+export async function isDemoting(broker: BrokerClient, address: NodeAddress): Promise<boolean> {
+  const backends = await fetchBackends(broker, address);
+  return backends.some(
+    ({ peers, status }) => peers.length > 0 && status?.observedRole === 'master',
+  );
+}
+
+/** No data depends on this wait, so it ends without an error. */
 async function waitForDemotions(
   broker: BrokerClient,
   address: NodeAddress,
   signal: AbortSignal,
 ): Promise<void> {
   const deadline = performance.now() + DEMOTION_WAIT_MS;
-  while (performance.now() < deadline) {
-    const backends = await fetchBackends(broker, address);
-    if (
-      !backends.some(({ peers, status }) => peers.length > 0 && status?.observedRole === 'master')
-    )
-      return;
+  while (performance.now() < deadline && (await isDemoting(broker, address))) {
     await sleep(TAKEOVER_POLL_MS, signal);
     throwIfAborted(signal);
   }
