@@ -93,6 +93,13 @@ it('updates the labels of a registered proxy and keeps omitted ones', async () =
   });
 });
 
+it('changes nothing if the proxy belongs to another cluster', async () => {
+  const before = await client.store();
+  const { code, stderr } = await add(2, '--weight', '80', '--cluster', 'other');
+  expect([code, stderr]).toEqual([1, expect.stringContaining('belongs to cluster demo')]);
+  expect((await client.store()).proxies).toEqual(before.proxies);
+});
+
 it(
   'forces a blocked failover and re-enables the proxy',
   {

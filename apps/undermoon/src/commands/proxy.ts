@@ -129,8 +129,16 @@ async function list({ admin, invocation }: Call): Promise<void> {
   }
 }
 
-async function add({ admin, invocation }: Call): Promise<void> {
+async function add({ admin, broker, invocation }: Call): Promise<void> {
   const options = { ...admin, ...readRegistration(invocation) };
+  const { cluster } = options;
+  const address = readProxyAddress(invocation);
+  const known = cluster && (await broker.topology()).proxies.get(address);
+  const owner = known ? getOwner(known) : null;
+  if (owner !== null && owner !== cluster) {
+    const message = `proxy ${address} is registered, but belongs to cluster ${owner}. To change this, run "undermoon proxy assign ${address} ${cluster}"`;
+    throw new AdminError('REFUSED', message);
+  }
   const result = await registerProxy(options).catch((error: unknown) => {
     // The message starts with the option name. Only `redis` is not validated earlier, and its flag has the same
     // name.
@@ -139,12 +147,7 @@ async function add({ admin, invocation }: Call): Promise<void> {
     throw error;
   });
   const { proxy, wasKnown, wasFailed, isReachable } = result;
-  const { proxyAddress: address, nodeAddresses: redis, host } = proxy;
-  const owner = getOwner(proxy);
-  if (options.cluster !== undefined && owner !== null && owner !== options.cluster) {
-    const message = `proxy ${address} is registered, but belongs to cluster ${owner}. To change this, run "undermoon proxy assign ${address} ${options.cluster}"`;
-    throw new AdminError('REFUSED', message);
-  }
+  const { nodeAddresses: redis, host } = proxy;
   if (invocation.has('json')) {
     printJson({ added: address, redis, host, wasKnown, wasFailed, isReachable });
     return;
