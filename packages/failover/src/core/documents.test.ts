@@ -77,6 +77,16 @@ describe('documents of a cluster', () => {
     );
   });
 
+  test('mark the servers of a new shard, which must be checked for foreign keys', () => {
+    const nodes = CLUSTER.nodes.map((node) => ({ ...node, shard: 0 }));
+    const listMarks = (layout?: 'shards') =>
+      buildDocuments({ ...CLUSTER, layout, nodes }, [])[0]!.meta.nodes.map(
+        ({ sync }) => sync?.isNew,
+      );
+    expect(listMarks('shards')).toEqual([true, true]);
+    expect(listMarks()).toEqual([undefined, undefined]);
+  });
+
   test('are ranked: explicitly requested, importing, without slots, then the rest', () => {
     const rankOf = (first: readonly (typeof A)[]): Record<string, number> =>
       Object.fromEntries(
