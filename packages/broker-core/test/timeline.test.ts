@@ -201,6 +201,19 @@ test('records a clean restart only if it interrupted a promotion with async dura
   expect(await restart(1)).toContain('master-restarted');
 });
 
+test('records no warning for the sync after a clean restart', async () => {
+  const running = await startSyncedCluster({ proxies: 2, nodes: 4 });
+  const next = await follow(running.client);
+  const [restarted, other] = getShards(running).map((shard) =>
+    buildSyncRequest(shard, 'mark-out-of-sync'),
+  );
+  await running.client.syncShards([
+    { ...restarted!, masterRunId: 'f'.repeat(40), isCleanRestart: true },
+    other!,
+  ]);
+  expect((await next()).map(({ severity }) => severity)).toEqual(['info', 'warning']);
+});
+
 test('records one event per operation on a large cluster', async () => {
   const running = await startSyncedCluster({ proxies: 8, nodes: 12 });
   const { client } = running;

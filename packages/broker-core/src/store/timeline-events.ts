@@ -209,7 +209,11 @@ function describeShardEvent(
     return { ...base, severity: isFilling ? 'info' : 'warning', message };
   }
   // A former master is out of sync after every promotion, even a planned one. A failover has its own warning.
-  const severity = isFormerMaster || isFilling ? 'info' : 'warning';
+  // After a clean restart of a whole shard, its replicas must sync again.
+  const isResuming =
+    command.kind === 'sync-shards' &&
+    command.requests.some((request) => request.master === master && request.isCleanRestart);
+  const severity = isFormerMaster || isFilling || isResuming ? 'info' : 'warning';
   return { ...base, severity, message: `${subject} is out of sync.` };
 }
 
@@ -481,7 +485,9 @@ function indexBlockedFailovers(state: StoreState): ReadonlyMap<NodeAddress, Bloc
 // All replicas of a large cluster can change in one mutation.
 function summarize(drafts: readonly Draft[]): Draft[] {
   const groups = groupBy(drafts, (draft) =>
-    /^(?:replica|shard|server)-/.test(draft.kind) ? `${draft.kind} ${draft.cluster}` : draft,
+    /^(?:replica|shard|server)-/.test(draft.kind)
+      ? `${draft.kind} ${draft.cluster} ${draft.severity}`
+      : draft,
   );
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
