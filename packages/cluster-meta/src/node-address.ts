@@ -1,8 +1,9 @@
 /** `host:port`, the host being a name, an IPv4 address, or an IPv6 address in brackets. */
 export type NodeAddress = string & { readonly __brand: 'NodeAddress' };
 
-// Addresses appear in replies and logs, so whitespace and control characters are rejected.
-const ADDRESS = /^(?:\[[0-9A-Fa-f:.]+(?:%[\w.-]+)?\]|[^\s\p{C}:[\]]+):(?<port>\d{1,5})$/u;
+// Addresses appear unquoted in replies, logs and the commands that `status` suggests, so a host may have only the
+// characters of host names. `#` is for the tags that a proxy adds internally, and is harmless within a shell word.
+const ADDRESS = /^(?:\[[0-9A-Fa-f:.]+(?:%[\w.-]+)?\]|[\p{L}\d_][\p{L}\d_.#-]*):(?<port>\d{1,5})$/u;
 const ADDRESS_LENGTH_MAX = 300;
 const PORT_MAX = 65_535;
 
