@@ -98,6 +98,14 @@ describe('malformed responses', () => {
     expect(broker.requests).toEqual(['GET /healthz HTTP/1.1']);
   });
 
+  test('names the setting that the broker has rejected', async () => {
+    const body = { error: 'INVALID_CONFIG', key: 'hz', value: '20', message: 'FIELD_NOT_FOUND' };
+    const broker = await startScriptedBroker(http(400, JSON.stringify(body)));
+    await expect(createClient([broker.at]).changeClusterConfig('demo', { hz: 20 })).rejects.toThrow(
+      'INVALID_CONFIG for "hz": FIELD_NOT_FOUND',
+    );
+  });
+
   test('does not treat an error as a missing proxy', async () => {
     const broker = await startScriptedBroker(http(500, '{"error":"EXTERNAL"}'));
     await expect(createClient([broker.at]).proxy(ADDRESS)).rejects.toMatchObject({

@@ -210,7 +210,13 @@ function responseError(
   const detail = { broker, status, field: field ?? key, ...extra };
   // A newer broker has further codes. Its message still says what to do.
   const known = isBrokerErrorCode(code) ? code : (CODE_BY_STATUS[status] ?? 'RESPONSE_TOO_NEW');
-  return new BrokerClientError(known, `${context} ${code}${message ? `: ${message}` : ''}`, detail);
+  // The message of INVALID_CONFIG is only a code, as in undermoon 0.6.2.
+  const summary = key === undefined ? code : `${code} for ${JSON.stringify(key)}`;
+  return new BrokerClientError(
+    known,
+    `${context} ${summary}${message ? `: ${message}` : ''}`,
+    detail,
+  );
 }
 
 // undermoon 0.6.2, and gateways in front of a broker, send these statuses without an error code.
