@@ -3,6 +3,6 @@ import { cliWithZod, copySwaggerUi } from '../../tsup.base.ts';
 
 // The bundled console looks for its page next to the bundle.
 export default cliWithZod(async () => {
-  await buildWeb('dist/web');
+  await buildWeb('dist/undermoon-console');
   await copySwaggerUi();
 });

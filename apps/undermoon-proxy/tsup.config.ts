@@ -29,7 +29,7 @@ async function buildConsole(): Promise<void> {
       esbuild.conditions = ['@undermoon/source', 'module'];
     },
   });
-  await buildWeb('dist/upstream-web', 'upstream/main.tsx');
+  await buildWeb('dist/undermoon-upstream', 'upstream/main.tsx');
 }
 
 export default cli({

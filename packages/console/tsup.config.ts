@@ -3,7 +3,7 @@ import { buildWeb } from './web/build.ts';
 
 export default lib({
   onSuccess: async () => {
-    await buildWeb('dist/web');
-    await buildWeb('dist/upstream-web', 'upstream/main.tsx');
+    await buildWeb('dist/undermoon-console');
+    await buildWeb('dist/undermoon-upstream', 'upstream/main.tsx');
   },
 });

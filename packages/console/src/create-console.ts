@@ -15,7 +15,7 @@ import {
 export interface ConsoleOptions {
   /** The path of the page below the broker's `basePath`, such as `/console`. Use the same on all brokers. Default: `/`. */
   readonly path?: string | undefined;
-  /** The directory with the files of the page. Default: `dist/web` of this package, which a bundle must copy. */
+  /** The directory with the files of the page. Default: `dist/undermoon-console` of this package, which a bundle must copy. */
   readonly webDirectory?: string | undefined;
 }
 
@@ -28,7 +28,7 @@ export function createConsole(options: ConsoleOptions = {}): BrokerConsole {
   const unknown = findUnknownOption(options, ['path', 'webDirectory']);
   if (unknown !== null) throw new ConsoleError('INVALID_OPTION', unknown);
   const prefix = toPrefix(options.path ?? '/');
-  const webDirectory = options.webDirectory ?? findWebDirectory('web');
+  const webDirectory = options.webDirectory ?? findWebDirectory('undermoon-console');
   const controller = new AbortController();
   let services: Services | null = null;
   const apiRoutes = Object.entries(API_ROUTES).map(([name, route]): ConsoleRoute => {

@@ -39,7 +39,7 @@ const CONTENT_TYPES: Readonly<Record<string, string>> = {
 
 const PAGE = 'index.html';
 export const MISSING_FILES_MESSAGE =
-  'The files of the web console are missing. In a checkout, run "pnpm build". In a bundle, mark @undermoon/console as external, or copy its dist/web and set webDirectory.';
+  'The files of the web console are missing. In a checkout, run "pnpm build". In a bundle, mark @undermoon/console as external, or copy its dist/undermoon-console and set webDirectory.';
 const MISSING_FILES: ConsoleResponse = {
   status: 404,
   headers: { ...HEADERS, 'content-type': 'text/plain; charset=utf-8' },
@@ -52,8 +52,11 @@ interface StaticRoute extends ConsoleRoute {
   readonly handle: (request: FileRequest) => Promise<ConsoleResponse>;
 }
 
-/** Finds a built page, from `src` or `dist` of this package or from `dist` of a command. Empty if unknown. */
-export function findWebDirectory(name: 'web' | 'upstream-web'): string {
+/**
+ * Finds a built page, from `src` or `dist` of this package or from `dist` of a command. Empty if unknown. In an
+ * application's bundle, this looks in that application's `dist`, so the names must not be those of its own folders.
+ */
+export function findWebDirectory(name: 'undermoon-console' | 'undermoon-upstream'): string {
   // `import.meta` is empty in a CommonJS bundle.
   return import.meta.url ? path.join(fileURLToPath(import.meta.url), '../../dist', name) : '';
 }

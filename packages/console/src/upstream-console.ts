@@ -93,7 +93,7 @@ function loadToken({ address, token, logger }: UpstreamConsoleOptions): Secret |
 }
 
 function createResponder(collector: UpstreamCollector, token: Secret | null) {
-  const files = createStaticRoutes('', findWebDirectory('upstream-web'));
+  const files = createStaticRoutes('', findWebDirectory('undermoon-upstream'));
   const routes: {
     [R in keyof UpstreamRoutes]: (query: URLSearchParams) => Promise<UpstreamRoutes[R]['response']>;
   } = {
