@@ -1,5 +1,8 @@
 import { problem, type Problem } from './problem.ts';
 
+/** The versions in which `require()` can load an ES module. */
+const NODE_VERSIONS = '^20.19 || >=22.12';
+
 /** The package.json fields that the checks read. */
 export interface Manifest {
   readonly name?: string;
@@ -68,7 +71,8 @@ function checkPublished(member: Member): Problem[] {
   if (!manifest.description) messages.push('description is missing');
   if (manifest.license !== 'Apache-2.0') messages.push('license must be Apache-2.0');
   if (manifest.type !== 'module') messages.push('type must be module');
-  if (manifest.engines?.node !== '>=20.19') messages.push('engines.node must be >=20.19');
+  if (manifest.engines?.node !== NODE_VERSIONS)
+    messages.push(`engines.node must be ${NODE_VERSIONS}`);
   if (!manifest.files?.includes('dist')) messages.push('files must include dist');
   if (manifest.repository !== undefined) {
     messages.push('repository must not be set: the release script adds it');
