@@ -1,5 +1,5 @@
 // Runs the commands of docs/guides/manual-setup.md on loopback addresses. Namespaces keep the ports private, and end
-// all processes with the shell.
+// all processes with the shell. It runs alone, because three machines with TLS take both cores while they start.
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
