@@ -9,14 +9,20 @@ import { isDownCode, PROBLEM_KINDS } from '../status/problem-codes.ts';
 /** The events that put something else in the place of a failed component. */
 const REPLACEMENT_KINDS = new Set(['proxy-replaced', 'server-removed', 'shard-recreated']);
 
-/** Describes a group, whose first fact is the one that it was formed around. */
-export function describeIncident(group: readonly [Fact, ...Fact[]]): Incident {
+/**
+ * Describes a group, whose first fact is the one that it was formed around.
+ * @param overlapsOutage See `findEffect`.
+ */
+export function describeIncident(
+  group: readonly [Fact, ...Fact[]],
+  overlapsOutage: boolean,
+): Incident {
   const facts = group.toSorted((a, b) => a.start - b.start);
   const events = facts.flatMap((fact) => fact.events).toSorted((a, b) => a.id - b.id);
   const faults = facts.filter(({ part }) => part !== 'note');
   const found = facts.filter(({ part }) => part === 'cause' || part === 'act');
   const causes = found.length > 0 ? found : [group[0]];
-  const { effect, start: effectStart, end: effectEnd } = findEffect(facts);
+  const { effect, start: effectStart, end: effectEnd } = findEffect(facts, overlapsOutage);
   // A coordinator has reported a proxy, and nothing has followed yet. Such an incident lasts until the report is withdrawn.
   const isSuspected =
     causes.every(({ name }) => name === 'proxy-down') && events.at(-1)?.kind === 'proxy-down';
@@ -146,6 +152,7 @@ function describeSteps(facts: readonly Fact[]): string[] {
   };
   const last = (pattern: RegExp): string | undefined =>
     facts.findLast(({ name }) => pattern.test(name))?.name;
+  const added = facts.filter(({ name }) => name === 'server-added').length;
   const remedies = facts.filter(
     ({ part, event }) =>
       part === 'note' && event.actor !== null && !event.kind.startsWith('proxy-re'),
@@ -158,7 +165,11 @@ function describeSteps(facts: readonly Fact[]): string[] {
     ...(last(/^proxy-evacuated$/) ? ["the proxy's masters switched over to replicas"] : []),
     ...list('shard-recreated', 'recreated empty on', 'server'),
     ...list('proxy-replaced', 'brought in the spare proxy', 'replacement'),
-    ...list('server-added', 'started a new replica on', 'server'),
+    ...list(
+      'server-added',
+      added > 1 ? 'started new replicas on' : 'started a new replica on',
+      'server',
+    ),
     ...(last(/^(?:spare-missing|proxy-re|server-added)/) === 'spare-missing'
       ? ['no spare was available']
       : []),

@@ -26,8 +26,14 @@ const FAILURES = {
   writes: 'be written',
 };
 
-/** Returns what the facts of an incident have meant for clients, and when. If it never began, `start` is `Infinity` and `end` is `-Infinity`. */
-export function findEffect(facts: readonly Fact[]): {
+/**
+ * Returns what the facts of an incident have meant for clients, and when. If it never began, `start` is `Infinity` and `end` is `-Infinity`.
+ * @param overlapsOutage Whether one of its shards was unavailable meanwhile, even if that is part of another incident.
+ */
+export function findEffect(
+  facts: readonly Fact[],
+  overlapsOutage: boolean,
+): {
   effect: IncidentEffect;
   start: number;
   end: number;
@@ -52,6 +58,9 @@ export function findEffect(facts: readonly Fact[]): {
     ...(outages.length + failedCommands === 0 ? new Set(symptoms) : []),
     ...losses,
   ];
+  // A lost replica can be the reason why the failover of another incident is blocked.
+  if (parts.length === 0 && overlapsOutage)
+    parts.push('this overlaps with an outage of the same shard, which is listed separately');
   // After a critical event, "none" would claim too much, because probes miss an outage of a few seconds.
   if (parts.length === 0 && facts.some(({ event }) => event.severity === 'critical'))
     parts.push('no effect on clients was observed');

@@ -276,6 +276,21 @@ it('ends an incident without an effect when the server is replaced', () => {
   ]);
 });
 
+it('does not call a lost replica harmless while its shard is unavailable', () => {
+  const master = during(5, null, 'PROXY_UNREACHABLE', 'a:1', { severity: 'critical', shards: [1] });
+  const tellWithReplicaOf = (shard: number) =>
+    tell(
+      during(0, null, 'REPLICA_UNREACHABLE', 'b:2', { shards: [shard] }),
+      master,
+      unavailable(5, null, 1),
+    );
+  expect(tellWithReplicaOf(1)).toEqual([
+    expect.stringContaining('b:2 on host b failed. This overlaps with an outage of the same shard'),
+    expect.stringContaining('Shard 1 of demo cannot be read or written'),
+  ]);
+  expect(tellWithReplicaOf(2)[0]).toContain('b:2 on host b failed. No effect on clients');
+});
+
 it('dates an outage from the first failed command, which precedes the probes', () => {
   const problem = {
     code: 'COMMANDS_FAILED',

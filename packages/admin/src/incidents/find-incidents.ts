@@ -59,7 +59,21 @@ export function findIncidents(events: readonly TimelineEvent[]): Incident[] {
     const group = findBestGroup(fact, groups);
     if (group !== undefined || fact.part === 'symptom') add(fact, group);
   }
-  return groups.map(describeIncident).toSorted((a, b) => a.startedAt - b.startedAt || a.id - b.id);
+  const outages = facts.filter(({ event }) => event.problem?.access);
+  return groups
+    .map((group) => describeIncident(group, overlapsOutage(group, outages)))
+    .toSorted((a, b) => a.startedAt - b.startedAt || a.id - b.id);
+}
+
+/** Checks whether a shard was unavailable while one of its components in this group was down. */
+function overlapsOutage(group: Group, outages: readonly Fact[]): boolean {
+  return group
+    .filter(isFailure)
+    .some((fact) =>
+      outages.some(
+        (outage) => sharesShard(fact, outage) && fact.start < outage.end && outage.start < fact.end,
+      ),
+    );
 }
 
 function hasSameCause(fact: Fact, group: Group): boolean {
