@@ -417,8 +417,9 @@ export class ReplicationRunner {
       worker.stop();
       this.#workers.delete(address);
     }
-    // The table of permits has a fixed size, and current servers take precedence.
-    if (entries.size + this.#retired.size > LOCAL_NODES_MAX) this.#releaseRetired();
+    // The table of permits has a fixed size, and current servers take precedence. A retired server can still be listed.
+    if (new Set([...entries.keys(), ...this.#retired]).size > LOCAL_NODES_MAX)
+      this.#releaseRetired();
     for (const [address, entry] of entries) {
       if (isInShard(entry)) this.#retired.delete(address);
       const assignment = {
