@@ -15,7 +15,7 @@ import type { Client } from '../request/context.ts';
 import { type Session, SLOW_PATH } from '../session/session.ts';
 import { parkForReplies } from './command-order.ts';
 
-/** Commands that need no particular binding, or choose it themselves. */
+/** Commands that the proxy answers itself, so any binding will do. A transaction chooses its binding later. */
 const NEUTRAL: ReadonlySet<number> = new Set([
   COMMAND_ID.CLIENT_CACHING,
   COMMAND_ID.ECHO,

@@ -150,7 +150,7 @@ export class Ownership {
     if (cluster === null) return;
     this.#isAdmitted = true;
     this.existingData = undefined;
-    // The remembered mark is read only once the server has left the cluster, so it already says `released`.
+    // The mark matters only after the server has left the cluster, so it is remembered as `released` from the start.
     this.#remembered = { runId, mark: { cluster, clusterId, isReleased: true, limits: [] } };
   }
 
