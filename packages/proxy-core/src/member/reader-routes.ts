@@ -55,6 +55,8 @@ export class ReaderRoutes {
   #version: unknown = null;
   #isStopped = false;
   #cancelTimer: CancelTimer = () => undefined;
+  /** Cancels the call of `onChange` that is due, or `null` if none is. */
+  #cancelChange: CancelTimer | null = null;
 
   constructor(options: ReaderRoutesOptions, onChange: () => void) {
     this.#options = options;
@@ -72,9 +74,7 @@ export class ReaderRoutes {
       const proxies = [...own, ...getPeerAddresses(table)];
       this.#routes = new Map(proxies.map((proxy) => [proxy, this.#routes.get(proxy) ?? []]));
       this.#calls.retain(proxies);
-      // Every proxy asks every other. This keeps a large cluster, which is still applying the change, to 1,000 calls
-      // per second.
-      this.#schedule(Math.max(POLL.minMs, proxies.length ** 2));
+      this.#schedule(Math.max(POLL.minMs, this.#roundMs));
     }
     const inZone = new Set(
       table.meta?.members?.flatMap(({ address, zone }) => (zone === table.zone ? address : [])),
@@ -89,7 +89,13 @@ export class ReaderRoutes {
     this.#isStopped = true;
     this.#routes.clear();
     this.#cancelTimer();
+    this.#cancelChange?.();
     this.#calls.retain([]);
+  }
+
+  /** The time for every proxy to ask every other, if the whole cluster makes 1,000 calls per second. */
+  get #roundMs(): number {
+    return this.#routes.size ** 2;
   }
 
   /** Polls all proxies after `delayMs`, and then at growing intervals. It replaces the previous schedule. */
@@ -107,7 +113,11 @@ export class ReaderRoutes {
     const routes = reply.value.items.flatMap((item) => this.#parseRoute(item) ?? []);
     if (isDeepEqual(routes, this.#routes.get(proxy))) return;
     this.#routes.set(proxy, routes);
-    this.#onChange();
+    // Each change installs a routing table, so the replies of one round are applied together.
+    this.#cancelChange ??= this.#options.clock.after(Math.min(this.#roundMs, POLL.timeoutMs), () => {
+      this.#cancelChange = null;
+      this.#onChange();
+    });
   }
 
   /** Parses one master of `writeInSync`. If this proxy has one of its replicas, the route names only this proxy. */
