@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { createBrokerClient } from '@undermoon/broker-api/client';
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import {
   startCluster,
@@ -182,10 +183,15 @@ async function startProxies(count: number): Promise<Installation> {
 /** The stand-ins run in this process, each on its own loopback address, and are all members of clusters. */
 async function startStandIns(count: number): Promise<Installation> {
   const cluster = await startLocalCluster({ shards: 0, spareProxies: 0 });
-  const { brokerClient } = cluster;
+  // Until the coordinators start, the broker polls and reports every member as broken, which delays its replies.
+  const brokerClient = createBrokerClient({
+    brokers: [cluster.brokerUrl],
+    timeoutMs: START_TIMEOUT_MS,
+  });
   const port = await freePort();
   const standIns: StandIn[] = [];
   const stop = async (): Promise<void> => {
+    await brokerClient.close();
     await cluster.stop();
     for (const standIn of standIns) standIn.close();
   };
