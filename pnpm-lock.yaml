@@ -902,6 +902,9 @@ importers:
       '@undermoon/admin':
         specifier: workspace:*
         version: link:../../packages/admin
+      '@undermoon/broker-api':
+        specifier: workspace:*
+        version: link:../../packages/broker-api
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../../packages/cluster-meta
