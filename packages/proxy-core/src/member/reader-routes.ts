@@ -114,10 +114,13 @@ export class ReaderRoutes {
     if (isDeepEqual(routes, this.#routes.get(proxy))) return;
     this.#routes.set(proxy, routes);
     // Each change installs a routing table, so the replies of one round are applied together.
-    this.#cancelChange ??= this.#options.clock.after(Math.min(this.#roundMs, POLL.timeoutMs), () => {
-      this.#cancelChange = null;
-      this.#onChange();
-    });
+    this.#cancelChange ??= this.#options.clock.after(
+      Math.min(this.#roundMs, POLL.timeoutMs),
+      () => {
+        this.#cancelChange = null;
+        this.#onChange();
+      },
+    );
   }
 
   /** Parses one master of `writeInSync`. If this proxy has one of its replicas, the route names only this proxy. */
