@@ -1,4 +1,3 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
@@ -40,7 +39,7 @@ test('applies the replies of all proxies in one change, without waiting for a si
   routes.useTable(table);
 
   for (const poll of timers.splice(0)) poll();
-  await nextTurn();
+  await expect.poll(() => routes.useTable(table)).toHaveLength(3);
   for (const callback of timers.splice(0)) callback();
 
   expect(onChange).toHaveBeenCalledTimes(1);
