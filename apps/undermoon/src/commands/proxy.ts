@@ -129,16 +129,23 @@ async function list({ admin, invocation }: Call): Promise<void> {
   }
 }
 
+function checkOwner(
+  address: NodeAddress,
+  proxy: Pick<StoredProxy, 'cluster' | 'assignedTo'>,
+  cluster: string | undefined,
+): void {
+  const owner = getOwner(proxy);
+  if (cluster === undefined || owner === null || owner === cluster) return;
+  const message = `proxy ${address} is registered, but belongs to cluster ${owner}. To change this, run "undermoon proxy assign ${address} ${cluster}"`;
+  throw new AdminError('REFUSED', message);
+}
+
 async function add({ admin, broker, invocation }: Call): Promise<void> {
   const options = { ...admin, ...readRegistration(invocation) };
   const { cluster } = options;
   const address = readProxyAddress(invocation);
   const known = cluster && (await broker.topology()).proxies.get(address);
-  const owner = known ? getOwner(known) : null;
-  if (owner !== null && owner !== cluster) {
-    const message = `proxy ${address} is registered, but belongs to cluster ${owner}. To change this, run "undermoon proxy assign ${address} ${cluster}"`;
-    throw new AdminError('REFUSED', message);
-  }
+  if (known) checkOwner(address, known, cluster);
   const result = await registerProxy(options).catch((error: unknown) => {
     // The message starts with the option name. Only `redis` is not validated earlier, and its flag has the same
     // name.
@@ -147,6 +154,8 @@ async function add({ admin, broker, invocation }: Call): Promise<void> {
     throw error;
   });
   const { proxy, wasKnown, wasFailed, isReachable } = result;
+  // The proxy may have been assigned in the meantime.
+  checkOwner(address, proxy, cluster);
   const { nodeAddresses: redis, host } = proxy;
   if (invocation.has('json')) {
     printJson({ added: address, redis, host, wasKnown, wasFailed, isReachable });
