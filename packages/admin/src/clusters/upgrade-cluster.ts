@@ -14,7 +14,7 @@ import {
 } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { withProbe, type NodeAccess } from '../node-probe.ts';
-import { isMovingMasters } from '../proxies/role-changes.ts';
+import { isMovingMasters, waitForDemotions } from '../proxies/role-changes.ts';
 import { withMonitor, type ClusterMonitor } from '../monitor/cluster-monitor.ts';
 import { findBlocker, MAINTENANCE_EXEMPTIONS } from '../status/judge/health.ts';
 import {
@@ -227,6 +227,7 @@ async function upgradeProxy(
       ? 'its former masters are still in their shards'
       : null,
   );
+  await poll(upgrade, address, () => waitForDemotions(broker, address, upgrade.signal));
   const mayBeDown = proxy.isDrained || proxy.cluster === null;
   const drained = await waitUntilAvailable(upgrade, address, { mayBeDown });
   if (!drained.isDrained || hasMasters(drained)) {

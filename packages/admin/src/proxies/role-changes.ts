@@ -159,8 +159,8 @@ export async function isDemoting(broker: BrokerClient, address: NodeAddress): Pr
   );
 }
 
-/** No data depends on this wait, so it ends without an error. */
-async function waitForDemotions(
+/** Waits while `isDemoting`. No data depends on this wait, so it ends after 10 s without an error. */
+export async function waitForDemotions(
   broker: BrokerClient,
   address: NodeAddress,
   signal: AbortSignal,
