@@ -19,6 +19,8 @@ import { ProxyCalls } from '../sockets/proxy-calls.ts';
  * Other proxies may get new metadata later than this one, so the interval starts short after a change, and then grows.
  */
 const POLL = { minMs: 50, maxMs: 60_000, factor: 3, timeoutMs: 2000 } as const;
+/** Kept low, because the polls follow each change of the metadata, when the proxies have more urgent work. */
+const CLUSTER_CALLS_PER_SECOND = 200;
 
 /** Writes the reply to UMCTL INSYNC: for each local master, its slots and the proxies of its in-sync replicas. */
 export function writeInSync(
@@ -93,9 +95,9 @@ export class ReaderRoutes {
     this.#calls.retain([]);
   }
 
-  /** The time for every proxy to ask every other, if the whole cluster makes 1,000 calls per second. */
+  /** The time for every proxy to ask every other, at the rate that the whole cluster may use. */
   get #roundMs(): number {
-    return this.#routes.size ** 2;
+    return Math.min((1000 * this.#routes.size ** 2) / CLUSTER_CALLS_PER_SECOND, POLL.maxMs);
   }
 
   /** Polls all proxies after `delayMs`, and then at growing intervals. It replaces the previous schedule. */
