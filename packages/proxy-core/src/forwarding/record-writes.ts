@@ -35,7 +35,7 @@ export function recordWrites(
   if (slot >= 0) return writes.add(slot, clock);
   if (slot !== SLOTS_DIFFER) return writes.addAll(clock);
   // The keys are in several slots, so parts of the command may go through other proxies.
-  writes.hasSplit = true;
+  writes.mayUsePeers = true;
   for (let i = 0; i < keys.count && !writes.isFull; i++) {
     const index = keys.indexes[i] ?? 0;
     writes.add(uncheckedKeySlot(bytes, argStart[index] ?? 0, argEnd[index] ?? 0), clock);

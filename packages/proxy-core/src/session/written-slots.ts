@@ -11,7 +11,7 @@ export class WrittenSlots {
   /** The monotonic time of the first write that no WAIT has covered, or `Infinity` if there is none. */
   sinceMs: number = Infinity;
   /** True once even a client of the cluster port may have written through other proxies: by a split or UMFORWARD. */
-  hasSplit = false;
+  mayUsePeers = false;
   /**
    * All slots in `[low, high]` are recorded, so `add` can skip them. The range starts empty, and is the last written
    * slot as long as `#listed` is in use.

@@ -123,7 +123,7 @@ export function waitForReplicas(client: Client, command: Buffer, timeoutMs: numb
   const scope = { slots, recent: writes.listRecent(), sinceMs: writes.sinceMs, changes: [] };
   const request = { ...scope, args, timeoutMs, hopsLeft: HOPS_MAX, isForwarded: false };
   // The parts of a split write may have gone through other proxies, which only the routes in `splitBy` reach.
-  const routes = (writes.hasSplit ? context.splitBy : null) ?? context;
+  const routes = (writes.mayUsePeers ? context.splitBy : null) ?? context;
   new WaitCall(client, routes, request, finish).begin();
 }
 
