@@ -1,5 +1,6 @@
 import { mkdirSync, readdirSync, rmSync, statSync, truncateSync } from 'node:fs';
 import path from 'node:path';
+import { assignProxy } from '@undermoon/admin';
 import { findRedis7, findValkey, type RedisServer, until } from '@undermoon/testkit';
 import { expect } from 'vitest';
 import { clusterDocument, requestBroker } from '../../src/broker-http.ts';
@@ -124,6 +125,13 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
     name: 'reused-servers',
     title: 'a new cluster gets a server with old keys that rejects FLUSHALL',
     async run({ site, onCall, spares }) {
+      const assignSpares = (cluster: string | null) =>
+        Promise.all(
+          spares.map(({ proxy }) =>
+            assignProxy({ ...site.admin, address: proxy.address, cluster }),
+          ),
+        );
+      await assignSpares(null);
       for (const spare of spares) await spare.installServers();
       const { proxy, servers } = spares[0]!;
       const server = servers[0]!;
@@ -132,11 +140,12 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
       await queryText(server.address, 'EVAL', script, '0');
       await queryText(server.address, 'ACL', 'SETUSER', 'default', '-flushall');
       const route = '/clusters/meta/reused';
-      const created = await requestBroker(site.brokerUrl, 'POST', route, {
-        shards: 2,
-        replicas: 1,
-      });
-      expect(created).toMatchObject({ status: 200 });
+      const create = (query = '') =>
+        requestBroker(site.brokerUrl, 'POST', route + query, { shards: 2, replicas: 1 });
+      // The coordinators may have reported the spares while their servers restarted.
+      const isPossible = async () => (await create('?dry_run=true')).status === 200;
+      await until('the spares are in service', isPossible, WAIT);
+      expect(await create()).toMatchObject({ status: 200 });
       const { message, fix } = await onCall.findRecorded('SERVER_NOT_RESET', server.address);
       expect(message).toContain('FLUSHALL');
       for (const key of ['{a}', '{b}'])
@@ -149,6 +158,7 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
       await onCall.expectResolved();
       await onCall.waitUntilQuiet();
       expect(await requestBroker(site.brokerUrl, 'DELETE', route)).toMatchObject({ status: 200 });
+      await assignSpares(CLUSTER);
     },
   },
 ];
