@@ -33,7 +33,7 @@ const WARM_UP_MS = 15_000;
 const SAMPLE_MS = 30_000;
 const START_TIMEOUT_MS = 120_000;
 /** Until they have their metadata, all stand-ins are inspected continuously, which saturates two cores. */
-const SETTLE_TIMEOUT_MS = 300_000;
+const SETTLE_TIMEOUT_MS = 900_000;
 const STAND_IN_CLUSTER_SIZE = 100;
 /** The number of concurrent registrations. */
 const BATCH_SIZE = 10;
