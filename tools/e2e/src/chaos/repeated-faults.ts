@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict';
 import { availableParallelism, loadavg } from 'node:os';
 import { setTimeout as wait } from 'node:timers/promises';
+import { deriveDeadlines } from '@undermoon/cluster-meta';
 import { seededRandom } from '@undermoon/testkit';
 import type { ChaosCluster } from './chaos-cluster.ts';
 import type { Clients } from './clients.ts';
 import { DEGRADATIONS, degradeHost, planDegradation } from './degrade.ts';
 import { drainWithExpiringKeys } from './expiring-keys.ts';
+import { SHORT_TIMEOUTS } from './fault-plan.ts';
 import {
   formatHostLoss,
   isDegradedLossTolerated,
@@ -22,6 +24,8 @@ const HEALTHY_MS = 60_000;
 const DEGRADED_MS_MIN = 1000;
 const DEGRADED_MS_MAX = 10_000;
 const PAUSE_MS_MAX = 1500;
+/** For this long, a master is more patient with a replica that has replied slowly, as happens while a cluster starts. */
+const SETTLE_MS = deriveDeadlines(SHORT_TIMEOUTS.failureTimeoutMs).serverBusyMs;
 /** Longer than a lease, so that it includes the pause of a master that has lost a replica. */
 const OBSERVE_MS = 2000;
 /** One list for each of three shards. */
@@ -58,6 +62,7 @@ function runHostKills(rounds: number, options: ChaosOptions): Promise<boolean> {
       clients: TIMING_CLIENTS,
       async inject(cluster, clients) {
         await cluster.untilHealthy(HEALTHY_MS);
+        await wait(SETTLE_MS);
         const { master } = await cluster.locate(clients.keys[0]);
         const since = performance.now();
         await cluster.lose(...master.processes);
