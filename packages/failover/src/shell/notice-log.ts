@@ -10,7 +10,7 @@ const LINES: Readonly<Record<CoordinatorNotice['kind'], Line>> = {
   'server-unavailable': ['warn', 'Redis server is unavailable'],
   'server-recovered': ['info', 'Redis server is available again'],
   'replica-lagging': ['warn', 'replica is lagging; its master can still be failed over'],
-  'replica-out-of-sync': ['warn', 'replica is out of sync; its master cannot be failed over'],
+  'replica-out-of-sync': ['warn', 'replica is out of sync and cannot be promoted'],
   'replica-in-sync': ['info', 'replica is in sync'],
   'relay-failed': ['warn', 'failed to relay replica status to the broker; retrying'],
   'user-relay-failed': ['warn', 'failed to relay an ACL user change to the broker; retrying'],
