@@ -27,20 +27,20 @@ const CLIENTS = [
   { name: 'go-redis', file: 'go_redis_load.go', findRuntime: findGo },
   { name: 'lettuce', file: 'lettuce_load.java', findRuntime: findJava },
   { name: 'ioredis-ro', file: 'ioredis-load.cjs', findRuntime: findNode, readsReplicas: true },
-  // It closes the connection to an address that the Sentinels no longer list, which cancels the command in flight.
+  // It closes the connection to an address that the Sentinels no longer list, which fails the command in flight or the next.
   {
     name: 'lettuce-ro',
     file: 'lettuce_load.java',
     findRuntime: findJava,
     readsReplicas: true,
-    plannedError: 'RedisException: Connection closed',
+    plannedError: /RedisException: Connection (?:is )?closed/,
   },
   // It closes its connections when the master changes, and does not resend the command in flight.
   {
     name: 'redisson',
     file: 'redisson_load.java',
     findRuntime: findJava,
-    plannedError: 'RedisResponseTimeoutException',
+    plannedError: /RedisResponseTimeoutException/,
   },
   {
     name: 'sidekiq',
@@ -203,7 +203,7 @@ async function checkStep(
   );
   for (const { client, ms, errors } of results) {
     const { resumeMsMax = Infinity, plannedError } = client.program;
-    const knownCount = plannedError !== undefined && errors[0]?.includes(plannedError) ? 1 : 0;
+    const knownCount = plannedError?.test(errors[0] ?? '') ? 1 : 0;
     if (ms === null) fail(client, `did not work within ${timeoutMs} ms`, errors);
     else if (kind === 'kill' && ms > resumeMsMax)
       fail(client, `took more than ${resumeMsMax} ms`, errors);

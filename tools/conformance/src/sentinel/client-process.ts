@@ -20,8 +20,8 @@ export interface ClientProgram {
   readonly redeliveryMs?: number;
   /** The jobs that it may lose when its server fails, with any Redis. Default: 0. */
   readonly lostPerFailureMax?: number;
-  /** Part of the error that one command may get when a planned step moves it to another proxy. */
-  readonly plannedError?: string;
+  /** Matches the error that one command may get when a planned step moves it to another proxy. */
+  readonly plannedError?: RegExp;
   /** The time in which it must work again after its host was killed. */
   readonly resumeMsMax?: number;
 }
