@@ -1,6 +1,6 @@
 // What one client has in flight, and whom that delays. Timeouts are longer than the tests, so a command that waits for
 // a frozen server never gets its reply.
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFailed, test } from 'vitest';
 import { keysIn, Shards, TWO_EACH } from './shards.ts';
 import { freeze } from './use-replicated.ts';
 
@@ -15,7 +15,12 @@ beforeAll(async () => {
   shards = await Shards.start(4, options);
   await shards.sendMetadata(TWO_EACH);
 });
-afterEach(async () => {
+afterEach(async ({ task }) => {
+  // A timeout does not say which backend the test was waiting for.
+  if (task.result?.state === 'fail')
+    console.error(shards.proxies.map((proxy) => proxy.stats().backends));
+  // `freeze` thaws only after this hook, and a frozen server cannot be flushed.
+  await Promise.all(shards.redis.map((server) => server.kill('SIGCONT')));
   await shards.closeClients();
   await shards.flush();
 });
@@ -54,6 +59,7 @@ test.for([
   ['DBSIZE'],
 ])('a shard of another proxy is served while %s %s waits for its neighbor', async (lines) => {
   const [offender, bystander] = [await shards.connect(), await shards.connect()];
+  onTestFailed(() => console.error({ bystanderReplies: String(bystander.client.receivedBytes) }));
   const thaw = freeze(shards.redis[2]!);
   const replies = offender.query(...lines);
   await expect.poll(() => countPending(2)).toBeGreaterThan(0);
