@@ -197,12 +197,13 @@ describe('with an ACL file', () => {
     });
     const [app, admin] = [await useClient(proxy), await useClient(proxy)];
     for (const send of [app, admin, await useClient(redis)]) {
+      // The wrong password comes first, because Redis 8 does not reply to it while earlier replies are unsent.
       const replies = await run(
         send,
-        'GET a, AUTH app a, AUTH app b, GET a, STRLEN a, SET a 1, SET b 1',
+        'AUTH app a, GET a, AUTH app b, GET a, STRLEN a, SET a 1, SET b 1',
       );
       const codes = replies.map((reply) => String(reply).split(' ')[0]).join(' ');
-      expect(codes).toBe('-NOAUTH -WRONGPASS OK null -NOPERM -NOPERM OK');
+      expect(codes).toBe('-WRONGPASS -NOAUTH OK null -NOPERM -NOPERM OK');
     }
     await writeFile(aclFile, 'user app nonsense');
     expect(String(await run(admin, 'AUTH admin a, ACL LOAD'))).toMatch(/^OK,-ERR .*line 1/);
