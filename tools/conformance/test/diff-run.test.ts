@@ -110,7 +110,10 @@ async function reproduce(
   const [ours, theirs] = await Promise.all(
     [servers.ours, servers.theirs].map((side) => lastReply(side.address, known.example)),
   );
-  const text = known.example.map((args) => `[0] ${args.join(' ')}`).join('; ');
+  const text = known.example
+    .map((args) => args.map((arg) => Buffer.from(arg)))
+    .map((args) => `[0] ${createRequest(args, false).text}`)
+    .join('; ');
   if (ours?.toString() === theirs?.toString()) return null;
   return findKnownDifference(list, text, ours ?? Buffer.of(), theirs ?? Buffer.of());
 }

@@ -287,6 +287,14 @@ const USER_DIFFERENCES: Readonly<Record<User, readonly KnownDifference[]>> = {
       name: "the digest in the error of a restricted user's script",
       example: [LOGIN, ...SCRIPT_DIGEST.example],
     },
+    {
+      name: 'an invalid option of SORT with a NUL byte',
+      reason: 'The server reads an option only up to that byte, so the keys count as ambiguous.',
+      request: /\] sort(?:_ro)? .*\\x00/i,
+      ours: /^-NOPERM .* one of the keys/,
+      theirs: /^-ERR (?:syntax error|value is not an integer)/,
+      example: [LOGIN, ['SORT', 'a', 'x\0']],
+    },
   ],
   tenant: [
     DENIAL_WORDING,
