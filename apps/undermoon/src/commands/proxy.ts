@@ -8,7 +8,7 @@ import {
 } from '@undermoon/admin';
 import { toAddress, toClusterName } from '@undermoon/admin/internal';
 import type { StoredProxy } from '@undermoon/broker-api/client';
-import { getOwner } from '@undermoon/broker-api/internal';
+import { getOwner, mayServe } from '@undermoon/broker-api/internal';
 import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 import { quoteForShell } from '@undermoon/runtime';
 
@@ -134,9 +134,8 @@ function checkOwner(
   proxy: Pick<StoredProxy, 'cluster' | 'assignedTo'>,
   cluster: string | undefined,
 ): void {
-  const owner = getOwner(proxy);
-  if (cluster === undefined || owner === null || owner === cluster) return;
-  const message = `proxy ${address} is registered, but belongs to cluster ${owner}. To change this, run "undermoon proxy assign ${address} ${cluster}"`;
+  if (cluster === undefined || mayServe(proxy, toClusterName(cluster))) return;
+  const message = `proxy ${address} is registered, but belongs to cluster ${getOwner(proxy)}. To change this, run "undermoon proxy assign ${address} ${cluster}"`;
   throw new AdminError('REFUSED', message);
 }
 
