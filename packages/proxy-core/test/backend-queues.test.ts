@@ -11,8 +11,13 @@ const [a, b] = keysIn('12001-16383', 2);
 
 let shards: Shards;
 beforeAll(async () => {
-  const options = { backendConnNum: 1, backendConnNumLarge: 1, backendTimeoutMs: 600_000 };
-  shards = await Shards.start(4, options);
+  shards = await Shards.start(4, {
+    backendConnNum: 1,
+    backendConnNumLarge: 1,
+    backendTimeoutMs: 600_000,
+    // Postpones the copy of functions to the new servers, whose commands would be counted as pending.
+    replicationCheckIntervalMs: 600_000,
+  });
   await shards.sendMetadata(TWO_EACH);
 });
 afterEach(async ({ task }) => {
@@ -57,6 +62,8 @@ test.for([
   [`MGET ${a} ${stalled} ${b}`],
   ['MULTI', `GET ${a}`, `GET ${stalled}`, 'EXEC'],
   ['DBSIZE'],
+  // It waits on the control connection to the other proxy, while SPUBLISH asks that proxy for its receivers.
+  ['SCRIPT FLUSH'],
 ])('a shard of another proxy is served while %s %s waits for its neighbor', async (lines) => {
   const [offender, bystander] = [await shards.connect(), await shards.connect()];
   onTestFailed(() => console.error({ bystanderReplies: String(bystander.client.receivedBytes) }));

@@ -1,6 +1,6 @@
 // The backend connections that clients do not share: those that one holder (such as a blocking command or WATCH)
-// reserves, and two auxiliary ones per server for the proxy's own commands. A binding is the database and the user of a
-// backend connection. A backend that `speaksUmctl` or `isAlwaysResponsive` is another proxy.
+// reserves, and a few auxiliary ones per backend for the proxy's own commands. A binding is the database and the user of
+// a backend connection. A backend that `speaksUmctl` or `isAlwaysResponsive` is another proxy.
 //
 // A probe is a PING that `LivenessCheck` sends to a backend with blocked commands or overdue replies. A sweep is a tick
 // that visits all reserved connections. With thousands of them, not every tick is one.
@@ -135,6 +135,8 @@ export class DedicatedPool {
   readonly #idle = new Set<DedicatedConnection>();
   /** One connection per server for the proxy's own short commands. See `control`. */
   readonly #controls = new Map<NodeAddress, BackendConnection>();
+  /** One connection per other proxy for the requests that it answers without its servers. See `query`. */
+  readonly #queries = new Map<NodeAddress, BackendConnection>();
   /** The control connections that have skipped a backoff. A server at `maxclients` gets only one such attempt. */
   readonly #earlyRetries = new WeakSet<BackendConnection>();
   /**
@@ -240,7 +242,7 @@ export class DedicatedPool {
 
   /**
    * Returns the server's control connection, for short commands such as CLIENT UNBLOCK. It does not count towards
-   * the limit.
+   * the limit. If the backend is another proxy, any of its servers can delay the replies.
    */
   control(address: NodeAddress): BackendConnection {
     const connection = this.#getAuxiliary(this.#controls, address);
@@ -252,6 +254,14 @@ export class DedicatedPool {
     const retry = this.#getAuxiliary(this.#controls, address);
     this.#earlyRetries.add(retry);
     return retry;
+  }
+
+  /**
+   * Returns the connection for requests that another proxy answers without its servers, such as the count of a
+   * channel's subscribers. Replies arrive in order, so on the control connection they could wait for a stalled shard.
+   */
+  query(address: NodeAddress): BackendConnection {
+    return this.#getAuxiliary(this.#queries, address);
   }
 
   /** Checks whether a control connection would reject commands although its server is serving clients again. */
@@ -285,7 +295,7 @@ export class DedicatedPool {
     return this.#getAuxiliary(this.#pings, address, { getExpectedRunId: null });
   }
 
-  /** Returns a server's entry in `#controls` or `#pings`, and creates it on first use. It needs no permit. */
+  /** Returns a backend's entry in a map of auxiliary connections, and creates it on first use. It needs no permit. */
   #getAuxiliary(
     connections: Map<NodeAddress, BackendConnection>,
     address: NodeAddress,
@@ -308,7 +318,11 @@ export class DedicatedPool {
   /** Returns the connections of all kinds. */
   connections(): readonly BackendConnection[] {
     const pooled = [...this.#reserved, ...this.#idle].map(({ connection }) => connection);
-    return [...pooled, ...this.#controls.values(), ...this.#pings.values()];
+    return [...pooled, ...this.#listAuxiliary()];
+  }
+
+  #listAuxiliary(): readonly BackendConnection[] {
+    return [...this.#controls.values(), ...this.#queries.values(), ...this.#pings.values()];
   }
 
   /** Returns the reserved connections whose replies are due at once. */
@@ -357,6 +371,7 @@ export class DedicatedPool {
     if (isSweepDue(this.#tickCount++, this.#reserved.size)) this.#sweep();
     for (const address of this.#swept.late) late.add(address);
     this.#tickAuxiliary(this.#controls, late);
+    this.#tickAuxiliary(this.#queries, late);
     this.#liveness.tick(this.#swept.blocked, late);
     // The limit is shared by all event loops, so near it, idle connections give up their place sooner.
     const isCrowded = this.#countFree() < this.#idle.size && this.#options.hasOtherLoops;
@@ -380,9 +395,7 @@ export class DedicatedPool {
     this.#options.counters[DEDICATED_CONNECTIONS] = this.#reserved.size + this.#idle.size;
   }
 
-  /**
-   * Applies the timeouts to `#controls` or `#pings`, adds overdue proxies to `late`, and closes obsolete connections.
-   */
+  /** Applies the timeouts to auxiliary connections, adds overdue proxies to `late`, and closes obsolete ones. */
   #tickAuxiliary(connections: Map<NodeAddress, BackendConnection>, late: Set<NodeAddress>): void {
     for (const [address, connection] of Array.from(connections)) {
       // Another proxy answers PING without its servers. If it does not, the socket may be dead, so close it and let the
@@ -400,10 +413,11 @@ export class DedicatedPool {
 
   destroy(): void {
     for (const entry of [...this.#reserved, ...this.#idle]) entry.connection.destroy();
-    for (const each of [...this.#controls.values(), ...this.#pings.values()]) each.destroy();
+    for (const each of this.#listAuxiliary()) each.destroy();
     this.#reserved.clear();
     this.#idle.clear();
     this.#controls.clear();
+    this.#queries.clear();
     this.#pings.clear();
   }
 
@@ -450,8 +464,9 @@ export class DedicatedPool {
     if (silentMs < timeouts.slotlessMs) return;
     const isFailedOver = !hasSlots(address);
     if (!isFailedOver && silentMs < timeouts.giveUpMs) return;
+    const auxiliary = [this.#controls.get(address), this.#queries.get(address)];
     // The connections to a Redis server have their own deadlines, because it may just be busy.
-    for (const connection of [...this.#getNonBlocking(address), this.#controls.get(address)]) {
+    for (const connection of [...this.#getNonBlocking(address), ...auxiliary]) {
       // Reads that were already sent are repeated only after a failover, when another backend can answer them.
       if (connection?.options.kind.isAlwaysResponsive === true)
         failIfSilent(connection, timeouts.overdueMs, isFailedOver);
