@@ -87,3 +87,12 @@ test.for([
   thaw();
   await replies;
 });
+
+test('a function runs on a shard of another proxy while its neighbor is frozen', async () => {
+  const client = await shards.connect();
+  const library = "#!lua name=lib\nredis.register_function('answer', function() return 42 end)";
+  await client.query(['FUNCTION', 'LOAD', 'REPLACE', library]);
+  freeze(shards.redis[2]!);
+  // Database 4 is on the last server. Outside database 0, a call needs the function's source from the other proxy.
+  expect(await client.query('SELECT 4', 'FCALL answer 0')).toEqual(['OK', '42']);
+});

@@ -19,10 +19,10 @@ import {
 } from '../../protocol/replies.ts';
 import { getAllPeers } from '../../routing/routing-table.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
+import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { fetchFromAny, fetchFromAvailable } from '../fan-out/available-servers.ts';
 import { replyAsync } from '../fan-out/send-by-key.ts';
 import { fetchReplies, sendParts } from '../fan-out/fan-out-call.ts';
-import { forwardOver } from '../../forwarding/forward-over.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { startFanOutTimer } from '../../forwarding/timed-call.ts';
 import { queryLoops } from '../../request/query-loops.ts';
@@ -31,7 +31,6 @@ import { broadcastScriptFlush, broadcastScriptLoaded } from './script-broadcast.
 import { ensureScriptLoaded, hashScript } from '../../forwarding/script-loading.ts';
 import { needsSources } from './script-calls.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
-import { lossReply } from '../../backend/loss-reply.ts';
 
 const DOLLAR = 0x24;
 const PLUS = 0x2b;
@@ -55,13 +54,7 @@ const MERGE_IDENTICAL: Merge = unlessError(pickFirstReply);
 export function scriptsCommand(client: Client, name: string, args: readonly Buffer[]): void {
   if (name === 'script') scriptCommand(client, args);
   else if (name === 'function') functionCommand(client, args);
-  else {
-    const replies = fetchFromAny(client, client.context.servers, [encodeCommand(args)]);
-    replyAsync(
-      client,
-      replies.then((all) => pickFirstReply([], all)),
-    );
-  }
+  else sendToAny(client, args, client.context.servers);
 }
 
 function scriptCommand(client: Client, args: readonly Buffer[]): void {
@@ -119,7 +112,8 @@ function functionCommand(client: Client, args: readonly Buffer[]): void {
   const name = String(args[1]).toLowerCase();
   if (name === 'kill') kill(client, args);
   else if (name === 'stats') stats(client, args);
-  else if (name === 'list' || name === 'dump') sendToFirst(client, args);
+  else if (name === 'list' || name === 'dump')
+    sendToAny(client, args, listFunctionServers(client.context));
   else if (client.context.servers.length === 0) client.reply(REPLY_SLOT_DOWN);
   else replyAsync(client, changeFunctions(client, args));
 }
@@ -348,16 +342,17 @@ function createParts({ context }: Client, args: readonly Buffer[]): readonly Fan
   return context.servers.map((_, target) => ({ target, command }));
 }
 
-/** Forwards a query about functions to the first server with slots, because a new shard may not have them yet. */
-function sendToFirst(client: Client, args: readonly Buffer[]): void {
-  const { servers, owners } = client.context;
-  const group = servers.find((_, target) => owners.slots.includes(target)) ?? servers[0];
-  const command = encodeCommand(args);
-  if (group === undefined) client.reply(REPLY_SLOT_DOWN);
-  else {
-    const backend = client.getBackend(group, SLOT_NONE);
-    // Sends one command, whose reply goes straight to the client.
-    if (forwardOver(client, backend, command, 0, command.length, 1)) return;
-    client.reply(lossReply(backend, 'unreachable'));
-  }
+/** Replies with the answer of the first of `groups` that is available. */
+function sendToAny(client: Client, args: readonly Buffer[], groups: readonly BackendGroup[]): void {
+  const replies = fetchFromAny(client, groups, [encodeCommand(args)]);
+  replyAsync(
+    client,
+    replies.then((all) => pickFirstReply([], all)),
+  );
+}
+
+/** Returns the servers to ask about functions: if possible those with slots, because a new shard may not have any yet. */
+function listFunctionServers({ servers, owners }: ProxyContext): readonly BackendGroup[] {
+  const withSlots = servers.filter((_, target) => owners.slots.includes(target));
+  return withSlots.length > 0 ? withSlots : servers;
 }
