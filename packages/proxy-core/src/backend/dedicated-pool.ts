@@ -1,6 +1,6 @@
 // The backend connections that clients do not share: those that one holder (such as a blocking command or WATCH)
-// reserves, and a few auxiliary ones per backend for the proxy's own commands. A binding is the database and the user of
-// a backend connection. A backend that `speaksUmctl` or `isAlwaysResponsive` is another proxy.
+// reserves, and a few auxiliary ones per backend for the proxy's own commands. A binding is the database and the user
+// of a backend connection. A backend that `speaksUmctl` or `isAlwaysResponsive` is another proxy.
 //
 // A probe is a PING that `LivenessCheck` sends to a backend with blocked commands or overdue replies. A sweep is a tick
 // that visits all reserved connections. With thousands of them, not every tick is one.

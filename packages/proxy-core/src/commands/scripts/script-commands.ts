@@ -351,7 +351,7 @@ function sendToAny(client: Client, args: readonly Buffer[], groups: readonly Bac
   );
 }
 
-/** Returns the servers to ask about functions: if possible those with slots, because a new shard may not have any yet. */
+/** Returns the servers with slots, or else all servers. A new shard may not have the functions yet. */
 function listFunctionServers({ servers, owners }: ProxyContext): readonly BackendGroup[] {
   const withSlots = servers.filter((_, target) => owners.slots.includes(target));
   return withSlots.length > 0 ? withSlots : servers;
