@@ -1,6 +1,7 @@
 // What one client has in flight, and whom that delays. Timeouts are longer than the tests, so a command that waits for
 // a frozen server never gets its reply.
 import { afterAll, afterEach, beforeAll, expect, onTestFailed, test } from 'vitest';
+import { hashScript } from '../src/forwarding/script-loading.ts';
 import { keysIn, Shards, TWO_EACH } from './shards.ts';
 import { freeze } from './use-replicated.ts';
 
@@ -15,6 +16,7 @@ beforeAll(async () => {
     backendConnNum: 1,
     backendConnNumLarge: 1,
     backendTimeoutMs: 600_000,
+    internalLimits: { scriptLookupMs: 600_000 },
     // Postpones the copy of functions to the new servers, whose commands would be counted as pending.
     replicationCheckIntervalMs: 600_000,
   });
@@ -88,11 +90,24 @@ test.for([
   await replies;
 });
 
-test('a function runs on a shard of another proxy while its neighbor is frozen', async () => {
-  const client = await shards.connect();
-  const library = "#!lua name=lib\nredis.register_function('answer', function() return 42 end)";
-  await client.query(['FUNCTION', 'LOAD', 'REPLACE', library]);
-  freeze(shards.redis[2]!);
-  // Database 4 is on the last server. Outside database 0, a call needs the function's source from the other proxy.
-  expect(await client.query('SELECT 4', 'FCALL answer 0')).toEqual(['OK', '42']);
-});
+test.for([
+  ['function', 'FCALL answer 0'],
+  ['script', `EVALSHA ${hashScript(Buffer.from('return(42)'))} 0`],
+] as const)(
+  'a %s is found on another proxy while one of its shards is frozen',
+  async ([, call]) => {
+    const [offender, bystander] = [await shards.connect(), await shards.connect()];
+    const library = "#!lua name=lib\nredis.register_function('answer', function() return 42 end)";
+    await (
+      await shards.connect(1)
+    ).query(['FUNCTION', 'LOAD', 'REPLACE', library], `EVAL return(42) 1 ${a}`);
+    const thaw = freeze(shards.redis[2]!);
+    // It waits on the control connection to the other proxy.
+    const replies = offender.query('SLOWLOG RESET');
+    // Database 4 is on the last server. Outside database 0, a proxy needs the source of the code that it forwards.
+    await bystander.query('SELECT 4');
+    expect(await bystander.query(call)).toEqual(['42']);
+    thaw();
+    await replies;
+  },
+);

@@ -60,6 +60,9 @@ export interface DedicatedPoolOptions extends Omit<
   readonly idleMs: number;
 }
 
+/** What another proxy needs to answer a request: none of its servers, or whichever one is available. */
+type QueryNeeds = 'noServer' | 'anyServer';
+
 /** The current user of a dedicated connection. */
 export interface DedicatedConnectionHolder {
   /** True if the server may delay its reply, as it does for BLPOP. */
@@ -135,8 +138,13 @@ export class DedicatedPool {
   readonly #idle = new Set<DedicatedConnection>();
   /** One connection per server for the proxy's own short commands. See `control`. */
   readonly #controls = new Map<NodeAddress, BackendConnection>();
-  /** One connection per other proxy for the requests that it answers without its servers. See `query`. */
-  readonly #queries = new Map<NodeAddress, BackendConnection>();
+  /** One connection per other proxy and kind of request. See `query`. */
+  readonly #queries: Record<QueryNeeds, Map<NodeAddress, BackendConnection>> = {
+    noServer: new Map(),
+    anyServer: new Map(),
+  };
+  /** The connections that have the timeouts of a control connection. */
+  readonly #controlMaps = [this.#controls, ...Object.values(this.#queries)];
   /** The control connections that have skipped a backoff. A server at `maxclients` gets only one such attempt. */
   readonly #earlyRetries = new WeakSet<BackendConnection>();
   /**
@@ -257,11 +265,11 @@ export class DedicatedPool {
   }
 
   /**
-   * Returns the connection for requests that another proxy answers without its servers, such as the count of a
-   * channel's subscribers. Replies arrive in order, so on the control connection they could wait for a stalled shard.
+   * Returns a connection for requests that another proxy can answer while one of its shards is stalled. Replies arrive
+   * in order, so a request must not share its connection with one that needs more servers.
    */
-  query(address: NodeAddress): BackendConnection {
-    return this.#getAuxiliary(this.#queries, address);
+  query(address: NodeAddress, needs: QueryNeeds): BackendConnection {
+    return this.#getAuxiliary(this.#queries[needs], address);
   }
 
   /** Checks whether a control connection would reject commands although its server is serving clients again. */
@@ -322,7 +330,7 @@ export class DedicatedPool {
   }
 
   #listAuxiliary(): readonly BackendConnection[] {
-    return [...this.#controls.values(), ...this.#queries.values(), ...this.#pings.values()];
+    return [...this.#controlMaps, this.#pings].flatMap((map) => Array.from(map.values()));
   }
 
   /** Returns the reserved connections whose replies are due at once. */
@@ -370,8 +378,7 @@ export class DedicatedPool {
   tick(late: Set<NodeAddress>): void {
     if (isSweepDue(this.#tickCount++, this.#reserved.size)) this.#sweep();
     for (const address of this.#swept.late) late.add(address);
-    this.#tickAuxiliary(this.#controls, late);
-    this.#tickAuxiliary(this.#queries, late);
+    for (const connections of this.#controlMaps) this.#tickAuxiliary(connections, late);
     this.#liveness.tick(this.#swept.blocked, late);
     // The limit is shared by all event loops, so near it, idle connections give up their place sooner.
     const isCrowded = this.#countFree() < this.#idle.size && this.#options.hasOtherLoops;
@@ -416,8 +423,7 @@ export class DedicatedPool {
     for (const each of this.#listAuxiliary()) each.destroy();
     this.#reserved.clear();
     this.#idle.clear();
-    this.#controls.clear();
-    this.#queries.clear();
+    for (const connections of this.#controlMaps) connections.clear();
     this.#pings.clear();
   }
 
@@ -464,7 +470,7 @@ export class DedicatedPool {
     if (silentMs < timeouts.slotlessMs) return;
     const isFailedOver = !hasSlots(address);
     if (!isFailedOver && silentMs < timeouts.giveUpMs) return;
-    const auxiliary = [this.#controls.get(address), this.#queries.get(address)];
+    const auxiliary = this.#controlMaps.map((connections) => connections.get(address));
     // The connections to a Redis server have their own deadlines, because it may just be busy.
     for (const connection of [...this.#getNonBlocking(address), ...auxiliary]) {
       // Reads that were already sent are repeated only after a failover, when another backend can answer them.

@@ -99,7 +99,8 @@ export function queryPeers<Kind extends ClientQueryKind>(
     const sink = new PeerResultSink(client, peer, query, collect);
     // The connections that clients share may be blocked by CLIENT PAUSE or by a slot handover. Only 'unblock'
     // needs a server of the other proxy.
-    const connection = query.kind === 'unblock' ? dedicated.control(peer) : dedicated.query(peer);
+    const connection =
+      query.kind === 'unblock' ? dedicated.control(peer) : dedicated.query(peer, 'noServer');
     if (!connection.request(sink, 1, false, command, 0, command.length)) sink.lose('unreachable');
   }
   if (peers.length === 0) callback(ok(own));

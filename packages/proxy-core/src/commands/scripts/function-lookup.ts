@@ -100,9 +100,10 @@ export class FunctionLookup implements FunctionFinder {
     const waiting = [client];
     this.#waiting.set(group, waiting);
     const { context } = client;
-    const { table } = context;
-    const command = ['FUNCTION', 'LIST', 'WITHCODE'];
-    sendTextCommand(context.dedicated.control(group.address), command, (text) => {
+    const { dedicated, table } = context;
+    const { address, isProxy } = group;
+    const connection = isProxy ? dedicated.query(address, 'anyServer') : dedicated.control(address);
+    sendTextCommand(connection, ['FUNCTION', 'LIST', 'WITHCODE'], (text) => {
       // After `forget`, the list is no longer registered, and the reply may be stale.
       if (this.#waiting.get(group) === waiting) {
         this.#waiting.delete(group);

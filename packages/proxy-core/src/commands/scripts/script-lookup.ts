@@ -155,7 +155,7 @@ class PeerSearch {
   }
 
   #queryPeer(peer: NodeAddress): void {
-    const connection = this.#context.dedicated.control(peer);
+    const connection = this.#context.dedicated.query(peer, 'noServer');
     sendTextCommand(connection, ['UMCTL', 'SCRIPT', 'GET', this.#digest], (text) => {
       this.#inFlight--;
       const body = text === null ? null : this.#parseBody(text);
