@@ -88,7 +88,8 @@ const COMMON_DIFFERENCES: readonly KnownDifference[] = [
     servers: ['valkey'],
     request: /client"? "?unblock/i,
     ours: /^-ERR unknown subcommand or wrong number of arguments for 'unblock'/i,
-    theirs: /^:0\r\n$/,
+    // Valkey ignores the extra arguments, and goes on to parse the client ID.
+    theirs: /^(?::0|-ERR value is not an integer or out of range)\r\n$/,
     example: [['CLIENT', 'UNBLOCK', '999999', 'ERROR', 'x']],
   },
   {
