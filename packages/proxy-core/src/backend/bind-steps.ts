@@ -8,7 +8,7 @@ import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import { omitEchoedArguments } from '@undermoon/resp/internal';
 import { toServerDatabase } from '@undermoon/slots/internal';
 import { limitToLogin } from '../lua/login-limits.ts';
-import { buildMirrorRules } from '../lua/mirror-rules.ts';
+import { buildMirrorRules, PROXY_COMMANDS } from '../lua/mirror-rules.ts';
 import { type Binding, buildBindCommand, type Mirror } from '../protocol/binding.ts';
 import { NOT_BOUND } from '../protocol/failure-replies.ts';
 import { hideMirrorName } from '../protocol/script-user.ts';
@@ -26,13 +26,8 @@ export interface BindTarget {
   readonly isExternal?: boolean;
 }
 
-/**
- * An ACL selector for what the proxy itself sends as a mirror, besides EVALSHA, which the mirror's own rules allow. The
- * proxy has authorized the client's command, and scripts can call none of these.
- */
-const PROXY_COMMANDS =
-  '(~* resetchannels +eval +eval_ro +evalsha_ro +fcall +fcall_ro +multi +exec +asking +unwatch ' +
-  '+script|load +script|exists +client|caching +client|tracking)';
+/** The ACL selector that every mirror has in addition to its own rules. */
+const PROXY_SELECTOR = `(~* resetchannels +${PROXY_COMMANDS.join(' +')})`;
 /** Errors that say nothing about the backend's support for a binding. */
 const TRANSIENT = /^(?:BUSY|LOADING|MASTERDOWN|NOAUTH|ERR max number of clients) /;
 
@@ -89,7 +84,7 @@ export function* createMirror(
 ): Steps {
   const limit = target.isExternal === true ? yield* readLoginLimits() : null;
   if (typeof limit === 'string') return limit;
-  const rules = [...buildMirrorRules(user, database), PROXY_COMMANDS];
+  const rules = [...buildMirrorRules(user, database), PROXY_SELECTOR];
   // Split the rules into ACL selectors: first the root rules, then each group in parentheses. On an upstream, each
   // selector is reduced to the rights of the proxy's own login.
   const selectors = [

@@ -15,7 +15,7 @@ import {
   isScript,
 } from '@undermoon/commands';
 import { TENANT_SCRIPT_COMMANDS } from '../auth/tenant-commands.ts';
-import { type ScriptUser, usesDatabase } from '../protocol/binding.ts';
+import type { ScriptUser } from '../protocol/binding.ts';
 import { compileNameCheck } from './allowed-commands.ts';
 import { RESERVED_CHANNEL_PREFIX } from '../protocol/reserved-names.ts';
 import type { Tenant } from '../protocol/tenant.ts';
@@ -65,6 +65,14 @@ const DENIED = ['@admin', 'select', 'flushall', 'trimslots', ...UNSUPPORTED_COMM
  * own EVALSHA, so that can run as the mirror.
  */
 export const READ_WRITE_PROBE = 'evalsha';
+
+/**
+ * What the proxy itself sends as a mirror, besides EVALSHA, which the mirror's own rules allow. The proxy has
+ * authorized the client's command, and scripts can call none of these.
+ */
+export const PROXY_COMMANDS: readonly string[] =
+  `eval eval_ro evalsha_ro fcall fcall_ro multi exec asking unwatch
+  script|load script|exists client|caching client|tracking`.split(/\s+/);
 
 /**
  * The commands in the proxy's command table that scripts may call. A strict mirror that lacks `GROUP.UNLISTED` starts
@@ -134,7 +142,8 @@ export function isBeyondMirrors(id: number, tenant: Tenant | null): boolean {
   if (id < 0 || isScript(id)) return false;
   if (hasFlag(id, COMMAND_FLAG.ADMIN) || id === COMMAND_ID.SELECT) return true;
   if (getUnsupportedError(id) !== '') return true;
-  return tenant !== null && usesDatabase(id) && !TENANT_SCRIPT_COMMANDS.includes(id);
+  if (tenant === null) return false;
+  return !TENANT_SCRIPT_COMMANDS.includes(id) && !PROXY_COMMANDS.includes(commandName(id));
 }
 
 /**

@@ -107,7 +107,7 @@ describe.each([
     expect(await listStoredKeys(1)).toEqual(['b:k']);
   });
 
-  test.each(['SCAN 0', 'KEYS *', 'SORT {b}l', 'COPY {b}l {b}m'])(
+  test.each(['SCAN 0', 'KEYS *', 'SORT {b}l', 'COPY {b}l {b}m', 'WAIT 0 0'])(
     'runs no part of a transaction with a script and %s',
     async (command) => {
       const a = await logIn(A);
@@ -124,6 +124,18 @@ describe.each([
       expect(await listStoredKeys()).toEqual([]);
     },
   );
+
+  test('loads a script in a transaction that runs another', async () => {
+    const a = await logIn(A);
+    const replies = await pipeline(
+      a,
+      'MULTI',
+      'SCRIPT LOAD return(2)',
+      'EVAL return(1) 1 {b}',
+      'EXEC',
+    );
+    expect(replies.at(-1)).toBe(`[${hash('sha1', 'return(2)')} 1]`);
+  });
 
   test('sees its own key names in patterns, replies and errors', async () => {
     const [a, b] = [await logIn(A), await logIn(B)];
