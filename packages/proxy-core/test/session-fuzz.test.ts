@@ -137,6 +137,9 @@ function generateSession(random: () => number, round: number): string[] {
     // Valkey aborts the transaction after these. The proxy continues it, like Redis.
     if (isInTransaction && /^(?:MULTI|WATCH)/.test(line) && getEngineKind() === 'valkey') continue;
     if (!isInTransaction) slots.clear();
+    // If a transaction spans two slots and a later command is rejected, Valkey answers EXEC with EXECABORT. The proxy
+    // answers CROSSSLOT, like Redis. Neither runs the transaction.
+    else if (slots.size > 1 && line !== 'EXEC' && getEngineKind() === 'valkey') continue;
     else if (/\b[KNLSQRX]\b/.test(line) && !line.startsWith('WATCH')) {
       const isQ = line.includes('Q');
       // Once a watched key has changed, Redis stops queueing and so never notices a second slot. The proxy
