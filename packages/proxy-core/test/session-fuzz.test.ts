@@ -123,7 +123,7 @@ const COMMON = [
 /** Used only outside transactions, where some of them make Redis send an incomplete array. */
 const OUTSIDE = ['HELLO 2', 'HELLO 3', 'CLIENT REPLY OFF', 'CLIENT REPLY ON', 'CLIENT REPLY SKIP'];
 
-function generateSession(random: () => number, round: number): string[] {
+function generateSession(random: () => number, round: number, user: UserKind): string[] {
   const pick = (list: readonly string[]): string => list[Math.floor(random() * list.length)] ?? '';
   const lines: string[] = [];
   let isInTransaction = false;
@@ -134,6 +134,8 @@ function generateSession(random: () => number, round: number): string[] {
   for (let left = 3 + Math.floor(random() * 30); left > 0; left--) {
     const line = !isInTransaction && random() < 0.15 ? pick(OUTSIDE) : pick(COMMON);
     if (isInTransaction && line === 'CLIENT UNBLOCK 999999') continue;
+    // The proxy rejects a tenant's WAIT if the transaction also has a script. security/tenants.test.ts covers that.
+    if (isInTransaction && line.startsWith('WAIT') && user === 'a tenant') continue;
     // Valkey aborts the transaction after these. The proxy continues it, like Redis.
     if (isInTransaction && /^(?:MULTI|WATCH)/.test(line) && getEngineKind() === 'valkey') continue;
     if (!isInTransaction) slots.clear();
@@ -191,7 +193,7 @@ test.concurrent.for(USERS)(
     const random = createRandom(seed + USERS.indexOf(user));
     for (let round = 0; round < ROUNDS; round++) {
       // RESET logs the client out.
-      const session = generateSession(random, round);
+      const session = generateSession(random, round, user);
       const lines = [
         ...login,
         ...session.flatMap((line) => (line === 'RESET' ? [line, ...login] : line)),
