@@ -23,7 +23,14 @@ import {
 const CLIENTS = [
   { name: 'ioredis', file: 'ioredis-load.cjs', findRuntime: findNode },
   { name: 'node-redis', file: 'node-redis-load.cjs', findRuntime: findNode },
-  { name: 'redis-py', file: 'redis_py_load.py', findRuntime: findPython },
+  // It does not subscribe to +switch-master, and does not resend a command that it sent just as its proxy closed the
+  // connection.
+  {
+    name: 'redis-py',
+    file: 'redis_py_load.py',
+    findRuntime: findPython,
+    plannedError: /^ConnectionError: Connection closed by server/,
+  },
   { name: 'go-redis', file: 'go_redis_load.go', findRuntime: findGo },
   { name: 'lettuce', file: 'lettuce_load.java', findRuntime: findJava },
   { name: 'ioredis-ro', file: 'ioredis-load.cjs', findRuntime: findNode, readsReplicas: true },

@@ -26,5 +26,5 @@ def run_load(version, write):
             write(f"{os.environ['KEY_PREFIX']}{{{'abc'[number % 3]}}}", number)
             report(f"acknowledged {number}")
         except Exception as error:
-            report(f"failed {error!r}")
+            report(f"failed {type(error).__name__}: {error}")
         time.sleep(0.1)
