@@ -35,12 +35,13 @@ const CLIENTS = [
   { name: 'lettuce', file: 'lettuce_load.java', findRuntime: findJava },
   { name: 'ioredis-ro', file: 'ioredis-load.cjs', findRuntime: findNode, readsReplicas: true },
   // It closes the connection to an address that the Sentinels no longer list, which fails the command in flight or the next.
+  // It does so 5 s after the event. If the proxy has stopped by then, it cancels the command that waits for the connection.
   {
     name: 'lettuce-ro',
     file: 'lettuce_load.java',
     findRuntime: findJava,
     readsReplicas: true,
-    plannedError: /RedisException: Connection (?:is )?closed/,
+    plannedError: /RedisException: Connection (?:is )?closed|CancellationException/,
   },
   // It closes its connections when the master changes, and does not resend the command in flight.
   {
