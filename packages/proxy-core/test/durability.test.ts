@@ -77,8 +77,8 @@ test('fails a write that the replica does not acknowledge in time', async () => 
   const { client, replica } = await startShard(replicated, 'replicated', SHORTEST_HOLD);
   const thaw = freeze(replica);
   expect(await query(client, 'SET a 1')).toMatch(MAYBE_EXECUTED);
-  // Reads are still served.
-  expect(await query(client, 'GET a')).toBe('1');
+  // Other keys can still be read.
+  expect(await query(client, 'GET first')).toBe('1');
   thaw();
   await expect.poll(() => query(client, 'SET a 2')).toBe('OK');
 });

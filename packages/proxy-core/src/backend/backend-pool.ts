@@ -113,6 +113,8 @@ export class BackendGroup {
   readonly #default: Lanes;
   /** All other lanes, by binding and queue. They are closed when idle. */
   readonly #onDemand = new Map<Binding, Map<number, Lanes>>();
+  /** The on-demand lanes that were used last, which saves their lookup, or else `#default`. */
+  #recent: Lanes;
   readonly #limits: ConnectionLimits;
   readonly #loop: DataLoop;
   /** The options that all connections of the group have in common. */
@@ -138,12 +140,13 @@ export class BackendGroup {
     };
     this.#limits = options.limits;
     this.#default = new Lanes(options.connectionsPerNode, DEFAULT_BINDING, MAIN_QUEUE);
+    this.#recent = this.#default;
   }
 
   /**
    * Returns the number of a command's queue. Replies on a connection arrive in order, so commands that must not wait
    * for each other have separate queues, each with its own connections: those for different shards of another proxy,
-   * and reads that must not wait behind writes with `replicated_strict` (see `dispatch/admit-command.ts`).
+   * and reads, which must not wait for the replicas behind writes (see `dispatch/admit-command.ts`).
    * @param slot Negative if the command is not for one shard. It is then not ordered with the commands that are.
    */
   getQueue(slot: number, isRead: boolean): number {
@@ -181,7 +184,10 @@ export class BackendGroup {
   /** Returns the lanes of a binding and queue, creates them if necessary, and marks them as used. */
   #useLanes(binding: Binding, queue: number): Lanes {
     if (binding === DEFAULT_BINDING && queue === MAIN_QUEUE) return this.#default;
-    const lanes = this.#onDemand.get(binding)?.get(queue) ?? this.#addLanes(binding, queue);
+    let lanes = this.#recent;
+    if (lanes.binding !== binding || lanes.queue !== queue)
+      lanes = this.#recent =
+        this.#onDemand.get(binding)?.get(queue) ?? this.#addLanes(binding, queue);
     lanes.usedAtMs = this.#loop.nowMs;
     return lanes;
   }
@@ -278,6 +284,7 @@ export class BackendGroup {
   #remove(lanes: Lanes): void {
     const queues = this.#onDemand.get(lanes.binding);
     queues?.delete(lanes.queue);
+    this.#recent = this.#default;
     if (queues?.size === 0) this.#onDemand.delete(lanes.binding);
     this.#countOnDemand(-lanes.list().length);
   }

@@ -3,9 +3,11 @@
 
 import type { Durability } from '@undermoon/cluster-meta';
 import type { PermitView } from '../event-loop/server-permits.ts';
+import type { KeySources } from './command-keys.ts';
 import type { HeldReplies } from './held-replies.ts';
 import type { ServerRefusal } from './server-refusal.ts';
-import type { AckSource } from './unacked-replies.ts';
+import type { AckSource } from './ack-waiter.ts';
+import type { UnconfirmedKeys } from './unconfirmed-keys.ts';
 
 /** A connection whose commands or replies wait for the permit. */
 export interface GateWaiter {
@@ -25,6 +27,9 @@ export interface GateWaiter {
 export interface ConnectionGate {
   /** Confirms that the replicas have received writes. */
   readonly acks: AckSource & Pick<PermitView, 'isReplicated'>;
+  /** The keys whose writes the replicas may lack. */
+  readonly unconfirmed: UnconfirmedKeys;
+  readonly keySources: KeySources;
   /** The BUSY or LOADING error with which the server currently answers all commands, if any. */
   readonly refusal: ServerRefusal;
   readonly durability: Durability;

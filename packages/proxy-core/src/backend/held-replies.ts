@@ -3,7 +3,7 @@ import {
   type AckSource,
   type AckWaiter,
   type HoldingConnection,
-} from './unacked-replies.ts';
+} from './ack-waiter.ts';
 
 /**
  * The replies that one connection has received while its master had no permit (no valid lease). They are delivered when
@@ -11,6 +11,7 @@ import {
  * replicas' offsets) shows that the replicas have the writes. See `ServerGate`.
  */
 export class HeldReplies implements AckWaiter {
+  readonly isCheck = false;
   readonly #connection: HoldingConnection;
   readonly #deliver: (replies: Buffer) => void;
   /** Copies of the socket's reads, oldest first. `#bytes` is their total size. */

@@ -63,12 +63,17 @@ export interface Resender<Sink> {
 
 /**
  * Resends the commands that are safe to retry, then notifies the sinks of all others.
- * @param isCut True if part of the reply to the first failed command has been delivered.
+ * @param cutSink The sink that has received part of the reply to its first failed command, if any.
  */
 export function handleConnectionLoss<
   Source extends Resender<Sink>,
   Sink extends LossHandler<Source, Sink>,
->(source: Source, { failed, again }: ResendPlan<Sink>, loss: BackendLoss, isCut: boolean): void {
+>(
+  source: Source,
+  { failed, again }: ResendPlan<Sink>,
+  loss: BackendLoss,
+  cutSink: Sink | null,
+): void {
   // Resend first: a notified client may send new commands, which must not overtake the resent ones.
   const late: FailedReply<Sink>[] = [];
   for (const [owner, units] of groupBy(again, ({ sink }) => sink.owner)) {
@@ -79,7 +84,8 @@ export function handleConnectionLoss<
     return { sink, count, loss: isNever ? 'unreachable' : loss };
   });
   failures.push(...late);
-  failures.forEach((failure, index) => notifyLoss(source, failure, isCut && index === 0));
+  const cut = failures.find(({ sink }) => sink === cutSink);
+  for (const failure of failures) notifyLoss(source, failure, failure === cut);
 }
 
 /** Removes the expired commands from the head of the queue and notifies their sinks. */

@@ -39,14 +39,14 @@ import type { BackendConnection, ReplySink } from './backend-connection.ts';
 import type { BackendTimeouts } from './backend-timeouts.ts';
 import type { BackendLoss } from './lost-replies.ts';
 import { checkDeadline } from './reply-deadline.ts';
-import type { AckSource, AckWaiter } from './unacked-replies.ts';
+import type { AckSource, AckWaiter } from './ack-waiter.ts';
 
 /** The timeout of one WAIT. It is short, because a WAIT whose replies were released solo delays the next probe. */
 const WAIT_MS = 100;
 /** How long a successful probe counts as recent. */
 const CONFIRMED_MS = 1000;
 /** Takes the place of replies in a probe that only checks the replicas. */
-const NO_REPLIES: AckWaiter = { seal() {}, release() {}, abort() {} };
+const NO_REPLIES: AckWaiter = { isCheck: true, seal() {}, release() {}, abort() {} };
 const ROLE = encodeCommand(['ROLE']);
 /** The number of commands in a probe, after the marker. */
 const PROBE_LENGTH = 4;
@@ -324,10 +324,10 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     const [role = '', wait = ''] = [replies.at(-1), replies.at(-2)];
     // `undefined` if the first ROLE gave no offset, or if this is a follow-up with only WAIT and ROLE.
     const offset = MASTER_OFFSET.exec(replies.at(-PROBE_LENGTH) ?? '')?.[1];
-    // A probe without client replies checks that the replicas are alive. Even a frozen replica has the offset of an
-    // idle master, so require one byte more, which means that it has received the probe's own write.
+    // Success shows that the replicas are alive. Even a frozen replica has the offset of an idle master, so without a
+    // client's write require one byte more, which means that it has received the probe's own write.
     const isCheck =
-      this.#covered.replies[0] === NO_REPLIES && MASTER_OFFSET.exec(role)?.[1] !== offset;
+      this.#covered.replies[0]?.isCheck === true && MASTER_OFFSET.exec(role)?.[1] !== offset;
     if (offset !== undefined) this.#offset ??= Number(offset) + Number(isCheck);
     if (role.startsWith(IS_REPLICA)) this.#endAll((unacked) => unacked.abort('lost'));
     else if (this.#offset === null) return;

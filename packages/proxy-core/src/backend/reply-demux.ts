@@ -23,12 +23,30 @@ export interface ReplyReceiver<Source> {
   onReplyBytes(source: Source, bytes: Buffer, start: number, end: number, completed: number): void;
 }
 
+/** May keep a delivery from its receiver for a while. */
+export interface ReplyHolder<Receiver> {
+  /**
+   * Takes the arguments of `onReplyBytes`, and returns `true` if it has copied the bytes to deliver them later.
+   * @param isContinued True if they continue a reply, in which case they contain no other.
+   */
+  hold(
+    receiver: Receiver,
+    bytes: Buffer,
+    start: number,
+    end: number,
+    completed: number,
+    isContinued: boolean,
+  ): boolean;
+}
+
 /** Distributes a server's reply stream to the waiting receivers without copying or retaining it. */
 export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   /** The receivers of the pending replies, oldest first. */
   readonly queue: RunQueue<Receiver> = new RunQueue<Receiver>();
   /** Receives push frames. If `null`, a push is a protocol error. */
   pushes: PushFrames | null = null;
+  /** Sees each delivery first. `null` while no reply can have to wait. */
+  holder: ReplyHolder<Receiver> | null = null;
   /** True if the bytes delivered last are an error reply or part of one. An error is always delivered on its own. */
   isError = false;
   /** The extra commands in flight that mark where the reply of a script ends. */
@@ -122,11 +140,9 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
     const stream = this.#stream;
     let pos = from;
     while (pos < length) {
-      const { pushes } = this;
-      if (
-        pushes !== null &&
-        (pushes.isActive || (buffer[pos] === PUSH_MARKER && !stream.isActive))
-      ) {
+      const { pushes, holder } = this;
+      const isContinued = stream.isActive;
+      if (pushes !== null && (pushes.isActive || (buffer[pos] === PUSH_MARKER && !isContinued))) {
         pos = pushes.feed(buffer, pos, length);
         if (pos === MALFORMED) return MALFORMED;
         continue;
@@ -136,16 +152,16 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
       const receiver = queue.headSink();
       if (receiver === null) return MALFORMED;
       const start = pos;
-      let left = queue.headCount();
+      let left = isContinued && holder !== null ? 1 : queue.headCount();
       if (allowed < left) left = allowed;
       let completed = 0;
       let isValid = true;
-      if (!stream.isActive) this.isError = buffer[pos] === ERROR_MARKER;
+      if (!isContinued) this.isError = buffer[pos] === ERROR_MARKER;
       if (this.isError) {
         left = 1;
-        if (!stream.isActive && mayBeRedirect(buffer, pos, length)) this.mayHaveRedirect = true;
+        if (!isContinued && mayBeRedirect(buffer, pos, length)) this.mayHaveRedirect = true;
       }
-      if (stream.isActive) {
+      if (isContinued) {
         const next = stream.feed(buffer, pos, length);
         if (next === MALFORMED) return MALFORMED;
         pos = next;
@@ -183,7 +199,11 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
       this.repliedCount += completed;
       if (this.isError && receiver.isInternal !== true) this.errorCount += completed;
       // The replies before a protocol error are valid, and may complete one that was partially delivered.
-      if (pos > start) receiver.onReplyBytes(source, buffer, start, pos, completed);
+      if (
+        pos > start &&
+        holder?.hold(receiver, buffer, start, pos, completed, isContinued) !== true
+      )
+        receiver.onReplyBytes(source, buffer, start, pos, completed);
       if (!isValid) return MALFORMED;
     }
     return pos;

@@ -11,7 +11,7 @@ const RULES: ResendRules = {
   nowMs: 1000,
   waitMs: 500,
   canRepeatReads: true,
-  isCut: false,
+  failedCount: 0,
   discovered: new Map(),
 };
 const client = (name: string): OrderedSink & { name: string } => ({ name, owner: null });
@@ -119,7 +119,7 @@ test('does not resend reads after a timeout, after waitMs, or after a partial re
   });
   expect(outcome(runs, [{ ...lost, lostAtMs: 499 }]).failed).toEqual(['a2']);
   expect(outcome(runs, [{ ...lost, lostAtMs: 501 }]).failed).toEqual([]);
-  expect(outcome(runs, [lost], { isCut: true })).toEqual({
+  expect(outcome(runs, [lost], { failedCount: 1 })).toEqual({
     failed: ['a1'],
     again: ['a: GET l (sent)', 'a: SET k 1'],
   });

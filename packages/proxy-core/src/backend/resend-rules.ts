@@ -39,7 +39,8 @@ export interface RetainedCommands {
 }
 
 export interface PendingRun<Sink> {
-  readonly sink: Sink;
+  /** `null` for commands that have had their replies, although earlier ones have not. */
+  readonly sink: Sink | null;
   readonly count: number;
 }
 
@@ -49,8 +50,8 @@ export interface ResendRules {
   readonly waitMs: number;
   /** Allows resending read-only commands that may already have been executed. */
   readonly canRepeatReads: boolean;
-  /** True if the client has already received part of the first reply. */
-  readonly isCut: boolean;
+  /** The number of leading commands that fail in any case, as one does whose client has received part of the reply. */
+  readonly failedCount: number;
   /** Describes the commands that are not in the command table. Any other counts as a write. */
   readonly discovered: DiscoveredByName;
 }
@@ -142,7 +143,8 @@ function readUnits<Sink extends OrderedSink>(
     const run = runs[i];
     if (run === undefined) break;
     const { sink } = run;
-    if (sink.unitSize === undefined) {
+    if (sink === null) reader.take(run.count);
+    else if (sink.unitSize === undefined) {
       for (let left = run.count; left > 0; left--) units.push(readUnit(sink, [1], reader, rules));
     } else {
       // All consecutive runs of such a sink form one unit.
@@ -151,10 +153,12 @@ function readUnits<Sink extends OrderedSink>(
       units.push(readUnit(sink, parts, reader, rules));
     }
   }
-  const [first] = units;
-  // A reply that the client has received in part cannot start again.
-  if (rules.isCut && first !== undefined) units[0] = { ...first, outcome: 'maybe' };
-  return units;
+  let before = 0;
+  return units.map((unit) => {
+    const isFailed = before < rules.failedCount;
+    before += unit.count;
+    return isFailed ? { ...unit, outcome: 'maybe' } : unit;
+  });
 }
 
 function readUnit<Sink extends OrderedSink>(

@@ -57,7 +57,13 @@ test.each([
 
 test('resends commands without their fences', () => {
   const batches = [{ bytes: send().sent, sentBytes: 0, lostAtMs: -1, wasSent: false }];
-  const rules = { nowMs: 0, waitMs: 1, canRepeatReads: true, isCut: false, discovered: new Map() };
+  const rules = {
+    nowMs: 0,
+    waitMs: 1,
+    canRepeatReads: true,
+    failedCount: 0,
+    discovered: new Map(),
+  };
   const runs = [{ sink: { owner: null }, count: COMMANDS.length }];
   const { again } = planResend(runs, { batches, repliedCount: 0 }, rules);
   expect(again.map(({ bytes }) => bytes)).toEqual(COMMANDS);

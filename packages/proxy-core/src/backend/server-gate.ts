@@ -7,11 +7,14 @@
 import type { Durability, Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import { iterateSnapshot } from '@undermoon/runtime';
 import type { DataLoop } from '../event-loop/data-loop.ts';
+import { KeyMarks } from '../event-loop/key-marks.ts';
 import type { PermitView } from '../event-loop/server-permits.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
+import type { KeySources } from './command-keys.ts';
 import type { ConnectionGate, GateWaiter } from './connection-gate.ts';
 import { ReplicaAcks, type ReplicaAcksOptions } from './replica-acks.ts';
 import { ServerRefusal, type ServerRefusalOptions } from './server-refusal.ts';
+import { UnconfirmedKeys } from './unconfirmed-keys.ts';
 import { FORMER_ADDRESSES_MAX } from '../protocol/retained-memory.ts';
 import type { BackendTimeouts } from './backend-timeouts.ts';
 
@@ -20,7 +23,9 @@ const POLL_MS = 4;
 /** A wait that lasts longer than this may be the fault of the server, which is then asked for its state. */
 const PROBE_AFTER_MS = 100;
 
-type ServerGateOptions = ReplicaAcksOptions & Pick<ServerRefusalOptions, 'ping'>;
+interface ServerGateOptions extends ReplicaAcksOptions, Pick<ServerRefusalOptions, 'ping'> {
+  readonly keySources: KeySources;
+}
 
 /** What the routing table says about a server. */
 type Listing = 'master' | 'replica' | 'none';
@@ -32,6 +37,8 @@ type Listing = 'master' | 'replica' | 'none';
 export class ServerGate implements ConnectionGate {
   /** Confirms that the server's replicas have received its writes. */
   readonly acks: ReplicaAcks;
+  readonly unconfirmed: UnconfirmedKeys;
+  readonly keySources: KeySources;
   /** The BUSY or LOADING error with which the server currently answers all commands, if any. */
   readonly refusal: ServerRefusal;
   /** The cluster's setting for whether the replies to writes wait for replicas. */
@@ -74,6 +81,9 @@ export class ServerGate implements ConnectionGate {
     this.#permit = loop.permits.watch(options.address);
     this.#timeouts = options.timeouts;
     this.acks = new ReplicaAcks(loop, this, this.#permit, options);
+    const marks = new KeyMarks(loop.keyMarks, options.address);
+    this.unconfirmed = new UnconfirmedKeys(this, this.#permit, marks);
+    this.keySources = options.keySources;
     const nowMs = (): number => loop.runningMs;
     this.refusal = new ServerRefusal({ nowMs, ping: options.ping, onBusy: () => this.#onBusy() });
   }
@@ -155,12 +165,15 @@ export class ServerGate implements ConnectionGate {
     this.#isRetired ||= fenced.includes(this.#address);
     if (epoch >= this.#yieldedUntilEpoch) this.#yieldedUntilEpoch = 0;
     this.#epoch = epoch;
+    const isNewMaster = listing === 'master' && this.#listing !== 'master';
+    this.unconfirmed.useTable(this.durability !== 'async', isNewMaster);
     this.#listing = listing;
   }
 
   /** Retires a server that has left the table once its gate has closed, and applies the timeout of the probes. */
   tick(): void {
     this.#isRetired ||= this.#listing === 'none' && !this.isOpen;
+    this.unconfirmed.tick(this.#listing === 'master');
     this.acks.tick(this.#listing === 'master');
   }
 
@@ -180,6 +193,7 @@ export class ServerGate implements ConnectionGate {
 
   destroy(): void {
     this.acks.destroy();
+    this.unconfirmed.clear();
     this.#cancelPoll?.();
   }
 

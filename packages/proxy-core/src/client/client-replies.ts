@@ -129,7 +129,7 @@ export abstract class ClientReplies
   getBackend(group: BackendGroup, slot: number): BackendConnection {
     if (this.tracking !== null) return this.tracking.getConnection(group);
     const { protocol, binding, usesReadQueue } = this.session;
-    // Each shard of another proxy has its own connections, and so do reads with `replicated_strict`.
+    // Each shard of another proxy has its own connections, and so do reads in the replicated modes.
     const queue = group.getQueue(slot, usesReadQueue);
     if (this.#pendingReplies === 0) this.#connectionIndex = this.#chooseIndex(group, queue);
     return group.connection(protocol, this.#connectionIndex, binding, queue);

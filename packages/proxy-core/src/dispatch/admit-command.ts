@@ -2,33 +2,66 @@
 // replies:
 //
 // - Its window is full. See `session/pipeline-window.ts`.
-// - It is a write, and the others are on the connections for reads. With `replicated_strict`, writes can wait for a
-//   replica for a long time, so reads have connections of their own. A read that follows a write in flight stays behind
-//   it.
+// - It belongs on the other queue. In the replicated modes, the replies on a connection wait for the replicas behind any
+//   write, so reads have connections of their own. A read that follows a write in flight stays behind it.
 //
 // Invariant: `session.usesReadQueue` changes only while nothing is in flight, so a client's commands run in order.
-import { COMMAND_ID } from '@undermoon/commands';
-import { needsAck } from '../backend/unacked-replies.ts';
+import { COMMAND_FLAG, COMMAND_ID, hasFlag } from '@undermoon/commands';
+import { containsWrite, needsAck } from '../backend/command-keys.ts';
 import { parkForReplies } from '../forwarding/command-order.ts';
 import type { Client } from '../request/context.ts';
 import type { Session } from '../session/session.ts';
 
+/** The value of `readsSinceWrite` for reads that precede their pipeline's write. No window is that large. */
+const WRITE_AHEAD = -(2 ** 30);
+
 /**
- * Chooses the queue for a command, or returns `false` if it has to wait.
+ * Chooses the queue for the command that was scanned last, or returns `false` if it has to wait.
  * @param inFlight The number of the client's commands that have been admitted and have no reply yet.
- * @param separatesReads True if reads have backend connections of their own.
+ * @param end The offset after the command. Further input follows up to `length`.
  */
 export function admitCommand(
-  session: Session,
+  { session, context }: Client,
   id: number,
   inFlight: number,
-  separatesReads: boolean,
+  bytes: Buffer,
+  end: number,
+  length: number,
 ): boolean {
-  // A read is whatever needs no replica's acknowledgement. EXEC may run queued writes.
-  const isRead = separatesReads && id !== COMMAND_ID.EXEC && !needsAck(id);
-  if (inFlight > 0)
-    return session.window.hasRoom(id, inFlight) && (isRead || !session.usesReadQueue);
-  session.usesReadQueue = isRead;
+  if (inFlight > 0 && !session.window.hasRoom(id, inFlight)) return false;
+  const { loop, table } = context;
+  const isRead =
+    id === COMMAND_ID.EXEC
+      ? session.transaction?.isWriting !== true
+      : !needsAck(id, bytes, loop.scanner, loop.sentDiscovered);
+  if (inFlight === 0) {
+    // A pipeline that is going to write starts with the writes, which saves it a round trip. With `replicated_strict`,
+    // its first reads would then wait through an outage of the replicas.
+    const looksAhead =
+      isRead && end < length && session.mixesPipelines && table.config.durability === 'replicated';
+    if (looksAhead) session.mixesPipelines = containsWrite(bytes, end, length, loop.sentDiscovered);
+    const isBeforeWrite = looksAhead && session.mixesPipelines;
+    session.usesReadQueue = isRead && !isBeforeWrite;
+    session.readsSinceWrite = isBeforeWrite ? WRITE_AHEAD : 0;
+    return true;
+  }
+  if (session.usesReadQueue) {
+    session.mixesPipelines ||= !isRead;
+    return isRead;
+  }
+  // A client that always has commands in flight returns to the reads once its writes have been answered.
+  if (isRead && session.readsSinceWrite >= inFlight) return false;
+  if (!isRead) session.readsSinceWrite = 0;
+  // Queued commands and those that the proxy answers itself are not in flight.
+  else if (session.transaction === null && id >= 0 && hasFlag(id, COMMAND_FLAG.READONLY))
+    session.readsSinceWrite++;
+  return true;
+}
+
+/** Like `admitCommand`, if reads have no connections of their own. Some may still be in flight on such connections. */
+export function admitToOneQueue(session: Session, id: number, inFlight: number): boolean {
+  if (inFlight > 0) return session.window.hasRoom(id, inFlight) && !session.usesReadQueue;
+  session.usesReadQueue = false;
   return true;
 }
 

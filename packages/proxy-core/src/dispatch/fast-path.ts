@@ -36,7 +36,7 @@ import { SLOT_BLOCKED } from '../routing/routing-table.ts';
 import { forwardRun } from '../forwarding/forward-run.ts';
 import { findRoutingSlot, getKeySlot } from '../forwarding/shard-slots.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
-import { admitCommand, parkForAdmission } from './admit-command.ts';
+import { admitCommand, admitToOneQueue, parkForAdmission } from './admit-command.ts';
 import { rewriteForNamespace } from './databases.ts';
 import { namesDatabase } from './validate-command.ts';
 import { authorize, isAllowed, isKeyAllowed } from './gate.ts';
@@ -118,7 +118,13 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
         : resolveCommand(bytes, scanner);
     // An inline command is admitted when it is dispatched again as a RESP array.
     const isInline = target < 0 && scanner.isInline;
-    if (!isInline && !admitCommand(session, id, client.pendingReplies + runCount, separatesReads)) {
+    const inFlight = client.pendingReplies + runCount;
+    const isAdmitted =
+      isInline ||
+      (separatesReads
+        ? admitCommand(client, id, inFlight, bytes, end, length)
+        : admitToOneQueue(session, id, inFlight));
+    if (!isAdmitted) {
       if (runCount > 0)
         forwardRun(client, bytes, runStart, pos, runTarget, runSlot, runCount, mayRunLua);
       runCount = 0;

@@ -1,4 +1,6 @@
 import type { Buffer } from 'node:buffer';
+import { type CommandFrame, isScriptCall, isScriptText } from '@undermoon/commands';
+import { readScriptName } from './script-name.ts';
 import { Script } from './script.ts';
 import { WrappedScripts } from './wrapped-scripts.ts';
 import { copyToRetain } from '../protocol/retained-memory.ts';
@@ -101,6 +103,15 @@ export class ScriptCache {
   /** Returns the script `bytes[start, end)` if it was run recently, in which case it need not be cached again. */
   findRun(bytes: Buffer, start: number, end: number): Script | null {
     return this.#seen.find(bytes, start, end);
+  }
+
+  /** Returns the client's script that a call for a server runs, wrapped or not. It is `null` if that is not known. */
+  findCalled(id: number, bytes: Buffer, frame: CommandFrame): Script | null {
+    const origin = this.wrapped.readDigest(bytes, frame);
+    if (origin !== null) return this.peek(origin);
+    if (isScriptCall(id)) return this.peek(readScriptName(bytes, frame));
+    const [start, end] = [frame.argStart[1] ?? 0, frame.argEnd[1] ?? 0];
+    return isScriptText(id) ? this.findRun(bytes, start, end) : null;
   }
 
   /** Removes a script that failed to compile. */

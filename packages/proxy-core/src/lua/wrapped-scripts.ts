@@ -4,10 +4,13 @@
 //
 // The wrapper is the Lua code that checks a script's commands. `parts` selects its features, as a bit set of `PART`.
 import { Buffer } from 'node:buffer';
+import type { CommandFrame } from '@undermoon/commands';
+import { readDigest } from './script-name.ts';
 import type { Script } from './script.ts';
 import { ANALYZED_BYTES_MAX } from './script-guard.ts';
 import { avoidTailCalls, findCalledFunction, findCodeStart } from './script-text.ts';
 import { buildInline, buildRunner } from './wrapper.ts';
+import { startsWith } from '../protocol/reserved-names.ts';
 import { copyToRetain } from '../protocol/retained-memory.ts';
 
 /** The size of source that the runner compiles for a script before that gets its own wrapper. */
@@ -16,7 +19,7 @@ const COMPILED_BYTES_MAX = 65_536;
 const CALL_BYTES = 512;
 /** There is one runner for each set of parts and each shebang line. */
 const RUNNERS_MAX = 64;
-const ORIGIN = /^undermoon-(\w+)-(inline|runner):([\da-f]{40})/;
+const ORIGIN = /^(undermoon-\w+-)(inline|runner):([\da-f]{40})/;
 
 /** The number of arguments that `wrapper.lua` takes: the slots, the two prefixes and the origin. */
 export const WRAPPER_ARGUMENTS = 4;
@@ -51,7 +54,8 @@ interface Usage {
 export class WrappedScripts {
   readonly #bytesMax: number;
   readonly #hash: (text: Buffer) => string;
-  readonly #secret: string;
+  /** The start of every origin. The form (`inline:` or `runner:`) and the digest follow. */
+  readonly #prefix: string;
   /** The size of all scripts with their own wrapper since the last `clear`. */
   #bytes = 0;
   #usages = new WeakMap<Script, Usage>();
@@ -64,7 +68,7 @@ export class WrappedScripts {
    * any text.
    */
   constructor(bytesMax: number, hash: (text: Buffer) => string, secret: string) {
-    this.#secret = secret;
+    this.#prefix = `undermoon-${secret}-`;
     this.#hash = hash;
     this.#bytesMax = bytesMax;
   }
@@ -80,8 +84,15 @@ export class WrappedScripts {
    * client's script, and `hasSource` means that the call has the runner's extra argument.
    */
   parseOrigin(argument: string): { digest: string; hasSource: boolean } | null {
-    const [, secret, form, digest = ''] = ORIGIN.exec(argument) ?? [];
-    return secret === this.#secret ? { digest, hasSource: form === 'runner' } : null;
+    const [, prefix, form, digest = ''] = ORIGIN.exec(argument) ?? [];
+    return prefix === this.#prefix ? { digest, hasSource: form === 'runner' } : null;
+  }
+
+  /** Like the `digest` of `parseOrigin`, for a scanned call, and without allocating. */
+  readDigest(bytes: Buffer, { argc, argStart, argEnd }: CommandFrame): string | null {
+    const start = argStart[argc - 1] ?? 0;
+    const isWrapped = startsWith(this.#prefix, bytes, start, argEnd[argc - 1] ?? 0);
+    return isWrapped ? readDigest(bytes, start + this.#prefix.length + 'inline:'.length) : null;
   }
 
   clear(): void {
@@ -107,7 +118,7 @@ export class WrappedScripts {
       const wrapped = {
         ...text,
         source: null,
-        origin: `undermoon-${this.#secret}-inline:${label}`,
+        origin: `${this.#prefix}inline:${label}`,
       };
       usage.inline.set(parts, wrapped);
       // The name is a substring, which keeps the source alive.
@@ -118,7 +129,7 @@ export class WrappedScripts {
     // A blank line replaces the shebang, so that the line numbers in errors stay the same.
     const argument = Buffer.from(shebang === '' ? source : `\n${source}`, 'latin1');
     const runner = this.#getRunner(parts, shebang);
-    return { ...runner, source: argument, origin: `undermoon-${this.#secret}-runner:${label}` };
+    return { ...runner, source: argument, origin: `${this.#prefix}runner:${label}` };
   }
 
   #getRunner(parts: number, shebang: string): WrapperText {

@@ -32,7 +32,7 @@ export interface Routes {
 
 /** Checks whether reads have backend connections of their own. See `dispatch/admit-command.ts`. */
 export function hasReadQueue({ table }: Routes): boolean {
-  return table.config.durability === 'replicated_strict';
+  return table.config.durability !== 'async';
 }
 
 /** Checks whether all servers of this node replicate other proxies' masters. */

@@ -1,6 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { BackendConnection } from '../backend/backend-connection.ts';
 import { BackendPool } from '../backend/backend-pool.ts';
+import type { KeySources } from '../backend/command-keys.ts';
 import { sendTextCommand } from '../backend/reply-text.ts';
 import { ServerGates } from '../backend/server-gate.ts';
 import { DedicatedPool } from '../backend/dedicated-pool.ts';
@@ -31,11 +32,18 @@ export class LoopBackends {
   constructor(parts: ServingLoopParts, getContexts: () => PortContexts) {
     const { options, loop, loopCount, counters, logger } = parts;
     const connection = createConnectionOptions(parts, getContexts);
+    const keySources: KeySources = {
+      discovered: loop.sentDiscovered,
+      usesDeclaredKeysOnly: (id, bytes, scanner) =>
+        getContexts().cluster.scripts.findCalled(id, bytes, scanner)?.facts.usesDeclaredKeysOnly ===
+        true,
+    };
     this.gates = new ServerGates(loop, (address) => ({
       address,
       timeouts: connection.timeouts,
       counters,
       logger,
+      keySources,
       // An urgent connection can be opened even while a script blocks the server.
       ping: (callback) => sendTextCommand(this.dedicated.urgent(address), ['PING'], callback),
       connect: (probe) =>

@@ -97,6 +97,10 @@ export class Session {
   readonly lane: number;
   /** True if the commands in flight are on the connections for reads. See `dispatch/admit-command.ts`. */
   usesReadQueue = false;
+  /** The number of reads that have followed the last write onto its queue. It is negative while a write is ahead. */
+  readsSinceWrite = 0;
+  /** False once a pipeline had only reads, until a write follows reads in flight. */
+  mixesPipelines = true;
   /** True if the current command has been counted against the user's rate limit. It stays set while that is parked. */
   isCommandCharged = false;
   readonly window: PipelineWindow = new PipelineWindow();

@@ -32,6 +32,8 @@ export interface LoopBoot {
   readonly signalWord: Int32Array;
   /** Shared memory that says until when each local server may be used. See `ServerPermits`. */
   readonly permitMemory: Float64Array;
+  /** Shared memory that says which keys have unconfirmed writes. See `KeyMarks`. */
+  readonly keyMarks: Int32Array;
   /** The port that carries `SignalMessage`s. */
   readonly signalPort: MessagePort;
   /** The port on which logins go to `authenticate`. */

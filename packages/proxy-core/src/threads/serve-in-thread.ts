@@ -54,6 +54,7 @@ export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<
   };
   const loop = new DataLoop(options);
   loop.permits = new ServerPermits(boot.permitMemory);
+  loop.keyMarks = boot.keyMarks;
   warmUp(loop);
   loop.transports = await chooseTransports('raw-handle', loop.arena);
   if (loop.transports.kind !== 'raw-handle') {

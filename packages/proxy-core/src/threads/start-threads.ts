@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
 import { ProxyError } from '../errors.ts';
+import { allocateKeyMarks } from '../event-loop/key-marks.ts';
 import { ServerPermits } from '../event-loop/server-permits.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { LoopCounters } from '../stats/loop-counters.ts';
@@ -16,6 +17,7 @@ export interface WorkerLoops {
   readonly signalWord: Int32Array;
   /** Tells the event loops until when they may use each local server. */
   readonly permits: ServerPermits;
+  readonly keyMarks: Int32Array;
 }
 
 /**
@@ -32,7 +34,8 @@ export async function startThreads(
   const counters = new LoopCounters(loopCount);
   const signalWord = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   const permits = new ServerPermits();
-  const shared = { counters, signalWord, permits };
+  const keyMarks = allocateKeyMarks();
+  const shared = { counters, signalWord, permits, keyMarks };
   if (loopCount === 1) return { threads: [], ...shared };
   // Otherwise a terminating thread could close a file descriptor that it does not own. See docs/decisions/0009.
   if (transports.kind !== 'raw-handle' || !isMainThread) {
@@ -52,6 +55,7 @@ export async function startThreads(
         signalWord,
         reportsClients: events.reportsClients,
         permitMemory: permits.memory,
+        keyMarks,
         counters: counters.of(loopIndex),
       };
       const plan = { index: loopIndex, file, boot, transports, events, logger };

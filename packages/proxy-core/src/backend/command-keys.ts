@@ -1,0 +1,287 @@
+// Finds what the commands on one connection to a master read and write. Every route to a server passes here, whether it
+// is a shared connection or that of a blocking command, WATCH or a tracking client. See `unconfirmed-keys.ts`.
+import {
+  COMMAND_FLAG,
+  COMMAND_ID,
+  COMMAND_NAMES,
+  hasFlag,
+  isScript,
+  isWritingScript,
+  KeyPositions,
+  locateKeys,
+  resolveCommand,
+  singleKeyIndex,
+} from '@undermoon/commands';
+import { MALFORMED, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
+import { CommandHeads } from '../event-loop/command-heads.ts';
+import type { KeyMarks } from '../event-loop/key-marks.ts';
+import {
+  type DiscoveredByName,
+  findDiscoveredKeys,
+  resolveDiscovered,
+} from '../protocol/discovered-command.ts';
+
+/** Describes the commands whose keys the command table cannot tell. */
+export interface KeySources {
+  readonly discovered: DiscoveredByName;
+  /** Checks whether the scanned call runs a known script that accesses only the keys in `KEYS`. */
+  usesDeclaredKeysOnly(id: number, bytes: Buffer, scanner: RequestScanner): boolean;
+}
+
+/** Commands, with their subcommands, that are not flagged as read-only although they are never replicated. */
+const UNREPLICATED =
+  /^(?:acl|auth|client|command|config|echo|exec|function\|(?:dump|list|stats)|hello|info|lastsave|memory|multi|object|ping|pubsub|script|select|time|unwatch|watch|xinfo)(?:\||$)/;
+
+/** What a command does with the data. From `ACKED` on, its reply waits for the replicas, as that of PUBLISH does. */
+const [NONE, READ, ACKED, WRITE] = [0, 1, 2, 3];
+const ACCESS = Uint8Array.from(COMMAND_NAMES, (name, id) => {
+  if (hasFlag(id, COMMAND_FLAG.READONLY)) return READ;
+  if (hasFlag(id, COMMAND_FLAG.WRITE) || isWritingScript(name) || name === 'debug') return WRITE;
+  return UNREPLICATED.test(name) ? NONE : ACKED;
+});
+
+const INITIAL_CAPACITY = 64;
+const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
+const heads = new CommandHeads();
+const positions = new KeyPositions();
+
+/** Returns the entry of `ACCESS` for a scanned command. One that no server has described may write. */
+function getAccess(
+  id: number,
+  bytes: Buffer,
+  frame: RequestScanner,
+  discovered: DiscoveredByName,
+): number {
+  if (id >= 0) return ACCESS[id]!;
+  return resolveDiscovered(discovered, bytes, frame)?.flags.has('readonly') === true ? READ : WRITE;
+}
+
+/**
+ * Checks whether a command needs a replica's acknowledgement. EXEC needs one only for the commands that it runs.
+ * @param frame Has the command's arguments if `id` is negative.
+ */
+export function needsAck(
+  id: number,
+  bytes: Buffer,
+  frame: RequestScanner,
+  discovered: DiscoveredByName,
+): boolean {
+  return getAccess(id, bytes, frame, discovered) >= ACKED;
+}
+
+/** Checks whether any complete command in `bytes[start, end)` needs a replica's acknowledgement. */
+export function containsWrite(
+  bytes: Buffer,
+  start: number,
+  end: number,
+  discovered: DiscoveredByName,
+): boolean {
+  for (let position = start; position < end;) {
+    position = scanner.scan(bytes, position, end);
+    if (position < 0) return position === MALFORMED;
+    if (needsAck(resolveCommand(bytes, scanner), bytes, scanner, discovered)) return true;
+  }
+  return false;
+}
+
+/** The keys of the commands that are in flight on one socket. Commands are numbered from 1. */
+export class CommandKeys {
+  /** The number of the last command that needs a replica's acknowledgement. */
+  lastWrite = 0;
+  /** For the statistics: the number of writes since the owner last reset it. */
+  writeCount = 0;
+  readonly #marks: KeyMarks;
+  readonly #sources: KeySources;
+  #commandCount = 0;
+  /**
+   * A ring buffer with one entry per key: the hash, which is inverted for a write, and the number of the command whose
+   * reply follows the access. For a queued command, that is EXEC.
+   */
+  #keys = new Int32Array(INITIAL_CAPACITY);
+  #numbers = new Float64Array(INITIAL_CAPACITY);
+  /** The entries from `#first` up to `#end` are in use, and the writes before `#unmarked` have set their marks. */
+  #first = 0;
+  #unmarked = 0;
+  #end = 0;
+  /** The value of `#end` at the last MULTI. */
+  #queued = 0;
+  /** The value of `lastWrite` at the last MULTI. */
+  #lastWriteAtMulti = 0;
+  /** True from WATCH until EXEC. */
+  #isWatching = false;
+
+  constructor(marks: KeyMarks, sources: KeySources) {
+    this.#marks = marks;
+    this.#sources = sources;
+  }
+
+  /** Records the commands in `bytes[start, end)`. Their numbers follow `previous`. */
+  record(bytes: Buffer, start: number, end: number, previous: number): void {
+    this.#commandCount = previous;
+    for (let position = start; position < end;) {
+      this.#commandCount++;
+      const rest = heads.find(bytes, position, end);
+      if (rest < 0) {
+        position = this.#recordCommand(bytes, position, end);
+        continue;
+      }
+      position = scanner.scanRest(bytes, rest, end, heads.argsLeft);
+      if (position < 0) return this.#addUnknown();
+      const key = this.#marks.hash(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
+      if (ACCESS[heads.id] === READ) this.#add(key);
+      else {
+        this.#countWrite();
+        this.#add(~key);
+      }
+    }
+  }
+
+  /** Sets the marks of the commands up to `number`, which are about to be written to the socket. */
+  mark(number: number): void {
+    const mask = this.#keys.length - 1;
+    let at = this.#unmarked;
+    for (; at < this.#end && this.#numbers[at & mask]! <= number; at++) {
+      const key = this.#keys[at & mask]!;
+      if (key < 0) this.#marks.add(~key);
+    }
+    this.#unmarked = at;
+  }
+
+  /**
+   * Forgets the commands up to `number`, whose replies are being delivered, and removes their marks.
+   * @param isChecked `false` skips the check.
+   * @returns `true` if one of them has read a marked key.
+   */
+  settle(number: number, isChecked: boolean): boolean {
+    const mask = this.#keys.length - 1;
+    let isMarked = false;
+    let at = this.#first;
+    for (; at < this.#unmarked && this.#numbers[at & mask]! <= number; at++) {
+      const key = this.#keys[at & mask]!;
+      if (key < 0) this.#marks.remove(~key);
+      else if (isChecked && this.#marks.has(key)) isMarked = true;
+    }
+    this.#first = at;
+    // Keep the positions small integers, without moving any entry in the ring.
+    if (at > mask) this.#rewind(at & ~mask);
+    return isMarked;
+  }
+
+  /** Checks whether any command that has been written reads a marked key. */
+  readsMarkedKey(): boolean {
+    for (let at = this.#first; at < this.#unmarked; at++) {
+      const key = this.#keys[at & (this.#keys.length - 1)]!;
+      if (key >= 0 && this.#marks.has(key)) return true;
+    }
+    return false;
+  }
+
+  // Cold path: once per lost connection.
+  /** Forgets all commands, and returns the marks that they have set, which the caller takes over. */
+  takeMarks(): number[] {
+    const marks: number[] = [];
+    for (let at = this.#first; at < this.#unmarked; at++) {
+      const key = this.#keys[at & (this.#keys.length - 1)]!;
+      if (key < 0) marks.push(~key);
+    }
+    this.#first = this.#unmarked = this.#end;
+    this.lastWrite = this.#lastWriteAtMulti = this.writeCount = 0;
+    return marks;
+  }
+
+  /** Records a command whose head is not cached. Returns its end. */
+  #recordCommand(bytes: Buffer, start: number, end: number): number {
+    const next = scanner.scan(bytes, start, end);
+    if (next < 0) {
+      this.#addUnknown();
+      return end;
+    }
+    const id = resolveCommand(bytes, scanner);
+    const access = getAccess(id, bytes, scanner, this.#sources.discovered);
+    if (access === NONE) this.#trackTransaction(id);
+    else if (access === ACKED) this.lastWrite = this.#commandCount;
+    else {
+      if (access === WRITE) this.#countWrite();
+      this.#addKeys(id, bytes, access === WRITE);
+      if (id >= 0 && singleKeyIndex(id) === 1 && scanner.argc > 1)
+        heads.add(bytes, start, scanner.argEnd[0]! + 2, scanner.argc, id);
+    }
+    return next;
+  }
+
+  #addKeys(id: number, bytes: Buffer, isWrite: boolean): void {
+    const count = this.#findKeys(id, bytes);
+    if (count < 0) this.#add(isWrite ? ~this.#marks.everyKey : this.#marks.anyKey);
+    for (let i = 0; i < count; i++) {
+      const index = positions.indexes[i]!;
+      const key = this.#marks.hash(bytes, scanner.argStart[index]!, scanner.argEnd[index]!);
+      this.#add(isWrite ? ~key : key);
+    }
+  }
+
+  /** Fills `positions` for the scanned command. Returns their number, which is negative if it may access any key. */
+  #findKeys(id: number, bytes: Buffer): number {
+    if (id < 0) {
+      const command = resolveDiscovered(this.#sources.discovered, bytes, scanner);
+      return (command && findDiscoveredKeys(command, bytes, scanner, positions)) || -1;
+    }
+    const count = locateKeys(id, bytes, scanner, positions);
+    if (isScript(id)) return this.#sources.usesDeclaredKeysOnly(id, bytes, scanner) ? count : -1;
+    // The patterns of BY and GET name further keys. SORT waits for the replicas anyway.
+    return count === 0 || id === COMMAND_ID.SORT_RO ? -1 : count;
+  }
+
+  #trackTransaction(id: number): void {
+    if (id === COMMAND_ID.WATCH) this.#isWatching = true;
+    else if (id === COMMAND_ID.MULTI) {
+      this.#queued = this.#end;
+      this.#lastWriteAtMulti = this.lastWrite;
+    } else if (id === COMMAND_ID.EXEC) {
+      if (this.lastWrite > this.#lastWriteAtMulti) this.lastWrite = this.#commandCount;
+      // An aborted transaction shows that a watched key has changed.
+      if (this.#isWatching) this.#add(this.#marks.anyKey);
+      this.#isWatching = false;
+      const mask = this.#keys.length - 1;
+      for (let at = Math.max(this.#first, this.#queued); at < this.#end; at++)
+        this.#numbers[at & mask] = this.#commandCount;
+    }
+  }
+
+  /** Treats what cannot be parsed as a write to every key. */
+  #addUnknown(): void {
+    this.#countWrite();
+    this.#add(~this.#marks.everyKey);
+  }
+
+  #countWrite(): void {
+    this.lastWrite = this.#commandCount;
+    this.writeCount++;
+  }
+
+  #add(key: number): void {
+    if (this.#end - this.#first === this.#keys.length) this.#grow();
+    const index = this.#end++ & (this.#keys.length - 1);
+    this.#keys[index] = key;
+    this.#numbers[index] = this.#commandCount;
+  }
+
+  #rewind(count: number): void {
+    this.#first -= count;
+    this.#unmarked -= count;
+    this.#end -= count;
+    this.#queued = Math.max(0, this.#queued - count);
+  }
+
+  // Cold path: only when more keys are in flight than ever before.
+  /** Doubles the ring. Both halves get a copy, so that every position finds its entry under the wider mask. */
+  #grow(): void {
+    const size = this.#keys.length;
+    const [keys, numbers] = [new Int32Array(2 * size), new Float64Array(2 * size)];
+    for (const offset of [0, size]) {
+      keys.set(this.#keys, offset);
+      numbers.set(this.#numbers, offset);
+    }
+    this.#keys = keys;
+    this.#numbers = numbers;
+  }
+}

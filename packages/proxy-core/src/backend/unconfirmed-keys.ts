@@ -1,0 +1,121 @@
+// A read waits exactly when its data is unconfirmed, as in MemoryDB (Taleb et al., 2024). A write is unconfirmed from
+// when it is sent until a probe has shown that the needed replicas have it (see `replica-acks.ts`). Until then a failover
+// can take it back, so no client may see it.
+//
+// Mark     A write marks its keys before it is written to the socket, in memory that all threads share.
+// Unmark   The marks are removed when its reply is delivered, which happens only after a probe.
+// Check    The keys of a read are checked when its reply arrives, because a later write may have overtaken it on another
+//          connection. If one is marked, the reply waits for the next probe, which covers whatever the read has seen.
+// Orphans  A mark whose write gets no reply stays until a later probe succeeds. A new master, or one whose proxy has
+//          restarted, may have any unconfirmed write, so it starts with such a mark on every key.
+//
+// Invariant: a key that has a write which a promotable replica lacks is marked.
+//
+// `command-keys.ts` finds the keys of a connection's commands, and `held-reads.ts` holds the replies.
+import type { PermitView } from '../event-loop/server-permits.ts';
+import type { KeyMarks } from '../event-loop/key-marks.ts';
+import type { AckSource, AckWaiter } from './ack-waiter.ts';
+
+/** The part of `ServerGate` that the marks need. */
+interface Gate {
+  readonly acks: AckSource;
+  readonly isOpen: boolean;
+}
+
+/** The unconfirmed writes to one server. It owns the orphaned marks of one event loop. */
+export class UnconfirmedKeys implements AckWaiter {
+  readonly isCheck = true;
+  readonly marks: KeyMarks;
+  readonly #gate: Gate;
+  readonly #permit: PermitView;
+  /** False with `async` durability, where writes set no marks. */
+  #isTracked = false;
+  /** The permit's term for which every key has been marked, or -1. */
+  #term = -1;
+  /** Maps each orphaned mark to the value of `#probeCount` when it was last orphaned. */
+  readonly #orphans = new Map<number, number>();
+  /** The number of probes that have started for the orphans. */
+  #probeCount = 0;
+  /** True from `#confirmOrphans` until its probe ends. */
+  #isCovered = false;
+
+  constructor(gate: Gate, permit: PermitView, marks: KeyMarks) {
+    this.#gate = gate;
+    this.#permit = permit;
+    this.marks = marks;
+  }
+
+  /** Checks whether the replies that have just arrived from the master could show an unconfirmed write. */
+  needsChecks(): boolean {
+    if (!this.#isTracked) return false;
+    this.#markNewTerm();
+    if (!this.marks.has(this.marks.anyKey) || this.#isSolo) return false;
+    this.#confirmOrphans();
+    return true;
+  }
+
+  /** Takes over the mark of a write whose outcome is unknown. */
+  adopt(key: number): void {
+    if (this.#orphans.has(key)) this.marks.remove(key);
+    this.#orphans.set(key, this.#probeCount);
+  }
+
+  /** Applies a routing table. `isNewMaster` means that the previous one did not list the server as a master. */
+  useTable(isTracked: boolean, isNewMaster: boolean): void {
+    this.#isTracked = isTracked;
+    if (!isTracked || isNewMaster) this.#term = -1;
+  }
+
+  /** Has the orphans confirmed even if no client needs them, so that they do not outlast a replica that is healthy now. */
+  tick(isMaster: boolean): void {
+    if (this.#isTracked && isMaster) this.#markNewTerm();
+    if (this.#orphans.size === 0) return;
+    // A former master marks every key before it serves again.
+    if (!this.#isTracked || this.#isSolo || (!isMaster && !this.#gate.isOpen)) this.clear();
+    else if (isMaster) this.#confirmOrphans();
+  }
+
+  seal(): void {
+    this.#probeCount++;
+  }
+
+  release(isReplicated: boolean): void {
+    this.#isCovered = false;
+    if (isReplicated) this.clear(this.#probeCount);
+  }
+
+  abort(): void {
+    this.#isCovered = false;
+  }
+
+  /** Removes the marks that were orphaned before the probe with this number started, by default all. */
+  clear(probeNumber: number = Infinity): void {
+    for (const [key, probeCount] of this.#orphans) {
+      if (probeCount >= probeNumber) continue;
+      this.#orphans.delete(key);
+      this.marks.remove(key);
+    }
+  }
+
+  /**
+   * True if no replica can be promoted before it has caught up. The gate is read last, because a server also needs no
+   * replicas after it has been demoted.
+   */
+  get #isSolo(): boolean {
+    return this.#permit.neededCount === 0 && this.#gate.isOpen;
+  }
+
+  #markNewTerm(): void {
+    const { term } = this.#permit;
+    if (term === this.#term) return;
+    this.#term = term;
+    this.marks.add(this.marks.everyKey);
+    this.adopt(this.marks.everyKey);
+  }
+
+  #confirmOrphans(): void {
+    if (this.#isCovered || this.#orphans.size === 0 || !this.#gate.isOpen) return;
+    this.#isCovered = true;
+    this.#gate.acks.cover(this);
+  }
+}

@@ -1,0 +1,73 @@
+/** The number of bits in a key's hash. With 1,000 marked keys, 0.4% of the others share a counter with one. */
+const KEY_BITS = 18;
+/** The number of bits in a server's hash. Each server has two counters, which follow those of the keys. */
+const SERVER_BITS = 14;
+const COUNTER_COUNT = (1 << KEY_BITS) + (2 << SERVER_BITS);
+/** The odd integer that is nearest to 2^32 divided by the golden ratio (Knuth's multiplicative hashing). */
+const MULTIPLIER = 0x9e_37_79_b1 | 0;
+
+/** Allocates the memory in which all threads of a proxy keep their `KeyMarks`. */
+export function allocateKeyMarks(): Int32Array {
+  return new Int32Array(new SharedArrayBuffer(COUNTER_COUNT * Int32Array.BYTES_PER_ELEMENT));
+}
+
+/**
+ * One event loop's view of the marked keys of one server, as a counting Bloom filter with a single hash function. A
+ * collision makes an unmarked key look marked, never the reverse. The same name in two databases is one key here.
+ *
+ * Reading needs no atomic operation: a key is marked before a system call sends its write, and checked after a system
+ * call has received a reply that could show that write.
+ */
+export class KeyMarks {
+  /** Stands for the keys of a write that may change any of them. */
+  readonly everyKey: number;
+  /** Stands for the keys of a read that may see any of them. It counts the event loops that have marks. */
+  readonly anyKey: number;
+  readonly #counters: Int32Array;
+  readonly #seed: number;
+  /** The number of marks that this event loop has set. */
+  #ownCount = 0;
+
+  constructor(memory: Int32Array, server: string) {
+    const name = Buffer.from(server);
+    this.#counters = memory;
+    this.#seed = hashBytes(0, name, 0, name.length);
+    this.everyKey = (1 << KEY_BITS) + 2 * (this.#seed >>> (32 - SERVER_BITS));
+    this.anyKey = this.everyKey + 1;
+  }
+
+  /** Returns the number that stands for the key `bytes[start, end)` in the other methods. */
+  hash(bytes: Uint8Array, start: number, end: number): number {
+    return hashBytes(this.#seed, bytes, start, end) >>> (32 - KEY_BITS);
+  }
+
+  has(key: number): boolean {
+    return (this.#counters[key]! | this.#counters[this.everyKey]!) !== 0;
+  }
+
+  /** Marks a key. It stays marked until `remove` has been called as often as this. */
+  add(key: number): void {
+    if (this.#ownCount++ === 0) Atomics.add(this.#counters, this.anyKey, 1);
+    Atomics.add(this.#counters, key, 1);
+  }
+
+  remove(key: number): void {
+    Atomics.sub(this.#counters, key, 1);
+    if (--this.#ownCount === 0) Atomics.sub(this.#counters, this.anyKey, 1);
+  }
+}
+
+/** Hashes four bytes per step. The high bits of the result are the best mixed. */
+function hashBytes(seed: number, bytes: Uint8Array, start: number, end: number): number {
+  let hash = seed ^ (end - start);
+  let at = start;
+  for (; at + 4 <= end; at += 4) {
+    const word =
+      bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
+    hash = Math.imul(hash ^ word, MULTIPLIER);
+    hash ^= hash >>> 15;
+  }
+  let rest = 0;
+  for (; at < end; at++) rest = (rest << 8) | bytes[at]!;
+  return Math.imul(hash ^ rest, MULTIPLIER);
+}

@@ -1,0 +1,232 @@
+// A frozen replica keeps every write unconfirmed, while the master keeps its lease. A read that waits for the replica
+// never gets its reply.
+import type { Durability } from '@undermoon/cluster-meta';
+import type { RawClient } from '@undermoon/testkit';
+import { describe, expect, test } from 'vitest';
+import { SHORTEST_HOLD } from './fixture.ts';
+import { begin, LAPSED, LEASE, type Shard, SOLO, startShard } from './permits.ts';
+import { awaitRetry, freeze, query, useReplicated } from './use-replicated.ts';
+
+const replicated = useReplicated();
+const MAYBE_EXECUTED = /may have been executed/;
+
+/** Sends writes on a new connection, and waits until the master has executed them. */
+async function writeUnconfirmed(
+  shard: Shard,
+  ...lines: string[]
+): Promise<ReturnType<typeof begin>> {
+  const countChanges = async (): Promise<string | undefined> =>
+    /rdb_changes_since_last_save:(\d+)/.exec(await query(shard.direct, 'INFO persistence'))?.[1];
+  const before = await countChanges();
+  const write = begin(await shard.connect(), ...lines);
+  await expect.poll(countChanges).not.toBe(before);
+  return write;
+}
+
+/** The lines that prepare a client, those that read the key `a`, and the last reply once `a` is 1. */
+const READS: readonly (readonly [readonly string[], readonly string[], string | RegExp])[] = [
+  [[], ['GET a'], '1'],
+  [[], ['GET other', 'GET a'], '1'],
+  [[], ['MGET {a}other a'], '[null 1]'],
+  [[], ['OBJECT ENCODING a'], 'int'],
+  [[], ['MEMORY USAGE a'], /^\d+$/],
+  [[], ['MULTI', 'GET a', 'EXEC'], '[1]'],
+  [[], ["EVAL_RO return(redis.call('get',KEYS[1])) 1 a"], '1'],
+  [[], ["EVAL_RO return(redis.call('get','a')) 1 {a}other"], '1'],
+  [[], ['KEYS a'], '[a]'],
+  [[], ['SCAN 0 MATCH a'], /\[a]/],
+  [[], ['DBSIZE'], '2'],
+  [[], ['CLUSTER COUNTKEYSINSLOT 15495'], '1'],
+  [['HELLO 3'], ['GET a'], '1'],
+  [['HELLO 3', 'CLIENT TRACKING ON'], ['GET a'], '1'],
+  [['WATCH {a}other'], ['GET a'], '1'],
+  [['WATCH a'], ['MULTI', 'EXEC'], 'null'],
+];
+
+test.each<[Durability, number]>([
+  ['replicated', 1],
+  ['replicated_strict', 3],
+])('with %s and %i threads, only reads of unconfirmed data wait', async (durability, threads) => {
+  const shard = await startShard(replicated, durability, { threads });
+  const prepare = async (lines: readonly string[]): Promise<RawClient> => {
+    const client = await shard.connect();
+    await begin(client, ...lines).done;
+    return client;
+  };
+  const readers = await Promise.all(READS.map(([lines]) => prepare(lines)));
+  const bystanders = await Promise.all(
+    READS.map(([lines]) => prepare(lines.map((line) => line.replace(/ a$/, ' {a}other')))),
+  );
+  // Strict writes are sent only after a recent probe.
+  const writer = await shard.connect();
+  await query(writer, 'DEL a');
+  await query(readers[0]!, 'DBSIZE');
+  const thaw = freeze(shard.replica);
+  const write = begin(writer, 'INCR a');
+  await expect.poll(() => query(shard.direct, 'GET a')).toBe('1');
+  const reads = READS.map(([, lines], i) => begin(readers[i]!, ...lines));
+  await awaitRetry(shard);
+  // These share their connections to the server with the reads that wait.
+  for (const client of bystanders) {
+    expect(await query(client, 'GET {a}other')).toBe('null');
+    expect(await query(client, "EVAL_RO return(redis.call('get',KEYS[1])) 1 {a}b")).toBe('null');
+  }
+  expect(await begin(bystanders[0]!, 'MULTI', 'GET first', 'EXEC').done).toBe('[1]');
+  expect(READS.filter(([, lines], i) => reads[i]!.replies.length === lines.length)).toEqual([]);
+  thaw();
+  await write.done;
+  for (const [i, [, lines, reply]] of READS.entries())
+    expect(await reads[i]!.done, lines.join()).toMatch(reply);
+});
+
+test('a write marks the keys that it may change, and no others', async () => {
+  const shard = await startShard(replicated, 'replicated', {
+    controlPassword: 'wraps-every-script',
+  });
+  const digest = await query(shard.client, "SCRIPT LOAD return(redis.call('incr',KEYS[1]))");
+  const [read, isWaiting] = [shard.client, await shard.connect()];
+  for (const [lines, isOtherMarked] of [
+    [['MSET {a}x 1 a 1'], false],
+    [['MULTI', 'INCR a', 'EXEC'], false],
+    [["EVAL return(redis.call('incr',KEYS[1])) 1 a"], false],
+    [[`EVALSHA ${digest} 1 a`], false],
+    [["EVAL return(redis.call('incr','a')) 1 {a}x"], true],
+    [['FLUSHDB'], true],
+  ] as const) {
+    await query(read, 'DBSIZE');
+    const thaw = freeze(shard.replica);
+    const write = await writeUnconfirmed(shard, ...lines);
+    const [marked, other] = [begin(isWaiting, 'GET a'), begin(read, 'GET {a}other')];
+    if (!isOtherMarked) await other.done;
+    await awaitRetry(shard);
+    expect([marked.replies, other.replies], lines.join()).toEqual([
+      [],
+      isOtherMarked ? [] : ['null'],
+    ]);
+    thaw();
+    await Promise.all([write.done, marked.done, other.done]);
+  }
+});
+
+test('a read waits for a write that has overtaken it', async () => {
+  const shard = await startShard(replicated, 'replicated');
+  const [slow, reader] = [await shard.connect(), await shard.connect()];
+  await query(shard.client, 'DEL a');
+  freeze(shard.replica);
+  // A read that the server postpones keeps the next one on its connection from running.
+  await query(shard.direct, 'CLIENT PAUSE 60000 WRITE');
+  const ahead = begin(slow, 'PFCOUNT first');
+  await expect.poll(() => query(shard.direct, 'INFO clients')).toContain('blocked_clients:1');
+  const read = begin(reader, 'GET a');
+  await expect.poll(() => shard.proxy.stats().backends[0]?.pendingCount).toBe(2);
+  const write = begin(shard.client, 'SET a 1');
+  await expect.poll(() => query(shard.direct, 'INFO clients')).toContain('blocked_clients:2');
+  await query(shard.direct, 'CLIENT UNPAUSE');
+  await ahead.done;
+  await awaitRetry(shard);
+  expect(read.replies).toEqual([]);
+  shard.setPermit(SOLO);
+  await Promise.all([write.done, read.done]);
+});
+
+test('a blocked worker delays only the reads of its keys', async () => {
+  const shard = await startShard(replicated, 'replicated');
+  const { client, direct, connect } = shard;
+  const worker = begin(await connect(), 'BLMOVE {q}jobs {q}active LEFT LEFT 0');
+  const follower = begin(await connect(), 'XREAD BLOCK 0 STREAMS {q}log 0');
+  await expect.poll(() => query(direct, 'INFO clients')).toContain('blocked_clients:2');
+  await query(client, 'DBSIZE');
+  const thaw = freeze(shard.replica);
+  await writeUnconfirmed(shard, 'MULTI', 'RPUSH {q}jobs a', 'XADD {q}log 1 b c', 'EXEC');
+  const read = begin(await connect(), 'LLEN {q}active');
+  await awaitRetry(shard);
+  expect(await query(client, 'GET {q}other')).toBe('null');
+  expect([worker.replies, follower.replies, read.replies]).toEqual([[], [], []]);
+  thaw();
+  expect([await worker.done, await read.done]).toEqual(['a', '1']);
+  expect(await follower.done).toContain('[b c]');
+});
+
+test('large replies keep their order when others pass them', async () => {
+  const shard = await startShard(replicated, 'replicated');
+  const [large, other] = ['x'.repeat(3_000_000), 'y'.repeat(1_000_000)];
+  await begin(shard.client, `SET a ${large}`, `SET b ${other}`).done;
+  const thaw = freeze(shard.replica);
+  await writeUnconfirmed(shard, 'APPEND a !');
+  const read = begin(await shard.connect(), 'GET b', 'GET a', 'LLEN a', 'GET first', 'GET b');
+  await awaitRetry(shard);
+  expect((await query(shard.client, 'GET b')) === other).toBe(true);
+  thaw();
+  await read.done;
+  expect(read.replies.map((reply) => `${reply.slice(-5)} ${reply.length}`)).toEqual([
+    'yyyyy 1000000',
+    'xxxx! 3000001',
+    'value 65',
+    '1 1',
+    'yyyyy 1000000',
+  ]);
+});
+
+describe('after a failure', () => {
+  test('the keys of a write whose outcome is unknown stay marked until the replica has it', async () => {
+    const shard = await startShard(replicated, 'replicated', SHORTEST_HOLD);
+    await query(shard.client, 'DBSIZE');
+    const thaw = freeze(shard.replica);
+    expect(await query(shard.client, 'SET a 1')).toMatch(MAYBE_EXECUTED);
+    const read = begin(await shard.connect(), 'GET a');
+    // A bystander is not affected by the timeout either.
+    while (read.replies.length === 0) expect(await query(shard.client, 'GET first')).toBe('1');
+    expect(await read.done).toMatch(MAYBE_EXECUTED);
+    thaw();
+    await expect.poll(() => query(shard.client, 'GET a')).toBe('1');
+    await query(shard.client, 'DBSIZE');
+    freeze(shard.replica);
+    expect(await query(shard.client, 'GET a')).toBe('1');
+  });
+
+  test('reads that were waiting are repeated, and none that has been answered', async () => {
+    const shard = await startShard(replicated, 'replicated');
+    const thaw = freeze(shard.replica);
+    await writeUnconfirmed(shard, 'SET a 1');
+    const [first, second] = [await shard.connect(), await shard.connect()];
+    const reads = [begin(first, 'GET a', 'EXISTS b')];
+    await awaitRetry(shard);
+    expect(await query(shard.client, 'GET b')).toBe('null');
+    reads.push(begin(second, 'STRLEN a'));
+    await expect.poll(() => query(shard.direct, 'INFO commandstats')).toContain('cmdstat_strlen');
+    await query(shard.direct, 'SET a again');
+    await query(shard.direct, 'CLIENT KILL TYPE normal');
+    await awaitRetry(shard);
+    thaw();
+    for (const { done } of reads) await done;
+    expect(reads.map(({ replies }) => replies)).toEqual([['again', '0'], ['5']]);
+    expect(await query(shard.client, 'GET first')).toBe('1');
+  });
+
+  test('a read is not released without either the replica or the lease', async () => {
+    const shard = await startShard(replicated, 'replicated');
+    freeze(shard.replica);
+    await writeUnconfirmed(shard, 'SET a 1');
+    const read = begin(shard.client, 'GET a');
+    await awaitRetry(shard);
+    await query(shard.direct, 'SET a 2');
+    shard.setPermit({ ...LAPSED, isSolo: true });
+    await expect.poll(() => query(shard.direct, 'CLIENT LIST')).not.toContain('cmd=get');
+    shard.setPermit(SOLO);
+    expect(await read.done).toBe('2');
+  });
+
+  test('a master that has been promoted serves no read until its replica has caught up', async () => {
+    const shard = await startShard(replicated, 'replicated');
+    const thaw = freeze(shard.replica);
+    // As if its former master had sent this write to only one of two replicas.
+    await query(shard.direct, 'SET a 1');
+    shard.setPermit({ ...LEASE, isReplica: true });
+    shard.setPermit(LEASE);
+    const read = begin(shard.client, 'GET a');
+    await awaitRetry(shard);
+    expect(read.replies).toEqual([]);
+    thaw();
+    expect(await read.done).toBe('1');
+  });
+});
