@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { explore } from './model-check/explore.ts';
+import { exploreReads, READ_SAFEGUARDS } from './model-check/read-model.ts';
 import { exploreRestarts, RESTART_SAFEGUARDS } from './model-check/restart-model.ts';
 import { SAFEGUARDS } from './model-check/shard-model.ts';
 
@@ -27,5 +28,17 @@ describe('the model of a master that restarts without its replica', () => {
 
   it.each(RESTART_SAFEGUARDS)('is unsafe without the rule "%s"', (without) => {
     expect(exploreRestarts(without).counterexample).not.toBeNull();
+  });
+});
+
+describe('the model of reads', () => {
+  it('shows a write, but only once no failover can take it back', () => {
+    const { seenCount, counterexample } = exploreReads(null);
+    expect(counterexample).toBeNull();
+    expect(seenCount).toBeGreaterThan(0);
+  });
+
+  it.each(READ_SAFEGUARDS)('is unsafe without the rule "%s"', (without) => {
+    expect(exploreReads(without).counterexample).not.toBeNull();
   });
 });

@@ -1,6 +1,7 @@
 // An abstract model of a `replicated` master that restarts from its AOF while its replica is unreachable
 // (docs/decisions/0025-restarted-masters.md). A server's data is the number of writes that it has, which is also its
 // commit marker. A restart keeps any prefix of the writes, and an out-of-sync replica may keep replicating.
+import { findPath } from './find-path.ts';
 
 const WRITES_MAX = 4;
 
@@ -30,20 +31,17 @@ export function exploreRestarts(without: Safeguard | null): {
   readonly resumeCount: number;
   readonly counterexample: string | null;
 } {
-  // The loop also visits the entries that it adds.
-  const reached = new Map([[JSON.stringify(INITIAL), { state: INITIAL, path: 'start' }]]);
   let resumeCount = 0;
-  for (const { state, path } of reached.values()) {
-    if (state.phase === 'serving' && state.master < state.replica)
-      return { resumeCount, counterexample: path };
-    for (const [name, change] of listSteps(state, without)) {
-      if (name === 'resume') resumeCount++;
-      const next = { ...state, ...change };
-      const key = JSON.stringify(next);
-      if (!reached.has(key)) reached.set(key, { state: next, path: `${path} > ${name}` });
-    }
-  }
-  return { resumeCount, counterexample: null };
+  const counterexample = findPath(
+    INITIAL,
+    (state) => {
+      const steps = [...listSteps(state, without)];
+      resumeCount += Number(steps.some(([name]) => name === 'resume'));
+      return steps;
+    },
+    ({ phase, master, replica }) => phase === 'serving' && master < replica,
+  );
+  return { resumeCount, counterexample };
 }
 
 function* listSteps(state: State, without: Safeguard | null): Generator<[string, Partial<State>]> {
