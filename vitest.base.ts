@@ -16,6 +16,7 @@ if (!process.env['PATH']?.includes(FETCHED_PROGRAMS))
   process.env['PATH'] += path.delimiter + FETCHED_PROGRAMS;
 selectServer(import.meta.dirname, process.env);
 
+const GUARD_EACH_TEST = path.join(import.meta.dirname, 'tools/testkit/src/guard-each-test.ts');
 const SEED_PROPERTIES = path.join(import.meta.dirname, 'tools/testkit/src/seed-properties.ts');
 
 /** Returns the environment that preloads these modules of the testkit into the processes that tests start. */
@@ -45,7 +46,10 @@ export function defineTests(projectDir: string, test: ViteUserConfig['test'] = {
     ssr: { resolve: { conditions } },
     test: {
       include: listTestPatterns(),
-      setupFiles: process.env['UNDERMOON_TEST_TIERS'] && hasProperties ? [SEED_PROPERTIES] : [],
+      setupFiles: [
+        GUARD_EACH_TEST,
+        ...(process.env['UNDERMOON_TEST_TIERS'] && hasProperties ? [SEED_PROPERTIES] : []),
+      ],
       env: preload(tunesPrograms ? ['no-optimizer.cjs'] : []),
       pool: 'forks',
       // The files of a package share processes, so modules are loaded and optimized once instead of once per file.

@@ -2,6 +2,7 @@
 // then loads it into this process.
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { guardEpochsUntilExit } from '../testkit/src/epoch-guard.ts';
 import { installNetworkTools } from './apt.mjs';
 import { fetchFromConda } from './conda.mjs';
 import { hasUsableDocker, installContainerLab } from './containers.mjs';
@@ -17,6 +18,7 @@ import { fetchTool } from './tools.mjs';
  * @property {string} summary
  * @property {string} [file] The entry point in the tool's `src`. Default: `<name>/cli.ts`.
  * @property {boolean} [needsRedis] Whether it runs on the server in PATH instead of the bundled Valkey.
+ * @property {boolean} [hasOwnRoot] Whether its programs run in another file system, where they cannot load the epoch guard.
  * @property {(setting: import('./apt.mjs').Setting) => unknown} [install]
  */
 
@@ -54,6 +56,7 @@ const SUITES = {
     },
     machines: {
       summary: 'init, join and the machine commands on systemd',
+      hasOwnRoot: true,
       install: (setting) => {
         installNetworkTools(setting);
         fetchDebianRoot(setting, 'debian');
@@ -115,6 +118,7 @@ if (suite === undefined) {
   if (!isHelp && tool !== 'release') ensureRedisServer(setting);
   if (!isHelp && !suite.needsRedis) selectServer(root, process.env);
   if (!isHelp) suite.install?.(setting);
+  if (tool !== 'release' && !suite.hasOwnRoot) guardEpochsUntilExit();
   const file = path.join(root, 'tools', tool, 'src', suite.file ?? `${name}/cli.ts`);
   // The suite parses `argv`, and may run it again in a namespace.
   process.argv = [process.execPath, file, ...args];

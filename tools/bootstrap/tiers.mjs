@@ -182,7 +182,7 @@ const LONG_SUITES = {
   'broker-faults': {
     title: 'broker faults',
     args: ['run', 'e2e', 'faults', 'broker'],
-    size: ['--kills', '20', '--mutations', '1000', '--etcd-rounds', '6'],
+    size: ['--kills', '20', '--mutations', '1000', '--rounds', '6'],
   },
   'proxy-faults': {
     title: 'proxy faults',

@@ -39,4 +39,10 @@ export type { BackendStatus, ProxyStatus } from './core/state/proxy-status.ts';
 export type { ReportedRoles, ReportedServer, RoleReport } from './core/state/reported-roles.ts';
 export type { ServerProfile } from '@undermoon/cluster-meta';
 export type { ServerProfiles } from './core/state/proxy-status.ts';
-export type { MemberStore, SharedStorage, Writer } from './persistence/meta-storage.ts';
+export type {
+  BrokerStorage,
+  MemberStore,
+  SharedStorage,
+  VersionedState,
+  Writer,
+} from './persistence/meta-storage.ts';

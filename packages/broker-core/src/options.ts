@@ -21,7 +21,7 @@ import { checkCustomRoutes, type CustomRoute } from './custom-route.ts';
 import { BrokerError, validator } from './errors.ts';
 import { BROKER_OPTIONS, INTERNAL_LIMITS } from './option-table.ts';
 import { AuditFile } from './persistence/audit-file.ts';
-import type { MetaStorage } from './persistence/meta-storage.ts';
+import type { BrokerStorage } from './persistence/meta-storage.ts';
 import { createRejectionLog } from './proxies/proxy-command.ts';
 import { createProxyGateway, type ProxyGateway } from './proxies/proxy-gateway.ts';
 import {
@@ -78,7 +78,7 @@ export interface ResolvedBrokerOptions
     ResolvedSecurityOptions {
   readonly host: string;
   readonly port: number;
-  readonly storage: MetaStorage;
+  readonly storage: BrokerStorage;
   /** `null` advertises the listen address. */
   readonly advertiseUrl: string | null;
   readonly clusterConfig: ClusterConfig;

@@ -11,7 +11,8 @@ import { DEMO } from './store-fixture.ts';
 async function startFollower(writer: Writer) {
   const storage: SharedStorage = {
     ...memoryStorage(),
-    state: null,
+    current: { state: null, version: null },
+    compareAndSwap: () => Promise.reject(new Error('a follower must not write')),
     writer,
     ignoresPushes: true,
     refresh: () => Promise.resolve(),

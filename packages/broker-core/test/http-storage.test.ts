@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { routePath } from '@undermoon/broker-api';
 import type { LogFields } from '@undermoon/runtime';
 import { silentLogger } from '@undermoon/runtime';
+import { checkEpochs, ContractStore } from '@undermoon/testkit';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { createBroker, type BrokerOptions } from '../src/index.ts';
-import { ContractStore } from './contract-store.ts';
 import { addProxies, bearer, startBroker, type RunningBroker } from './http-fixture.ts';
 import { address, DEMO, EXPANDING_DUMP } from './store-fixture.ts';
 
@@ -109,25 +109,6 @@ describe('several brokers', () => {
     expect(await (await start()).client.events()).toEqual(page);
   });
 
-  test('lose no concurrent writes', async () => {
-    const brokers = [await start(), await start()];
-    const count = 40;
-    const adding = Array.from({ length: count }, (_, index) =>
-      retried(() =>
-        brokers[index % 2]!.client.addProxy({
-          proxyAddress: `10.0.1.${index}:6001`,
-          nodes: [address(`10.0.1.${index}:7001`), address(`10.0.1.${index}:7002`)],
-        }),
-      ),
-    );
-    await Promise.all(adding);
-    expect(await brokers[0]!.client.proxyAddresses()).toHaveLength(count);
-    // Each change was applied exactly once.
-    expect(await brokers[1]!.client.epoch()).toBe(count);
-    const { events } = await brokers[0]!.client.events();
-    expect([events.length, new Set(events.map(({ id }) => id)).size]).toEqual([count, count]);
-  });
-
   test("ignore each other's pushes", async () => {
     const first = await start();
     const old = await first.client.metadata();
@@ -219,6 +200,15 @@ describe('faults', () => {
     expect(store.calls.length).toBe(before + 1);
   });
 
+  test('reports a decreasing epoch, which would fail any other test', async () => {
+    const { client } = await start();
+    const empty = store.store;
+    await addProxies(client, 1);
+    store.store = empty;
+    expect(await client.epoch()).toBe(0);
+    expect(checkEpochs).toThrow('decreased from 1 to 0');
+  });
+
   test('reports a store that returns no version', async () => {
     const { ask } = await start();
     store.version = null;
@@ -228,14 +218,3 @@ describe('faults', () => {
     expect(answer.json).toMatchObject({ error: 'EMPTY_EXTERNAL_VERSION' });
   });
 });
-
-async function retried(call: () => Promise<void>): Promise<void> {
-  for (;;) {
-    try {
-      await call();
-      return;
-    } catch (error) {
-      if (!(error instanceof Error && 'code' in error && error.code === 'RETRY')) throw error;
-    }
-  }
-}

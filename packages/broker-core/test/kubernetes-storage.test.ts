@@ -54,12 +54,6 @@ describe.skipIf(findKubernetes() === null)(
         host: `host-${n}`,
       });
 
-    test('keep all concurrent changes', async () => {
-      const all = [await start('shared'), await start('shared'), await start('shared')];
-      await Promise.all(Array.from({ length: 9 }, (_, n) => add(all[n % 3]!, n + 1)));
-      for (const client of all) expect(await client.proxyAddresses()).toHaveLength(9);
-    });
-
     test('fill an existing ConfigMap and preserve its labels', async () => {
       const labels = { app: 'somebody' };
       const metadata = { name: 'empty', namespace: NAMESPACE, labels };

@@ -1,15 +1,37 @@
 // What every storage must do. etcd is skipped if it is not installed.
+import assert from 'node:assert/strict';
 import { mkdir, mkdtemp, rm, truncate } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { metaStoreToJson } from '@undermoon/broker-api';
 import { createKubernetesClient, KINDS } from '@undermoon/kubernetes-client';
-import { findEtcd, startEtcd, startKubernetesStub, StubApiError } from '@undermoon/testkit';
-import { expect, onTestFinished, test } from 'vitest';
+import { silentLogger } from '@undermoon/runtime';
+import {
+  ContractStore,
+  findEtcd,
+  findKubernetes,
+  startControlPlane,
+  startEtcd,
+  startKubernetesStub,
+  StubApiError,
+} from '@undermoon/testkit';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { emptyStore } from '../src/core/state/model.ts';
 import { createJsonStorage, type StorageChoice } from '../src/index.ts';
-import { ContractStore } from './contract-store.ts';
+import { resolveOptions } from '../src/options.ts';
+import { isShared, type SharedStorage } from '../src/persistence/meta-storage.ts';
+import { StoreRunner, type StoreRunnerOptions } from '../src/store/store-runner.ts';
 import { addProxies, startBroker, TestClock } from './http-fixture.ts';
-import { DEMO } from './store-fixture.ts';
+import {
+  addProxyCommand,
+  address,
+  buildStatuses,
+  buildSyncRequest,
+  CONTEXT,
+  DEMO,
+  listDemoShards,
+  storeWithCluster,
+} from './store-fixture.ts';
 
 interface Subject {
   readonly storage: StorageChoice;
@@ -98,16 +120,20 @@ async function createConfigMap(): Promise<Subject> {
   };
 }
 
-test.for([
-  { name: 'file', create: createFile },
-  { name: 'JSON', create: createJson },
-  { name: 'HTTP', create: createHttp },
+const SHARED = [
+  { name: 'HTTP', create: createHttp, isMissing: false },
   { name: 'etcd', create: createEtcd, isMissing: findEtcd() === null },
-  { name: 'ConfigMap', create: createConfigMap },
+  { name: 'ConfigMap', create: createConfigMap, isMissing: false },
+];
+
+test.for([
+  { name: 'file', create: createFile, isMissing: false },
+  { name: 'JSON', create: createJson, isMissing: false },
+  ...SHARED,
 ])(
   '$name storage keeps saved changes, drops failed ones and rejects damaged data',
   { timeout: 120_000 },
-  async ({ create, isMissing = false }, { skip }) => {
+  async ({ create, isMissing }, { skip }) => {
     if (isMissing) skip();
     const { storage, codes, setFailing, damage } = await create();
     const { broker, client } = await startBroker({ storage });
@@ -139,11 +165,7 @@ test.for([
   },
 );
 
-test.for([
-  { name: 'HTTP', create: createHttp },
-  { name: 'etcd', create: createEtcd, isMissing: findEtcd() === null },
-  { name: 'ConfigMap', create: createConfigMap },
-])(
+test.for(SHARED)(
   '$name storage rejects a state that is too large to load',
   async ({ create, isMissing }, { skip }) => {
     if (isMissing) skip();
@@ -167,6 +189,123 @@ test.for([
     expect((await startBroker(options)).broker.state().proxies.size).toBe(2);
   },
 );
+
+async function createRealConfigMap(): Promise<Pick<Subject, 'storage'>> {
+  const plane = await startControlPlane();
+  onTestFinished(async () => plane[Symbol.asyncDispose]());
+  const connection = { server: plane.server, token: () => plane.token, ca: plane.ca };
+  return { storage: { kind: 'kubernetes', name: 'metadata', namespace: 'default', connection } };
+}
+
+describe.for([
+  ...SHARED,
+  { name: 'real ConfigMap', create: createRealConfigMap, isMissing: findKubernetes() === null },
+])('brokers that share $name storage', ({ create, isMissing }) => {
+  test.skipIf(isMissing)('keep every confirmed change while they serve reads', async () => {
+    const { storage } = await create();
+    const brokers = [await startBroker({ storage }), await startBroker({ storage })];
+    const confirmed: string[] = [];
+    const writers = [...brokers, ...brokers].map(async ({ client }, writer) => {
+      for (let n = 1; n <= 10; n++) {
+        const host = `10.0.${writer}.${n}`;
+        const nodes = [address(`${host}:7001`), address(`${host}:7002`)] as const;
+        await retryConflicts(() => client.addProxy({ proxyAddress: `${host}:6001`, nodes }));
+        confirmed.push(`${host}:6001`);
+      }
+    });
+    const readers = [...brokers, ...brokers].map(async ({ client }) => {
+      for (let isLast = false; !isLast;) {
+        const known = [...confirmed];
+        isLast = known.length === 40;
+        expect(await client.proxyAddresses()).toEqual(expect.arrayContaining(known));
+      }
+    });
+    await Promise.all([...writers, ...readers]);
+    // Each change was applied exactly once.
+    for (const { client } of brokers) {
+      const { events } = await client.events();
+      const ids = new Set(events.map(({ id }) => id));
+      expect([await client.epoch(), events.length, ids.size]).toEqual([40, 40, 40]);
+    }
+  });
+
+  test.skipIf(isMissing)(
+    'do not promote a replica that has just left the in-sync set',
+    async () => {
+      const { storage: choice } = await create();
+      const storage = await openWriter(choice);
+      // Only the leader writes to etcd. There, the rival stands for an earlier write that timed out and arrives late.
+      const rival = createRunner(storage.ignoresPushes ? await openWriter(choice) : storage);
+      const getShard = () => listDemoShards(rival.state)[0]!;
+      await rival.run({ kind: 'restore', store: storeWithCluster(2, 4).state });
+      await rival.run({
+        kind: 'sync-shards',
+        requests: [buildSyncRequest(getShard(), 'mark-in-sync')],
+      });
+      const { master, masterProxy } = getShard();
+      await rival.run({ kind: 'report-failure', address: masterProxy, reporterId: 'r1' });
+      const statuses = buildStatuses(rival.state, ({ node }) => (node === master ? null : {}));
+      const goSolo = [buildSyncRequest(getShard(), 'mark-out-of-sync')];
+
+      // The promotion has been computed. Before it is saved, the master goes solo, and a read finds that out.
+      const runner = createRunner(storage, {
+        aroundSave: async (save) => {
+          await rival.run({ kind: 'sync-shards', requests: goSolo.splice(0) });
+          await storage.refresh(0);
+          await save();
+        },
+      });
+      const failover = { address: masterProxy, node: master, statuses, isForced: false };
+      const { outcome } = await runner.run({ kind: 'failover', ...failover });
+
+      expect(goSolo).toEqual([]);
+      expect(outcome).toMatchObject({ code: 'FAILOVER_BLOCKED' });
+      expect(listDemoShards(runner.state)[0]).toMatchObject({ master, sync: { inSync: [] } });
+    },
+  );
+
+  test.skipIf(isMissing)('reject a save whose base a later read has replaced', async () => {
+    const storage = await openWriter((await create()).storage);
+    const base = storage.current;
+    await createRunner(storage).run(addProxyCommand(1));
+    await storage.refresh(0);
+    const saving = storage.compareAndSwap(base, emptyStore(false));
+    await expect(saving).rejects.toMatchObject({ code: 'RETRY' });
+    await storage.refresh(0);
+    expect(storage.current.state?.proxies.size).toBe(1);
+  });
+});
+
+async function openWriter(choice: StorageChoice): Promise<SharedStorage> {
+  const storage = await resolveOptions({ storage: choice }).createStorage();
+  assert(isShared(storage));
+  onTestFinished(() => storage.close());
+  await storage.load();
+  storage.announce('http://127.0.0.1:1');
+  await expect.poll(() => storage.writer.kind).toBe('self');
+  return storage;
+}
+
+function createRunner(storage: SharedStorage, hooks?: Partial<StoreRunnerOptions>): StoreRunner {
+  const options = { initial: emptyStore(false), logger: silentLogger, queueLengthMax: 1 };
+  return new StoreRunner({
+    ...options,
+    storage,
+    context: () => CONTEXT,
+    now: () => 1000,
+    ...hooks,
+  });
+}
+
+/** RETRY means that nothing was changed, and that the caller may try again. */
+async function retryConflicts(change: () => Promise<void>): Promise<void> {
+  try {
+    await change();
+  } catch (error) {
+    expect(error).toMatchObject({ code: 'RETRY' });
+    await retryConflicts(change);
+  }
+}
 
 /** Moves on with every reading, so that a shared storage gives up after its first attempt. */
 class HurriedClock extends TestClock {

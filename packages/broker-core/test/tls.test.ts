@@ -6,6 +6,7 @@ import { createServer, type TLSSocket } from 'node:tls';
 import { createBrokerClient, type BrokerClientOptions } from '@undermoon/broker-api/client';
 import { Secret, TlsContext } from '@undermoon/runtime/node';
 import {
+  ContractStore,
   createTestTls,
   findEtcd,
   findOpenssl,
@@ -16,7 +17,6 @@ import {
 import { getControlAddress } from '@undermoon/cluster-meta';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { fetchProxyEpoch } from '../src/proxies/fetch-epoch.ts';
-import { ContractStore } from './contract-store.ts';
 import { addProxies, startBroker } from './http-fixture.ts';
 import { address } from './store-fixture.ts';
 

@@ -1,4 +1,5 @@
 import { isInLab } from '@undermoon/e2e/chaos/enter-lab';
+import { guardEpochsUntilExit } from '@undermoon/testkit';
 import { runAllocation } from './allocation/run-allocation.ts';
 import { runBackup } from './backup/run-backup.ts';
 import { parseCommandLine, USAGE } from './command-line.ts';
@@ -21,6 +22,7 @@ import { runStalls } from './stalls/run-stalls.ts';
 
 const USAGE_ERROR = 2;
 
+guardEpochsUntilExit();
 process.exitCode = await main(process.argv.slice(2));
 // A lab listens for the exit of its parent, so it would not end by itself.
 if (isInLab()) process.exit();

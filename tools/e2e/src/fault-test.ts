@@ -1,7 +1,8 @@
 import { parseArgs } from 'node:util';
 import { canMount, runDiskFaults } from './broker-faults/disk-faults.ts';
-import { runEtcdFaults } from './broker-faults/etcd-faults.ts';
 import { runFileFaults } from './broker-faults/file-faults.ts';
+import { runSharedFaults } from './broker-faults/shared-faults.ts';
+import { SHARED_STORAGES } from './broker-faults/shared-stores.ts';
 import { PROXY_VARIANTS, runProxyFaults } from './proxy-faults/proxy-faults.ts';
 import {
   chooseSeed,
@@ -12,7 +13,7 @@ import {
 } from '@undermoon/testkit';
 
 const USAGE =
-  'usage: pnpm e2e faults broker [--seed N] [--kills N] [--mutations N] [--etcd-rounds N] [--json]\n' +
+  'usage: pnpm e2e faults broker [--seed N] [--kills N] [--mutations N] [--rounds N] [--json]\n' +
   '       pnpm e2e faults proxy [--seed N] [--minutes N] [--json]';
 
 /** Time that one variant runs before the next one starts. */
@@ -27,7 +28,7 @@ const { values, positionals } = parseToolArguments(USAGE, (args) =>
       seed: { type: 'string', default: String(chooseSeed(process.env['E2E_SEED'])) },
       kills: { type: 'string', default: '200' },
       mutations: { type: 'string', default: '10000' },
-      'etcd-rounds': { type: 'string', default: '24' },
+      rounds: { type: 'string', default: '24' },
       minutes: { type: 'string', default: '10' },
       json: { type: 'boolean', default: false },
     },
@@ -39,7 +40,7 @@ const parseInteger = (name: string, text: string): number =>
 const seed = parseInteger('seed', values.seed);
 const kills = parseInteger('kills', values.kills);
 const mutations = parseInteger('mutations', values.mutations);
-const rounds = parseInteger('etcd-rounds', values['etcd-rounds']);
+const rounds = parseInteger('rounds', values.rounds);
 const minutes = numberArgument(USAGE, 'minutes', values.minutes, { isInteger: false, min: 0 });
 const [part = ''] = positionals;
 if (!['broker', 'proxy'].includes(part) || positionals.length > 1) {
@@ -57,11 +58,14 @@ async function testBroker(): Promise<void> {
   note(`broker faults; reproduce with --seed ${seed}`);
   const file = kills === 0 ? null : await runFileFaults({ seed, kills, mutations, note });
   const disk = canMount() ? await runDiskFaults(seed) : 'skipped: mounting a tmpfs requires root';
-  const hasEtcd = findEtcd() !== null;
-  const etcd = hasEtcd
-    ? await runEtcdFaults({ seed, rounds, note })
-    : 'skipped: etcd not found in PATH or UNDERMOON_ETCD';
-  console.info(JSON.stringify({ seed, file, disk, etcd }, null, values.json ? 0 : 2));
+  const shared: Record<string, unknown> = {};
+  for (const storage of SHARED_STORAGES) {
+    shared[storage] =
+      storage === 'etcd' && findEtcd() === null
+        ? 'skipped: etcd not found in PATH or UNDERMOON_ETCD'
+        : await runSharedFaults({ storage, seed, rounds, note });
+  }
+  console.info(JSON.stringify({ seed, file, disk, ...shared }, null, values.json ? 0 : 2));
 }
 
 /** Runs the variants in turn, with a new seed for each round, until the time is up. */

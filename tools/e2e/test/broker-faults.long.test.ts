@@ -1,8 +1,9 @@
 import { findEtcd } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { canMount, runDiskFaults } from '../src/broker-faults/disk-faults.ts';
-import { runEtcdFaults } from '../src/broker-faults/etcd-faults.ts';
 import { runFileFaults } from '../src/broker-faults/file-faults.ts';
+import { runSharedFaults } from '../src/broker-faults/shared-faults.ts';
+import { SHARED_STORAGES } from '../src/broker-faults/shared-stores.ts';
 import { printedSeed } from './use-cluster.ts';
 
 // A short version of `pnpm e2e faults broker`.
@@ -28,12 +29,13 @@ it.skipIf(!canMount())(
   },
 );
 
-it.skipIf(findEtcd() === null)(
-  'brokers on etcd lose no change when the leader fails (requires etcd)',
+it.for(SHARED_STORAGES)(
+  'brokers that share %s storage lose no change when one of them fails',
   { timeout: 300_000 },
-  async () => {
-    const seed = printedSeed('broker-etcd-faults');
-    const counts = await runEtcdFaults({ seed, rounds: 3, note });
+  async (storage, { skip }) => {
+    if (storage === 'etcd' && findEtcd() === null) skip();
+    const seed = printedSeed(`broker-${storage}-faults`);
+    const counts = await runSharedFaults({ storage, seed, rounds: 3, note });
     expect(counts.checks).toBe(3);
     expect(counts.takeoverMs.max).toBeLessThan(10_000);
   },

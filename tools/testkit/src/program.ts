@@ -17,7 +17,7 @@ export interface ProgramEnd {
 
 export interface ProgramOptions {
   readonly cwd?: string;
-  /** Environment variables. Only PATH, HOME and NODE_OPTIONS are inherited. */
+  /** Environment variables. Only those of `getInheritedEnv` are inherited. */
   readonly env?: Readonly<Record<string, string>>;
   /** Limit on open files (`ulimit -n`). Inherited by default. */
   readonly openFilesMax?: number;
@@ -38,6 +38,12 @@ export interface RunningProgram {
   endInput(): void;
   /** Kills the program if it is still running, and waits for it to exit. */
   [Symbol.asyncDispose](): Promise<void>;
+}
+
+/** Returns the environment that every program of a test needs, including the preloaded modules. */
+export function getInheritedEnv(): NodeJS.ProcessEnv {
+  const { PATH, HOME, NODE_OPTIONS, TEST_EPOCH_REPORT } = process.env;
+  return { PATH, HOME, NODE_OPTIONS, TEST_EPOCH_REPORT };
 }
 
 /** Maps a TypeScript entry point to its build output, which starts about five times faster. */
@@ -65,14 +71,13 @@ export function startExecutable(
   commandLine: readonly string[],
   options: ProgramOptions = {},
 ): RunningProgram {
-  const { PATH, HOME, NODE_OPTIONS } = process.env;
   const [command = '', ...args] =
     options.openFilesMax === undefined
       ? commandLine
       : ['/bin/sh', '-c', `ulimit -n ${options.openFilesMax} && exec "$0" "$@"`, ...commandLine];
   const child = spawn(command, args, {
     // Without cached proxies, `undermoon status` waits for a slow broker instead of reporting it.
-    env: { PATH, HOME, NODE_OPTIONS, XDG_CACHE_HOME: '/dev/null', ...options.env },
+    env: { ...getInheritedEnv(), XDG_CACHE_HOME: '/dev/null', ...options.env },
     ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
   });
   return new ProgramProcess(child);

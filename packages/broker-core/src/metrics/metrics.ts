@@ -2,13 +2,13 @@ import { serveMetrics, type MetricsServer } from '@undermoon/runtime/node';
 import { getErrorCode, isInstance, type Logger } from '@undermoon/runtime';
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import { BrokerError } from '../errors.ts';
-import { isShared, type MetaStorage } from '../persistence/meta-storage.ts';
+import { isShared, type BrokerStorage } from '../persistence/meta-storage.ts';
 import { BROKER_GAUGES, type BrokerStats } from './metric-definitions.ts';
 import { isStandbyPush, type Mutation, SHARD_CHANGES } from '../store/mutation.ts';
 
 /** Provides gauge values at scrape time. */
 export interface MetricSources {
-  readonly storage: MetaStorage;
+  readonly storage: BrokerStorage;
   /** Here, `isLeader` and `isStorageUp` need not account for standby brokers and shared storages. */
   readonly stats: () => BrokerStats;
   readonly connectionCount: () => Promise<number>;

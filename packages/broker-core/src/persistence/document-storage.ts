@@ -4,7 +4,12 @@ import { parseDump } from '../core/state/restore.ts';
 import { emptyStore } from '../core/state/model.ts';
 import { getLastEventId } from '../core/state/timeline.ts';
 import { BrokerError, createTooNewError } from '../errors.ts';
-import { checkReadableSize, type SharedStorage, type Writer } from './meta-storage.ts';
+import {
+  checkReadableSize,
+  type SharedStorage,
+  type VersionedState,
+  type Writer,
+} from './meta-storage.ts';
 import { SerialQueue } from './serial-queue.ts';
 
 /** A document read from a `DocumentStore`. */
@@ -59,10 +64,9 @@ export class DocumentStorage implements SharedStorage {
   readonly #options: DocumentStorageOptions;
   readonly #store: DocumentStore;
   readonly #queue = new SerialQueue();
-  #state: MetaStore | null = null;
+  /** A write does not return the new version, so that is `null` until the next read. */
+  current: VersionedState = { state: null, version: null };
   #text = '';
-  /** Version of `#state`, or `null` if unknown. A write does not return the new version. */
-  #version: string | null = null;
   #confirmedAt = Number.NEGATIVE_INFINITY;
   #cancelTimer: CancelTimer = () => undefined;
   #isClosed = false;
@@ -71,10 +75,6 @@ export class DocumentStorage implements SharedStorage {
   constructor(options: DocumentStorageOptions) {
     this.#options = options;
     this.#store = options.store;
-  }
-
-  get state(): MetaStore | null {
-    return this.#state;
   }
 
   get recordedMembers(): readonly ControlMember[] | undefined {
@@ -88,7 +88,7 @@ export class DocumentStorage implements SharedStorage {
     for (;;) {
       try {
         await this.#queue.read(() => this.#initialise());
-        return this.#state;
+        return this.current.state;
       } catch (cause) {
         if (!(cause instanceof BrokerError)) throw cause;
         if (this.#isClosed || clock.monotonicMs() >= deadline) {
@@ -112,8 +112,8 @@ export class DocumentStorage implements SharedStorage {
     return isFresh ? Promise.resolve() : this.#queue.read(() => this.#read());
   }
 
-  save(state: MetaStore): Promise<void> {
-    return this.#queue.run(() => this.#write(state));
+  compareAndSwap({ version }: VersionedState, state: MetaStore): Promise<void> {
+    return this.#queue.run(() => this.#write(version, state));
   }
 
   onChange(listener: (before: MetaStore | null, after: MetaStore) => void): void {
@@ -162,17 +162,20 @@ export class DocumentStorage implements SharedStorage {
   // The stored state was deleted, so restore it from memory. This copy may lack another broker's last change, but
   // epoch recovery gets that back from the proxies.
   async #restoreFromMemory(): Promise<StoredDocument | null> {
-    if (this.#state === null) return null;
+    const { state } = this.current;
+    if (state === null) return null;
     const { title } = this.#store;
     this.#options.logger.error(
       { store: title },
       'metadata is missing from the store; restoring it from memory',
     );
-    await this.#store.initialise(metaStoreToJson(this.#state));
+    await this.#store.initialise(metaStoreToJson(state));
     return this.#store.get();
   }
 
   #accept(found: StoredDocument, requestedAt: number): void {
+    const before = this.current.state;
+    let state = before;
     if (found.text !== this.#text) {
       const parsed = parseDump(found.dump);
       if (!parsed.ok) {
@@ -180,34 +183,21 @@ export class DocumentStorage implements SharedStorage {
           throw createTooNewError('the stored metadata', parsed.message);
         throw new BrokerError('EXTERNAL', `the store contains invalid metadata: ${parsed.message}`);
       }
-      const before = this.#state?.globalEpoch ?? parsed.value.globalEpoch;
-      if (parsed.value.globalEpoch < before) {
-        const fields = { before, now: parsed.value.globalEpoch };
-        this.#options.logger.warn(fields, 'the epoch in the store decreased');
-      }
-      this.#replace(parsed.value);
+      // Reading back this broker's own write is not a change.
+      if (before === null || serialize(before) !== serialize(parsed.value)) state = parsed.value;
       this.#text = found.text;
     }
-    this.#version = found.version;
+    this.current = { state, version: found.version };
     this.#confirmedAt = requestedAt;
+    if (state !== null && state !== before) this.#listener(before, state);
   }
 
-  // Reading back this broker's own write is not a change.
-  #replace(state: MetaStore): void {
-    const before = this.#state;
-    if (before !== null && serialize(before) === serialize(state)) return;
-    this.#state = state;
-    this.#listener(before, state);
-  }
-
-  async #write(state: MetaStore): Promise<void> {
-    if (this.#version === null) {
+  async #write(version: string | null, state: MetaStore): Promise<void> {
+    if (version === null) {
       throw new BrokerError('EMPTY_EXTERNAL_VERSION', 'the store returned no version');
     }
-    const version = this.#version;
     const dump = metaStoreToJson(state);
     checkReadableSize(JSON.stringify(dump), this.#options.stateBytesMax);
-    this.#version = null;
     const requestedAt = this.#options.clock.monotonicMs();
     try {
       await this.#store.put(version, dump);
@@ -215,7 +205,7 @@ export class DocumentStorage implements SharedStorage {
       if (!(error instanceof BrokerError) || error.code === 'RETRY') throw error;
       if (!(await this.#wasWritten(state, version))) throw error;
     }
-    this.#state = state;
+    this.current = { state, version: null };
     this.#text = '';
     this.#confirmedAt = requestedAt;
   }
@@ -228,8 +218,8 @@ export class DocumentStorage implements SharedStorage {
       if (error instanceof BrokerError) return false;
       throw error;
     }
-    if (this.#version === versionBefore || this.#state === null) return false;
-    return serialize(this.#state) === serialize(state);
+    const { state: stored, version } = this.current;
+    return version !== versionBefore && stored !== null && serialize(stored) === serialize(state);
   }
 }
 

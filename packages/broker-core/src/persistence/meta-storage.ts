@@ -1,7 +1,7 @@
 import type { ControlMember, ControlPlane, MetaStore } from '@undermoon/broker-api';
 import { BrokerError } from '../errors.ts';
 
-/** Persists a broker's state. Calls to `save` never overlap. */
+/** Persists the state of one broker. Nothing else may write to it, and calls to `save` never overlap. */
 export interface MetaStorage {
   /** Returns the last saved state, or `null` if there is none. Called once, before the broker listens. */
   load(): Promise<MetaStore | null>;
@@ -9,8 +9,7 @@ export interface MetaStorage {
   readonly isRestored?: boolean;
   /**
    * Replaces the saved state. Once it resolves, the state must survive a crash. If it rejects, the broker keeps its
-   * previous state and responds with PERSISTENCE_IO_ERROR, or with the API code of a `BrokerError`. Reject with
-   * RETRY if a shared state has changed; the mutations are then reapplied to the new state.
+   * previous state and responds with PERSISTENCE_IO_ERROR, or with the API code of a `BrokerError`.
    */
   save(state: MetaStore): Promise<void>;
   /** Called once, after the last save or to abort a running `load`. */
@@ -24,19 +23,35 @@ export type Writer =
   | { readonly kind: 'other'; readonly url: string }
   | { readonly kind: 'none' };
 
-/** A storage shared by several brokers. It owns the state, which other brokers can change at any time. */
-export interface SharedStorage extends MetaStorage {
+/** A state of a shared storage, and the version under which it is stored. Neither ever changes. */
+export interface VersionedState {
+  /** `null` if nothing has been stored yet. */
+  readonly state: MetaStore | null;
+  /** `null` if the storage has not reported one. */
+  readonly version: string | null;
+}
+
+/**
+ * A storage shared by several brokers. It owns the state, which other brokers can change at any time, so it has no
+ * unconditional `save`.
+ */
+export interface SharedStorage extends Omit<MetaStorage, 'save'> {
   /** Present while a newer release has written a state that this broker cannot read. */
   readonly upgradeReason?: string | undefined;
-  /** The state last read or written, or `null` if there is none yet. */
-  readonly state: MetaStore | null;
+  /** What was last read or written. */
+  readonly current: VersionedState;
   readonly writer: Writer;
   /** True if this broker has been cut off for so long that another may lead, whatever `writer` says. */
   readonly isLeaseExpired?: boolean;
   /** True if dumps pushed by other brokers can be ignored, because they come from the same storage. */
   readonly ignoresPushes: boolean;
   /**
-   * Resolves once `state` and `writer` are at most `ageMsMax` older than the call. Rejects with EXTERNAL or
+   * Like `MetaStorage.save`, but only if the stored version is still that of `base`, from which `state` was computed.
+   * Otherwise it changes nothing and rejects with RETRY. It must not compare with `current`, which any read can advance.
+   */
+  compareAndSwap(base: VersionedState, state: MetaStore): Promise<void>;
+  /**
+   * Resolves once `current` and `writer` are at most `ageMsMax` older than the call. Rejects with EXTERNAL or
    * EXTERNAL_TIMEOUT.
    */
   refresh(ageMsMax: number): Promise<void>;
@@ -58,6 +73,9 @@ export interface SharedStorage extends MetaStorage {
   /** Without `members`: the running brokers and coordinators, if whatever starts them records them in the storage. */
   readonly recordedMembers?: readonly ControlMember[] | undefined;
 }
+
+/** The storage of one broker, or of several. */
+export type BrokerStorage = MetaStorage | SharedStorage;
 
 /** Finds the members of the control plane, and remembers them across leaders. Calls reject like `refresh`. */
 export interface MemberStore {
@@ -87,7 +105,7 @@ export function checkReadableSize(json: string, bytesMax: number): void {
 }
 
 /** Checks whether a storage can be changed by other brokers. */
-export function isShared(storage: MetaStorage): storage is SharedStorage {
+export function isShared(storage: BrokerStorage): storage is SharedStorage {
   return 'writer' in storage;
 }
 

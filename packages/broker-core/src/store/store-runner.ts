@@ -1,3 +1,4 @@
+import { channel } from 'node:diagnostics_channel';
 import type { TimelineEvent } from '@undermoon/broker-api';
 import { isBrokerErrorCode } from '@undermoon/broker-api/internal';
 import type { Logger } from '@undermoon/runtime';
@@ -16,12 +17,12 @@ import { withEvents, withValidNumbers } from '../core/state/timeline.ts';
 import { BrokerError } from '../errors.ts';
 import type { Mutation, Origin } from './mutation.ts';
 import { describeChange, type PendingChange } from './timeline-events.ts';
-import { isShared, type MetaStorage, type SharedStorage } from '../persistence/meta-storage.ts';
+import { isShared, type BrokerStorage, type SharedStorage } from '../persistence/meta-storage.ts';
 
 /** Options for `StoreRunner`. */
 export interface StoreRunnerOptions {
   readonly initial: StoreState;
-  readonly storage: MetaStorage;
+  readonly storage: BrokerStorage;
   readonly logger: Logger;
   readonly queueLengthMax: number;
   /** Returns an error if the command must be rejected right now, otherwise `null`. */
@@ -64,6 +65,9 @@ const BATCH_MAX = 256;
 // Maximum attempts for a batch when other brokers keep changing the shared state.
 const ATTEMPTS_MAX = 5;
 
+/** The test kit subscribes to this channel, so that a decreasing epoch fails any test. */
+const EPOCH_DECREASES = channel('undermoon:broker:epoch-decreased');
+
 const WARNINGS: ReadonlySet<StoreEvent['kind']> = new Set([
   'failover-blocked',
   'master-restarted',
@@ -90,14 +94,12 @@ export class StoreRunner {
     this.#options = options;
     this.#state = options.initial;
     this.#shared = isShared(options.storage) ? options.storage : null;
-    this.#shared?.onChange((before, after) => {
-      options.onCommitted?.(before ?? options.initial, after);
-    });
+    this.#shared?.onChange((before, after) => this.#publish(before ?? options.initial, after));
   }
 
   /** The last saved state or, with a shared storage, the last one read or written. */
   get state(): StoreState {
-    return this.#shared?.state ?? this.#state;
+    return this.#shared?.current.state ?? this.#state;
   }
 
   /** True if this broker may apply mutations: its storage is not shared, or it is the leader. */
@@ -188,18 +190,36 @@ export class StoreRunner {
         for (const pending of batch) this.#reject(pending, rejection);
         return;
       }
-      const before = this.state;
+      const { before, save } = this.#beginChange();
       const { applied, after } = this.#applyAll(before, batch);
-      const failure = after === null ? null : await this.#save(after);
+      const failure = after === null ? null : await this.#save(() => save(after));
       // Nothing was saved, so reapply the batch to the state that the other broker wrote.
-      if (failure?.code === 'RETRY' && attempt < ATTEMPTS_MAX) continue;
+      if (this.#shared !== null && failure?.code === 'RETRY' && attempt < ATTEMPTS_MAX) continue;
       if (failure === null && after !== null) {
         this.#state = after;
-        this.#options.onCommitted?.(before, after);
+        this.#publish(before, after);
       }
       this.#settle(applied, before, failure);
       return;
     }
+  }
+
+  // Binds the save to the version of the state that the change is computed from.
+  #beginChange(): { before: StoreState; save: (after: StoreState) => Promise<void> } {
+    const { storage, initial } = this.#options;
+    if (!isShared(storage)) return { before: this.#state, save: (after) => storage.save(after) };
+    const base = storage.current;
+    return { before: base.state ?? initial, save: (after) => storage.compareAndSwap(base, after) };
+  }
+
+  // Every transition passes here, whichever broker made it.
+  #publish(before: StoreState, after: StoreState): void {
+    if (after.globalEpoch < before.globalEpoch) {
+      const fields = { before: before.globalEpoch, now: after.globalEpoch };
+      this.#options.logger.error(fields, 'the epoch in the store decreased');
+      EPOCH_DECREASES.publish(fields);
+    }
+    this.#options.onCommitted?.(before, after);
   }
 
   #settle(applied: readonly Applied[], before: StoreState, failure: BrokerError | null): void {
@@ -321,9 +341,8 @@ export class StoreRunner {
     return this.#shared.ignoresPushes && command.store.globalEpoch <= state.globalEpoch;
   }
 
-  async #save(state: StoreState): Promise<BrokerError | null> {
+  async #save(save: () => Promise<void>): Promise<BrokerError | null> {
     try {
-      const save = (): Promise<void> => this.#options.storage.save(state);
       await (this.#options.aroundSave?.(save) ?? save());
       this.#saveFailure = null;
       return null;

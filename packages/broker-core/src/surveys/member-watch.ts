@@ -3,7 +3,7 @@ import type { ControlMember } from '@undermoon/broker-api';
 import { deriveDeadlines } from '@undermoon/cluster-meta';
 import { getAlignedDelayMs, sleep, type Clock, type Logger } from '@undermoon/runtime';
 import { updateMembers, type TrackedMember } from '../core/state/members.ts';
-import { isShared, toMember, type MetaStorage } from '../persistence/meta-storage.ts';
+import { isShared, toMember, type BrokerStorage } from '../persistence/meta-storage.ts';
 import type { ReporterRegistry } from './reporter-registry.ts';
 
 const SURVEY_MS = 1000;
@@ -27,7 +27,7 @@ export class MemberWatch {
       clock,
       logger,
       failureTimeoutMs,
-    }: { storage: MetaStorage; clock: Clock; logger: Logger; failureTimeoutMs: number },
+    }: { storage: BrokerStorage; clock: Clock; logger: Logger; failureTimeoutMs: number },
     reporters: ReporterRegistry,
     url: string | null,
   ): Promise<void> {

@@ -30,6 +30,11 @@ const WRITERS = 6;
 const KILL_DELAY_MS_MAX = 12;
 const CLOCK_JUMPS = new URL('clock-jumps.mjs', import.meta.url).href;
 
+/** Returns the environment that makes a broker's wall clock jump. */
+export function getClockJumpsEnv(): Record<string, string> {
+  return { NODE_OPTIONS: `${process.env['NODE_OPTIONS'] ?? ''} --import=${CLOCK_JUMPS}` };
+}
+
 /**
  * Repeatedly kills a broker with file storage under write load, and truncates or corrupts its files between runs.
  * Throws if a change is lost, duplicated or undone, or if corruption goes undetected.
@@ -100,7 +105,7 @@ class FileDrill {
         `--meta-filename=${this.#file}`,
         '--log-level=error',
       ],
-      { env: isJumping ? { NODE_OPTIONS: `--import=${CLOCK_JUMPS}` } : {} },
+      { env: isJumping ? getClockJumpsEnv() : {} },
     );
   }
 

@@ -1,5 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import type { SeededRandom } from '@undermoon/testkit';
+import { brokerEpoch } from '../broker-http.ts';
 import type { Ledger, Mutation, Outcome } from './ledger.ts';
 
 export interface LoadOptions {
@@ -8,6 +9,8 @@ export interface LoadOptions {
   /** Broker URLs (`http://host:port`). Each change goes to a random one. */
   readonly brokers: readonly string[];
   readonly writers: number;
+  /** Also reads from every broker, and fails if an epoch is below one that was read before. Default: false. */
+  readonly hasReaders?: boolean;
 }
 
 const REQUEST_TIMEOUT_MS = 6000;
@@ -20,11 +23,14 @@ export class Load {
   #isStopped = false;
   #watchers: (() => void)[] = [];
   #requestedAt = 0;
+  #epochMax = 0;
   #failure: Error | null = null;
 
   constructor(options: LoadOptions) {
     this.#options = options;
-    this.#working = Promise.all(Array.from({ length: options.writers }, () => this.#write()));
+    const writers = Array.from({ length: options.writers }, () => this.#write());
+    const readers = options.hasReaders ? options.brokers.map((url) => this.#read(url)) : [];
+    this.#working = Promise.all([...writers, ...readers]);
   }
 
   /** Resolves once `count` changes that were requested after this call have been applied. */
@@ -68,6 +74,17 @@ export class Load {
       } catch (error) {
         this.#failure = error instanceof Error ? error : new Error(String(error));
       }
+    }
+  }
+
+  async #read(broker: string): Promise<void> {
+    while (!this.#isStopped && this.#failure === null) {
+      const known = this.#epochMax;
+      // A read may fail during a fault, but must never be stale.
+      const epoch = await brokerEpoch(broker).catch(() => null);
+      if (epoch === null) await wait(REFUSED_PAUSE_MS);
+      else if (epoch >= known) this.#epochMax = Math.max(this.#epochMax, epoch);
+      else this.#failure = new Error(`${broker} returned epoch ${epoch} after ${known} was read`);
     }
   }
 

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { killProcessGroup } from '@undermoon/testkit';
+import { getInheritedEnv, killProcessGroup } from '@undermoon/testkit';
 import { LAB_DIR, logEvent } from './enter-lab.ts';
 import type { Heal } from './network.ts';
 
@@ -54,12 +54,11 @@ export class HostProcess {
     logEvent(`start ${this.name}`);
     const { args, cwd = LAB_DIR, env } = this.#program;
     const [command = '', ...rest] = args;
-    const { PATH, HOME } = process.env;
     const log = openSync(this.#logFile, 'a');
     const child = spawn(command, rest, {
       cwd,
       detached: true,
-      env: { PATH, HOME, ...env },
+      env: { ...getInheritedEnv(), ...env },
       stdio: ['pipe', log, log],
     });
     closeSync(log);

@@ -126,11 +126,7 @@ export class ObjectStore {
   /** Replaces an object, or its status. */
   replace(ref: ObjectRef, { fields, isStatus }: Change): Fields {
     const old = this.#existing(ref);
-    const expected = valueAt(fields, ['metadata', 'resourceVersion']);
-    if (expected !== undefined && expected !== valueAt(old, ['metadata', 'resourceVersion'])) {
-      const message = `${ref.plural} "${ref.name}": the object has been modified`;
-      throw new StubApiError(409, 'Conflict', message);
-    }
+    checkVersion(ref, old, fields);
     const next = isStatus
       ? { ...old, status: fields['status'] }
       : { ...fields, metadata: this.#metadata(old, fields), status: old['status'] };
@@ -140,6 +136,7 @@ export class ObjectStore {
   /** Merges fields into an object, or into its status. */
   patch(ref: ObjectRef, { fields, isStatus }: Change): Fields {
     const old = this.#existing(ref);
+    checkVersion(ref, old, fields);
     const part = isStatus ? { status: fields['status'] } : { ...fields, status: undefined };
     const merged = asFields(merge(old, part));
     return this.#update(ref, old, isStatus ? merged : { ...merged, status: old['status'] });
@@ -148,12 +145,15 @@ export class ObjectStore {
   /** Server-side apply. Removes the fields that this manager no longer sets, unless another manager owns them. */
   apply(ref: ObjectRef, { fields, isStatus }: Change, manager: string): Fields {
     const old = this.get(ref);
+    if (old !== null) checkVersion(ref, old, fields);
     const part: Fields = isStatus
       ? { status: fields['status'] }
       : withValue(fields, ['status'], undefined);
     const owner = `${toKey(ref)} ${manager} ${isStatus ? 'status' : ''}`;
     const named = listLeafPaths(part).filter(([first, second]) => {
-      return first !== 'metadata' || !['name', 'namespace'].includes(second ?? '');
+      return (
+        first !== 'metadata' || !['name', 'namespace', 'resourceVersion'].includes(second ?? '')
+      );
     });
     const before = this.#applied.get(owner) ?? [];
     const others = [...this.#applied]
@@ -336,4 +336,12 @@ export function hasLabels(object: Fields, selector: string): boolean {
       const equals = part.indexOf('=');
       return asString(labels[part.slice(0, equals)]) === part.slice(equals + 1);
     });
+}
+
+/** Every kind of write is conditional if it names a `resourceVersion`. */
+function checkVersion(ref: ObjectRef, old: Fields, fields: Fields): void {
+  const expected = valueAt(fields, ['metadata', 'resourceVersion']);
+  if (expected === undefined || expected === valueAt(old, ['metadata', 'resourceVersion'])) return;
+  const message = `${ref.plural} "${ref.name}": the object has been modified`;
+  throw new StubApiError(409, 'Conflict', message);
 }

@@ -27,7 +27,7 @@ import {
   type EtcdTransaction,
 } from './etcd-wire.ts';
 import { LeaderProbe } from './leader-probe.ts';
-import type { MemberStore, SharedStorage, Writer } from '../meta-storage.ts';
+import type { MemberStore, SharedStorage, VersionedState, Writer } from '../meta-storage.ts';
 import { SerialQueue } from '../serial-queue.ts';
 
 /** Options for `etcdStorage`. */
@@ -110,8 +110,8 @@ class EtcdStorage implements SharedStorage {
     });
   }
 
-  get state(): MetaStore | null {
-    return this.#state;
+  get current(): VersionedState {
+    return { state: this.#state, version: this.#headRevision };
   }
 
   get writer(): Writer {
@@ -159,8 +159,8 @@ class EtcdStorage implements SharedStorage {
     }
   }
 
-  save(state: MetaStore): Promise<void> {
-    return this.#queue.run(() => this.#write(state));
+  compareAndSwap(base: VersionedState, state: MetaStore): Promise<void> {
+    return this.#queue.run(() => this.#write(base, state));
   }
 
   onChange(listener: (before: MetaStore | null, after: MetaStore) => void): void {
@@ -262,13 +262,16 @@ class EtcdStorage implements SharedStorage {
     this.#seen = now;
   }
 
-  async #write(state: MetaStore): Promise<void> {
+  async #write(base: VersionedState, state: MetaStore): Promise<void> {
     const fence = this.#leadership.fence;
     if (fence === null) throw new BrokerError('RETRY', 'this broker is not the leader; try again');
-    const indexes = changedBuckets(this.#state, state);
+    const indexes = changedBuckets(base.state, state);
     const split = splitState(state, indexes, this.#buckets);
     const writeId = `${this.#id}:${++this.#writes}`;
-    const transaction = await this.#buildTransaction(state, split, writeId, fence);
+    const transaction = await this.#buildTransaction(state, split, writeId, {
+      leader: fence,
+      head: base.version ?? '0',
+    });
     const requestedAt = this.#options.clock.monotonicMs();
     const response = await this.#send(transaction, writeId);
     if (response === null) return;
@@ -318,7 +321,7 @@ class EtcdStorage implements SharedStorage {
     state: MetaStore,
     split: ReadonlyMap<number, Bucket>,
     writeId: string,
-    fence: string,
+    revisions: { readonly leader: string; readonly head: string },
   ): Promise<EtcdTransaction> {
     const { prefix, requestBytesMax } = this.#options;
     const head = encodeHead(state, writeId);
@@ -338,8 +341,8 @@ class EtcdStorage implements SharedStorage {
     const leaderKey = base64(`${prefix}${LEADER_KEY}`);
     return {
       compare: [
-        { key: leaderKey, target: 'MOD', result: 'EQUAL', mod_revision: fence },
-        { key: headKey, target: 'MOD', result: 'EQUAL', mod_revision: this.#headRevision },
+        { key: leaderKey, target: 'MOD', result: 'EQUAL', mod_revision: revisions.leader },
+        { key: headKey, target: 'MOD', result: 'EQUAL', mod_revision: revisions.head },
       ],
       success: puts.map(({ key, value }) => ({
         request_put: { key: base64(key), value: base64(value) },

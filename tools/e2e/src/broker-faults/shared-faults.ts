@@ -1,28 +1,32 @@
-import { setTimeout as wait } from 'node:timers/promises';
 import {
-  type EtcdCluster,
   type FaultRelay,
   freePorts,
   type RunningProgram,
-  startEtcd,
   startFaultRelay,
   startProgram,
   until,
 } from '@undermoon/testkit';
 import { seededRandom, type SeededRandom } from '@undermoon/testkit';
-import { getErrorMessage } from '@undermoon/runtime';
-import { programFile } from '../programs.ts';
+import { getErrorMessage, requireDefined } from '@undermoon/runtime';
+import { getClockJumpsEnv } from './file-faults.ts';
 import { Ledger, type LedgerCounts } from './ledger.ts';
 import { fetchDump, Load } from './load.ts';
+import {
+  startSharedStore,
+  type Heal,
+  type SharedStorageType,
+  type SharedStore,
+} from './shared-stores.ts';
 
-export interface EtcdFaultOptions {
+export interface SharedFaultOptions {
+  readonly storage: SharedStorageType;
   readonly seed: number;
   readonly rounds: number;
   readonly note: (line: string) => void;
 }
 
 /** Statistics of a successful run. */
-export interface EtcdFaultCounts extends LedgerCounts {
+export interface SharedFaultCounts extends LedgerCounts {
   readonly rounds: Readonly<Record<string, number>>;
   /** Time from losing the leader (killed, stopped or partitioned) until another broker applies a change. */
   readonly takeoverMs: { readonly median: number; readonly max: number };
@@ -31,60 +35,41 @@ export interface EtcdFaultCounts extends LedgerCounts {
 }
 
 const BROKERS = 3;
-const MEMBERS = 3;
 const WRITERS = 4;
-const CLOCK_JUMPS = new URL('clock-jumps.mjs', import.meta.url).href;
-/** Shorter than the default, because each fault of the leader lasts until it has been replaced. */
-const FAILURE_TIMEOUT_MS = 1500;
 const READY_MS_MAX = 30_000;
-const LEADER_FAULTS: ReadonlySet<string> = new Set([
-  'leader killed',
-  'leader stopped',
-  'leader cut off from etcd',
-]);
-
-const FAULTS = [
-  'leader killed',
-  'leader stopped',
-  'leader cut off from etcd',
-  'follower killed',
-  'member killed',
-  'member frozen',
-  'members slow',
-  'all members stopped',
-] as const;
-type Fault = (typeof FAULTS)[number];
+/** Without an election, a random broker stands in for the leader. */
+const LEADER_FAULTS = ['leader killed', 'leader stopped', 'leader cut off from the store'];
 
 interface BrokerPart {
   readonly port: number;
   readonly url: string;
-  /** This broker's own relays, one per etcd member. */
+  /** This broker's own relays, one per port of the store. */
   readonly relays: readonly FaultRelay[];
   program: RunningProgram | null;
 }
 
 /**
- * Runs three brokers on a three-member etcd cluster under load while killing, freezing, partitioning and delaying
- * them. Throws if a change is lost or applied twice, or if the brokers disagree.
+ * Runs three brokers on one storage, with writers and readers, while killing, freezing and partitioning them and failing
+ * the store. Throws if a change is lost or applied twice, if a read is stale, or if the brokers disagree.
  */
-export async function runEtcdFaults(options: EtcdFaultOptions): Promise<EtcdFaultCounts> {
-  const etcd = await startEtcd(MEMBERS);
-  const drill = new EtcdDrill(etcd, options);
+export async function runSharedFaults(options: SharedFaultOptions): Promise<SharedFaultCounts> {
+  const store = await startSharedStore(options.storage);
+  const drill = new SharedDrill(store, options);
   try {
     return await drill.run();
   } catch (error) {
     options.note(drill.logTails());
     const reason = getErrorMessage(error);
-    throw new Error(`seed ${options.seed}: ${reason}`, { cause: error });
+    throw new Error(`${options.storage}, seed ${options.seed}: ${reason}`, { cause: error });
   } finally {
     await drill.stop();
-    await etcd[Symbol.asyncDispose]();
+    await store.close();
   }
 }
 
-class EtcdDrill {
-  readonly #etcd: EtcdCluster;
-  readonly #options: EtcdFaultOptions;
+class SharedDrill {
+  readonly #store: SharedStore;
+  readonly #options: SharedFaultOptions;
   readonly #random: SeededRandom;
   readonly #ledger = new Ledger();
   readonly #brokers: BrokerPart[] = [];
@@ -92,18 +77,21 @@ class EtcdDrill {
   readonly #takeovers: number[] = [];
   #otherGapMsMax = 0;
 
-  constructor(etcd: EtcdCluster, options: EtcdFaultOptions) {
-    this.#etcd = etcd;
+  constructor(store: SharedStore, options: SharedFaultOptions) {
+    this.#store = store;
     this.#options = options;
-    this.#random = seededRandom(options.seed).fork('etcd');
+    this.#random = seededRandom(options.seed).fork(options.storage);
   }
 
-  async run(): Promise<EtcdFaultCounts> {
+  async run(): Promise<SharedFaultCounts> {
     for (const port of await freePorts(BROKERS)) await this.#addBroker(port);
+    const faults = [...LEADER_FAULTS, 'follower killed', ...Object.keys(this.#store.faults)];
     for (let round = 0; round < this.#options.rounds; round++) {
-      const fault = FAULTS[round % FAULTS.length] ?? 'leader killed';
+      const fault = faults[round % faults.length] ?? 'leader killed';
       const gapMs = await this.#round(fault);
-      this.#options.note(`${fault}: next change after ${Math.round(gapMs)} ms`);
+      this.#options.note(
+        `${this.#options.storage}, ${fault}: next change after ${Math.round(gapMs)} ms`,
+      );
     }
     const sorted = this.#takeovers.toSorted((left, right) => left - right);
     return {
@@ -133,7 +121,7 @@ class EtcdDrill {
 
   async #addBroker(port: number): Promise<void> {
     const relays = await Promise.all(
-      this.#etcd.members.map(({ relay }) => startFaultRelay({ target: { port: relay.port } })),
+      this.#store.ports.map((target) => startFaultRelay({ target: { port: target } })),
     );
     const broker: BrokerPart = { port, url: `http://127.0.0.1:${port}`, relays, program: null };
     this.#brokers.push(broker);
@@ -141,28 +129,22 @@ class EtcdDrill {
   }
 
   async #start(broker: BrokerPart): Promise<void> {
-    broker.program = startProgram(
-      programFile('undermoon-broker'),
-      [
-        `--address=127.0.0.1:${broker.port}`,
-        '--storage-type=etcd',
-        `--etcd-endpoints=${broker.relays.map(({ address }) => address).join(',')}`,
-        '--etcd-timeout-ms=500',
-        `--failure-timeout-ms=${FAILURE_TIMEOUT_MS}`,
-        '--log-level=warn',
-      ],
-      { env: this.#random.chance(0.5) ? { NODE_OPTIONS: `--import=${CLOCK_JUMPS}` } : {} },
-    );
+    const relays = broker.relays.map(({ address }) => address);
+    const [file, ...args] = this.#store.getCommand(`127.0.0.1:${broker.port}`, relays);
+    broker.program = startProgram(file, args, {
+      env: this.#random.chance(0.5) ? getClockJumpsEnv() : {},
+    });
     await broker.program.firstLine;
   }
 
-  async #round(fault: Fault): Promise<number> {
+  async #round(fault: string): Promise<number> {
     await this.#untilAllReady();
     const load = new Load({
       ledger: this.#ledger,
       random: this.#random,
       brokers: this.#brokers.map(({ url }) => url),
       writers: WRITERS,
+      hasReaders: true,
     });
     await load.made(20 + this.#random.int(60));
     const injectedAt = performance.now();
@@ -174,7 +156,7 @@ class EtcdDrill {
     await load.stop();
     await this.#check();
     this.#rounds[fault] = (this.#rounds[fault] ?? 0) + 1;
-    if (LEADER_FAULTS.has(fault)) this.#takeovers.push(gapMs);
+    if (LEADER_FAULTS.includes(fault)) this.#takeovers.push(gapMs);
     else this.#otherGapMsMax = Math.max(this.#otherGapMsMax, gapMs);
     return gapMs;
   }
@@ -224,20 +206,21 @@ class EtcdDrill {
   }
 
   async #leader(): Promise<BrokerPart> {
+    const { findLeader } = this.#store;
+    if (findLeader === undefined) return this.#random.pick(this.#brokers);
     return until(
       'a broker is the leader',
       async () => {
-        const url = await leaderUrl(this.#etcd.endpoints);
+        const url = await findLeader();
         return this.#brokers.find((broker) => broker.url === url);
       },
       { timeoutMs: READY_MS_MAX, intervalMs: 20 },
     );
   }
 
-  async #inject(fault: Fault): Promise<InjectedFault> {
+  async #inject(fault: string): Promise<InjectedFault> {
     const leader = await this.#leader();
     const [follower = leader, other = leader] = this.#brokers.filter((broker) => broker !== leader);
-    const member = this.#random.pick(this.#etcd.members);
     switch (fault) {
       case 'leader killed':
         return { heal: await this.#kill(leader), unaffected: follower };
@@ -246,26 +229,14 @@ class EtcdDrill {
       case 'leader stopped':
         leader.program?.kill('SIGSTOP');
         return { heal: () => leader.program?.kill('SIGCONT'), unaffected: follower };
-      case 'leader cut off from etcd':
+      case 'leader cut off from the store':
         for (const relay of leader.relays) relay.freeze();
         return { heal: () => leader.relays.forEach((relay) => relay.thaw()), unaffected: follower };
-      case 'member killed':
-        await member.kill();
-        return { heal: () => member.start(), unaffected: follower };
-      case 'member frozen':
-        member.relay.freeze();
-        return { heal: () => member.relay.thaw(), unaffected: follower };
-      case 'members slow':
-        for (const { relay } of this.#etcd.members) relay.delay(100);
+      default:
         return {
-          heal: () => this.#etcd.members.forEach(({ relay }) => relay.delay(0)),
+          heal: await requireDefined(this.#store.faults[fault])(this.#random),
           unaffected: follower,
         };
-      case 'all members stopped':
-        for (const each of this.#etcd.members) each.signal('SIGSTOP');
-        await wait(2 * FAILURE_TIMEOUT_MS);
-        for (const each of this.#etcd.members) each.signal('SIGCONT');
-        return { heal: () => undefined, unaffected: follower };
     }
   }
 
@@ -277,28 +248,7 @@ class EtcdDrill {
 }
 
 interface InjectedFault {
-  heal(): Promise<void> | void;
+  readonly heal: Heal;
   /** A broker that the fault did not affect directly. */
   readonly unaffected: BrokerPart;
-}
-
-// Read from etcd directly, because the brokers' own view is under test.
-async function leaderUrl(endpoints: readonly string[]): Promise<string | null> {
-  for (const endpoint of endpoints) {
-    try {
-      const response = await fetch(`${endpoint}/v3/kv/range`, {
-        method: 'POST',
-        signal: AbortSignal.timeout(1000),
-        body: JSON.stringify({ key: Buffer.from('/undermoon/leader').toString('base64') }),
-      });
-      const { kvs = [] } = (await response.json()) as { kvs?: { value: string }[] };
-      const [entry] = kvs;
-      if (entry === undefined) return null;
-      const value = JSON.parse(Buffer.from(entry.value, 'base64').toString()) as { url: string };
-      return value.url;
-    } catch {
-      // Try the next member.
-    }
-  }
-  return null;
 }
