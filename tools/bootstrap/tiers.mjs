@@ -130,7 +130,7 @@ const repeatFault = (fault, size, campaign, ...flags) => ({
  */
 export const LIFE_CYCLE_SEEDS = [5, 7, 8, 14, 21];
 
-/** Fault injection and differential tests, which read neither the docs nor test files. @type {Record<string, Step | Step[]>} */
+/** Fault injection, differential tests and the speed guard, which read neither the docs nor test files. @type {Record<string, Step | Step[]>} */
 const LONG_SUITES = {
   'generated-drill': {
     title: 'status during random faults',
@@ -154,6 +154,7 @@ const LONG_SUITES = {
     args: ['run', 'e2e', 'chaos', '--life-cycle', '--seed', `${seed}`],
     campaign: ['--cycles', '5'],
   })),
+  speed: { title: 'speed of the proxy against the baseline', args: ['run', 'bench', 'guard'] },
   stalls: [
     { title: 'stalls, next to Valkey Cluster', args: ['run', 'bench', 'stalls', '--no-build'] },
     {

@@ -50,7 +50,7 @@ async function main(argv: readonly string[]): Promise<number> {
       case 'compare':
         return await runCompare(command);
       case 'guard':
-        return await runGuard();
+        return await runGuard(command.only);
       case 'failover':
         return await runFailover(command);
       case 'stalls':

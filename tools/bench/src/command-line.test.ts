@@ -17,6 +17,7 @@ it('parses each subcommand', () => {
     isJson: false,
     isQuick: false,
     base: 'main~1',
+    rounds: null,
     isBuilt: true,
     only: ['get', 'set'],
   });
@@ -37,7 +38,10 @@ it('parses each subcommand', () => {
     scale: 0.1,
     variants: ['acl'],
   });
-  expect(parseCommandLine(['guard'])).toEqual({ kind: 'guard' });
+  expect(parseCommandLine(['guard'])).toEqual({ kind: 'guard', only: [] });
+  expect(parseCommandLine(['compare', '--base', 'main', '--rounds', '7'])).toMatchObject({
+    rounds: 7,
+  });
   expect(parseCommandLine(['--help'])).toEqual({ kind: 'help' });
 });
 

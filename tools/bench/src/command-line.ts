@@ -30,10 +30,12 @@ export type BenchCommand =
       readonly isJson: boolean;
       readonly isQuick: boolean;
       readonly base: string;
+      /** `null` for the default. */
+      readonly rounds: number | null;
       readonly isBuilt: boolean;
       readonly only: readonly string[];
     }
-  | { readonly kind: 'guard' }
+  | { readonly kind: 'guard'; readonly only: readonly string[] }
   | { readonly kind: 'idle'; readonly isBuilt: boolean; readonly only: readonly string[] }
   | {
       readonly kind: 'failover';
@@ -189,11 +191,14 @@ pnpm bench backup [--json] [--quick] [--rounds N] [--megabytes N] [--only NAME].
   --only NAME    archiver (its CPU and memory, and the clients' p99), loss (writes lost when every process is killed)
                  or restore (compared with loading an RDB file); repeatable
 
-pnpm bench compare --base REF [--json] [--quick] [--only NAME]... [--no-build]
+pnpm bench compare --base REF [--json] [--quick] [--rounds N] [--only NAME]... [--no-build]
   Compares the proxy in the working tree with a commit.
+  --rounds N   default: 15, or 9 with --quick; fewer than 6 are always inconclusive
+  --only NAME  workloads with this name or prefix (repeatable). These use a master with a replica:
+               replicated- or async-, followed by get, set or mixed, and -p1 or -p16 for the pipeline depth
   Exits with 0 for no regression, 1 for a regression, and 3 if the result is inconclusive.
 
-pnpm bench guard
+pnpm bench guard [--only NAME]...
   A short comparison with the commit in tools/bench/baseline.json, or the one in UNDERMOON_BENCH_BASE.
   Exits with 0 for no regression, 1 for a regression, and 77 (skipped) if it could not judge.
 
@@ -263,9 +268,14 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
   }
   if (kind === 'compare') {
     if (values.base === undefined) throw new Error(`compare needs --base\n\n${USAGE}`);
-    return { kind, ...shared, base: values.base };
+    return {
+      kind,
+      ...shared,
+      base: values.base,
+      rounds: values.rounds === undefined ? null : rounds,
+    };
   }
-  if (kind === 'guard') return { kind };
+  if (kind === 'guard') return { kind, only };
   if (kind === 'idle') {
     if (isJson) throw new Error('idle does not support --json');
     return { kind, isBuilt, only };

@@ -1,10 +1,13 @@
+import type { LocalCluster } from '@undermoon/local-cluster';
 import { createTestTls, freePort, type TestTls } from '@undermoon/testkit';
+import { findSequenceBenchmark } from './find-program.ts';
 import type { LoadDestination } from './load.ts';
 import type { Cores } from './machine.ts';
 import { startNutcracker, startStunnel, startUndermoon } from './proxy-target.ts';
 import { sendRedisCommand } from './redis-command.ts';
 import { startClusterInstances, startRedisInstance, type RedisInstance } from './redis-target.ts';
-import { type Target, type TargetName, TARGETS } from './targets.ts';
+import { startReplicatedShard } from './shard-target.ts';
+import { type ComparedDurability, type Target, type TargetName, TARGETS } from './targets.ts';
 
 /** Paths of the executables that the targets need. */
 export type Programs = Readonly<Partial<Record<NonNullable<Target['program']>, string | null>>>;
@@ -33,6 +36,7 @@ const LOGIN = { user: 'bench', password: 'bench' };
 export class Fixture implements AsyncDisposable {
   readonly #plan: FixturePlan;
   readonly #running = new Set<Instance>();
+  readonly #clusters: LocalCluster[] = [];
   readonly #servers: RedisInstance[] = [];
   readonly #endpoints = new Map<string, Endpoint>();
   #tls: TestTls | undefined;
@@ -43,7 +47,8 @@ export class Fixture implements AsyncDisposable {
 
   /** All processes of the benchmark, for CPU accounting. */
   get pids(): readonly number[] {
-    return [...this.#running].map((one) => one.process.pid);
+    const own = [...this.#running].map((one) => one.process);
+    return [...own, ...this.#clusters.flatMap(({ processes }) => processes)].map(({ pid }) => pid);
   }
 
   /** Returns the endpoint that all workloads with this target and number of servers share. */
@@ -57,6 +62,7 @@ export class Fixture implements AsyncDisposable {
   /** Starts a new proxy, if the target has one. Disposing of the endpoint stops that proxy. */
   async startEndpoint(name: TargetName, shards: number): Promise<Endpoint & AsyncDisposable> {
     const target = TARGETS[name];
+    if (target.durability !== undefined) return this.#startShard(target, target.durability);
     const tls = target.isTls ? (this.#tls ??= await createTestTls()) : undefined;
     const servers = await this.#getServers(target, shards, tls);
     const redisPorts = servers.map(({ port }) => port);
@@ -80,8 +86,36 @@ export class Fixture implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all([...this.#running].map((one) => one.stop()));
+    await Promise.all([...this.#running, ...this.#clusters].map((one) => one.stop()));
     await this.#tls?.[Symbol.asyncDispose]();
+  }
+
+  /** The cluster runs until the end of the round. */
+  async #startShard(
+    target: Target,
+    durability: ComparedDurability,
+  ): Promise<Endpoint & AsyncDisposable> {
+    const benchmark = findSequenceBenchmark();
+    const { cluster, proxy, server } = await startReplicatedShard(
+      this.#getProgram(target),
+      durability,
+      this.#plan,
+    );
+    this.#clusters.push(cluster);
+    return {
+      port: proxy.port,
+      cores: this.#plan.cores.rest,
+      benchmark,
+      proxy: { pid: proxy.pid, startMs: Number.NaN },
+      redis: [server],
+      [Symbol.asyncDispose]: () => Promise.resolve(),
+    };
+  }
+
+  #getProgram({ program: name }: Target): string {
+    const program = name && this.#plan.programs[name];
+    if (!program) throw new Error(`the path of ${name} is not known`);
+    return program;
   }
 
   /** Targets share their servers, unless they need a Redis Cluster or a server with TLS. */
@@ -103,8 +137,7 @@ export class Fixture implements AsyncDisposable {
 
   async #startProxy(target: Target, redisPorts: readonly number[], tls?: TestTls) {
     if (target.program === undefined) return null;
-    const program = this.#plan.programs[target.program];
-    if (!program) throw new Error(`the path of ${target.program} is not known`);
+    const program = this.#getProgram(target);
     const start = {
       undermoon: startUndermoon,
       base: startUndermoon,

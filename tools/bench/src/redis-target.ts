@@ -90,8 +90,9 @@ export async function startClusterInstances(
 const PRELOAD_SCRIPT =
   "for i = 0, ARGV[1] - 1 do redis.pcall('SET', ARGV[2] .. string.format('%012d', i), ARGV[3]) end";
 
-async function preload(port: number, keyCount: number): Promise<void> {
-  for (const { keyPrefix, valueBytes } of PRELOADED) {
+/** Writes `keyCount` keys of each kind. */
+export async function preload(port: number, keyCount: number, kinds = PRELOADED): Promise<void> {
+  for (const { keyPrefix, valueBytes } of kinds) {
     const value = 'v'.repeat(valueBytes);
     await sendRedisCommand(port, 'EVAL', PRELOAD_SCRIPT, '0', `${keyCount}`, keyPrefix, value);
   }

@@ -3,14 +3,15 @@ import type { BenchCommand } from './command-line.ts';
 import { compareExitCode, compareRows, type Comparison } from './comparison.ts';
 import { describeMachine } from './machine.ts';
 import type { Pace } from './measure.ts';
-import { getPreloadedPart, MIX_SHARDS } from './mix/mix-rows.ts';
+import { createPart, getPreloadedPart, MIX_SHARDS } from './mix/mix-rows.ts';
 import { printFailure, progressPrinter } from './progress.ts';
-import { buildProxy, proxyFile, REPOSITORY } from './programs.ts';
-import { KEY_COUNT } from './redis-benchmark.ts';
+import { buildApp, buildProxy, proxyFile, REPOSITORY } from './programs.ts';
+import { KEY_COUNT, type LoadPart } from './redis-benchmark.ts';
 import { renderMarkdown } from './render.ts';
 import type { Section } from './report.ts';
 import { measureRounds } from './rounds.ts';
 import { summarize } from './samples.ts';
+import { COMPARED_DURABILITIES, TARGETS } from './targets.ts';
 import { selectByName, workloads, type Workload } from './workloads.ts';
 
 // Enough rounds for the sign test to use the fourth lowest value as its bound (second lowest with --quick).
@@ -25,6 +26,7 @@ const DEFAULT_WORKLOADS = [
   'set-64-c50-p16',
   'get-1k-c50-p16',
   'mix-',
+  'replicated-mixed-p16',
 ];
 
 /** Rows of the command mix, on the standalone port of one proxy that has all shards. */
@@ -38,13 +40,52 @@ const MIX_WORKLOADS = ['get-p16', 'mget-10', 'eval-p16'].map((name): Workload =>
   isQuick: true,
 }));
 
+const GET = ['GET', 'v64:__rand_int__'];
+const SET = ['SET', 'v64:__rand_int__', 'v'.repeat(64)];
+const createShardPart = (command: string[], pipeline: number, connections = 50): LoadPart =>
+  createPart(command, { pipeline, connections, keyCount: KEY_COUNT });
+
+const SHARD_LOADS: Readonly<Record<string, readonly LoadPart[]>> = {
+  'get-p1': [createShardPart(GET, 1)],
+  'get-p16': [createShardPart(GET, 16)],
+  'set-p1': [createShardPart(SET, 1)],
+  'set-p16': [createShardPart(SET, 16)],
+  // Half of the clients read, and half write.
+  'mixed-p1': [createShardPart(GET, 1, 25), createShardPart(SET, 1, 25)],
+  // Every client does both, with four of these sequences in each pipeline.
+  'mixed-p16': [createShardPart([...GET, ';', ...GET, ';', ...SET, ';', ...GET], 4)],
+};
+
+/** Reads and writes of random keys, on the cluster port of a master that has a replica. */
+const SHARD_WORKLOADS = COMPARED_DURABILITIES.flatMap((durability) =>
+  Object.entries(SHARD_LOADS).map(([name, parts]): Workload => ({
+    name: `${durability}-${name}`,
+    title: name,
+    load: { kind: 'flood', parts },
+    shards: 1,
+    targets: [`base-${durability}`, `undermoon-${durability}`],
+    placements: ['pinned'],
+    isQuick: true,
+  })),
+);
+
+/** Builds the programs that these workloads need in a checkout, and returns the file of the proxy. */
+export function buildCompared(checkout: string, selected: readonly Workload[]): string {
+  const hasCluster = selected.some(({ targets }) =>
+    targets.some((name) => TARGETS[name].durability),
+  );
+  if (hasCluster)
+    for (const name of ['undermoon-broker', 'undermoon-coordinator']) buildApp(checkout, name);
+  return buildProxy(checkout);
+}
+
 /** Runs `bench compare` and returns its exit code. */
 export async function runCompare(
   command: Extract<BenchCommand, { readonly kind: 'compare' }>,
 ): Promise<number> {
   const { base, isQuick, isJson, isBuilt, only } = command;
   const selected = comparedWorkloads(only.length > 0 ? only : DEFAULT_WORKLOADS);
-  const rounds = isQuick ? QUICK_ROUNDS : ROUNDS;
+  const rounds = command.rounds ?? (isQuick ? QUICK_ROUNDS : ROUNDS);
   process.stderr.write(`building undermoon-proxy of ${base}\n`);
   const checkout = checkOut(base);
   try {
@@ -54,8 +95,8 @@ export async function runCompare(
       extraRounds: rounds,
       pace: isQuick ? QUICK_PACE : PACE,
       programs: {
-        undermoon: isBuilt ? buildProxy(REPOSITORY) : proxyFile(REPOSITORY),
-        base: buildProxy(checkout.folder),
+        undermoon: isBuilt ? buildCompared(REPOSITORY, selected) : proxyFile(REPOSITORY),
+        base: buildCompared(checkout.folder, selected),
       },
       keyCount: KEY_COUNT,
       onProgress: progressPrinter(process.stderr),
@@ -82,7 +123,7 @@ export function comparedWorkloads(names: readonly string[]): readonly Workload[]
     targets: ['base', 'undermoon'],
     placements: ['pinned'],
   }));
-  return selectByName([...compared, ...MIX_WORKLOADS], names);
+  return selectByName([...compared, ...MIX_WORKLOADS, ...SHARD_WORKLOADS], names);
 }
 
 /** Formats comparisons as a table. */

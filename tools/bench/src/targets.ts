@@ -1,9 +1,15 @@
+/** The durability modes that a comparison measures. */
+export const COMPARED_DURABILITIES = ['replicated', 'async'] as const;
+export type ComparedDurability = (typeof COMPARED_DURABILITIES)[number];
+
 /** A system under test. Every proxy target has its own process, so that the JIT sees only that variant. */
 export interface Target {
   /** The program in front of the Redis servers, if any. `base` is another build of undermoon. */
   readonly program?: 'undermoon' | 'base' | 'nutcracker' | 'stunnel';
   /** The servers form a Redis Cluster. */
   readonly isCluster?: boolean;
+  /** The proxy is part of a real cluster with this durability, whose only shard has a replica. */
+  readonly durability?: ComparedDurability;
   /** Clients connect with TLS. Proxies reach Redis in plaintext. */
   readonly isTls?: boolean;
   /** Number of event loops. Default: 1. */
@@ -26,6 +32,7 @@ export type TargetName =
   | 'stunnel'
   | 'base'
   | 'base-standalone'
+  | `${'base' | 'undermoon'}-${ComparedDurability}`
   | 'undermoon'
   | 'undermoon-2-threads'
   | 'undermoon-standalone'
@@ -56,7 +63,11 @@ export const TARGETS: Readonly<Record<TargetName, Target>> = {
   stunnel: { program: 'stunnel', isTls: true },
   base: { program: 'base' },
   'base-standalone': { program: 'base', isStandalone: true },
+  'base-replicated': { program: 'base', durability: 'replicated' },
+  'base-async': { program: 'base', durability: 'async' },
   undermoon: { program: 'undermoon' },
+  'undermoon-replicated': { program: 'undermoon', durability: 'replicated' },
+  'undermoon-async': { program: 'undermoon', durability: 'async' },
   'undermoon-2-threads': { program: 'undermoon', threads: 2 },
   'undermoon-standalone': { program: 'undermoon', isStandalone: true },
   'undermoon-standalone-2-threads': { program: 'undermoon', isStandalone: true, threads: 2 },

@@ -22,13 +22,14 @@ export const GUARDED: readonly string[] = [
   'mix-get-p16',
   'mix-mget-10',
   'mix-eval-p16',
+  'replicated-mixed-p16',
 ];
 
 /** Runs for all workloads. */
 export const FIRST_STAGE: Stage = {
   rounds: 7,
   extraRounds: 5,
-  // Every round starts four proxies, and warming them up takes much of its time.
+  // Every round starts six targets, and warming them up takes much of its time.
   pace: { ...PACE, warmUpShare: 0.5 },
   errorProbability: 0.01,
 };

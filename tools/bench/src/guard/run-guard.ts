@@ -1,14 +1,14 @@
 import { getErrorMessage } from '@undermoon/runtime';
 import { checkOut } from '../base-checkout.ts';
 import { compareRows, type Comparison } from '../comparison.ts';
-import { findBenchmark, findInPath } from '../find-program.ts';
+import { findBenchmark, findInPath, findSequenceBenchmark } from '../find-program.ts';
 import { assignCores } from '../machine.ts';
 import { MIX_KEY_COUNT } from '../mix/mix-rows.ts';
 import { printFailure } from '../progress.ts';
-import { buildProxy, REPOSITORY } from '../programs.ts';
+import { REPOSITORY } from '../programs.ts';
 import { renderMarkdown } from '../render.ts';
 import { measureRounds } from '../rounds.ts';
-import { comparedWorkloads, comparisonSection } from '../run-compare.ts';
+import { buildCompared, comparedWorkloads, comparisonSection } from '../run-compare.ts';
 import type { Workload } from '../workloads.ts';
 import { findBase } from './guard-base.ts';
 import {
@@ -23,23 +23,23 @@ import {
 } from './guard-stages.ts';
 
 /** Runs `bench guard` and returns its exit code: 0 for no regression, 1 for a regression, 77 if it could not judge. */
-export async function runGuard(): Promise<number> {
-  const { outcome, reason } = await compareWithBaseline();
+export async function runGuard(only: readonly string[]): Promise<number> {
+  const { outcome, reason } = await compareWithBaseline(only.length > 0 ? only : GUARDED);
   process.stdout.write(`speed guard ${outcome.toUpperCase()}: ${reason}\n`);
   return EXIT_CODES[outcome];
 }
 
-async function compareWithBaseline(): Promise<GuardResult> {
+async function compareWithBaseline(names: readonly string[]): Promise<GuardResult> {
   const base = findBase(REPOSITORY, process.env['UNDERMOON_BENCH_BASE']);
   if (base.kind === 'unavailable') return { outcome: 'skipped', reason: base.reason };
   const name = `baseline ${base.ref.slice(0, 10)}`;
   if (!base.hasChanges) return { outcome: 'passed', reason: `the proxy is identical to ${name}` };
   const skipReason = findSkipReason();
   if (skipReason !== null) return { outcome: 'skipped', reason: skipReason };
-  const builds = build(base.ref);
+  const builds = build(base.ref, comparedWorkloads(names));
   if (builds === null) return { outcome: 'skipped', reason: `${name} could not be built` };
   try {
-    const first = await runStage(FIRST_STAGE, GUARDED, builds);
+    const first = await runStage(FIRST_STAGE, names, builds);
     print(name, first);
     const again = findSuspects(first);
     const second = again.length === 0 ? [] : await runStage(SECOND_STAGE, again, builds);
@@ -62,6 +62,7 @@ function findSkipReason(): string | null {
   if (findInPath('taskset') === null) return 'taskset is not in PATH (Debian: util-linux)';
   try {
     findBenchmark();
+    findSequenceBenchmark();
     assignCores('pinned');
     return null;
   } catch (error) {
@@ -73,12 +74,12 @@ function findSkipReason(): string | null {
  * Builds head and base. Returns `null` if base fails to build, for example because its dependencies cannot be
  * fetched.
  */
-function build(ref: string): Builds | null {
-  const head = buildProxy(REPOSITORY);
+function build(ref: string, selected: readonly Workload[]): Builds | null {
+  const head = buildCompared(REPOSITORY, selected);
   try {
     const checkout = checkOut(ref);
     try {
-      const base = buildProxy(checkout.folder);
+      const base = buildCompared(checkout.folder, selected);
       return { head, base, remove: () => checkout.remove() };
     } catch (error) {
       checkout.remove();
