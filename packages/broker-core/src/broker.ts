@@ -159,6 +159,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     }
     this.#checkReachable();
     const running = await this.#build();
+    if (isShared(storage)) storage.onRestore?.(() => void running.recovery.start(true));
     try {
       await running.metrics.start(this.#options);
       // Check for stale metadata before serving, or proxies could receive outdated roles.

@@ -6,7 +6,14 @@ import { checkEpochs, ContractStore } from '@undermoon/testkit';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { createBroker, type BrokerOptions } from '../src/index.ts';
 import { addProxies, bearer, startBroker, type RunningBroker } from './http-fixture.ts';
-import { address, DEMO, EXPANDING_DUMP } from './store-fixture.ts';
+import {
+  address,
+  buildRoleReports,
+  buildSyncRequest,
+  DEMO,
+  EXPANDING_DUMP,
+  listDemoShards,
+} from './store-fixture.ts';
 
 let store: ContractStore;
 beforeEach(async () => {
@@ -198,6 +205,24 @@ describe('faults', () => {
       'undermoon-reporter': 'c1',
     });
     expect(store.calls.length).toBe(before + 1);
+  });
+
+  test('trusts no in-sync replica of the copy that replaces a deleted state', async () => {
+    const other = await start();
+    const getShard = ({ broker }: RunningBroker) => listDemoShards(broker.state())[0]!;
+    await addProxies(other.client, 2);
+    await other.client.createCluster(DEMO, { nodeNumber: 4 });
+    await other.client.syncShards([buildSyncRequest(getShard(other), 'mark-in-sync')]);
+    const fetchRoles = async (proxy: string) =>
+      buildRoleReports(other.broker.state()).find((each) => each.proxy === proxy)?.metadata ?? null;
+    const stale = await start({ proxyGateway: { fetchRoles } });
+    await other.client.syncShards([buildSyncRequest(getShard(other), 'mark-out-of-sync')]);
+    [store.store, store.version] = [null, null];
+
+    await stale.client.epoch();
+    expect(getShard(stale).sync.inSync).toEqual([]);
+    // The masters learn that only from a higher epoch.
+    await expect.poll(() => stale.client.epoch()).toBeGreaterThan(other.broker.state().globalEpoch);
   });
 
   test('reports a decreasing epoch, which would fail any other test', async () => {

@@ -1,6 +1,6 @@
 import { metaStoreToJson, type ControlMember, type MetaStore } from '@undermoon/broker-api';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
-import { parseDump } from '../core/state/restore.ts';
+import { parseDump, withoutInSyncReplicas } from '../core/state/restore.ts';
 import { emptyStore } from '../core/state/model.ts';
 import { getLastEventId } from '../core/state/timeline.ts';
 import { BrokerError, createTooNewError } from '../errors.ts';
@@ -71,6 +71,7 @@ export class DocumentStorage implements SharedStorage {
   #cancelTimer: CancelTimer = () => undefined;
   #isClosed = false;
   #listener: (before: MetaStore | null, after: MetaStore) => void = () => undefined;
+  #restoreListener: () => void = () => undefined;
 
   constructor(options: DocumentStorageOptions) {
     this.#options = options;
@@ -120,6 +121,10 @@ export class DocumentStorage implements SharedStorage {
     this.#listener = listener;
   }
 
+  onRestore(listener: () => void): void {
+    this.#restoreListener = listener;
+  }
+
   writerChange(): Promise<void> {
     return Promise.resolve();
   }
@@ -154,13 +159,15 @@ export class DocumentStorage implements SharedStorage {
 
   async #read(): Promise<void> {
     const requestedAt = this.#options.clock.monotonicMs();
-    const found = (await this.#store.get()) ?? (await this.#restoreFromMemory());
+    const stored = await this.#store.get();
+    const found = stored ?? (await this.#restoreFromMemory());
     if (found === null) throw new BrokerError('EXTERNAL', 'the store contains no metadata');
     this.#accept(found, requestedAt);
+    if (stored === null) this.#restoreListener();
   }
 
-  // The stored state was deleted, so restore it from memory. This copy may lack another broker's last change, but
-  // epoch recovery gets that back from the proxies.
+  // The stored state was deleted, so restore it from memory. No version can show that this copy has another broker's
+  // last change, so it is treated like a backup.
   async #restoreFromMemory(): Promise<StoredDocument | null> {
     const { state } = this.current;
     if (state === null) return null;
@@ -169,7 +176,7 @@ export class DocumentStorage implements SharedStorage {
       { store: title },
       'metadata is missing from the store; restoring it from memory',
     );
-    await this.#store.initialise(metaStoreToJson(state));
+    await this.#store.initialise(metaStoreToJson(withoutInSyncReplicas(state)));
     return this.#store.get();
   }
 

@@ -61,6 +61,8 @@ export interface SharedStorage extends Omit<MetaStorage, 'save'> {
   writerChange(known: Writer, signal: AbortSignal): Promise<void>;
   /** Sets the listener for changes made by other brokers. */
   onChange(listener: (before: MetaStore | null, after: MetaStore) => void): void;
+  /** Sets the listener that is called after a lost state was replaced with a copy, which may be outdated. */
+  onRestore?(listener: () => void): void;
   /** Called once the broker is reachable at `url`. From then on it may become the writer. */
   announce(url: string): void;
   /**
