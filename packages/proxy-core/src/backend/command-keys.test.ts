@@ -2,6 +2,7 @@ import { COMMAND_NAMES, FIRST_KEY } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { expect, test } from 'vitest';
 import { allocateKeyMarks, KeyMarks } from '../event-loop/key-marks.ts';
+import { ScannedRun } from '../event-loop/scanned-run.ts';
 import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
 import { CommandKeys } from './command-keys.ts';
 
@@ -10,6 +11,7 @@ function describeModule(name: string, flag: string, firstKey: number): [string, 
   return [name, { name, flags: new Set([flag]), ...keys } as unknown as DiscoveredCommand];
 }
 
+const run = new ScannedRun();
 const discovered = new Map([
   describeModule('json.set', 'write', 1),
   describeModule('json.get', 'readonly', 1),
@@ -19,7 +21,7 @@ const discovered = new Map([
 
 /** Sends commands to a server, as an event loop of its own. */
 function send(memory: Int32Array, lines: readonly string[], server = 'a:1'): CommandKeys {
-  const sources = { discovered, usesDeclaredKeysOnly: () => false };
+  const sources = { run, discovered, usesDeclaredKeysOnly: () => false };
   const keys = new CommandKeys(new KeyMarks(memory, server), sources);
   const bytes = Buffer.concat(lines.map((line) => encodeCommand(line.split(' '))));
   keys.record(bytes, 0, bytes.length, 0);

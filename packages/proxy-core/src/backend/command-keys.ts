@@ -10,19 +10,19 @@ import {
   KeyPositions,
   locateKeys,
   resolveCommand,
-  singleKeyIndex,
 } from '@undermoon/commands';
 import { MALFORMED, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import { CommandHeads } from '../event-loop/command-heads.ts';
 import type { KeyMarks } from '../event-loop/key-marks.ts';
+import type { ScannedRun } from '../event-loop/scanned-run.ts';
 import {
   type DiscoveredByName,
   findDiscoveredKeys,
   resolveDiscovered,
 } from '../protocol/discovered-command.ts';
 
-/** Describes the commands whose keys the command table cannot tell. */
+/** What an event loop knows about commands, beyond the command table. */
 export interface KeySources {
+  readonly run: ScannedRun;
   readonly discovered: DiscoveredByName;
   /** Checks whether the scanned call runs a known script that accesses only the keys in `KEYS`. */
   usesDeclaredKeysOnly(id: number, bytes: Buffer, scanner: RequestScanner): boolean;
@@ -33,7 +33,10 @@ const UNREPLICATED =
   /^(?:acl|auth|client|command|config|echo|exec|function\|(?:dump|list|stats)|hello|info|lastsave|memory|multi|object|ping|pubsub|script|select|time|unwatch|watch|xinfo)(?:\||$)/;
 
 /** What a command does with the data. From `ACKED` on, its reply waits for the replicas, as that of PUBLISH does. */
-const [NONE, READ, ACKED, WRITE] = [0, 1, 2, 3];
+const NONE = 0;
+const READ = 1;
+const ACKED = 2;
+const WRITE = 3;
 const ACCESS = Uint8Array.from(COMMAND_NAMES, (name, id) => {
   if (hasFlag(id, COMMAND_FLAG.READONLY)) return READ;
   if (hasFlag(id, COMMAND_FLAG.WRITE) || isWritingScript(name) || name === 'debug') return WRITE;
@@ -42,7 +45,6 @@ const ACCESS = Uint8Array.from(COMMAND_NAMES, (name, id) => {
 
 const INITIAL_CAPACITY = 64;
 const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
-const heads = new CommandHeads();
 const positions = new KeyPositions();
 
 /** Returns the entry of `ACCESS` for a scanned command. One that no server has described may write. */
@@ -118,21 +120,19 @@ export class CommandKeys {
   /** Records the commands in `bytes[start, end)`. Their numbers follow `previous`. */
   record(bytes: Buffer, start: number, end: number, previous: number): void {
     this.#commandCount = previous;
-    for (let position = start; position < end;) {
+    const { run } = this.#sources;
+    const describedCount = run.countDescribed(bytes, start);
+    for (let i = 0, position = start; position < end; i++) {
       this.#commandCount++;
-      const rest = heads.find(bytes, position, end);
-      if (rest < 0) {
+      if (i >= describedCount || run.keyStarts[i]! < 0) {
         position = this.#recordCommand(bytes, position, end);
         continue;
       }
-      position = scanner.scanRest(bytes, rest, end, heads.argsLeft);
-      if (position < 0) return this.#addUnknown();
-      const key = this.#marks.hash(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
-      if (ACCESS[heads.id] === READ) this.#add(key);
-      else {
-        this.#countWrite();
-        this.#add(~key);
-      }
+      const access = ACCESS[run.ids[i]!]!;
+      this.#countAccess(access);
+      const key = this.#marks.hash(bytes, run.keyStarts[i]!, run.keyEnds[i]!);
+      this.#add(access === WRITE ? ~key : key);
+      position = run.ends[i]!;
     }
   }
 
@@ -189,24 +189,15 @@ export class CommandKeys {
     return marks;
   }
 
-  /** Records a command whose head is not cached. Returns its end. */
+  /** Scans and records one command, and returns its end. What cannot be parsed counts as an unknown command. */
   #recordCommand(bytes: Buffer, start: number, end: number): number {
     const next = scanner.scan(bytes, start, end);
-    if (next < 0) {
-      this.#addUnknown();
-      return end;
-    }
     const id = resolveCommand(bytes, scanner);
     const access = getAccess(id, bytes, scanner, this.#sources.discovered);
+    this.#countAccess(access);
     if (access === NONE) this.#trackTransaction(id);
-    else if (access === ACKED) this.lastWrite = this.#commandCount;
-    else {
-      if (access === WRITE) this.#countWrite();
-      this.#addKeys(id, bytes, access === WRITE);
-      if (id >= 0 && singleKeyIndex(id) === 1 && scanner.argc > 1)
-        heads.add(bytes, start, scanner.argEnd[0]! + 2, scanner.argc, id);
-    }
-    return next;
+    else if (access !== ACKED) this.#addKeys(id, bytes, access === WRITE);
+    return next < 0 ? end : next;
   }
 
   #addKeys(id: number, bytes: Buffer, isWrite: boolean): void {
@@ -247,15 +238,9 @@ export class CommandKeys {
     }
   }
 
-  /** Treats what cannot be parsed as a write to every key. */
-  #addUnknown(): void {
-    this.#countWrite();
-    this.#add(~this.#marks.everyKey);
-  }
-
-  #countWrite(): void {
-    this.lastWrite = this.#commandCount;
-    this.writeCount++;
+  #countAccess(access: number): void {
+    if (access >= ACKED) this.lastWrite = this.#commandCount;
+    if (access === WRITE) this.writeCount++;
   }
 
   #add(key: number): void {

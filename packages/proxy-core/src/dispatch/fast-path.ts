@@ -60,8 +60,11 @@ import { parkForTurn } from './park-for-turn.ts';
 import { recordWrite } from '../forwarding/record-writes.ts';
 import { toReadOnlyCall } from './reader-port.ts';
 
-/** The slot of the command that was routed last. Returning it along with the target would allocate. */
-const routed = { slot: -1 };
+/**
+ * The slot of the command that was routed last, and the offsets of its key, as in `ScannedRun`. Returning them along with
+ * the target would allocate.
+ */
+const routed = { slot: -1, keyStart: -1, keyEnd: -1 };
 
 /**
  * Parses the commands in `bytes[start, length)` and routes each one. Consecutive commands for the same shard are
@@ -73,7 +76,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
   const { signal, loop, monitor, sampler } = client.context;
   // Apply pending messages of the control plane, such as a new routing table, before anything is routed.
   if (signal.sequence[0] !== signal.seen) signal.drain();
-  const { scanner, heads } = loop;
+  const { scanner, heads, run } = loop;
   const { session, meter } = client;
   let pos = start;
   // The open run has the `runCount` commands in `bytes[runStart, pos)`.
@@ -110,7 +113,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       target = findLocalTarget(client, scanner, bytes, pos);
       if (target >= 0 && isScript(session.lastCommand)) mayRunLua = true;
     }
-    const { slot } = routed;
+    const { slot, keyStart, keyEnd } = routed;
     const id = isByHead
       ? heads.id
       : target >= 0
@@ -126,7 +129,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
         : admitToOneQueue(session, id, inFlight));
     if (!isAdmitted) {
       if (runCount > 0)
-        forwardRun(client, bytes, runStart, pos, runTarget, runSlot, runCount, mayRunLua);
+        forwardScanned(client, bytes, runStart, pos, runTarget, runSlot, runCount, mayRunLua);
       runCount = 0;
       runTarget = -1;
       // If no reply is pending after all, because the run could not be sent, try the same command again.
@@ -157,7 +160,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
         monitor.isOn && !scanner.isInline ? monitor.formatLine(client, scanner, bytes) : null;
       if (!continuesRun) {
         if (runCount > 0)
-          forwardRun(client, bytes, runStart, pos, runTarget, runSlot, runCount, mayRunLua);
+          forwardScanned(client, bytes, runStart, pos, runTarget, runSlot, runCount, mayRunLua);
         runStart = pos;
         runCount = 0;
         runTarget = target;
@@ -179,16 +182,37 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
       if (target < 0 && isAccepting && end < length)
         isAccepting = !parkForTurn(client, length - end, 'resumed');
     }
-    if (target >= 0) meter.count(id);
+    if (target >= 0) {
+      meter.count(id);
+      run.set(runCount - 1, id, keyStart, keyEnd, end);
+    }
     if (--sampler.countdown === 0) sampleCommand(client, bytes, pos, end);
     session.isCommandCharged = false;
     pos = end;
   }
   if (runCount > 0)
-    forwardRun(client, bytes, runStart, pos, runTarget, runSlot, runCount, mayRunLua);
+    forwardScanned(client, bytes, runStart, pos, runTarget, runSlot, runCount, mayRunLua);
   if (isByHead) session.lastCommand = heads.id;
   if (end === MALFORMED) failProtocol(client, scanner.errorText);
   return pos;
+}
+
+/** Like `forwardRun`, for the run that `loop.run` describes. */
+function forwardScanned(
+  client: Client,
+  bytes: Buffer,
+  start: number,
+  end: number,
+  target: number,
+  slot: number,
+  count: number,
+  mayRunLua: boolean,
+): void {
+  const { run } = client.context.loop;
+  run.bytes = bytes;
+  run.start = start;
+  forwardRun(client, bytes, start, end, target, slot, count, mayRunLua);
+  run.bytes = null;
 }
 
 /** Sends a protocol error after all pending replies and closes the connection. */
@@ -224,6 +248,8 @@ function routeKey(
   // A later WAIT needs the slots that the client has written to.
   if (target >= 0) recordWrite(client, id, slot);
   routed.slot = slot;
+  routed.keyStart = keyStart;
+  routed.keyEnd = keyEnd;
   return target;
 }
 
@@ -240,6 +266,7 @@ function findLocalTarget(
   if (scanner.argc === 0) return -1;
   // Of the special session states, only READONLY has a fast path.
   if (client.session.slowPath !== 0) {
+    routed.keyStart = -1;
     const target = findReadonlyTarget(client, scanner, bytes);
     return target < 0 || isAllowed(client, scanner, bytes) ? target : -1;
   }
@@ -270,6 +297,7 @@ function findLocalTarget(
   if (!mayStayBound(client.session, id) || !isAllowed(client, scanner, bytes)) return -1;
   recordWrite(client, id, slot);
   routed.slot = slot;
+  routed.keyStart = -1;
   // The result is 'unchanged' except for a script that must be looked up, wrapped or run as another user.
   return chooseScriptPath(client, id, scanner, bytes, target) === 'unchanged' ? target : -1;
 }

@@ -33,6 +33,7 @@ export class LoopBackends {
     const { options, loop, loopCount, counters, logger } = parts;
     const connection = createConnectionOptions(parts, getContexts);
     const keySources: KeySources = {
+      run: loop.run,
       discovered: loop.sentDiscovered,
       usesDeclaredKeysOnly: (id, bytes, scanner) =>
         getContexts().cluster.scripts.findCalled(id, bytes, scanner)?.facts.usesDeclaredKeysOnly ===
