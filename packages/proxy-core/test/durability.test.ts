@@ -111,8 +111,11 @@ describe('replicated_strict without a working replica', () => {
     const thaw = freeze(shard.replica);
     const writes: Promise<string>[] = [];
     for (let count = 1; count <= 4; count++) {
-      writes.push(query(await shard.connect(), 'INCR a'));
+      const client = await shard.connect();
+      writes.push(query(client, 'INCR a'));
       await expect.poll(() => shard.proxy.stats().backends[0]?.pendingCount).toBe(count);
+      // Writes that arrive within 100 ms of each other count as concurrent.
+      await client.timeOut(150);
     }
     await awaitRetry(shard);
     expect(await query(shard.client, 'GET a')).toBe('null');

@@ -118,6 +118,13 @@ export class RawClient {
     this.#socket.resume();
   }
 
+  /** Resolves when the socket times out, after this long without traffic. The connection stays open. */
+  timeOut(timeoutMs: number): Promise<void> {
+    // The listener for the connect timeout would close the socket.
+    this.#socket.removeAllListeners('timeout');
+    return new Promise((resolve) => this.#socket.setTimeout(timeoutMs, resolve));
+  }
+
   /** Half-closes the connection after pending writes are flushed. */
   end(): void {
     this.#socket.end();

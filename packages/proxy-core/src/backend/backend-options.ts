@@ -32,6 +32,8 @@ export interface BackendOptions extends BackendEndpoint {
   readonly serverLimits?: ServerLimits | undefined;
   /** Common to a backend's shared connections, because one may carry only slow commands. Unset for the others. */
   readonly roundTrip?: RoundTrip;
+  /** Connections with the same name keep their writes in order (see `arrival-order.ts`). Unset if it has no clients. */
+  readonly shardName?: string | undefined;
   /** True if clients do not share the connection. Its in-flight commands are never resent on a new connection. */
   readonly isDedicated: boolean;
   /** Reading from clients pauses while more than this many bytes are queued for the socket. */

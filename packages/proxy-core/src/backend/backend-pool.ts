@@ -310,7 +310,10 @@ export class BackendGroup {
     const { binding } = lanes;
     const connections = protocol === 2 ? lanes.resp2 : lanes.resp3;
     while (connections.length <= index) connections.push(null);
-    const connection = new BackendConnection(this.#loop, { ...this.#shared, protocol, binding });
+    // The queues for a shard's reads and writes have consecutive numbers.
+    const shardName = `${this.address} ${lanes.queue >> 1}`;
+    const options = { ...this.#shared, protocol, binding, shardName };
+    const connection = new BackendConnection(this.#loop, options);
     const isBound = binding !== DEFAULT_BINDING;
     const isOverLimit = isBound && countFreeFiles(this.#limits, this.#shared.counters) <= 0;
     if (isOverLimit) connection.rejection = NO_FILES;

@@ -176,7 +176,10 @@ export class DedicatedPool {
       },
       // The backend is alive and has explained its delay, for example with BUSY.
       onBusy: (address) => {
-        for (const connection of this.#getNonBlocking(address)) connection.restartTimeout();
+        for (const connection of this.#getNonBlocking(address)) {
+          connection.restartTimeout();
+          if (!connection.options.kind.speaksUmctl) connection.order?.waive();
+        }
       },
     });
   }
@@ -509,8 +512,13 @@ export class DedicatedPool {
     own: Pick<BackendOptions, 'protocol' | 'binding'>,
     holder: DedicatedConnectionHolder,
   ): DedicatedConnection {
-    const connection = this.#createConnection(address, own);
+    // Another proxy may have several shards, and orders the writes for each itself.
+    const shardName = this.#options.getEndpoint(address).kind.speaksUmctl
+      ? undefined
+      : `${address} 0`;
+    const connection = this.#createConnection(address, { ...own, shardName });
     const entry = new DedicatedConnection(connection, holder);
+    connection.isBlocking = () => entry.holder.isBlocking;
     entry.isToMaster = this.#options.hasSlots(address);
     this.#reserved.add(entry);
     this.#publishSize();

@@ -2,6 +2,7 @@
 // that receives a command's reply. A unit is one command or one transaction.
 
 import { groupBy } from '@undermoon/runtime';
+import type { Abandoning } from './abandoned-writes.ts';
 import type { OrderedSink, LostUnit, ResendPlan } from './resend-rules.ts';
 import type { RunQueue } from './run-queue.ts';
 import {
@@ -28,7 +29,7 @@ export interface FailedReply<Sink> {
 }
 
 /** The sender of commands that must stay in order when they are resent, usually a client. */
-export interface CommandOwner<Source, Sink> {
+export interface CommandOwner<Source, Sink> extends Abandoning {
   /**
    * Resends the last in-flight commands of `source`, all of which are unexecuted or read-only. Those that cannot be
    * sent are appended to `failed`.

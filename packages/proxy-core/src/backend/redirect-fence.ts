@@ -35,9 +35,9 @@ export class RedirectFence {
   #isInFlight = false;
 
   /** Stops the clients in `pending` and sends a fence. Returns `false` instead if the previous one is in flight. */
-  send(connection: Connection, pending: Pick<RunQueue<PendingSink>, 'listSinks'>): boolean {
+  send(connection: Connection, pending: Pick<RunQueue<PendingSink>, 'listRuns'>): boolean {
     if (this.#isInFlight) return false;
-    for (const owner of new Set(pending.listSinks().map((sink) => sink.owner)))
+    for (const owner of new Set(pending.listRuns().map(({ sink }) => sink.owner)))
       owner?.holdInput?.();
     // One command, whose reply is not merged with others.
     this.#isInFlight = connection.request(this, 1, false, FENCE, 0, FENCE.length);

@@ -61,24 +61,31 @@ export class RunQueue<Sink> {
     this.#runs--;
   }
 
-  // Cold path: once per redirect fence.
-  /** Returns the sink of each run, oldest first. */
-  listSinks(): Sink[] {
-    return Array.from(
-      { length: this.#runs },
-      (_, i) => this.#sinks[(this.#head + i) & this.#mask]!,
-    );
+  // Cold path: only while a shard is slow.
+  /** Returns the sink of the reply that has `position` others before it, or `null` if there is none. */
+  findSink(position: number): Sink | null {
+    for (let i = 0, left = position; i < this.#runs; i++) {
+      const index = (this.#head + i) & this.#mask;
+      left -= this.#counts[index]!;
+      if (left < 0) return this.#sinks[index]!;
+    }
+    return null;
+  }
+
+  // Cold path: once per redirect fence or release of held commands.
+  /** Returns all runs, oldest first. */
+  listRuns(): { sink: Sink; count: number }[] {
+    return Array.from({ length: this.#runs }, (_, i) => {
+      const index = (this.#head + i) & this.#mask;
+      return { sink: this.#sinks[index]!, count: this.#counts[index]! };
+    });
   }
 
   // Cold path: once per lost connection.
   /** Removes and returns all runs, oldest first. */
   takeAll(): { sink: Sink; count: number }[] {
-    const runs: { sink: Sink; count: number }[] = [];
-    for (let i = 0; i < this.#runs; i++) {
-      const index = (this.#head + i) & this.#mask;
-      runs.push({ sink: this.#sinks[index]!, count: this.#counts[index]! });
-      this.#sinks[index] = null;
-    }
+    const runs = this.listRuns();
+    this.#sinks.fill(null);
     this.#runs = 0;
     this.total = 0;
     return runs;

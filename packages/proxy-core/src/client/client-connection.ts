@@ -23,6 +23,7 @@ import {
   resolveCommand,
 } from '@undermoon/commands';
 import { encodeCommand, splitInline } from '@undermoon/resp';
+import { GIVE_UP_SILENCE_MS } from '../backend/abandoned-writes.ts';
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { Session } from '../session/session.ts';
 import { PendingInput } from './pending-input.ts';
@@ -105,6 +106,8 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   #wasHeld = false;
   /** True once input is discarded, and the connection stays open only for its pending replies. Never cleared. */
   #isEnding = false;
+  /** True once the socket has reported an EOF or a reset, even if input waits before it. */
+  #hasSeenEnd = false;
   /** True if the socket is gone, and the client remains only to run the commands that it has sent. */
   #isReset = false;
   /**
@@ -133,6 +136,12 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   get #hasHeldCommands(): boolean {
     const { isAuthenticated, isInternal } = this.session;
     return this.#readAhead?.isHolding === true && isAuthenticated && !isInternal;
+  }
+
+  /** True if the client has neither sent anything nor been sent anything for long enough to time out. */
+  get isSilent(): boolean {
+    const lastMs = Math.max(this.activeMs, this.repliedMs, this.#readAhead?.activeMs ?? 0);
+    return this.context.loop.runningMs - lastMs >= GIVE_UP_SILENCE_MS && !this.isBacklogged;
   }
 
   /** True if the connection is ending, and no further reply will be produced for it. */
@@ -362,10 +371,19 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   /** Called when the client has closed its side. The EOF is handled after any input that was read ahead. */
   onEnd(): void {
+    this.#noteEnd();
+    const hasInput = this.#queryBuffer !== null || this.#readAhead?.hasInput === true;
+    if (this.hasGivenUp && (this.#isParked || (hasInput && !this.isReading))) return this.destroy();
     if (this.#readAhead?.isHolding === true) this.#readAhead.addEnd();
     else this.#handleLocked('ended');
     // The client may be gone or may wait for its replies. It is served until another one needs its place.
     if (!this.isClosed) this.context.directory.addHalfClosed(this);
+  }
+
+  /** Only the first report counts, because an EOF that was read ahead is reported again later. */
+  #noteEnd(): void {
+    if (!this.#hasSeenEnd) this.hasGivenUp = this.isSilent;
+    this.#hasSeenEnd = true;
   }
 
   /** If reading is paused, looks for the client's EOF in up to `bytesMax` of waiting input. */
@@ -389,7 +407,8 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   /** Releases everything that the client holds. `error` is set if the socket has failed. */
   onClose(error: Error | null = null): void {
     if (this.isClosed) return;
-    if (error !== null && this.#hasHeldCommands) {
+    if (error !== null) this.#noteEnd();
+    if (error !== null && this.#hasHeldCommands && !this.hasGivenUp) {
       // A client that writes its commands and closes the socket causes a reset as soon as a reply reaches it. Redis
       // would have run all the commands by then, so treat the reset as an EOF and run the rest without a socket.
       this.transport = null;

@@ -43,6 +43,10 @@ export abstract class ClientReplies
 {
   /** The state of CLIENT TRACKING, or `null` if it is off. A tracking client has backend connections of its own. */
   tracking: ClientTracking | null = null;
+  /** True if the client has closed its side after waiting in vain. See `backend/abandoned-writes.ts`. */
+  hasGivenUp = false;
+  /** The `DataLoop.runningMs` at which a reply, or a part of one, last arrived. */
+  protected repliedMs = 0;
   /** Copies of the commands in flight, so that the slow log can name this client. `null` until one may be slow. */
   protected pendingInput: PendingInput | null = null;
   /** Number of commands without a complete reply, including `#deferred`. A split command counts once. */
@@ -137,16 +141,9 @@ export abstract class ClientReplies
 
   /** Chooses the shared connection for the next batch: the session's usual one, unless that would delay the client. */
   #chooseIndex(group: BackendGroup, queue: number): number {
-    const { lane, protocol, binding, usesReadQueue } = this.session;
+    const { lane, protocol, binding } = this.session;
     const index = lane % this.context.sharedConnectionCount;
-    const { options, reader, hasFailedToConnect } = group.connection(
-      protocol,
-      index,
-      binding,
-      queue,
-    );
-    // Writes that wait for a replica share one connection, so that a retry cannot overtake the write that timed out.
-    if (!usesReadQueue && options.gate?.acks.holdsWrites === true) return 0;
+    const { reader, hasFailedToConnect } = group.connection(protocol, index, binding, queue);
     // A congested connection is busy with a large or slow reply. `isolatesClients` means that the server's limits could
     // close a shared connection because of one client.
     const isAvoided = reader.isCongested || hasFailedToConnect || group.isolatesClients;
@@ -412,6 +409,7 @@ export abstract class ClientReplies
     units: readonly LostUnit<ReplySink>[],
     failed: FailedReply<ReplySink>[],
   ): void {
+    if (this.hasGivenUp) this.destroy();
     if (!this.isClosed) resendLost(this, source, units, failed);
   }
 
@@ -456,6 +454,8 @@ export abstract class ClientReplies
    */
   protected settle(completed: number, source: BackendConnection | null = null): void {
     this.#pendingReplies -= completed;
+    // With neither, the commands have only been routed again.
+    if (completed > 0 || source !== null) this.repliedMs = this.context.loop.runningMs;
     this.meter.onReplies(completed, source);
     this.pendingInput?.onReplies(completed);
     if (this.#pendingReplies !== 0) return;

@@ -269,7 +269,7 @@ function findRecord(memory: Float64Array, key: number): number {
 }
 
 /** Returns a positive 52-bit hash (two variants of FNV-1a), which stands for a string in shared memory. */
-function hash(text: string): number {
+export function hash(text: string): number {
   let high = 0x81_1c_9d_c5;
   let low = high;
   for (let i = 0; i < text.length; i++) {

@@ -28,9 +28,22 @@ export function recordRedirect(client: Client, error: Buffer): void {
   if (!isPeerProxy(client)) return;
   // By slot, the index of its master, or a negative number if it is not served here.
   const { slots } = client.context.owners;
-  const earlier = redirected.get(client);
   // Nothing changes if this table is recorded already, or if the error is no redirect.
-  if (earlier?.last === slots || parseRedirection(error) === null) return;
+  if (redirected.get(client)?.last !== slots && parseRedirection(error) !== null)
+    addSlots(client, slots);
+}
+
+/**
+ * Has a parked peer's commands for the blocked slots redirected when it resumes. Only the peer knows which of their
+ * clients have given up meanwhile (see `backend/abandoned-writes.ts`), and it resends the others.
+ */
+export function redirectBlockedSlots(client: Client): void {
+  const { slots } = client.context;
+  if (isPeerProxy(client) && redirected.get(client)?.last !== slots) addSlots(client, slots);
+}
+
+function addSlots(client: Client, slots: Int16Array): void {
+  const earlier = redirected.get(client);
   const merged = earlier?.merged.map((owner, slot) => Math.min(owner, slots[slot] ?? -1)) ?? slots;
   redirected.set(client, { last: slots, merged });
   client.session.slowPath |= SLOW_PATH.REDIRECTED;

@@ -139,8 +139,9 @@ export class Redirects implements RedirectedCommands<Client> {
 
 /** Resends a command. For a client with CLIENT TRACKING, tracking is set up on the new backend first. */
 function retry(redirected: Redirected<Client>, group: BackendGroup, isAsking: boolean): void {
-  const { tracking } = redirected.client;
-  if (tracking === null) redirected.retry(group, isAsking);
+  const { tracking, hasGivenUp } = redirected.client;
+  if (hasGivenUp) redirected.client.destroy();
+  else if (tracking === null) redirected.retry(group, isAsking);
   else tracking.trackAll(group, () => redirected.retry(group, isAsking));
 }
 

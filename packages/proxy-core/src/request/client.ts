@@ -89,6 +89,10 @@ export interface ClientBase extends Waiting, ReplySink {
   /** How much of the current reply has arrived. It counts toward the output limits even if it has been sent. */
   readonly replyBytes: number;
   readonly isClosed: boolean;
+  /** True if the client has closed its side after waiting in vain. See `backend/abandoned-writes.ts`. */
+  readonly hasGivenUp: boolean;
+  /** True if the client has had no traffic for long enough to time out. */
+  readonly isSilent: boolean;
   /** True if the connection will close after its pending replies. */
   readonly isEnding: boolean;
   /** Number of replies that the client is waiting for. */

@@ -14,8 +14,8 @@ const CROWDED_RATIO = 0.9;
 const CROWDED_GRACE_MS = 2000;
 /** The time to log in otherwise. Thousands of clients that reconnect at once must get through the TLS handshakes. */
 const GRACE_MS = 10_000;
-/** How much input of a waiting client is searched for its EOF once half of `clientsMax` is in use. */
-const CROWDED_READ_AHEAD_BYTES = 1_048_576;
+/** How much input of a waiting client is searched for its EOF if it may time out, or half of `clientsMax` is in use. */
+const READ_AHEAD_BYTES_MAX = 1_048_576;
 
 /** Makes room for one new client. */
 export function dropOldestHalfClosed({ halfClosed: [oldest] }: LoopClients): void {
@@ -26,8 +26,9 @@ export function dropOldestHalfClosed({ halfClosed: [oldest] }: LoopClients): voi
 export function makeRoom(clients: LoopClients, context: ProxyContext): void {
   const { options, counters, dedicated, loop } = context;
   // This loop's count times the number of threads estimates the clients of the whole proxy.
-  if (2 * clients.count * options.threads >= clients.clientsMax)
-    for (const client of clients.all()) client.readAhead(CROWDED_READ_AHEAD_BYTES);
+  const isCrowded = 2 * clients.count * options.threads >= clients.clientsMax;
+  for (const client of clients.all())
+    if (isCrowded || client.isSilent) client.readAhead(READ_AHEAD_BYTES_MAX);
   // WATCH and tracking occupy dedicated backend connections. Half-closed clients lose theirs when few are left.
   const openCount = sumOverLoops(counters, DEDICATED_CONNECTIONS);
   const countMax = openCount + countFreeDedicated(options, counters);

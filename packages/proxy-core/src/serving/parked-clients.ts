@@ -1,5 +1,6 @@
 import { unionSlots, type SlotMarks } from '../routing/blocked-slots.ts';
-import type { Waiting } from '../request/waiting.ts';
+import { redirectBlockedSlots } from '../forwarding/sticky-redirects.ts';
+import type { Client } from '../request/context.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 
 /**
@@ -13,7 +14,7 @@ export class ParkedClients {
   #blocked: SlotMarks | null = null;
   /** Slots that the current routing table blocks. */
   #awaited: SlotMarks | null = null;
-  readonly #parked = new Set<Waiting>();
+  readonly #parked = new Set<Client>();
 
   /** @param routeBy Blocks all commands for the given slots. */
   constructor(
@@ -26,6 +27,11 @@ export class ParkedClients {
 
   get isEmpty(): boolean {
     return this.#parked.size === 0;
+  }
+
+  /** Lets other proxies drop the waiting commands whose clients give up. */
+  redirectPeers(): void {
+    for (const client of this.#parked) redirectBlockedSlots(client);
   }
 
   /** Blocks additional slots until the next routing table. */
@@ -45,13 +51,13 @@ export class ParkedClients {
     this.#route();
   }
 
-  park(client: Waiting): void {
+  park(client: Client): void {
     client.park();
     this.#parked.add(client);
   }
 
   /** Removes a client that has disconnected. */
-  forget(client: Waiting): void {
+  forget(client: Client): void {
     this.#parked.delete(client);
   }
 

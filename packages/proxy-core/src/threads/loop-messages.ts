@@ -34,6 +34,8 @@ export interface LoopBoot {
   readonly permitMemory: Float64Array;
   /** Shared memory that says which keys have unconfirmed writes. See `KeyMarks`. */
   readonly keyMarks: Int32Array;
+  /** Shared memory that orders the writes of all threads. See `OldestCommands`. */
+  readonly oldestCommands: Float64Array;
   /** The port that carries `SignalMessage`s. */
   readonly signalPort: MessagePort;
   /** The port on which logins go to `authenticate`. */

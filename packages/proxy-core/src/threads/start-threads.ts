@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
 import { ProxyError } from '../errors.ts';
 import { allocateKeyMarks } from '../event-loop/key-marks.ts';
+import { allocateOldestCommands } from '../event-loop/oldest-commands.ts';
 import { ServerPermits } from '../event-loop/server-permits.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { LoopCounters } from '../stats/loop-counters.ts';
@@ -18,6 +19,8 @@ export interface WorkerLoops {
   /** Tells the event loops until when they may use each local server. */
   readonly permits: ServerPermits;
   readonly keyMarks: Int32Array;
+  /** The memory of `OldestCommands`. */
+  readonly oldestCommands: Float64Array;
 }
 
 /**
@@ -35,7 +38,8 @@ export async function startThreads(
   const signalWord = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   const permits = new ServerPermits();
   const keyMarks = allocateKeyMarks();
-  const shared = { counters, signalWord, permits, keyMarks };
+  const oldestCommands = allocateOldestCommands(loopCount);
+  const shared = { counters, signalWord, permits, keyMarks, oldestCommands };
   if (loopCount === 1) return { threads: [], ...shared };
   // Otherwise a terminating thread could close a file descriptor that it does not own. See docs/decisions/0009.
   if (transports.kind !== 'raw-handle' || !isMainThread) {
@@ -56,6 +60,7 @@ export async function startThreads(
         reportsClients: events.reportsClients,
         permitMemory: permits.memory,
         keyMarks,
+        oldestCommands,
         counters: counters.of(loopIndex),
       };
       const plan = { index: loopIndex, file, boot, transports, events, logger };
