@@ -38,5 +38,5 @@ export { BROKER_ADDRESS_FORMS, parseBrokerAddress } from './payloads/broker-addr
 export { errorBodySchema } from './payloads/error-body.ts';
 export { parsePayloadText } from './payloads/parse-payload.ts';
 export { epochSchema } from './payloads/primitives.ts';
-export { API_PREFIX, MASS_FAILURE_HEADER, REPORTER_HEADER } from './routes.ts';
+export { API_PREFIX, MASS_FAILURE_HEADER, REPORTER_HEADER, UNREACHABLE_HEADER } from './routes.ts';
 export { SWITCHOVERS_MS_MAX } from './contract/route.ts';

@@ -32,6 +32,9 @@ export const REPORTER_HEADER = 'undermoon-reporter';
  */
 export const MASS_FAILURE_HEADER = 'undermoon-mass-failure';
 
+/** The request header in which a coordinator lists the proxies that have missed its last probe, separated by commas. */
+export const UNREACHABLE_HEADER = 'undermoon-unreachable';
+
 /**
  * The type of `BROKER_ROUTES`. An inferred type would lose the doc comments of the fields in the declaration file.
  * @internal

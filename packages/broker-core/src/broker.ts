@@ -535,6 +535,7 @@ function createApplyContext(
     failureTtlSeconds: options.failureTtl,
     failureQuorum: failureQuorum ?? Math.floor(reporters.length / 2) + 1,
     reporters: failureQuorum === null ? reporters : null,
+    unreachable: registry.listUnreachable(),
     defaultClusterConfig: options.clusterConfig,
     migrationLimit: options.migrationLimit,
     hostMigrationLimit: options.hostMigrationLimit,

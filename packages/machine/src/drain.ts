@@ -15,7 +15,7 @@ export const RESTART_OWNER = 'machine-restart';
 /** What the broker knows about this machine. */
 export interface Membership {
   readonly proxy: StoredProxy | undefined;
-  readonly isAsync: boolean;
+  readonly isStrict: boolean;
   /** The shards in which it has a server, unless the cluster has no replicas. */
   readonly shards: readonly (StoredShard & { readonly own: StoredShard['master'] })[];
 }
@@ -86,5 +86,5 @@ export async function fetchMembership(machine: Machine): Promise<Membership> {
       return own === undefined ? [] : { ...shard, own: own.address };
     });
   const cluster = proxy?.cluster ? clusters.get(proxy.cluster) : undefined;
-  return { proxy, isAsync: cluster?.config.durability === 'async', shards };
+  return { proxy, isStrict: cluster?.config.durability === 'replicated_strict', shards };
 }

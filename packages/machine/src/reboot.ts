@@ -95,10 +95,10 @@ async function detach(machine: Machine): Promise<void> {
   });
   // The master of a lagging replica holds a lease from the broker. If etcd has only two members, stopping this one
   // ends the quorum and that lease, so wait until the master no longer needs it.
-  await waitAtShutdown(machine, 'release the broker', LAGGING_MS, async ({ isAsync, shards }) => {
+  await waitAtShutdown(machine, 'release the broker', LAGGING_MS, async ({ isStrict, shards }) => {
     const lagging = shards.find(({ sync, own }) => getReplicaState(sync, own) === 'lagging');
-    if (!isAsync || lagging === undefined || (await machine.listMembers()).length > 2) return null;
-    return `shard ${lagging.id} needs it until failover_max_loss has passed`;
+    if (isStrict || lagging === undefined || (await machine.listMembers()).length > 2) return null;
+    return `shard ${lagging.id} needs it until its master has gone solo`;
   });
 }
 

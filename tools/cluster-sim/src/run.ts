@@ -19,6 +19,8 @@ export interface RunResult {
   readonly longestLossLeases: number;
   /** The longest period for which a shard was not served, to within `POLL_INTERVAL_MS`. */
   readonly longestOutageMs: number;
+  /** The longest time between two acknowledged writes, to any shard. It includes the time that was skipped. */
+  readonly longestWritePauseMs: number;
   /** Virtual time with and without the idle time that was skipped. */
   readonly coveredMs: number;
   readonly simulatedMs: number;
@@ -100,6 +102,7 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
     counts,
     longestLossLeases: ledger.longestLossMs / scenario.leaseMs,
     longestOutageMs: watch.longestOutageMs,
+    longestWritePauseMs: ledger.longestPauseMs,
     coveredMs: queue.now,
     simulatedMs: queue.now - skippedMs,
   };

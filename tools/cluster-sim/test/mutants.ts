@@ -37,6 +37,12 @@ export const TWO_REPLICAS = {
   zones: 1,
 } as const;
 export const CACHE = { ...TWO_REPLICAS, shape: { shards: 1, replicas: 0 }, isCache: true } as const;
+/** One replica, and a failure timeout that outlasts the degradation of `SLOW_DEATH`. */
+export const PATIENT = {
+  ...TWO_REPLICAS,
+  shape: { shards: 1, replicas: 1 },
+  failureTimeoutMs: 5000,
+} as const;
 const ASYNC = { durability: 'async' } as const;
 export const MASTER = { shard: 0, role: 'master' } as const;
 const REPLICA: Target = { shard: 0, role: 'replica' };
@@ -438,8 +444,22 @@ export const MUTANTS: readonly Mutant[] = [
     faults: [SLOW_DEATH],
   },
   {
-    name: '`replicated` never lags',
-    patches: [{ file: BROKER_LEASE, from: 'peers.length < 2', to: 'true' }],
+    name: 'a `replicated` master takes silence as evidence against its replica',
+    patches: [{ file: SHARD, from: "event.grant === 'unavailable'", to: 'event.grant === null' }],
+    violates: 'tolerance',
+    setup: PATIENT,
+    faults: [{ ...SLOW_DEATH, forMs: 30_000 }],
+  },
+  {
+    name: 'the broker drops a replica that the coordinators reach',
+    patches: [{ file: SYNC_OPS, from: '({ proxy }) => isProxyDown(proxy)', to: '() => true' }],
+    violates: 'tolerance',
+    setup: PATIENT,
+    faults: [{ ...SLOW_DEATH, forMs: 30_000 }],
+  },
+  {
+    name: 'a master that hears from neither of two healthy replicas goes solo',
+    patches: [{ file: BROKER_LEASE, from: 'healthy.length > 1', to: 'false' }],
     violates: 'tolerance',
     setup: TWO_REPLICAS,
     faults: [SLOW_DEATH],

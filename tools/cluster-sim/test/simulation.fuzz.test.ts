@@ -10,7 +10,7 @@ import type { Violation } from '../src/checks/rule.ts';
 import { SeededRandom } from '../src/engine/index.ts';
 import { planCacheScenario, planDegradedHost, planScenario } from '../src/faults/plan.ts';
 import type { run, RunResult } from '../src/run.ts';
-import type { Fault, Scenario } from '../src/scenario.ts';
+import type { Fault, Scenario, Target } from '../src/scenario.ts';
 import {
   CACHE,
   createPool,
@@ -21,6 +21,7 @@ import {
   MASTER,
   MUTANTS,
   type Patch,
+  PATIENT,
   REPLACEMENT,
   SLOW_DEATH,
   STALL,
@@ -78,7 +79,13 @@ describe('the simulated cluster', () => {
     ['no replica, a host dies', false, { shape: { shards: 2, replicas: 0 } }, [DEATH]],
     ['a cache, a host dies', true, CACHE, [DEATH]],
     ['one replica, a host dies', true, ONE_REPLICA, [DEATH]],
-    ['one replica, a host degrades first', false, ONE_REPLICA, [SLOW_DEATH]],
+    ['one replica, a host degrades first', true, PATIENT, [{ ...SLOW_DEATH, forMs: 30_000 }]],
+    [
+      'one replica, a host degrades for longer than the failure timeout',
+      false,
+      ONE_REPLICA,
+      [SLOW_DEATH],
+    ],
     [
       'one replica and async, a host degrades first',
       true,
@@ -304,6 +311,36 @@ describe.each(['async', 'replicated', 'replicated_strict'] as const)(
   },
 );
 
+describe.each([1, 2])('a `replicated` master that loses its %i replicas', (replicas) => {
+  const hit = (fault: Fault & { target: Target }): Fault[] =>
+    listSeeds(replicas).map((replica) => ({
+      ...fault,
+      target: { ...MASTER, role: 'replica', replica },
+    }));
+  const LASTING = { target: MASTER, at: 0, forMs: 20_000 };
+
+  it.each<[string, number, Fault[]]>([
+    ['their servers stall', 1500, hit({ ...LASTING, kind: 'redis-frozen' })],
+    ['their servers crash', 1500, hit({ ...LASTING, kind: 'redis-down' })],
+    ['their proxies crash', 1500, hit({ ...LASTING, kind: 'proxy-down' })],
+    ['their hosts fall silent', 3000, hit(DEATH as typeof HOST_LOSS)],
+    // With two replicas, the coordinators fail the master over.
+    [
+      'it is cut off from them',
+      replicas === 1 ? 6000 : 12_500,
+      [{ ...LINK, ...LASTING, from: 'peers' }],
+    ],
+  ])('resumes its writes if %s, within %i ms', (_, limitMs, faults) => {
+    const setup = { ...SETUP, ...PATIENT, shape: { shards: 1, replicas } };
+    const { violation, longestWritePauseMs } = runOriginal({
+      ...setup,
+      incidents: [{ idleMs: 0, faults }],
+    });
+    expect(violation).toBeNull();
+    expect(longestWritePauseMs).toBeLessThan(limitMs);
+  });
+});
+
 describe('a lagging replica', { timeout: 60_000 }, () => {
   function simulate(faults: readonly Fault[], setup: Partial<Scenario> = {}): RunResult {
     const incidents = [{ idleMs: 0, faults }];
@@ -354,7 +391,7 @@ describe('a lagging replica', { timeout: 60_000 }, () => {
   });
 
   it.each<[string, Partial<Scenario>, readonly Fault[]]>([
-    ['with replicated', { durability: 'replicated' }, []],
+    ['with replicated, after the failure timeout', { durability: 'replicated' }, []],
     ['if failover_max_loss is 0', { maxLoss: 0 }, []],
     ['after the window', { maxLoss: 3 }, []],
     ['after the window if it lacks async writes', { maxLoss: 3 }, [STRICT_AFTER_STALL]],

@@ -7,7 +7,7 @@ import { formatMassFailure } from '../contract/failures.ts';
 import type { BrokerMethod } from '../contract/route.ts';
 import { errorBodySchema } from '../payloads/error-body.ts';
 import { parsePayloadText } from '../payloads/parse-payload.ts';
-import { MASS_FAILURE_HEADER, REPORTER_HEADER } from '../routes.ts';
+import { MASS_FAILURE_HEADER, REPORTER_HEADER, UNREACHABLE_HEADER } from '../routes.ts';
 import { toBrokerUrl } from './connection.ts';
 import { createConnector } from './connector.ts';
 import { BrokerClientError, type BrokerClientErrorCode } from './errors.ts';
@@ -133,6 +133,7 @@ export class BrokerExchange {
   #buildHeaders({ body }: ExchangeRequest, custom: BrokerHeaders): Record<string, string> {
     const { reporterId, token, acceptGzip } = this.#options;
     const massFailure = this.#options.massFailure();
+    const unreachable = this.#options.unreachableProxies().join();
     return {
       ...Object.fromEntries(
         Object.entries(custom).map(([name, value]) => [name.toLowerCase(), value]),
@@ -141,6 +142,7 @@ export class BrokerExchange {
       ...(token === null ? {} : { authorization: `Bearer ${token.current}` }),
       ...(reporterId === null ? {} : { [REPORTER_HEADER]: reporterId() }),
       ...(massFailure === null ? {} : { [MASS_FAILURE_HEADER]: formatMassFailure(massFailure) }),
+      ...(unreachable === '' ? {} : { [UNREACHABLE_HEADER]: unreachable }),
       ...(body === undefined ? {} : { 'content-type': 'application/json' }),
     };
   }

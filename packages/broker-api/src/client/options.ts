@@ -45,6 +45,8 @@ export interface BrokerClientOptions extends BrokerTransportOptions {
   readonly reporterId?: () => string;
   /** Returns the mass failure that has suspended this client's reports, or `null`. Sent with every request. */
   readonly massFailure?: () => MassFailure | null;
+  /** Returns the proxies that a coordinator does not reach at the moment. They are sent with every request. */
+  readonly unreachableProxies?: () => readonly string[];
 }
 
 /** Client options with defaults applied. */
@@ -58,6 +60,7 @@ export interface ResolvedClientOptions {
   readonly tls: TlsContext;
   readonly reporterId: (() => string) | null;
   readonly massFailure: () => MassFailure | null;
+  readonly unreachableProxies: () => readonly string[];
   readonly headers: () => BrokerHeaders | Promise<BrokerHeaders>;
   readonly dispatcher: Dispatcher | null;
 }
@@ -72,6 +75,7 @@ const OPTION_NAMES = Object.keys({
   tls: 0,
   reporterId: 0,
   massFailure: 0,
+  unreachableProxies: 0,
   headers: 0,
   dispatcher: 0,
 } satisfies Record<keyof BrokerClientOptions, 0>);
@@ -99,6 +103,7 @@ export function resolveClientOptions(options: BrokerClientOptions): ResolvedClie
     dispatcher,
     reporterId: options.reporterId ?? null,
     massFailure: options.massFailure ?? (() => null),
+    unreachableProxies: options.unreachableProxies ?? (() => []),
   };
 }
 

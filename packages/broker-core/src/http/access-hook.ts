@@ -3,6 +3,7 @@ import {
   MASS_FAILURE_HEADER,
   parseMassFailure,
   REPORTER_HEADER,
+  UNREACHABLE_HEADER,
 } from '@undermoon/broker-api/internal';
 import { LoginThrottle, sleep } from '@undermoon/runtime';
 import type { ConnectionLimit } from '@undermoon/runtime/node';
@@ -189,6 +190,7 @@ function trackReporter({ reporters }: ServerContext, request: FastifyRequest): v
   reporters.markActive(reporterId, {
     host: host.replace('::ffff:', ''),
     socket: request.raw.socket,
+    unreachable: headers[UNREACHABLE_HEADER]?.toString().split(','),
   });
   reporters.setMassFailure(reporterId, typeof value === 'string' ? parseMassFailure(value) : null);
 }

@@ -7,6 +7,7 @@ import {
   parsePayloadText,
   REPORTER_HEADER,
   toBrokerUrl,
+  UNREACHABLE_HEADER,
 } from '@undermoon/broker-api/internal';
 import { createConnector } from '@undermoon/broker-api/internal/http';
 import { explainTlsError, type Clock, type Logger } from '@undermoon/runtime';
@@ -52,9 +53,10 @@ const FORWARDED_REQUEST_HEADERS = [
   'authorization',
   'if-none-match',
   'user-agent',
-  // The leader tracks the active coordinators and which of them have suspended reporting.
+  // The leader tracks the active coordinators, whether they have suspended reporting, and what they do not reach.
   REPORTER_HEADER,
   MASS_FAILURE_HEADER,
+  UNREACHABLE_HEADER,
 ];
 /**
  * Headers that describe the client's connection or body encoding. They include its origin: this broker has checked

@@ -7,10 +7,11 @@ const LATE_MS = 500;
 /** A reporter counts as active for this long after its last request. */
 const ACTIVE_MS = 1000 + LATE_MS;
 
-/** Where a coordinator's last request came from. */
+/** Where a coordinator's last request came from, and which proxies it did not reach then. */
 interface Origin {
   readonly host: string;
   readonly socket: { readonly destroyed: boolean };
+  readonly unreachable?: readonly string[] | undefined;
 }
 
 /**
@@ -72,6 +73,11 @@ export class ReporterRegistry {
     });
     const awaited = now < this.#awaited.until ? this.#awaited.ids : [];
     return [...new Set([...this.listActive(now), ...stalled, ...awaited])].toSorted();
+  }
+
+  /** Returns the proxies that each active reporter does not reach. */
+  listUnreachable(): (readonly string[])[] {
+    return this.listActive().map((id) => this.#origins.get(id)?.unreachable ?? []);
   }
 
   /** Lists the active reporters that identify themselves in every request. */

@@ -62,6 +62,9 @@ const NEW_TARGET: Target = {
   isMarkedFailed: false,
 };
 
+/** The list of unreachable proxies has to fit into an HTTP header. */
+const UNREACHABLE_MAX = 32;
+
 const REPLIED = { hasReplied: true, waitingSince: null, isRefusing: false, probe: null } as const;
 
 /** Creates a detector without targets. */
@@ -84,6 +87,12 @@ export function isResponding(state: DetectorState, address: NodeAddress): boolea
 export function getHeartbeat(state: DetectorState, address: NodeAddress): Heartbeat | null {
   const target = state.targets.get(address);
   return target?.health === 'alive' ? target.heartbeat : null;
+}
+
+/** Lists the proxies that have missed their last probe, and that the broker does not list as failed yet. */
+export function listUnreachable({ targets }: DetectorState): NodeAddress[] {
+  const failing = [...targets].filter(([, target]) => isFailing(target) && !target.isMarkedFailed);
+  return failing.slice(0, UNREACHABLE_MAX).map(([address]) => address);
 }
 
 /** Checks whether the proxy is down and the circuit breaker allows acting on that. */

@@ -6,6 +6,7 @@ import { LinkReporter } from '@undermoon/broker-api/internal/http';
 import { formatMetrics, isInstance, withDeadline } from '@undermoon/runtime';
 import { serveMetrics, type HealthReport, type MetricsServer } from '@undermoon/runtime/node';
 import { listBrokenClientLinks } from '../core/client-ports.ts';
+import { listUnreachable } from '../core/detector.ts';
 import type { CoordinatorEvents, CoordinatorNotice } from '../core/notice.ts';
 import { getStatus, type CoordinatorStatus } from '../core/status.ts';
 import { FailoverError } from '../errors.ts';
@@ -95,6 +96,7 @@ class CoordinatorServer extends EventEmitter<CoordinatorEvents> implements Coord
         acceptGzip: enableCompression,
         reporterId: () => this.reporterId,
         massFailure: () => this.#runner.state.detector.circuitBreaker,
+        unreachableProxies: () => listUnreachable(this.#runner.state.detector),
       }),
     );
     const newerData = new NewerData(clock, options.logger);

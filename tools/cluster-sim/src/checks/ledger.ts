@@ -34,11 +34,14 @@ export class Ledger {
   lost = 0;
   /** The longest period between the first such write and the last one that its master acknowledged. */
   longestLossMs = 0;
+  /** The longest time between two acknowledged writes. */
+  longestPauseMs = 0;
   /** When the last write to each key was acknowledged. */
   readonly acknowledgedAt: number[] = KEYS.map(() => -Infinity);
   /** The values that each crashed server had, in the order of the crashes. */
   readonly crashes: { readonly address: string; readonly values: readonly Value[] }[] = [];
   readonly #options: LedgerOptions;
+  #lastAt: number | null = null;
   /** For each key, the writes that must not be lost. Each one's value contains those before it. */
   readonly #writes: Acknowledged[][] = KEYS.map(() => []);
 
@@ -48,6 +51,8 @@ export class Ledger {
 
   acknowledge(write: Write, server: string, at: number, lossMsMax: number | null): void {
     this.acknowledged++;
+    this.longestPauseMs = Math.max(this.longestPauseMs, at - (this.#lastAt ?? at));
+    this.#lastAt = at;
     // A demoted master may reply after its successor has acknowledged a later write, which then vouches for this one.
     if (containsWrite(this.#writes[write.key]?.at(-1)?.write ?? null, write)) return;
     this.verify(write.key, write, server);

@@ -86,7 +86,11 @@ function check(world: World, before: readonly Shard[], failures: number, degrade
 }
 
 /** Checks whether the replicas stay promotable for as long as their master is degraded. */
-function mayLag({ durability, maxLoss }: Scenario, replicas: number, degradedMs: number): boolean {
-  if (maxLoss === 0 || (durability === 'replicated' && replicas < 2)) return false;
+function mayLag(scenario: Scenario, replicas: number, degradedMs: number): boolean {
+  const { durability, maxLoss, failureTimeoutMs } = scenario;
+  if (maxLoss === 0) return false;
+  // With two replicas, the coordinators fail the master over instead.
+  if (durability === 'replicated' && replicas < 2)
+    return degradedMs < failureTimeoutMs && degradedMs + WINDOW_MARGIN_MS < maxLoss * 1000;
   return durability !== 'async' || degradedMs + WINDOW_MARGIN_MS < maxLoss * 1000;
 }

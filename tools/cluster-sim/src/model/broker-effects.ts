@@ -18,12 +18,12 @@ type ReadEffect = Extract<BrokerEffect, { kind: `read-${string}` }>;
 /** Runs an effect on the broker, which may respond asynchronously. */
 export function handleBrokerEffect(
   broker: BrokerModel,
-  reporterId: string,
+  { reporterId, unreachableProxies }: { reporterId: string; unreachableProxies: readonly string[] },
   effect: BrokerEffect,
   respond: (input: CoordinatorInput) => void,
 ): void {
   if (!broker.isListening) return respond(createFailureEvent(effect, 'BROKER_UNREACHABLE'));
-  broker.markActive(reporterId);
+  broker.markActive(reporterId, unreachableProxies);
   const settle = (input: CoordinatorInput, outcome: StoreOutcome): void => {
     if (outcome.ok) return respond(input);
     const { code, reason = null, message } = outcome;

@@ -89,6 +89,7 @@ export class BrokerModel {
   readonly knownTo: Map<NodeAddress, ClusterName> = new Map();
   readonly #world: World;
   /** Time of each coordinator's last request. */
+  readonly #unreachable = new Map<string, readonly string[]>();
   readonly #lastSeenAt = new Map<string, number>();
   readonly #linkReports = new Map<string, { readonly report: LinkReport; readonly at: number }>();
   /** When each proxy was last failed over, in seconds on the broker's clock. */
@@ -147,7 +148,8 @@ export class BrokerModel {
     return name ? this.#shards.filter(({ clusterName }) => clusterName === name) : this.#shards;
   }
 
-  markActive(reporterId: string): void {
+  markActive(reporterId: string, unreachable: readonly string[]): void {
+    this.#unreachable.set(reporterId, unreachable);
     this.#lastSeenAt.set(reporterId, this.process.monotonicMs());
   }
 
@@ -410,6 +412,7 @@ export class BrokerModel {
       failureTtlSeconds: FAILURE_TTL_SECONDS,
       failureQuorum: failureQuorum ?? Math.floor(reporters.length / 2) + 1,
       reporters: failureQuorum === null ? reporters : null,
+      unreachable: reporters.map((id) => this.#unreachable.get(id) ?? []),
       defaultClusterConfig: DEFAULT_CLUSTER_CONFIG,
       migrationLimit: 16,
       hostMigrationLimit: 0,

@@ -3,6 +3,7 @@
 import { HEARTBEAT_WATCH_MS } from '@undermoon/cluster-meta';
 import { listBrokenClientLinks } from '@undermoon/failover/core/client-ports';
 import { step } from '@undermoon/failover/core/coordinator';
+import { listUnreachable } from '@undermoon/failover/core/detector';
 import type { CoordinatorEffect } from '@undermoon/failover/core/effect';
 import type { CoordinatorInput, PushReply } from '@undermoon/failover/core/event';
 import { createFailureEvent } from '@undermoon/failover/core/failed-effect';
@@ -194,11 +195,15 @@ export class CoordinatorModel {
 
   #callBroker(effect: BrokerEffect): void {
     const { network, broker } = this.#world;
+    const headers = {
+      reporterId: this.process.name,
+      unreachableProxies: listUnreachable(this.state.detector),
+    };
     network.call<CoordinatorInput>({
       from: this.process,
       to: broker.process,
       timeoutMs: effect.kind === 'watch' ? WATCH_TIMEOUT_MS : BROKER_TIMEOUT_MS,
-      handle: (respond) => handleBrokerEffect(broker, this.process.name, effect, respond),
+      handle: (respond) => handleBrokerEffect(broker, headers, effect, respond),
       onReply: (input) => this.#dispatch(input),
       onFailure: (failure) =>
         this.#dispatch(

@@ -4,6 +4,9 @@
 // Timeouts fire at any time. Requests and metadata may be lost or delayed, proxies restart, one Redis server at a time
 // restarts empty, and the broker may promote or remove any member of the set.
 //
+// The master may ask to lag or go solo at any time, and the broker may grant a lease and then remove any replica. That
+// covers every verdict on which side is at fault, so the evidence for it affects only availability.
+//
 // A lease lasts until a successor has waited for it, which is the worst case. The grace period of a demoted master
 // lasts until it follows another one. Only one request per version can be
 // committed, so one slot holds it, and a proxy only needs to know whether it has the latest version. A resync is one

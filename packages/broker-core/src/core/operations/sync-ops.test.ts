@@ -151,6 +151,20 @@ describe('the broker lease', () => {
   });
 
   test.each([
+    ['nobody misses the replica', [[], [], []], 'lagging'],
+    ['one coordinator of three misses it', [[2], [], []], 'lagging'],
+    ['most coordinators miss it', [[2], [2], []], 'out-of-sync'],
+    ['they miss the master too', [[1, 2]], 'lagging'],
+  ])('with replicated, if %s', (_, missed, expected) => {
+    const scenario = new Scenario().markAllInSync();
+    const { store } = scenario;
+    store.must({ kind: 'change-config', name: DEMO, changes: [['durability', 'replicated']] });
+    store.context = { ...store.context, unreachable: missed.map((each) => each.map((n) => proxyAt(n))) };
+    scenario.relay(buildSyncRequest(scenario.shard(A1), 'lease'));
+    expect(getSyncState(scenario.shard(A1).sync)).toBe(expected);
+  });
+
+  test.each([
     ['durability', 'replicated'],
     ['failover_max_loss', '0'],
   ])('ends, and is not granted again, with %s = %s', (field, value) => {

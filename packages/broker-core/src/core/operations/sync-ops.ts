@@ -52,7 +52,9 @@ export function syncShards(
     }
     const isBumped = cluster.epoch > state.globalEpoch;
     const version = isBumped ? cluster.epoch : nextEpoch(next.globalEpoch);
-    const inSync = decideInSync(cluster, shard, request, (proxy) => isDown(state, proxy, context));
+    const inSync = decideInSync(cluster, shard, request, (proxy) =>
+      isUnreachable(state, proxy, context),
+    );
     const record = createRecord(shard, { ...request, inSync }, version, context.nowSeconds);
     const updated = withShards(cluster, [withRecord(shard, record)]);
     // A restarted destination may have lost slots that it had taken, and their commit may still be in flight.
@@ -98,6 +100,13 @@ function promoteSuccessor(
   return done(storeRoleChange(state, cluster, changed), [event]);
 }
 
+/** It takes a majority of the coordinators, because one of them may share the host, and the fault, of the master. */
+function isUnreachable(state: StoreState, proxy: NodeAddress, context: ApplyContext): boolean {
+  const { unreachable = [] } = context;
+  const votes = unreachable.filter((proxies) => proxies.includes(proxy)).length;
+  return 2 * votes > unreachable.length || isDown(state, proxy, context);
+}
+
 /** Only replicas that are in the set can be lagging. If none is left, the master goes solo. */
 function decideInSync(
   { config }: StoredCluster,
@@ -107,12 +116,11 @@ function decideInSync(
 ): readonly InSyncReplica[] {
   if (brokerLeaseMs === 0 || masterRunId === null) return inSync;
   // The master may not know the current settings yet.
-  const blocksWrites = config.durability === 'replicated';
-  const isAllowed = config.failoverMaxLoss > 0 && (!blocksWrites || replicas.length > 1);
+  const isAllowed = config.failoverMaxLoss > 0;
   if (!isAllowed || sync.requestId === null || sync.masterRunId !== masterRunId) return [];
   // Writes need not wait for replicas that the coordinators have lost too.
   const down =
-    blocksWrites && !isProxyDown(masterProxy)
+    config.durability === 'replicated' && !isProxyDown(masterProxy)
       ? replicas.filter(({ proxy }) => isProxyDown(proxy))
       : [];
   return inSync.filter(

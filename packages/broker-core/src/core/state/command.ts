@@ -173,6 +173,8 @@ export interface ApplyContext {
   readonly failureQuorum: number;
   /** The recently active reporters, whose reports are the only ones counted, or `null` to count all reports. */
   readonly reporters: readonly string[] | null;
+  /** For each active coordinator, the proxies that have missed its last probe. That is no failure report yet. */
+  readonly unreachable?: readonly (readonly string[])[];
   readonly defaultClusterConfig: ClusterConfig;
   /** Maximum number of concurrent migrations per cluster, or 0 for no limit. */
   readonly migrationLimit: number;

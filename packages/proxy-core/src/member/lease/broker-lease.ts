@@ -8,6 +8,9 @@
 //           last master that can hold a broker lease, and need not wait for that lease once this master has yielded.
 // Window    The master keeps a replica only while that is at most `failover_max_loss` behind. `replicated_strict` has
 //           no writes to lose or to resume, so it needs no window once the replica has those of earlier modes.
+// Evidence  With `replicated`, writes wait meanwhile. So the master drops a replica whose proxy shows that it is at
+//           fault, and the broker one that the coordinators do not reach either. Without such evidence, the master goes
+//           solo after the failure timeout.
 // Return    It gives up the lease before it proposes replicas that are not lagging, because their promotion waits only
 //           for the leases that their own proxies have granted.
 //
@@ -30,15 +33,28 @@ import {
 
 /** Checks whether a replica that grants no lease may stay in the set, under a lease from the broker. */
 export function mayLag(state: ShardState, replica: Replica, at: number): boolean {
-  const { sync, peers, durability, maxLossMs } = state.assignment;
-  // Lagging stops `replicated` writes. With a single replica, nothing suggests that the master is at fault.
-  if ((durability === 'replicated' && peers.length < 2) || maxLossMs === 0) return false;
+  const { sync, durability, maxLossMs } = state.assignment;
+  if (maxLossMs === 0 || (durability === 'replicated' && !mayBlockWrites(state, replica, at)))
+    return false;
   // The record must come from this term, and name the current processes of both the master and the replica.
   if (sync.requestId === null || sync.masterRunId !== state.server?.runId) return false;
   const runId = getReplicaRunId(sync, replica.peer.nodeAddress);
   if (runId === null || runId !== replica.intactRunId) return false;
   // The replica has every write from before `reachedAt`. `at` is the current time, here and below.
   return hasEveryWrite(state, replica) || at < replica.backlog.reachedAt + maxLossMs;
+}
+
+/** Checks whether `replicated` writes should keep waiting for a replica, because the master may be the one at fault. */
+function mayBlockWrites(
+  { replicas, assignment }: ShardState,
+  replica: Replica,
+  at: number,
+): boolean {
+  const healthy = replicas.filter(({ isNeeded, isUnavailable }) => isNeeded && !isUnavailable);
+  // Several healthy replicas are evidence against the master, which the coordinators then fail over.
+  const endsAt =
+    healthy.length > 1 ? Infinity : (replica.unansweredSince ?? at) + assignment.deadlines.silentMs;
+  return healthy.includes(replica) && at < endsAt;
 }
 
 /**
@@ -63,7 +79,7 @@ export function getStrictSince(
 
 /**
  * Checks whether the broker lease should be renewed: after a third of its duration, or a tenth with `replicated`. In
- * that mode, writes wait until a renewal finds the replicas reported as down.
+ * that mode, writes wait until a renewal finds that the coordinators do not reach the replicas either.
  */
 export function isRenewalDue(state: ShardState, at: number): boolean {
   const durationMs = getBrokerLeaseMs(getLeaseMs(state));

@@ -17,11 +17,12 @@ function connect(replies: readonly (LeaseReply | Promise<LeaseReply>)[]) {
     const decoder = new ValueDecoder();
     decoder.push(chunk);
     const args = getReplyItems(decoder.next()).map((item) => getReplyText(item)!);
-    const ports = parseLeaseRequests(args.slice(2))!.map(({ replica }) => Number(replica.slice(2)));
-    messages.push(ports);
+    const requests = parseLeaseRequests(args.slice(2))!;
+    messages.push(requests.map(({ replica }) => Number(replica.slice(2))));
     return collectLeaseReplies(
       systemClock,
-      ports.map(async (port) => replies[port - 1] ?? null),
+      requests,
+      async ({ replica }) => replies[Number(replica.slice(2)) - 1] ?? null,
     );
   };
   const client = new LeaseClient(systemClock, {
@@ -38,21 +39,21 @@ function connect(replies: readonly (LeaseReply | Promise<LeaseReply>)[]) {
       }),
   });
   onTestFinished(() => client.retain([]));
-  const request = (port: number): Promise<LeaseReply> => {
+  const request = (port: number, leaseMs = 60_000): Promise<LeaseReply> => {
     const [master, replica] = [`a:${port}` as NodeAddress, `b:${port}` as NodeAddress];
-    return client.request(PROXY, { master, replica, leaseMs: 60_000, term: null });
+    return client.request(PROXY, { master, replica, leaseMs, term: null });
   };
   return { client, messages, request };
 }
 
 test('shards that are due together share one message, and each gets its own reply', async () => {
-  const { messages, request } = connect([GRANT, 'resync', null]);
+  const { messages, request } = connect([GRANT, 'resync', 'unavailable']);
   const timer = new ShardTimer(systemClock, () => performance.now());
   const at = performance.now() + 5;
   const replies = [1, 2, 3].map(
     (port) => new Promise((resolve) => timer.set(() => resolve(request(port)), at)),
   );
-  expect(await Promise.all(replies)).toEqual([GRANT, 'resync', null]);
+  expect(await Promise.all(replies)).toEqual([GRANT, 'resync', 'unavailable']);
   expect(messages).toEqual([[1, 2, 3]]);
 });
 
@@ -66,6 +67,11 @@ test('a slow server holds up neither its batch nor later requests', async () => 
   resume('resync');
   expect(await slow).toBe('resync');
   expect(messages).toEqual([[1, 2], [1], [2]]);
+});
+
+test('a proxy says that its server has stalled before the request times out', async () => {
+  const { request } = connect([new Promise(() => undefined)]);
+  expect(await request(1, 1000)).toBe('unavailable');
 });
 
 test('a proxy that is no longer a partner gets no message', async () => {

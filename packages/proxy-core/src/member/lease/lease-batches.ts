@@ -83,21 +83,24 @@ export class LeaseClient {
         `${request.term ?? NO_TERM}`,
       );
     // The pool may have been closed since the requests were queued. They then resolve to `null`.
-    const items = this.#pools.get(proxy) === pool ? await this.#call(proxy, pool, args) : [];
+    const items = this.#pools.get(proxy) === pool ? await this.#call(proxy, pool, args) : null;
     batch.forEach((queued, index) => {
-      const reply = parseReply(items[index]);
+      const reply = items && parseReply(items[index]);
       if (reply !== 'pending') queued.resolve(reply);
-      else if (batch.length === 1) queued.resolve(null);
+      else if (batch.length === 1) queued.resolve('unavailable');
       else void this.#send(proxy, pool, [queued]);
     });
   }
 
-  /** Sends a message on an idle or new connection. Resolves to one item per request, or to none if it fails. */
+  /**
+   * Sends a message on an idle or new connection. Resolves to one item per request, to none if the proxy rejects the
+   * connection or the message, and to `null` without a reply.
+   */
   async #call(
     address: NodeAddress,
     pool: Pool,
     args: readonly string[],
-  ): Promise<readonly RespValue[]> {
+  ): Promise<readonly RespValue[] | null> {
     // A grant that takes longer than the lease has already expired.
     const timeouts = { connectTimeoutMs: pool.leaseMs, commandTimeoutMs: pool.leaseMs };
     const client =
@@ -111,7 +114,7 @@ export class LeaseClient {
       each.destroy();
       pool.all.delete(each);
     }
-    return [];
+    return reply.code === 'CONNECT_REFUSED' || reply.code === 'ERROR_REPLY' ? [] : null;
   }
 }
 
@@ -132,19 +135,22 @@ export function parseLeaseRequests(args: readonly string[]): LeaseRequest[] | nu
   return requests;
 }
 
-/** Waits for the decisions about the requests of one message, and encodes its reply. */
+/** Has `decide` handle each request of one message, and encodes the reply. */
 export async function collectLeaseReplies(
   clock: Clock,
-  decisions: readonly Promise<LeaseReply>[],
+  requests: readonly LeaseRequest[],
+  decide: (request: LeaseRequest) => Promise<LeaseReply>,
 ): Promise<Buffer> {
+  const decisions = requests.map((request) => decide(request));
   const replies = decisions.map((): BatchReply => 'pending');
   const all = Promise.all(decisions.map(async (each, index) => (replies[index] = await each)));
-  // A single request delays no other, so it has no deadline.
-  await (decisions.length === 1 ? all : withDeadline(clock, BATCH_WAIT_MS, all, () => null));
+  // A single request delays no other. It is answered before the master gives up, to show that the server has stalled.
+  const waitMs = requests.length === 1 ? (requests[0]?.leaseMs ?? 0) / 2 : BATCH_WAIT_MS;
+  await withDeadline(clock, waitMs, all, () => null);
   const writer = new RespWriter().array(replies.length);
   for (const reply of replies) {
     // An error among the elements would fail the whole message.
-    if (reply === null) writer.simple('NOLEASE');
+    if (reply === null || reply === 'unavailable') writer.simple('NOLEASE');
     else if (typeof reply === 'string') writer.simple(reply.toUpperCase());
     else {
       writer.array(4).integer(reply.leaseMs).bulk(reply.runId);
@@ -154,15 +160,12 @@ export async function collectLeaseReplies(
   return writer.take();
 }
 
-/**
- * A grant is an array of lease duration, run ID, replication ID and offset. `resync` means that the replica has
- * restarted or needs a full sync, and `null` that there is no lease for any other reason.
- */
+/** A grant is an array of lease duration, run ID, replication ID and offset. See `LeaseReply` for the rest. */
 function parseReply(reply: RespValue | undefined): BatchReply {
   if (reply?.type !== 'array') {
     const status = getReplyText(reply);
     if (status === 'PENDING') return 'pending';
-    return status === 'RESYNC' ? 'resync' : null;
+    return status === 'RESYNC' ? 'resync' : 'unavailable';
   }
   const [leaseMs, runId, ...rest] = reply.items;
   const position = parsePosition(rest);

@@ -75,9 +75,11 @@ export interface LeaseGrant {
 }
 
 /**
- * `resync` denies the lease because the replica has restarted or needs a full sync, and `null` for any other reason.
+ * - `resync`: the replica has restarted or needs a full sync.
+ * - `unavailable`: its proxy refuses connections, or says that it cannot use the server.
+ * - `null`: there was no reply, for which either side may be at fault.
  */
-export type LeaseReply = LeaseGrant | 'resync' | null;
+export type LeaseReply = LeaseGrant | 'resync' | 'unavailable' | null;
 
 /** A recurring request, of which at most one is in flight. */
 export interface Call {
@@ -98,6 +100,8 @@ export interface ReplicaProgress {
   readonly leasedAt: number;
   /** True if its proxy has replied to the last request, but has not granted an acceptable lease so far. */
   readonly isAttaching: boolean;
+  /** True if the last lease request has shown that the fault is on the replica's side. */
+  readonly isUnavailable: boolean;
   /** Lease requests sent before this time get a longer grace period, because the replica's proxy has replied late. */
   readonly slowUntil: number;
   /** The master's sampled positions that the replica has yet to reach, from which its lag follows. */
@@ -135,6 +139,7 @@ export const NO_PROGRESS: ReplicaProgress = {
   leaseUntil: -Infinity,
   leasedAt: -Infinity,
   isAttaching: false,
+  isUnavailable: false,
   slowUntil: -Infinity,
   backlog: EMPTY_BACKLOG,
   runId: null,

@@ -40,8 +40,8 @@ const B = { node: PEER.nodeAddress, runId: 'b1' };
 const C = { node: THIRD.nodeAddress, runId: 'c1' };
 const LEASE_MS = 1000;
 
-/** A peer's Redis, or `null` if its proxy is unreachable. */
-type Peer = { runId: string; offset: number; isDetached?: boolean } | null;
+/** A peer's Redis, `unavailable` if its proxy says so, or `null` if that is silent. */
+type Peer = { runId: string; offset: number; isDetached?: boolean } | 'unavailable' | null;
 
 /** Drives the state machine of server A in virtual time. Its Redis and its peers reply at once, as the public fields dictate. */
 class Shard {
@@ -171,7 +171,7 @@ class Shard {
 }
 
 function toLeaseReply(peer: Peer): LeaseReply {
-  if (peer === null) return null;
+  if (peer === null || peer === 'unavailable') return peer;
   const { runId, offset, isDetached = false } = peer;
   return { leaseMs: isDetached ? 0 : LEASE_MS, runId, position: { history: 'h', offset } };
 }
@@ -195,7 +195,7 @@ function startMaster(master = new Shard('master')): Shard {
 
 function startSoloMaster(): Shard {
   const master = startMaster();
-  master.replica = null;
+  master.replica = 'unavailable';
   master.wait(667).confirm();
   return master;
 }
@@ -207,7 +207,7 @@ describe('a master', () => {
 
   it('proposes to drop its replica after two thirds of a lease, and stops when the lease expires', () => {
     const master = startMaster();
-    master.replica = null;
+    master.replica = 'unavailable';
     expect(master.wait(666).request).toBeNull();
     expect(master.wait(1)).toMatchObject({ mode: 'lease', request: SOLO });
     expect(master.wait(333).mode).toBe('waiting');
@@ -217,7 +217,7 @@ describe('a master', () => {
   it('renews later while it is idle, but still proposes to drop its replica before the lease expires', () => {
     const master = startMaster();
     master.send({ kind: 'idleness-changed', isIdle: true });
-    master.replica = null;
+    master.replica = 'unavailable';
     expect(master.wait(833).request).toBeNull();
     expect(master.wait(1)).toMatchObject({ mode: 'lease', request: SOLO });
   });
@@ -287,7 +287,7 @@ describe('a master', () => {
     master.advanceTo(10);
     expect(master.wait(2 * LEASE_MS)).toMatchObject({
       mode: 'waiting',
-      request: SOLO,
+      request: { inSync: [B], brokerLeaseMs: 3000 },
     });
   });
 
@@ -372,6 +372,31 @@ describe('a master whose replica is lagging', () => {
     expect(getSyncState(master.state.assignment.sync)).toBe(expected);
   });
 
+  it('with replicated, keeps a silent replica for the failure timeout', () => {
+    const master = startMaster();
+    master.replica = null;
+    const startedAt = master.at;
+    for (; master.request?.inSync.length !== 0; master.wait(100)) {
+      if (master.request !== null) master.confirm();
+      expect(master).toMatchObject({ mode: 'lease', needed: [B.node] });
+    }
+    expect(master.at - startedAt).toBeGreaterThan(5000);
+    expect(master.at - startedAt).toBeLessThan(5600);
+  });
+
+  it.each([
+    ['replicated', []],
+    ['async', [B]],
+  ] as const)(
+    'with %s, keeps %j once the replica’s proxy admits the fault',
+    (durability, inSync) => {
+      const master = startMaster().assign({ durability });
+      master.replica = null;
+      master.wait(667).confirm().replica = 'unavailable';
+      expect(master.wait(1200).request).toMatchObject({ inSync });
+    },
+  );
+
   it('does not end the lagging state when its own Redis dies', () => {
     const master = loseReplica();
     master.confirm();
@@ -427,6 +452,15 @@ describe('a master with two replicas', () => {
       });
     },
   );
+
+  it('keeps only the replica that may be healthy, and none once both are at fault', () => {
+    const master = start();
+    master.replica = null;
+    master.third = 'unavailable';
+    expect(master.wait(667).request).toMatchObject({ inSync: [B], brokerLeaseMs: 3000 });
+    master.confirm().replica = 'unavailable';
+    expect(master.wait(200).request).toMatchObject(SOLO);
+  });
 
   it('does not drop the first of two replicas that it loses in quick succession', () => {
     const master = start();

@@ -220,9 +220,11 @@ function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardStat
         return { ...state, witness: applyWitnessReply(state.witness, event.grant) };
       const replica = state.replicas.find(({ call }) => call.id === event.id);
       if (replica === undefined) return state;
-      const slowUntil = event.grant === null ? replica.slowUntil : getSlowUntil(state, replica, at);
+      const isUnavailable = event.grant === 'unavailable';
+      const isAnswered = event.grant !== null && !isUnavailable;
+      const slowUntil = isAnswered ? getSlowUntil(state, replica, at) : replica.slowUntil;
       const call = { ...replica.call, id: null };
-      return onLeaseReply(state, { ...replica, slowUntil, call }, event.grant);
+      return onLeaseReply(state, { ...replica, isUnavailable, slowUntil, call }, event.grant);
     }
     case 'yield-replied': {
       if (event.id !== state.calls.yield.id || state.takeover === null) return state;
@@ -404,8 +406,7 @@ function createTakeover(state: ShardState, { following }: ServerSample, at: numb
  */
 function onLeaseReply(state: ShardState, replica: Replica, grant: LeaseReply): ShardState {
   const { server, takeover, assignment } = state;
-  // `resync` denies the lease because the replica has restarted or needs a full sync.
-  const reply = grant === 'resync' ? null : grant;
+  const reply = typeof grant === 'string' ? null : grant;
   if (server === null || !isReadyMaster(state)) {
     const node = replica.peer.nodeAddress;
     // A rival counts only if it is still the process that the record names.

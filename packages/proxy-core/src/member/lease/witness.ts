@@ -46,7 +46,8 @@ export function assignWitness(state: ShardState, assignment: ShardAssignment): W
 export function applyWitnessReply(witness: WitnessLease, reply: LeaseReply): WitnessLease {
   const call = { ...witness.call, id: null };
   // The request has failed or was denied.
-  if (reply === null || reply === 'resync' || reply.leaseMs === 0) return { ...witness, call };
+  if (reply === null || typeof reply === 'string' || reply.leaseMs === 0)
+    return { ...witness, call };
   const leaseUntil = call.sentAt + reply.leaseMs;
   return { ...witness, call, isNeeded: true, leaseUntil, unansweredSince: null };
 }
