@@ -23,12 +23,12 @@ export function findEmptyMasterReply(
   bytes: Uint8Array,
   frame: CommandFrame,
 ): Buffer | null {
-  const { port, isReadonly, transaction } = client.session;
+  const { port, isReadonly } = client.session;
   // A client that has sent READONLY asks for the keys of the replicas.
   if (!isReplicaNode(client.context) || port !== 'cluster' || isReadonly) return null;
   // A scan that began before the masters moved must not seem complete.
   if (id === COMMAND_ID.SCAN && !argumentIs('0', bytes, frame, 1)) return null;
   // Another proxy sends these only because it still expects masters here.
-  const write = transaction === null && !isPeerProxy(client) ? REPLIES.get(id) : undefined;
+  const write = isPeerProxy(client) ? undefined : REPLIES.get(id);
   return write === undefined ? null : encodeClientReply(client, write);
 }

@@ -47,6 +47,8 @@ const NO_HISTORY: readonly Segment[] = [{ start: 0, end: SLOT_COUNT, ...NO_MASTE
  * migration does not count, because it takes all writes along.
  */
 export class MasterChanges {
+  /** The other proxies with slots, each with the time since which it has had any, or `-Infinity` if always. */
+  arrivals: ReadonlyMap<NodeAddress, number> = new Map();
   /** The table that `#segments` reflects. */
   #table = EMPTY_TABLE;
   /** Ordered by slot. Together they cover every slot exactly once. */
@@ -73,6 +75,9 @@ export class MasterChanges {
         start = end;
       }
     }
+    const arrival = table.clusterName === this.#table.clusterName ? nowMs : -Infinity;
+    const proxies = segments.flatMap(({ owner, isLocal }) => (isLocal ? [] : (owner ?? [])));
+    this.arrivals = new Map(proxies.map((each) => [each, this.arrivals.get(each) ?? arrival]));
     this.#segments = segments;
     this.#table = table;
   }

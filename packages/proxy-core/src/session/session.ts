@@ -117,6 +117,12 @@ export class Session {
   slowPath = 0;
   /** Set by READONLY, which lets a cluster client read from replicas. */
   isReadonly = false;
+  /** The monotonic time from which a cluster client's slot map may date. See `slot-map-age.ts`. */
+  slotMapMs: number = Infinity;
+  /** Set once `slotMapMs` also reflects the client's other connections. */
+  isSlotMapDated = false;
+  /** When the client last read the slot map on this connection, or was told to. */
+  refreshedMs: number = -Infinity;
   /** Set by CLIENT NO-EVICT, which exempts the client from `maxmemory-clients`. */
   isNoEvict = false;
   /** Set by CLIENT NO-TOUCH. */

@@ -66,7 +66,8 @@ export function toFlushPart(args: readonly Buffer[]): readonly (string | Buffer)
   return [TAGGED_COMMANDS.flushAll, ...args.slice(1)];
 }
 
-async function flushAll(client: Client, args: readonly Buffer[]): Promise<Buffer> {
+/** Empties all databases that the client may flush on the servers of its port. */
+export async function flushAll(client: Client, args: readonly Buffer[]): Promise<Buffer> {
   if (forwardsFlushAll(client)) return sendToAll(client, COMMAND_ID.FLUSHALL, args);
   const reply = await flushDatabase(client, client, args);
   return isError(reply) ? reply : flushOtherDatabases(client, args);
@@ -199,7 +200,7 @@ async function waitForHandover({ context }: Client): Promise<void> {
 }
 
 /** Runs a command on the servers that have the client's database, and resolves with the merged reply. */
-async function sendToAll(
+export async function sendToAll(
   client: Client,
   id: number,
   args: readonly (string | Buffer)[],
