@@ -35,9 +35,23 @@ describe('accepts', () => {
   it.each([
     ['a failover and a failback', 'A:a=1 B:x=MOVED B:b=2 B:=2 A:c=3', 'abc'],
     ['timed-out writes, whether or not they were applied', 'A:a=? A:x=? B:b=2', 'ab'],
-    ['a read of a write that was never acknowledged', 'A:a=1 A:x=? A:=2 B:=1', 'a'],
+    ['a read of an unacknowledged write that survives', 'A:=0 A:a=1 A:b=? A:=2 B:=2', 'ab'],
   ])('%s', (_, history, list) => {
     expect(findKinds(history, list, null)).toEqual([]);
+  });
+
+  it.each([1000, Infinity])(
+    'a read that is taken back if %d ms of writes may be lost',
+    (maxLossMs) => {
+      expect(findKinds('A:a=1 A:x=? A:=2 B:=1', 'a', maxLossMs)).toEqual([]);
+    },
+  );
+
+  it('a slow read that overlaps a shorter one, and the write that it counts', () => {
+    const history = parse('A:=1 A:=0 A:a=1').map((operation, index) =>
+      index === 0 ? { ...operation, endedAt: 9000 } : operation,
+    );
+    expect(findKinds(history, 'a', null)).toEqual([]);
   });
 
   it('replies that overlap a write in time', () => {
@@ -80,6 +94,10 @@ describe('rejects', () => {
     ['a deposed master that is ahead', 'A:x=1 A:y=2 B:a=1 A:z=3', 'a', 9000, 'split-brain'],
     ['a second master whose writes are discarded', 'A:a=1 B:x=2 A:b=2', 'ab', 9000, 'split-brain'],
     ['a read from a deposed master', 'A:a=1 B:b=2 A:=1', 'ab', 9000, 'stale-read'],
+    ['a read that the final list does not explain', 'A:a=1 A:x=? A:=2', 'a', null, 'dirty-read'],
+    ['a read that a later one contradicts', 'A:x=? B:a=? A:=1 B:=0 B:=1', 'a', null, 'dirty-read'],
+    ['a read of a position that is written later', 'A:x=? A:=1 B:a=1', 'a', null, 'dirty-read'],
+    ['the same if that write times out', 'A:x=? A:=1 B:a=?', 'a', null, 'dirty-read'],
     ['a duplicate', 'A:a=?', 'aa', null, 'corrupt-list'],
     ['a redirected write that was applied', 'A:a=MOVED', 'a', null, 'corrupt-list'],
     ['a value that no client wrote', 'A:a=1', 'ax', null, 'corrupt-list'],

@@ -17,7 +17,7 @@ export interface Operation {
 
 /** A broken guarantee. */
 export interface Violation {
-  readonly kind: 'split-brain' | 'lost-write' | 'stale-read' | 'corrupt-list';
+  readonly kind: 'split-brain' | 'lost-write' | 'stale-read' | 'dirty-read' | 'corrupt-list';
   readonly message: string;
   /** The operations that prove it. */
   readonly evidence: readonly Operation[];
@@ -41,7 +41,7 @@ type IsKept = (write: Operation) => boolean;
 /**
  * Checks the history of one list.
  * @param finalList The contents of the list after all operations have ended.
- * @param maxLossMs The limit for `lossMs`, or `null` if no write may be lost.
+ * @param maxLossMs The limit for `lossMs`, or `null` if nothing that a client has written or read may be lost.
  */
 export function checkHistory(
   history: readonly Operation[],
@@ -62,6 +62,7 @@ export function checkHistory(
         const message = `${loss.length} writes that ${loss[0]?.node} acknowledged over ${measureSpanMs(loss)} ms are lost`;
         return { kind: 'lost-write', message, evidence: loss };
       }),
+    ...(maxLossMs === null ? findDirtyReads(operations, finalList) : []),
     ...findCorruption(operations, finalList),
   ];
   const lossMs = Math.max(0, ...losses.map(measureSpanMs));
@@ -132,6 +133,41 @@ function findOutdatedReplies(
     }
   }
   return violations;
+}
+
+/**
+ * Finds reads that counted a write which a failover then took back: a later read returns less, or the last position
+ * that the read counted is empty in the end, or was filled by a write that started after the read.
+ */
+function findDirtyReads(
+  operations: readonly Operation[],
+  finalList: readonly string[],
+): Violation[] {
+  const writes = new Map(operations.map((operation) => [operation.value, operation]));
+  const reads = operations.filter(
+    (operation): operation is Success => operation.value === null && operation.length !== null,
+  );
+  const pending = [...reads];
+  let shortest: Success | undefined;
+  return reads
+    .toSorted((a, b) => b.endedAt - a.endedAt)
+    .flatMap((read): Violation[] => {
+      while ((pending.at(-1)?.startedAt ?? -Infinity) > read.endedAt) {
+        const later = pending.pop();
+        if ((later?.length ?? Infinity) < (shortest?.length ?? Infinity)) shortest = later;
+      }
+      const report = (problem: string, ...others: Operation[]): Violation[] => {
+        const message = `${read.node} returned length ${read.length}, but ${problem}`;
+        return [{ kind: 'dirty-read', message, evidence: [read, ...others] }];
+      };
+      if (read.length > finalList.length) return report(`the final length is ${finalList.length}`);
+      if (shortest !== undefined && shortest.length < read.length)
+        return report(`${shortest.node} returned ${shortest.length} later`, shortest);
+      const write = writes.get(finalList[read.length - 1] ?? '');
+      return write !== undefined && write.startedAt > read.endedAt
+        ? report('that position was written later', write)
+        : [];
+    });
 }
 
 /**
