@@ -1,4 +1,5 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import path from 'node:path';
 import { logEvent } from './enter-lab.ts';
 
 const SWITCH = 'umc-switch';
@@ -46,6 +47,18 @@ export type Heal = () => void;
 /** The connections that one host opens to another. Those in the other direction are a separate link. */
 export type Link = readonly [from: Host, to: Host];
 
+export interface NetworkOptions {
+  /** Added to every round trip between two hosts other than `client`. See `findDistanceBlocker`. Default: 0. */
+  readonly roundTripMs?: number;
+}
+
+/** Checks whether this machine supports `roundTripMs`. Returns the reason it does not, or `null`. */
+export function findDistanceBlocker(): string | null {
+  const { error, status } = spawnSync('python3', ['-c', 'open("/dev/net/tun", "r+b", 0)']);
+  if (error) return '`python3` not found';
+  return status === 0 ? null : 'cannot open /dev/net/tun';
+}
+
 /**
  * A network of hosts, each a network namespace, connected by a bridge in its own namespace. This process is the
  * host `client`.
@@ -59,7 +72,7 @@ export class Network {
   readonly #losses = new Map<Heal, readonly string[]>();
   readonly #delays = new Map<Host, Heal>();
 
-  constructor() {
+  constructor({ roundTripMs = 0 }: NetworkOptions = {}) {
     ip('netns', 'add', SWITCH);
     inside(SWITCH, 'ip', ['link', 'add', 'br0', 'type', 'bridge']);
     inside(SWITCH, 'ip', ['link', 'set', 'br0', 'up']);
@@ -69,6 +82,7 @@ export class Network {
     ip('address', 'add', `${this.client.ip}/24`, 'dev', 'eth0');
     ip('link', 'set', 'eth0', 'up');
     connectPort('client');
+    if (roundTripMs > 0) addDelayLine(roundTripMs / 2, this.client);
   }
 
   /** Returns the host with this name, creating it on first use. */
@@ -218,6 +232,33 @@ function connectPort(port: string): void {
   inside(SWITCH, 'ip', ['link', 'set', port, 'master', 'br0', 'up']);
   const chain = `chain ${port} { type filter hook ingress device ${port} priority 0; jump faults; }`;
   inside(SWITCH, 'nft', ['-f', '-'], `table netdev umc {\n${chain}\n}\n`);
+}
+
+/**
+ * Diverts the packets between servers through a process that returns them to the switch later, because many kernels lack
+ * netem. The process ends with the lab.
+ */
+function addDelayLine(delayMs: number, client: Host): void {
+  const commands = [
+    'tuntap add delay mode tap',
+    'link set delay master br0 txqueuelen 10000 up',
+    // Otherwise the switch would conclude that all hosts are behind this port.
+    'link set delay type bridge_slave learning off flood off mcast_flood off',
+  ];
+  inside(SWITCH, 'ip', ['-batch', '-'], `${commands.join('\n')}\n`);
+  const program = [
+    'python3',
+    path.join(import.meta.dirname, 'delay-line.py'),
+    'delay',
+    `${delayMs}`,
+  ];
+  spawn('nsenter', [`--net=/run/netns/${SWITCH}`, '--', ...program], {
+    // In its own session, it gets its own share of the CPUs, like the hosts' processes.
+    detached: true,
+    stdio: ['ignore', 'inherit', 'inherit'],
+  }).unref();
+  const rule = `ip saddr != ${client.ip} ip daddr != ${client.ip} fwd to delay`;
+  inside(SWITCH, 'nft', ['-f', '-'], `add rule netdev umc faults ${rule}\n`);
 }
 
 function getNamespace({ name }: Host): string {
