@@ -18,6 +18,7 @@ export const TOOLS = {
   actionlint: { program: 'actionlint', package: 'actionlint', variable: 'UNDERMOON_ACTIONLINT' },
   selene: { program: 'selene', package: 'selene=0.29', variable: 'UNDERMOON_SELENE' },
   helm: { program: 'helm', package: 'kubernetes-helm=4', variable: 'UNDERMOON_HELM' },
+  go: { program: 'go', package: 'go-nocgo>=1.22', variable: '' },
   compose: { program: null, package: 'docker-compose=2', variable: '' },
   kubernetes: {
     program: null,

@@ -34,6 +34,10 @@ const FRAMEWORK_PACKAGES = [
 const SUITES = {
   e2e: {
     chaos: { summary: 'host failures and network partitions' },
+    linearizability: {
+      summary: 'histories of stock clients, checked by Porcupine',
+      install: (setting) => fetchFromConda('go', setting),
+    },
     drill: {
       summary: 'what status says about random faults',
       install: (setting) => installMissingPackages(setting, ['gcc', 'libc6-dev']),
@@ -108,7 +112,7 @@ const suite = suites.get(name);
 const isHelp = [name, ...args].some((arg) => arg === '--help' || arg === '-h');
 
 if (suite === undefined) {
-  const list = [...suites].map(([key, { summary }]) => `  ${key.padEnd(13)}${summary}`);
+  const list = [...suites].map(([key, { summary }]) => `  ${key.padEnd(17)}${summary}`);
   const usage = [`usage: pnpm ${tool} <name> [--help]`, '', ...list].join('\n');
   console[isHelp ? 'info' : 'error'](usage);
   process.exitCode = isHelp ? 0 : 2;

@@ -154,6 +154,14 @@ const LONG_SUITES = {
     args: ['run', 'e2e', 'chaos', '--life-cycle', '--seed', `${seed}`],
     campaign: ['--cycles', '5'],
   })),
+  // The seeds cover both replicated modes, each with one and two replicas, and with one and three threads.
+  linearizability: [
+    ...['1', '2', '3', '4', '7'].map((seed) => ['--seed', seed]),
+    ...['async', 'unchecked-reads'].map((control) => ['--seed', '0', '--control', control]),
+  ].map((flags) => ({
+    title: ['histories checked by Porcupine', ...flags].join(' '),
+    args: ['run', 'e2e', 'linearizability', ...flags],
+  })),
   speed: { title: 'speed of the proxy against the baseline', args: ['run', 'bench', 'guard'] },
   stalls: [
     { title: 'stalls, next to Valkey Cluster', args: ['run', 'bench', 'stalls', '--no-build'] },

@@ -44,6 +44,8 @@ export interface HostOptions {
   readonly threads?: number | undefined;
   /** Requires TLS and passwords on every connection. */
   readonly security?: LabSecurity | undefined;
+  /** The entry point of a modified proxy. Default: the built one. */
+  readonly proxyFile?: string | undefined;
 }
 
 /** A Redis server with the settings of a deployed host. It also allows DEBUG, with which tests stall it. */
@@ -197,10 +199,11 @@ export function createProgram(
   host: Host,
   program: ProgramName,
   flags: readonly string[],
-  { timeouts, security }: HostOptions = {},
+  { timeouts, security, proxyFile }: HostOptions = {},
 ): HostProcess {
+  const file = (program === 'undermoon-proxy' ? proxyFile : undefined) ?? programFile(program);
   // All hosts share one machine, and V8's optimizer would use a quarter of the CPU time of these short-lived processes.
-  const args = [...network.on(host), process.execPath, '--no-opt', programFile(program), ...flags];
+  const args = [...network.on(host), process.execPath, '--no-opt', file, ...flags];
   const kind = program.replace('undermoon-', '');
   const name = host.name.includes(kind) ? host.name : `${host.name}-${kind}`;
   const env = {

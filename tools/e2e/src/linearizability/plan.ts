@@ -1,0 +1,36 @@
+import { requireDefined } from '@undermoon/runtime';
+import { seededRandom } from '@undermoon/testkit';
+import { FAILURES, type FaultName, STALLS, type Target } from './faults.ts';
+
+/** Setups that are not linearizable. They show that the faults and the checker can find a violation. */
+export const CONTROLS = ['async', 'unchecked-reads'] as const;
+
+export interface Plan {
+  readonly seed: number;
+  readonly control: (typeof CONTROLS)[number] | undefined;
+  readonly durability: string;
+  readonly replicas: number;
+  readonly threads: number;
+  readonly steps: readonly { readonly fault: FaultName; readonly stall: Target['stall'] }[];
+}
+
+/** The lowest three bits of the seed choose the cluster. All of it chooses the order and the details of the faults. */
+export function planRun(seed: number, control?: Plan['control']): Plan {
+  const random = seededRandom(seed);
+  const replicas = seed & 1 ? 2 : 1;
+  const threads = seed & 2 ? 3 : 1;
+  const replicated = seed & 4 ? 'replicated_strict' : 'replicated';
+  const durability = control === 'async' ? 'async' : replicated;
+  const offset = random.int(STALLS.length);
+  const steps: Plan['steps'] = control
+    ? (['kill', 'unplug'] as const).map((fault) => ({ fault, stall: 'cut-all' }))
+    : [...FAILURES, 'drain' as const, 'scale' as const]
+        .filter((fault) => replicas > 1 || fault !== 'kill-successor')
+        .map((fault, index) => ({
+          fault,
+          stall: requireDefined(STALLS[(offset + index) % STALLS.length]),
+          order: random.int(1000),
+        }))
+        .toSorted((a, b) => a.order - b.order);
+  return { seed, control, durability, replicas, threads, steps };
+}

@@ -1,0 +1,87 @@
+import { rmSync } from 'node:fs';
+import path from 'node:path';
+import { getErrorMessage } from '@undermoon/runtime';
+import { seededRandom } from '@undermoon/testkit';
+import { ChaosCluster } from '../chaos/chaos-cluster.ts';
+import { LAB_DIR, logEvent, saveLogs } from '../chaos/enter-lab.ts';
+import { SHORT_TIMEOUTS } from '../chaos/fault-plan.ts';
+import { Network } from '../chaos/network.ts';
+import { FAILURES, FAULTS } from './faults.ts';
+import type { Plan } from './plan.ts';
+import { runChecker } from './porcupine.ts';
+import { createUncheckedProxy } from './unchecked-proxy.ts';
+import { findProblem } from './verdict.ts';
+import { Workload } from './workload.ts';
+
+const ROUND_TRIP_MS = 2;
+const RECOVERY_MS = 60_000;
+/** Every host returns, so none is replaced. */
+const TIMEOUTS = { ...SHORT_TIMEOUTS, replacementDelayMs: RECOVERY_MS };
+
+function createCluster({ control, durability, replicas, threads }: Plan): ChaosCluster {
+  return new ChaosCluster(new Network({ roundTripMs: ROUND_TRIP_MS }), {
+    layout: 'shards',
+    shards: 2,
+    replicas,
+    hosts: Array.from({ length: replicas + 2 }, () => replicas + 1),
+    durability,
+    threads,
+    timeouts: TIMEOUTS,
+    proxyFile:
+      control === 'unchecked-reads' ? createUncheckedProxy(path.join(LAB_DIR, control)) : undefined,
+  });
+}
+
+/** Records and checks one history, and prints the result. Must be called inside the lab. Returns whether it passed. */
+export async function runPlan(plan: Plan): Promise<boolean> {
+  const { seed, control, durability, replicas, threads, steps } = plan;
+  const name = control === undefined ? `seed ${seed}` : `control ${control}`;
+  console.info(`${name}: ${durability}, replicas ${replicas}, threads ${threads}`);
+  const random = seededRandom(seed).fork('faults');
+  const cluster = createCluster(plan);
+  await cluster.start();
+  const workload = new Workload(cluster.dataHosts, random.fork('clients'));
+  let failovers = 0;
+  let error: string | null = null;
+  try {
+    for (const { fault, stall } of steps) {
+      const tag = workload.useNewKeys(1);
+      await workload.untilServed();
+      logEvent(`FAULT ${fault} on ${tag}`);
+      const count = await FAULTS[fault]({ cluster, workload, tag, stall, random });
+      logEvent(`${fault} has caused ${count} failovers`);
+      failovers += count;
+      cluster.healAll();
+      await cluster.repair(RECOVERY_MS);
+      await workload.untilServed();
+    }
+    await workload.readAllKeys();
+  } catch (caught) {
+    error = getErrorMessage(caught);
+  }
+  await workload.stop();
+  await cluster.stop();
+
+  const { history } = workload;
+  const directory = saveLogs('linearizability');
+  const keys = runChecker(history, directory);
+  const unknown = history.filter(({ reply }) => reply === null).length;
+  const operations = history.length - unknown;
+  const problem = findProblem({
+    ...keys,
+    isControl: control !== undefined,
+    operations,
+    faults: steps.length,
+    failovers,
+    failures: steps.filter(({ fault }) => FAILURES.some((each) => each === fault)).length,
+  });
+  console.info(
+    `${operations} operations, ${unknown} writes with an unknown outcome, ${failovers} failovers, ` +
+      `${keys.illegal.length} keys not linearizable, ${Math.round(performance.now() / 1000)} s`,
+  );
+  const problems = [problem, error].filter((each) => each !== null);
+  if (problems.length === 0) rmSync(directory, { recursive: true });
+  else
+    console.info(`FAILED: ${problems.join('; ')}\nlogs, history and visualization: ${directory}`);
+  return problems.length === 0;
+}

@@ -1,0 +1,202 @@
+import { setTimeout as wait } from 'node:timers/promises';
+import { inspect } from 'node:util';
+import { getErrorMessage, requireDefined } from '@undermoon/runtime';
+import { type SeededRandom, until, within } from '@undermoon/testkit';
+import type { DataHost } from '../chaos/data-host.ts';
+import { logEvent } from '../chaos/enter-lab.ts';
+import { type Connection, createIoredis, LIBRARIES } from './connections.ts';
+import { type Form, FORMS, GET, type Turn, type Write } from './forms.ts';
+
+const TIMEOUT_MS = 2000;
+const PAUSE_MS_MAX = 80;
+const RETRY_PAUSE_MS = 250;
+const SERVED = { timeoutMs: 30_000, intervalMs: 50 };
+/** A failed write stays open to the end of the history, and each open write doubles the checker's work on its key. */
+const OPEN_WRITES_MAX = 6;
+
+/** An entry of the history, as `checker/main.go` reads it. Failed reads are left out. */
+export interface Operation extends Omit<Write, 'kind'> {
+  readonly kind: Write['kind'] | 'read';
+  readonly client: string;
+  readonly form: string;
+  readonly key: string;
+  /** `null` if a write has failed, so that its outcome is unknown. */
+  readonly reply: string | null;
+  /** Microseconds since the Unix epoch, on a monotonic clock. */
+  readonly startedUs: number;
+  readonly endedUs: number;
+}
+
+interface Key {
+  readonly name: string;
+  readonly tag: string;
+  readonly kind: Write['kind'];
+  /** The writes that are in flight or have failed. */
+  openWrites: number;
+}
+
+interface Client {
+  readonly name: string;
+  readonly form: Form;
+  /** The start of its last successful turn. */
+  servedUs: number;
+  lastError: string;
+}
+
+/** Records a history with one client for each combination of library, port and form. */
+export class Workload {
+  readonly history: Operation[] = [];
+  readonly #random: SeededRandom;
+  readonly #hosts: readonly DataHost[];
+  readonly #clients: Client[] = [];
+  readonly #loops: Promise<void>[] = [];
+  readonly #keys: Key[] = [];
+  /** The hash tags that are in use. */
+  #tags: readonly string[] = [];
+  #lastNumber = 0;
+  #isRunning = true;
+
+  constructor(hosts: readonly DataHost[], random: SeededRandom) {
+    this.#hosts = hosts;
+    this.#random = random;
+    this.useNewKeys(1);
+    for (const [library, create] of Object.entries(LIBRARIES)) {
+      for (const port of ['proxy', 'standalone'] as const) {
+        for (const form of FORMS) {
+          const name = `${library} on the ${port} port: ${form.name}`;
+          const client = { name, form, servedUs: 0, lastError: '' };
+          const isCluster = port === 'proxy' && form.isStateful !== true;
+          this.#clients.push(client);
+          this.#loops.push(this.#run(client, port, (address) => create(address, isCluster)));
+        }
+      }
+    }
+  }
+
+  /** Moves all clients to keys with new hash tags, and returns the first tag. */
+  useNewKeys(tagCount: number): string {
+    this.#tags = Array.from({ length: tagCount }, () => `{${this.#random.int(2 ** 30)}}`);
+    return requireDefined(this.#tags[0]);
+  }
+
+  /** Waits until every client has completed a turn that starts after this call. */
+  async untilServed(): Promise<void> {
+    const sinceUs = readClockUs();
+    const isServed = (): boolean => {
+      const client = this.#clients.find(({ servedUs }) => servedUs < sinceUs);
+      if (client !== undefined) throw new Error(`${client.name}: ${client.lastError}`);
+      return true;
+    };
+    await until('every client is served', isServed, SERVED);
+  }
+
+  /** Reads every key that was ever used, because a fault may have damaged those of an earlier one. */
+  async readAllKeys(): Promise<void> {
+    const { standaloneAddress } = this.#random.pick(this.#hosts);
+    const connection = createIoredis(standaloneAddress, false);
+    await connection.connect();
+    for (const key of this.#keys.slice())
+      await GET.run(this.#createTurn({ name: 'last reader', form: GET }, connection, key));
+    connection.close();
+  }
+
+  /** Stops the clients, and waits until their last writes are in the history. */
+  async stop(): Promise<void> {
+    this.#isRunning = false;
+    await Promise.all(this.#loops);
+  }
+
+  /** Runs a client, which is replaced after every failure. */
+  async #run(
+    client: Client,
+    port: 'proxy' | 'standalone',
+    create: (address: string) => Connection,
+  ): Promise<void> {
+    let redirect: string | undefined;
+    while (this.#isRunning) {
+      const connection = create(redirect ?? this.#random.pick(this.#hosts).getAddress(port));
+      try {
+        await this.#takeTurns(client, connection);
+      } catch (error) {
+        client.lastError = getErrorMessage(error);
+        redirect = findRedirect(error);
+        if (redirect === undefined) logEvent(`${client.name}: ${client.lastError}`);
+      }
+      connection.close();
+      if (redirect === undefined) await wait(RETRY_PAUSE_MS);
+    }
+  }
+
+  async #takeTurns(client: Client, connection: Connection): Promise<void> {
+    const { form } = client;
+    await within('a connection', connection.connect(), TIMEOUT_MS);
+    if (form.setup) await within('the setup', connection.send('', form.setup), TIMEOUT_MS);
+    while (this.#isRunning) {
+      const startedUs = readClockUs();
+      const turn = this.#createTurn(client, connection, this.#chooseKey(form));
+      // The commands have their own timeout, so that a write is recorded before its turn ends.
+      await within('a turn', form.run(turn), 3 * TIMEOUT_MS);
+      client.servedUs = startedUs;
+      await wait(this.#random.int(PAUSE_MS_MAX));
+    }
+  }
+
+  #chooseKey({ writes }: Form): Key {
+    const tag = this.#random.pick(this.#tags);
+    const keys = this.#keys.filter((key) => key.tag === tag);
+    if (writes === undefined && keys.length > 0) return this.#random.pick(keys);
+    const kind = writes ?? 'set';
+    const usable = keys.find((key) => key.kind === kind && key.openWrites < OPEN_WRITES_MAX);
+    if (usable !== undefined) return usable;
+    const key = { name: `${tag}${kind}:${keys.length}`, tag, kind, openWrites: 0 };
+    this.#keys.push(key);
+    return key;
+  }
+
+  #createTurn(client: Pick<Client, 'name' | 'form'>, connection: Connection, key: Key): Turn {
+    const record = (entry: Omit<Operation, 'client' | 'form' | 'endedUs'>): void => {
+      const endedUs = readClockUs();
+      this.history.push({ client: client.name, form: client.form.name, ...entry, endedUs });
+    };
+    return {
+      connection,
+      key: key.name,
+      other: this.#random.pick(this.#keys.filter(({ tag }) => tag === key.tag)).name,
+      value: `${++this.#lastNumber}`,
+      async read(keys, send) {
+        const startedUs = readClockUs();
+        const replies = (await within('a read', send(), TIMEOUT_MS)) as unknown[];
+        for (const [index, name] of keys.entries())
+          record({ kind: 'read', key: name, reply: formatReply(replies[index]), startedUs });
+        return formatReply(replies[0]);
+      },
+      async write(write, send) {
+        const entry = { ...write, key: key.name, startedUs: readClockUs() };
+        key.openWrites++;
+        try {
+          const reply = await within('a write', send(), TIMEOUT_MS);
+          if (reply !== null) record({ ...entry, reply: formatReply(reply) });
+          key.openWrites--;
+        } catch (error) {
+          // Only a redirect proves that the write was not executed.
+          if (findRedirect(error) === undefined) record({ ...entry, reply: null });
+          else key.openWrites--;
+          throw error;
+        }
+      },
+    };
+  }
+}
+
+/** A missing key counts as 0. */
+function formatReply(reply: unknown): string {
+  return typeof reply === 'string' ? reply : inspect(reply === null ? 0 : reply);
+}
+
+function findRedirect(error: unknown): string | undefined {
+  return /^MOVED \d+ (\S+)$/.exec(getErrorMessage(error))?.[1];
+}
+
+function readClockUs(): number {
+  return Math.round(performance.timeOrigin * 1000) + Math.round(performance.now() * 1000);
+}
