@@ -12,15 +12,15 @@ import type { ShardQueue } from '../event-loop/oldest-commands.ts';
 import { containsWrite } from './command-keys.ts';
 import { RunQueue } from './run-queue.ts';
 
-/** Longer than a healthy shard takes to reply, so that nothing waits for one, and shorter than a client's timeout. */
-const SLACK_MS = 100;
 /**
- * Twice the usual latency is added, up to this limit. Otherwise the writes for a distant shard or replica would take
- * turns, and fall ever further behind.
+ * Longer than a healthy shard takes to reply, so that nothing waits for one, and shorter than a client's timeout. Twice the
+ * shard's usual latency is added. Otherwise the writes for a distant shard or replica would take turns.
  */
-const DISTANCE_MS_MAX = 300;
-/** How much one slow reply can raise the usual latency, so that a stall hardly does. */
-const LATENCY_STEP_MS = 4;
+const SLACK_MS = 100;
+/** How much a burst of slow replies can raise the usual latency, so that a stall hardly does. */
+const LATENCY_STEP_MS = 50;
+/** How much the usual latency falls per millisecond without a slow reply. */
+const LATENCY_DECAY = 0.1;
 /** How often the other threads' times are read while a write waits. */
 const POLL_MS = 2;
 
@@ -42,7 +42,8 @@ export class ArrivalOrder {
   /** The arrival of each pending command. Answered ones remain until the next `update`. */
   readonly #arrivals = new RunQueue<number>();
   #newestMs = 0;
-  #usualLatencyMs = 0;
+  /** When a batch that had waited was last written. That wait is no part of the shard's latency. */
+  #releasedMs = 0;
   /** The writes that have arrived until this time do not wait. */
   #waivedUntilMs = -Infinity;
 
@@ -51,6 +52,11 @@ export class ArrivalOrder {
     this.#loop = loop;
     this.#connection = connection;
     this.#shard = loop.oldestCommands.getQueue(name);
+  }
+
+  /** True if the pending commands have arrived too far apart to be sent as one batch. */
+  get isSpread(): boolean {
+    return this.#newestMs - (this.#arrivals.headSink() ?? Infinity) > SLACK_MS / 2;
   }
 
   /** Records commands that have just become pending. The clock is read only if they start a batch. */
@@ -70,10 +76,7 @@ export class ArrivalOrder {
   update(): void {
     const arrivals = this.#arrivals;
     const { unansweredCount: pending, isExcused } = this.#connection;
-    if (arrivals.total > pending) {
-      const latencyMs = Math.max(0, this.#loop.clock.now() - arrivals.headSink()!);
-      this.#usualLatencyMs = Math.min(latencyMs, this.#usualLatencyMs + LATENCY_STEP_MS);
-    }
+    if (arrivals.total > pending && this.oldestMs < Infinity) this.#recordLatency(this.oldestMs);
     while (arrivals.total > pending)
       arrivals.take(Math.min(arrivals.headCount(), arrivals.total - pending));
     const oldestMs = isExcused ? Infinity : (arrivals.headSink() ?? Infinity);
@@ -98,7 +101,7 @@ export class ArrivalOrder {
     if (oldestMs >= this.#newestMs - SLACK_MS) return false;
     this.update();
     const arrivalMs = this.#arrivals.findSink(position) ?? this.#newestMs;
-    const slackMs = SLACK_MS + Math.min(2 * this.#usualLatencyMs, DISTANCE_MS_MAX);
+    const slackMs = SLACK_MS + 2 * this.#shard.latencyMs;
     const otherThreadsMs = this.#findOldestMs(this.#loop.oldestCommands.loopIndex);
     if (Math.min(otherThreadsMs, this.#findOldestNeighborMs()) >= arrivalMs - slackMs) return false;
     if (arrivalMs <= this.#waivedUntilMs) return false;
@@ -106,6 +109,22 @@ export class ArrivalOrder {
     if (this.#shard.waiters.size === 0) this.#wakeAfter(oldestMs);
     this.#shard.waiters.add(this.#connection);
     return true;
+  }
+
+  /** Called when a batch that has waited is written. */
+  onRelease(): void {
+    this.#releasedMs = this.#loop.clock.now();
+  }
+
+  /** Tracks the recent peak of the shard's latency. It rises no faster than time passes. */
+  #recordLatency(arrivalMs: number): void {
+    const shard = this.#shard;
+    const nowMs = this.#loop.clock.now();
+    const elapsedMs = Math.max(0, nowMs - shard.sampledMs);
+    const latencyMs = nowMs - Math.max(arrivalMs, this.#releasedMs);
+    const peakMs = Math.max(0, latencyMs, shard.latencyMs - LATENCY_DECAY * elapsedMs);
+    shard.latencyMs = Math.min(peakMs, shard.latencyMs + Math.min(elapsedMs, LATENCY_STEP_MS));
+    shard.sampledMs = nowMs;
   }
 
   /** Sends the writes that wait, because a script blocks the server, which will reject them with BUSY. */

@@ -13,6 +13,9 @@ export interface ShardQueue {
   readonly busy: { readonly oldestMs: number }[];
   /** The connections with a write that waits. */
   readonly waiters: Set<{ sendHeld(): void }>;
+  /** The shard's usual latency, and the wall-clock time of its last sample. */
+  latencyMs: number;
+  sampledMs: number;
 }
 
 /** Allocates the table that all threads share. A row has the key of its shard, and then its `times`. */
@@ -43,6 +46,12 @@ export class OldestCommands {
     for (let tried = 0; tried < ROW_COUNT; tried++, at = (at + rowLength) % keys.length)
       if ([BigInt(FREE), key].includes(Atomics.compareExchange(keys, at, BigInt(FREE), key))) break;
     const times = this.#memory.subarray(at + 1, at + rowLength);
-    return getOrCreate(this.#queues, at, () => ({ times, busy: [], waiters: new Set() }));
+    return getOrCreate(this.#queues, at, () => ({
+      times,
+      busy: [],
+      waiters: new Set(),
+      latencyMs: 0,
+      sampledMs: 0,
+    }));
   }
 }
