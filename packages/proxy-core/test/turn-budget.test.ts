@@ -5,7 +5,7 @@ import type { RawClient } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import { ClientOutput } from '../src/event-loop/output-batch.ts';
 import { TurnBudget } from '../src/event-loop/turn-budget.ts';
-import type { Waiting } from '../src/request/waiting.ts';
+import type { Client } from '../src/request/context.ts';
 import { ParkedClients } from '../src/serving/parked-clients.ts';
 import { Arena } from '../src/sockets/slab.ts';
 import { ALL_SLOTS, startFixture } from './fixture.ts';
@@ -132,7 +132,7 @@ test('resumes parked clients over several turns, in order', async () => {
       budget.charge(1000);
       resumed.push(number);
     };
-    parked.park({ park() {}, unpark } as Waiting);
+    parked.park({ park() {}, unpark } as Client);
   }
   parked.retry();
   expect(resumed.length).toBeLessThan(100);

@@ -3,12 +3,13 @@
 import type { Durability } from '@undermoon/cluster-meta';
 import type { RawClient } from '@undermoon/testkit';
 import { describe, expect, test } from 'vitest';
-import { SHORTEST_HOLD } from './fixture.ts';
+import { SHORT_HOLD } from './fixture.ts';
 import { begin, LAPSED, LEASE, type Shard, SOLO, startShard } from './permits.ts';
-import { awaitRetry, freeze, query, useReplicated } from './use-replicated.ts';
+import { awaitRetry, freeze, put, query, useReplicated } from './use-replicated.ts';
 
 const replicated = useReplicated();
 const MAYBE_EXECUTED = /may have been executed/;
+const UNCONFIRMED = /^NOREPLICAS .* no replica has confirmed/;
 
 /** Sends writes on a new connection, and waits until the master has executed them. */
 async function writeUnconfirmed(
@@ -47,7 +48,7 @@ test.each<[Durability, number]>([
   ['replicated', 1],
   ['replicated_strict', 3],
 ])('with %s and %i threads, only reads of unconfirmed data wait', async (durability, threads) => {
-  const shard = await startShard(replicated, durability, { threads });
+  const shard = await startShard(replicated, 'replicated', { threads });
   const prepare = async (lines: readonly string[]): Promise<RawClient> => {
     const client = await shard.connect();
     await begin(client, ...lines).done;
@@ -57,14 +58,17 @@ test.each<[Durability, number]>([
   const bystanders = await Promise.all(
     READS.map(([lines]) => prepare(lines.map((line) => line.replace(/ a$/, ' {a}other')))),
   );
-  // Strict writes are sent only after a recent probe.
+  const admin = await shard.connect(shard.proxy.controlAddress!);
+  await query(admin, 'AUTH undermoon any');
   const writer = await shard.connect();
-  await query(writer, 'DEL a');
   await query(readers[0]!, 'DBSIZE');
   const thaw = freeze(shard.replica);
   const write = begin(writer, 'INCR a');
   await expect.poll(() => query(shard.direct, 'GET a')).toBe('1');
+  // Only now, because a strict write is not sent to a shard whose replica is frozen.
+  shard.setDurability(durability);
   const reads = READS.map(([, lines], i) => begin(readers[i]!, ...lines));
+  const keys = begin(admin, 'KEYS a');
   await awaitRetry(shard);
   // These share their connections to the server with the reads that wait.
   for (const client of bystanders) {
@@ -73,8 +77,9 @@ test.each<[Durability, number]>([
   }
   expect(await begin(bystanders[0]!, 'MULTI', 'GET first', 'EXEC').done).toBe('[1]');
   expect(READS.filter(([, lines], i) => reads[i]!.replies.length === lines.length)).toEqual([]);
+  expect(keys.replies).toEqual([]);
   thaw();
-  await write.done;
+  await Promise.all([write.done, keys.done]);
   for (const [i, [, lines, reply]] of READS.entries())
     expect(await reads[i]!.done, lines.join()).toMatch(reply);
 });
@@ -132,9 +137,12 @@ test('a read waits for a write that has overtaken it', async () => {
 test('a blocked worker delays only the reads of its keys', async () => {
   const shard = await startShard(replicated, 'replicated');
   const { client, direct, connect } = shard;
+  // They have blocked since before the durability was raised.
+  shard.setDurability('async');
   const worker = begin(await connect(), 'BLMOVE {q}jobs {q}active LEFT LEFT 0');
   const follower = begin(await connect(), 'XREAD BLOCK 0 STREAMS {q}log 0');
   await expect.poll(() => query(direct, 'INFO clients')).toContain('blocked_clients:2');
+  shard.setDurability('replicated');
   await query(client, 'DBSIZE');
   const thaw = freeze(shard.replica);
   await writeUnconfirmed(shard, 'MULTI', 'RPUSH {q}jobs a', 'XADD {q}log 1 b c', 'EXEC');
@@ -169,19 +177,37 @@ test('large replies keep their order when others pass them', async () => {
 
 describe('after a failure', () => {
   test('the keys of a write whose outcome is unknown stay marked until the replica has it', async () => {
-    const shard = await startShard(replicated, 'replicated', SHORTEST_HOLD);
+    const shard = await startShard(replicated, 'replicated', SHORT_HOLD);
     await query(shard.client, 'DBSIZE');
     const thaw = freeze(shard.replica);
     expect(await query(shard.client, 'SET a 1')).toMatch(MAYBE_EXECUTED);
     const read = begin(await shard.connect(), 'GET a');
     // A bystander is not affected by the timeout either.
     while (read.replies.length === 0) expect(await query(shard.client, 'GET first')).toBe('1');
-    expect(await read.done).toMatch(MAYBE_EXECUTED);
+    expect(await read.done).toMatch(UNCONFIRMED);
     thaw();
     await expect.poll(() => query(shard.client, 'GET a')).toBe('1');
     await query(shard.client, 'DBSIZE');
     freeze(shard.replica);
     expect(await query(shard.client, 'GET a')).toBe('1');
+  });
+
+  test('only the marked reads of a pipeline fail, and at once when strict writes do', async () => {
+    const shard = await startShard(replicated, 'replicated', SHORT_HOLD);
+    const reader = await shard.connect();
+    await put(shard, '{a}large', 'x'.repeat(10_000_000));
+    freeze(shard.replica);
+    const write = await writeUnconfirmed(shard, 'MULTI', 'SET a 1', 'APPEND {a}large !', 'EXEC');
+    shard.setDurability('replicated_strict');
+    const lines = ['GET first', 'GET a', 'GET first', 'GET {a}large', 'GET first'];
+    const error = expect.stringMatching(UNCONFIRMED) as string;
+    const early = begin(reader, ...lines);
+    await Promise.all([early.done, write.done]);
+    expect(early.replies).toEqual(['1', error, '1', error, '1']);
+    await expect.poll(() => query(shard.client, 'SET b 1')).toMatch(/^NOREPLICAS /);
+    const late = begin(reader, ...lines);
+    await late.done;
+    expect(late.replies).toEqual(early.replies);
   });
 
   test('reads that were waiting are repeated, and none that has been answered', async () => {

@@ -29,6 +29,8 @@ function send(memory: Int32Array, lines: readonly string[], server = 'a:1'): Com
   return keys;
 }
 
+const isDelayed = (keys: CommandKeys): boolean => keys.findMarkedRead() < Infinity;
+
 test.each([
   [
     'SET a 1',
@@ -41,16 +43,17 @@ test.each([
   ['FT.DROPINDEX i DD', ['GET b'], []],
   ['UNKNOWN a', ['GET b'], []],
   ['FCALL f 1 a', ['GET b'], []],
+  ['FUNCTION LOAD code', ['FUNCTION LIST', 'FUNCTION DUMP'], []],
   ['PUBLISH a b', [], ['GET a', 'DBSIZE']],
   ['WAIT 1 0', [], ['DBSIZE']],
 ])('%s delays %j, but not %j', (write, delayed, others) => {
   const memory = allocateKeyMarks();
   const writes = send(memory, [write]);
   const listDelayed = (server?: string): string[] =>
-    [...delayed, ...others].filter((read) => send(memory, [read], server).readsMarkedKey());
+    [...delayed, ...others].filter((read) => isDelayed(send(memory, [read], server)));
   expect(listDelayed()).toEqual(delayed);
   expect(listDelayed('a:2')).toEqual([]);
-  writes.settle(1, false);
+  writes.settle(1);
   expect(memory.every((count) => count === 0)).toBe(true);
 });
 
@@ -59,7 +62,7 @@ test('every command with keys either waits for the replicas or has its keys chec
   send(memory, ['FLUSHALL']);
   const unchecked = COMMAND_NAMES.filter((name, id) => {
     const keys = send(memory, [`${name.replace('|', ' ')} a`]);
-    return FIRST_KEY[id] !== 0 && keys.lastWrite === 0 && !keys.readsMarkedKey();
+    return FIRST_KEY[id] !== 0 && keys.lastWrite === 0 && !isDelayed(keys);
   });
   expect(unchecked).toEqual(['watch']);
 });
@@ -71,10 +74,10 @@ test('the keys of a transaction count until the reply to EXEC, however many ther
   const queued = names.slice(100).map((name) => `INCR ${name}`);
   const writes = send(memory, [...before, 'MULTI', ...queued, 'EXEC']);
   const listMarked = (): string[] =>
-    names.filter((name) => send(memory, [`GET ${name}`]).readsMarkedKey());
-  writes.settle(301, false);
+    names.filter((name) => isDelayed(send(memory, [`GET ${name}`])));
+  writes.settle(301);
   expect(listMarked()).toEqual(names.slice(100));
   expect(writes.lastWrite).toBe(302);
-  writes.settle(302, false);
+  writes.settle(302);
   expect(listMarked()).toEqual([]);
 });

@@ -19,6 +19,7 @@ import {
   findDiscoveredKeys,
   resolveDiscovered,
 } from '../protocol/discovered-command.ts';
+import { skipFence } from './script-fences.ts';
 
 /** What an event loop knows about commands, beyond the command table. */
 export interface KeySources {
@@ -30,7 +31,7 @@ export interface KeySources {
 
 /** Commands, with their subcommands, that are not flagged as read-only although they are never replicated. */
 const UNREPLICATED =
-  /^(?:acl|auth|client|command|config|echo|exec|function\|(?:dump|list|stats)|hello|info|lastsave|memory|multi|object|ping|pubsub|script|select|time|unwatch|watch|xinfo)(?:\||$)/;
+  /^(?:acl|auth|client|command|config|echo|exec|function\|stats|hello|info|lastsave|memory|multi|object|ping|pubsub|script|select|time|unwatch|watch|xinfo)(?:\||$)/;
 
 /** What a command does with the data. From `ACKED` on, its reply waits for the replicas, as that of PUBLISH does. */
 const NONE = 0;
@@ -38,7 +39,7 @@ const READ = 1;
 const ACKED = 2;
 const WRITE = 3;
 const ACCESS = Uint8Array.from(COMMAND_NAMES, (name, id) => {
-  if (hasFlag(id, COMMAND_FLAG.READONLY)) return READ;
+  if (hasFlag(id, COMMAND_FLAG.READONLY) || /^function\|(?:dump|list)$/.test(name)) return READ;
   if (hasFlag(id, COMMAND_FLAG.WRITE) || isWritingScript(name) || name === 'debug') return WRITE;
   return UNREPLICATED.test(name) ? NONE : ACKED;
 });
@@ -78,7 +79,7 @@ export function containsWrite(
   end: number,
   discovered: DiscoveredByName,
 ): boolean {
-  for (let position = start; position < end;) {
+  for (let position = start; position < end; position = skipFence(bytes, position)) {
     position = scanner.scan(bytes, position, end);
     if (position < 0) return position === MALFORMED;
     if (needsAck(resolveCommand(bytes, scanner), bytes, scanner, discovered)) return true;
@@ -147,33 +148,27 @@ export class CommandKeys {
     this.#unmarked = at;
   }
 
-  /**
-   * Forgets the commands up to `number`, whose replies are being delivered, and removes their marks.
-   * @param isChecked `false` skips the check.
-   * @returns `true` if one of them has read a marked key.
-   */
-  settle(number: number, isChecked: boolean): boolean {
+  /** Forgets the commands up to `number`, whose replies have been delivered, and removes their marks. */
+  settle(number: number): void {
     const mask = this.#keys.length - 1;
-    let isMarked = false;
     let at = this.#first;
     for (; at < this.#unmarked && this.#numbers[at & mask]! <= number; at++) {
       const key = this.#keys[at & mask]!;
       if (key < 0) this.#marks.remove(~key);
-      else if (isChecked && this.#marks.has(key)) isMarked = true;
     }
     this.#first = at;
     // Keep the positions small integers, without moving any entry in the ring.
     if (at > mask) this.#rewind(at & ~mask);
-    return isMarked;
   }
 
-  /** Checks whether any command that has been written reads a marked key. */
-  readsMarkedKey(): boolean {
-    for (let at = this.#first; at < this.#unmarked; at++) {
-      const key = this.#keys[at & (this.#keys.length - 1)]!;
-      if (key >= 0 && this.#marks.has(key)) return true;
+  /** Returns the number of the first written command up to `last` that reads a marked key, or `Infinity`. */
+  findMarkedRead(last: number = Infinity): number {
+    const mask = this.#keys.length - 1;
+    for (let at = this.#first; at < this.#unmarked && this.#numbers[at & mask]! <= last; at++) {
+      const key = this.#keys[at & mask]!;
+      if (key >= 0 && this.#marks.has(key)) return this.#numbers[at & mask]!;
     }
-    return false;
+    return Infinity;
   }
 
   // Cold path: once per lost connection.

@@ -1,3 +1,4 @@
+import { REPLY_UNCONFIRMED } from '../protocol/failure-replies.ts';
 import type { CommandKeys } from './command-keys.ts';
 import type { ConnectionGate } from './connection-gate.ts';
 import type { ReplyDemux, ReplyHolder, ReplyReceiver } from './reply-demux.ts';
@@ -11,16 +12,22 @@ interface Connection extends HoldingConnection {
 
 /** One call of a sink's `onReplyBytes`. `isError` and `isCut` are what the connection reports during it. */
 interface Delivery<Sink> {
-  readonly isError: boolean;
-  readonly isCut: boolean;
   readonly sink: Sink;
-  readonly bytes: Buffer;
+  bytes: Buffer;
+  isError: boolean;
+  readonly isCut: boolean;
   /** The number of replies that end in `bytes`, and that of the socket's replies up to there. */
   readonly completed: number;
   readonly repliedCount: number;
-  /** The first probe that covers it, or 0 if it waits only for the earlier replies of its client. */
-  readonly probeNumber: number;
+  /**
+   * For a marked reply or a part of one, the first probe that covers it. It is 0 for replies that wait only for earlier
+   * ones of their client.
+   */
+  probeNumber: number;
 }
+
+/** A long run is checked in steps, because its later replies may not have arrived. */
+const CHECKED_MAX = 256;
 
 /**
  * The replies on a shared connection that may show an unconfirmed write (see `unconfirmed-keys.ts`). They wait for the
@@ -40,6 +47,11 @@ export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Sou
   /** The state of the last `watch`. */
   #demux: ReplyDemux<Source, Sink> | null = null;
   #isChecking = false;
+  /** The result of the last `limit`: the `probeNumber` of the next delivery, and whether that continues a reply. */
+  #probeNumber = 0;
+  #isContinued = false;
+  /** True if a marked reply has failed before all of it has arrived. */
+  #isDropping = false;
   /** Oldest first. `#bytes` is their total size. */
   readonly #held = new Set<Delivery<Sink>>();
   #bytes = 0;
@@ -60,8 +72,9 @@ export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Sou
     return this.#held.size === 0;
   }
 
-  /** Checks whether a sink's next reply has to wait for one that is held. */
+  /** Checks whether a sink's next reply, or the rest of it, is kept from the sink. */
   delays(sink: Sink | null): boolean {
+    if (this.#isDropping) return true;
     return this.#held.size > 0 && sink !== null && this.#owners.has(sink.owner ?? sink);
   }
 
@@ -72,31 +85,48 @@ export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Sou
   watch(demux: ReplyDemux<Source, Sink>, isConfirmed: boolean): void {
     this.#demux = demux;
     this.#isChecking = !isConfirmed && this.#gate.unconfirmed.needsChecks();
-    demux.holder = this.#isChecking || this.#held.size > 0 ? this : null;
+    demux.holder = this.#isChecking || this.#held.size > 0 || this.#isDropping ? this : null;
   }
 
-  hold(
-    sink: Sink,
-    buffer: Buffer,
-    start: number,
-    end: number,
-    completed: number,
-    isContinued: boolean,
-  ): boolean {
+  /** A command has run by the time its reply begins, so that is when its keys are checked. */
+  limit(sink: Sink, count: number): number {
+    const { repliedCount, isCut } = this.#demux!;
+    this.#isContinued = isCut;
+    if (isCut) return 1;
+    this.#probeNumber = 0;
+    if (!this.#isChecking || sink.ignoresMarks === true) return count;
+    this.#keys.settle(repliedCount);
+    const last = repliedCount + Math.min(count, CHECKED_MAX);
+    const unmarkedCount = Math.min(this.#keys.findMarkedRead(last) - 1, last) - repliedCount;
+    if (unmarkedCount > 0) return unmarkedCount;
+    this.#probeNumber = this.#probeCount + 1;
+    if (!this.#isCovered) this.#gate.acks.cover(this);
+    this.#isCovered = true;
+    return 1;
+  }
+
+  hold(sink: Sink, buffer: Buffer, start: number, end: number, completed: number): boolean {
+    if ((this.#probeNumber === 0 || this.#isContinued) && !this.delays(sink)) return false;
     const { repliedCount, isError, isCut } = this.#demux!;
-    // A command has run by the time its reply begins, so the first part of a reply decides for the others.
-    const isChecked = this.#isChecking && !isContinued && sink.isInternal !== true;
-    const isMarked = this.#keys.settle(repliedCount + Number(isCut), isChecked);
-    if (!isMarked && !this.delays(sink)) return false;
     const bytes = Buffer.from(buffer.subarray(start, end));
-    const probeNumber = isMarked ? this.#probeCount + 1 : 0;
-    const held = { sink, bytes, completed, repliedCount, isError, isCut, probeNumber };
+    const held = {
+      sink,
+      bytes,
+      isError,
+      isCut,
+      completed,
+      repliedCount,
+      probeNumber: this.#probeNumber,
+    };
     this.#held.add(held);
     this.#account(held, 1);
     if (this.#bytes > MAX_BUFFERED_BYTES) this.#connection.pauseReading(true);
-    if (isMarked && !this.#isCovered) this.#gate.acks.cover(this);
-    this.#isCovered ||= isMarked;
     return true;
+  }
+
+  /** Called after `demux` has delivered. Marked replies fail at once while writes do, because no replica responds. */
+  afterDelivery(): void {
+    if (this.#held.size > 0 && (this.#isDropping || this.#gate.acks.refusesWrites)) this.#expire();
   }
 
   seal(): void {
@@ -108,6 +138,10 @@ export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Sou
   release(isReplicated: boolean): void {
     // Without the replicas, only the permit shows that no other server has become the master.
     if (!isReplicated && !this.#gate.isOpen) return this.abort('lost');
+    this.#deliver();
+  }
+
+  #deliver(): void {
     if (this.#bytes > MAX_BUFFERED_BYTES) this.#connection.pauseReading(false);
     const waiting = new Set<object>();
     // A sink may close the connection, which empties the set.
@@ -124,11 +158,30 @@ export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Sou
     this.#connection.onReleased();
   }
 
-  /** Closes the connection if any replies depended on the probe that has failed. */
+  /** Ends a probe that has failed. If the master is lost, closing the connection has the reads sent again. */
   abort(loss: 'lost' | 'timeout'): void {
     const [oldest] = this.#held;
-    if (oldest !== undefined && oldest.probeNumber <= this.#probeCount)
-      this.#connection.abort(loss);
+    if (oldest === undefined || oldest.probeNumber > this.#probeCount) return;
+    if (loss === 'timeout') this.#expire();
+    else this.#connection.abort(loss);
+  }
+
+  // Cold path: only while no replica responds.
+  /** Replaces every marked reply with an error, and delivers all replies. */
+  #expire(): void {
+    for (const held of this.#held) {
+      if (held.probeNumber === 0) continue;
+      this.#account(held, -1);
+      this.#isDropping = held.completed === 0;
+      if (this.#isDropping) this.#held.delete(held);
+      else
+        this.#account(
+          Object.assign(held, { bytes: REPLY_UNCONFIRMED, isError: true, probeNumber: 0 }),
+          1,
+        );
+    }
+    this.#connection.pauseReading(false);
+    this.#deliver();
   }
 
   /** Returns how many of the socket's `repliedCount` replies are not older than the oldest that is held. */
@@ -150,6 +203,7 @@ export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Sou
       this.#account(held, -1);
     }
     this.#held.clear();
+    this.#isDropping = false;
     runs.push({ sink: null, count: repliedCount - listed });
     return runs.filter(({ count }) => count > 0).concat(queue.takeAll());
   }

@@ -12,6 +12,8 @@ const MOVED_PREFIX = Buffer.from('-MOVED ');
 export interface ReplyReceiver<Source> {
   /** True for the proxy's own commands, which are not counted in the metrics. */
   readonly isInternal?: boolean;
+  /** True if no client sees the data in the reply, which therefore need not be confirmed. See `held-reads.ts`. */
+  readonly ignoresMarks?: boolean;
   /** Discards a partially received reply after the connection was lost. */
   discardPartialReply?(): void;
   /** Like `discardPartialReply`, for a receiver that buffers only some replies. Returns `false` if it is too late. */
@@ -25,18 +27,10 @@ export interface ReplyReceiver<Source> {
 
 /** May keep a delivery from its receiver for a while. */
 export interface ReplyHolder<Receiver> {
-  /**
-   * Takes the arguments of `onReplyBytes`, and returns `true` if it has copied the bytes to deliver them later.
-   * @param isContinued True if they continue a reply, in which case they contain no other.
-   */
-  hold(
-    receiver: Receiver,
-    bytes: Buffer,
-    start: number,
-    end: number,
-    completed: number,
-    isContinued: boolean,
-  ): boolean;
+  /** Called before each delivery. Returns how many of the receiver's next `count` replies it may contain. */
+  limit(receiver: Receiver, count: number): number;
+  /** Takes the arguments of `onReplyBytes`, and returns `true` if it has copied the bytes to deliver them later. */
+  hold(receiver: Receiver, bytes: Buffer, start: number, end: number, completed: number): boolean;
 }
 
 /** Distributes a server's reply stream to the waiting receivers without copying or retaining it. */
@@ -152,7 +146,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
       const receiver = queue.headSink();
       if (receiver === null) return MALFORMED;
       const start = pos;
-      let left = isContinued && holder !== null ? 1 : queue.headCount();
+      let left = holder === null ? queue.headCount() : holder.limit(receiver, queue.headCount());
       if (allowed < left) left = allowed;
       let completed = 0;
       let isValid = true;
@@ -199,10 +193,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
       this.repliedCount += completed;
       if (this.isError && receiver.isInternal !== true) this.errorCount += completed;
       // The replies before a protocol error are valid, and may complete one that was partially delivered.
-      if (
-        pos > start &&
-        holder?.hold(receiver, buffer, start, pos, completed, isContinued) !== true
-      )
+      if (pos > start && holder?.hold(receiver, buffer, start, pos, completed) !== true)
         receiver.onReplyBytes(source, buffer, start, pos, completed);
       if (!isValid) return MALFORMED;
     }

@@ -35,6 +35,7 @@ export type TextCallback = (text: string | null, loss?: BackendLoss) => void;
 export class ReplyText implements ReplySink {
   readonly owner: ReplySink['owner'];
   readonly isInternal: boolean;
+  readonly ignoresMarks: boolean;
   readonly #onText: TextCallback;
   #text = '';
 
@@ -45,7 +46,7 @@ export class ReplyText implements ReplySink {
    */
   constructor(onText: TextCallback, isInternal = true, owner: ReplySink['owner'] = null) {
     this.owner = owner;
-    this.isInternal = isInternal;
+    this.isInternal = this.ignoresMarks = isInternal;
     this.#onText = onText;
   }
 

@@ -7,7 +7,8 @@ import {
 import { CommandKeys } from './command-keys.ts';
 import type { ConnectionGate } from './connection-gate.ts';
 
-const INITIAL_BYTES = 16_384;
+/** The buffers grow on demand, because thousands of blocked clients may each have a connection. */
+const EMPTY: Buffer = Buffer.alloc(0);
 /** Buffers larger than this are not reused. */
 const MAX_REUSED_BYTES = 1_048_576;
 
@@ -35,10 +36,10 @@ export class UnackedReplies implements AckWaiter {
   /** For the statistics only: the writes that were sent before the last `seal`. */
   #sealedWriteCount = 0;
   /** The first `#length` bytes are the replies that wait for the next probe. */
-  #bytes: Buffer = Buffer.allocUnsafe(INITIAL_BYTES);
+  #bytes: Buffer = EMPTY;
   #length = 0;
   /** The first `#sealedLength` bytes are the replies that wait for the probe in flight. */
-  #sealed: Buffer = Buffer.allocUnsafe(INITIAL_BYTES);
+  #sealed: Buffer = EMPTY;
   #sealedLength = 0;
   /** True while reading from the server is paused because too much is buffered. */
   #isPaused = false;
@@ -116,7 +117,7 @@ export class UnackedReplies implements AckWaiter {
     const bytes = this.#sealed;
     const length = this.#sealedLength;
     this.#sealedLength = 0;
-    if (bytes.length > MAX_REUSED_BYTES) this.#sealed = Buffer.allocUnsafe(INITIAL_BYTES);
+    if (bytes.length > MAX_REUSED_BYTES) this.#sealed = EMPTY;
     if (this.#isPaused) this.#pause(false);
     if (length > 0) this.#connection.deliver(bytes, length, isReplicated);
   }
@@ -146,6 +147,8 @@ export class UnackedReplies implements AckWaiter {
 
   #hasMarkedRead(): boolean {
     const { isDedicated } = this.#connection.options;
-    return isDedicated && this.#gate.unconfirmed.needsChecks() && this.keys.readsMarkedKey();
+    return (
+      isDedicated && this.#gate.unconfirmed.needsChecks() && this.keys.findMarkedRead() < Infinity
+    );
   }
 }

@@ -49,6 +49,11 @@ export function noReplicaReply(address: string): Buffer {
   );
 }
 
+/** The error for a read whose data has a write that the replicas have not confirmed in time. */
+export const REPLY_UNCONFIRMED: Buffer = errorReply(
+  'NOREPLICAS The data may include a write that no replica has confirmed; retry once the shard has a replica in sync',
+);
+
 /** Encodes the error for a command that was sent, but whose reply did not arrive. */
 export function unknownOutcomeReply(address: string, loss: 'lost' | 'timeout'): Buffer {
   return errorReply(

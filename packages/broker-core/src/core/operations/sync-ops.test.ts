@@ -159,7 +159,10 @@ describe('the broker lease', () => {
     const scenario = new Scenario().markAllInSync();
     const { store } = scenario;
     store.must({ kind: 'change-config', name: DEMO, changes: [['durability', 'replicated']] });
-    store.context = { ...store.context, unreachable: missed.map((each) => each.map((n) => proxyAt(n))) };
+    store.context = {
+      ...store.context,
+      unreachable: missed.map((each) => each.map((n) => proxyAt(n))),
+    };
     scenario.relay(buildSyncRequest(scenario.shard(A1), 'lease'));
     expect(getSyncState(scenario.shard(A1).sync)).toBe(expected);
   });
