@@ -85,6 +85,7 @@ export class UnackedReplies implements AckWaiter {
     if (!this.#isCovered) {
       this.#isCovered = true;
       this.#acks.cover(this);
+      this.#gate.unconfirmed.joinProbe();
     }
     const needed = this.#length + length;
     if (needed > this.#bytes.length) {

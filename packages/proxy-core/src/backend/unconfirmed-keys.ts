@@ -54,6 +54,13 @@ export class UnconfirmedKeys implements AckWaiter {
     return true;
   }
 
+  /** Includes the orphans in the probe that a write has just requested, which saves them one of their own. */
+  joinProbe(): void {
+    if (!this.#isTracked) return;
+    this.#markNewTerm();
+    this.#confirmOrphans();
+  }
+
   /** Takes over the mark of a write whose outcome is unknown. */
   adopt(key: number): void {
     if (this.#orphans.has(key)) this.marks.remove(key);
