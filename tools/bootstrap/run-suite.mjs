@@ -2,7 +2,6 @@
 // then loads it into this process.
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { guardEpochsUntilExit } from '../testkit/src/epoch-guard.ts';
 import { installNetworkTools } from './apt.mjs';
 import { fetchFromConda } from './conda.mjs';
 import { hasUsableDocker, installContainerLab } from './containers.mjs';
@@ -122,7 +121,11 @@ if (suite === undefined) {
   if (!isHelp && tool !== 'release') ensureRedisServer(setting);
   if (!isHelp && !suite.needsRedis) selectServer(root, process.env);
   if (!isHelp) suite.install?.(setting);
-  if (tool !== 'release' && !suite.hasOwnRoot) guardEpochsUntilExit();
+  if (tool !== 'release' && !suite.hasOwnRoot) {
+    // Loaded by its path like the suite, because the bootstrap depends on no package.
+    const guard = await import(new URL('../testkit/src/epoch-guard.ts', import.meta.url).href);
+    guard.guardEpochsUntilExit();
+  }
   const file = path.join(root, 'tools', tool, 'src', suite.file ?? `${name}/cli.ts`);
   // The suite parses `argv`, and may run it again in a namespace.
   process.argv = [process.execPath, file, ...args];

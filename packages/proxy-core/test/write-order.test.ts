@@ -116,6 +116,8 @@ test('keeps the order in the sockets of a stalled server, across threads and por
   const thaw = freeze(server);
   const pipes = await Promise.all(addresses.map((each, i) => pipeLikeNc(each, `{b}nc${i}`)));
   await timeOutAndRetry(all);
+  // The stall outlasts the closes. Otherwise a thread could get a client's replies before it has seen the close.
+  await all.at(-1)!.second.timeOut(TIMEOUT_MS);
   thaw();
   for (const finishNc of pipes) expect(await finishNc()).toBe(NC_COUNT);
   expect(await findOverwritten(all, server)).toEqual([]);
