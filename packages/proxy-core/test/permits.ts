@@ -66,7 +66,8 @@ export async function startShard(
   await put(pair, 'first', '1');
   setPermit(LEASE);
   const [client, direct] = [await connect(), await connect(master.address)];
-  expect(await query(client, 'GET first')).toBe('1');
+  // A new master serves reads once its replica has responded, which can take longer than a short hold time.
+  await expect.poll(() => query(client, 'GET first')).toBe('1');
   return { ...pair, client, direct, connect, setPermit, setDurability, swapRoles };
 }
 
