@@ -28,6 +28,9 @@ const WRITES = {
   command: (value: string) => `SET ${key} ${value}`,
   script: (value: string) => `EVAL ${SCRIPT} 1 ${key} ${value}`,
   transaction: (value: string) => `MULTI;SET ${key} ${value};EXEC`,
+  // A script has no probe for free memory, whose reply the frozen relay would hold back.
+  'cross-shard transaction': (value: string) =>
+    `MULTI;DEL ${localKey};EVAL ${SCRIPT} 1 ${key} ${value};EXEC`,
   split: (value: string) => `MSET ${localKey} ${value} ${key} ${value}`,
 };
 
@@ -122,6 +125,9 @@ describe('a receiver that gains a slot between two commands', () => {
     ['script', 'transaction', {}],
     ['transaction', 'split', {}],
     ['split', 'script', {}],
+    ['cross-shard transaction', 'command', {}],
+    ['command', 'cross-shard transaction', {}],
+    ['cross-shard transaction', 'cross-shard transaction', {}],
     ['command', 'command', { activeRedirection: true }],
     ['command', 'command', { threads: 2 }],
   ] as const)('runs a %s before the %s behind it, %o', async (first, second, options) => {
@@ -182,6 +188,22 @@ describe('a receiver that gains a slot between two commands', () => {
   });
 });
 
+test.each([
+  [key, neighbor],
+  [neighbor, key],
+])('a transaction for %s and %s that is redirected is overtaken on neither', async (...keys) => {
+  // The receiver serves the neighbor from the start, and so could run the second write at once.
+  const { relay, untilReplied, client, promoteReceiver } = await startSwitchover();
+  relay.freeze(['down']);
+  const writes = keys.map((name) => `SET ${name} first`).join(';');
+  const replies = send(client, `MULTI;${writes};EXEC;GETSET ${neighbor} second`);
+  await untilReplied('second');
+  await promoteReceiver();
+  relay.thaw();
+  expect((await replies).at(-1)).toBe('first');
+  expect(await send(client, `GET ${key};GET ${neighbor}`)).toEqual(['first', 'second']);
+});
+
 test('keeps the order if a slot handover ends between two commands', async () => {
   const fixture = await MigrationFixture.start(2);
   onTestFinished(() => fixture.stop());
@@ -233,13 +255,14 @@ describe('a transaction that waits for a local server, and is resent to a receiv
     expect(replies).toEqual(['OK', 'OK', 'QUEUED', 'QUEUED', '[a,PONG]', 'b']);
   });
 
-  test('with several slots, is redirected only if no other command is in flight', async () => {
-    const transaction = `MULTI;SET ${key} b;SET ${neighbor} b;EXEC`;
-    expect((await sendDuringFailover(transaction)).at(-1)).toBe('[OK,OK]');
-    const replies = await sendDuringFailover(`SET ${key} a;${transaction};GET ${key}`);
-    const discarded: unknown = expect.stringMatching(/^EXECABORT .* being migrated/);
-    expect(replies).toEqual(['OK', 'OK', 'QUEUED', 'QUEUED', discarded, 'a']);
-  });
+  test.each([neighbor, localKey])(
+    'is redirected in order with a second key, %s',
+    async (second) => {
+      const transaction = `MULTI;GETSET ${key} b;DEL {${second}}none;EXEC`;
+      const replies = await sendDuringFailover(`SET ${key} a;${transaction};GET ${key}`);
+      expect(replies).toEqual(['OK', 'OK', 'QUEUED', 'QUEUED', '[a,0]', 'b']);
+    },
+  );
 });
 
 test('sends a fence only after a redirect', async () => {

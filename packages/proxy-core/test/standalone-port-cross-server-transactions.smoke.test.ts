@@ -170,14 +170,14 @@ describe.each([1, 2])('%i event loops', (threads) => {
     }
   });
 
-  test('executes no part when one server is out of memory', async () => {
-    const full = shards.redis[0]!;
+  test.each([0, 3])('executes no part when server %i is out of memory', async (index) => {
+    const full = shards.redis[index]!;
     await using server = await RawClient.connect(full.address);
     await server.command('CONFIG', 'SET', 'maxmemory', '1');
     const lines = ['MULTI', `SET ${b} 1`, `MSET ${c} 1 ${a} 1`, `SET ${d} 1`, 'EXEC'];
     await expect.poll(async () => (await client.query(...lines))[4]).toMatch(/^EXECABORT/);
     const before = await client.query(`DEL ${a} ${b} ${c} ${d}`, ...lines);
-    expect(before[3]).toMatch(/^OOM /);
+    expect(before[5]).toMatch(/^EXECABORT .*: OOM /);
     await server.command('CONFIG', 'SET', 'maxmemory', '0');
     expect(await client.query(`EXISTS ${a} ${b} ${c} ${d}`)).toEqual(['0']);
   });

@@ -208,7 +208,7 @@ test('reroutes a queued transaction as a unit to the proxy that now owns its slo
   expect(await toPeer).toEqual([...executed, '[1 e 1]', 'PONG', '1']);
 });
 
-test('rejects a rerouted transaction as a unit when the target proxy has stale metadata', async () => {
+test('retries a rerouted transaction in order when the target proxy has stale metadata', async () => {
   await shards.stop();
   shards = await Shards.start(2, { backendRetryDelayMs: 20 });
   await shards.sendMetadata(AT_FIRST);
@@ -222,11 +222,8 @@ test('rejects a rerouted transaction as a unit when the target proxy has stale m
   const late = other.query(`GET ${x}`);
   await waitUntilDispatched(0);
   await shards.sendMetadata([['0-16383', 1, 1]], { to: [1] });
-  expect((await waiting).slice(3)).toEqual([
-    'EXECABORT Transaction discarded because its slots are being migrated.',
-    '(nil)',
-  ]);
-  expect(await late).toEqual(['(nil)']);
+  expect((await waiting).slice(3)).toEqual(['[1 1]', '1']);
+  expect(['(nil)', '1']).toContain((await late)[0]);
 });
 
 test.each([

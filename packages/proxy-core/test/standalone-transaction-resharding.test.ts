@@ -118,27 +118,27 @@ test('routes the other parts by the current table after the watched part has run
 
 test('does not say EXECABORT for a rejected part when another part ran', async () => {
   const client = await shards.connect();
-  await client.query('MULTI', `INCR ${local}`, `INCR ${stays}`);
-  await configure(0, 'maxmemory', '1');
-  const [reply] = await client.query('EXEC');
-  await configure(0, 'maxmemory', '0');
-  expect(reply).toMatch(/^\[ERR Transaction partially executed, .*: OOM .* 1\]$/);
+  // A server is not asked first about a command that needs no memory.
+  await configure(0, 'min-replicas-to-write', '1');
+  const replies = await client.query('MULTI', `DEL ${local}`, `INCR ${stays}`, 'EXEC');
+  await configure(0, 'min-replicas-to-write', '0');
+  expect(replies[3]).toMatch(/^\[ERR Transaction partially executed, .*: NOREPLICAS .* 1\]$/);
 });
 
 test('does not say EXECABORT when one part was rejected and another may have run', async () => {
   await using direct = await RawClient.connect(shards.redis[0]!.address);
   await using remote = await RawClient.connect(shards.redis[1]!.address);
   const client = await shards.connect();
-  await client.query('MULTI', `INCR ${local}`, `INCR ${stays}`);
+  await client.query('MULTI', `DEL ${local}`, `DEL ${stays}`);
   await direct.command('CLIENT', 'PAUSE', '60000', 'WRITE');
   await remote.command('CLIENT', 'PAUSE', '60000', 'WRITE');
   const reply = client.query('EXEC');
   await Promise.all([direct, remote].map(waitForPausedClient));
   await direct.command('CLIENT', 'KILL', 'TYPE', 'normal');
   await direct.command('CLIENT', 'UNPAUSE');
-  await configure(1, 'maxmemory', '1');
+  await configure(1, 'min-replicas-to-write', '1');
   await remote.command('CLIENT', 'UNPAUSE');
   const [text] = await reply;
-  await configure(1, 'maxmemory', '0');
+  await configure(1, 'min-replicas-to-write', '0');
   expect(text).toMatch(/^ERR .* may have been executed$/);
 });

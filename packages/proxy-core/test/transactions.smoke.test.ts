@@ -106,22 +106,21 @@ describe('Redis compatibility', () => {
     await Promise.all(clients.map((client) => client.close()));
   });
 
-  test('rejects a write to an out-of-memory server when it is queued, and aborts EXEC', async () => {
+  test('aborts EXEC if the server is out of memory by then', async () => {
     const [ours, theirs] = await Promise.all(
       [twins.fixture.proxy.address, twins.reference.address].map(async (address) => {
         await using client = await RawClient.connect(address);
         await using other = await RawClient.connect(address);
         const answers = await recordTranscript(client, ['MULTI', 'SET oom 1']);
         await other.command('CONFIG', 'SET', 'maxmemory', '1');
-        const full = ['EXEC', 'MULTI', 'INCR oom', 'EXEC', 'MULTI', 'SET oom 1'];
-        answers.push(...(await recordTranscript(client, full)));
+        answers.push(...(await recordTranscript(client, ['EXEC'])));
         await other.command('CONFIG', 'SET', 'maxmemory', '0');
-        const after = ['APPEND oom 2', 'EXEC', 'MULTI', 'EXISTS oom', 'APPEND oom 2', 'EXEC'];
+        const after = ['MULTI', 'EXISTS oom', 'APPEND oom 2', 'EXEC'];
         return [...answers, ...(await recordTranscript(client, after))];
       }),
     );
     expect(ours).toEqual(theirs);
-    expect(ours?.[4]).toMatch(/^INCR oom -> -OOM /);
+    expect(ours?.[2]).toMatch(/^EXEC -> -EXECABORT .*: OOM /);
   });
 });
 
@@ -191,8 +190,6 @@ test('reports an unknown outcome and does not retry when the server is lost duri
   const peer = await startScriptedPeer({
     always,
     connections: [
-      // The proxy checks whether the server accepts writes.
-      [{ expect: ['SETRANGE', 'a', '0', ''], reply: ':0\r\n' }],
       [
         { expect: multi, reply: '+OK\r\n' },
         { expect: set, reply: '+QUEUED\r\n' },

@@ -59,6 +59,7 @@ const SUBCOMMANDS = {
   SLOTMAPAGE: { permission: 'PEER', runsOn: 'loop' },
   TRANSACTION: { permission: 'PEER', runsOn: 'loop' },
   WAIT: { permission: 'PEER', runsOn: 'loop' },
+  WRITABLE: { permission: 'PEER', runsOn: 'loop' },
 } as const;
 
 type Table = typeof SUBCOMMANDS;

@@ -94,11 +94,8 @@ export class BackendGroup {
   isFormerMaster = false;
   /** True once a redirect to the server has been followed. It may then have writes even without owning a slot. */
   isRedirectTarget = false;
-  /**
-   * The last tick (`DataLoop.nowMs`) in which the server was known to accept writes, or -1. Transactions in the same
-   * tick then skip the check for an out-of-memory error.
-   */
-  acceptedWritesAtMs = -1;
+  /** For each shard (see `getShard`), the last tick (`DataLoop.nowMs`) in which a probe found that it accepts writes. */
+  readonly acceptedWritesAtMs: Map<number, number> = new Map();
   /** True if a connection was unresponsive at the last tick, e.g. because a script is running. */
   isUnresponsive = false;
   /** True if the server replied BUSY when a client's PING last checked it. */

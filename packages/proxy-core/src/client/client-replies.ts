@@ -223,12 +223,7 @@ export abstract class ClientReplies
     if (this.isClosed) return;
     // Rendering a reply such as that to CLIENT LIST takes far longer than reading its command.
     this.context.loop.budget.charge(bytes.length);
-    if (bytes[0] === ERROR_MARKER) {
-      this.context.counters[this.session.isInternal ? INTERNAL_ERROR_REPLIES : ERROR_REPLIES]!++;
-      this.meter.countError(bytes, 0, bytes.length);
-      // If this redirects another proxy, its later commands for the slot must be redirected too, to stay in order.
-      recordRedirect(this.underlying, bytes);
-    }
+    if (bytes[0] === ERROR_MARKER) this.#recordError(bytes);
     if (this.#pendingReplies === 0 && this.#order === null) {
       this.context.loop.output.appendShared(this, bytes);
       return;
@@ -236,6 +231,30 @@ export abstract class ClientReplies
     const order = this.#order ?? this.#enterOrder();
     order.pushLocal(bytes);
     this.limitBuffered(order.bufferedBytes);
+  }
+
+  #recordError(error: Buffer): void {
+    this.context.counters[this.session.isInternal ? INTERNAL_ERROR_REPLIES : ERROR_REPLIES]!++;
+    this.meter.countError(error, 0, error.length);
+    // If this redirects another proxy, its later commands for the slot must be redirected too, to stay in order.
+    recordRedirect(this.underlying, error);
+  }
+
+  // Cold path: only for replies that the proxy assembles.
+  reserveReply(): (reply: Buffer) => void {
+    const order = this.#order ?? this.#enterOrder();
+    const fill = order.reserve();
+    this.#pendingReplies++;
+    return (reply) => {
+      if (this.isClosed) return;
+      if (reply[0] === ERROR_MARKER) this.#recordError(reply);
+      this.session.window.replyBytes += reply.length;
+      fill(reply);
+      this.#emit(order, 1);
+      this.settle(1);
+      this.context.loop.output.flush();
+      if (!this.isReading) this.updateReading();
+    };
   }
 
   /** Counts a pending reply that the proxy will produce itself. `settleDeferred` completes it. */

@@ -16,7 +16,7 @@ const STREAMED_BYTES_MIN = 8192;
 
 /** Consecutive replies from one source. A segment is in two lists: that of all segments, and its source's chain. */
 class Segment<Source> {
-  /** The chain of the sender, or `null` for the proxy's own replies, which are complete from the start. */
+  /** The chain of the sender, or `null` for the proxy's own replies. */
   chain: Chain<Source> | null = null;
   /** Number of replies still expected. For a split command, those of all its parts. */
   left = 0;
@@ -158,7 +158,18 @@ export class ReplyOrder<Source> {
     const tail = this.#tail;
     // Extend the last segment if it has the proxy's own replies too, and belongs to the same split command or none.
     const isLocal = tail?.chain === null && tail.merger === null && tail.split === this.#split;
-    this.#retain(isLocal ? tail : this.#insertAfter(tail, this.#split), bytes);
+    this.#retain(isLocal && tail.left === 0 ? tail : this.#insertAfter(tail, this.#split), bytes);
+  }
+
+  // Cold path: only for replies that the proxy assembles.
+  /** Keeps a place for a reply of the proxy. Returns the function that fills it, which retains the bytes. */
+  reserve(): (bytes: Uint8Array) => void {
+    const segment = this.#insertAfter(this.#tail, null);
+    segment.left = 1;
+    return (bytes) => {
+      segment.left = 0;
+      this.#retain(segment, bytes);
+    };
   }
 
   /**

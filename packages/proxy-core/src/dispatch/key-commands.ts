@@ -35,7 +35,6 @@ import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import { usesStringValues } from '../protocol/compressed-arguments.ts';
 import { isKeyAllowed } from './gate.ts';
 import { hasOnlyPlainKeys, prefixKeys } from './prefix-command.ts';
-import { needsWriteProbe } from './write-probe.ts';
 import { namesDatabase } from './validate-command.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';
 import { recordWrite, recordWrites } from '../forwarding/record-writes.ts';
@@ -145,12 +144,9 @@ function queueInSlot(
   id: number,
   slot: number,
 ): boolean {
-  const { groups, slots } = client.context;
+  const { slots } = client.context;
   const isInSlot = slot >= 0 && (transaction.slot === slot || transaction.slot === SLOT_NONE);
   if (!isInSlot || slots[slot]! < 0 || isScript(id) || hasFlag(id, COMMAND_FLAG.NO_MULTI))
-    return false;
-  // The slow path asks the server whether it accepts writes, and reports an error such as OOM.
-  if (transaction.serverError !== null || needsWriteProbe(client, id, groups[slots[slot]!]!))
     return false;
   // Only some server versions have this command, and none has confirmed it yet.
   if (isOptional(id) && !client.context.discovered.byName.has(commandName(id))) return false;

@@ -116,6 +116,13 @@ export function areTogether({ table }: Routes, slots: Iterable<number>): boolean
   return true;
 }
 
+/** Like `areTogether`, but also tells the shards of another proxy apart. Commands for one shard share a connection. */
+export function isOneShard(routes: Routes, slots: Iterable<number>): boolean {
+  const [first = SLOT_NONE] = slots;
+  const group = routes.groups[routes.table.slots[first] ?? -1];
+  return areTogether(routes, slots) && (group === undefined || group.pickSlot(slots) >= 0);
+}
+
 /** Checks whether any of these slots is blocked. */
 export function isAnySlotBlocked({ slots, table }: Routes, requested: Iterable<number>): boolean {
   // `slots` is a copy of the table's array only while some slot is blocked.

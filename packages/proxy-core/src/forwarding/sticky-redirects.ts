@@ -14,7 +14,7 @@ import { isPeerProxy } from './escaped-errors.ts';
 interface RedirectedSlots {
   /** The slots of the routing table at the last redirect. */
   readonly last: Int16Array;
-  /** Negative for each slot that was not served here at any one of the redirects since the last fence. */
+  /** Negative for each slot that was not served here, or was turned away, at any redirect since the last fence. */
   readonly merged: Int16Array;
 }
 
@@ -42,9 +42,24 @@ export function redirectBlockedSlots(client: Client): void {
   if (isPeerProxy(client) && redirected.get(client)?.last !== slots) addSlots(client, slots);
 }
 
+/**
+ * Called after a transaction was answered with `error`. If that is a redirect, its other slots stay redirected too,
+ * because the peer resends it as a whole.
+ * @param slots `null` stands for all slots.
+ */
+export function recordRedirectedSlots(
+  client: Client,
+  error: Buffer,
+  slots: Iterable<number> | null,
+): void {
+  const merged = parseRedirection(error) === null ? undefined : redirected.get(client)?.merged;
+  if (slots === null) merged?.fill(-1);
+  else if (merged !== undefined) for (const slot of slots) merged[slot] = -1;
+}
+
 function addSlots(client: Client, slots: Int16Array): void {
   const earlier = redirected.get(client);
-  const merged = earlier?.merged.map((owner, slot) => Math.min(owner, slots[slot] ?? -1)) ?? slots;
+  const merged = slots.map((owner, slot) => Math.min(owner, earlier?.merged[slot] ?? 0));
   redirected.set(client, { last: slots, merged });
   client.session.slowPath |= SLOW_PATH.REDIRECTED;
 }

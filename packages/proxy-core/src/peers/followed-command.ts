@@ -25,8 +25,13 @@ import type { BackendGroup } from '../backend/backend-pool.ts';
 import { BufferingSink, replyBytesMax, tooLargeReply } from '../request/buffering-sink.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
-import type { RetryBudget, Redirected, RedirectedRequest } from '../request/redirects.ts';
-import { RetriedCommand, type ReplyCallback } from './retried-command.ts';
+import type {
+  RetryBudget,
+  Redirected,
+  RedirectedRequest,
+  ReplyCallback,
+} from '../request/redirects.ts';
+import { RetriedCommand } from './retried-command.ts';
 import {
   getCompression,
   type CompressedCommand,

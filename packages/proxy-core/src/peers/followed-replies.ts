@@ -15,11 +15,12 @@ import type {
   FinishReply,
   FollowingSink,
   RedirectedRequest,
+  ReplyCallback,
   ReservedSink,
+  Retry,
 } from '../request/redirects.ts';
 import { findCommandSlot, followCommand, sendToSlotOwner } from './followed-command.ts';
-import { OrderedRetries, type Retry } from './ordered-retries.ts';
-import type { ReplyCallback } from './retried-command.ts';
+import { OrderedRetries } from './ordered-retries.ts';
 import { isAmbiguousError } from './script-envelope.ts';
 
 /** How long a proxy that has rejected a part with several slots gets one part per slot. */
@@ -169,7 +170,7 @@ export class FollowedReplies implements FollowingSink {
       if (usesTable) sendToSlotOwner(client, source.binding, command, onDone, slot);
       else followCommand(client, source, request, onDone);
     };
-    this.#retry(source, { redirection, slot, rejected: { command, error }, send, onReply });
+    this.retry(source, { redirection, slots: [slot], rejected: { command, error }, send, onReply });
   }
 
   /**
@@ -178,20 +179,22 @@ export class FollowedReplies implements FollowingSink {
    */
   reserve(
     source: BackendConnection,
-    slot: number,
+    slots: readonly number[],
     redirection: Redirection,
     send: (output: ReservedSink, usesTable: boolean) => void,
   ): void {
-    this.#retry(source, {
+    this.retry(source, {
       redirection,
-      slot,
+      slots,
       rejected: null,
       send: (usesTable, onDone) => send(new ReservedReply(this.#client, onDone), usesTable),
       onReply: this.#addPlaceholder(source),
     });
   }
 
-  #retry(source: BackendConnection, retry: Retry): void {
+  retry(source: BackendConnection, retry: Retry): void {
+    // Block the client's later commands, so that they cannot overtake the redirected one.
+    this.#client.holdInput();
     (this.#retries ??= new OrderedRetries(this.#client, source)).add(retry);
   }
 

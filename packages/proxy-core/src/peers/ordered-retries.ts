@@ -1,34 +1,14 @@
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import { sendOnce } from '../backend/reply-text.ts';
-import { errorReply } from '../protocol/replies.ts';
+import { errorReply, isExecAbort } from '../protocol/replies.ts';
 import type { Client } from '../request/context.ts';
-import type { Redirection } from '../routing/read-redirection.ts';
+import type { Retry } from '../request/redirects.ts';
 import { Overtaking } from './overtaking.ts';
-import type { ReplyCallback } from './retried-command.ts';
 
 const REPLY_OVERTAKEN = errorReply(
   'TRYAGAIN the command was not executed, because its slot was moving and a later command for it has already run',
 );
-
-/** A command or transaction that was not executed. */
-export interface Retry {
-  readonly redirection: Redirection;
-  /** The slot of the keys, or a negative number if there are none. */
-  readonly slot: number;
-  /** The command and the reply to its first attempt, or `null` for a transaction. */
-  readonly rejected: { readonly command: Buffer; readonly error: Buffer } | null;
-  /** Sends it again. `usesTable` is set if the redirection is outdated, so that the routing table should be used. */
-  readonly send: (usesTable: boolean, onDone: ReplyCallback) => void;
-  /** Passes the final reply to the client. Its second argument is false for this proxy's own errors. */
-  readonly onReply: ReplyCallback;
-}
-
-interface SlotQueue {
-  readonly retries: Retry[];
-  /** Index of the command in flight. */
-  next: number;
-}
 
 /** The retries that wait for the replies to the client's other commands in flight. */
 interface Batch {
@@ -49,7 +29,7 @@ interface Batch {
  * - A command that a later one has overtaken cannot run in order anymore, so it fails. Another proxy never lets that
  *   happen (`backend/redirect-fence.ts`), but a Redis Cluster node or undermoon 0.6 does if it gains the slot, or its
  *   outage ends, in the middle of a pipeline.
- * - The target may turn a command away and accept the next, so each slot has one retry in flight at a time.
+ * - The target may turn a command away and accept the next, so a retry waits for the earlier ones of its slots.
  *
  * `forwarding/command-order.ts` covers TRYAGAIN, commands across slots and changes of the routing table.
  */
@@ -58,8 +38,8 @@ export class OrderedRetries {
   readonly #source: BackendConnection;
   /** The retries that wait for the PING, or `null` if none is in flight. */
   #batch: Batch | null = null;
-  /** The retries that have started, by slot. Each queue has one in flight. */
-  readonly #bySlot = new Map<number, SlotQueue>();
+  /** The last unfinished retry of each slot. It resolves with its error if no backend has accepted it. */
+  readonly #lastBySlot = new Map<number, Promise<Buffer | null>>();
 
   constructor(client: Client, source: BackendConnection) {
     this.#client = client;
@@ -112,7 +92,7 @@ export class OrderedRetries {
   /** Returns the error for a command that must not be retried anymore, or else `null`. */
   #checkOvertaken(batch: Batch, retry: Retry, index: number): Buffer | null {
     const { overtaking, passedCount } = batch;
-    const { redirection, slot, rejected } = retry;
+    const { redirection, slots, rejected } = retry;
     // No later command has run.
     if (index >= passedCount) return null;
     // The node's outage has ended in the middle of the pipeline, so the client gets the node's own error.
@@ -121,37 +101,42 @@ export class OrderedRetries {
     const isOvertaken =
       rejected !== null && this.#source.options.kind.redirectsPerCommand
         ? overtaking.hasKeyOf(rejected.command, index)
-        : overtaking.hasSlot(slot, index);
+        : slots.some((slot) => overtaking.hasSlot(slot, index));
     return isOvertaken ? REPLY_OVERTAKEN : null;
   }
 
   #enqueue(retry: Retry): void {
-    const existing = this.#bySlot.get(retry.slot);
-    if (existing !== undefined) existing.retries.push(retry);
-    else {
-      const queue = { retries: [retry], next: 0 };
-      this.#bySlot.set(retry.slot, queue);
-      this.#send(queue, retry);
-    }
+    const last = this.#lastBySlot;
+    const done = this.#sendAfter(
+      retry.slots.flatMap((slot) => last.get(slot) ?? []),
+      retry,
+    );
+    for (const slot of retry.slots) last.set(slot, done);
+    void done.then(() =>
+      retry.slots.forEach((slot) => last.get(slot) === done && last.delete(slot)),
+    );
   }
 
-  /** Sends the current retry of a slot's queue, and the next one when its final reply has arrived. */
-  #send(queue: SlotQueue, { slot, redirection, send, onReply }: Retry): void {
-    const client = this.#client;
-    const onDone: ReplyCallback = (reply, isFromPeer, isAbandoned = false) => {
-      const next = queue.retries[++queue.next];
-      // `isAbandoned` means that no backend has accepted the command.
-      // The rest fails too, or each command of a long pipeline would wait for its own deadline in turn.
-      if (next === undefined || isAbandoned) this.#bySlot.delete(slot);
-      onReply(reply, isFromPeer);
-      if (next === undefined || client.isClosed) return;
-      // A retry can fail synchronously, and a long queue would then overflow the stack.
-      if (!isAbandoned) queueMicrotask(() => this.#send(queue, next));
-      else for (const rest of queue.retries.slice(queue.next)) rest.onReply(reply, false);
-    };
+  /** Sends a retry once the `earlier` ones have their final replies. Resolves like the values of `#lastBySlot`. */
+  async #sendAfter(
+    earlier: readonly Promise<Buffer | null>[],
+    { slots, redirection, send, onReply }: Retry,
+  ): Promise<Buffer | null> {
+    const error = (await Promise.all(earlier)).find(Boolean) ?? null;
+    // If no backend has accepted an earlier one, this fails too. Otherwise each command of a long pipeline would wait
+    // for its own deadline in turn.
+    if (error !== null) onReply(error, false);
+    if (error !== null || this.#client.isClosed) return error;
     // Once the slot's first retry has got through, the rest use the routing table if their redirect names no target or
     // came from another proxy (`speaksUmctl`), which may have been behind. Otherwise each would wait for a timer tick.
     const isOutdated = redirection.target === null || this.#source.options.kind.speaksUmctl;
-    send(queue.next > 0 && slot >= 0 && isOutdated, onDone);
+    const usesTable = earlier.length > 0 && (slots[0] ?? -1) >= 0 && isOutdated;
+    return new Promise((resolve) =>
+      send(usesTable, (reply, isFromPeer, isAbandoned = false) => {
+        // A transaction whose keys have been divided among servers says nothing about the next command.
+        resolve(isAbandoned && !isExecAbort(reply) ? reply : null);
+        onReply(reply, isFromPeer);
+      }),
+    );
   }
 }

@@ -5,14 +5,7 @@ import { BufferingSink, tooLargeReply } from '../request/buffering-sink.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendLoss } from '../backend/lost-replies.ts';
 import type { Client } from '../request/context.ts';
-import type { RetryBudget, Repeated } from '../request/redirects.ts';
-
-/**
- * Receives the final reply to a command.
- * @param isFromPeer Set if the reply came from another proxy.
- * @param isAbandoned Set if the reply is this proxy's own error because no backend accepted the command.
- */
-export type ReplyCallback = (reply: Buffer, isFromPeer: boolean, isAbandoned?: boolean) => void;
+import type { Repeated, ReplyCallback, RetryBudget } from '../request/redirects.ts';
 
 export interface RetryCallbacks {
   readonly onReply: ReplyCallback;

@@ -113,6 +113,10 @@ export function execAbortReply(cause: Buffer): Buffer {
   return errorReply(`EXECABORT Transaction discarded because of: ${text}`);
 }
 
+export function isExecAbort(reply: Buffer): boolean {
+  return reply.toString('latin1', 0, 11) === '-EXECABORT ';
+}
+
 export function isError(reply: Uint8Array): boolean {
   return reply[0] === 0x2d;
 }

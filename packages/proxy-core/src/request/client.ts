@@ -124,6 +124,11 @@ export interface ClientBase extends Waiting, ReplySink {
   ): boolean;
   /** Expects `count` (default 1) more replies from a backend, which another sink receives and passes on. */
   expectReplies(backend: BackendConnection, count?: number): void;
+  /**
+   * Keeps the place of a reply that the proxy produces later, and returns the function that supplies it. Unlike with
+   * `deferReply`, the client's next commands run meanwhile. The reply must not be modified afterwards.
+   */
+  reserveReply(): (reply: Buffer) => void;
   /** Makes the replies that are sent or expected until `endSplit` the parts of one reply. */
   beginSplit(merger: ReplyMerger): void;
   endSplit(): void;

@@ -76,6 +76,26 @@ export interface RedirectedRequest {
   readonly redirection: Redirection;
 }
 
+/**
+ * Receives the final reply to a command.
+ * @param isFromPeer Set if the reply came from another proxy.
+ * @param isAbandoned Set if the reply is this proxy's own error because no backend accepted the command.
+ */
+export type ReplyCallback = (reply: Buffer, isFromPeer: boolean, isAbandoned?: boolean) => void;
+
+/** A command or transaction that was not executed. */
+export interface Retry {
+  readonly redirection: Redirection;
+  /** The slots of the keys. A command without exactly one slot has a negative number instead. */
+  readonly slots: readonly number[];
+  /** The command and the reply to its first attempt, or `null` for a transaction. */
+  readonly rejected: { readonly command: Buffer; readonly error: Buffer } | null;
+  /** Sends it again. `usesTable` is set if the redirection is outdated, so that the routing table should be used. */
+  readonly send: (usesTable: boolean, onDone: ReplyCallback) => void;
+  /** Receives the argument of `onDone`, or an error if the retry fails without being sent. */
+  readonly onReply: ReplyCallback;
+}
+
 /** Receives the final reply to a redirected transaction. */
 export interface ReservedSink extends ReplySink {
   /** Fails the transaction, and the retries that wait for it, because no backend has accepted it. */
@@ -99,16 +119,18 @@ export interface FollowingSink extends ReplySink {
     transactionSlot?: number,
   ): void;
   /**
-   * Keeps the place of a redirected transaction for one slot among the client's replies and retries.
+   * Keeps the place of a redirected transaction among the client's replies and retries.
    * @param send Called when it is the transaction's turn, unless it fails before. With `usesTable`, the redirection is
    * outdated.
    */
   reserve(
     source: BackendConnection,
-    slot: number,
+    slots: readonly number[],
     redirection: Redirection,
     send: (output: ReservedSink, usesTable: boolean) => void,
   ): void;
+  /** Schedules a retry in its order among those of the client, whose later commands wait. It keeps no place for a reply. */
+  retry(source: BackendConnection, retry: Retry): void;
   /**
    * Accepts a complete reply that another sink received from `source`, and delivers it in order.
    * @param request The command to follow if the reply is a redirection, or else `null`.

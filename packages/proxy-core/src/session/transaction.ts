@@ -65,11 +65,8 @@ export class Transaction {
   forwardedCount = 0;
   /** The error of the first command that could not be queued. If set, EXEC fails. */
   error: Buffer | null = null;
-  /**
-   * The error, such as OOM, that a server returned when it was probed for the write that is about to be queued, or
-   * `null` if there was none.
-   */
-  serverError: Buffer | null = null;
+  /** Set once its servers have been asked whether they accept writes. */
+  isProbed = false;
   /** The slot of the first key, or `SLOT_NONE` if there is no key yet. */
   slot: number = SLOT_NONE;
   readonly scope: TransactionScope;
@@ -169,13 +166,6 @@ export class Transaction {
       if (typeof slots !== 'number') return { command, slots };
       return { command, slots: slots === SLOT_NONE ? NO_SLOTS : [slots] };
     });
-  }
-
-  /** Returns and clears `serverError`. It applies to one command only, because the server's state may change. */
-  takeServerError(): Buffer | null {
-    const error = this.serverError;
-    this.serverError = null;
-    return error;
   }
 
   abort(error: Buffer): void {

@@ -175,7 +175,7 @@ function setOnServers(client: Client, command: Buffer): void {
   const merge: Merge = (sent, replies) => {
     // The command may have changed maxmemory, so recent successful writes no longer prove that there is free
     // memory.
-    for (const group of groups) group.acceptedWritesAtMs = -1;
+    for (const group of groups) group.acceptedWritesAtMs.clear();
     return unlessError(pickFirstReply)(sent, replies);
   };
   sendParts(client, parts, merge, getPartConnections(client, groups, parts));
@@ -226,7 +226,7 @@ async function updateUpstream(client: Client, pairs: readonly Pair[]): Promise<B
     isError(each),
   );
   // maxmemory may have changed, so forget that the server has recently accepted writes.
-  for (const group of servers) group.acceptedWritesAtMs = -1;
+  for (const group of servers) group.acceptedWritesAtMs.clear();
   await refreshLimits(client);
   return error ?? null;
 }

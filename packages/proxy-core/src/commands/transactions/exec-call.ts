@@ -32,7 +32,7 @@ const INTEGER_MARKER = 0x3a;
 const LINE_END = 0x0a;
 const ERROR_BYTES_MAX = 1024;
 /** The reply to a redirected transaction that is not retried. */
-export const REPLY_MOVING: Buffer = errorReply(
+const REPLY_MOVING = errorReply(
   'EXECABORT Transaction discarded because its slots are being migrated.',
 );
 const REPLY_TOO_LARGE = errorReply(

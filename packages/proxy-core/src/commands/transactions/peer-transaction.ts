@@ -1,7 +1,7 @@
 // The receiving side of UMCTL TRANSACTION, in which another proxy (a peer) sends a whole transaction packed into one
 // command. A parked client runs no further commands until it is unparked.
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { COMMAND_ID, resolveCommand } from '@undermoon/commands';
+import { COMMAND_ID, locateKeys, resolveCommand } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import {
   isOneCommand,
@@ -13,6 +13,8 @@ import { errorReply, execAbortReply, movedReply } from '../../protocol/replies.t
 import { createPeerTarget } from '../../routing/routing-table.ts';
 import { Transaction } from '../../session/transaction.ts';
 import { deferIfPaused, type Rerun } from '../../forwarding/paused-commands.ts';
+import { getKeySlots } from '../../forwarding/shard-slots.ts';
+import { checkStickyRedirect, recordRedirectedSlots } from '../../forwarding/sticky-redirects.ts';
 import type { Progress, Span } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
 import {
@@ -134,7 +136,7 @@ function execQueued(client: Client, commands: PackedCommands, runner: CommandRun
   const { session } = client;
   const { transaction } = session;
   if (transaction === null) return 'done';
-  abortIfOwnedByPeer(client, transaction);
+  abortIfRedirected(client, transaction);
   // After CLIENT PAUSE, the whole request is dispatched again, so what has been queued is discarded.
   if (deferIfPaused(client, COMMAND_ID.EXEC, commands.frame, runner.rerun)) {
     session.endTransaction();
@@ -145,8 +147,22 @@ function execQueued(client: Client, commands: PackedCommands, runner: CommandRun
     abandon(client);
     const isMoved = parseRedirection(transaction.error) !== null;
     client.reply(isMoved ? transaction.error : execAbortReply(transaction.error));
+    recordRedirectedSlots(client, transaction.error, findSlots(client, commands));
   }
   return 'done';
+}
+
+/** Returns the slots of all commands, also of those that were not queued, or `null` if those of any are unknown. */
+function findSlots({ context }: Client, commands: PackedCommands): readonly number[] | null {
+  const { secondScanner: scanner, keys } = context;
+  const slots: ReadonlySet<number>[] = [];
+  for (let i = 0; i < commands.count; i++) {
+    const command = commands.at(i);
+    const id = isOneCommand(scanner, command) ? resolveCommand(command.bytes, scanner) : -1;
+    if (id < 0 || locateKeys(id, command.bytes, scanner, keys) <= 0) return null;
+    slots.push(getKeySlots(context, scanner, command.bytes));
+  }
+  return slots.flatMap((each) => [...each]);
 }
 
 /** Queues one command. Returns `false` if the client was parked. */
@@ -181,15 +197,16 @@ function isNotForServers(id: number): boolean {
   );
 }
 
-/** Aborts with MOVED if a third proxy owns any key: a transaction is forwarded only once. */
-function abortIfOwnedByPeer({ context }: Client, transaction: Transaction): void {
-  // Only standalone routes lead to other proxies. Those are the backends from index `peerStart` on.
-  if (!context.isStandalone) return;
-  const { slots, peerStart } = context.table;
+/** Aborts with MOVED if a slot stays redirected, or a third proxy owns it: a transaction is forwarded only once. */
+function abortIfRedirected(client: Client, transaction: Transaction): void {
+  const { isStandalone, table, groups } = client.context;
   for (const slot of transaction.slots) {
-    const target = slots[slot] ?? -1;
-    const group = context.groups[target];
-    if (target < peerStart || group === undefined) continue;
-    transaction.abort(movedReply(slot, createPeerTarget(group.address).movedSuffix));
+    const target = table.slots[slot] ?? -1;
+    // Only standalone routes lead to other proxies. Those are the backends from index `peerStart` on.
+    const peer = isStandalone && target >= table.peerStart ? groups[target] : undefined;
+    const error = peer
+      ? movedReply(slot, createPeerTarget(peer.address).movedSuffix)
+      : checkStickyRedirect(client, slot);
+    if (error !== null) transaction.abort(error);
   }
 }

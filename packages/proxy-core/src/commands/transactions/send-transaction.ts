@@ -6,7 +6,7 @@ import { errorReply } from '../../protocol/replies.ts';
 import type { Transaction } from '../../session/transaction.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
-import { ExecCall, type ExecOwner, REPLY_MOVING } from './exec-call.ts';
+import { ExecCall, type ExecOwner } from './exec-call.ts';
 import type { Client } from '../../request/context.ts';
 import type {
   FollowingSink,
@@ -49,11 +49,14 @@ export function sendTransaction(
  * redirect it. A Redis Cluster node could reject it and execute the next command for the same key.
  */
 export function canPipeline(client: Client, transaction: Transaction, kind: BackendKind): boolean {
-  const { hasSeveralSlots, isForAll, locals, scripts, slot } = transaction;
-  // A plain transaction has keys in exactly one slot, no commands that the proxy runs itself, and no scripts to load.
-  const isPlain =
-    slot >= 0 && !hasSeveralSlots && !isForAll && locals.length + scripts.length === 0;
-  return isPlain && kind.speaksUmctl && client.watching === null && client.tracking === null;
+  return kind.speaksUmctl && !transaction.hasSeveralSlots && isPlain(client, transaction);
+}
+
+/** Checks that a transaction has keys, and nothing that the client's next command could depend on or overtake. */
+export function isPlain({ watching, tracking }: Client, transaction: Transaction): boolean {
+  const { isForAll, locals, scripts, slot } = transaction;
+  const hasExtras = isForAll || locals.length + scripts.length > 0;
+  return slot >= 0 && !hasExtras && watching === null && tracking === null;
 }
 
 interface Route {
@@ -201,17 +204,13 @@ class FollowedExec implements Redirected<Client>, ExecOwner {
     const { client } = this;
     if (client.isClosed) return;
     const { redirects } = client.context;
-    // Retries are ordered per slot, so one with several slots could pass the client's other retries, or fall behind
-    // them.
-    const mayReorder = this.#transaction.hasSeveralSlots && client.pendingReplies > 1;
     // Runs when it is this retry's turn. `usesTable` means that the redirect is outdated, so the routing table decides.
     const start = (output: ReservedSink, usesTable: boolean): void => {
       this.#output = this.#reserved = output;
-      if (mayReorder) this.#fail(REPLY_MOVING);
-      else if (usesTable) redirects.again(this);
+      if (usesTable) redirects.again(this);
       else redirects.follow(this, source.options, redirection);
     };
-    this.#getSink(source).reserve(source, this.#transaction.slot, redirection, start);
+    this.#getSink(source).reserve(source, [...this.slots], redirection, start);
   }
 
   /** Routes an unexecuted transaction again. Returns `false` to leave a pipelined one to its connection. */

@@ -7,6 +7,7 @@ import { encodeCommand } from '@undermoon/resp';
 import {
   errorReply,
   execAbortReply,
+  isExecAbort,
   REPLY_CROSSSLOT,
   REPLY_EXECABORT,
   REPLY_OK,
@@ -20,7 +21,7 @@ import { composeReply } from './exec-call.ts';
 import type { Watching } from '../../request/client.ts';
 import type { Client, ProxyContext } from '../../request/context.ts';
 import { flushEverywhere } from '../scripts/script-commands.ts';
-import { canSplit, execSplit } from './split-exec.ts';
+import { canPipelineSplit, canSplit, execSplit } from './split-exec.ts';
 import {
   canPipeline,
   isPacked,
@@ -30,6 +31,7 @@ import {
 import { cacheTransactionScripts } from '../scripts/script-calls.ts';
 import { areTogether, isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
+import { recordRedirectedSlots } from '../../forwarding/sticky-redirects.ts';
 import { getCompression } from '../../forwarding/compressed-values.ts';
 import { endWatch } from '../blocking/watch-commands.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
@@ -112,18 +114,18 @@ export function exec(client: Client): void {
   if (transaction.database !== null)
     transaction.appendHidden(encodeCommand(['SELECT', `${session.database}`]));
   const error = checkExec(client, transaction);
-  if (error !== null) rejectExec(client, error);
+  if (error !== null) rejectExec(client, transaction, error);
   else if (transaction.forwardedCount > 0 || client.watching !== null) {
     // EXEC first waits for the client's pending replies if it could get out of order with them: when it needs the
-    // connections of another server user, may be redirected, or may run in several parts.
+    // connections of another server user, or could not be retried in order after a redirect.
     const { table } = client.context;
     const kind = getBackendKind(table, table.slots[transaction.slot] ?? 0);
-    const mustAwaitReplies =
-      !isBoundFor(session, transaction.mirrorKind) ||
-      (mayBeRedirected(client, transaction) && !canPipeline(client, transaction, kind)) ||
-      isCrossShard(client, transaction) ||
-      (transaction.canBeSplit && client.watching !== null);
-    if (!mustAwaitReplies) return routeExec(client, transaction);
+    const mayReorder = isSplit(client, transaction)
+      ? !canPipelineSplit(client, transaction)
+      : (mayBeRedirected(client, transaction) && !canPipeline(client, transaction, kind)) ||
+        (transaction.canBeSplit && client.watching !== null);
+    if (!mayReorder && isBoundFor(session, transaction.mirrorKind))
+      return routeExec(client, transaction);
     // The transaction runs as the user that it was authorized for, even if that is deleted while it waits.
     const user = getScriptUser(session, transaction.mirrorKind);
     client.afterReplies(() => execLate(client, transaction, user));
@@ -142,7 +144,7 @@ function execLate(client: Client, transaction: Transaction, user: ScriptUser | n
     return;
   }
   const error = checkExec(client, transaction);
-  if (error !== null) return rejectExec(client, error);
+  if (error !== null) return rejectExec(client, transaction, error);
   // Switch to the backend connections of the server user as which the transaction's scripts must run.
   bindToUser(client, user);
   // If the client's rules have changed since `user` was determined, its next command must leave these connections.
@@ -151,8 +153,9 @@ function execLate(client: Client, transaction: Transaction, user: ScriptUser | n
   routeExec(client, transaction);
 }
 
-function rejectExec(client: Client, error: Buffer): void {
+function rejectExec(client: Client, { slots }: Transaction, error: Buffer): void {
   client.reply(error);
+  recordRedirectedSlots(client, error, slots);
   if (client.watching !== null) client.afterReplies(() => endWatch(client, false));
 }
 
@@ -182,16 +185,18 @@ function isCrossShard(client: Client, transaction: Transaction): boolean {
   return isForAll || spansServers(client, transaction);
 }
 
-/** Sends a transaction that has passed `checkExec`, whole or in parts. */
-function routeExec(client: Client, transaction: Transaction): void {
-  const { watching } = client;
-  // If the backend is another proxy, it may have the keys on several of its servers.
+/** Checks whether a transaction without WATCH goes to `execSplit`. Another proxy may have its keys on several servers. */
+function isSplit(client: Client, transaction: Transaction): boolean {
   const maySpanPeerServers =
     transaction.canBeSplit && transaction.hasSeveralSlots && mayBeRedirected(client, transaction);
-  if (watching === null && (maySpanPeerServers || isCrossShard(client, transaction))) {
-    runSplitExec(client, transaction);
-  } else if (watching === null) execOnServer(client, transaction);
-  else execWatched(client, transaction, watching);
+  return maySpanPeerServers || isCrossShard(client, transaction);
+}
+
+/** Sends a transaction that has passed `checkExec`, whole or in parts. */
+function routeExec(client: Client, transaction: Transaction): void {
+  if (client.watching !== null) execWatched(client, transaction, client.watching);
+  else if (isSplit(client, transaction)) runSplitExec(client, transaction);
+  else execOnServer(client, transaction);
 }
 
 /** Runs a cross-shard transaction. */
@@ -221,7 +226,7 @@ function checkExec(client: Client, transaction: Transaction): Buffer | null {
   if (isCrossShard(client, transaction) && !canSplit(client, transaction)) {
     return execAbortReply(REPLY_CROSS_SHARD_TRANSACTION);
   }
-  if (transaction.isAborted) return getAbortReply(client, transaction);
+  if (transaction.isAborted) return getAbortReply(transaction);
   // Values were compressed, or not, when they were queued. That must match the current setting for all of them.
   // `undefined` means that no command has values.
   const { compression, isMixed } = transaction;
@@ -229,14 +234,9 @@ function checkExec(client: Client, transaction: Transaction): Buffer | null {
   return isSame && !isMixed ? null : REPLY_OTHER_COMPRESSION;
 }
 
-/**
- * Returns the error for an aborted transaction. As in Redis, it mentions BUSY only while the script is still
- * running.
- */
-function getAbortReply({ context }: Client, { error }: Transaction): Buffer {
-  const isBusy = error?.toString('latin1').startsWith('-BUSY ') === true;
-  const isRunning = isBusy && context.servers.some(({ isUnresponsive }) => isUnresponsive);
-  return error !== null && isRunning ? execAbortReply(error) : REPLY_EXECABORT;
+/** Returns the error for an aborted transaction. It names the cause only if the client has not seen that. */
+function getAbortReply({ error }: Transaction): Buffer {
+  return error !== null && isExecAbort(error) ? error : REPLY_EXECABORT;
 }
 
 /** Runs EXEC after WATCH. The watching connection decides whether anything runs, even if its server has no commands. */
@@ -249,15 +249,15 @@ function execWatched(client: Client, transaction: Transaction, watching: Watchin
     transaction.forwardedCount > 0 &&
     group !== undefined &&
     group.address !== watching.address;
-  const isSplit = isCrossShard(client, transaction) || (isElsewhere && transaction.canBeSplit);
+  const isDivided = isCrossShard(client, transaction) || (isElsewhere && transaction.canBeSplit);
   // A broken watch makes EXEC reply with null, as if a key had changed. A transaction with SELECT cannot be split. The
   // routing table does not show an importing node, so only a transaction for the watched slot can run there.
   const isBroken =
     watching.isBroken ||
     (isElsewhere && transaction.database !== null) ||
     (watching.isAsking &&
-      (isSplit || [...transaction.slots].some((slot) => !watching.slots.has(slot))));
-  if (isSplit && !isBroken) {
+      (isDivided || [...transaction.slots].some((slot) => !watching.slots.has(slot))));
+  if (isDivided && !isBroken) {
     runSplitExec(client, transaction);
     return;
   }
