@@ -16,6 +16,8 @@ import {
 
 /** The port to send load to, and the cores that the load generator runs on. */
 export interface LoadDestination {
+  /** Only applications use it. Default: 127.0.0.1. */
+  readonly host?: string;
   readonly port: number;
   readonly cores: string;
   /** Connects with TLS and trusts this CA. Default: plaintext. */

@@ -1,8 +1,9 @@
 import { expect, it } from 'vitest';
 import { findLabBlocker } from '../src/chaos/enter-lab.ts';
+import { findDistanceBlocker } from '../src/chaos/network.ts';
 import { runChaos } from './chaos-command.ts';
 
-const skipReason = findLabBlocker();
+const skipReason = findLabBlocker() ?? findDistanceBlocker();
 if (skipReason !== null) console.info(`life cycle: skipped: ${skipReason}`);
 
 it.skipIf(skipReason !== null)(

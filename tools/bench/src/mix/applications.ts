@@ -40,7 +40,19 @@ export const BULLMQ: Application = {
   start: startQueue,
 };
 
+/** One client, which sends one request at a time. */
+const ALONE = { operations: 300, instanceCount: 1, concurrency: 1 } as const;
+
 export const APPLICATIONS: readonly Application[] = [
+  { ...ALONE, name: 'get', title: '`GET`', start: repeat((redis, key) => redis.get(key)) },
+  { ...ALONE, name: 'set', title: '`SET`', start: repeat((redis, key) => redis.set(key, key)) },
+  {
+    ...ALONE,
+    name: 'transaction',
+    title: 'transaction with two keys',
+    start: repeat((redis, key) => redis.multi().incr(`${key}:a`).incr(`${key}:b`).exec()),
+  },
+  { ...ALONE, name: 'lookup', title: 'cache lookup of 10 keys', start: startCache },
   BULLMQ,
   {
     name: 'cache',
@@ -52,9 +64,27 @@ export const APPLICATIONS: readonly Application[] = [
   },
 ];
 
-function toConnectionOptions({ port, database = 0, login, caFile }: LoadDestination) {
+/** An operation sends a request for the next of many keys. */
+function repeat(send: (redis: Redis, key: string) => Promise<unknown>): Application['start'] {
+  return (destination) => {
+    const redis = new Redis(toConnectionOptions(destination));
+    let count = 0;
+    return Promise.resolve({
+      operate: async () => void (await send(redis, `key:${count++ % CACHE_KEYS}`)),
+      stop: () => Promise.resolve(redis.disconnect()),
+    });
+  };
+}
+
+function toConnectionOptions({
+  host = '127.0.0.1',
+  port,
+  database = 0,
+  login,
+  caFile,
+}: LoadDestination) {
   return {
-    host: '127.0.0.1',
+    host,
     port,
     db: database,
     // A lost connection fails the run.

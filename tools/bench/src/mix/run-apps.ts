@@ -1,8 +1,14 @@
 import { createRequire } from 'node:module';
-import { within } from '@undermoon/testkit';
+import { HOST_PORTS } from '@undermoon/cluster-meta';
+import { ChaosCluster } from '@undermoon/e2e/chaos/chaos-cluster';
+import { LabRedis } from '@undermoon/e2e/chaos/data-host';
+import { initLab, isInLab } from '@undermoon/e2e/chaos/enter-lab';
+import type { HostProcess } from '@undermoon/e2e/chaos/host-process';
+import { findDistanceBlocker, Network, ZONE_ROUND_TRIP_MS } from '@undermoon/e2e/chaos/network';
+import { SKIPPED_EXIT_CODE, within } from '@undermoon/testkit';
 import type { MixCommand } from '../command-line.ts';
+import { enterLab, note } from '../failover/run-failover.ts';
 import { LatencyHistogram } from '../latency-histogram.ts';
-import { pinProcess } from '../machine.ts';
 import { sumCpuUs } from '../os-counters.ts';
 import { median } from '../statistics.ts';
 import { selectByName } from '../workloads.ts';
@@ -12,10 +18,13 @@ import { type Subject, Testbed } from './testbed.ts';
 
 /** A lost job would otherwise block the run forever. */
 const SAMPLE_TIMEOUT_MS = 120_000;
+const LATENCIES = [
+  { key: 'p50Ms', title: 'p50, ms', digits: 2 },
+  { key: 'p99Ms', title: 'p99, ms', digits: 2 },
+] as const;
 const FIGURES = [
   { key: 'rate', title: 'operations/s', digits: 0 },
-  { key: 'p50Ms', title: 'p50, ms', digits: 1 },
-  { key: 'p99Ms', title: 'p99, ms', digits: 1 },
+  ...LATENCIES,
   { key: 'cpuUs', title: 'server-side CPU, µs', digits: 1 },
   { key: 'clientCpuUs', title: 'client CPU, µs', digits: 1 },
 ] as const;
@@ -24,44 +33,57 @@ type Sample = Record<(typeof FIGURES)[number]['key'] | 'serverCpuUs', number>;
 /** Runs `bench apps` and returns its exit code. */
 export async function runApps(command: MixCommand): Promise<number> {
   const selected = selectByName(APPLICATIONS, command.only);
-  await using testbed = new Testbed(command);
-  const server = await testbed.startServer(testbed.cores.proxy);
-  const clusters = [
-    await testbed.startUndermoonCluster(testbed.cores.proxy),
-    await testbed.startUndermoonCluster(testbed.cores.proxy, 'async'),
-  ];
-  const subjects = [
-    testbed.createSubject(server.port, [server.process.pid]),
-    ...clusters.map(({ standalonePort, proxyPids, serverPids }) =>
-      testbed.createSubject(standalonePort, [...proxyPids, ...serverPids]),
-    ),
-  ];
-  pinProcess(process.pid, testbed.cores.rest);
+  const blocker = findDistanceBlocker();
+  if (blocker !== null) {
+    note(`skipped: ${blocker}`);
+    return SKIPPED_EXIT_CODE;
+  }
+  if (!isInLab()) return enterLab(command);
+  initLab();
+  await using testbed = new Testbed({ ...command, isBuilt: false });
+  const subjects = await startSubjects(testbed);
   const rows: string[][] = [];
   for (const app of selected) {
-    process.stderr.write(`${app.name}\n`);
+    note(app.name);
     const series = await measureApp(app, subjects, command);
-    for (const { key, title, digits } of FIGURES) {
+    const clients = app.instanceCount * app.concurrency;
+    for (const { key, title, digits } of clients === 1 ? LATENCIES : FIGURES) {
       const [plain = [], ...modes] = selectFigure(series, key);
       const cells = modes.flatMap((own) => [
         median(own).toFixed(digits),
         computeRatio(own, plain).toFixed(2),
       ]);
-      rows.push([app.title, title, median(plain).toFixed(digits), ...cells]);
+      rows.push([app.title, `${clients}`, title, median(plain).toFixed(digits), ...cells]);
     }
   }
-  const title = 'Applications on one server, and on a cluster of four masters and four replicas';
-  const head = [
-    'operation',
-    'figure',
-    'one server',
-    'standalone port',
-    'ratio',
-    'with `async`',
-    'ratio',
-  ];
+  const title = `Applications on one server, and on three hosts with ${ZONE_ROUND_TRIP_MS} ms between them`;
+  const modes = ['standalone port', 'ratio', 'with `async`', 'ratio'];
+  const head = ['operation', 'in flight', 'figure', 'one server', ...modes];
   testbed.print([{ title, head, rows }], ['bullmq', 'ioredis'].map(describePackage));
   return 0;
+}
+
+/** Starts a plain server and a cluster for each durability. No distance lies between the clients and any of them. */
+async function startSubjects(testbed: Testbed): Promise<Subject[]> {
+  const network = new Network({ roundTripMs: ZONE_ROUND_TRIP_MS });
+  const toSubject = (address: string, processes: readonly HostProcess[]): Subject => {
+    const [host = '', port] = address.split(':');
+    const pids = processes.flatMap(({ pid }) => pid ?? []);
+    return { ...testbed.createSubject(Number(port), pids), host };
+  };
+  const server = new LabRedis(network, network.host('server'), HOST_PORTS.firstRedis, {});
+  server.start();
+  testbed.track({ stop: () => server.kill() });
+  const subjects = [toSubject(server.address, [server])];
+  for (const durability of ['replicated', 'async']) {
+    const shape = { layout: 'shards', shards: 3, replicas: 1, hosts: [2, 2, 2] } as const;
+    const options = { ...shape, durability, prefix: `${durability}-`, isOptimized: true };
+    const cluster = testbed.track(new ChaosCluster(network, options));
+    await cluster.start();
+    const processes = cluster.dataHosts.flatMap((host) => host.processes);
+    subjects.push(toSubject(cluster.dataHosts[0]?.standaloneAddress ?? '', processes));
+  }
+  return subjects;
 }
 
 /** Returns one sample per round for each subject. Rejects if an operation has a wrong result. */

@@ -8,6 +8,7 @@ import {
   SKIPPED_EXIT_CODE,
 } from '@undermoon/testkit';
 import { continueInLab, isInLab, findLabBlocker, initLab } from './enter-lab.ts';
+import { findDistanceBlocker } from './network.ts';
 import { planLifeCycle, SHORT_PLAN } from './life-cycle/plan.ts';
 import { runLifeCycle } from './life-cycle/run-life-cycle.ts';
 import { REPEATED_FAULTS } from './repeated-faults.ts';
@@ -101,7 +102,7 @@ if (values.list) {
   initLab();
   process.exit((await run()) ? 0 : 1);
 } else {
-  const skipReason = findLabBlocker();
+  const skipReason = findLabBlocker() ?? (values['life-cycle'] ? findDistanceBlocker() : null);
   if (skipReason === null) continueInLab();
   else {
     console.info(`skipped: ${skipReason}`);

@@ -46,6 +46,8 @@ export interface HostOptions {
   readonly security?: LabSecurity | undefined;
   /** The entry point of a modified proxy. Default: the built one. */
   readonly proxyFile?: string | undefined;
+  /** Leaves V8's optimizer on, for measurements of speed. */
+  readonly isOptimized?: boolean;
 }
 
 /** A Redis server with the settings of a deployed host. It also allows DEBUG, with which tests stall it. */
@@ -199,11 +201,12 @@ export function createProgram(
   host: Host,
   program: ProgramName,
   flags: readonly string[],
-  { timeouts, security, proxyFile }: HostOptions = {},
+  { timeouts, security, proxyFile, isOptimized = false }: HostOptions = {},
 ): HostProcess {
   const file = (program === 'undermoon-proxy' ? proxyFile : undefined) ?? programFile(program);
   // All hosts share one machine, and V8's optimizer would use a quarter of the CPU time of these short-lived processes.
-  const args = [...network.on(host), process.execPath, '--no-opt', file, ...flags];
+  const node = [process.execPath, ...(isOptimized ? [] : ['--no-opt'])];
+  const args = [...network.on(host), ...node, file, ...flags];
   const kind = program.replace('undermoon-', '');
   const name = host.name.includes(kind) ? host.name : `${host.name}-${kind}`;
   const env = {

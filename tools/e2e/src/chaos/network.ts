@@ -52,6 +52,9 @@ export interface NetworkOptions {
   readonly roundTripMs?: number;
 }
 
+/** A typical round trip between two zones of a region. */
+export const ZONE_ROUND_TRIP_MS = 2;
+
 /** Checks whether this machine supports `roundTripMs`. Returns the reason it does not, or `null`. */
 export function findDistanceBlocker(): string | null {
   const { error, status } = spawnSync('python3', ['-c', 'open("/dev/net/tun", "r+b", 0)']);

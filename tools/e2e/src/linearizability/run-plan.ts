@@ -5,7 +5,7 @@ import { seededRandom } from '@undermoon/testkit';
 import { ChaosCluster } from '../chaos/chaos-cluster.ts';
 import { LAB_DIR, logEvent, saveLogs } from '../chaos/enter-lab.ts';
 import { SHORT_TIMEOUTS } from '../chaos/fault-plan.ts';
-import { Network } from '../chaos/network.ts';
+import { Network, ZONE_ROUND_TRIP_MS } from '../chaos/network.ts';
 import { FAILURES, FAULTS } from './faults.ts';
 import type { Plan } from './plan.ts';
 import { runChecker } from './porcupine.ts';
@@ -13,13 +13,12 @@ import { createUncheckedProxy } from './unchecked-proxy.ts';
 import { findProblem } from './verdict.ts';
 import { Workload } from './workload.ts';
 
-const ROUND_TRIP_MS = 2;
 const RECOVERY_MS = 60_000;
 /** Every host returns, so none is replaced. */
 const TIMEOUTS = { ...SHORT_TIMEOUTS, replacementDelayMs: RECOVERY_MS };
 
 function createCluster({ control, durability, replicas, threads }: Plan): ChaosCluster {
-  return new ChaosCluster(new Network({ roundTripMs: ROUND_TRIP_MS }), {
+  return new ChaosCluster(new Network({ roundTripMs: ZONE_ROUND_TRIP_MS }), {
     layout: 'shards',
     shards: 2,
     replicas,

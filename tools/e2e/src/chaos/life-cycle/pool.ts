@@ -6,7 +6,7 @@ import { type RawClient, within } from '@undermoon/testkit';
 import { type Dial, dialPlain } from '../../databases.ts';
 import { ChaosCluster } from '../chaos-cluster.ts';
 import type { DataHost } from '../data-host.ts';
-import { Network } from '../network.ts';
+import { Network, ZONE_ROUND_TRIP_MS } from '../network.ts';
 import type { LabSecurity } from '../security.ts';
 import { getNameKey, type Login, MARKED_SLOTS } from './application.ts';
 import {
@@ -38,7 +38,7 @@ export class Pool {
   constructor(plan: LifeCyclePlan, security: LabSecurity | undefined) {
     const { clusters, spare, threads, timeouts } = plan;
     this.#plan = plan;
-    this.lab = new ChaosCluster(new Network(), {
+    this.lab = new ChaosCluster(new Network({ roundTripMs: ZONE_ROUND_TRIP_MS }), {
       ...clusters[0],
       layout: 'shards',
       hosts: [...clusters.flatMap(({ hosts }) => hosts), spare],
