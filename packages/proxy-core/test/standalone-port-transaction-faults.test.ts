@@ -1,5 +1,5 @@
 // Multi-slot transactions must stay atomic while slots migrate and connections break.
-import { RawClient, startRedis } from '@undermoon/testkit';
+import { chooseSeed, RawClient, seededRandom, sizeForTier, startRedis } from '@undermoon/testkit';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { setCluster } from './fixture.ts';
 import { createProxyServer } from './program-proxy.ts';
@@ -162,6 +162,46 @@ test('executes each acknowledged cross-server transaction once while slots migra
   const sums = [0, 1].map((key) => counts.reduce((sum, done) => sum + (done[key] ?? 0), 0));
   expect(await values()).toEqual(sums);
   expect(Math.min(...sums)).toBeGreaterThan(20);
+});
+
+test('keeps the order of pipelined transactions and commands while the proxies disagree', async () => {
+  await shards.stop();
+  shards = await Shards.start(2, { backendRetryDelayMs: 20 });
+  await shards.sendMetadata(AT_SECOND);
+  const random = seededRandom(chooseSeed());
+  const keys = [...keysIn(HIGH_LOW, 3), ...keysIn(HIGH_HIGH, 3)];
+  const state = { isOver: false };
+  const write = async (proxy: number): Promise<void> => {
+    const client = await shards.connect(proxy);
+    const lengths = keys.map(() => 0);
+    // Each list has one writer, so the length that RPUSH returns is the position of that write.
+    const send = async (): Promise<void> => {
+      const picked = Array.from({ length: 1 + random.int(3) }, () => random.int(keys.length));
+      const pushes = picked.map((i) => `RPUSH {${keys[i]}}${proxy} x`);
+      const expected = picked.map((i) => ++lengths[i]!).join(' ');
+      const replies = await client.query(
+        ...(picked.length > 1 ? ['MULTI', ...pushes, 'EXEC'] : pushes),
+      );
+      expect(replies.at(-1)?.replaceAll(/[[\]]/g, '')).toBe(expected);
+    };
+    const repeat = async (): Promise<void> => {
+      while (!state.isOver) await send();
+    };
+    await Promise.all(Array.from({ length: 6 }, repeat));
+  };
+  const migrate = async (): Promise<void> => {
+    const bystander = await shards.connect();
+    for (let turn = 0; turn < sizeForTier({ full: 36, long: 3600 }); turn++) {
+      for (const proxy of random.int(2) === 0 ? [0, 1] : [1, 0]) {
+        await shards.sendMetadata(LAYOUTS[turn % LAYOUTS.length]!, { to: [proxy] });
+        // No key may be served now, so only PING can let time pass.
+        for (let i = random.int(20); i > 0; i--) await bystander.query('PING');
+      }
+      if (random.int(2) === 0) await waitRoundTrips(3);
+    }
+    state.isOver = true;
+  };
+  await Promise.all([write(0), write(1), migrate()]);
 });
 
 test('stays atomic while connections between proxies are closed', async () => {

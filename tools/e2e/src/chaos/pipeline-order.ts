@@ -3,8 +3,8 @@ import { type RawClient, slotTags, within } from '@undermoon/testkit';
 import { type Connect, connectToDatabase, type Dial } from '../databases.ts';
 import type { Clients } from './clients.ts';
 
-/** Spread so that every proxy has to forward some of them. */
-const SLOTS = [1500, 5500, 9500, 13_500];
+/** Spread so that every proxy has to forward some of them. Two are nearly always on one shard. */
+const SLOTS = [1500, 5500, 5501, 9500, 13_500];
 /** Number of writes to each list before a client waits for the replies. */
 const PIPELINE_DEPTH = 10;
 /** The writes of a pipeline are sent apart, so that a routing table can change between them. */
@@ -92,21 +92,25 @@ export class PipeliningClients {
   ): Promise<void> {
     const writes: Promise<boolean>[] = [];
     for (let value = first; value < first + PIPELINE_DEPTH; value += 1) {
-      for (const key of keys) writes.push(this.#append(connection, key, value));
+      const groups = value % 3 === 0 ? [keys] : keys.map((key) => [key]);
+      for (const group of groups) writes.push(this.#append(connection, group, value));
       await wait(PAUSE_MS);
     }
     const replied = await within('a pipeline', Promise.all(writes), TIMEOUT_MS);
     if (replied.includes(false)) throw new Error('the connection was closed');
   }
 
-  /** Resolves with `false` if the connection closes before the reply. */
-  async #append(connection: RawClient, key: string, value: number): Promise<boolean> {
-    const push = [...(value % 7 === 0 ? ['EVAL', PUSH_SCRIPT, '1'] : ['RPUSH']), key, `${value}`];
-    const commands = value % 4 === 0 ? [['MULTI'], push, ['EXEC']] : [push];
+  /** Writes to several keys in one transaction. Resolves with `false` if the connection closes before the reply. */
+  async #append(connection: RawClient, keys: readonly string[], value: number): Promise<boolean> {
+    const name = value % 7 === 0 ? ['EVAL', PUSH_SCRIPT, '1'] : ['RPUSH'];
+    const pushes = keys.map((key) => [...name, key, `${value}`]);
+    const isTransaction = value % 4 === 0 || keys.length > 1;
+    const commands = isTransaction ? [['MULTI'], ...pushes, ['EXEC']] : pushes;
     const replies = Promise.all(commands.map((args) => connection.command(...args)));
     const reply = (await replies.catch(() => [])).at(-1);
-    const result = reply?.type === 'array' ? reply.items[0] : reply;
-    if (result?.type === 'integer') this.#acknowledged.get(key)?.add(value);
+    const results = reply?.type === 'array' ? reply.items : [reply];
+    for (const [i, key] of keys.entries())
+      if (results[i]?.type === 'integer') this.#acknowledged.get(key)?.add(value);
     return reply !== undefined;
   }
 }
