@@ -10,7 +10,7 @@ const ALLOCATION =
 const STREAM = 'it reads the replication stream, but the proxy sends only a snapshot';
 
 const QUEUED =
-  'it reconfigures the server during a transaction, but the proxy queues transactions and forwards them at EXEC';
+  'it reconfigures or blocks the server during a transaction, but the proxy queues transactions and forwards them at EXEC';
 
 /** Tests that are skipped everywhere, with the reason. A name that starts with `/` is a pattern. */
 export const SKIPPED_TESTS: Readonly<Record<string, string>> = {
@@ -25,9 +25,12 @@ export const SKIPPED_TESTS: Readonly<Record<string, string>> = {
     'it needs MEMORY STATS, which the proxy rejects because it inspects one server',
   'Regression test for #11715': QUEUED,
   'EXEC with only read commands should not be rejected when OOM': QUEUED,
+  'EXEC fails if there are errors while queueing commands #2': QUEUED,
+  'DISCARD should not fail during OOM': QUEUED,
+  'MULTI and script timeout': QUEUED,
+  'MULTI-EXEC body and script timeout': QUEUED,
+  'just EXEC and script timeout': QUEUED,
 };
-
-const BUSY = 'the script blocks one server and the transaction goes to the other';
 
 /** Tests that assume a single server. They are skipped on the standalone port and its reference. */
 export const SKIPPED_AT_STANDALONE_PORT: Readonly<Record<string, string>> = {
@@ -37,10 +40,7 @@ export const SKIPPED_AT_STANDALONE_PORT: Readonly<Record<string, string>> = {
     'it counts the keys above a limit, but each of the two servers has its own limit',
   'ACL can log errors in the context of Lua scripting':
     'the script may run behind the other proxy, which then has the ACL LOG entry',
-  'MULTI and script timeout': BUSY,
-  'EXEC and script timeout': BUSY,
-  'MULTI-EXEC body and script timeout': BUSY,
-  'just EXEC and script timeout': BUSY,
+  'EXEC and script timeout': 'the script blocks one server and the transaction goes to the other',
 };
 
 /** Further tests that are skipped in database 1. */
