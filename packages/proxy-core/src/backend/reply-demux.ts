@@ -116,7 +116,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
       const limit = fence.repliesBefore + (fence.follows === 'probe' ? 0 : 1);
       if (this.#distribute(source, replies, 0, replies.length, limit) !== replies.length)
         return false;
-      pos += fenced.size;
+      pos += fenced.end;
     }
     return this.#distribute(source, buffer, pos, length, Infinity) === length;
   }

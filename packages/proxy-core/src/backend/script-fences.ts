@@ -174,10 +174,9 @@ export class ScriptFences {
   /**
    * Consumes `bytes` up to the end of the oldest fence's reply.
    * @param hasPushes True if the server may send push frames on this connection.
-   * @returns The number of bytes consumed and the replies to deliver in their place, or `null` if the connection must
-   * be closed.
+   * @returns The replies to deliver in place of `bytes[0, end)`, or `null` if the connection must be closed.
    */
-  read(bytes: Buffer, hasPushes: boolean): { size: number; replies: Buffer } | null {
+  read(bytes: Buffer, hasPushes: boolean): { replies: Buffer; end: number } | null {
     const window = this.isReading ? Buffer.concat([this.#tail, bytes]) : bytes;
     const secretAt = window.indexOf(SECRET);
     const lineEnd = secretAt < 0 ? -1 : window.indexOf(LF, secretAt);
@@ -186,18 +185,20 @@ export class ScriptFences {
       this.#bufferedBytes += bytes.length;
       this.#tail = Buffer.from(window.subarray(-FENCE_REPLY_BYTES));
       if (this.#bufferedBytes > BUFFERED_BYTES_MAX) return null;
-      return { size: bytes.length, replies: EMPTY };
+      return { replies: EMPTY, end: bytes.length };
     }
     // Offsets in `window` include `#tail`, which an earlier call has consumed.
-    const size = lineEnd + 1 - this.#tail.length;
-    const all = this.isReading ? Buffer.concat([...this.#parts, bytes.subarray(0, size)]) : bytes;
+    const end = lineEnd + 1 - this.#tail.length;
+    const all = this.isReading ? Buffer.concat([...this.#parts, bytes.subarray(0, end)]) : bytes;
     // The reply to the fence is the line with the secret. Everything before that line belongs to the script.
     const fenceAt = all.lastIndexOf(LF, this.#bufferedBytes + secretAt - this.#tail.length) + 1;
     this.#parts = [];
     this.#bufferedBytes = 0;
     this.#tail = EMPTY;
     const replies = this.#repair(all.subarray(0, fenceAt), hasPushes);
-    return replies === null ? null : { size, replies };
+    // V8 shares hidden classes between literals that begin alike. If the number came first, a fraction under that key
+    // anywhere else would make it a double, and with it every offset on the reply path.
+    return replies === null ? null : { replies, end };
   }
 
   /**
