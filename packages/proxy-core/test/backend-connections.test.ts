@@ -164,5 +164,5 @@ test('estimates the round trip to each other proxy separately', async () => {
       ({ address }) => connections.findLast(({ options }) => options.address === address)!.meter,
     );
   near!.recordRoundTrip(Number.EPSILON);
-  expect(far!.fastestMs).toBeGreaterThan(Number.EPSILON);
+  expect(far!.roundTrip.fastestMs).toBeGreaterThan(Number.EPSILON);
 });

@@ -27,6 +27,23 @@ test('acknowledges a write only after the replica has it', async () => {
   expect(await countSoloWrites(shard)).toBe(0);
 });
 
+test('runs a few windows of a pipeline while their replies wait for the replica', async () => {
+  // With this limit, a window has 8 commands at first, and at most 128.
+  const shard = await startShard(replicated, 'replicated', { maxmemoryClients: 2 ** 26 });
+  const script = "EVAL return(redis.call('incr','a')) 1 a";
+  await query(shard.client, script);
+  const thaw = freeze(shard.replica);
+  const count = async () => Number(await query(shard.direct, 'GET a'));
+  const writes = begin(shard.client, ...Array.from({ length: 1000 }, () => script));
+  await expect.poll(count).toBeGreaterThan(1 + 8);
+  await awaitRetry(shard);
+  expect(await count()).toBeLessThanOrEqual(1 + 4 * 128);
+  expect(writes.replies).toEqual([]);
+  thaw();
+  await writes.done;
+  expect(writes.replies).toEqual(Array.from({ length: 1000 }, (_, i) => `${i + 2}`));
+});
+
 test("acknowledges a restricted user's script like any other write", async () => {
   const shard = await startShard(replicated, 'replicated');
   const { client } = shard;

@@ -1,3 +1,4 @@
+import { scanReply } from '@undermoon/resp';
 import {
   type AckSource,
   type AckWaiter,
@@ -11,11 +12,15 @@ import type { ConnectionGate } from './connection-gate.ts';
 const EMPTY: Buffer = Buffer.alloc(0);
 /** Buffers larger than this are not reused. */
 const MAX_REUSED_BYTES = 1_048_576;
+/** Replies are counted only up to this size. That bounds the work, and what a pipeline can add before its next wait. */
+const MAX_COUNTED_BYTES = 262_144;
 
 interface Connection extends HoldingConnection {
   readonly options: { readonly isDedicated: boolean };
   /** Number of replies on the current socket that have passed this buffer and the permit. */
   readonly repliedCount: number;
+  readonly isCut: boolean;
+  readonly fences: { readonly pending: readonly unknown[] };
   /** @param isConfirmed True if the replicas have whatever the replies show. */
   deliver(buffer: Buffer, length: number, isConfirmed: boolean): void;
 }
@@ -45,6 +50,8 @@ export class UnackedReplies implements AckWaiter {
   #isPaused = false;
   /** True if this object is registered for the next probe. Cleared by `seal`. */
   #isCovered = false;
+  /** The calls of `whenBuffered`, oldest first. */
+  #waiters: { readonly dueAt: number; readonly callback: () => void }[] = [];
 
   constructor(gate: ConnectionGate, connection: Connection) {
     this.keys = new CommandKeys(gate.unconfirmed.marks, gate.keySources);
@@ -97,7 +104,28 @@ export class UnackedReplies implements AckWaiter {
     this.#length = needed;
     // Also if it has paused already, because the backpressure of a slow client resumes the same socket.
     if (needed > MAX_BUFFERED_BYTES) this.#pause(true);
+    if (this.#waiters.length > 0) this.#wakeWaiters();
     return true;
+  }
+
+  // Cold path: once per full pipeline window.
+  /** Calls `callback` when the replies up to number `dueAt` are in this buffer, if they get there and can be counted. */
+  whenBuffered(dueAt: number, callback: () => void): void {
+    if (this.hasPendingWrite && this.#acks.isRequired) this.#waiters.push({ dueAt, callback });
+  }
+
+  // Cold path: only while a pipeline window is full.
+  #wakeWaiters(): void {
+    const { repliedCount, fences, isCut } = this.#connection;
+    const waiters = this.#waiters.splice(0);
+    if (isCut || this.#sealedLength + this.#length > MAX_COUNTED_BYTES) return;
+    const sealed = this.#sealed.subarray(0, this.#sealedLength);
+    const bytes = Buffer.concat([sealed, this.#bytes.subarray(0, this.#length)]);
+    // The replies to fences belong to no command.
+    let count = repliedCount - fences.pending.length;
+    for (let pos = 0; (pos = scanReply(bytes, pos, bytes.length)) >= 0;) count++;
+    this.#waiters = waiters.filter(({ dueAt }) => dueAt > count);
+    for (const { dueAt, callback } of waiters) if (dueAt <= count) callback();
   }
 
   /** Marks the replies buffered so far as covered by the probe that is about to be sent. */
@@ -138,6 +166,7 @@ export class UnackedReplies implements AckWaiter {
     this.#length = 0;
     this.#sealedLength = 0;
     this.#sealedWriteCount = 0;
+    this.#waiters = [];
     this.#isPaused = false;
   }
 

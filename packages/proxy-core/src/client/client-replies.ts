@@ -25,6 +25,8 @@ const ERROR_MARKER = 0x2d;
 /** Limits a client's split commands in flight by the expected size of their replies, and to 256 in any case. */
 const SPLITS_BYTES_MAX = 1_048_576;
 const SPLIT_BYTES_MIN = SPLITS_BYTES_MAX / 256;
+/** A pipeline window slides only while at most this many times its size waits for the replicas, which may be slow. */
+const PASSED_WINDOWS_MAX = 2;
 
 /**
  * Tracks a client's pending replies and delivers them in request order. See `ClientBase` for the public members.
@@ -71,6 +73,8 @@ export abstract class ClientReplies
   #isCut = false;
   /** The push frames, such as Pub/Sub messages, that wait to be written. `null` until the first one. */
   #pushes: PushQueue | null = null;
+  /** Ends the wait of `parkForWindow`, with the connection that replied last. `null` while the window has room. */
+  #openWindow: ((source: BackendConnection | null) => void) | null = null;
 
   /** This same object, with the members that `ClientConnection` adds. */
   abstract readonly underlying: Client;
@@ -477,17 +481,38 @@ export abstract class ClientReplies
     if (completed > 0 || source !== null) this.repliedMs = this.context.loop.runningMs;
     this.meter.onReplies(completed, source);
     this.pendingInput?.onReplies(completed);
+    const { window } = this.session;
+    window.passedCount = Math.max(0, window.passedCount - completed);
     if (this.#pendingReplies !== 0) return;
     this.#order?.advance();
     this.#order = null;
     this.#isCut = false;
-    const { window } = this.session;
-    // The window limits the client's commands in flight. One that was filled gets a new size, for which the backend's
-    // fastest reply stands for the network latency. Any other can only shrink, if its replies were slow or large.
-    if (window.isFull)
-      window.resize(this.context.clock.monotonicMs(), source?.meter.fastestMs ?? 0);
-    else window.review(this.meter.waitedMs);
+    // A window that was not filled can only shrink, if its replies were slow or large.
+    const open = this.#openWindow;
+    if (open === null) window.review(this.meter.waitedMs);
     this.onRepliesDrained();
+    open?.(source);
+  }
+
+  // Cold path: once per full window.
+  /** Parks the client until the servers have answered its commands, because the window has no room for command `id`. */
+  parkForWindow(id: number): void {
+    const { window } = this.session;
+    const count = this.#pendingReplies - window.passedCount;
+    const startMs = this.context.clock.monotonicMs();
+    const open = (source = this.#source): void => {
+      if (this.#openWindow !== open) return;
+      this.#openWindow = null;
+      const elapsedMs = this.context.clock.monotonicMs() - startMs;
+      window.resize(id, count, elapsedMs, source?.meter.roundTrip.fastestMs ?? 0);
+      window.passedCount = this.#pendingReplies;
+      this.underlying.unpark();
+    };
+    window.replyBytes = 0;
+    this.#openWindow = open;
+    this.underlying.park();
+    if (this.#order === null && window.passedCount <= PASSED_WINDOWS_MAX * count)
+      this.#source?.whenUnacked(open);
   }
 
   /**

@@ -68,8 +68,7 @@ export function admitToOneQueue(session: Session, id: number, inFlight: number):
 // Cold path: once per wait.
 /** Parks a client whose command was not admitted. Returns `false` if it has no pending replies to wait for. */
 export function parkForAdmission(client: Client, id: number): boolean {
-  const { session, pendingReplies, context } = client;
-  if (!session.window.hasRoom(id, pendingReplies))
-    session.window.markFull(id, pendingReplies, context.clock.monotonicMs());
-  return parkForReplies(client);
+  if (client.session.window.hasRoom(id, client.pendingReplies)) return parkForReplies(client);
+  client.parkForWindow(id);
+  return true;
 }

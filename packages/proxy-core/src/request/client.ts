@@ -136,6 +136,8 @@ export interface ClientBase extends Waiting, ReplySink {
   readonly hasSplits: boolean;
   /** Makes the next command wait for the pending replies. This is free unless that command arrives before them. */
   holdInput(): void;
+  /** Parks the client until its pipeline window has room for command `id`. Replies must be pending. */
+  parkForWindow(id: number): void;
   /** If reading is paused, looks for the client's EOF in up to `bytesMax` of waiting input. */
   readAhead(bytesMax: number): void;
   /**

@@ -10,14 +10,16 @@ function getSize(window: PipelineWindow, id: number): number {
   return size;
 }
 
-/** Sends ten full windows of one command. */
-function run(id: number, { commandMs = 0.001, bytes = 10, linkMs = 0, queueMs = 0 }) {
-  const window = new PipelineWindow();
-  for (let i = 0; i < 10; i++) {
+/** Sends twenty full windows of one command. `queuesMs` are the waits for other clients, which repeat. */
+function run(
+  id: number,
+  { commandMs = 0.001, bytes = 10, linkMs = 0, queuesMs = [0] as readonly number[] },
+  window = new PipelineWindow(),
+) {
+  for (let i = 0; i < 20; i++) {
     const count = getSize(window, id);
-    window.markFull(id, count, 0);
     window.replyBytes = count * bytes;
-    window.resize(queueMs + linkMs + count * commandMs, linkMs);
+    window.resize(id, count, queuesMs[i % queuesMs.length]! + linkMs + count * commandMs, linkMs);
   }
   return window;
 }
@@ -25,11 +27,12 @@ function run(id: number, { commandMs = 0.001, bytes = 10, linkMs = 0, queueMs = 
 test.for([
   ['cheap commands', GET, {}, 8192],
   ['cheap commands across a slow link', HGETALL, { linkMs: 2 }, 4608],
-  ['cheap commands behind other clients', GET, { queueMs: 3000 }, 8192],
-  ['cheap commands that could be slow, behind other clients', HGETALL, { queueMs: 400 }, 512],
+  ['cheap commands behind other clients', GET, { queuesMs: [3000] }, 8192],
+  ['cheap commands that could be slow, behind other clients', HGETALL, { queuesMs: [400] }, 8192],
+  ['the same, if the wait varies', HGETALL, { queuesMs: [20, 60, 120, 180, 60] }, 8192],
   ['large replies', GET, { bytes: 1_000_000 }, 8],
   ['commands of 2 ms', SINTER, { commandMs: 2 }, 25],
-  ['commands of 2 ms behind other clients', SINTER, { commandMs: 2, queueMs: 100 }, 16],
+  ['commands of 2 ms behind other clients', SINTER, { commandMs: 2, queuesMs: [100] }, 16],
   ['commands of 1 s', SINTER, { commandMs: 1000 }, 2],
 ] as const)('finds the size for %s', ([, id, load, size]) => {
   expect(getSize(run(id, load), id)).toBe(size);
@@ -45,4 +48,12 @@ test('starts again when a command has become slow', () => {
   expect(getSize(window, SINTER)).toBe(512);
   window.review(300);
   expect(getSize(window, SINTER)).toBe(8);
+});
+
+test('grows again if other clients become slow during a pipeline', () => {
+  expect(getSize(run(HGETALL, { queuesMs: [400] }, run(HGETALL, {})), HGETALL)).toBe(8192);
+});
+
+test('shrinks if a command becomes slow during a pipeline', () => {
+  expect(getSize(run(SINTER, { commandMs: 2 }, run(SINTER, {})), SINTER)).toBe(25);
 });

@@ -266,8 +266,11 @@ export class ClientMeter {
   #last: BatchTimer | null = null;
   /** The number of replies since the queue was last empty. */
   #replied = 0;
-  /** The monotonic time since which the client has been parked, or -1 if its last batch did not end that way. */
-  #parkedAtMs = -1;
+  /**
+   * The monotonic time since which the client has been parked, or `Infinity` if its last batch did not end that way. An
+   * integer here would deoptimize the request path when the first client is parked.
+   */
+  #parkedAtMs = Infinity;
 
   constructor(loop: TrafficMeter, session: MeteredSession) {
     this.#loop = loop;
@@ -292,7 +295,7 @@ export class ClientMeter {
     if (this.#current !== null || this.#session.isInternal) return;
     const timer = this.#loop.sampleClient();
     if (timer === null) return;
-    timer.startMs = this.#parkedAtMs < 0 ? this.#loop.clock.monotonicMs() : this.#parkedAtMs;
+    timer.startMs = Math.min(this.#parkedAtMs, this.#loop.clock.monotonicMs());
     this.#current = timer;
   }
 
@@ -335,8 +338,8 @@ export class ClientMeter {
       this.#awaited = pendingReplies;
       this.#awaitedSince = this.#loop.ticks;
     }
-    if (!isParked) this.#parkedAtMs = -1;
-    else if (this.#parkedAtMs < 0) this.#parkedAtMs = this.#loop.clock.monotonicMs();
+    if (!isParked) this.#parkedAtMs = Infinity;
+    else if (this.#parkedAtMs === Infinity) this.#parkedAtMs = this.#loop.clock.monotonicMs();
     const timer = this.#current;
     if (timer === null) return;
     this.#current = null;
@@ -453,10 +456,11 @@ export interface RoundTrip {
 
 /** Measures the commands on one backend connection. It times one batch at a time. */
 export class BackendMeter {
+  /** The backend's fastest reply, which approximates the latency of the network. */
+  readonly roundTrip: RoundTrip;
   readonly #loop: TrafficMeter;
   readonly #row: Float64Array;
   readonly #isTimed: boolean;
-  readonly #roundTrip: RoundTrip;
   /** The number of commands that the running timer stands for, or 0 if there is none. */
   #weight = 0;
   #startMs = Number.NaN;
@@ -475,16 +479,11 @@ export class BackendMeter {
     this.#loop = loop;
     this.#row = loop.getBackendRow(name);
     this.#isTimed = isTimed;
-    this.#roundTrip = roundTrip ?? { fastestMs: 0 };
-  }
-
-  /** The backend's fastest reply, which approximates the latency of the network. */
-  get fastestMs(): number {
-    return this.#roundTrip.fastestMs;
+    this.roundTrip = roundTrip ?? { fastestMs: 0 };
   }
 
   recordRoundTrip(ms: number): void {
-    if (this.fastestMs === 0 || ms < this.fastestMs) this.#roundTrip.fastestMs = ms;
+    if (ms < (this.roundTrip.fastestMs || Infinity)) this.roundTrip.fastestMs = ms;
   }
 
   /** Counts commands that are complete when the connection has had `dueAt` replies. */
