@@ -106,6 +106,7 @@ const ROWS: Readonly<Record<string, readonly Operation[]>> = {
   'Pipeline of 1,000 local writes': [pipeline(1000, (i) => `SET ${A}${i} 1`)],
   'Pipeline of 1,000 writes on all shards': [pipeline(1000, (i) => `SET key${i} 1`)],
   'Pipeline of 1,000 local scripts': [pipeline(1000, (i) => `EVALSHA ${SHA} 1 ${A}${i}`)],
+  'Pipeline of 1,000 remote scripts': [pipeline(1000, (i) => `EVALSHA ${SHA} 1 ${B}${i}`)],
   'Pipeline of 50 transactions across shards': [
     { ...pipeline(50, (i) => multi(`INCR ${A}${i};INCR ${B}`)), prepare: FORGET_PROBES },
   ],

@@ -168,7 +168,7 @@ test('keeps the order of pipelined transactions and commands while the proxies d
   await shards.stop();
   shards = await Shards.start(2, { backendRetryDelayMs: 20 });
   await shards.sendMetadata(AT_SECOND);
-  const random = seededRandom(chooseSeed());
+  const random = seededRandom(chooseSeed(process.env['PROXY_SEED']));
   const keys = [...keysIn(HIGH_LOW, 3), ...keysIn(HIGH_HIGH, 3)];
   const state = { isOver: false };
   const write = async (proxy: number): Promise<void> => {
