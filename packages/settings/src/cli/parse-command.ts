@@ -84,7 +84,8 @@ export function parseCommand(
 ): ParsedCommand {
   const known = [...syntax.flags, ...COMMON_FLAGS];
   const cli = cac(program);
-  const command = cli.command(formatUsage(syntax));
+  // cac gives a flag such as `--no-color` a default, with which it would always count as given.
+  const command = cli.command(formatUsage(syntax)).ignoreOptionDefaultValue();
   for (const flag of known) command.option(formatFlag(flag), flag.doc);
   const suggested = known.filter(({ isDiscouraged }) => !isDiscouraged);
   const escaped = escapeValues(argv, command, suggested, errors);
