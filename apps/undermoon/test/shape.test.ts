@@ -45,6 +45,14 @@ it('previews and creates a cluster, and refuses one that does not fit', async ()
   expect((await run('proxy list')).stdout.match(/:700\d \(free\)/g)).toHaveLength(1);
 });
 
+it('creates one shard with --no-sharding, and refuses a second', async () => {
+  await addHosts(1, 1);
+  expect((await run('cluster create demo --no-sharding --replicas 0')).code).toBe(0);
+  expect((await broker.client.cluster('demo'))?.config.sharding).toBe(false);
+  const { stderr } = await run('cluster scale demo --shards 2 --yes');
+  expect(stderr).toContain('"undermoon cluster config set demo sharding true"');
+});
+
 it('creates a cache with --recreate-lost-shards, which needs --replicas 0', async () => {
   await addHosts(1, 1);
   const create = 'cluster create demo --shards 1 --recreate-lost-shards';

@@ -100,6 +100,11 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
   field('split_commands', 'splitCommands', BOOLEAN, {
     doc: 'Allows MGET, MSET, DEL, UNLINK, EXISTS and TOUCH across slots on the cluster port.',
   }),
+  field('sharding', 'sharding', BOOLEAN, {
+    doc: 'Distributes database 0 over the shards. With false, the cluster is limited to one shard, and database 0 behaves as on a single server for clients of the standalone port.',
+    findRisk: (_before, { sharding }) =>
+      sharding ? 'In database 0, scripts with keys in different slots will fail.' : null,
+  }),
   field('durability', 'durability', oneOf(DURABILITIES), {
     doc: 'When a write is acknowledged. async does not wait for replicas; replicated waits for every in-sync replica, if there is one; replicated_strict fails without one.',
     findRisk: ({ durability: from }, { durability: to }) =>
@@ -158,6 +163,18 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
       if (typeof value !== 'string' || !/^[\w-]{0,64}$/.test(value)) return null;
       return value === '' ? config : { ...config, backupArchiveId: value };
     },
+  },
+  {
+    name: 'required_features',
+    doc: 'Features in use that a release must support to read this configuration.',
+    expected: 'a feature that this release supports',
+    jsonSchema: { type: 'string' },
+    managedBy: 'the setting `sharding`',
+    // Like every field with a risk, it makes a configuration with an unknown value unreadable.
+    findRisk: () => null,
+    getValue: ({ sharding }) => (sharding ? '' : 'no_sharding'),
+    withValue: (config, value) =>
+      ['', '[]', 'no_sharding'].includes(String(value)) ? config : null,
   },
 ];
 

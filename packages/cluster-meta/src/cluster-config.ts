@@ -20,7 +20,12 @@ export interface ClusterConfig {
    * undermoon 0.6.2 does not support it.
    */
   readonly splitCommands: boolean;
-  /** Encoded only if it is not `async`, for the same reason. */
+  /**
+   * If false, the cluster has only one shard, and the standalone port treats database 0 like the other databases.
+   * Encoded only if false.
+   */
+  readonly sharding: boolean;
+  /** Encoded only if it is not `async`, because undermoon 0.6.2 does not support it. */
   readonly durability: Durability;
   /**
    * How many seconds a replica may fall behind and still be promoted with `async`. `replicated_strict` has no such
@@ -75,6 +80,7 @@ export const DEFAULT_CLUSTER_CONFIG: ClusterConfig = {
     scanCount: 16,
   },
   splitCommands: false,
+  sharding: true,
   durability: 'async',
   failoverMaxLoss: 30,
   recreateLostShards: false,

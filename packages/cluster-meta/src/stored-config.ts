@@ -7,8 +7,6 @@ import { JsonFieldError, type JsonOutcome } from './json/form.ts';
 import { quote } from './quote.ts';
 import { findRedisSettingName, REDIS_FIELD_PREFIX } from './redis-settings.ts';
 
-/** A newer release lists here the features of a cluster that an older one must not ignore. This release has none. */
-const REQUIRED_FEATURES = 'required_features';
 const WARNINGS_SHOWN_MAX = 5;
 
 /** A setting by its flat name, with its JSON value. `path` replaces the name in errors. */
@@ -47,9 +45,6 @@ export function readStoredSettings(settings: Iterable<StoredSetting>): LenientCo
       const changed = applyRedisSetting(config, parameter, value);
       if (changed.ok) config = changed.value;
       else errors.push(new JsonFieldError(value, `valid (${changed.message})`, true).within(path));
-    } else if (name === REQUIRED_FEATURES && !['', '[]'].includes(String(value))) {
-      const features = quote(String(value));
-      throw new JsonFieldError(features, `supported: ${features}`, true).within(path);
     } else unknown.set(name, value);
   }
   if (unknown.size > 0) config = { ...config, unknown: Object.fromEntries(unknown) };

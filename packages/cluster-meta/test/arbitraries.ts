@@ -132,6 +132,7 @@ export const clusterConfig: fc.Arbitrary<ClusterConfig> = fc.record({
   failoverMaxLoss: fc.constantFrom(0, 30, 600),
   durability: fc.constantFrom('async', 'replicated', 'replicated_strict'),
   migrationBytesPerSecond: fc.constantFrom(0, 1_000_000),
+  sharding: fc.boolean(),
   recreateLostShards: fc.boolean(),
   migrationFixedBytesPerSecond: fc.constantFrom(0, 50_000_000),
   isMigrationPaused: fc.boolean(),

@@ -224,7 +224,7 @@ function warnOfOtherOwners(host: MonitorHost, action: Action): string[] {
   }
   const isInResource =
     action.kind === 'configure'
-      ? ['durability', 'failover_max_loss'].includes(action.name)
+      ? ['durability', 'failover_max_loss', 'sharding'].includes(action.name)
       : ['create', 'scale', 'delete'].includes(action.kind);
   // The operator's brokers run in ordered mode.
   if (!host.state().enableOrderedProxy || !isInResource) return [];

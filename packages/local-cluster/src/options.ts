@@ -40,6 +40,8 @@ export interface LocalClusterOptions {
   readonly nodes?: number | undefined;
   /** When a write is acknowledged. Default: `replicated`, or `async` with `nodes`. */
   readonly durability?: Durability | undefined;
+  /** The setting `sharding`. With false, which needs `shards: 1`, database 0 behaves as on a single server. Default: true. */
+  readonly sharding?: boolean | undefined;
   /** The setting `recreate_lost_shards`, which needs `replicas: 0` and free servers. Default: false. */
   readonly recreateLostShards?: boolean | undefined;
   /** Additional proxies with their Redis servers, which are assigned to the cluster as spares. Default: 0. */
@@ -153,6 +155,7 @@ const OPTION_NAMES: Readonly<Record<keyof LocalClusterOptions, true>> = {
   serversPerProxy: true,
   nodes: true,
   durability: true,
+  sharding: true,
   recreateLostShards: true,
   spareProxies: true,
   preset: true,

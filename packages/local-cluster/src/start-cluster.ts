@@ -221,11 +221,11 @@ async function formCluster(
   cluster: RunningCluster,
   plan: ClusterPlan,
   coordinators: readonly ManagedProcess[],
-  { onProgress, durability, smokeTest = false }: LocalClusterOptions,
+  { onProgress, smokeTest = false, ...options }: LocalClusterOptions,
   deadline: number,
 ): Promise<void> {
   onProgress?.('registering the proxies and creating the cluster');
-  await register(cluster, plan, durability, deadline);
+  await register(cluster, plan, options, deadline);
   await Promise.all(coordinators.map((each) => each.waitUntilListening()));
   if (plan.memberCount === 0) return;
   onProgress?.('waiting until every slot is served and every replica is in sync');
@@ -261,7 +261,7 @@ function toWaitOptions(deadline: number): WaitOptions {
 async function register(
   cluster: RunningCluster,
   plan: ClusterPlan,
-  durability: LocalClusterOptions['durability'],
+  { durability, sharding }: LocalClusterOptions,
   deadline: number,
 ): Promise<void> {
   try {
@@ -273,6 +273,7 @@ async function register(
       await cluster.brokerClient.createCluster(plan.cluster, {
         ...size,
         durability,
+        sharding,
         recreateLostShards,
       });
     await cluster.register(cluster.proxies.slice(plan.memberCount), toWaitOptions(deadline));

@@ -55,6 +55,7 @@ export async function readCluster(
   if (!clusters.includes(name)) return null;
   const { shape: status } = await runOperation(admin, [], ({ broker }) => broker.clusterInfo(name));
   if (status === undefined) return null;
+  const meta = await runOperation(admin, [], ({ broker }) => broker.cluster(name));
   const members = proxies.filter(({ cluster }) => cluster === name);
   const masters = members.flatMap(({ nodes }) => nodes).filter(({ slotCount }) => slotCount > 0);
   const limit = Math.min(...masters.map(({ maxMemoryBytes }) => maxMemoryBytes ?? Infinity));
@@ -66,6 +67,7 @@ export async function readCluster(
     unready: free.filter((each) => !each.isDrained && !isSpare(each)),
     shards: status.desiredShards,
     replicas: status.desiredReplicas,
+    sharding: meta?.config.sharding,
     maxMemoryBytes: Number.isFinite(limit) ? limit : bundle.reference.maxMemoryBytes,
     usedBytes: masters.map(({ memoryBytes }) => memoryBytes ?? Infinity),
     machines: working.map(({ nodes }) => nodes.length),
@@ -98,7 +100,7 @@ export async function findShortage(
   }
 }
 
-/** Creates the cluster on the first machine, with a shard on every server. */
+/** Creates the cluster on the first machine, with a shard on every server, or only one without sharding. */
 export async function createFirstCluster(machine: Machine): Promise<string | null> {
   const { admin } = machine;
   const { bundle, size } = machine.state;
@@ -109,13 +111,13 @@ export async function createFirstCluster(machine: Machine): Promise<string | nul
     const used = proxies.flatMap(({ nodes }) => nodes).find(({ keyCount }) => keyCount !== 0);
     if (used !== undefined)
       return `${used.address} may have data, which "undermoon cluster create" would delete`;
-    const shape = { shards: size.servers, replicas: 0 };
+    const shape = { shards: bundle.sharding === false ? 1 : size.servers, replicas: 0 };
     await recordShapes(machine, [shape]);
     // `replicated_strict` acknowledges no write without a replica, so it is postponed until the first one is added.
     const isStrict = bundle.durability === 'replicated_strict';
     if (isStrict) await machine.withEtcd((etcd) => etcd.put(DURABILITY_KEY, bundle.durability));
     const durability = isStrict ? 'replicated' : bundle.durability;
-    await createCluster({ ...options, ...shape, durability });
+    await createCluster({ ...options, ...shape, durability, sharding: bundle.sharding });
   }
   const meta = await machine.withBroker((broker) => broker.cluster(bundle.cluster));
   const settings = { ...getMemorySettings(size.maxMemoryBytes), 'maxmemory-policy': 'noeviction' };

@@ -59,6 +59,8 @@ export interface InitOptions extends ProgramOptions, SizeOptions {
   readonly replicas?: number | undefined;
   /** `async`, `replicated` or `replicated_strict`, which takes effect with the first replica. Default: `replicated`. */
   readonly durability?: string | undefined;
+  /** With false, the cluster keeps one shard, and database 0 behaves as on a single server. Default: true. */
+  readonly sharding?: boolean | undefined;
 }
 
 /** Options of `joinMachine`. */
@@ -86,6 +88,7 @@ export interface Invitation {
   readonly expiresAt: number;
 }
 
+const CLUSTER_OPTIONS = ['maxMemoryBytes', 'replicas', 'durability', 'sharding'] as const;
 const SHARED_OPTIONS = ['address', 'servers', 'threads', 'release', 'engine', 'etcd'] as const;
 
 /**
@@ -94,7 +97,7 @@ const SHARED_OPTIONS = ['address', 'servers', 'threads', 'release', 'engine', 'e
  * @throws MachineError REQUIREMENTS, or REFUSED if the machine was set up with other options
  */
 export function initMachine(options: InitOptions): Promise<void> {
-  const own = ['cluster', 'maxMemoryBytes', 'replicas', 'durability', ...SHARED_OPTIONS] as const;
+  const own = ['cluster', ...CLUSTER_OPTIONS, ...SHARED_OPTIONS] as const;
   return runOnHost(options, own, async (host) => {
     const cluster = toClusterName(options.cluster);
     checkOptions(options);
@@ -102,7 +105,9 @@ export function initMachine(options: InitOptions): Promise<void> {
     const { replicas = CLUSTER_DEFAULTS.replicas, durability = CLUSTER_DEFAULTS.durability } =
       options;
     const resources = await readResources(host);
-    const size = sizeFirstMachine(resources, replicas, options);
+    // The only shard should be as large as possible. A second server's share of the memory is the room for its fork.
+    const { sharding, servers = sharding === false ? 2 : undefined } = options;
+    const size = sizeFirstMachine(resources, replicas, { ...options, servers });
     checkOptions(size);
     const { address, problems } = await checkNewMachine(host, options.address, {
       ...resources,
@@ -117,6 +122,7 @@ export function initMachine(options: InitOptions): Promise<void> {
         cluster,
         replicas,
         durability,
+        sharding,
         reference: { ...size, memoryBytes: resources.memoryBytes },
         password: generateSecret(),
         backupKey: generateSecret(32),
@@ -263,8 +269,8 @@ async function resume(
       `this machine is already set up as ${state.address} in cluster ${state.bundle.cluster}. To start over and delete its data, run "undermoon machine reset"`,
     );
   }
-  const stored = { ...state.bundle, ...state.size };
-  const names = ['servers', 'threads', 'maxMemoryBytes', 'replicas', 'durability'] as const;
+  const stored = { sharding: true, ...state.bundle, ...state.size };
+  const names = ['servers', 'threads', ...CLUSTER_OPTIONS] as const;
   const changed = names.find((name) => (options[name] ?? stored[name]) !== stored[name]);
   if (changed !== undefined) {
     const config = `change it with "undermoon cluster config set ${stored.cluster}"`;
@@ -273,6 +279,7 @@ async function resume(
       threads: 'set UNDERMOON_THREAD_NUMBER in proxy.local.conf',
       maxMemoryBytes: config,
       durability: config,
+      sharding: config,
       replicas: `change it with "undermoon cluster scale ${stored.cluster}"`,
     };
     const option = changed === 'maxMemoryBytes' ? 'maxmemory' : changed;

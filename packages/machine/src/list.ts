@@ -136,7 +136,8 @@ function describeCluster(
 ): MachineCluster {
   const { shards, replicas, maxMemoryBytes, machines, status } = state;
   // A first replica matters more than further shards.
-  const shape = findLargestShape(machines, replicas || bundle.replicas);
+  const largest = findLargestShape(machines, replicas || bundle.replicas);
+  const shape = state.sharding === false ? { ...largest, shards } : largest;
   const gains = [shape.shards - shards, shape.replicas - replicas];
   const canScale = Math.min(...gains) >= 0 && Math.max(...gains) > 0 && status.phase === 'complete';
   const scaleCommand = canScale ? formatScaleCommand(name, state, shape) : null;

@@ -43,6 +43,8 @@ export interface Shape {
 /** A cluster, as a machine that joins it sees it. */
 export interface ClusterUsage extends Shape {
   readonly maxMemoryBytes: number;
+  /** The cluster's setting. With false, it keeps its only shard. */
+  readonly sharding?: boolean | undefined;
   /** The memory that each master uses. */
   readonly usedBytes: readonly number[];
   /** The number of servers of each working machine. */
@@ -168,7 +170,8 @@ export function findLargestShape(machines: readonly number[], desiredReplicas: n
 
 /** Returns the shape for the cluster's machines, or `null` if its replicas need fewer shards than the data does. */
 export function planGrowth(cluster: ClusterUsage, desiredReplicas: number): Shape | null {
-  const shape = findLargestShape(cluster.machines, desiredReplicas);
+  const largest = findLargestShape(cluster.machines, desiredReplicas);
+  const shape = cluster.sharding === false ? { ...largest, shards: 1 } : largest;
   if (shape.replicas > cluster.replicas && shape.shards < cluster.shards)
     return fitsInShards(cluster, shape.shards) ? shape : null;
   const isSmaller = shape.replicas < cluster.replicas || shape.shards < cluster.shards;

@@ -28,6 +28,7 @@ export interface Bundle {
   /** What `init` asked for. The cluster gets there as machines join, unless an operator changes it. */
   readonly replicas: number;
   readonly durability: string;
+  readonly sharding?: boolean | undefined;
   readonly reference: ReferenceSize;
   /** People keep copies of these two, so a rotation leaves them alone. */
   readonly password: string;

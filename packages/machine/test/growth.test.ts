@@ -113,6 +113,14 @@ it('makes the durability strict once there is a replica, and only once', async (
   expect((await readConfig(site)).durability).toBe('replicated');
 });
 
+it('adds only replicas and spares to a cluster without sharding', async () => {
+  const [site, , token] = await createFirstMachine({ sharding: false });
+  expect([site.cluster.shape, (await readConfig(site)).sharding]).toEqual(['1x1', false]);
+  await site.join(token);
+  await site.join(token);
+  expect(site.cluster.shape).toBe('1x2');
+});
+
 it('lowers maxmemory for a smaller machine', async () => {
   const [site, , token] = await createFirstMachine();
   await site.join(token, boot(site, 3));

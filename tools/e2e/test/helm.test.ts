@@ -32,6 +32,7 @@ const EVERYTHING = {
   maxMemory: 512,
   maxMemoryPolicy: 'allkeys-lru',
   durability: 'async',
+  sharding: true,
   failoverMaxLoss: 10,
   port: 6379,
   passwordSecret: 'login',
@@ -84,6 +85,7 @@ it.skipIf(findHelm() === null)(
       for (const [name, cluster, shape] of [
         ['small', {}, [undefined, 3, 1]],
         ['full', EVERYTHING, [undefined, 5, 0]],
+        ['single', { sharding: false }, [undefined, 1, 1]],
         ['chunks', { chunkNumber: 2 }, [2, undefined, undefined]],
       ] as const) {
         const values = ['--set-json', `cluster=${JSON.stringify(cluster)}`];

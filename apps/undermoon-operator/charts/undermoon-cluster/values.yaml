@@ -7,7 +7,9 @@ cluster:
   # cluster has these values and an existing one keeps its own.
   # shards: 3
   # replicasPerShard: 1
-  # Instead of those two: the number of chunks. A chunk is two pods, with two masters and their replicas.
+  # One shard, whose database 0 behaves as on a single server:
+  # sharding: false
+  # Instead of shards and replicasPerShard: the number of chunks. A chunk is two pods, with two masters and their replicas.
   # A cluster cannot switch between shards and chunks.
   # chunkNumber: 1
   # maxmemory of each Redis server, in MB.

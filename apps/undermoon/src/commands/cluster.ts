@@ -22,6 +22,7 @@ import { NO_CLUSTERS, printJson, printText } from '../output/print.ts';
 import { DRY_RUN, printResult, reviewAction, runAction } from './run-action.ts';
 import {
   DURABILITY_FLAG,
+  NO_SHARDING_FLAG,
   NODES_FLAG,
   readDurability,
   readRecreateFlag,
@@ -56,6 +57,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     flags: [
       { name: 'shards', value: 'number', doc: 'Number of shards (required)' },
       { name: 'replicas', value: 'number', doc: 'Replicas per shard: 0, 1 or 2 (default: 1)' },
+      NO_SHARDING_FLAG,
       DURABILITY_FLAG,
       RECREATE_FLAG,
       NODES_FLAG,

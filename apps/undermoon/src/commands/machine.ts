@@ -3,6 +3,7 @@ import type * as Actions from '../machine/actions.ts';
 import { KEEP_FLAG, SWITCH_FLAG } from './backup.ts';
 import { JSON_FLAG } from './broker-target.ts';
 import { YES_FLAG } from './confirm.ts';
+import { NO_SHARDING_FLAG } from './shape-flags.ts';
 import { SNAPSHOT_FROM_FLAG } from './snapshot-source.ts';
 
 const DRY_RUN_FLAG: Flag = {
@@ -51,6 +52,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
         value: 'mode',
         doc: 'async, replicated (default), or replicated_strict from the first replica on',
       },
+      NO_SHARDING_FLAG,
       ...SIZE_FLAGS,
       {
         name: 'maxmemory',

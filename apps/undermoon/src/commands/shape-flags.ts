@@ -20,6 +20,12 @@ export const RECREATE_FLAG: Flag = {
   doc: 'For a cache with --replicas 0: recreate the shards of a lost host on free servers, without their data',
 };
 
+/** The setting `sharding` of a new cluster. */
+export const NO_SHARDING_FLAG: Flag = {
+  name: 'no-sharding',
+  doc: 'Limit the cluster to one shard, whose database 0 behaves as on a single server',
+};
+
 export const DURABILITY_FLAG: Flag = {
   name: 'durability',
   value: 'mode',
@@ -49,18 +55,21 @@ export interface ShapeFlags {
   readonly shards: number | undefined;
   readonly replicas: number | undefined;
   readonly nodes: number | undefined;
+  /** Set by `--no-sharding`, which implies one shard. */
+  readonly sharding?: false;
 }
 
-/** Reads `--shards`, `--replicas` and `--nodes`. */
+/** Reads `--shards`, `--replicas`, `--nodes` and `--no-sharding`. */
 export function readShapeFlags(invocation: Invocation, max: typeof LIMITS = LIMITS): ShapeFlags {
   const read = (flag: string, bounds: { min: number; max: number; also?: string }) =>
     invocation.has(flag) ? readInteger(invocation, flag, { ...bounds, otherwise: 0 }) : undefined;
-  const other = ['shards', 'replicas'].find((flag) => invocation.has(flag));
+  const other = ['shards', 'replicas', 'no-sharding'].find((flag) => invocation.has(flag));
   if (invocation.has('nodes') && other !== undefined) {
     throw usage(`--nodes and --${other} are mutually exclusive`);
   }
+  const shards = read('shards', { min: 1, max: max.shards });
   return {
-    shards: read('shards', { min: 1, max: max.shards }),
+    ...(invocation.has('no-sharding') ? { shards: shards ?? 1, sharding: false } : { shards }),
     replicas: read('replicas', { min: 0, max: REPLICAS_MAX }),
     nodes: read('nodes', { min: 4, max: max.nodes, also: 'a multiple of 4' }),
   };

@@ -14,6 +14,7 @@ import { hasColor, printText } from '../output/print.ts';
 import type { UpRequest } from '../up/run-up.ts';
 import {
   DURABILITY_FLAG,
+  NO_SHARDING_FLAG,
   NODES_FLAG,
   readDurability,
   readRecreateFlag,
@@ -61,6 +62,7 @@ const UP_COMMAND: Command = {
       value: 'seconds',
       doc: `Time for which a failed server keeps its place before a spare replaces it (default: ${DEFAULTS.replacementDelay}; 0 with --tour)`,
     },
+    NO_SHARDING_FLAG,
     { ...DURABILITY_FLAG, isAdvanced: true },
     { ...RECREATE_FLAG, isAdvanced: true },
     NODES_FLAG,
@@ -177,8 +179,14 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
   const isTour = invocation.has('tour');
   const port = (flag: string, otherwise: number): number =>
     readInteger(invocation, flag, { min: 1, max: PORT_MAX, otherwise });
-  const { nodes, shards = DEFAULTS.shards, replicas } = readShapeFlags(invocation, LIMITS);
+  const {
+    nodes,
+    shards = DEFAULTS.shards,
+    replicas,
+    sharding,
+  } = readShapeFlags(invocation, LIMITS);
   if (isTour && replicas === 0) throw usage('--tour kills a host, so it needs --replicas 1 or 2');
+  if (isTour && sharding === false) throw usage('--tour adds a shard, so it needs sharding');
   if (isTour && nodes !== undefined) {
     throw usage(
       '--tour scales the cluster, but --nodes creates chunks, which need "undermoon cluster convert" first. Pass --shards instead',
@@ -194,7 +202,7 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
   });
   const options = {
     name: invocation.text('cluster') ?? undefined,
-    ...(nodes === undefined ? { shards, replicas } : { nodes }),
+    ...(nodes === undefined ? { shards, replicas, sharding } : { nodes }),
     durability: readDurability(invocation),
     recreateLostShards: readRecreateFlag(invocation, replicas),
     spareProxies: hostsPerSpare * spares,

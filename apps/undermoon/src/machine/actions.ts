@@ -62,6 +62,7 @@ export const init: Action = async (invocation, options) => {
     cluster: readClusterName(invocation),
     replicas: readCount(invocation, 'replicas'),
     durability,
+    sharding: invocation.has('no-sharding') ? false : undefined,
     address: invocation.text('address') ?? undefined,
     maxMemoryBytes: maxmemory === null ? undefined : (parseMemorySize(maxmemory) ?? NaN),
   });

@@ -183,7 +183,10 @@ function formatNextSteps(info: ReadyInfo, seed: string, self: string): string[] 
 
 // No command has a trailing comment, which zsh would take for arguments.
 function formatExperiments(info: ReadyInfo, seed: string, self: string): string[] {
-  const change = info.replicas === 0 ? '--replicas 1' : `--shards ${info.shards + 1}`;
+  const { shards, replicas } = info;
+  // A cluster of one shard may have sharding turned off.
+  const addsShard = replicas > 0 && shards > 1;
+  const change = addsShard ? `--shards ${shards + 1}` : `--replicas ${replicas === 1 ? 2 : 1}`;
   const scale = `  ${self} cluster scale ${info.cluster} ${change} --broker ${info.broker}`;
   const victim = info.proxies.find(({ address }) => address === seed);
   if (info.replicas === 0 || victim === undefined) return [scale, ''];

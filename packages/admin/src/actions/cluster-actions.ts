@@ -20,7 +20,8 @@ export async function planCreate(
   action: Action<'create'>,
 ): Promise<ActionPlan> {
   const { kind: _, ...options } = action;
-  const { cluster, ...flags } = options;
+  const { cluster, sharding, ...given } = options;
+  const flags = { ...given, noSharding: sharding === false };
   const { nodes, shards, replicas = CLUSTER_DEFAULTS.replicas } = flags;
   const serverCount = nodes ?? (shards ?? 0) * (replicas + 1);
   const { plan, startHosts } = await previewShape(broker, cluster, serverCount, (admin) =>

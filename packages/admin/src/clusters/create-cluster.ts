@@ -20,6 +20,7 @@ const OPTION_NAMES = [
   'replicas',
   'nodes',
   'durability',
+  'sharding',
   'recreateLostShards',
 ] as const;
 
@@ -29,6 +30,8 @@ export interface CreateClusterOptions extends ClusterOptions, ShapeOptions {
   readonly nodes?: number | undefined;
   /** One of `DURABILITIES`. Default: `replicated`, or `async` with `nodes`. */
   readonly durability?: string | undefined;
+  /** The setting `sharding`. With false, which needs one shard, database 0 behaves as on a single server. Default: true. */
+  readonly sharding?: boolean | undefined;
   /** The setting `recreate_lost_shards`, which needs `replicas: 0`. Default: false. */
   readonly recreateLostShards?: boolean | undefined;
 }
@@ -77,7 +80,8 @@ function readRequest(options: CreateClusterOptions): NewCluster {
   if (durability !== options.durability) {
     throw invalidArgument('durability', DURABILITIES.join(', '), options.durability);
   }
-  return { ...readSize(options), durability, recreateLostShards: options.recreateLostShards };
+  const { sharding, recreateLostShards } = options;
+  return { ...readSize(options), durability, sharding, recreateLostShards };
 }
 
 function readSize(options: CreateClusterOptions): NewCluster {

@@ -60,6 +60,10 @@ export function findSettingChanges(
     // Two clusters must never write to one archive.
     if (name !== 'backup_archive_id') wanted[name] = settings[name] ?? value;
   }
+  // It belongs to the cluster's shape, which is not restored either.
+  if (wanted['sharding'] === 'false' && target.sharding)
+    warn('sharding is not restored: set it to false if the cluster has one shard');
+  delete wanted['sharding'];
   for (const [field, value] of Object.entries(settings)) {
     if (findConfigField(field) !== undefined) continue;
     const name = field.replace(REDIS_FIELD_PREFIX, '');

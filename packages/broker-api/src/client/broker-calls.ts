@@ -322,6 +322,8 @@ export type ClusterChange =
 export type NewCluster = (ClusterShape | { readonly nodeNumber: number }) & {
   /** Default: `replicated`, or `async` with `nodeNumber`. */
   readonly durability?: Durability | undefined;
+  /** With false, which needs `shards: 1`, database 0 behaves as on a single server. Default: true. */
+  readonly sharding?: boolean | undefined;
   /** Replaces a lost master by an empty server. Needs `replicas: 0`. Default: false. */
   readonly recreateLostShards?: boolean | undefined;
 };

@@ -146,7 +146,8 @@ function tokenCalls({ call }: RouteCalls): TokenCalls {
 
 /** An option that was dropped silently could leave the cluster with a weaker durability than was asked for. */
 function checkNewCluster(options: unknown, extra: readonly unknown[] = []): void {
-  const known = ['shards', 'replicas', 'nodeNumber', 'durability', 'recreateLostShards'];
+  const settings = ['durability', 'sharding', 'recreateLostShards'];
+  const known = ['shards', 'replicas', 'nodeNumber', ...settings];
   const message =
     extra.length > 0
       ? 'createCluster takes a name and one options object'

@@ -137,6 +137,7 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
         ...SHAPE_FIELDS,
         /** Default, also for `null`: `replicated` with `shards`, and `async` with `node_number`. */
         durability: omitNull(z.enum(DURABILITIES).nullable()),
+        sharding: z.boolean().optional(),
         recreateLostShards: z.boolean().optional(),
       },
       {},

@@ -37,7 +37,7 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
   },
 
   createCluster(context, { params: { name }, query, body }) {
-    const { nodeNumber, shards, replicas, durability, recreateLostShards } = body;
+    const { nodeNumber, shards, replicas, durability, sharding, recreateLostShards } = body;
     if (nodeNumber !== undefined && (shards ?? replicas) !== undefined) {
       const message = 'node_number: cannot be combined with shards or replicas';
       return { ok: false, code: 'INVALID_SHAPE', message, field: 'node_number' };
@@ -54,6 +54,7 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
       kind: 'create-cluster',
       name,
       durability,
+      sharding,
       recreateLostShards,
       ...size,
     } as const;

@@ -269,6 +269,7 @@ const SIZE_FIELDS = [
   'layout',
   'vacate',
   'durability',
+  'sharding',
   'recreateLostShards',
 ];
 

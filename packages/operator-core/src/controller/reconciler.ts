@@ -375,12 +375,8 @@ async function executeBrokerStep(
       return broker.undrainProxy(step.address);
     case 'create-cluster':
       return broker.createCluster(name, { ...step.size, durability: resource.spec.durability });
-    case 'set-failover-max-loss':
-      return broker.changeClusterConfig(name, { failover_max_loss: `${step.seconds}` });
-    case 'set-durability':
-      return broker.changeClusterConfig(name, { durability: step.durability });
-    case 'lock-redis-settings':
-      return broker.changeClusterConfig(name, Object.fromEntries(step.fields));
+    case 'configure':
+      return broker.changeClusterConfig(name, step.changes);
     case 'change-shape':
       await broker.changeShape(name, step.shape);
       return;

@@ -130,6 +130,11 @@ const clusterSchemas = (): Schema => ({
     'Write acknowledgement mode. async acknowledges once the master has the write, as Redis does; replicated also waits for the replica while one is available; replicated_strict always requires the replica.',
     { enum: DURABILITIES, default: CLUSTER_DEFAULTS.durability },
   ),
+  sharding: {
+    type: 'boolean',
+    description: 'With false and shards: 1, database 0 behaves as on a single server.',
+    default: true,
+  },
   failoverMaxLoss: integerField(
     'Seconds that a replica may fall behind and still be promoted automatically. With async, a failover can lose this much plus 3 seconds of writes; replicated_strict loses none, and replicated ignores the setting. With 0, the replica must be in sync.',
     { minimum: 0, default: 30 },
@@ -181,6 +186,14 @@ const SHAPE_RULES: readonly Schema[] = [
   {
     rule: "self.durability != 'replicated_strict' || !has(self.replicasPerShard) || self.replicasPerShard > 0",
     message: 'the durability replicated_strict needs at least one replica per shard',
+  },
+  {
+    rule: 'self.sharding || has(self.shards) && self.shards == 1',
+    message: 'sharding: false needs shards: 1',
+  },
+  {
+    rule: 'self.sharding || !has(self.scale) || self.scale == 1 || has(oldSelf.scale) && self.scale == oldSelf.scale',
+    message: 'a cluster without sharding has only one shard; set sharding to true first',
   },
 ];
 

@@ -76,6 +76,8 @@ export interface UndermoonSpec {
   readonly maxMemoryPolicy: string;
   /** `async` acknowledges a write once the master has it; the other modes also wait for the replica. */
   readonly durability: Durability;
+  /** False limits the cluster to one shard, whose database 0 behaves as on a single server. Defaults to true. */
+  readonly sharding?: boolean | undefined;
   /** Seconds that a replica may fall behind and still be promoted. If absent, the cluster's setting is left as it is. */
   readonly failoverMaxLoss?: number | undefined;
   readonly port: number;
@@ -187,6 +189,7 @@ const specSchema: z.ZodType<UndermoonSpec> = z.object({
   maxMemory: z.int().min(1),
   maxMemoryPolicy: z.string(),
   durability: z.enum(DURABILITIES),
+  sharding: z.boolean().optional(),
   failoverMaxLoss: z.int().min(0).optional(),
   port: z.int().min(1).max(65_535),
   image: z.string(),

@@ -243,7 +243,7 @@ function routeKey(
   if (!isKeyAllowed(client, id, bytes, keyStart, keyEnd)) return -1;
   // After a script, the client may be on the connection of an ACL user that cannot run this command.
   if (!mayStayBound(client.session, id)) return -1;
-  const slot = getKeySlot(client.session, bytes, keyStart, keyEnd);
+  const slot = getKeySlot(client, bytes, keyStart, keyEnd);
   const target = client.context.slots[slot]!;
   // A later WAIT needs the slots that the client has written to.
   if (target >= 0) recordWrite(client, id, slot);

@@ -71,7 +71,7 @@ export function forwardPrefixed(
   const block = prefixKeys(span, scanner, keys, session.keyPrefixBytes, loop.arena.blocks);
   // The bytes after the key are unchanged, so the prefixed key ends at the same distance from the end of the copy.
   const keyEnd = block.end - (span.end - end);
-  const slot = getKeySlot(session, block.bytes, keyEnd - keyBytes, keyEnd);
+  const slot = getKeySlot(client, block.bytes, keyEnd - keyBytes, keyEnd);
   const target = slots[slot]!;
   if (target >= 0) {
     recordWrite(client, id, slot);

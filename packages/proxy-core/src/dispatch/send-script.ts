@@ -49,11 +49,11 @@ interface Callee {
 /** Sends or queues a script or function call that has passed all other checks. */
 export function sendScript(client: Client, call: ScriptCall, slot: number): Progress {
   const { context, session } = client;
-  const { transaction, database } = session;
+  const { transaction, binding } = session;
   const { id, target } = call;
   const group = context.groups[target];
   if (group === undefined) throw new RangeError(`there is no server ${target}`);
-  const slots = getGuardSlots(context, database, target);
+  const slots = getGuardSlots(client, binding, target);
   // A keyless script in database 0 may end up on any server. '' stands for slots that are not known yet, whereas `null`
   // would mean that no guard is needed.
   const guard = getGuardMode(

@@ -11,7 +11,7 @@ import {
   REPLY_CROSS_SHARD_TRANSACTION,
 } from '../protocol/replies.ts';
 import { toPeerIndex, createPeerTarget, SLOT_UNCOVERED } from '../routing/routing-table.ts';
-import type { RoutingTable } from '../routing/routing-table.ts';
+import { hasOneShard, type RoutingTable } from '../routing/routing-table.ts';
 import type { ProxyContext, Client } from '../request/context.ts';
 import { isForShard, checkSameShard } from './shard-slots.ts';
 import { checkStickyRedirect } from './sticky-redirects.ts';
@@ -82,7 +82,7 @@ export function checkKeysServed(
   if (slot === SLOTS_DIFFER) {
     // A transaction or WATCH that may span slots gets here only if no single server can take them all.
     if (isForShard(client, id)) return REPLY_CROSS_SHARD_TRANSACTION;
-    return client.context.isStandalone ? getCrossSlotHint(client, id) : REPLY_CROSSSLOT;
+    return getCrossSlotError(client, id);
   }
   // Only WAIT and WAITAOF get here without a key.
   if (slot === SLOT_NONE) return null;
@@ -90,11 +90,18 @@ export function checkKeysServed(
 }
 
 /**
- * Returns CROSSSLOT with advice. A library's script chooses its own key names, so its users need a database that is not
- * sharded.
+ * Returns CROSSSLOT, with advice for a standalone client. A library's script chooses its own key names, so its users
+ * need a database that is not sharded.
+ * @param id Negative for a command that is not in the command table.
  */
-function getCrossSlotHint({ context }: Client, id: number): Buffer {
-  if (context.options.databases === 1 || !isScript(id)) return REPLY_CROSSSLOT_WITH_HINT;
+export function getCrossSlotError({ context }: Client, id: number): Buffer {
+  const { isStandalone, options, table } = context;
+  if (!isStandalone) return REPLY_CROSSSLOT;
   const error = REPLY_CROSSSLOT_WITH_HINT.toString('latin1').slice(1).trimEnd();
+  if (options.upstream === null && table.config.sharding && hasOneShard(table))
+    return errorReply(
+      `${error}, or run: undermoon cluster config set ${table.clusterName} sharding false`,
+    );
+  if (options.databases === 1 || id < 0 || !isScript(id)) return REPLY_CROSSSLOT_WITH_HINT;
   return errorReply(`${error}, or a single-slot database: redis://host:port/1`);
 }

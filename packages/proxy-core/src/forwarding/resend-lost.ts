@@ -16,7 +16,7 @@ import {
   splitElements,
 } from '../protocol/replies.ts';
 import { splitBySlot } from '../protocol/split-command.ts';
-import { type Binding, usesDatabase } from '../protocol/binding.ts';
+import type { Binding } from '../protocol/binding.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { lossReply } from '../backend/loss-reply.ts';
@@ -27,6 +27,7 @@ import { prepareScripts } from './prepare-scripts.ts';
 import { checkSlotServed } from './moved-reply.ts';
 import { findReadReplica } from './replica-reads.ts';
 import { findDiscoveredKeys, resolveDiscovered } from '../protocol/discovered-command.ts';
+import { getWholeCommandSlot } from './shard-slots.ts';
 
 /** The connection that will deliver a reply, or the reply itself if it is already known. */
 type ReplyTarget = BackendConnection | Buffer;
@@ -56,7 +57,7 @@ export function resendLost(
   units: readonly LostUnit<ReplySink>[],
   failed: FailedReply<ReplySink>[],
 ): void {
-  const router = new Router(resender.underlying.context.options.limits);
+  const router = new Router(resender.underlying);
   const targets: ReplyTarget[][] = [];
   for (const unit of units) {
     // With `true`, the sink routes its command again by itself.
@@ -163,11 +164,13 @@ interface Route {
 
 /** Finds the slots and the server of encoded commands, with its own scanner, because a dispatch may be in progress. */
 class Router {
+  readonly #client: Client;
   readonly #scanner: RequestScanner;
   readonly #keys = new KeyPositions();
 
-  constructor(limits: ProxyContext['options']['limits']) {
-    this.#scanner = new RequestScanner(limits);
+  constructor(client: Client) {
+    this.#client = client;
+    this.#scanner = new RequestScanner(client.context.options.limits);
   }
 
   find(context: ProxyContext, binding: Binding, { bytes, count }: LostUnit<ReplySink>): Route {
@@ -178,8 +181,8 @@ class Router {
       pos = scanner.scan(bytes, pos, bytes.length);
       if (pos < 0) break;
       const id = resolveCommand(bytes, scanner);
-      // A database other than 0 lives in one slot, whatever the keys.
-      if (binding.slot !== null && usesDatabase(id)) slots.add(binding.slot);
+      const wholeSlot = getWholeCommandSlot(this.#client, id, binding);
+      if (wholeSlot >= 0) slots.add(wholeSlot);
       else if (!this.#addKeySlots(context, id, bytes, slots)) continue;
       needsOwner ||= id < 0 || !hasFlag(id, COMMAND_FLAG.READONLY);
     }

@@ -1,19 +1,65 @@
-// Finds the slot that routes a command. Database 0 is sharded by key, and every other database lives in one slot.
+// Finds the slot that routes a command. A database is either sharded by key, or lives in one slot as a whole.
 // `SLOT_NONE` means that there are no keys, and `SLOTS_DIFFER` that no single slot can route them.
 //
 // A slot is blocked while its commands have to wait for a new routing table, for example during a handover.
-import { COMMAND_ID, findCommonSlot, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
+import {
+  COMMAND_ID,
+  findCommonSlot,
+  isFannedOut,
+  SLOT_NONE,
+  SLOTS_DIFFER,
+} from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { uncheckedKeySlot } from '@undermoon/slots/internal';
-import { usesDatabase } from '../protocol/binding.ts';
+import { getDatabaseSlot, uncheckedKeySlot } from '@undermoon/slots/internal';
+import { type Binding, usesDatabase } from '../protocol/binding.ts';
 import { getSplitRule } from '../protocol/split-command.ts';
 import { REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';
-import { SLOT_BLOCKED, SLOT_UNCOVERED } from '../routing/routing-table.ts';
+import { hasOneShard, SLOT_BLOCKED, SLOT_UNCOVERED } from '../routing/routing-table.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import type { Routes } from '../request/routes.ts';
-import type { Session } from '../session/session.ts';
 import { isPeerProxy } from './escaped-errors.ts';
 import { getBackendKind, getServerKind } from '../routing/backend-kind.ts';
+
+/** The slot that routes database 0 while the cluster setting `sharding` is false. */
+export const UNSHARDED_SLOT: number = getDatabaseSlot(0);
+
+/**
+ * Returns the slot that routes all keys of the client's database, or `SLOT_NONE` if each key has its own. That applies
+ * only to database 0: while `sharding` is on, and always for cluster clients, which compute slots themselves.
+ */
+export function getWholeSlot(client: Client, binding: Binding = client.session.binding): number {
+  if (binding.slot !== null) return binding.slot;
+  if (client.context.table.config.sharding) return SLOT_NONE;
+  return client.session.port === 'standalone' || isPeerProxy(client) ? UNSHARDED_SLOT : SLOT_NONE;
+}
+
+/** Checks whether the client's commands are routed by their keys. */
+export function isSharded(client: Client): boolean {
+  return getWholeSlot(client) === SLOT_NONE;
+}
+
+/**
+ * Like `getWholeSlot`, but returns `SLOT_NONE` for a command that does not act on the database. In database 0, SCAN,
+ * KEYS and the like always fan out: that hides the proxies' own keys, and keeps cursors valid when `sharding` changes.
+ */
+export function getWholeCommandSlot(
+  client: Client,
+  id: number,
+  binding: Binding = client.session.binding,
+): number {
+  const isRouted = usesDatabase(id) && (binding.slot !== null || !isFannedOut(id));
+  return isRouted ? getWholeSlot(client, binding) : SLOT_NONE;
+}
+
+/**
+ * Checks whether the client is another proxy that may send keys of any slots. Proxies learn of a change of `sharding` at
+ * different times, so the only shard of a cluster accepts such commands whatever the setting is here. A packed
+ * transaction may span slots anyway.
+ */
+export function mayIgnoreSlots(client: Client): boolean {
+  const isPacked = client.session.transaction?.isPacked === true;
+  return isPeerProxy(client) && !isPacked && hasOneShard(client.context.table);
+}
 
 /**
  * Checks whether a command's keys may span any slots of one server, which the standalone port allows for
@@ -25,13 +71,9 @@ export function isForShard({ context, session }: Client, id: number): boolean {
 }
 
 /** Returns the slot of the key `bytes[start, end)` in the session's database. */
-export function getKeySlot(
-  { databaseSlot }: Session,
-  bytes: Buffer,
-  start: number,
-  end: number,
-): number {
-  return databaseSlot === SLOT_NONE ? uncheckedKeySlot(bytes, start, end) : databaseSlot;
+export function getKeySlot(client: Client, bytes: Buffer, start: number, end: number): number {
+  const slot = getWholeSlot(client);
+  return slot === SLOT_NONE ? uncheckedKeySlot(bytes, start, end) : slot;
 }
 
 /** Returns the slot that routes a command with keys in `slot`. A single upstream server takes keys of any slots. */
@@ -51,9 +93,10 @@ export function findRoutingSlot(
 ): number {
   const { context, session } = client;
   const { keys, slots, table } = context;
-  if (session.database !== 0) return usesDatabase(id) ? session.databaseSlot : SLOT_NONE;
+  if (!isSharded(client)) return getWholeCommandSlot(client, id);
   let slot = toRoutingSlot(context, findCommonSlot(bytes, scanner, keys));
   if (slot !== SLOTS_DIFFER || !isPeerProxy(client)) return slot;
+  if (mayIgnoreSlots(client)) return UNSHARDED_SLOT;
   // Another proxy has sent keys of several slots. Accept them only as a part of a split command, all on one server.
   if (session.transaction !== null || getSplitRule(id, bytes, scanner) === null) return slot;
   for (let i = 0; i < keys.count; i++) {

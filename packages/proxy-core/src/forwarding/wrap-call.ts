@@ -125,7 +125,7 @@ export function encodeGuardArgument(
   { connection, target, nonce = '' }: ScriptRoute,
 ): string | null {
   const { context } = client;
-  const slots = getGuardSlots(context, connection.binding.database, target);
+  const slots = getGuardSlots(client, connection.binding, target);
   if (slots === null) return null;
   // A server with all slots counts as the whole node too, unless scripts must stay in their database.
   const isAll = slots === ALL_SLOTS && !confinesDatabases(context.options);

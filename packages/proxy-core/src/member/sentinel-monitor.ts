@@ -365,10 +365,10 @@ export class SentinelMonitor implements SentinelSource {
 
   #buildView(): SentinelView {
     const { announceAddress: self, clientAddresses } = this.#options;
-    const { clusterName, epoch, slots, peers, localNodes } = this.#table;
+    const { clusterName, config, epoch, slots, peers, localNodes } = this.#table;
     const findOwner = (database: number): NodeAddress | 'any' | null => {
-      // Database 0 is sharded. Each other one lives in a single slot, whose entry is negative unless it is local.
-      if (database === 0) return 'any';
+      // A database that is not sharded lives in a single slot, whose entry is negative unless it is local.
+      if (database === 0 && config.sharding) return 'any';
       const value = slots[getDatabaseSlot(database)] ?? -1;
       return value >= 0 ? self : (peers[toPeerIndex(value)]?.address ?? null);
     };

@@ -24,7 +24,7 @@ import type { BackendLoss } from '../backend/lost-replies.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { BufferingSink, replyBytesMax, tooLargeReply } from '../request/buffering-sink.ts';
 import { lossReply } from '../backend/loss-reply.ts';
-import type { Client, ProxyContext } from '../request/context.ts';
+import type { Client } from '../request/context.ts';
 import type {
   RetryBudget,
   Redirected,
@@ -41,10 +41,10 @@ import {
 import { getDiscoveredSlot } from '../forwarding/discovered-lookup.ts';
 import { prepareScripts } from '../forwarding/prepare-scripts.ts';
 import { collectReplies, splitBySlot } from '../protocol/split-command.ts';
-import { type Binding, usesDatabase } from '../protocol/binding.ts';
+import type { Binding } from '../protocol/binding.ts';
 import { sendAsking } from '../backend/reply-text.ts';
 import { ENVELOPE_SIZE, unwrapScriptReply, wrapScript } from './script-envelope.ts';
-import { toRoutingSlot } from '../forwarding/shard-slots.ts';
+import { getWholeCommandSlot, toRoutingSlot } from '../forwarding/shard-slots.ts';
 
 /**
  * Follows redirects for a command until it gets a final reply. If neither the redirect nor the command has a slot,
@@ -57,7 +57,7 @@ export function followCommand(
   onReply: ReplyCallback,
 ): void {
   const { binding } = source;
-  const keySlot = findCommandSlot(client.context, binding, command);
+  const keySlot = findCommandSlot(client, binding, command);
   // Use the routing table for a read that a replica has rejected, and for keys in several slots, which one redirect
   // cannot cover.
   if (source.options.kind.fallsBackToMaster || keySlot === SLOTS_DIFFER)
@@ -83,7 +83,7 @@ export function sendToSlotOwner(
   binding: Binding,
   command: Buffer,
   onReply: ReplyCallback,
-  slot: number = toRoutingSlot(client.context, findCommandSlot(client.context, binding, command)),
+  slot: number = toRoutingSlot(client.context, findCommandSlot(client, binding, command)),
 ): void {
   const plan = slot === SLOTS_DIFFER ? splitBySlot(command) : null;
   if (plan === null)
@@ -226,14 +226,15 @@ const NO_CODEC_YET = errorReply(
  * Returns the slot of a command's database or keys. It is negative if the command has no keys, if only a server can
  * locate them, or if they are in several slots (`SLOTS_DIFFER`).
  */
-export function findCommandSlot(context: ProxyContext, binding: Binding, command: Buffer): number {
+export function findCommandSlot(client: Client, binding: Binding, command: Buffer): number {
+  const { context } = client;
   const { keys, loop } = context;
   const { scanner } = loop;
   scanner.scan(command, 0, command.length);
   const container = lookupCommand(command, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
   const id = resolveSubcommand(container, command, scanner);
-  // A database other than 0 belongs to one slot as a whole.
-  if (binding.slot !== null && usesDatabase(id)) return binding.slot;
+  const wholeSlot = getWholeCommandSlot(client, id, binding);
+  if (wholeSlot >= 0) return wholeSlot;
   // The command is not built in, but a server may have described its keys, as for the commands of modules.
   if (id < 0) return getDiscoveredSlot(context, scanner, command, container);
   return locateKeys(id, command, scanner, keys) > 0

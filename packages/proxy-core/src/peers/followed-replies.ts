@@ -165,7 +165,7 @@ export class FollowedReplies implements FollowingSink {
     if (source.options.kind.fallsBackToMaster)
       return followCommand(client, source, request, onReply);
     const { command, redirection } = request;
-    const slot = redirection.slot ?? findCommandSlot(client.context, source.binding, command);
+    const slot = redirection.slot ?? findCommandSlot(client, source.binding, command);
     const send: Retry['send'] = (usesTable, onDone) => {
       if (usesTable) sendToSlotOwner(client, source.binding, command, onDone, slot);
       else followCommand(client, source, request, onDone);

@@ -48,12 +48,12 @@ export class OrderedRetries {
 
   /** Schedules a retry. If the client has other commands in flight, it waits until a PING behind them has returned. */
   add(retry: Retry): void {
-    const { pendingReplies, hasSplits, context } = this.#client;
+    const { pendingReplies, hasSplits } = this.#client;
     // A split command counts as one pending reply, but its other parts may still be in flight.
     if (this.#batch !== null) this.#batch.retries.push(retry);
     else if (pendingReplies === 1 && !hasSplits) this.#enqueue(retry);
     else {
-      const batch = { retries: [retry], overtaking: new Overtaking(context), passedCount: 0 };
+      const batch = { retries: [retry], overtaking: new Overtaking(this.#client), passedCount: 0 };
       this.#batch = batch;
       // The reply is `null` if the connection is lost, because `sendOnce` never resends.
       const start = (reply: string | null): void => this.#start(batch, reply === null);

@@ -2,7 +2,7 @@
 
 import { COMMAND_ID, getArgViews, isScript, locateKeys, resolveCommand } from '@undermoon/commands';
 import type { BackendConnection } from '../backend/backend-connection.ts';
-import type { ProxyContext } from '../request/context.ts';
+import type { Client } from '../request/context.ts';
 import { findCommandSlot } from './followed-command.ts';
 
 /**
@@ -10,12 +10,12 @@ import { findCommandSlot } from './followed-command.ts';
  * number of redirected commands that preceded the last executed command for that slot or key.
  */
 export class Overtaking {
-  readonly #context: ProxyContext;
+  readonly #client: Client;
   readonly #bySlot = new Map<number, number>();
   readonly #byKey = new Map<string, number>();
 
-  constructor(context: ProxyContext) {
-    this.#context = context;
+  constructor(client: Client) {
+    this.#client = client;
   }
 
   /** Records that a command for `slot` has run before the first `passedCount` retries. A negative slot means none. */
@@ -34,7 +34,7 @@ export class Overtaking {
       if (source.isError && !(id >= 0 && isScript(id))) continue;
       // An EXEC ends a script's envelope, so the keys are those of the command before it. See `script-envelope.ts`.
       const command = id === COMMAND_ID.EXEC ? source.copyRepliedCommand(back + 1) : replied;
-      this.addSlot(findCommandSlot(this.#context, source.binding, command), passedCount);
+      this.addSlot(findCommandSlot(this.#client, source.binding, command), passedCount);
       // Keys matter only for a Redis Cluster node, which may serve some keys of a migrating slot and redirect others.
       if (!redirectsPerCommand) continue;
       for (const key of this.#findKeys(command)) this.#byKey.set(key, passedCount);
@@ -53,13 +53,13 @@ export class Overtaking {
 
   /** Returns the command's id, which is negative if it is unknown. The loop's main scanner may be in use. */
   #scan(command: Buffer): number {
-    const { secondScanner } = this.#context;
+    const { secondScanner } = this.#client.context;
     secondScanner.scan(command, 0, command.length);
     return resolveCommand(command, secondScanner);
   }
 
   #findKeys(command: Buffer): string[] {
-    const { secondScanner, keys } = this.#context;
+    const { secondScanner, keys } = this.#client.context;
     const id = this.#scan(command);
     if (id < 0 || locateKeys(id, command, secondScanner, keys) <= 0) return [];
     const args = getArgViews(secondScanner, command);

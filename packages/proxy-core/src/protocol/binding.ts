@@ -41,7 +41,7 @@ export interface Mirror {
 export interface Binding {
   /** The number that clients use. */
   readonly database: number;
-  /** The slot of the whole database, or `null` for database 0, whose keys have their own. */
+  /** The slot of the whole database, or `null` for database 0, which may be sharded. See `getWholeSlot`. */
   readonly slot: number | null;
   /** The user that the connection is logged in as, or `null` for the proxy's own. */
   readonly mirror: Mirror | null;

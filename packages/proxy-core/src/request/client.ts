@@ -38,6 +38,8 @@ export const NO_REPLY: Buffer = Buffer.alloc(0);
 
 /** A command that is blocked on its server, such as BLPOP. */
 export interface Blocking {
+  /** The slot that routes the command, if it waits on one server. */
+  readonly slot?: number;
   /** Implements CLIENT UNBLOCK. `callback` receives whether the command was unblocked, possibly synchronously. */
   unblock(reason: 'TIMEOUT' | 'ERROR', callback: (isEnded: boolean) => void): void;
   /** Ends the command with an error reply, unless it has already got its result. Not every command supports this. */

@@ -8,14 +8,15 @@ import { getSlotRuns, withValues } from './slot-runs.ts';
 export type SlotMarks = Uint8Array;
 
 /**
- * Returns the slots whose commands two routing tables handle differently. If compression or command splitting
- * changes, that is every slot.
+ * Returns the slots whose commands two routing tables handle differently. If compression, command splitting or
+ * sharding changes, that is every slot.
  */
 export function findChangedSlots(from: RoutingTable, to: RoutingTable): SlotMarks {
   const marks = new Uint8Array(SLOT_COUNT);
   const [before, after] = [from.config, to.config];
   if (before.compressionStrategy !== after.compressionStrategy) return marks.fill(1);
-  if (before.splitCommands !== after.splitCommands) return marks.fill(1);
+  if (before.splitCommands !== after.splitCommands || before.sharding !== after.sharding)
+    return marks.fill(1);
   const destinations = new DestinationIds();
   markChanged(
     marks,

@@ -144,7 +144,7 @@ export class Session {
   database = 0;
   /** The database that the client has asked for but did not get. It runs no data command while this is set. */
   refusedDatabase: number | null = null;
-  /** The slot of all commands in the selected database, or `SLOT_NONE` in database 0, which is sharded by key. */
+  /** The slot of the selected database, or `SLOT_NONE` in database 0, which may span shards. Route by `getWholeSlot`. */
   databaseSlot: number = SLOT_NONE;
   /** The binding of the client's backend connections, in the selected database. Set by `bind`. */
   binding: Binding = DEFAULT_BINDING;

@@ -18,7 +18,7 @@
 {{- if or (and $hasShards (eq $layout "chunks")) (and $spec.chunkNumber (eq $layout "shards")) -}}
   {{- fail (printf "The data of %s consists of %s, and cannot switch between chunkNumber and shards. Create a cluster with another name and import the data." $name $layout) -}}
 {{- end -}}
-{{- $defaults := or (hasKey $spec "chunkNumber") (eq $layout "chunks") | ternary (dict "chunkNumber" 1) (dict "shards" 3 "replicasPerShard" 1) -}}
+{{- $defaults := or (hasKey $spec "chunkNumber") (eq $layout "chunks") | ternary (dict "chunkNumber" 1) (dict "shards" (dig "sharding" true $spec | ternary 3 1) "replicasPerShard" 1) -}}
 
 {{- /* Keep the size from kubectl scale, unless this release asks for a different size than the last one did. */ -}}
 {{- $requested := $spec.chunkNumber | default $spec.shards | default "" | toString -}}

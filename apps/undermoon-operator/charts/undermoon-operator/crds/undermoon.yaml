@@ -129,6 +129,11 @@
                     ],
                     "default": "replicated"
                   },
+                  "sharding": {
+                    "type": "boolean",
+                    "description": "With false and shards: 1, database 0 behaves as on a single server.",
+                    "default": true
+                  },
                   "failoverMaxLoss": {
                     "type": "integer",
                     "format": "int32",
@@ -700,6 +705,14 @@
                   {
                     "rule": "self.durability != 'replicated_strict' || !has(self.replicasPerShard) || self.replicasPerShard > 0",
                     "message": "the durability replicated_strict needs at least one replica per shard"
+                  },
+                  {
+                    "rule": "self.sharding || has(self.shards) && self.shards == 1",
+                    "message": "sharding: false needs shards: 1"
+                  },
+                  {
+                    "rule": "self.sharding || !has(self.scale) || self.scale == 1 || has(oldSelf.scale) && self.scale == oldSelf.scale",
+                    "message": "a cluster without sharding has only one shard; set sharding to true first"
                   },
                   {
                     "rule": "has(self.tls) == has(oldSelf.tls)",

@@ -55,6 +55,7 @@ export function createCluster(
     ...defaults,
     // A request by node count may come from the tools of undermoon 0.6.2, and be for its proxies.
     durability: durability ?? ('shards' in command ? CLUSTER_DEFAULTS.durability : 'async'),
+    sharding: command.sharding ?? defaults.sharding,
     recreateLostShards: command.recreateLostShards ?? defaults.recreateLostShards,
   };
   const empty = { ...createEmptyCluster(name, config), ...('id' in command && { id: command.id }) };
@@ -64,7 +65,8 @@ export function createCluster(
     const number = { nodeNumber: command.nodeNumber, most: NODE_NUMBER_MAX };
     const chunkCount = toChunkCount(number);
     if (chunkCount === null) return invalidNodeNumber(state, number);
-    cluster = findSettingConflict(state, empty) ?? addChunks(state, empty, chunkCount, context);
+    // Even one chunk has two shards.
+    cluster = findSettingConflict(state, empty, 2) ?? addChunks(state, empty, chunkCount, context);
   }
   if ('code' in cluster) return failed(state, cluster);
   const assigned = 'shards' in command ? state : withAssignment(state, cluster.proxies, name);
@@ -134,7 +136,7 @@ export function changeConfig(
   const isNewMode = config.durability !== cluster.config.durability;
   const conflict =
     findSettingConflict(state, { ...cluster, config }) ??
-    (isNewMode ? findSettingConflict(state, { config, replicas }) : null);
+    (isNewMode ? findSettingConflict(state, { ...cluster, config, replicas }) : null);
   if (conflict !== null) return failed(state, conflict);
   // A replica that fell behind under the old settings may lack more than the new ones allow.
   const isStricter = isNewMode || config.failoverMaxLoss < cluster.config.failoverMaxLoss;

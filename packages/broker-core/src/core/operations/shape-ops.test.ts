@@ -117,6 +117,45 @@ test('replicated_strict is refused without replicas on every route', () => {
   expect(parseDump(JSON.parse(dump))).toMatchObject({ ok: false, code: 'INVALID_BODY' });
 });
 
+test('a cluster without sharding has one shard on every route', () => {
+  const store = storeWithServers([2, 2, 2, 2]);
+  const setSharding = (value: boolean): StoreCommand => ({
+    kind: 'change-config',
+    name: DEMO,
+    changes: [['sharding', `${value}`]],
+  });
+  const advice = /^INVALID_SHAPE: .*"undermoon cluster config set demo sharding true"/;
+  expect(getMessage(store, { ...create(2, 1), sharding: false })).toMatch(advice);
+  const chunks = { kind: 'create-cluster', name: DEMO, nodeNumber: 4, sharding: false } as const;
+  expect(getMessage(store, chunks)).toMatch(advice);
+  store.must({ ...create(1, 0), sharding: false });
+  expect(getMessage(store, change({ shards: 2 }))).toMatch(advice);
+  for (const kind of ['add-nodes', 'add-nodes-up-to', 'scale'] as const)
+    expect(store.code({ kind, name: DEMO, nodeNumber: 4 })).toBe('LAYOUT_MISMATCH');
+  store.must(change({ replicas: 1 }));
+  settle(store);
+  // The previous release must refuse this cluster, because it would add shards.
+  expect(JSON.stringify(metaStoreToJson(store.state))).toContain(
+    '"required_features":"no_sharding"',
+  );
+
+  store.must(setSharding(true));
+  expect(JSON.stringify(metaStoreToJson(store.state))).not.toContain('required_features');
+  store.must(change({ shards: 2 }));
+  expect(getMessage(store, setSharding(false))).toMatch(advice);
+  settle(store);
+  expect(getMessage(store, setSharding(false))).toMatch(advice);
+  const dump = JSON.stringify(metaStoreToJson(store.state)).replace(
+    '"durability":',
+    '"sharding":false,"durability":',
+  );
+  expect(parseDump(JSON.parse(dump))).toMatchObject({ ok: false, code: 'INVALID_BODY' });
+  store.must(change({ shards: 1 }));
+  expect(getMessage(store, setSharding(false))).toMatch(advice);
+  settle(store);
+  store.must(setSharding(false));
+});
+
 describe('a change of shape', () => {
   test('grows from one host to three, as previewed and across restarts', () => {
     let store = createStore([2], 2, 0);

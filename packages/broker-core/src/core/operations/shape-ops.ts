@@ -35,7 +35,8 @@ export function planShape(
   context: ApplyContext,
 ): PlannedShard[] | StoreError {
   const conflict =
-    findSettingConflict(state, { ...cluster, ...shape }) ?? findLegacyComponent(cluster, context);
+    findSettingConflict(state, { ...cluster, replicas: shape.replicas }, shape.shards) ??
+    findLegacyComponent(cluster, context);
   if (conflict !== null) return conflict;
   if (cluster.nextShardId + shape.shards - cluster.shards.length > SHARD_ID_MAX + 1) {
     const message = `cluster ${cluster.name} has used up its shard IDs`;

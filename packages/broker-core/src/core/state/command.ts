@@ -57,6 +57,7 @@ export interface StoreCommands {
   'create-cluster': {
     name: ClusterName;
     durability?: Durability | null | undefined;
+    sharding?: boolean | undefined;
     recreateLostShards?: boolean | null | undefined;
   } & ({ nodeNumber: number } | { shards: number; replicas: number; id?: string });
   /** See `ShapeRequest`. */

@@ -115,11 +115,16 @@ export function needsMigration({ shards, plannedShards }: StoredCluster): boolea
   return owners.size !== plannedShards.length || plannedShards.some(({ id }) => !owners.has(id));
 }
 
-/** Says why a cluster cannot have these settings with this number of replicas, or returns `null` if it can. */
+/** Says why a cluster cannot have these settings with these numbers of replicas and shards, or returns `null` if it can. */
 export function findSettingConflict(
   { enableOrderedProxy }: StoreState,
-  { config, replicas }: Pick<StoredCluster, 'config' | 'replicas'>,
+  { name, config, replicas, shards, plannedShards = [] }: StoredCluster,
+  shardCount: number = Math.max(shards.length, plannedShards.length),
 ): StoreError | null {
+  if (!config.sharding && shardCount > 1)
+    return invalidShape(
+      `sharding can be false only with one shard; use --shards 1, or allow more with "undermoon cluster config set ${name} sharding true"`,
+    );
   if (config.durability === 'replicated_strict' && replicas === 0)
     return invalidShape(
       'the durability replicated_strict needs at least one replica per shard; use replicated or async while there are none',

@@ -34,6 +34,8 @@ interface Options {
   readonly drained?: string;
   /** The shape that the broker is working towards. */
   readonly planned?: Shape;
+  /** The broker's setting. */
+  readonly sharding?: boolean;
 }
 
 const listShardPods = ([shards, replicas]: Shape): string[][] =>
@@ -45,7 +47,7 @@ const listPods = (shape: Shape): string[] => listShardPods(shape).flat();
 function createShardStore(
   current: Shape,
   known: readonly string[],
-  { planned, drained }: Options,
+  { planned, drained, sharding = true }: Options,
 ): MetaStore {
   const base = createStore({ chunks: 1, known: TWO });
   const [[cluster], [proxy]] = [[...base.clusters.values()], [...base.proxies.values()]];
@@ -64,6 +66,7 @@ function createShardStore(
   const members = [...new Set([...listPods(current), ...listPods(planned ?? current)])];
   const shaped: StoredCluster = {
     ...cluster,
+    config: { ...cluster.config, sharding },
     layout: 'shards',
     replicas: (planned ?? current)[1],
     shards: toShards(current),
@@ -164,11 +167,22 @@ describe('a change of shape', () => {
     expect(blocker?.resource.spec).toMatchObject({ shards: 3, replicasPerShard: 2 });
   });
 
+  test('turns sharding off after a scale-in, and on before a scale-out', () => {
+    const spec = { sharding: false };
+    expect(planStepKinds(observe([2, 1], [1, 1], { spec }))).toEqual(['change-shape']);
+    expect(planSteps(observe([1, 1], [1, 1], { spec }))).toEqual([
+      { kind: 'configure', changes: { sharding: 'false' } },
+    ]);
+    expect(planSteps(observe([1, 1], [2, 1], { sharding: false }))).toEqual([
+      { kind: 'configure', changes: { sharding: 'true' } },
+    ]);
+  });
+
   test('switches to replicated_strict only after the first replicas have synced', () => {
     const options = { pods: TWO, spec: { durability: 'replicated_strict' } };
     expect(planStepKinds(observe([1, 0], [1, 1], options))).toEqual(['change-shape']);
     expect(planStepKinds(observe([1, 1], [1, 1], { ...options, planned: [1, 1] }))).toEqual([]);
-    expect(planStepKinds(observe([1, 1], [1, 1], options))).toEqual(['set-durability']);
+    expect(planStepKinds(observe([1, 1], [1, 1], options))).toEqual(['configure']);
   });
 });
 

@@ -44,7 +44,7 @@ describe('cluster creation', () => {
     const names =
       'appendonly busy-reply-threshold maxmemory-policy=noeviction maxmemory=256mb repl-backlog-size=16mb save';
     expect(planSteps(createState({ resource: { ...resource, spec } }))).toEqual([
-      { kind: 'lock-redis-settings', fields: [['redis_locked', names]] },
+      { kind: 'configure', changes: { redis_locked: names } },
     ]);
   });
 
@@ -52,7 +52,7 @@ describe('cluster creation', () => {
     const resource = createResource(1);
     const spec = { ...resource.spec, failoverMaxLoss: 0 };
     expect(planSteps(createState({ resource: { ...resource, spec } }))).toEqual([
-      { kind: 'set-failover-max-loss', seconds: 0 },
+      { kind: 'configure', changes: { failover_max_loss: '0' } },
     ]);
   });
 
@@ -162,7 +162,7 @@ describe('shrinking below the size of the data', () => {
     const old = FOUR.map((name) => createPod(name, { revision: 'old' }));
     expect(planStepKinds(two({ resource: more, pods: old, memory }))).toEqual(['drain']);
     const sets = two().sets.map((set) => ({ ...set, maxMemory: 512 }));
-    expect(planStepKinds(two({ resource: more, sets, memory }))).toEqual(['lock-redis-settings']);
+    expect(planStepKinds(two({ resource: more, sets, memory }))).toEqual(['configure']);
     expect(planStepKinds(two({ resource: more, memory: memoryOf(700, 2048) }))).toEqual(['scale']);
   });
 });

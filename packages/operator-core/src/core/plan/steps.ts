@@ -1,6 +1,6 @@
 import type { ClusterShape, StoredCluster } from '@undermoon/broker-api';
 import { listIdleProxies } from '@undermoon/broker-api/internal';
-import type { Durability, NodeAddress } from '@undermoon/cluster-meta';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import { SIDES, storageSetName } from '../names.ts';
 import {
   countPods,
@@ -37,12 +37,7 @@ export type ReconcileStep =
     }
   | { readonly kind: 'change-shape'; readonly shape: ClusterShape }
   | { readonly kind: 'scale'; readonly nodes: number }
-  | { readonly kind: 'set-durability'; readonly durability: Durability }
-  | { readonly kind: 'set-failover-max-loss'; readonly seconds: number }
-  | {
-      readonly kind: 'lock-redis-settings';
-      readonly fields: readonly (readonly [string, string])[];
-    }
+  | { readonly kind: 'configure'; readonly changes: Readonly<Record<string, string>> }
   | { readonly kind: 'remove-free' | 'end-backup' }
   | { readonly kind: 'delete-job'; readonly uid: string | undefined }
   | {
@@ -192,7 +187,7 @@ export function mayHoldOnlyCopy(state: ObservedState, member: Member): boolean {
 /** Creates the cluster, or changes its settings and its shape to those of the spec. */
 function planScaling(state: ObservedState, members: readonly Member[]): readonly ReconcileStep[] {
   const { resource } = state;
-  const { durability, failoverMaxLoss: seconds } = resource.spec;
+  const { durability, failoverMaxLoss: seconds, sharding = true } = resource.spec;
   const { size, replicas } = getShape(resource);
   const isChunked = getLayout(resource).name === 'chunks';
   const [nodes, shape] = [NODES_PER_CHUNK * size, { shards: size, replicas }];
@@ -204,16 +199,19 @@ function planScaling(state: ObservedState, members: readonly Member[]): readonly
     return [{ kind: 'create-cluster', size: isChunked ? { nodeNumber: nodes } : shape }];
   }
   const fields = planRedisSettings(state);
-  if (fields.length > 0) return [{ kind: 'lock-redis-settings', fields }];
+  if (fields.length > 0) return [{ kind: 'configure', changes: Object.fromEntries(fields) }];
   if (seconds !== undefined && seconds !== cluster.config.failoverMaxLoss)
-    return [{ kind: 'set-failover-max-loss', seconds }];
+    return [{ kind: 'configure', changes: { failover_max_loss: `${seconds}` } }];
   if (isMigrating(cluster)) return [];
   const current = getCurrentShape(state);
   // A shard would reject writes until its first replica is in sync.
   const isTooEarly =
     durability === 'replicated_strict' && (current.replicas === 0 || isChanging(cluster));
   if (cluster.config.durability !== durability && !isTooEarly)
-    return [{ kind: 'set-durability', durability }];
+    return [{ kind: 'configure', changes: { durability } }];
+  // Sharding is turned on before a scale-out, and off after a scale-in.
+  if (cluster.config.sharding !== sharding && (sharding || (size === 1 && isShapeReached(state))))
+    return [{ kind: 'configure', changes: { sharding: `${sharding}` } }];
   if (isShapeReached(state)) return [];
   if (!isChunked)
     return isComplete && !isPlanned(cluster, shape) ? [{ kind: 'change-shape', shape }] : [];

@@ -223,9 +223,7 @@ async function unlink(
 ): Promise<Buffer | null> {
   if (keys.length === 0) return null;
   // Other proxies accept only one slot per command.
-  const groups = [
-    ...groupBy(keys, (key) => getKeySlot(client.session, key, 0, key.length)).values(),
-  ];
+  const groups = [...groupBy(keys, (key) => getKeySlot(client, key, 0, key.length)).values()];
   const firstKeys = groups.flatMap((group) => group.slice(0, 1));
   const commands = groups.map((group) => encodeCommand([name, ...group]));
   for (;;) {

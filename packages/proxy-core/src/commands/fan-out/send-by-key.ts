@@ -44,7 +44,7 @@ export async function sendEachByKey(
   commands: readonly Buffer[],
 ): Promise<readonly Buffer[] | 'blocked'> {
   const { context } = client;
-  const slots = keys.map((key) => getKeySlot(client.session, key, 0, key.length));
+  const slots = keys.map((key) => getKeySlot(client, key, 0, key.length));
   if (isAnySlotBlocked(context, slots)) return 'blocked';
   // A target is the index of a backend. A negative one has no backend, and its command gets an error reply.
   const targets = slots.map((slot) => context.table.slots[slot] ?? -1);

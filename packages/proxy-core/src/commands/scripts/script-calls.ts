@@ -28,13 +28,15 @@ import { isBoundFor } from '../../forwarding/bind-client.ts';
 import { needsOrderChecks } from '../../forwarding/command-order.ts';
 import { getGuardSlots, getGuardMode, isAnyGuarded } from '../../forwarding/own-slots.ts';
 import type { MirrorKind } from '../../protocol/binding.ts';
+import { isSharded } from '../../forwarding/shard-slots.ts';
 
-/** Checks whether the client's scripts run as a mirror. In database 0, the guard confines a user with all rights. */
-export function needsMirror({ context, session }: Client): boolean {
+/** Checks whether the client's scripts run as a mirror. In a sharded database, the guard confines a user with all rights. */
+export function needsMirror(client: Client): boolean {
+  const { context, session } = client;
   // The client has ACL restrictions, or is another proxy that forwards the scripts of a restricted user.
   if (session.acl !== null || session.boundUser !== null) return true;
   // An inherited login gets its rights from the upstream server. A mirror would keep those that are revoked there.
-  return session.database !== 0 && context.mirrors.isEnabled && !session.isInherited;
+  return !isSharded(client) && context.mirrors.isEnabled && !session.isInherited;
 }
 
 /** Checks whether the proxy has to read the client's scripts, so that a digest alone is not enough to run one. */
@@ -80,7 +82,7 @@ export function chooseScriptPath(
   }
   const kind = findMirrorKind(client, facts);
   if (!isBoundFor(session, kind)) return 'slow';
-  const guard = getGuardMode(context, getGuardSlots(context, session.database, target));
+  const guard = getGuardMode(context, getGuardSlots(client, session.binding, target));
   // `needsOrderChecks` is true if the servers are Redis Cluster nodes.
   const path =
     needsOrderChecks(context.table) && needsEnvelope(id, facts) ? 'envelope' : 'unchanged';

@@ -29,7 +29,7 @@ import {
   sendTransaction,
 } from './send-transaction.ts';
 import { cacheTransactionScripts } from '../scripts/script-calls.ts';
-import { areTogether, isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
+import { mayIgnoreSlots, areTogether, isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { recordRedirectedSlots } from '../../forwarding/sticky-redirects.ts';
 import { getCompression } from '../../forwarding/compressed-values.ts';
@@ -67,7 +67,7 @@ export function multi(client: Client): void {
   const transaction = new Transaction(
     getTransactionLimits(client),
     // Where the keys may be: in any slots of one server, or in one slot as in Redis Cluster.
-    context.isStandalone ? 'shard' : 'slot',
+    context.isStandalone || mayIgnoreSlots(client) ? 'shard' : 'slot',
   );
   transaction.canBeSplit = context.isStandalone && maySplit(context);
   session.beginTransaction(transaction);
