@@ -8,8 +8,9 @@ export const SHAPE_FLAGS = {
   shards: { type: 'string' },
   replicas: { type: 'string' },
   durability: { type: 'string' },
+  'no-sharding': { type: 'boolean' },
 } as const;
-export const SHAPE_USAGE = '[--shards N] [--replicas 0|1|2] [--durability MODE]';
+export const SHAPE_USAGE = '[--shards N] [--replicas 0|1|2] [--durability MODE] [--no-sharding]';
 
 /** Starting a dozen processes can be slow on a busy machine. */
 const START_MS = 180_000;
@@ -19,14 +20,19 @@ export interface Shape {
   readonly shards: number;
   readonly replicas: number;
   readonly durability: string | undefined;
+  readonly sharding: boolean;
 }
 
 /** Returns `undefined` if no flag is given. The others default to one shard, no replica and the default durability. */
 export function parseShape(
   usage: string,
-  flags: { readonly [Name in keyof typeof SHAPE_FLAGS]?: string | undefined },
+  flags: { readonly [Name in 'shards' | 'replicas' | 'durability']?: string | undefined } & {
+    readonly 'no-sharding'?: boolean | undefined;
+  },
 ): Shape | undefined {
-  if ((flags.shards ?? flags.replicas ?? flags.durability) === undefined) return undefined;
+  const sharding = flags['no-sharding'] !== true;
+  if (sharding && (flags.shards ?? flags.replicas ?? flags.durability) === undefined)
+    return undefined;
   const { shards = '1', replicas = '0', durability } = flags;
   if (durability !== undefined && !DURABILITIES.includes(durability))
     exitWithUsage(usage, `--durability must be one of ${DURABILITIES.join(', ')}`);
@@ -34,12 +40,13 @@ export function parseShape(
     shards: numberArgument(usage, 'shards', shards, { isInteger: true, min: 1 }),
     replicas: numberArgument(usage, 'replicas', replicas, { isInteger: true, min: 0 }),
     durability,
+    sharding,
   };
 }
 
 /** Starts a cluster from the built commands, and returns a port of the proxy of its first master. */
 export async function startShapedCluster(
-  { shards, replicas, durability }: Shape,
+  { shards, replicas, durability, sharding }: Shape,
   port: 'cluster' | 'standalone',
   proxySettings: ProgramSettings = {},
 ): Promise<Target> {
@@ -48,6 +55,7 @@ export async function startShapedCluster(
   const cluster = await startCluster({
     shards,
     replicas,
+    sharding,
     engine: findEngine().path,
     timeoutMs: START_MS,
     settings: {

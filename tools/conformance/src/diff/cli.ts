@@ -53,7 +53,13 @@ const hasTimeLeft = (): boolean =>
 const result = await runDiff({
   seed,
   port:
-    values.standalone || database > 0 || user === 'tenant' || shards > 1 ? 'standalone' : 'cluster',
+    values.standalone ||
+    database > 0 ||
+    user === 'tenant' ||
+    shards > 1 ||
+    shape?.sharding === false
+      ? 'standalone'
+      : 'cluster',
   shape,
   database,
   user,

@@ -44,18 +44,19 @@ const SHRINK_TRIES_MAX = 200;
 /** Runs random programs on both sides until `hasMore` returns `false`. */
 export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
   const { database = 0, user = 'default' } = options;
+  const isUnsharded = options.shape?.sharding === false;
   const servers = await startServers(options);
   const all = await addServerCommands(readCommandList(), servers.theirs.address, options.port);
   const excluded = [
     // These would leave the database.
-    ...(database === 0 ? [] : ['select', 'reset']),
+    ...(database === 0 && !isUnsharded ? [] : ['select', 'reset']),
     ...listExcludedCommands(user, all.isValkey),
     // They succeed with a broker, which stores users and settings. The reference has no files for them.
     ...(options.shape === undefined ? [] : ['acl|save', 'config|rewrite']),
   ];
   const supported = all.supported.filter(({ name }) => !excluded.includes(name));
   // A transaction with a script runs as a mirrored user, which has no admin commands. See docs/security/users.md.
-  const isMirrored = database !== 0 || user !== 'default';
+  const isMirrored = database !== 0 || isUnsharded || user !== 'default';
   const notInTransaction = new Set([
     ...(user === 'tenant' ? TENANT_SCANS : all.admin),
     // COPY with "DB 0" then names another database, which the proxy rejects in a transaction. See docs/reference/standalone-port.md.
@@ -63,7 +64,9 @@ export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
   ]);
   const list = { ...all, supported, ...(isMirrored && { notInTransaction }) };
   const runner = new Runner(servers.ours, servers.theirs, [
-    ...getKnownDifferences(options.port),
+    ...getKnownDifferences(options.port).filter(
+      ({ name }) => !isUnsharded || !/slots|servers/.test(name),
+    ),
     ...getUserDifferences(user),
   ]);
   const coverage = new CoverageCounter(all);
@@ -85,7 +88,8 @@ export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
   try {
     while (hasMore()) {
       const seed = options.seed + rounds++;
-      const generator = new ProgramGenerator(seed, list, options.port);
+      // The programs for the cluster port mix the keys of all slots.
+      const generator = new ProgramGenerator(seed, list, isUnsharded ? 'cluster' : options.port);
       const sent: Batch[] = [];
       let found: Difference | null = null;
       await runner.reset();

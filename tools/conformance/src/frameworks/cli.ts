@@ -6,6 +6,7 @@ import { parseArgs } from 'node:util';
 import { installOnce, parseToolArguments } from '@undermoon/testkit';
 import { parseShape, SHAPE_FLAGS, SHAPE_USAGE, startShapedCluster } from '../shaped-cluster.ts';
 import { startStandalonePort, startPlainRedis, type Target } from '../targets.ts';
+import { type FailoverTarget, startUnsharded } from './failover-target.ts';
 import {
   CHECKS,
   findGo,
@@ -49,11 +50,19 @@ const FRAMEWORKS = [
   { name: 'asynq', file: 'asynq-suite.cjs', findRuntime: findAsynq, needsOneSlot: true },
 ] as const;
 
+/** The checks that kill the master with `FAILOVER_URL` while they have jobs queued. */
+const WITH_FAILOVER = ['rq_jobs.py', 'bullmq-jobs.cjs', 'laravel_queue.php'];
+
 /** The targets to check. Redis is the control: a check that fails there says nothing about the proxy. */
 const TARGETS = [
   { place: 'Redis', database: 1, start: startPlainRedis },
   { place: 'the standalone port', database: 0, start: startPort },
   { place: 'the standalone port, database 1', database: 1, start: startPort },
+  {
+    place: 'one shard without sharding, through a failover',
+    database: null,
+    start: startUnsharded,
+  },
 ] as const;
 
 const { values, positionals: named } = parseToolArguments(USAGE, (args) =>
@@ -69,7 +78,8 @@ for (const framework of FRAMEWORKS) {
     continue;
   }
   for (const { place, database, start } of TARGETS) {
-    if (database === 0 && 'needsOneSlot' in framework) continue;
+    if (database === 0 && 'needsOneSlot' in framework && shape?.sharding !== false) continue;
+    if (database === null && !WITH_FAILOVER.includes(file)) continue;
     const isPassed = await runChecks(runtime, file, database, await start());
     console.info(`${name} on ${place}: ${isPassed ? 'passed' : 'FAILED'}`);
     if (!isPassed) process.exitCode = 1;
@@ -83,13 +93,14 @@ function startPort(): Promise<Target> {
 async function runChecks(
   runtime: Interpreter,
   file: string,
-  database: number,
-  target: Target,
+  database: number | null,
+  target: FailoverTarget,
 ): Promise<boolean> {
   const env = {
     ...process.env,
     ...runtime.env,
-    REDIS_URL: `redis://${target.address}/${database}`,
+    REDIS_URL: `redis://${target.address}${database === null ? '' : `/${database}`}`,
+    FAILOVER_URL: target.failoverUrl,
     PYTHONDONTWRITEBYTECODE: '1',
   };
   const child = spawn(runtime.command, [...(runtime.args ?? []), file], {

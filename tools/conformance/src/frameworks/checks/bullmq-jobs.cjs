@@ -24,6 +24,17 @@ async function main() {
   assert.deepEqual(Object.values(await job.getChildrenValues()), [10]);
   console.info('ok: a parent gets the result of its child');
 
+  if (process.env.FAILOVER_URL) {
+    // The blocking reads fail with their server, and BullMQ repeats them.
+    for (const one of [worker, events]) one.on('error', () => undefined);
+    const before = await queue.add('double', 6, { delay: 1000 });
+    await fetch(process.env.FAILOVER_URL);
+    const after = await queue.add('double', 7);
+    const results = [before, after].map((one) => one.waitUntilFinished(events));
+    assert.deepEqual(await Promise.all(results), [12, 14]);
+    console.info('ok: jobs survive a failover');
+  }
+
   await Promise.all([worker, flows, events, queue].map((one) => one.close()));
 }
 

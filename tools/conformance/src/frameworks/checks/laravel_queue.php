@@ -31,3 +31,10 @@ $job = $queue->pop();
 check('a released job is retried', $job->getName() === 'second' && $job->attempts() === 2);
 check('a delayed job waits', $queue->pop() === null);
 check('a cleared queue has no jobs', $queue->clear('default') === 2 && $queue->size() === 0);
+
+if (getenv('FAILOVER_URL')) {
+    $queue->push('before');
+    file_get_contents(getenv('FAILOVER_URL'));
+    $queue->push('after');
+    check('jobs survive a failover', $queue->pop()->getName() === 'before' && $queue->pop()->getName() === 'after');
+}

@@ -3,6 +3,7 @@
 import os
 from datetime import timedelta
 from operator import add, truediv
+from urllib.request import urlopen
 
 from redis import Redis
 from rq import Queue, SimpleWorker
@@ -60,8 +61,18 @@ def an_emptied_queue_has_no_jobs():
     assert not any(Job.exists(job.id, connection=redis) for job in jobs)
 
 
+def jobs_survive_a_failover():
+    first = queue.enqueue(add, 1, 2)
+    urlopen(os.environ["FAILOVER_URL"]).close()
+    second = queue.enqueue(add, 3, 4, depends_on=first)
+    work()
+    assert (first.return_value(), second.return_value()) == (3, 7)
+
+
 # These run scripts on keys that may be on different servers.
 TOGETHER = [] if checks.IS_SPREAD else [a_job_waits_for_another, an_emptied_queue_has_no_jobs]
+if "FAILOVER_URL" in os.environ:
+    TOGETHER.append(jobs_survive_a_failover)
 
 checks.run(
     [a_job_has_a_result, many_jobs_are_queued_at_once, a_failure_is_kept, a_scheduled_job_waits, *TOGETHER]
