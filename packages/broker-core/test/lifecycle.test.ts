@@ -70,6 +70,7 @@ describe('options', () => {
       compressionStrategy: 'set_get_only',
       migration: { maxMigrationTime: 1, maxBlockingTime: 2, scanInterval: 3, scanCount: 4 },
       splitCommands: false,
+      sharding: true,
       durability: 'async',
       failoverMaxLoss: 30,
       migrationBytesPerSecond: 0,
