@@ -1,5 +1,6 @@
 // What clients send when they connect or check health, while one of two shards is frozen or dead. Backend timeouts are
 // longer than the tests, so a command that waits for that shard never gets its reply.
+import { systemClock } from '@undermoon/runtime/node';
 import { RawClient, type RedisServer } from '@undermoon/testkit';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { startStandalonePair } from './standalone-fixture.ts';
@@ -104,6 +105,33 @@ test('INFO is current, and concurrent requests share their queries', async () =>
   const stats = String(await server('INFO', 'commandstats'));
   expect(Number(/cmdstat_info:calls=(\d+)/.exec(stats)?.[1])).toBeLessThan(25);
   expect(stats).not.toContain('cmdstat_scan');
+});
+
+test('a bare INFO reuses the reply of another proxy for a second, unless the client has written', async () => {
+  let nowMs = systemClock.monotonicMs();
+  const clock = { ...systemClock, monotonicMs: () => nowMs };
+  const pair = await startStandalonePair({
+    ...OPTIONS,
+    clock,
+    internalLimits: { briefWaitMs: 60_000 },
+  });
+  onTestFinished(() => pair.stop());
+  const address = pair.proxies[0]!.standaloneAddress!;
+  const [reader, writer] = await Promise.all([useClient({ address }), useClient({ address })]);
+  const remote = await useClient(pair.redis[1]!);
+  await remote('SET', '{a}1', 'x');
+  expect(await reader('INFO')).toContain('db0:keys=1,');
+  await writer('SET', '{a}2', 'x');
+  expect(await reader('INFO')).toContain('db0:keys=1,');
+  expect(await reader('INFO', 'keyspace')).toContain('db0:keys=2,');
+  nowMs++;
+  expect(await writer('INFO')).toContain('db0:keys=2,');
+  await remote('SET', '{a}3', 'x');
+  nowMs += 1000;
+  expect(await reader('INFO')).toContain('db0:keys=3,');
+  await freeze(pair.redis[1]!);
+  nowMs += 999;
+  expect(await writer('INFO')).toContain('db0:keys=3,');
 });
 
 test('FLUSHALL does not trust an outdated list of databases', async () => {

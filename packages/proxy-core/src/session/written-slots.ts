@@ -26,6 +26,8 @@ export class WrittenSlots {
   #confirmed = '';
   /** True if `markLost` was called more recently than `confirm`. */
   #wasLost = false;
+  /** A monotonic time by which all writes had completed. `Infinity` from a write until `markCompleted`. */
+  #completedMs = -Infinity;
 
   /** True if every slot is recorded. */
   get isFull(): boolean {
@@ -41,6 +43,7 @@ export class WrittenSlots {
   }
 
   add(slot: number, clock: Pick<Clock, 'monotonicMs'>): void {
+    this.#completedMs = Infinity;
     if (slot < this.#low || slot > this.#high) this.#insert(slot, clock);
   }
 
@@ -48,6 +51,11 @@ export class WrittenSlots {
     // Sets `sinceMs` if this is the first write.
     this.add(0, clock);
     this.#widen(0, SLOT_COUNT - 1);
+  }
+
+  /** Records that no write is in flight at `nowMs`, and returns the first such time since the last write. */
+  markCompleted(nowMs: number): number {
+    return (this.#completedMs = Math.min(this.#completedMs, nowMs));
   }
 
   /** Lists the slots written since `sinceMs`. */

@@ -63,6 +63,9 @@ export function handleInfo(client: LocalClient, args: readonly Buffer[]): void {
   if (section === null && !isCounting) return admin.handleArgs(client, args);
   const frame = encodeCommand(args);
   const waitMs = options.briefWaitMs * (HEALTH_CHECKS.has(section ?? '') ? 1 : LONGER_WAIT_FACTOR);
+  // Many clients send a bare INFO whenever they connect, so it need not ask other hosts.
+  const notBeforeMs =
+    requested.size === 0 ? session.writes.markCompleted(context.clock.monotonicMs()) : Infinity;
   const onFields = ([fields, counts]: [Fields, Fields]): void => {
     // Reply with TRYAGAIN instead of key counts that are too low.
     if (section === 'KEYSPACE' && lacksServer(fields)) client.replyDeferred(KEYS_UNKNOWN);
@@ -73,7 +76,7 @@ export function handleInfo(client: LocalClient, args: readonly Buffer[]): void {
   };
   client.deferReply();
   void Promise.all([
-    section === null ? [] : fetchServerFields(context, section, waitMs),
+    section === null ? [] : fetchServerFields(context, section, waitMs, notBeforeMs),
     isCounting ? new Promise<Fields>((resolve) => countDistinctTopics(client, resolve)) : [],
   ])
     .then(onFields)

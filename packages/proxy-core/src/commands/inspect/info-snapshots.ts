@@ -26,11 +26,16 @@ const MISSING = Buffer.from(
   `${FRESHNESS_HEADER}stale_servers:0\r\nmissing_servers:1\r\nstale_max_sec:0\r\n`,
 );
 
+/** How long another proxy's reply to a bare INFO may be reused. One that is used in the second half is refreshed. */
+const REUSE_MS = 1000;
+
 /** Sends INFO, and passes on its text, or `null` if the server is unavailable. */
 type Send = (callback: (info: Buffer | null) => void) => void;
 
 /** What one event loop knows about one server or other proxy. */
 class InfoSnapshot {
+  /** Another proxy's last reply to a bare INFO, and the monotonic time at which it was requested. */
+  last: { readonly info: Buffer; readonly sentMs: number } | null = null;
   /** The last text of each section, by its name in upper case. */
   readonly #sections = new Map<string, { readonly text: string; readonly atMs: number }>();
   /** For each argument of an INFO in flight, the callers that wait for the next one. */
@@ -85,20 +90,27 @@ const MERGED = new WeakMap<ProxyContext, { infos: readonly Buffer[]; fields: Fie
 /**
  * Resolves with the merged INFO fields of a port's servers. Never rejects.
  * @param section The argument of INFO, in upper case.
+ * @param notBeforeMs Another proxy's recent reply to a bare INFO is reused if it was requested after this monotonic time.
  */
 export async function fetchServerFields(
   context: ProxyContext,
   section: string,
   waitMs: number,
+  notBeforeMs: number = Infinity,
 ): Promise<Fields> {
   const { clock, servers } = context;
+  const nowMs = clock.monotonicMs();
   const infos = await Promise.all(
     servers.map(async (group, target) => {
       const snapshot = getOrCreate(SNAPSHOTS, group, () => new InfoSnapshot());
+      const { last } = snapshot;
+      const ageMs = last !== null && last.sentMs >= notBeforeMs ? nowMs - last.sentMs : Infinity;
+      if (last !== null && ageMs < REUSE_MS / 2) return last.info;
       const reply = snapshot.refresh(section, createSender(context, target, snapshot, section));
       // `null` if the server is unavailable, or has left a request unanswered for `waitMs`.
-      const info = await waitBriefly(clock, snapshot, waitMs, reply);
-      return info ?? snapshot.recall(section, clock.monotonicMs());
+      const fresh = waitBriefly(clock, snapshot, waitMs, reply);
+      if (last !== null && ageMs < REUSE_MS) return last.info;
+      return (await fresh) ?? snapshot.recall(section, clock.monotonicMs());
     }),
   );
   const last = MERGED.get(context);
@@ -127,6 +139,7 @@ function createSender(
     // A connection to a server that has left the routing table would never be closed.
     if (group === undefined || !context.servers.includes(group)) return callback(null);
     const args = section === 'DEFAULT' ? ['INFO'] : ['INFO', section];
+    const sentMs = clock.monotonicMs();
     sendTextCommand(dedicated.control(group.address), args, (text) => {
       if (text === null) return callback(null);
       // A server that does not allow INFO has no fields.
@@ -136,6 +149,7 @@ function createSender(
       const full = group.isProxy ? text : addShardField(context.owners, group.address, text);
       const info = toClientInfo({ options, table }, target, Buffer.from(full, 'latin1'));
       snapshot.store(info, clock.monotonicMs());
+      if (group.isProxy && section === 'DEFAULT') snapshot.last = { info, sentMs };
       callback(info);
     });
   };
