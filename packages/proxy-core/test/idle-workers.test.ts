@@ -8,6 +8,7 @@ import { encodeLogin, grantFromPassword } from './security/tenant-fixture.ts';
 import { keysIn, Shards, TextClient, TWO_EACH } from './shards.ts';
 import { replyToString } from './standalone-fixture.ts';
 import { useProxy, useRedis } from './upstream/helpers.ts';
+import { freeze } from './use-replicated.ts';
 
 const KEYS = TWO_EACH.map(([range]) => keysIn(range, 80));
 const WAIT = { timeoutMs: 30_000 };
@@ -245,11 +246,11 @@ describe('in a cluster', () => {
     const [a, b, c] = createKeys();
     const [stuck, other] = await block(open, [`BLPOP ${b} ${a} 0`, `BLPOP ${c} ${a} 0`]);
     await untilTracked(shards.redis, 3);
-    const paused = await connect(shards.redis[1]!);
-    await paused.query('CLIENT PAUSE 60000 WRITE');
+    const thaw = freeze(shards.redis[1]!);
     await (await open()).query(`RPUSH ${a} x`);
     expect(await other).toBe(`[${a} x]`);
-    await paused.query('CLIENT UNPAUSE', `RPUSH ${b} y`);
+    thaw();
+    await (await open()).query(`RPUSH ${b} y`);
     expect(await stuck).toBe(`[${b} y]`);
   });
 });

@@ -36,4 +36,6 @@ export interface KeyWatch {
 export interface KeyWatching {
   /** Must be called before the waiter's first poll, so that no change is missed. */
   watch(waiter: KeyWaiter, awaited: AwaitedKeys): KeyWatch;
+  /** Asks all servers at once which of the keys exist. Each promise resolves with `true` if its key is absent. */
+  findAbsent(keys: readonly Buffer[]): readonly Promise<boolean>[];
 }

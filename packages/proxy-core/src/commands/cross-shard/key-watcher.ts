@@ -158,6 +158,17 @@ export class KeyWatcher implements KeyWatching {
     };
   }
 
+  findAbsent(keys: readonly Buffer[]): readonly Promise<boolean>[] {
+    const results: Promise<boolean>[] = [];
+    const indexed = keys.map((key, index) => ({ key, index }));
+    for (const { group, items } of batchKeys(this.#getContext(), indexed)) {
+      const probe = this.#probe(group, items, false);
+      for (const [i, { index }] of items.entries())
+        results[index] = probe.then((states) => states[i] === KEY_STATE.ABSENT);
+    }
+    return results;
+  }
+
   /** Forgets the keys and closes the links that are no longer used. */
   tick(): void {
     if (this.#ownLinks === null && this.#popKeys.size + this.#streams.size === 0) return;
@@ -273,26 +284,29 @@ export class KeyWatcher implements KeyWatching {
         const probed = items.filter(({ isStream }) => isTracked || !isStream);
         for (const key of items)
           if (!isTracked && key.isStream) void this.#settle(key, KEY_STATE.UNKNOWN, false, startMs);
-        if (probed.length > 0) void this.#probe(group, probed, isTracked, startMs);
+        if (probed.length === 0) continue;
+        const probe = this.#probe(group, probed, isTracked);
+        for (const [i, key] of probed.entries())
+          void probe.then((states) =>
+            this.#settle(key, states[i] ?? KEY_STATE.UNKNOWN, isTracked, startMs),
+          );
       }
     }
   }
 
   /**
    * Asks one backend which keys exist. `group` is `undefined` if their slots are being handed over or have no owner.
-   * Then, as after a late reply, their state is unknown, and the waiters poll for themselves.
+   * Then, as after a late reply, no states are returned, and the waiters poll for themselves.
    */
   async #probe(
     group: BackendGroup | undefined,
-    keys: readonly WatchedKey[],
+    keys: readonly { readonly key: Buffer }[],
     isTracked: boolean,
-    startMs: number,
-  ): Promise<void> {
+  ): Promise<string> {
+    if (group === undefined) return '';
     const names = keys.map(({ key }) => key);
-    const probe = group && this.#links.probe(group, names, isTracked);
-    const states = probe && (await withDeadline(this.#clock, STALLED_MS, probe, () => null));
-    for (const [i, key] of keys.entries())
-      void this.#settle(key, states?.[i] ?? KEY_STATE.UNKNOWN, isTracked, startMs);
+    const probe = this.#links.probe(group, names, isTracked);
+    return withDeadline(this.#clock, STALLED_MS, probe, () => '');
   }
 
   /**
