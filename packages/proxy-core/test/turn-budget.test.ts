@@ -123,6 +123,18 @@ test('spreads a burst of messages over turns, and keeps their order', async () =
     expect(own.map((message) => replyToStrings(message)[2])).toEqual(NUMBERS);
 });
 
+test('spreads a burst of keyspace notifications for one subscriber over turns', async () => {
+  const { proxy, clients } = await start();
+  const [subscriber, writer] = [clients[0]!, clients[1]!];
+  await writer.command('CONFIG', 'SET', 'notify-keyspace-events', 'E$');
+  await subscriber.command('SUBSCRIBE', '__keyevent@0__:set');
+  const messages = readReplies([subscriber]);
+  const share = measureLargestShare(() => proxy.stats().network.outputBytesTotal, messages);
+  const script = `for i = 1, ${NUMBERS.length} do redis.call('SET', KEYS[1], i) end`;
+  await writer.command('EVAL', script, '1', 'key');
+  expect(await share).toBeLessThan(0.8);
+});
+
 test('resumes parked clients over several turns, in order', async () => {
   const budget = new TurnBudget(createClock());
   const parked = new ParkedClients(() => {}, { budget, output: new ClientOutput(new Arena()) });

@@ -41,7 +41,7 @@ export interface LinkOptions extends BackendEndpoint {
    * `giveUpMs`, or for `deadlines.linkSilentMs` where another proxy would have answered at once.
    */
   readonly timeouts: BackendTimeouts;
-  /** The initial reconnect delay. It doubles after each failed attempt, at most six times. */
+  /** The initial reconnect delay. Except for a local server, it doubles after each failed attempt, at most six times. */
   readonly retryDelayMs: number;
   /** The size above which a message is dropped. */
   readonly messageBytesMax: number;
@@ -359,6 +359,8 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
 
   #onFrame(bytes: Buffer, start: number, end: number): void {
     if (this.#state !== 'ready') return;
+    // Even a message that reaches no client takes time, above all a keyspace notification.
+    this.#loop.budget.charge(STEP_COST);
     // A RESP3 push becomes a RESP2 array, which is the only form that is parsed.
     convertPush(bytes, start);
     if (readMessage(bytes, start, this.#parts)) {
@@ -369,7 +371,6 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   // Cold path: once per subscription.
   /** Handles a frame that is not a message. Returns `false` if it is unexpected. */
   #onReply(frame: Buffer): boolean {
-    this.#loop.budget.charge(STEP_COST);
     this.#decoder.push(frame);
     const value = this.#decoder.next();
     if (value?.type === 'error') return this.#onError(value.value);
@@ -432,7 +433,9 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     const wasStable = wasReady && nowMs - this.#readySinceMs >= STABLE_AFTER_MS;
     this.#state = 'down';
     this.#hasFailed = true;
-    this.#retryAtMs = nowMs + this.options.retryDelayMs * 2 ** this.#failures;
+    // A local server that is being promoted rejects the link, and gets messages as soon as it is a master.
+    const isLocal = !this.options.kind.speaksUmctl && this.options.isExternal !== true;
+    this.#retryAtMs = nowMs + this.options.retryDelayMs * (isLocal ? 1 : 2 ** this.#failures);
     this.#failures = Math.min(this.#failures + 1, BACKOFF_EXPONENT_MAX);
     this.#drop();
     if (wasReady) this.#owner.onLost(this);
