@@ -901,7 +901,7 @@ export const COMMAND_TEXTS: readonly (readonly [
   ['psubscribe', 'Subscribe to the channels that match patterns, in the whole cluster; not in MULTI', '2.0.0'],
   ['psync', '', '2.8.0'],
   ['pttl', 'Milliseconds until a key expires', '2.6.0'],
-  ['publish', 'Publish to the whole cluster; counts subscribers at this proxy (standalone port: all)', '2.0.0'],
+  ['publish', 'Publish to the whole cluster; counts subscribers at this proxy (standalone port: plus other proxies)', '2.0.0'],
   ['pubsub', 'State of channels', '2.8.0'],
   ['pubsub|channels', 'Channels with subscribers at this proxy (standalone port: at all proxies)', '2.8.0'],
   ['pubsub|help', 'Lists the subcommands', '6.2.0'],

@@ -1,7 +1,17 @@
 // What one client has in flight, and whom that delays. Timeouts are longer than the tests, so a command that waits for
 // a frozen server never gets its reply.
-import { afterAll, afterEach, beforeAll, expect, onTestFailed, test } from 'vitest';
+import {
+  afterAll,
+  afterEach,
+  beforeAll,
+  expect,
+  onTestFailed,
+  onTestFinished,
+  test,
+  vi,
+} from 'vitest';
 import { hashScript } from '../src/forwarding/script-loading.ts';
+import { Redirects } from '../src/peers/redirects.ts';
 import { keysIn, Shards, TWO_EACH } from './shards.ts';
 import { freeze } from './use-replicated.ts';
 
@@ -64,7 +74,7 @@ test.for([
   [`MGET ${a} ${stalled} ${b}`],
   ['MULTI', `GET ${a}`, `GET ${stalled}`, 'EXEC'],
   ['DBSIZE'],
-  // It waits on the control connection to the other proxy, while SPUBLISH asks that proxy for its receivers.
+  // It waits on the control connection to the other proxy.
   ['SCRIPT FLUSH'],
 ])('a shard of another proxy is served while %s %s waits for its neighbor', async (lines) => {
   const [offender, bystander] = [await shards.connect(), await shards.connect()];
@@ -111,3 +121,35 @@ test.for([
     await replies;
   },
 );
+
+test('a proxy without a master repeats a PUBLISH at the master that replaces an unresponsive one', async () => {
+  const moving = await Shards.startProxies(shards.redis, {});
+  onTestFinished(() => moving.proxies.forEach((proxy) => proxy.destroy()));
+  onTestFinished(() => moving.closeClients());
+  await moving.sendMetadata([['0-16383', 1, 1]]);
+  const [publisher, subscriber] = [await moving.connect(), await moving.connect(1)];
+  await subscriber.query('SUBSCRIBE news');
+  expect(await publisher.query('PUBLISH news first')).toEqual(['1']);
+  freeze(shards.redis[1]!);
+  const replies = publisher.query('PUBLISH news second');
+  await expect
+    .poll(() => moving.proxies[1]!.stats().backends.some(({ pendingCount }) => pendingCount > 0))
+    .toBe(true);
+  moving.proxies[1]!.destroy();
+  await moving.sendMetadata([['0-16383', 0, 0]], { to: [0] });
+  expect(await replies).toEqual(['0']);
+});
+
+test('a proxy without a master follows the redirect of a PUBLISH', async () => {
+  const moving = await Shards.startProxies(shards.redis, {});
+  onTestFinished(() => moving.proxies.forEach((proxy) => proxy.destroy()));
+  onTestFinished(() => moving.closeClients());
+  await moving.sendMetadata([['0-16383', 1, 1]]);
+  await moving.sendMetadata([['0-16383', 0, 0]], { to: [1] });
+  const follow = vi.spyOn(Redirects.prototype, 'follow');
+  onTestFinished(() => follow.mockRestore());
+  const replies = (await moving.connect()).query('PUBLISH news x');
+  await expect.poll(() => follow.mock.calls.length).toBe(1);
+  await moving.sendMetadata([['0-16383', 0, 0]], { to: [0] });
+  expect(await replies).toEqual(['0']);
+});

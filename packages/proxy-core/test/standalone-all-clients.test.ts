@@ -44,9 +44,7 @@ async function runPubsubScenario(connect: Connect): Promise<string[]> {
       replies.push((await query(client, `PUBSUB ${line}`)).split(' ').toSorted().join(' '));
     }
     const counts = ['PUBSUB NUMSUB both far none', 'PUBSUB NUMPAT', 'PUBSUB SHARDNUMSUB a b'];
-    const messages = ['both', 'far', 'both', 'foo', 'none'].map((name) => `PUBLISH ${name} x`);
-    const all = [...counts, ...messages, 'SPUBLISH a x', 'GET a', 'SPUBLISH b x'];
-    const pipeline = [...all, 'MULTI', ...all, 'EXEC', 'MULTI', ...messages, 'EXEC'];
+    const pipeline = [...counts, 'MULTI', ...counts, 'EXEC'];
     replies.push(...(await Promise.all(pipeline.map((line) => query(client, line)))));
   }
   return replies;
@@ -99,8 +97,37 @@ describe.each([1, 2])('with %i event loops per proxy', (threads) => {
     expect(await runClientScenario(connect)).toEqual(await runClientScenario(connectToRedis));
   });
 
-  test('PUBSUB and PUBLISH count the subscribers of all proxies', async () => {
+  test('PUBSUB counts the subscribers of all proxies', async () => {
     expect(await runPubsubScenario(connect)).toEqual(await runPubsubScenario(connectToRedis));
+  });
+
+  // The channels "b" and "a" are in the first and the second half of the slots.
+  test.for([
+    ['SUBSCRIBE near', 'PUBLISH near x', 0],
+    ['SUBSCRIBE far', 'PUBLISH far x', 1],
+    ['PSUBSCRIBE match*', 'PUBLISH matched x', 1],
+    ['SSUBSCRIBE {b}1', 'SPUBLISH {b}1 x', 1],
+    ['SSUBSCRIBE {a}1', 'SPUBLISH {a}1 x', 0],
+    ['SSUBSCRIBE {a}2', 'SPUBLISH {a}2 x', 1],
+  ] as const)(
+    'after %s, %s counts the one subscriber, on proxy %i',
+    async ([subscribe, publish, index]) => {
+      const client = await connect(0);
+      const count = async (): Promise<string[]> => {
+        const lines = [publish, 'MULTI', 'GET a', publish, 'EXEC'];
+        const replies = await Promise.all(lines.map((line) => query(client, line)));
+        return [replies[0]!, replies[4]!.split(' ').at(-1)!];
+      };
+      expect(await count()).toEqual(['0', '0']);
+      await query(await connect(index), subscribe);
+      expect(await count()).toEqual(['1', '1']);
+    },
+  );
+
+  test('PUBLISH counts the clients of its own thread, and each other thread once', async () => {
+    for (const index of [0, 0, 0, 1, 1, 1]) await query(await connect(index), 'SUBSCRIBE crowd');
+    const count = Number(await query(await connect(0), 'PUBLISH crowd x'));
+    expect(threads === 1 ? [4] : [2, 3, 4, 5]).toContain(count);
   });
 
   test('the cluster port counts only its own proxy, as a Redis Cluster node does', async () => {
@@ -111,7 +138,7 @@ describe.each([1, 2])('with %i event loops per proxy', (threads) => {
   });
 });
 
-test('an unreachable proxy causes an error instead of a partial result', async () => {
+test('an unreachable proxy fails the queries about all clients, but not PUBLISH', async () => {
   const group = await startProxies(3, { password: 'secret' });
   try {
     const client = await track(group.connectStandalone(0));
@@ -128,7 +155,7 @@ test('an unreachable proxy causes an error instead of a partial result', async (
     ]) {
       expect(await query(client, line)).toMatch(new RegExp(`^CLUSTERDOWN .* proxy ${address} `));
     }
-    expect(await query(client, 'PUBLISH news x')).toMatch(/^ERR the message was published, but /);
+    expect(await query(client, 'PUBLISH news x')).toBe('1');
     expect(await next(subscriber, 1)).toEqual(['message news x']);
     expect(await query(client, 'PUBLISH unheard x')).toBe('0');
   } finally {

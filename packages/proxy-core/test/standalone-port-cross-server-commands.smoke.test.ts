@@ -1,8 +1,10 @@
 // Commands that move data between keys on different servers, compared with a single Redis server.
+import { RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { replyToString, replyToStrings } from './standalone-fixture.ts';
-import { type TextClient, keysIn, type Shards, TWO_EACH } from './shards.ts';
+import { TextClient, keysIn, type Shards, TWO_EACH } from './shards.ts';
 import { useComparison } from './use-comparison.ts';
+import { freeze } from './use-replicated.ts';
 
 const [[a = ''] = [], [b = ''] = [], [c = ''] = [], [d = ''] = []] = TWO_EACH.map(([range]) =>
   keysIn(range, 1),
@@ -97,6 +99,47 @@ test.each([
       `${line} ${JSON.stringify(await direct.query(line))}`,
     );
   }
+});
+
+test('replies to reads in RESP3 like a single Redis server', async () => {
+  const setUp = [`ZADD ${a} 0.1 x inf y`, `ZADD ${c} 2 x`, `SADD ${b} 1 2`, `SADD ${d} 2`];
+  for (const one of [client, direct]) await one.query('HELLO 3', ...setUp);
+  for (const line of [`ZUNION 2 ${a} ${c} WITHSCORES`, `SINTER ${b} ${d}`, `SINTER ${a} ${d}`]) {
+    const args = line.split(' ');
+    expect(await client.client.command(...args)).toEqual(await direct.client.command(...args));
+  }
+});
+
+test.for([0, 1])(
+  'reads through proxy %i where the largest input is, at maxmemory',
+  async (index) => {
+    const reader = await shards.connect(index);
+    const members = Array.from({ length: 1000 }, (_, i) => `member:${i}`);
+    await client.query(`SADD ${a} member:7 other`, ['SADD', c, ...members]);
+    await using server = await RawClient.connect(shards.redis[2]!.address);
+    const home = new TextClient(server);
+    await home.query('CONFIG RESETSTAT', 'CONFIG SET maxmemory 1');
+    const replies = await reader.query(`SINTER ${a} ${c}`);
+    const [, stats, size] = await home.query(
+      'CONFIG SET maxmemory 0',
+      'INFO commandstats',
+      'DBSIZE',
+    );
+    expect(replies).toEqual(['[member:7]']);
+    expect(stats).toContain('cmdstat_sinter:');
+    expect(stats).not.toContain('cmdstat_dump:');
+    expect(size).toBe('1');
+  },
+);
+
+test('pops only from a key that exists, without waiting for the servers of later keys', async () => {
+  await client.query(`RPUSH ${c} x`);
+  await using server = await RawClient.connect(shards.redis[0]!.address);
+  await server.command('CONFIG', 'RESETSTAT');
+  const thaw = freeze(shards.redis[1]!);
+  expect(await client.query(`BRPOP ${a} ${d} ${c} ${b} 0`)).toEqual([`[${c} x]`]);
+  thaw();
+  expect(replyToString(await server.command('INFO', 'commandstats'))).not.toContain('cmdstat_rpop');
 });
 
 test('lets exactly one of several concurrent MSETNX calls on the same keys succeed', async () => {

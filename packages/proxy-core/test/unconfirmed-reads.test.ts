@@ -1,11 +1,13 @@
 // A frozen replica keeps every write unconfirmed, while the master keeps its lease. A read that waits for the replica
 // never gets its reply.
 import type { Durability } from '@undermoon/cluster-meta';
-import type { RawClient } from '@undermoon/testkit';
+import { RawClient } from '@undermoon/testkit';
 import { describe, expect, test } from 'vitest';
+import { PEER_USER } from '../src/auth/principal.ts';
+import { COPY_PREFIX, COPYING_READ } from '../src/protocol/copying-read.ts';
 import { SHORT_HOLD } from './fixture.ts';
 import { begin, LAPSED, LEASE, type Shard, SOLO, startShard } from './permits.ts';
-import { awaitRetry, freeze, put, query, useReplicated } from './use-replicated.ts';
+import { awaitRetry, formatReply, freeze, put, query, useReplicated } from './use-replicated.ts';
 
 const replicated = useReplicated();
 const MAYBE_EXECUTED = /may have been executed/;
@@ -82,6 +84,31 @@ test.each<[Durability, number]>([
   await Promise.all([write.done, keys.done]);
   for (const [i, [, lines, reply]] of READS.entries())
     expect(await reads[i]!.done, lines.join()).toMatch(reply);
+});
+
+test('PUBLISH and a read across slots do not wait for the replica, and the read replicates nothing', async () => {
+  const options = { controlPassword: 'wraps-every-script' };
+  const shard = await startShard(replicated, 'replicated', options);
+  await query(shard.client, 'SADD {a}set x y');
+  const payload = await shard.direct.command('DUMP', '{a}set');
+  // The script as another proxy sends it.
+  const peer = await shard.connect(shard.proxy.controlAddress!);
+  await query(peer, `AUTH ${PEER_USER} ${options.controlPassword}`);
+  const keys = [`${COPY_PREFIX}{a}`, '{a}set'];
+  const dump = payload.type === 'bulk' ? payload.value : '';
+  const call = ['EVAL', COPYING_READ, '2', ...keys, '2', '1', dump, 'SINTERCARD', '2', ...keys];
+  await using copy = await RawClient.connect(shard.replica.address);
+  await query(copy, 'CONFIG RESETSTAT');
+  const thaw = freeze(shard.replica);
+  expect(formatReply(await peer.command(...call))).toBe('2');
+  expect(await query(shard.client, 'PUBLISH news x')).toBe('0');
+  thaw();
+  await put(shard, 'last', '1');
+  expect(await query(copy, 'INFO commandstats')).not.toMatch(/cmdstat_(?:restore|unlink)/);
+  // A client can neither declare the temporary key nor do without it.
+  expect(formatReply(await shard.client.command(...call))).toMatch(/^NOPERM/);
+  const forged = ['EVAL', COPYING_READ, '1', '{a}set', '2', '0', 'DEL', '{a}set'];
+  expect(await shard.direct.command(...forged)).toMatchObject({ type: 'error' });
 });
 
 test('a write marks the keys that it may change, and no others', async () => {

@@ -90,10 +90,7 @@ export function findDenial(principal: Principal, required: number): Buffer | nul
 // Cold path: UMCTL comes from the control plane, or carries a whole transaction.
 function getUmctlPermissions(bytes: Buffer, frame: CommandFrame): number {
   if (frame.argc < 2) return CONTROL;
-  const permissions = getSubcommandPermission(readLowerCaseArg(bytes, frame, 1));
-  // UMCTL PUBSUB can publish for another proxy's client. Argument 3 is then the channel.
-  const isPublish = frame.argc > 3 && argumentIs('PUBSUB', bytes, frame, 1);
-  return isPublish ? permissions | getChannelPermissions(bytes, frame, 3) : permissions;
+  return getSubcommandPermission(readLowerCaseArg(bytes, frame, 1));
 }
 
 /** Returns `INTERNAL` if the argument at `index` names a reserved channel, or else 0. */

@@ -14,6 +14,7 @@ import {
 import { MALFORMED, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import type { KeyMarks } from '../event-loop/key-marks.ts';
 import type { ScannedRun } from '../event-loop/scanned-run.ts';
+import { isCopyingRead } from '../protocol/copying-read.ts';
 import {
   type DiscoveredByName,
   findDiscoveredKeys,
@@ -29,11 +30,11 @@ export interface KeySources {
   usesDeclaredKeysOnly(id: number, bytes: Buffer, scanner: RequestScanner): boolean;
 }
 
-/** Commands, with their subcommands, that are not flagged as read-only although they are never replicated. */
+/** Commands, with their subcommands, that are not flagged as read-only although they leave nothing on a replica. */
 const UNREPLICATED =
-  /^(?:acl|auth|client|command|config|echo|exec|function\|stats|hello|info|lastsave|memory|multi|object|ping|pubsub|script|select|time|unwatch|watch|xinfo)(?:\||$)/;
+  /^(?:acl|auth|client|command|config|echo|exec|function\|stats|hello|info|lastsave|memory|multi|object|ping|s?publish|pubsub|script|select|time|unwatch|watch|xinfo)(?:\||$)/;
 
-/** What a command does with the data. From `ACKED` on, its reply waits for the replicas, as that of PUBLISH does. */
+/** What a command does with the data. From `ACKED` on, its reply waits for the replicas. */
 const NONE = 0;
 const READ = 1;
 const ACKED = 2;
@@ -55,13 +56,13 @@ function getAccess(
   frame: RequestScanner,
   discovered: DiscoveredByName,
 ): number {
-  if (id >= 0) return ACCESS[id]!;
+  if (id >= 0) return isCopyingRead(id, bytes, frame) ? READ : ACCESS[id]!;
   return resolveDiscovered(discovered, bytes, frame)?.flags.has('readonly') === true ? READ : WRITE;
 }
 
 /**
  * Checks whether a command needs a replica's acknowledgement. EXEC needs one only for the commands that it runs.
- * @param frame Has the command's arguments if `id` is negative.
+ * @param frame Has the command's arguments if `id` is negative or EVAL.
  */
 export function needsAck(
   id: number,
@@ -212,6 +213,7 @@ export class CommandKeys {
       return (command && findDiscoveredKeys(command, bytes, scanner, positions)) || -1;
     }
     const count = locateKeys(id, bytes, scanner, positions);
+    if (isCopyingRead(id, bytes, scanner)) return count;
     if (isScript(id)) return this.#sources.usesDeclaredKeysOnly(id, bytes, scanner) ? count : -1;
     // The patterns of BY and GET name further keys. SORT waits for the replicas anyway.
     return count === 0 || id === COMMAND_ID.SORT_RO ? -1 : count;

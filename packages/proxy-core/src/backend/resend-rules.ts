@@ -8,6 +8,7 @@ import { Buffer } from 'node:buffer';
 import { COMMAND_FLAG, hasFlag, resolveCommand } from '@undermoon/commands';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { skipFence } from './script-fences.ts';
+import { isCopyingRead } from '../protocol/copying-read.ts';
 import { type DiscoveredByName, resolveDiscovered } from '../protocol/discovered-command.ts';
 
 export interface OrderedSink {
@@ -15,6 +16,8 @@ export interface OrderedSink {
   readonly owner: object | null;
   /** Number of commands that are resent together or not at all, as in a transaction. Defaults to 1. */
   readonly unitSize?: number;
+  /** True if its commands are resent like reads, although they may then run twice. */
+  readonly isRepeatable?: boolean;
 }
 
 /** Complete commands that are written to the socket together. */
@@ -171,19 +174,26 @@ function readUnit<Sink extends OrderedSink>(
   const frames = reader.take(count);
   // A transaction is incomplete if some of its commands were not retained, or already have their replies.
   const isComplete = frames.length === count && count === (sink.unitSize ?? 1);
-  return { sink, count, parts, frames, outcome: decideOutcome(frames.at(-1), isComplete, rules) };
+  const outcome = decideOutcome(sink, frames.at(-1), isComplete, rules);
+  return { sink, count, parts, frames, outcome };
 }
 
 /** Decides whether to resend a unit, given its last command. */
-function decideOutcome(last: Frame | undefined, isComplete: boolean, rules: ResendRules): Outcome {
+function decideOutcome(
+  sink: OrderedSink,
+  last: Frame | undefined,
+  isComplete: boolean,
+  rules: ResendRules,
+): Outcome {
   // The command was written and not retained, so it may have run and cannot be repeated.
   if (last === undefined) return 'maybe';
-  const { batch, end, isReadOnly } = last;
+  const { batch, end } = last;
+  const isHarmless = last.isReadOnly || sink.isRepeatable === true;
   const isSent = end <= batch.sentBytes;
   if (!isSent && !batch.wasSent) return isComplete && rules.waitMs > 0 ? 'again' : 'never';
   // The command may have run, so only a read is repeated, and only within `waitMs` of its first loss.
   const isInTime = batch.lostAtMs < 0 || rules.nowMs - batch.lostAtMs < rules.waitMs;
-  const isRepeated = isReadOnly && (rules.canRepeatReads || !isSent) && isInTime;
+  const isRepeated = isHarmless && (rules.canRepeatReads || !isSent) && isInTime;
   return isRepeated && rules.waitMs > 0 ? 'again' : 'maybe';
 }
 
@@ -265,7 +275,7 @@ class FrameReader {
     // A negative id is not in the command table, so use the flags that the server has reported for it.
     const isReadOnly =
       id >= 0
-        ? hasFlag(id, COMMAND_FLAG.READONLY)
+        ? hasFlag(id, COMMAND_FLAG.READONLY) || isCopyingRead(id, bytes, this.#scanner)
         : resolveDiscovered(this.#discovered, bytes, this.#scanner)?.flags.has('readonly') === true;
     return { start, end, batch, isReadOnly };
   }

@@ -17,8 +17,7 @@ export type ClientQueryKind =
   | 'pause'
   | 'unpause'
   | 'topics'
-  | 'subscribers'
-  | 'receivers';
+  | 'subscribers';
 export type ClientQuery<Kind extends ClientQueryKind = ClientQueryKind> = LoopRequest<Kind>;
 
 /** For each kind of query, encodes the arguments that follow its name. */
@@ -30,7 +29,6 @@ const ARGUMENTS: { [Kind in ClientQueryKind]: (query: ClientQuery<Kind>) => read
   unpause: () => [],
   topics: ({ of, pattern }) => (pattern === null ? [of] : [of, pattern]),
   subscribers: ({ of, names }) => [of, ...names],
-  receivers: (query) => [String(query.channels.length), ...query.channels, ...query.shardChannels],
 };
 
 /** The four elements of every reply. Those that a query does not use are empty. */
@@ -55,10 +53,6 @@ const RESULTS: { [Kind in ClientQueryKind]: ResultCodec<LoopResponse<Kind>> } = 
   unpause: { toWire: () => ({}), fromWire: () => undefined },
   topics: { toWire: (topics) => ({ topics }), fromWire: ({ topics }) => topics },
   subscribers: { toWire: (counts) => ({ counts }), fromWire: ({ counts }) => counts },
-  receivers: {
-    toWire: ({ counts, relayedCount }) => ({ counts, count: relayedCount }),
-    fromWire: ({ counts, count }) => ({ counts, relayedCount: count }),
-  },
 };
 
 /** The caller's id in a query from another proxy. It matches no client, because ids start at 1. */
@@ -109,16 +103,6 @@ export function parseClientQuery([name = '', ...args]: readonly string[]): Clien
       return isTopicKind(first)
         ? { kind: 'subscribers', of: first, names: rest, port: null }
         : null;
-    case 'receivers': {
-      // The first argument says how many of the names are channels. The rest are shard channels.
-      const count = Number(first);
-      if (!/^\d+$/.test(first) || count > rest.length) return null;
-      return {
-        kind: 'receivers',
-        channels: rest.slice(0, count),
-        shardChannels: rest.slice(count),
-      };
-    }
     default:
       return null;
   }

@@ -21,5 +21,4 @@ test('merges the responses of several loops', () => {
     { count: 1, includesCaller: false },
   ];
   expect(mergeResponses('kill', killed)).toEqual({ count: 3, includesCaller: true });
-  expect(mergeResponses('receivers', [])).toEqual({ counts: [], relayedCount: 0 });
 });

@@ -114,11 +114,6 @@ const KINDS = {
   topics: union as ListQuery<string, OnPort<{ of: TopicKind; pattern: string | null }>>,
   /** PUBSUB NUMSUB and SHARDNUMSUB: returns the number of subscribers for each name. */
   subscribers: sumByIndex as ListQuery<number, OnPort<{ of: TopicKind; names: readonly string[] }>>,
-  /** PUBLISH and SPUBLISH. */
-  receivers: mergeReceivers as Query<
-    Receivers,
-    { channels: readonly string[]; shardChannels: readonly string[] }
-  >,
 };
 
 export type LoopKind = keyof typeof KINDS;
@@ -176,13 +171,6 @@ interface KilledClients {
   readonly includesCaller: boolean;
 }
 
-interface Receivers {
-  /** The number of receivers for each channel, then for each shard channel. */
-  readonly counts: readonly number[];
-  /** The number of channels to which another proxy has subscribed here. */
-  readonly relayedCount: number;
-}
-
 /** Merges the responses of several event loops or proxies. Without any, returns the kind's empty response. */
 export function mergeResponses<Kind extends LoopKind>(
   kind: Kind,
@@ -203,11 +191,6 @@ function sumByIndex(lists: Lists<number>): readonly number[] {
 function mergeKilled(all: readonly KilledClients[]): KilledClients {
   const includesCaller = all.some((killed) => killed.includesCaller);
   return { count: sum(all.map(({ count }) => count)), includesCaller };
-}
-
-function mergeReceivers(all: readonly Receivers[]): Receivers {
-  const relayedCount = sum(all.map((receivers) => receivers.relayedCount));
-  return { counts: sumByIndex(all.map(({ counts }) => counts)), relayedCount };
 }
 
 /** Formats the CLIENT LIST reply: the clients in the order of `ids`, or all clients sorted by id if `ids` is `null`. */

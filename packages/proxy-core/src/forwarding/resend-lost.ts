@@ -101,7 +101,9 @@ function resendUnit(
   const route = router.find(routes, source.binding, unit);
   // Keyless parts of a split command go to the servers of the client's port.
   const { groups } = route.target === null ? context : routes;
-  const owner = route.error === null ? findGroup(groups, source, route.target) : undefined;
+  const chosen = unit.sink.reroute?.();
+  const owner =
+    chosen ?? (route.error === null ? findGroup(groups, source, route.target) : undefined);
   if (owner === undefined) return route.error ?? REPLY_SLOT_DOWN;
   // Reads that a replica has lost fall back to its master. The others use the replica that is selected by now.
   const mayUseReplica = owner.has(source) || source.state === 'connecting';
@@ -114,6 +116,7 @@ function resendUnit(
   // Another proxy expects uncompressed values, whereas a server expects compressed ones.
   const isOtherForm =
     context.compression !== null &&
+    chosen === undefined &&
     connection.options.kind.decompressesValues !== kind.decompressesValues;
   if (isOtherForm) return lossReply(source, toFailedReply(unit).loss);
   // Another proxy accepts a transaction with several slots only as one UMCTL TRANSACTION request.

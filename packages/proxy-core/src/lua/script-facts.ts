@@ -2,6 +2,7 @@
 // that hides the name of a command gets a mirror that denies it. `mirror-rules.ts` explains mirrors.
 import type { Buffer } from 'node:buffer';
 import { COMMAND_NAMES } from '@undermoon/commands';
+import { COPYING_READ } from '../protocol/copying-read.ts';
 import { getCommandGroups, GROUP } from './mirror-rules.ts';
 import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from './script-guard.ts';
 import {
@@ -31,6 +32,9 @@ const UNKNOWN: ScriptFacts = {
   mayForgeErrors: true,
   commandGroups: -1,
 };
+
+/** The facts of the proxy's own `COPYING_READ`, which needs no wrapper. */
+export const BUILT_IN: ScriptFacts = { ...UNKNOWN, mayForgeErrors: false };
 
 const API_MEMBERS = `call pcall error_reply status_reply sha1hex log setresp acl_check_cmd replicate_commands
   register_function LOG_(?:DEBUG|VERBOSE|NOTICE|WARNING) (?:REDIS|VALKEY)_VERSION(?:_NUM)? SERVER_NAME`;
@@ -74,6 +78,7 @@ const KNOWN_COMMANDS: ReadonlySet<string> = new Set(COMMAND_NAMES);
 /** Analyzes a script, or the code of a function library. */
 export function analyzeScript(body: Buffer): ScriptFacts {
   if (body.length > ANALYZED_BYTES_MAX) return UNKNOWN;
+  if (body.equals(COPYING_READ)) return BUILT_IN;
   const codeStart = findCodeStart(body);
   const source = body.toString('latin1', codeStart);
   const code = blankCommentsAndStrings(source);

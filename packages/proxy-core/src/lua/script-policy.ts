@@ -8,7 +8,7 @@
 import { isFunctionCall } from '@undermoon/commands';
 import type { MirrorKind, ScriptUser } from '../protocol/binding.ts';
 import { readsAllKeys } from './mirror-rules.ts';
-import type { ScriptFacts } from './script-facts.ts';
+import { BUILT_IN, type ScriptFacts } from './script-facts.ts';
 
 /** The parts of the wrapper. A script that needs none runs as it is. */
 export const PART = {
@@ -43,6 +43,7 @@ export function chooseMirror(facts: ScriptFacts | null, removedGroups: number): 
  * @param user Whose mirror runs it, or `null` for the proxy's own user.
  */
 export function chooseParts(facts: ScriptFacts, user: ScriptUser | null, guard: GuardMode): number {
+  if (facts === BUILT_IN && user === null) return 0;
   let parts = 0;
   if (guard === 'all' || (guard === 'undeclared' && !facts.usesDeclaredKeysOnly))
     parts |= PART.GUARD;

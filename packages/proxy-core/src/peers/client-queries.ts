@@ -23,7 +23,7 @@ import {
 import { type LoopResponse, mergeResponses } from '../event-loop/loop-request.ts';
 
 /** The merged result of all proxies, or the reason why there is none. */
-export type QueryOutcome<Kind extends ClientQueryKind> = Outcome<LoopResponse<Kind>, 'INCOMPLETE'>;
+type QueryOutcome<Kind extends ClientQueryKind> = Outcome<LoopResponse<Kind>, 'INCOMPLETE'>;
 
 const INVALID_QUERY = errorReply('ERR invalid arguments for UMCTL CLIENTS');
 const LOSS_REASONS: Readonly<Record<BackendLoss, string>> = {
@@ -32,12 +32,7 @@ const LOSS_REASONS: Readonly<Record<BackendLoss, string>> = {
   timeout: 'timed out',
 };
 /** The queries that only report on clients, without acting on them. */
-const READING_QUERIES: ReadonlySet<ClientQueryKind> = new Set([
-  'list',
-  'topics',
-  'subscribers',
-  'receivers',
-]);
+const READING_QUERIES: ReadonlySet<ClientQueryKind> = new Set(['list', 'topics', 'subscribers']);
 
 /** Replies to the current command with the result of `query`, or with an error if any proxy fails to contribute. */
 export function queryClients<Kind extends ClientQueryKind>(
@@ -75,7 +70,7 @@ function includesCaller(result: LoopResponse<ClientQueryKind>): boolean {
 }
 
 /** Sends `query` to every other proxy, and merges their results with `own`. `callback` may be called synchronously. */
-export function queryPeers<Kind extends ClientQueryKind>(
+function queryPeers<Kind extends ClientQueryKind>(
   client: Client,
   query: ClientQuery<Kind>,
   own: LoopResponse<Kind>,

@@ -110,7 +110,6 @@ function createHandlers({
     subscribers: sync(({ of, names, port }, { pubsub }) =>
       names.map((name) => pubsub.book.memberCount(of, name, createPortFilter(port))),
     ),
-    receivers: sync((request, context) => countReceivers(context, request)),
   };
 }
 
@@ -149,21 +148,6 @@ function releaseMaster(
 
 function createPortFilter(port: PortKind | null): ((client: Client) => boolean) | undefined {
   return port === null ? undefined : ({ session }) => session.port === port;
-}
-
-/** Counts the local receivers of each channel. `relayedCount` is how many of the channels other proxies listen to. */
-function countReceivers(
-  { pubsub: { book } }: ProxyContext,
-  { channels, shardChannels }: LoopRequest<'receivers'>,
-): LoopResponse<'receivers'> {
-  const counts = [
-    ...channels.map((name) => book.receiverCount(name)),
-    ...shardChannels.map((name) => book.memberCount('shard', name)),
-  ];
-  const relayedCount =
-    channels.filter((name) => book.isRelayed('channel', name)).length +
-    shardChannels.filter((name) => book.isRelayed('shard', name)).length;
-  return { counts, relayedCount };
 }
 
 /**

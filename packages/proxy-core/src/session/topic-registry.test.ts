@@ -31,7 +31,7 @@ test('lists and counts only confirmed clients, not other proxies', () => {
   expect(book.countActive('channel')).toBe(0);
 });
 
-test('counts a receiver once for the channel and once for each matching pattern', () => {
+test('lists the channel and the patterns that match a message', () => {
   const book = new TopicRegistry<string>();
   const add = (kind: 'channel' | 'pattern', name: string, client: string): void =>
     book.addSubscriber(book.retain(kind, name, true), client, false);
@@ -39,7 +39,10 @@ test('counts a receiver once for the channel and once for each matching pattern'
   add('pattern', 'n*', 'x');
   add('pattern', 'n*', 'y');
   add('pattern', '[^n]*', 'z');
-  expect(book.receiverCount('news')).toBe(3);
-  expect(book.receiverCount('other')).toBe(1);
+  const list = (channel: string, isSharded = false): string[] =>
+    book.listMatching(Buffer.from(channel), isSharded).map(({ name }) => name);
+  expect(list('news')).toEqual(['news', 'n*']);
+  expect(list('other')).toEqual(['[^n]*']);
+  expect(list('news', true)).toEqual([]);
   expect(book.listActiveNames('pattern', 'n?')).toEqual(['n*']);
 });

@@ -46,6 +46,11 @@ export class TopicRegistry<S> {
   /** Number of topics of each kind that have at least one client. */
   readonly #activeCounts = { channel: 0, pattern: 0, shard: 0 };
 
+  /** The number of patterns, including those that only other proxies subscribe to. */
+  get patternCount(): number {
+    return this.#topics.pattern.size;
+  }
+
   find(kind: TopicKind, name: string): Topic<S> | undefined {
     return this.#topics[kind].get(name);
   }
@@ -130,26 +135,14 @@ export class TopicRegistry<S> {
     return members === undefined ? 0 : countMembers(members, isCounted);
   }
 
-  /** Returns the number of deliveries for a message: one per subscriber of the channel and of each matching pattern. */
-  receiverCount(channel: string): number {
-    let count = this.memberCount('channel', channel);
-    if (this.#activeCounts.pattern === 0) return count;
-    const bytes = toBytes(channel);
-    for (const { glob, members } of this.#topics.pattern.values()) {
-      if (members.size > 0 && matchesClientGlob(glob, bytes)) count += members.size;
-    }
-    return count;
-  }
-
-  /** Checks whether this event loop relays the channel's messages to another proxy. */
-  isRelayed(kind: 'channel' | 'shard', channel: string): boolean {
-    if ((this.find(kind, channel)?.links.size ?? 0) > 0) return true;
-    if (kind === 'shard' || this.#topics.pattern.size === 0) return false;
-    const bytes = toBytes(channel);
-    for (const { glob, links } of this.#topics.pattern.values()) {
-      if (links.size > 0 && matchesClientGlob(glob, bytes)) return true;
-    }
-    return false;
+  /** Returns the channel and the patterns through which a message is delivered. */
+  listMatching(channel: Buffer, isSharded: boolean): readonly Topic<S>[] {
+    const exact = this.find(isSharded ? 'shard' : 'channel', channel.toString('latin1'));
+    const topics = exact === undefined ? [] : [exact];
+    if (isSharded) return topics;
+    for (const topic of this.all('pattern'))
+      if (matchesClientGlob(topic.glob, channel)) topics.push(topic);
+    return topics;
   }
 }
 

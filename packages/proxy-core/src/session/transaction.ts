@@ -38,13 +38,15 @@ export interface QueuedForwarded {
   readonly slots: readonly number[];
 }
 
-export interface QueuedPublish {
-  /** The position in the transaction. */
-  readonly index: number;
+/** The channel of PUBLISH or SPUBLISH. */
+export interface Destination {
   readonly channel: Buffer;
   readonly isSharded: boolean;
-  /** The receivers on other event loops and proxies at the time of EXEC, or the error reply if they are unknown. */
-  remoteCount?: number | Buffer;
+}
+
+interface QueuedPublish extends Destination {
+  /** The position in the transaction. */
+  readonly index: number;
 }
 
 const INITIAL_BYTES = 256;

@@ -204,9 +204,6 @@ describe('three proxies', () => {
     await using anonymous = await RawClient.connect(group.proxies[0]!.address);
     const reply = textOf(await anonymous.command('UMCTL', 'PUBSUB', 'LINK'));
     expect(reply).toContain('NOAUTH');
-    expect(textOf(await anonymous.command('UMCTL', 'PUBSUB', 'PUBLISH', 'a', 'b'))).toContain(
-      'NOAUTH',
-    );
   });
 
   test('lets a RESP3 subscriber run any command and never puts a push inside a reply', async () => {

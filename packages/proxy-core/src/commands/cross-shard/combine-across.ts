@@ -1,19 +1,42 @@
-// Emulates commands that read several keys on one server, such as SINTERSTORE. Values from other slots are first
-// copied to temporary keys in the slot of the first key; these expire if the proxy crashes. The command itself is
-// atomic, but the copies are not a consistent snapshot.
+// Emulates commands that read several keys on one server, such as SINTER and SINTERSTORE. Values from other slots are
+// first copied to temporary keys. The command itself is atomic, but the copies are not a consistent snapshot.
+//
+// A write runs in the slot of its destination, and its copies expire if the proxy crashes. A read runs in the slot of
+// its largest input, in one script with its copies (see `copying-read.ts`).
 import { randomBytes } from 'node:crypto';
-import { COMMAND_ID } from '@undermoon/commands';
+import { COMMAND_FLAG, COMMAND_ID, hasFlag } from '@undermoon/commands';
 import { keySlot } from '@undermoon/slots';
 import { createKeyInSameSlot } from './key-in-slot.ts';
-import { isError, REPLY_OK } from '../../protocol/replies.ts';
+import { COPY_PREFIX, COPYING_READ } from '../../protocol/copying-read.ts';
+import { getBulkPayload, isError, REPLY_OK } from '../../protocol/replies.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
 import type { Client } from '../../request/context.ts';
-import { replyAsync, restoreFrom, sendByKey, sendInBatches } from '../fan-out/send-by-key.ts';
+import {
+  isNothing,
+  replyAsync,
+  restoreFrom,
+  sendByKey,
+  sendInBatches,
+} from '../fan-out/send-by-key.ts';
+import { isUnavailable } from '../fan-out/available-servers.ts';
 import { getBackendKind } from '../../routing/backend-kind.ts';
 import { isUnsent } from '../../protocol/failure-replies.ts';
 
 /** TTL of the temporary keys, in case they are never deleted. */
 const TEMPORARY_TTL_MS = 60_000;
+/** Lua passes fewer than 8000 arguments to a command. A longer read runs like a write. */
+const SCRIPT_ARGS_MAX = 7000;
+
+interface Command {
+  readonly id: number;
+  readonly args: readonly Buffer[];
+  readonly keyIndexes: readonly number[];
+  /** The command runs on the server of this key. */
+  readonly home: Buffer;
+}
+
+/** The names of the temporary keys, by argument index. */
+type Copies = ReadonlyMap<number, Buffer>;
 
 /** Each of these writes to at most one key (see `orderDestinationFirst`), and none returns key names. */
 export const MULTI_SOURCE_COMMANDS: ReadonlySet<number> = new Set([
@@ -62,24 +85,16 @@ export function combineAcross(
   keys: readonly number[],
 ): boolean {
   const keyIndexes = orderDestinationFirst(id, keys);
-  // The command runs on the server of this key.
   const home = args[keyIndexes[0] ?? 1] ?? Buffer.alloc(0);
-  const copies = planCopies(client, home, args, keyIndexes);
+  const command = { id, args, keyIndexes, home };
+  const copies = planCopies(client, command);
   if (copies === null) return false;
-  replyAsync(client, combineWithRetry(client, { home, args, keyIndexes }, copies));
+  replyAsync(client, combineWithRetry(client, command, copies));
   return true;
 }
 
-/**
- * Names the temporary keys that are needed, by argument index. Returns `null` if no name maps to the slot of
- * `home`.
- */
-function planCopies(
-  { context }: Client,
-  home: Buffer,
-  args: readonly Buffer[],
-  keyIndexes: readonly number[],
-): ReadonlyMap<number, Buffer> | null {
+/** Names the temporary keys that are needed. Returns `null` if no name maps to the slot of `home`. */
+function planCopies({ context }: Client, { home, args, keyIndexes }: Command): Copies | null {
   const { table } = context;
   const getSlot = (key: Buffer): number => keySlot(key, 0, key.length);
   const homeSlot = getSlot(home);
@@ -90,7 +105,7 @@ function planCopies(
   const copies = new Map<number, Buffer>();
   for (const [i, index] of keyIndexes.entries()) {
     if (isNative || slots[i] === homeSlot) continue;
-    const copy = createKeyInSameSlot(home, `undermoon:reading:${randomBytes(8).toString('hex')}`);
+    const copy = createKeyInSameSlot(home, COPY_PREFIX + randomBytes(8).toString('hex'));
     if (copy === null) return null;
     copies.set(index, copy);
   }
@@ -98,31 +113,55 @@ function planCopies(
 }
 
 /** Runs the command, and plans it again if it could not be sent and the routing table has changed since. */
-async function combineWithRetry(
-  client: Client,
-  command: {
-    readonly home: Buffer;
-    readonly args: readonly Buffer[];
-    readonly keyIndexes: readonly number[];
-  },
-  copies: ReadonlyMap<number, Buffer>,
-): Promise<Buffer> {
-  const { home, args, keyIndexes } = command;
+async function combineWithRetry(client: Client, command: Command, copies: Copies): Promise<Buffer> {
   const { table } = client.context;
-  const reply = await copyAndRun(client, home, args, copies);
+  const isRead =
+    hasFlag(command.id, COMMAND_FLAG.READONLY) && command.args.length <= SCRIPT_ARGS_MAX;
+  const reply = await (isRead && copies.size > 0 ? readAtLargest : copyAndRun)(
+    client,
+    command,
+    copies,
+  );
   // The command was never sent, and its keys may have migrated to different servers in the meantime.
   const mayRetry = copies.size === 0 && isUnsent(reply);
   if (!mayRetry || client.context.table === table) return reply;
-  const nextCopies = planCopies(client, home, args, keyIndexes);
+  const nextCopies = planCopies(client, command);
   return nextCopies === null ? reply : combineWithRetry(client, command, nextCopies);
+}
+
+/** Runs a read in the slot of its largest input, or as `planned` if no temporary key can be placed there. */
+async function readAtLargest(client: Client, command: Command, planned: Copies): Promise<Buffer> {
+  const { args, keyIndexes } = command;
+  const keys = keyIndexes.map((index) => args[index]!);
+  const usages = await sendInBatches(keys, (key) =>
+    sendByKey(client, key, ['MEMORY', 'USAGE', key]),
+  );
+  const unreachable = usages.find(isUnavailable);
+  if (unreachable !== undefined) return unreachable;
+  // A missing key counts as empty, and so does one whose server rejects the command.
+  const sizes = usages.map((usage) => Math.max(0, Number(usage.toString('latin1', 1)) || 0));
+  const largest = { ...command, home: keys[sizes.indexOf(Math.max(...sizes))]! };
+  const copies = planCopies(client, largest) ?? planned;
+  const [copy] = copies.values();
+  // A migration has brought the keys together in the meantime.
+  if (copy === undefined) return combineWithRetry(client, largest, copies);
+  const sources = [...copies.keys()].map((index) => args[index]!);
+  const dumps = await sendInBatches(sources, (key) => sendByKey(client, key, ['DUMP', key]));
+  const failure = dumps.find((dump) => isError(dump));
+  if (failure !== undefined) return failure;
+  const renamed = args.map((arg, index) => copies.get(index) ?? arg);
+  const inPlace = keys.filter((_, i) => !copies.has(keyIndexes[i]!));
+  const call = ['EVAL', COPYING_READ, String(keys.length), ...copies.values(), ...inPlace];
+  const header = [String(client.session.protocol), String(copies.size)];
+  const payloads = dumps.map((dump) => (isNothing(dump) ? '' : getBulkPayload(dump)));
+  return sendByKey(client, copy, [...call, ...header, ...payloads, ...renamed]);
 }
 
 /** Copies the remote keys into the slot of `home`, runs the command on the copies, and deletes them. */
 async function copyAndRun(
   client: Client,
-  home: Buffer,
-  args: readonly Buffer[],
-  copies: ReadonlyMap<number, Buffer>,
+  { home, args }: Command,
+  copies: Copies,
 ): Promise<Buffer> {
   // `restoreFrom` uses DUMP and RESTORE. A missing key gives a null reply, and its copy is then missing too.
   const copied = await sendInBatches([...copies], ([index, copy]) =>

@@ -22,8 +22,7 @@ import {
 import type { TopicKind } from '../../session/subscriptions.ts';
 import type { Span } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
-import { publish, publishForPeer, publishSharded } from './publish-command.ts';
-import { parkForReceivers } from './receiver-count.ts';
+import { publish } from './publish-command.ts';
 import { checkSameShard } from '../../forwarding/shard-slots.ts';
 import { checkCommandSlot, checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { isReplicatedHere } from '../../request/routes.ts';
@@ -104,21 +103,6 @@ export function checkPubsubCommand(client: Client, id: number, slot: number): Bu
   );
 }
 
-/**
- * Parks the client until the receivers of PUBLISH or SPUBLISH are counted. Returns false if the command can run now.
- */
-export function parkToPublish(
-  client: Client,
-  id: number,
-  { slot, args: [, channel] }: { readonly slot: number; readonly args: readonly Buffer[] },
-): boolean {
-  if (SUBSCRIPTIONS.has(id) || channel === undefined) return false;
-  const { slots, peerStart } = client.context.owners;
-  const isSharded = id === COMMAND_ID.SPUBLISH;
-  const isPublishedHere = isSharded ? (slots[slot] ?? -1) < peerStart : peerStart > 0;
-  return parkForReceivers(client, [{ channel, isSharded }], isPublishedHere);
-}
-
 /** Runs a Pub/Sub command that has passed all checks. */
 export function runPubsub(
   client: Client,
@@ -127,7 +111,7 @@ export function runPubsub(
   { slot, args }: { readonly slot: number; readonly args: readonly Buffer[] },
 ): void {
   const { pubsub } = client.context;
-  const [, channel, message] = args;
+  const [, channel] = args;
   const subscription = SUBSCRIPTIONS.get(id);
   if (subscription !== undefined) {
     const [kind, isOn] = subscription;
@@ -137,23 +121,16 @@ export function runPubsub(
       if (isOn) pubsub.subscribe(client, kind, names);
       else pubsub.unsubscribe(client, kind, names);
     });
-  } else if (channel !== undefined && message !== undefined) {
-    if (id === COMMAND_ID.PUBLISH) publish(client, span, channel, message);
-    else publishSharded(client, span, channel, slot);
-  }
+  } else if (channel !== undefined) publish(client, span, channel, slot);
 }
 
 /**
  * Handles UMCTL PUBSUB from other proxies. LINK marks the connection as a peer's subscriber link, which only gets the
- * messages of this proxy's servers. PUBLISH publishes for a peer that has no servers.
+ * messages of this proxy's servers.
  */
 export function handlePeerPubsub(client: Client, scanner: RequestScanner, { bytes }: Span): 'done' {
   const isLink = scanner.argc === 3 && argumentIs('LINK', bytes, scanner, 2);
-  const isPublish = scanner.argc === 5 && argumentIs('PUBLISH', bytes, scanner, 2);
-  const copyArg = (index: number): Buffer =>
-    Buffer.from(bytes.subarray(scanner.argStart[index], scanner.argEnd[index]));
-  if (isPublish) publishForPeer(client, copyArg(3), copyArg(4));
-  else if (!isLink) client.reply(REPLY_INVALID_SUBCOMMAND);
+  if (!isLink) client.reply(REPLY_INVALID_SUBCOMMAND);
   else if (client.session.subscriptions !== null) client.reply(LINK_IN_USE);
   else {
     client.session.isPeerLink = true;

@@ -20,7 +20,7 @@ import type { ProxyOptions } from '../../options/options.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
 import { PUBSUB_LINKS_LOST, PUBSUB_MESSAGES_DROPPED } from '../../stats/loop-counters.ts';
-import type { Client, PublishRoute, Pubsub } from '../../request/context.ts';
+import type { Client, Pubsub } from '../../request/context.ts';
 import { isReplicatedHere } from '../../request/routes.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { KeyEvents, translatesEvents } from './key-events.ts';
@@ -119,17 +119,11 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
     };
   }
 
-  /** Returns the local server or other proxy that PUBLISH goes to, or `null` if there is none. */
-  publishRoute(channel: Buffer): PublishRoute | null {
+  findPublisher(channel: Buffer): BackendGroup | undefined {
     const routes = this.#routes;
-    if (routes === null) return null;
     // `peerStart` is the number of local masters. Without any, the proxy that owns the channel's slot publishes.
-    const isPeer = routes.peerStart === 0;
-    const index = isPeer
-      ? (routes.slots[keySlot(channel, 0, channel.length)] ?? -1)
-      : this.#publishIndex;
-    const group = this.#groups[index];
-    return group === undefined ? null : { group, isPeer };
+    if (routes?.peerStart !== 0) return this.#groups[this.#publishIndex];
+    return this.#groups[routes.slots[keySlot(channel, 0, channel.length)] ?? -1];
   }
 
   /**

@@ -16,8 +16,7 @@ import type { BackendConnection, ReplySink } from '../../backend/backend-connect
 import { captureReply } from './captured-client.ts';
 import type { BackendLoss, CommandOwner } from '../../backend/lost-replies.ts';
 import type { LocalClient, Client } from '../../request/context.ts';
-import { encodeReceiverCount } from '../pubsub/publish-command.ts';
-import { countReceivers } from '../pubsub/receiver-count.ts';
+import { countReceivers } from '../pubsub/publish-command.ts';
 import { replyBytesMax } from '../../request/buffering-sink.ts';
 import { startExecTimer, type TimedCall } from '../../forwarding/timed-call.ts';
 import { recordDenial } from '../local/acl-log.ts';
@@ -258,7 +257,7 @@ export function translatePackedError({ options }: BackendConnection, reply: Buff
   return errorReply(`EXECABORT Transaction discarded because of: CROSSSLOT ${reason}`);
 }
 
-/** Replaces each PUBLISH result, which counts proxies, with the number of receiving clients. */
+/** Replaces each PUBLISH result, which counts this event loop's clients as one, with the count for the client. */
 function withReceivers(client: Client, transaction: Transaction, reply: Buffer): Buffer {
   const { locals, published } = transaction;
   if (published.length === 0) return reply;
@@ -273,9 +272,10 @@ function withReceivers(client: Client, transaction: Transaction, reply: Buffer):
       index - locals.filter((local) => local.index < index && local.isCompletion !== true).length;
     for (; element < position; element++) pos = scanReply(reply, pos, reply.length);
     if (reply[pos] !== INTEGER_MARKER) continue;
-    chunks.push(reply.subarray(copied, pos), encodeReceiverCount(countReceivers(client, queued)));
-    pos = scanReply(reply, pos, reply.length);
-    copied = pos;
+    const end = scanReply(reply, pos, reply.length);
+    const reportedCount = Number(reply.toString('latin1', pos + 1, end));
+    chunks.push(reply.subarray(copied, pos), countReceivers(client, queued)(reportedCount));
+    copied = pos = end;
     element++;
   }
   return Buffer.concat([...chunks, reply.subarray(copied)]);
