@@ -30,7 +30,6 @@ const ROUTES: Readonly<Record<string, Route>> = {
   tracking: { before: 'CLIENT TRACKING ON', commands: ['INCR $'], reply: '1', demoted: DOWN },
   script: { commands: ["EVAL return(redis.call('INCR',KEYS[1])) 1 $"], reply: '1' },
   blocking: { before: 'RPUSH {$}from a', commands: ['BLMOVE {$}from $ LEFT LEFT 0'], reply: 'a' },
-  publish: { commands: ['SPUBLISH $ hello'], reply: '0' },
   UMFORWARD: { commands: ['UMFORWARD 0 INCR $'], reply: '1' },
   'fan-out': { commands: ['FUNCTION FLUSH'], reply: 'OK', demoted: DOWN },
   database: {

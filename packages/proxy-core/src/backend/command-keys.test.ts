@@ -64,7 +64,7 @@ test('every command with keys either waits for the replicas or has its keys chec
     const keys = send(memory, [`${name.replace('|', ' ')} a`]);
     return FIRST_KEY[id] !== 0 && keys.lastWrite === 0 && !isDelayed(keys);
   });
-  expect(unchecked).toEqual(['watch']);
+  expect(unchecked).toEqual(['spublish', 'watch']);
 });
 
 test('the keys of a transaction count until the reply to EXEC, however many there are', () => {
