@@ -32,6 +32,11 @@ import { getWholeCommandSlot } from './shard-slots.ts';
 /** The connection that will deliver a reply, or the reply itself if it is already known. */
 type ReplyTarget = BackendConnection | Buffer;
 
+export interface ReroutedSink extends ReplySink {
+  /** Returns where to resend a command that has no keys to be routed by, and is not tied to its original server. */
+  reroute?(): BackendGroup | undefined;
+}
+
 /** A client whose commands can be resent. */
 export interface Resender extends ReplySink {
   readonly underlying: Client;
@@ -91,7 +96,7 @@ function splitAgain(resender: Resender, { sink, bytes }: LostUnit<ReplySink>): r
 function resendUnit(
   resender: Resender,
   source: BackendConnection,
-  unit: LostUnit<ReplySink>,
+  unit: LostUnit<ReroutedSink>,
   router: Router,
 ): ReplyTarget {
   const { context, hasSplits } = resender.underlying;

@@ -32,7 +32,7 @@ return reply`);
 /** Checks whether a scanned command calls that script. */
 export function isCopyingRead(id: number, bytes: Buffer, frame: RequestScanner): boolean {
   if (id !== COMMAND_ID.EVAL || frame.argc < 2) return false;
-  const start = frame.argStart[1]!;
-  const end = frame.argEnd[1]!;
+  const start = frame.argStart[1] ?? 0;
+  const end = frame.argEnd[1] ?? 0;
   return end - start === COPYING_READ.length && COPYING_READ.compare(bytes, start, end) === 0;
 }

@@ -131,8 +131,8 @@ async function combineWithRetry(client: Client, command: Command, copies: Copies
 
 /** Runs a read in the slot of its largest input, or as `planned` if no temporary key can be placed there. */
 async function readAtLargest(client: Client, command: Command, planned: Copies): Promise<Buffer> {
-  const { args, keyIndexes } = command;
-  const keys = keyIndexes.map((index) => args[index]!);
+  const { args, keyIndexes, home } = command;
+  const keys = keyIndexes.map((index) => args[index] ?? home);
   const usages = await sendInBatches(keys, (key) =>
     sendByKey(client, key, ['MEMORY', 'USAGE', key]),
   );
@@ -140,17 +140,17 @@ async function readAtLargest(client: Client, command: Command, planned: Copies):
   if (unreachable !== undefined) return unreachable;
   // A missing key counts as empty, and so does one whose server rejects the command.
   const sizes = usages.map((usage) => Math.max(0, Number(usage.toString('latin1', 1)) || 0));
-  const largest = { ...command, home: keys[sizes.indexOf(Math.max(...sizes))]! };
+  const largest = { ...command, home: keys[sizes.indexOf(Math.max(...sizes))] ?? home };
   const copies = planCopies(client, largest) ?? planned;
   const [copy] = copies.values();
   // A migration has brought the keys together in the meantime.
   if (copy === undefined) return combineWithRetry(client, largest, copies);
-  const sources = [...copies.keys()].map((index) => args[index]!);
+  const sources = [...copies.keys()].map((index) => args[index] ?? home);
   const dumps = await sendInBatches(sources, (key) => sendByKey(client, key, ['DUMP', key]));
   const failure = dumps.find((dump) => isError(dump));
   if (failure !== undefined) return failure;
   const renamed = args.map((arg, index) => copies.get(index) ?? arg);
-  const inPlace = keys.filter((_, i) => !copies.has(keyIndexes[i]!));
+  const inPlace = keys.filter((_, i) => !copies.has(keyIndexes[i] ?? 0));
   const call = ['EVAL', COPYING_READ, String(keys.length), ...copies.values(), ...inPlace];
   const header = [String(client.session.protocol), String(copies.size)];
   const payloads = dumps.map((dump) => (isNothing(dump) ? '' : getBulkPayload(dump)));

@@ -13,6 +13,7 @@ import type { FollowingSink } from '../../request/redirects.ts';
 import type { Destination } from '../../session/transaction.ts';
 import { isPeerProxy } from '../../forwarding/escaped-errors.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
+import type { ReroutedSink } from '../../forwarding/resend-lost.ts';
 import { connectionFor } from '../../forwarding/server-connection.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import { isInCluster } from '../../request/routes.ts';
@@ -82,7 +83,7 @@ export function encodeIntegerReply(value: number): Buffer {
 }
 
 /** Handles the reply to PUBLISH or SPUBLISH. */
-class PublishReply implements ReplySink {
+class PublishReply implements ReroutedSink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
   /** The number of commands that are resent together after a lost connection. */
   readonly unitSize = 1;
