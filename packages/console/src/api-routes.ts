@@ -71,6 +71,7 @@ const actionSchema = z.discriminatedUnion('kind', [
     cluster,
     ...size,
     durability: z.enum(DURABILITIES).optional(),
+    sharding: z.boolean().optional(),
   }),
   z.object({ kind: z.literal('scale'), cluster, ...size }),
   z.object({ kind: z.literal('rebalance'), cluster, by: z.enum(['slots', 'memory', 'traffic']) }),

@@ -502,6 +502,8 @@ export type Action =
       readonly kind: 'create';
       readonly cluster: string;
       readonly durability?: Durability | undefined;
+      /** False needs one shard. Default: true. */
+      readonly sharding?: boolean | undefined;
     } & Size)
   | ({ readonly kind: 'scale'; readonly cluster: string } & Size)
   | {

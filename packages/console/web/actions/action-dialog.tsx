@@ -22,6 +22,8 @@ const REPLICA_OPTIONS = [
   ['2', '2'],
 ] as const;
 
+const SHARDING_OPTIONS = (['on', 'off'] as const).map((value) => [value, value] as const);
+
 const DURABILITY_OPTIONS = (['async', 'replicated', 'replicated_strict'] as const).map(
   (mode) => [mode, mode] as const,
 );
@@ -173,6 +175,18 @@ function Fields({ action, onChange }: { action: Draft; onChange: (action: Draft)
         />
       )}
       <SizeFields size={action} onChange={(size) => onChange({ ...action, ...size })} />
+      {action.kind === 'create' && (
+        <div class="field">
+          Sharding
+          <Segmented
+            label="Sharding"
+            options={SHARDING_OPTIONS}
+            value={action.sharding === false ? 'off' : 'on'}
+            onChange={(value) => onChange({ ...action, sharding: value === 'on' })}
+          />
+          <p class="muted">Off needs one shard. Database 0 then behaves as on a single server.</p>
+        </div>
+      )}
       {action.kind === 'create' && (
         <DurabilityField
           value={action.durability ?? NEW_CLUSTER.durability}
