@@ -28,7 +28,7 @@ export function admitCommand(
   end: number,
   length: number,
 ): boolean {
-  if (inFlight > 0 && !session.window.hasRoom(id, inFlight)) return false;
+  if (inFlight > 0 && !hasRoom(session, id, inFlight)) return false;
   const { loop, table } = context;
   const isRead =
     id === COMMAND_ID.EXEC
@@ -60,15 +60,22 @@ export function admitCommand(
 
 /** Like `admitCommand`, if reads have no connections of their own. Some may still be in flight on such connections. */
 export function admitToOneQueue(session: Session, id: number, inFlight: number): boolean {
-  if (inFlight > 0) return session.window.hasRoom(id, inFlight) && !session.usesReadQueue;
+  if (inFlight > 0) return hasRoom(session, id, inFlight) && !session.usesReadQueue;
   session.usesReadQueue = false;
   return true;
+}
+
+/** Checks the window. Transactions count as slow, but one of quick commands may instead count as that many of them. */
+function hasRoom({ window, transaction }: Session, id: number, inFlight: number): boolean {
+  if (window.hasRoom(id, inFlight)) return true;
+  const isQuick = id === COMMAND_ID.EXEC && transaction?.mayBeSlow === false;
+  return isQuick && window.hasRoom(COMMAND_ID.MULTI, inFlight * transaction.count);
 }
 
 // Cold path: once per wait.
 /** Parks a client whose command was not admitted. Returns `false` if it has no pending replies to wait for. */
 export function parkForAdmission(client: Client, id: number): boolean {
-  if (client.session.window.hasRoom(id, client.pendingReplies)) return parkForReplies(client);
+  if (hasRoom(client.session, id, client.pendingReplies)) return parkForReplies(client);
   client.parkForWindow(id);
   return true;
 }

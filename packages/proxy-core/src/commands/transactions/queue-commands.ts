@@ -27,6 +27,7 @@ import type { Span } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
 import type { QueuedReply, Transaction } from '../../session/transaction.ts';
 import { getGroupsById, getRemovedCommands, isBeyondMirrors } from '../../lua/mirror-rules.ts';
+import { MAY_BE_SLOW } from '../../stats/command-families.ts';
 import { getTransactionLimits } from './transaction-commands.ts';
 import { SUBSCRIPTIONS } from '../pubsub/pubsub-commands.ts';
 import { mayWrite } from '../../forwarding/paused-commands.ts';
@@ -76,13 +77,14 @@ function isValidFlush({ bytes, start, end }: Span): boolean {
  */
 export function queueForwarded(client: Client, id: number, span: Span, slot: number): void {
   const { transaction } = client.session;
-  const isQueued = transaction?.queueForwarded(span.bytes, span.start, span.end, slot) === true;
-  if (transaction !== null && isQueued && mayWrite(client, id, span)) transaction.isWriting = true;
-  if (transaction !== null && isFannedOut(id) && slot === SLOT_NONE) transaction.isForAll = true;
-  if (transaction !== null) noteCommandGroups(client, transaction, id);
-  if (transaction !== null && id === COMMAND_ID.SCRIPT_FLUSH)
-    transaction.isFlushingScripts ||= isValidFlush(span);
-  replyQueued(client, isQueued, transaction && checkMirror(transaction));
+  if (transaction === null) return replyQueued(client, false);
+  const isQueued = transaction.queueForwarded(span.bytes, span.start, span.end, slot);
+  if (isQueued && mayWrite(client, id, span)) transaction.isWriting = true;
+  if (isFannedOut(id) && slot === SLOT_NONE) transaction.isForAll = true;
+  if (MAY_BE_SLOW[id] !== 0) transaction.mayBeSlow = true;
+  if (id === COMMAND_ID.SCRIPT_FLUSH) transaction.isFlushingScripts ||= isValidFlush(span);
+  noteCommandGroups(client, transaction, id);
+  replyQueued(client, isQueued, checkMirror(transaction));
 }
 
 /**
