@@ -2,6 +2,7 @@
 import { RawClient } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type TextClient, keysIn, Shards, TWO_EACH } from './shards.ts';
+import { replyToStrings } from './standalone-fixture.ts';
 import { useComparison } from './use-comparison.ts';
 
 const [[a = '', a2 = ''] = [], [b = ''] = [], [c = '', c2 = ''] = [], [d = '', d2 = ''] = []] =
@@ -12,6 +13,27 @@ describe.each([1, 2])('%i event loops', (threads) => {
   let client: TextClient;
   let direct: TextClient;
   useComparison({ threads }, (current) => ({ shards, client, direct } = current));
+
+  test('keeps the order of the messages of pipelined transactions', async () => {
+    const subscriber = await shards.connect();
+    await subscriber.query('SUBSCRIBE order');
+    // The first key decides which server publishes.
+    const keys = [c, a, d, b, c, a, d, b];
+    await client.query(
+      ...keys.flatMap((key, i) => [
+        'MULTI',
+        `SET ${key} 1`,
+        `SET ${a2} 1`,
+        `SET ${d2} 1`,
+        `PUBLISH order ${i}`,
+        'EXEC',
+      ]),
+    );
+    const messages = await subscriber.client.replies(keys.length);
+    expect(messages.map((message) => replyToStrings(message)[2])).toEqual(
+      keys.map((_, i) => String(i)),
+    );
+  });
 
   test.each([
     [
