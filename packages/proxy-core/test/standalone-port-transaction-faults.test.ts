@@ -204,6 +204,25 @@ test('keeps the order of pipelined transactions and commands while the proxies d
   await Promise.all([write(0), write(1), migrate()]);
 });
 
+test('counts the replies of transactions that wait for a slow shard toward the output limit', async () => {
+  await shards.stop();
+  shards = await Shards.start(2, { outputBytesMax: 4_194_304, outputSharedBytesMax: 0 });
+  await shards.sendMetadata(AT_SECOND);
+  const [local = ''] = keysIn('0-8191', 1);
+  const client = await shards.connect();
+  await client.query(`SETRANGE ${local} 1000000 x`, `GET ${x}`);
+  await using slow = await RawClient.connect(shards.redis[0]!.address);
+  await slow.command('CLIENT', 'PAUSE', '60000');
+  const transactions = Array.from({ length: 8 }, () => [
+    'MULTI',
+    `GET ${x}`,
+    `GET ${local}`,
+    'EXEC',
+  ]);
+  await expect(client.query(...transactions.flat())).rejects.toThrow(/closed|ECONNRESET/);
+  await shards.redis[0]?.kill('SIGKILL');
+});
+
 test('stays atomic while connections between proxies are closed', async () => {
   const { sum, compared } = await runLoad(async () => {
     await using killer = await RawClient.connect(shards.proxies[1]?.address ?? '');

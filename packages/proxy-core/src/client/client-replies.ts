@@ -11,6 +11,7 @@ import { ERROR_REPLIES, INTERNAL_ERROR_REPLIES } from '../stats/loop-counters.ts
 import type { ClientTracking } from '../request/client-tracking.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendLoss, FailedReply } from '../backend/lost-replies.ts';
+import type { ReservedReply } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
 import type { ReplyMerger } from '../protocol/command-splitter.ts';
@@ -245,19 +246,27 @@ export abstract class ClientReplies
   }
 
   // Cold path: only for replies that the proxy assembles.
-  reserveReply(): (reply: Buffer) => void {
+  reserveReply(): ReservedReply {
     const order = this.#order ?? this.#enterOrder();
     const fill = order.reserve();
+    let heldBytes = 0;
     this.#pendingReplies++;
-    return (reply) => {
-      if (this.isClosed) return;
-      if (reply[0] === ERROR_MARKER) this.#recordError(reply);
-      this.session.window.replyBytes += reply.length;
-      fill(reply);
-      this.#emit(order, 1);
-      this.settle(1);
-      this.context.loop.output.flush();
-      if (!this.isReading) this.updateReading();
+    return {
+      hold: (bytes) => {
+        heldBytes += bytes;
+        this.limitBuffered((order.bufferedBytes += bytes));
+      },
+      fill: (reply) => {
+        if (this.isClosed) return;
+        if (reply[0] === ERROR_MARKER) this.#recordError(reply);
+        this.session.window.replyBytes += reply.length;
+        order.bufferedBytes -= heldBytes;
+        fill(reply);
+        this.#emit(order, 1);
+        this.settle(1);
+        this.context.loop.output.flush();
+        if (!this.isReading) this.updateReading();
+      },
     };
   }
 

@@ -187,7 +187,7 @@ export class FollowedReplies implements FollowingSink {
       redirection,
       slots,
       rejected: null,
-      send: (usesTable, onDone) => send(new ReservedReply(this.#client, onDone), usesTable),
+      send: (usesTable, onDone) => send(new RetriedReply(this.#client, onDone), usesTable),
       onReply: this.#addPlaceholder(source),
     });
   }
@@ -279,7 +279,7 @@ export class FollowedReplies implements FollowingSink {
 }
 
 /** Collects the reply for a place that `FollowedReplies.reserve` has kept, such as that of a retried transaction. */
-class ReservedReply extends BufferingSink implements ReservedSink {
+class RetriedReply extends BufferingSink implements ReservedSink {
   readonly #onReply: ReplyCallback;
 
   constructor(client: Client, onReply: ReplyCallback) {

@@ -48,6 +48,14 @@ export interface Blocking {
   cancel(): void;
 }
 
+/** The place of a reply among a client's others. */
+export interface ReservedReply {
+  /** Counts memory that is kept for the reply toward the client's output limits, which may close the client. */
+  hold(bytes: number): void;
+  /** Supplies the reply, which must not be modified afterwards. */
+  fill(reply: Buffer): void;
+}
+
 /** A client's WATCH state and its dedicated connection. */
 export interface Watching {
   readonly address: NodeAddress;
@@ -126,11 +134,8 @@ export interface ClientBase extends Waiting, ReplySink {
   ): boolean;
   /** Expects `count` (default 1) more replies from a backend, which another sink receives and passes on. */
   expectReplies(backend: BackendConnection, count?: number): void;
-  /**
-   * Keeps the place of a reply that the proxy produces later, and returns the function that supplies it. Unlike with
-   * `deferReply`, the client's next commands run meanwhile. The reply must not be modified afterwards.
-   */
-  reserveReply(): (reply: Buffer) => void;
+  /** Keeps the place of a reply that the proxy produces later. Unlike with `deferReply`, the next commands run meanwhile. */
+  reserveReply(): ReservedReply;
   /** Makes the replies that are sent or expected until `endSplit` the parts of one reply. */
   beginSplit(merger: ReplyMerger): void;
   endSplit(): void;

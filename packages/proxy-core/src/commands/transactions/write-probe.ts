@@ -68,8 +68,8 @@ export function handleWritable(client: Client, [, , key]: readonly Buffer[]): vo
   const group = context.groups[context.table.slots[slot] ?? -1];
   // The transaction itself will be redirected.
   if (group === undefined || group.isProxy) return client.reply(REPLY_OK);
-  const reply = client.reserveReply();
-  void probe(context, group, key, slot).then((error) => reply(error ?? REPLY_OK));
+  const reserved = client.reserveReply();
+  void probe(context, group, key, slot).then((error) => reserved.fill(error ?? REPLY_OK));
 }
 
 /** Resolves with the server's error if it accepts no writes. Timeouts and other errors are left for EXEC to report. */
