@@ -132,6 +132,20 @@ test.for([0, 1])(
   },
 );
 
+test('returns a large result without a script, unless the server is full', async () => {
+  const members = Array.from({ length: 5000 }, (_, i) => `${i}`.padEnd(1000));
+  await client.query(`SADD ${a} other`, ['SADD', c, ...members]);
+  await using server = await RawClient.connect(shards.redis[2]!.address);
+  const home = new TextClient(server);
+  for (const maxmemory of [0, 1]) {
+    await home.query('CONFIG RESETSTAT', `CONFIG SET maxmemory ${maxmemory}`);
+    const union = await client.client.command('SUNION', a, c);
+    const [, stats] = await home.query('CONFIG SET maxmemory 0', 'INFO commandstats');
+    expect(replyToStrings(union)).toHaveLength(5001);
+    expect(stats?.includes('cmdstat_eval:')).toBe(maxmemory === 1);
+  }
+});
+
 test('pops only from a key that exists, without waiting for the servers of later keys', async () => {
   await client.query(`RPUSH ${c} x`);
   await using server = await RawClient.connect(shards.redis[0]!.address);

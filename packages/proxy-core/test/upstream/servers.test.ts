@@ -13,6 +13,15 @@ async function listCalledCommands(send: Send): Promise<readonly string[]> {
   return [...stats.matchAll(/^cmdstat_([^:]+):/gm)].map(([, name]) => name ?? '').toSorted();
 }
 
+test('reads across shards that do not allow scripts', async () => {
+  const shards = await Promise.all([useRedis(), useRedis()]);
+  for (const shard of shards) await (await useClient(shard))('ACL', 'SETUSER', 'default', '-eval');
+  const upstream = shards.map(({ address }) => `redis://${address}`).join(',');
+  const send = await useClient(await useProxy({ upstream }));
+  await Promise.all([send('SADD', 'a', '1', '2'), send('SADD', 'b', '2')]);
+  expect(await send('SINTERCARD', '2', 'a', 'b')).toBe(1);
+});
+
 test('sends only the documented commands of its own, and has no admin commands', async () => {
   const shards = await Promise.all([useRedis(), useRedis()]);
   const [first, second] = await Promise.all([useClient(shards[0]), useClient(shards[1])]);

@@ -4,7 +4,7 @@
 // A write runs in the slot of its destination, and its copies expire if the proxy crashes. A read runs in the slot of
 // its largest input, in one script with its copies (see `copying-read.ts`).
 import { randomBytes } from 'node:crypto';
-import { COMMAND_FLAG, COMMAND_ID, hasFlag } from '@undermoon/commands';
+import { COMMAND_FLAG, COMMAND_ID, commandName, hasFlag } from '@undermoon/commands';
 import { keySlot } from '@undermoon/slots';
 import { createKeyInSameSlot } from './key-in-slot.ts';
 import { COPY_PREFIX, COPYING_READ } from '../../protocol/copying-read.ts';
@@ -26,6 +26,9 @@ import { isUnsent } from '../../protocol/failure-replies.ts';
 const TEMPORARY_TTL_MS = 60_000;
 /** Lua passes fewer than 8000 arguments to a command. A longer read runs like a write. */
 const SCRIPT_ARGS_MAX = 7000;
+/** A read whose result may have as many members as a value of this size also runs like a write, where it can. */
+const SCRIPT_RESULT_BYTES_MAX = 4_194_304;
+const REFUSED = /^-(?:NOPERM|OOM|NOREPLICAS|MISCONF) /;
 
 interface Command {
   readonly id: number;
@@ -142,9 +145,22 @@ async function readAtLargest(client: Client, command: Command, planned: Copies):
   const sizes = usages.map((usage) => Math.max(0, Number(usage.toString('latin1', 1)) || 0));
   const largest = { ...command, home: keys[sizes.indexOf(Math.max(...sizes))] ?? home };
   const copies = planCopies(client, largest) ?? planned;
-  const [copy] = copies.values();
   // A migration has brought the keys together in the meantime.
-  if (copy === undefined) return combineWithRetry(client, largest, copies);
+  if (copies.size === 0) return combineWithRetry(client, largest, copies);
+  // A script is three to six times slower at returning a large result. Each way is tried if the server refuses the other.
+  const name = commandName(command.id);
+  const resultBytes = /union|diff/.test(name) ? Math.max(...sizes) : Math.min(...sizes);
+  const isLarge = resultBytes > SCRIPT_RESULT_BYTES_MAX && !/card|count/.test(name);
+  const placed = copies === planned ? command : largest;
+  const reply = await (isLarge ? copyAndRun : readInScript)(client, placed, copies);
+  if (!REFUSED.test(reply.toString('latin1', 0, 12))) return reply;
+  return (isLarge ? readInScript : copyAndRun)(client, placed, copies);
+}
+
+/** Sends the values of the remote keys along with a script that runs the command in the slot of `home`. */
+async function readInScript(client: Client, command: Command, copies: Copies): Promise<Buffer> {
+  const { args, keyIndexes, home } = command;
+  const keys = keyIndexes.map((index) => args[index] ?? home);
   const sources = [...copies.keys()].map((index) => args[index] ?? home);
   const dumps = await sendInBatches(sources, (key) => sendByKey(client, key, ['DUMP', key]));
   const failure = dumps.find((dump) => isError(dump));
@@ -154,7 +170,7 @@ async function readAtLargest(client: Client, command: Command, planned: Copies):
   const call = ['EVAL', COPYING_READ, String(keys.length), ...copies.values(), ...inPlace];
   const header = [String(client.session.protocol), String(copies.size)];
   const payloads = dumps.map((dump) => (isNothing(dump) ? '' : getBulkPayload(dump)));
-  return sendByKey(client, copy, [...call, ...header, ...payloads, ...renamed]);
+  return sendByKey(client, home, [...call, ...header, ...payloads, ...renamed]);
 }
 
 /** Copies the remote keys into the slot of `home`, runs the command on the copies, and deletes them. */
@@ -163,6 +179,8 @@ async function copyAndRun(
   { home, args }: Command,
   copies: Copies,
 ): Promise<Buffer> {
+  // The copies are writes, which must stay off the connections for reads. The one pending reply is this command's.
+  if (copies.size > 0 && client.pendingReplies === 1) client.session.usesReadQueue = false;
   // `restoreFrom` uses DUMP and RESTORE. A missing key gives a null reply, and its copy is then missing too.
   const copied = await sendInBatches([...copies], ([index, copy]) =>
     restoreFrom(client, args[index] ?? copy, copy, {
