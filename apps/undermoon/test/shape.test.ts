@@ -46,6 +46,7 @@ it('previews and creates a cluster, and refuses one that does not fit', async ()
 });
 
 it('creates one shard with --no-sharding, and refuses a second', async () => {
+  expect((await run('cluster create demo --no-sharding --shards 2')).code).toBe(2);
   await addHosts(1, 1);
   expect((await run('cluster create demo --no-sharding --replicas 0')).code).toBe(0);
   expect((await broker.client.cluster('demo'))?.config.sharding).toBe(false);

@@ -65,7 +65,9 @@ function isKeptCluster(value: unknown): value is KeptCluster {
 function selectFixedOptions(options: LocalClusterOptions): KeptCluster['options'] {
   const { shape, memberCount: _, ...topology } = parseTopology(options);
   const { keepData, durability, serversPerProxy, secure = false } = options;
-  return { keepData, ...shape, ...topology, serversPerProxy, durability, secure };
+  // The message names an option by its key, and takes true for "given".
+  const sharding = { 'sharding: false': options.sharding === false };
+  return { keepData, ...shape, ...topology, serversPerProxy, durability, secure, ...sharding };
 }
 
 /** Notes the run ID of a Redis server in its data directory, for `formatCleanRunArgs`. */

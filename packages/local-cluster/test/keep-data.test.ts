@@ -27,6 +27,9 @@ it('resumes after SIGKILL with its keys, settings and added hosts, and rejects o
   writeFileSync(path.join(directory, '.DS_Store'), '');
 
   await expect(startCluster({ ...options, shards: 2 })).rejects.toThrow('with options.shards 1.');
+  await expect(startCluster({ ...options, sharding: false })).rejects.toThrow(
+    'without options.sharding: false.',
+  );
   await expect(startCluster({ ...options, keepData: false })).rejects.toThrow('options.keepData');
 
   await using second = await startCluster({ ...options, onWarning: expect.unreachable });

@@ -55,7 +55,11 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     args: ['name'],
     summary: 'Create a cluster from free proxies.',
     flags: [
-      { name: 'shards', value: 'number', doc: 'Number of shards (required)' },
+      {
+        name: 'shards',
+        value: 'number',
+        doc: 'Number of shards (required, except with --no-sharding)',
+      },
       { name: 'replicas', value: 'number', doc: 'Replicas per shard: 0, 1 or 2 (default: 1)' },
       NO_SHARDING_FLAG,
       DURABILITY_FLAG,

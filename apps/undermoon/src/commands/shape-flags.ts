@@ -68,6 +68,8 @@ export function readShapeFlags(invocation: Invocation, max: typeof LIMITS = LIMI
     throw usage(`--nodes and --${other} are mutually exclusive`);
   }
   const shards = read('shards', { min: 1, max: max.shards });
+  if (invocation.has('no-sharding') && (shards ?? 1) > 1)
+    throw usage('--no-sharding allows only one shard; omit it or --shards');
   return {
     ...(invocation.has('no-sharding') ? { shards: shards ?? 1, sharding: false } : { shards }),
     replicas: read('replicas', { min: 0, max: REPLICAS_MAX }),

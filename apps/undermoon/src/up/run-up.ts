@@ -44,6 +44,7 @@ const FLAGS: Readonly<Record<string, string>> = {
   keepData: '--keep',
   spareProxies: '--spare',
   durability: '--durability',
+  sharding: '--no-sharding',
   recreateLostShards: '--recreate-lost-shards',
   engine: '--engine',
 };
@@ -91,7 +92,7 @@ export async function runUp(request: UpRequest, reporter: Reporter): Promise<num
       if (!(error instanceof LocalClusterError)) throw error;
       if (signal.aborted) return 0;
       const message = error.message.replaceAll(
-        /\boptions\.(\w+)/g,
+        /\boptions\.(\w+)(?:: false)?/g,
         (match, option: string) => FLAGS[option] ?? match,
       );
       const code = error.code === 'INVALID_OPTION' ? 'USAGE' : 'FAILED';

@@ -22,6 +22,8 @@ export function printHelp(program: string, version: string, page: HelpPage): voi
   const cli = cac(program).usage(page.usage);
   for (const [usage, summary] of page.commands ?? []) cli.command(usage, summary);
   for (const flag of page.flags) cli.option(formatFlag(flag), flag.doc.replaceAll('\n', ' '));
+  // cac would describe a flag such as `--no-color` as "(default: true)".
+  for (const option of cli.globalCommand.options) delete option.config.default;
   for (const example of page.examples) cli.example(`  $ ${example}`);
   const groups = page.flags.map(({ group = 'Options' }) => group);
   // Not `cli.help()`, which would add a flag of its own.

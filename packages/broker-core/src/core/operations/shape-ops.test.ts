@@ -125,9 +125,9 @@ test('a cluster without sharding has one shard on every route', () => {
     changes: [['sharding', `${value}`]],
   });
   const advice = /^INVALID_SHAPE: .*"undermoon cluster config set demo sharding true"/;
-  expect(getMessage(store, { ...create(2, 1), sharding: false })).toMatch(advice);
+  expect(getMessage(store, { ...create(2, 1), sharding: false })).toMatch(/one shard$/);
   const chunks = { kind: 'create-cluster', name: DEMO, nodeNumber: 4, sharding: false } as const;
-  expect(getMessage(store, chunks)).toMatch(advice);
+  expect(getMessage(store, chunks)).toMatch(/one shard$/);
   store.must({ ...create(1, 0), sharding: false });
   expect(getMessage(store, change({ shards: 2 }))).toMatch(advice);
   for (const kind of ['add-nodes', 'add-nodes-up-to', 'scale'] as const)
@@ -142,16 +142,16 @@ test('a cluster without sharding has one shard on every route', () => {
   store.must(setSharding(true));
   expect(JSON.stringify(metaStoreToJson(store.state))).not.toContain('required_features');
   store.must(change({ shards: 2 }));
-  expect(getMessage(store, setSharding(false))).toMatch(advice);
+  expect(getMessage(store, setSharding(false))).toMatch(/scale demo --shards 1" first/);
   settle(store);
-  expect(getMessage(store, setSharding(false))).toMatch(advice);
+  expect(getMessage(store, setSharding(false))).toMatch(/scale demo --shards 1" first/);
   const dump = JSON.stringify(metaStoreToJson(store.state)).replace(
     '"durability":',
     '"sharding":false,"durability":',
   );
   expect(parseDump(JSON.parse(dump))).toMatchObject({ ok: false, code: 'INVALID_BODY' });
   store.must(change({ shards: 1 }));
-  expect(getMessage(store, setSharding(false))).toMatch(advice);
+  expect(getMessage(store, setSharding(false))).toMatch(/scale demo --shards 1" first/);
   settle(store);
   store.must(setSharding(false));
 });

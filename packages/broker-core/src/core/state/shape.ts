@@ -121,10 +121,16 @@ export function findSettingConflict(
   { name, config, replicas, shards, plannedShards = [] }: StoredCluster,
   shardCount: number = Math.max(shards.length, plannedShards.length),
 ): StoreError | null {
-  if (!config.sharding && shardCount > 1)
+  if (!config.sharding && shardCount > 1) {
+    const existing = Math.max(shards.length, plannedShards.length);
+    const fix =
+      existing > 1
+        ? `run "undermoon cluster scale ${name} --shards 1" first`
+        : `run "undermoon cluster config set ${name} sharding true" first`;
     return invalidShape(
-      `sharding can be false only with one shard; use --shards 1, or allow more with "undermoon cluster config set ${name} sharding true"`,
+      `sharding can be false only with one shard${existing > 0 ? `; ${fix}` : ''}`,
     );
+  }
   if (config.durability === 'replicated_strict' && replicas === 0)
     return invalidShape(
       'the durability replicated_strict needs at least one replica per shard; use replicated or async while there are none',
