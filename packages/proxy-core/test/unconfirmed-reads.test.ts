@@ -86,6 +86,18 @@ test.each<[Durability, number]>([
     expect(await reads[i]!.done, lines.join()).toMatch(reply);
 });
 
+test("another proxy's questions, and the reads behind them, do not wait for writes", async () => {
+  const shard = await startShard(replicated, 'replicated', { backendConnNum: 1 });
+  const peer = await shard.connect(shard.proxy.controlAddress!);
+  await query(peer, 'AUTH undermoon-peer any');
+  const thaw = freeze(shard.replica);
+  const write = await writeUnconfirmed(shard, 'INCR a');
+  await peer.send('UMCTL WRITABLE b\r\nGET first\r\nUMCTL EXISTS b\r\n');
+  expect((await peer.replies(3)).map(formatReply)).toEqual(['OK', '1', '0']);
+  thaw();
+  await write.done;
+});
+
 test('PUBLISH and a read across slots do not wait for the replica, and the read replicates nothing', async () => {
   const options = { controlPassword: 'wraps-every-script' };
   const shard = await startShard(replicated, 'replicated', options);

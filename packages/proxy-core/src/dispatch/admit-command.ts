@@ -6,7 +6,7 @@
 //   write, so reads have connections of their own. A read that follows a write in flight stays behind it.
 //
 // Invariant: `session.usesReadQueue` changes only while nothing is in flight, so a client's commands run in order.
-import { COMMAND_FLAG, COMMAND_ID, hasFlag } from '@undermoon/commands';
+import { argumentIs, COMMAND_FLAG, COMMAND_ID, hasFlag } from '@undermoon/commands';
 import { containsWrite, needsAck } from '../backend/command-keys.ts';
 import { parkForReplies } from '../forwarding/command-order.ts';
 import type { Client } from '../request/context.ts';
@@ -30,10 +30,11 @@ export function admitCommand(
 ): boolean {
   if (inFlight > 0 && !hasRoom(session, id, inFlight)) return false;
   const { loop, table } = context;
-  const isRead =
-    id === COMMAND_ID.EXEC
-      ? session.transaction?.isWriting !== true
-      : !needsAck(id, bytes, loop.scanner, loop.sentDiscovered);
+  let isRead: boolean;
+  if (id === COMMAND_ID.EXEC) isRead = session.transaction?.isWriting !== true;
+  // Another proxy's questions share a connection with its clients' reads, which must not follow them to the writes.
+  else if (id === COMMAND_ID.UMCTL) isRead = !argumentIs('TRANSACTION', bytes, loop.scanner, 1);
+  else isRead = !needsAck(id, bytes, loop.scanner, loop.sentDiscovered);
   if (inFlight === 0) {
     // A pipeline that is going to write starts with the writes, which saves it a round trip. With `replicated_strict`,
     // its first reads would then wait through an outage of the replicas.

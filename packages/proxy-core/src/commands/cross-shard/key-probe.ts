@@ -91,8 +91,6 @@ async function probeKeys(connection: BackendConnection, keys: readonly Buffer[])
 export function handlePeerProbe(client: Client, args: readonly Buffer[]): void {
   if (args.length < 3) return client.reply(REPLY_INVALID_SUBCOMMAND);
   const items = args.slice(2).map((key) => ({ key, state: KEY_STATE.UNKNOWN as string }));
-  // UMCTL counts as a write, but a probe must not wait behind the writes of other clients.
-  if (client.pendingReplies === 0) client.session.usesReadQueue = true;
   const probes = batchKeys(client.context, items).map(async ({ group, items: batch }) => {
     // A probe is not forwarded again, so keys that are not served here stay unknown.
     if (group === undefined || group.isProxy) return;
