@@ -51,7 +51,9 @@ function countPending(server: number): number | undefined {
 test.for([
   ['commands', [`INCR ${near}`], 128],
   ['scripts', [`EVAL return(redis.call('incr',KEYS[1])) 1 ${near}`], 8],
-  ['transactions', ['MULTI', `INCR ${near}`, 'EXEC'], 8],
+  ['transactions', ['MULTI', `INCR ${near}`, 'EXEC'], 128],
+  ['long transactions', ['MULTI', `INCR ${near}`, `GET ${near}`, 'EXEC'], 64],
+  ['slow transactions', ['MULTI', `INCR ${near}`, `GETRANGE ${near} 0 0`, 'EXEC'], 8],
 ] as const)(
   'a bystander waits for one window of %s, not for the pipeline',
   async ([, lines, size]) => {
