@@ -35,7 +35,9 @@ export async function startShard(
 ): Promise<Shard> {
   if (master === undefined || replica === undefined) throw new TypeError('there are four servers');
   const overrides = overridePermits();
-  const [proxy, replicaProxy] = [await startProxy(options), await startProxy()];
+  // The replica's proxy asks the master's for credentials. Those that an earlier test has left may be invalid.
+  const { controlPassword } = options;
+  const [proxy, replicaProxy] = [await startProxy(options), await startProxy({ controlPassword })];
   const pair: Pair = { master, replica, proxy, replicaProxy, slots: [[0, 16_383]] };
   let epoch = 0;
   let clusterConfig = DEFAULT_CLUSTER_CONFIG;
