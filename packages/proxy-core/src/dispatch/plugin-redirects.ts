@@ -7,6 +7,7 @@
 //
 // `call` is the function with which a plugin sends commands. It reaches the keys of all proxies, but does not use the
 // client's connection. A command that the command table lacks has a negative id, and `info` describes it.
+import { hasErrorCode } from '../protocol/replies.ts';
 import {
   COMMAND_FAMILY,
   COMMAND_FLAG,
@@ -25,7 +26,6 @@ import { getDiscoveredSlot } from '../forwarding/discovered-lookup.ts';
 import { checkSlotServed } from '../forwarding/moved-reply.ts';
 import { needsMaster } from '../forwarding/readonly-mode.ts';
 import type { CommandType } from '../plugins/command.ts';
-import { hasErrorCode } from '../commands/fan-out/send-by-key.ts';
 import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { SLOT_BLOCKED } from '../routing/routing-table.ts';

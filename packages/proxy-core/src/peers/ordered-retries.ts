@@ -1,7 +1,7 @@
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import { sendOnce } from '../backend/reply-text.ts';
-import { errorReply, isExecAbort } from '../protocol/replies.ts';
+import { errorReply, hasErrorCode } from '../protocol/replies.ts';
 import type { Client } from '../request/context.ts';
 import type { Retry } from '../request/redirects.ts';
 import { Overtaking } from './overtaking.ts';
@@ -134,7 +134,7 @@ export class OrderedRetries {
     return new Promise((resolve) =>
       send(usesTable, (reply, isFromPeer, isAbandoned = false) => {
         // A transaction whose keys have been divided among servers says nothing about the next command.
-        resolve(isAbandoned && !isExecAbort(reply) ? reply : null);
+        resolve(isAbandoned && !hasErrorCode(reply, 'EXECABORT') ? reply : null);
         onReply(reply, isFromPeer);
       }),
     );

@@ -113,8 +113,8 @@ export function execAbortReply(cause: Buffer): Buffer {
   return errorReply(`EXECABORT Transaction discarded because of: ${text}`);
 }
 
-export function isExecAbort(reply: Buffer): boolean {
-  return reply.toString('latin1', 0, 11) === '-EXECABORT ';
+export function hasErrorCode(reply: Buffer, code: string): boolean {
+  return reply.toString('latin1', 0, 1 + code.length) === `-${code}`;
 }
 
 export function isError(reply: Uint8Array): boolean {

@@ -11,6 +11,7 @@ import { randomBytes } from 'node:crypto';
 import { encodeCommand } from '@undermoon/resp';
 import { createKeyInSameSlot } from './key-in-slot.ts';
 import {
+  hasErrorCode,
   errorReply,
   getBulkPayload,
   isError,
@@ -22,7 +23,6 @@ import type { Client } from '../../request/context.ts';
 import type { Move } from '../../request/moves.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import {
-  hasErrorCode,
   isNothing,
   replyAsync,
   sendByKey,

@@ -16,6 +16,7 @@ import { encodeCommand } from '@undermoon/resp';
 import { SLOT_COUNT, keySlot, stringKeySlot } from '@undermoon/slots';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import {
+  hasErrorCode,
   getBulkPayload,
   isError,
   REPLY_OK,
@@ -25,7 +26,7 @@ import {
 import type { Move, Moves, MoveSteps } from '../../request/moves.ts';
 import type { Client } from '../../request/context.ts';
 import { rollBack } from './move-rollback.ts';
-import { hasErrorCode, isNothing, isOutcomeUnknown, sendByKey } from '../fan-out/send-by-key.ts';
+import { isNothing, isOutcomeUnknown, sendByKey } from '../fan-out/send-by-key.ts';
 
 /** Each journal is in its own range of 1,024 slots. All proxies must agree on their names. */
 const JOURNAL_COUNT = 16;

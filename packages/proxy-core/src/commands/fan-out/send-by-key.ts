@@ -91,10 +91,6 @@ export function isNothing(reply: Buffer): boolean {
   return /^(?:\$-1|_|:0)\r/.test(reply.toString('latin1', 0, 4));
 }
 
-export function hasErrorCode(reply: Buffer, code: string): boolean {
-  return reply.toString('latin1', 0, 1 + code.length) === `-${code}`;
-}
-
 /** Checks for an error reply that leaves the outcome of the command unknown. */
 export function isOutcomeUnknown(reply: Buffer): boolean {
   return isError(reply) && reply.includes('may have been executed');

@@ -147,7 +147,7 @@ function execQueued(client: Client, commands: PackedCommands, runner: CommandRun
     abandon(client);
     const isMoved = parseRedirection(transaction.error) !== null;
     client.reply(isMoved ? transaction.error : execAbortReply(transaction.error));
-    recordRedirectedSlots(client, transaction.error, findSlots(client, commands));
+    if (isMoved) recordRedirectedSlots(client, transaction.error, findSlots(client, commands));
   }
   return 'done';
 }

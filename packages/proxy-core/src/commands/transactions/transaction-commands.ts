@@ -7,7 +7,7 @@ import { encodeCommand } from '@undermoon/resp';
 import {
   errorReply,
   execAbortReply,
-  isExecAbort,
+  hasErrorCode,
   REPLY_CROSSSLOT,
   REPLY_EXECABORT,
   REPLY_OK,
@@ -236,7 +236,7 @@ function checkExec(client: Client, transaction: Transaction): Buffer | null {
 
 /** Returns the error for an aborted transaction. It names the cause only if the client has not seen that. */
 function getAbortReply({ error }: Transaction): Buffer {
-  return error !== null && isExecAbort(error) ? error : REPLY_EXECABORT;
+  return error !== null && hasErrorCode(error, 'EXECABORT') ? error : REPLY_EXECABORT;
 }
 
 /** Runs EXEC after WATCH. The watching connection decides whether anything runs, even if its server has no commands. */
