@@ -45,6 +45,8 @@ x-undermoon: &undermoon
   environment: &environment
     UNDERMOON_BROKER: http://control-a:7799,http://control-b:7799,http://control-c:7799
     UNDERMOON_INSTALLATION: compose
+    # Docker does not restart a container that is unhealthy.
+    UNDERMOON_WATCHDOG_TIMEOUT_MS: '60000'
     UNDERMOON_BROKER_TOKEN_FILE: /credentials/broker-token
     UNDERMOON_CONTROL_PASSWORD_FILE: /credentials/control-password
     UNDERMOON_BACKEND_PASSWORD_FILE: /credentials/redis-password
@@ -116,6 +118,8 @@ x-etcd: &etcd
 
 x-proxy: &proxy
   <<: *undermoon
+  # The watchdog could not kill the first process of a container.
+  init: true
   volumes: [proxy-credentials:/credentials:ro]
   healthcheck:
     <<: *healthcheck
@@ -125,10 +129,12 @@ x-proxy: &proxy
       - bash
       - -c
       - |
-        : < /dev/tcp/127.0.0.1/6006 && exit
-        exec 3<> /dev/tcp/127.0.0.1/9299 && printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3 && read -rt 10 -d '' metrics <&3
+        get() { exec 3<> /dev/tcp/127.0.0.1/$$1 && printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3 && read -rt 5 -d '' reply <&3; }
+        get 6006
+        [[ $$reply == 'HTTP/1.1 200'* ]] && exit
+        get 9299
         epoch='proxy_epoch[^ ]* [1-9]' in_use='role="replica"|server_slots[^ ]* [1-9]'
-        [[ $$metrics =~ $$epoch && ! $$metrics =~ $$in_use ]]
+        [[ $$reply =~ $$epoch && ! $$reply =~ $$in_use ]]
     interval: 10s
   environment:
     <<: *environment

@@ -5,7 +5,14 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-import { ProgramGroup, startProgram, startRedis, takePort } from '@undermoon/testkit';
+import {
+  freePort,
+  ProgramGroup,
+  startProgram,
+  startRedis,
+  takePort,
+  until,
+} from '@undermoon/testkit';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 
 const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
@@ -45,6 +52,22 @@ describe('undermoon-proxy', () => {
     const { code, stdout, stderr } = await program.ended;
     expect(code).toBe(0);
     expect(stdout + stderr).not.toMatch(/hunter2|coordinator/);
+  });
+
+  it('answers probes from its event loop, and is killed by its watchdog once it hangs', async () => {
+    await using redis = await startRedis();
+    const [ready, metrics] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+    const flags = `--address 127.0.0.1:0 --upstream redis://${redis.address} --ready-address ${ready} --metrics-address ${metrics}`;
+    const program = programs.start(flags.split(' '), { UNDERMOON_WATCHDOG_TIMEOUT_MS: '6000' });
+    const probe = async (url: string): Promise<boolean> => (await fetch(url)).ok;
+    await until('it is ready', () => probe(`http://${ready}/`), { timeoutMs: 30_000 });
+    expect(await probe(`http://${metrics}/healthz`)).toBe(true);
+    program.kill('SIGSTOP');
+    // The kernel accepts the connection, but the only answer is its reset.
+    await expect(probe(`http://${ready}/`)).rejects.toThrow('fetch failed');
+    const { signal, stderr } = await program.ended;
+    expect(signal).toBe('SIGKILL');
+    expect(stderr).toContain('the process hangs');
   });
 
   it('loads plugins from files and from packages in the working directory', async () => {

@@ -82,6 +82,7 @@ export function renderConfigs(state: MachineState): ManagedFile[] {
       ...(name === 'coordinator' ? { reporter_id: state.address } : { address: at(PORTS[name]) }),
       metrics_address: at(PORTS[`${name}Metrics`]),
       control_password_file: PATHS.controlPassword,
+      watchdog_timeout_ms: 60_000,
       tls_mode: 'require',
       tls_ca_file: PATHS.ca,
       tls_cert_file: PATHS.certificate,

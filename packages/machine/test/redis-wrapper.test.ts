@@ -33,13 +33,18 @@ function waitForInfo(client: RawClient, field: string, value: string): Promise<u
   return until(`${field} is ${value}`, async () => (await readInfo(client, field)) === value, WAIT);
 }
 
-async function start(directory: string) {
+/** @param prelude Bash code that runs before the wrapper. */
+async function start(directory: string, prelude = '') {
   const [{ path, argv0 }, port] = [findEngine(), await freePort()];
   const args = [directory, `${directory}/s`, path, argv0, `${directory}/redis.conf`];
-  const child = spawn('bash', ['-c', REDIS_WRAPPER, 'wrapper', ...args, '--port', `${port}`], {
-    detached: true,
-    stdio: 'ignore',
-  });
+  const child = spawn(
+    'bash',
+    ['-c', prelude + REDIS_WRAPPER, 'wrapper', ...args, '--port', `${port}`],
+    {
+      detached: true,
+      stdio: 'ignore',
+    },
+  );
   const exited = once(child, 'exit');
   onTestFinished(() => killProcessGroup(child.pid));
   const client = await until('it listens', () => RawClient.connect(`127.0.0.1:${port}`), WAIT);
@@ -47,6 +52,7 @@ async function start(directory: string) {
   const users = getReplyItems(await client.command('ACL', 'USERS')).map(getReplyText);
   return {
     client,
+    exited,
     runId: await readInfo(client, 'run_id'),
     cleanRuns: new Set(users.join().match(/(?<=undermoon-clean-)\w+/g)),
     async stop(): Promise<void> {
@@ -72,6 +78,35 @@ it('names the processes that have stopped cleanly since the last crash', SLOW, a
   expect(getReplyText(await third.client.command('GET', 'key'))).toBe('kept');
   await third.crash();
   expect((await start(directory)).cleanRuns).toEqual(new Set());
+});
+
+it('kills a server only if it hangs and has an AOF', SLOW, async () => {
+  const directory = createDirectory();
+  const log = `${directory}/checks`;
+  // Shortens the waits of the watch, and counts its rounds.
+  const prelude = `sleep() { [[ $1 != 30 ]] || echo >> ${log}; command sleep 0.1; }
+    timeout() { shift; command timeout 0.3 "$@"; }\n`;
+  const { client, exited } = await start(directory, prelude);
+  const pid = Number(await readInfo(client, 'process_id'));
+  const survive = async (): Promise<void> => {
+    const count = readFileSync(log).length + 3;
+    await until('it has been checked', () => readFileSync(log).length >= count, WAIT);
+    process.kill(pid, 'SIGCONT');
+  };
+  await survive();
+
+  await client.command('CONFIG', 'SET', 'busy-reply-threshold', '60000');
+  const busy = "local t = redis.call('TIME')[1] + 2 while redis.call('TIME')[1] + 0 < t do end";
+  await Promise.all([client.command('EVAL', busy, '0'), survive()]);
+
+  await client.command('CONFIG', 'SET', 'appendonly', 'no');
+  process.kill(pid, 'SIGSTOP');
+  await survive();
+
+  await client.command('CONFIG', 'SET', 'appendonly', 'yes');
+  await waitForInfo(client, 'aof_rewrite_in_progress', '0');
+  process.kill(pid, 'SIGSTOP');
+  expect(await exited).toEqual([137, null]);
 });
 
 it.each(['truncated', 'turned off', 'no longer configured'])(

@@ -73,6 +73,8 @@ export interface ProxyServer<Data = unknown>
   readonly sentinelAddress: string | null;
   /** The address of the reader port, or `null` if it is disabled. */
   readonly readerAddress: string | null;
+  /** The address of the single-node port, or `null` if it is disabled. */
+  readonly singleNodeAddress: string | null;
   /** The address of the metrics port after `listen`, or `null` if it is disabled. */
   readonly metricsAddress: string | null;
   /** The number of connected clients, without the connections to the control port. */

@@ -11,6 +11,7 @@ export interface LogLevelSetting extends EnumSetting {
 export const COMMON_SETTINGS: {
   readonly log_level: LogLevelSetting;
   readonly shutdown_timeout_ms: IntSetting & { readonly default: number };
+  readonly watchdog_timeout_ms: IntSetting & { readonly default: number };
 } = {
   log_level: {
     type: 'enum',
@@ -28,6 +29,15 @@ export const COMMON_SETTINGS: {
     max: 3_600_000,
     unit: 'milliseconds',
     doc: 'Maximum time to wait for in-flight work during shutdown.',
+  },
+  watchdog_timeout_ms: {
+    type: 'int',
+    group: 'Process',
+    default: 0,
+    min: 0,
+    max: 3_600_000,
+    unit: 'milliseconds',
+    doc: 'Kills the process if it hangs for this long, so that its supervisor restarts it. 0 turns that off. Needs Bash, and has no effect on the first process of a container.',
   },
 };
 

@@ -33,6 +33,7 @@ strategy = "disabled" # default
 # Process
 log_level = "info" # default
 shutdown_timeout_ms = 5000 # default
+watchdog_timeout_ms = 0 # default
 `);
   });
 

@@ -62,6 +62,7 @@ describe('defaults', () => {
       strategy: 'disabled',
       log_level: 'info',
       shutdown_timeout_ms: 5000,
+      watchdog_timeout_ms: 0,
     });
   });
 });

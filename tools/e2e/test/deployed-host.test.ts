@@ -20,7 +20,7 @@ const { broker, brokerMetrics, coordinatorMetrics, proxyMetrics, ready } = HOST_
 
 it.each([
   ['compose.yaml', IMAGE, [VALKEY_IMAGE]],
-  ['compose.yaml', /(?<=READY_ADDRESS: \S+:|: < \/dev\/tcp\/\S+\/)\d+/g, [ready]],
+  ['compose.yaml', /(?<=READY_ADDRESS: \S+:|get (?=\d+\n.* 200))\d+/g, [ready]],
   [
     'compose.yaml',
     /(?<=metrics.address:? \S+:)\d+/gi,

@@ -1,3 +1,4 @@
+import { SINGLE_NODE_PORT } from './objects/containers.ts';
 import { REDIS_PORTS } from './shape.ts';
 import { REPLICAS_MAX } from '@undermoon/broker-api/internal';
 import {
@@ -104,6 +105,7 @@ const VOLATILE_POLICIES = ['volatile-lru', 'volatile-lfu', 'volatile-random', 'v
 const RESERVED_PORTS = [
   ...CLIENT_PORTS.map((name) => HOST_PORTS[name]),
   HOST_PORTS.ready,
+  SINGLE_NODE_PORT,
   ...REDIS_PORTS,
   HOST_PORTS.proxyMetrics,
 ].join(', ');
@@ -405,12 +407,23 @@ const externalAccessSchema = (): Schema => ({
   required: ['type'],
   properties: {
     type: stringField('Type of the Service.', { enum: ['LoadBalancer', 'NodePort'] }),
+    clusterAddress: stringField(
+      'The host:port at which cluster clients reach the Service, and see one node with all slots. The Service gets that port, which is also its node port with NodePort. A change replaces the storage pods.',
+      { pattern: '^([A-Za-z0-9.-]+|\\[[0-9A-Fa-f:]+\\]):[1-9][0-9]{0,4}$', maxLength: 260 },
+    ),
     annotations: stringMapField('Annotations of the Service.'),
     loadBalancerSourceRanges: arrayField(
       'Client networks, in CIDR notation, that the load balancer accepts. If unset, it accepts all.',
       { type: 'string' },
     ),
   },
+  'x-kubernetes-validations': [
+    {
+      rule: "!has(self.clusterAddress) || !self.clusterAddress.endsWith(':6379') && int(self.clusterAddress.substring(self.clusterAddress.lastIndexOf(':') + 1)) < 65536",
+      message:
+        'clusterAddress needs a port up to 65535 other than 6379, which serves other clients',
+    },
+  ],
 });
 
 const metricsSchema = (): Schema =>

@@ -134,6 +134,8 @@ export interface UndermoonSpec {
   readonly externalAccess?:
     | {
         readonly type: 'LoadBalancer' | 'NodePort';
+        /** The `host:port` at which cluster clients reach the Service. */
+        readonly clusterAddress?: string | undefined;
         readonly annotations: Readonly<Record<string, string>>;
         readonly loadBalancerSourceRanges: readonly string[];
       }
@@ -250,6 +252,7 @@ const specSchema: z.ZodType<UndermoonSpec> = z.object({
   externalAccess: z
     .object({
       type: z.enum(['LoadBalancer', 'NodePort']),
+      clusterAddress: z.string().optional(),
       annotations: stringMapSchema.default({}),
       loadBalancerSourceRanges: z.array(z.string()).default([]),
     })

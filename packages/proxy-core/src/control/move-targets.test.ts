@@ -22,6 +22,7 @@ it.each([
       replicaAddress: null,
       sentinelAddress: null,
       readerAddress: null,
+      singleNodeAddress: null,
     };
     expect(findClientAddresses(options, listening, tls).standalone).toBe(expected);
   },

@@ -28,7 +28,7 @@ import {
 } from '../protocol/replies.ts';
 import { needsLookup } from '../forwarding/discovered-lookup.ts';
 import type { Client } from '../request/context.ts';
-import { isInCluster } from '../request/routes.ts';
+import { seesClusterMode } from '../request/routes.ts';
 import { isForDatabaseSlot } from '../commands/fan-out/server-commands.ts';
 import { abandon, maySplit } from '../commands/transactions/transaction-commands.ts';
 import { isPassedThrough } from '../request/single-server.ts';
@@ -74,7 +74,7 @@ export function validateCommand(
   if (!isArityOk(id, scanner.argc)) return arityReply(commandName(id));
   const { transaction } = client.session;
   if (transaction !== null && hasFlag(id, COMMAND_FLAG.NO_MULTI)) return REPLY_NOT_IN_MULTI;
-  if (IN_CLUSTERS_ONLY.has(container) && !isInCluster(client)) return NO_CLUSTER;
+  if (IN_CLUSTERS_ONLY.has(container) && !seesClusterMode(client)) return NO_CLUSTER;
   if (id === COMMAND_ID.DEBUG && !client.context.options.enableDebugCommand) return DEBUG_DENIED;
   const { context } = client;
   // A queued command for all servers, such as FLUSHALL, needs cross-shard transactions to be enabled (`maySplit`).

@@ -1,13 +1,15 @@
 // CLUSTER on the control loop. A member answers from its metadata. A spare, which is not a member of the cluster that
 // it serves, relays the topology from one that is.
 import { getReplyText, type RespValue, RespWriter } from '@undermoon/resp';
-import { countSlots, keySlot } from '@undermoon/slots';
+import { countSlots, keySlot, SLOT_COUNT } from '@undermoon/slots';
+import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
+import { ClusterReplies } from '../control/cluster-replies.ts';
 import { findLocalRanges } from '../routing/departures.ts';
 import { formatNodeLine } from '../control/cluster-rendering.ts';
 import type { ClusterMember, ClusterView } from '../control/cluster-view.ts';
 import { byteErrorReply, quotedBytes } from '../protocol/replies.ts';
 import { getDownSlots } from './lease/down-slots.ts';
-import type { ControlCall } from '../control/control-state.ts';
+import type { ControlCall, ControlSession } from '../control/control-state.ts';
 import type { ControlState } from './member-state.ts';
 import { decodeArg, writeError } from '../control/command-args.ts';
 
@@ -15,6 +17,20 @@ import { decodeArg, writeError } from '../control/command-args.ts';
 const QUOTED_BYTES_MAX = 512;
 const RELAYED: readonly string[] = ['SLOTS', 'SHARDS', 'NODES', 'INFO'];
 const NO_CLUSTER = 'CLUSTERDOWN This proxy is not part of a cluster; try another node';
+
+/** The topology of the single-node port. It never changes, so its clients have nothing to refresh. */
+const SINGLE_NODE_TABLE: RoutingTable = { ...EMPTY_TABLE, slots: new Int16Array(SLOT_COUNT) };
+
+/** Returns the topology that a client sees, and what renders it. */
+function findTopology(
+  state: ControlState,
+  { isSingleNode }: ControlSession,
+): Pick<ControlState, 'clusterReplies' | 'table'> {
+  const address = isSingleNode === true ? state.options.announceSingleNodeAddress : null;
+  if (address === null || address === undefined) return state;
+  const clusterReplies = new ClusterReplies({ address, replicaAddress: null });
+  return { clusterReplies, table: SINGLE_NODE_TABLE };
+}
 
 /** Executes CLUSTER. The subcommand and its arity have already been validated against the command table. */
 export function executeCluster(state: ControlState, call: ControlCall): void {
@@ -28,16 +44,18 @@ export function executeCluster(state: ControlState, call: ControlCall): void {
  * `null` for other subcommands.
  */
 export function getCachedReply(
-  { clusterReplies, table }: ControlState,
+  state: ControlState,
   { args, session }: Pick<ControlCall, 'args' | 'session'>,
 ): Buffer | null {
+  const { clusterReplies, table } = findTopology(state, session);
   const name = args.length === 2 ? decodeArg(args, 1)?.toUpperCase() : undefined;
   const { protocol, isReplicaPort } = session;
   // The replica port can be listed as a node of its own, so its reply flags another line as `myself`.
   if (name === 'NODES') {
     return clusterReplies.getReply(table, isReplicaPort ? 'REPLICA NODES' : 'NODES', protocol);
   }
-  const isCacheable = (name === 'SHARDS' || name === 'SLOTS') && table.clusterName !== null;
+  const hasSlots = table.clusterName !== null || table === SINGLE_NODE_TABLE;
+  const isCacheable = (name === 'SHARDS' || name === 'SLOTS') && hasSlots;
   return isCacheable ? clusterReplies.getReply(table, name, protocol) : null;
 }
 
@@ -50,7 +68,8 @@ export function relayTopology(
   { args, session }: Pick<ControlCall, 'args' | 'session'>,
 ): Promise<Buffer> | null {
   const name = decodeArg(args, 1)?.toUpperCase() ?? '';
-  if (former.member === null || !RELAYED.includes(name)) return null;
+  if (former.member === null || session.isSingleNode === true || !RELAYED.includes(name))
+    return null;
   const view = clusterReplies.getView(table);
   // `false` selects the ID of the cluster port, not that of the replica port.
   const selfId = clusterReplies.getSelfId(table, false);
@@ -89,7 +108,7 @@ function writeRelayed(
 function executeUncached(state: ControlState, call: ControlCall): void {
   const { args, session, writer } = call;
   const { protocol, isReplicaPort } = session;
-  const { clusterReplies, table } = state;
+  const { clusterReplies, table } = findTopology(state, session);
   switch (decodeArg(args, 1)?.toUpperCase()) {
     case 'SHARDS':
     case 'SLOTS':

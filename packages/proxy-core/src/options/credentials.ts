@@ -51,6 +51,7 @@ export interface ProtectedModeOptions extends ClientLoginOptions {
   readonly standaloneAddress: NodeAddress | null;
   readonly replicaAddress: NodeAddress | null;
   readonly readerAddress: NodeAddress | null;
+  readonly singleNodeAddress: NodeAddress | null;
   readonly allowUnauthenticatedControl: boolean;
 }
 
@@ -196,6 +197,7 @@ export function checkProtectedMode(
     options.standaloneAddress,
     options.replicaAddress,
     options.readerAddress,
+    options.singleNodeAddress,
   ].find((address) => address !== null && !isLoopbackHost(getAddressHost(address)));
   if (exposed === undefined) return;
   const fixes: string[] = [];

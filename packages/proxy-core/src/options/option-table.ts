@@ -40,6 +40,14 @@ export const PROXY_OPTIONS = {
     isListener: true,
     doc: 'Address of the read-only port, where clients without cluster support read any key from an in-sync replica, or from the master if there is none. Requires `standalone_address` or `upstream`.',
   },
+  singleNodeAddress: {
+    type: 'address',
+    group: 'Addresses',
+    default: null,
+    unset: 'disabled',
+    isListener: true,
+    doc: 'Address of the single-node port, where cluster clients behind a load balancer see one node with all slots. Requires `standalone_address` and `announce_single_node_address`.',
+  },
   replicaAddress: {
     type: 'address',
     group: 'Addresses',
@@ -54,7 +62,7 @@ export const PROXY_OPTIONS = {
     default: null,
     unset: 'disabled',
     isListener: true,
-    doc: 'Address of a readiness port for TCP probes and load balancers. It is open while clients can use the proxy: it is a member of a cluster, and is neither stopping nor cut off from the cluster. It stays open while replicas sync, so it does not show that another host may be restarted. Connections are closed immediately.',
+    doc: 'Address of the ready port, for probes and load balancers. It answers HTTP requests with status 200 while clients can use the proxy: it is a member of a cluster, and is neither stopping nor cut off. Otherwise it is closed. It stays open while replicas sync, so it does not show that another host may be restarted.',
   },
   metricsAddress: {
     type: 'address',
@@ -98,6 +106,13 @@ export const PROXY_OPTIONS = {
     default: null,
     unset: 'the host at which clients reach this proxy',
     doc: 'Address at which clients reach the reader port, for `SENTINEL REPLICAS`.',
+  },
+  announceSingleNodeAddress: {
+    type: 'address',
+    group: 'Addresses',
+    default: null,
+    unset: 'none',
+    doc: 'Address of the load balancer in front of the single-node ports. It must be the same on every proxy.',
   },
   clientHost: {
     type: 'string',

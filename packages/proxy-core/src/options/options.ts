@@ -344,20 +344,21 @@ function invalid(name: string, reason: string): ProxyError {
   return new ProxyError('INVALID_OPTION', `${name}: ${reason}`);
 }
 
+/** Each of these options needs the second one. */
+const REQUIRED_ADDRESSES = [
+  ['announceReplicaAddress', 'replicaAddress'],
+  ['announceSentinelAddress', 'sentinelAddress'],
+  ['sentinelAddress', 'standaloneAddress'],
+  ['announceReaderAddress', 'readerAddress'],
+  ['announceSingleNodeAddress', 'singleNodeAddress'],
+  ['singleNodeAddress', 'announceSingleNodeAddress'],
+  ['singleNodeAddress', 'standaloneAddress'],
+] as const;
+
 /** Checks that each optional address has the port that it depends on. */
 function checkPorts(table: TableOptions & { readonly upstream: Upstream | null }): void {
-  if (table.announceReplicaAddress !== null && table.replicaAddress === null) {
-    throw invalid('announceReplicaAddress', 'requires replicaAddress');
-  }
-  if (table.announceSentinelAddress !== null && table.sentinelAddress === null) {
-    throw invalid('announceSentinelAddress', 'requires sentinelAddress');
-  }
-  if (table.sentinelAddress !== null && table.standaloneAddress === null) {
-    throw invalid('sentinelAddress', 'requires standaloneAddress');
-  }
-  if (table.announceReaderAddress !== null && table.readerAddress === null) {
-    throw invalid('announceReaderAddress', 'requires readerAddress');
-  }
+  for (const [name, other] of REQUIRED_ADDRESSES)
+    if (table[name] !== null && table[other] === null) throw invalid(name, `requires ${other}`);
   const hasStandaloneClients = table.standaloneAddress !== null || table.upstream !== null;
   if (table.announceStandaloneAddress !== null && !hasStandaloneClients) {
     throw invalid('announceStandaloneAddress', 'requires standaloneAddress or upstream');

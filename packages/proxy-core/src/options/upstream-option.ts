@@ -97,6 +97,7 @@ const BROKER_OPTIONS: ReadonlySet<string> = new Set([
   'defaultRedirectionAddress',
   'replicaAddress',
   'sentinelAddress',
+  'singleNodeAddress',
   'standaloneAddress',
 ]);
 

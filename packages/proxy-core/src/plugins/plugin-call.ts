@@ -258,8 +258,8 @@ export class PluginCall implements ReplyObserver {
 
   /** Returns the function that sends a plugin's own commands, with the client's current user and database. */
   #connect(): SendRequest {
-    const { principal, database, protocol, lane, isReader, writes } = this.#connection.session;
-    const caller = { principal, database, protocol, lane, isReader, writes };
+    const { principal, database, protocol, lane, listener, writes } = this.#connection.session;
+    const caller = { principal, database, protocol, lane, listener, writes };
     // Calls use another connection, but must see the client's earlier writes.
     const prepare = (): Promise<void> | null => {
       // Once this command has been dispatched, waiting could include its own reply, which may depend on the call.

@@ -9,10 +9,10 @@ import { restoreTypes } from './reply-types.ts';
 
 /**
  * The state of a client that a plugin's commands inherit. `principal` is its user and rights, `lane` selects its shared
- * backend connection, `isReader` marks the read-only port, and `writes` has the slots that it has written to, for WAIT.
+ * backend connection, `listener` is its port, and `writes` has the slots that it has written to, for WAIT.
  */
 export type Caller = Pick<Session, 'principal' | 'database' | 'protocol' | 'lane'> &
-  Partial<Pick<Session, 'isReader' | 'writes'>>;
+  Partial<Pick<Session, 'listener' | 'writes'>>;
 
 /** Limits the calls in flight on one thread. Backpressure does not limit those that a plugin does not await. */
 export const PENDING_CALLS_MAX = 65_536;

@@ -46,7 +46,7 @@ export function isReplicatedHere(routes: Routes, slot: number): boolean {
 }
 
 /**
- * Checks whether a client may use cluster commands. With active redirection, the proxy forwards commands instead of
+ * Checks whether a client sees this proxy as one of a cluster's nodes. With active redirection, the proxy forwards commands instead of
  * replying MOVED, so the cluster port has standalone routes. Its clients still count as cluster clients, because both
  * kinds share that address.
  */
@@ -55,4 +55,12 @@ export function isInCluster(client: {
   readonly session: { readonly port: PortKind };
 }): boolean {
   return !client.context.isStandalone || client.session.port !== 'standalone';
+}
+
+/** Checks whether a client is told that cluster mode is on, and may therefore use CLUSTER, READONLY and ASKING. */
+export function seesClusterMode(client: {
+  readonly context: Routes;
+  readonly session: { readonly port: PortKind; readonly listener: PortKind };
+}): boolean {
+  return isInCluster(client) || client.session.listener === 'single-node';
 }

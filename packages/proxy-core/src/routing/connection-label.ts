@@ -1,5 +1,20 @@
 /** The ports of a proxy. Each serves a different kind of client. */
-export type PortKind = 'cluster' | 'standalone' | 'replica' | 'control' | 'sentinel' | 'reader';
+export const PORT_KINDS = [
+  'cluster',
+  'standalone',
+  'replica',
+  'control',
+  'sentinel',
+  'reader',
+  'single-node',
+] as const;
+
+export type PortKind = (typeof PORT_KINDS)[number];
+
+/** Returns the port whose clients a port's clients are like, in their routes and in whom they see. */
+export function getBasePort(port: PortKind): PortKind {
+  return port === 'reader' || port === 'single-node' ? 'standalone' : port;
+}
 
 /** The information that accompanies a connection from the accepting event loop to a worker thread. */
 export interface ConnectionLabel {
@@ -10,15 +25,7 @@ export interface ConnectionLabel {
 }
 
 /** The index of the kind is encoded in the label. */
-const KINDS = [
-  'trial',
-  'cluster',
-  'standalone',
-  'replica',
-  'control',
-  'sentinel',
-  'reader',
-] as const;
+const KINDS = ['trial', ...PORT_KINDS] as const;
 /** Greater than any client id. */
 const KIND_STEP = 1e15;
 

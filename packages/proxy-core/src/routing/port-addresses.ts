@@ -14,6 +14,8 @@ export interface PortAddresses {
   readonly sentinelAddress: NodeAddress | null;
   /** The read-only port for clients without cluster support, or `null` if it is disabled. */
   readonly readerAddress: NodeAddress | null;
+  /** The port for cluster clients behind a load balancer, or `null` if it is disabled. */
+  readonly singleNodeAddress: NodeAddress | null;
 }
 
 /** The optional ports of a proxy that is not listening on any of them. */
@@ -22,6 +24,7 @@ export const NO_OPTIONAL_PORTS: Omit<PortAddresses, 'address'> = {
   replicaAddress: null,
   sentinelAddress: null,
   readerAddress: null,
+  singleNodeAddress: null,
 };
 
 /** Returns the URL at which a client on this machine reaches a listening address. */
@@ -45,6 +48,8 @@ export function getPortAddress(addresses: PortAddresses, port: PortKind): NodeAd
       return addresses.sentinelAddress ?? address;
     case 'reader':
       return addresses.readerAddress ?? address;
+    case 'single-node':
+      return addresses.singleNodeAddress ?? address;
     case 'control':
       return getControlAddress(address);
   }

@@ -40,7 +40,9 @@ export function countMovableClients(clients: Iterable<Client>): number {
  */
 function canMove({ session, tracking }: Client): boolean {
   const { moving, port, protocol, subscriptions, transaction, isMonitor } = session;
-  if (port !== 'standalone' || session.isReader || protocol === 2) return false;
+  if (port !== 'standalone' || protocol === 2) return false;
+  // The targets are standalone ports, which do not suit the clients of these two.
+  if (session.isReader || session.listener === 'single-node') return false;
   // The client must have opted in, to get a new address or only to reconnect, and not have been sent the push yet.
   if (moving !== 'address' && moving !== 'reconnect') return false;
   // After a reconnect, its handshake also has a database that was chosen with `select()`, which `MOVING` would lose.

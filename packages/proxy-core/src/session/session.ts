@@ -107,8 +107,10 @@ export class Session {
   /** When the client connected, by the monotonic `DataLoop.nowMs`. 0 for a session without a socket. */
   readonly createdMs: number;
   /** The port that the client connected to. */
+  readonly listener: PortKind;
+  /** The port whose routes the client has: 'standalone' also for the reader and single-node ports. */
   readonly port: PortKind;
-  /** Set on the reader port, whose clients are standalone clients in every other respect, including `port`. */
+  /** Set on the reader port. */
   readonly isReader: boolean;
   /** The slots that the client has written to, for WAIT. Shared with the sessions that run plugin calls for it. */
   readonly writes: WrittenSlots;
@@ -222,7 +224,7 @@ export class Session {
     readonly lane: number;
     readonly createdMs: number;
     readonly port: PortKind;
-    readonly isReader?: boolean | undefined;
+    readonly listener?: PortKind | undefined;
     readonly writes?: WrittenSlots | undefined;
     readonly auth: AuthOptions;
     readonly principal: Principal;
@@ -231,7 +233,8 @@ export class Session {
     this.lane = options.lane;
     this.createdMs = options.createdMs;
     this.port = options.port;
-    this.isReader = options.isReader ?? false;
+    this.listener = options.listener ?? options.port;
+    this.isReader = this.listener === 'reader';
     if (this.isReader) this.slowPath |= SLOW_PATH.READ_POLICY;
     this.writes = options.writes ?? new WrittenSlots();
     this.#auth = options.auth;

@@ -63,8 +63,7 @@ export class Ports {
   /** Listens on all configured ports, or on none if one fails. Throws the errors of `Listener.listen`. */
   async listen(transports: TransportFactory): Promise<void> {
     this.#transports = transports;
-    const { address, standaloneAddress, replicaAddress, sentinelAddress, readerAddress } =
-      this.#configured;
+    const wanted = this.#configured;
     const listenIf = async (
       port: PortKind,
       configured: NodeAddress | null,
@@ -72,11 +71,12 @@ export class Ports {
       configured === null ? null : await this.#open(port, configured, transports);
     try {
       this.#addresses = {
-        address: this.#hasMainPort ? await this.#openMainPort(transports) : address,
-        standaloneAddress: await listenIf('standalone', standaloneAddress),
-        replicaAddress: await listenIf('replica', replicaAddress),
-        sentinelAddress: await listenIf('sentinel', sentinelAddress),
-        readerAddress: await listenIf('reader', readerAddress),
+        address: this.#hasMainPort ? await this.#openMainPort(transports) : wanted.address,
+        standaloneAddress: await listenIf('standalone', wanted.standaloneAddress),
+        replicaAddress: await listenIf('replica', wanted.replicaAddress),
+        sentinelAddress: await listenIf('sentinel', wanted.sentinelAddress),
+        readerAddress: await listenIf('reader', wanted.readerAddress),
+        singleNodeAddress: await listenIf('single-node', wanted.singleNodeAddress),
       };
     } catch (error) {
       this.close();

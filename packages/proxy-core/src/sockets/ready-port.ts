@@ -1,15 +1,17 @@
-import net from 'node:net';
 import { getAddressHost, type NodeAddress, getAddressPort } from '@undermoon/cluster-meta';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
+import { createPublicServer } from '@undermoon/runtime/node';
 
 const POLL_INTERVAL_MS = 250;
 
 /**
- * A port for TCP readiness probes. It listens only while `isReady` returns `true`, and closes each connection
- * immediately.
+ * A port for readiness probes, which listens only while `isReady` returns `true`. The kernel accepts connections for a
+ * process that hangs, so only the response to an HTTP request shows that the event loop runs.
  */
 export class ReadyPort {
-  readonly #server = net.createServer((socket) => socket.destroy());
+  readonly #server = createPublicServer((_, response) => {
+    response.writeHead(200, { connection: 'close' }).end('ready\n');
+  });
   readonly #options: ReadyPortOptions;
   #cancelTimer: CancelTimer = () => undefined;
 
@@ -30,13 +32,13 @@ export class ReadyPort {
 
   stop(): void {
     this.#cancelTimer();
-    this.#server.close();
+    this.#server.close().closeAllConnections();
   }
 
   #poll(): void {
     const { address, clock, isReady } = this.#options;
     if (isReady() !== this.#server.listening) {
-      if (this.#server.listening) this.#server.close();
+      if (this.#server.listening) this.#server.close().closeAllConnections();
       else this.#server.listen({ host: getAddressHost(address), port: getAddressPort(address) });
     }
     this.#cancelTimer = clock.after(POLL_INTERVAL_MS, () => this.#poll());

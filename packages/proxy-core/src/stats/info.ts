@@ -71,8 +71,10 @@ export interface InfoSnapshot {
   readonly port: number;
   /** `expiresAt` is in milliseconds since the Unix epoch, or `null` without certificates. */
   readonly tls: { readonly mode: string; readonly expiresAt: number | null };
-  /** Set if the client sees a standalone server instead of a cluster. */
+  /** Set if the client sees the whole cluster as one server. */
   readonly isStandalone: boolean;
+  /** Set if the client is told that it is connected to a node of a cluster. */
+  readonly isClusterMode: boolean;
   /**
    * Values that were collected asynchronously: the INFO fields of the servers, named `Section.field`, and the
    * channel counts across all event loops.
@@ -102,7 +104,7 @@ const SECTIONS: readonly Section[] = [
   { title: 'Stats', fields: statsFields },
   { title: 'Replication', fields: replicationFields },
   { title: 'CPU', fields: cpuFields },
-  { title: 'Cluster', fields: ({ isStandalone }) => [['cluster_enabled', isStandalone ? 0 : 1]] },
+  { title: 'Cluster', fields: (info) => [['cluster_enabled', info.isClusterMode ? 1 : 0]] },
   createCommandSection('Commandstats', listCommandStats),
   createCommandSection('Errorstats', listErrorStats),
   createCommandSection('Latencystats', listLatencyStats),
@@ -153,7 +155,7 @@ function serverFields(info: InfoSnapshot): Fields {
   const { mode, expiresAt } = info.tls;
   return [
     ['redis_version', new Map(info.collected).get('Server.redis_version') ?? REDIS_VERSION],
-    ['redis_mode', info.isStandalone ? 'standalone' : 'cluster'],
+    ['redis_mode', info.isClusterMode ? 'cluster' : 'standalone'],
     ['os', info.process.os],
     ['arch_bits', 64],
     ['multiplexing_api', 'libuv'],

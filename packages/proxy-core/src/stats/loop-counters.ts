@@ -99,6 +99,9 @@ export const HAS_LONG_QUEUE = 31;
 /** A moving average of the event loop's utilization, from 0 to 1. */
 export const BUSY_SHARE = 40;
 
+/** How often a worker thread has checked its statistics, which shows that its event loop runs. */
+export const THREAD_TICKS = 41;
+
 /** Includes padding, so that the counters of two event loops never share a cache line. */
 const COUNTER_COUNT = 48;
 

@@ -1,4 +1,5 @@
 // The steps of a graceful shutdown (see proxy-server.ts) that wait for clients and for the `close` hooks of plugins.
+import { PORT_KINDS } from '../routing/connection-label.ts';
 import { type Clock, sleep } from '@undermoon/runtime';
 import type { ProxyControl } from '../control/control-plane.ts';
 import type { StartedPlugins } from '../plugins/start-plugins.ts';
@@ -47,8 +48,7 @@ export function announceClosing(
   const { control, loops } = running;
   peers.begin(control.table, drain.deadline - drain.clock.monotonicMs() + plugins.closeMs);
   return async (ports) => {
-    for (const port of ['cluster', 'standalone', 'replica', 'sentinel', 'reader'] as const)
-      ports.closeListener(port);
+    for (const port of PORT_KINDS) if (port !== 'control') ports.closeListener(port);
     // The scope 'clients' spares the connections to the control port.
     loops.endClients('clients', getClientGraceMs(drain));
     await drainUntil(drain, () => loops.clientCount === 0);

@@ -1,5 +1,5 @@
 import { MessageChannel, type MessagePort, type Transferable, Worker } from 'node:worker_threads';
-import type { Logger } from '@undermoon/runtime';
+import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
 import { isInstance } from '@undermoon/runtime';
 import { TIMEOUT_MS_MAX } from '../plugins/parse-plugin.ts';
 import type { PortKind } from '../routing/connection-label.ts';
@@ -18,7 +18,7 @@ import type { AcceptedConnection, TransportFactory } from '../sockets/transport.
 import type { ClientChange, ClientSnapshot } from '../serving/loop-observer.ts';
 import { checkHandlePassing } from './handle-passing-check.ts';
 import { serveLogins } from './remote-logins.ts';
-import { CLIENTS_CLOSED } from '../stats/loop-counters.ts';
+import { CLIENTS_CLOSED, THREAD_TICKS } from '../stats/loop-counters.ts';
 import { NO_DEDICATED, NO_PUBSUB } from '../stats/proxy-stats.ts';
 
 // This only catches threads that hang; a thread that fails reports the failure itself. It is generous because
@@ -26,6 +26,9 @@ import { NO_DEDICATED, NO_PUBSUB } from '../stats/proxy-stats.ts';
 const START_TIMEOUT_MS = 60_000;
 /** Added to the timeouts of the `close` hooks, which a thread cannot enforce while a hook blocks it. */
 const CLOSE_MARGIN_MS = 5000;
+/** After this many seconds without a turn of its event loop, a thread is unresponsive, and then dead. */
+const UNRESPONSIVE_SECONDS = 5;
+const DEAD_SECONDS = 60;
 
 export interface LoopThreadEvents {
   onAdminRequest(thread: LoopThread, request: AdminRequest): void;
@@ -38,7 +41,7 @@ export interface LoopThreadEvents {
   /** Shared memory that enables `onClient`. See `LoopObserver`. */
   readonly reportsClients: Int32Array;
   onClient(change: ClientChange, client: ClientSnapshot): void;
-  /** Called when the thread exits unexpectedly. */
+  /** Called when the thread exits unexpectedly, or hangs. */
   onDeath(thread: LoopThread, error: Error): void;
 }
 
@@ -52,6 +55,7 @@ export interface LoopThreadOptions {
   /** The transport factory of the event loop that accepts clients. */
   readonly transports: TransportFactory;
   readonly events: LoopThreadEvents;
+  readonly clock: Clock;
   readonly logger: Logger;
 }
 
@@ -76,6 +80,9 @@ export class LoopThread {
   #settleClose: (() => void) | undefined;
   /** Resolves `#waitUntilReady`. An empty string means success. */
   #settleStart: (failure: string) => void = () => undefined;
+
+  #silentSeconds = 0;
+  #cancelWatch: CancelTimer | undefined;
 
   private constructor(plan: LoopThreadOptions, sender: HandleSender) {
     const { port1, port2 } = new MessageChannel();
@@ -111,7 +118,10 @@ export class LoopThread {
         sender.send(connection, { kind: 'trial', id: 0 }, () => undefined);
       };
       thread.#isServing = await checkHandlePassing(plan.transports, send);
-      if (thread.#isServing) return thread;
+    }
+    if (thread.#isServing) {
+      thread.#watch(-1);
+      return thread;
     }
     plan.logger.warn(
       { reason: failure || 'the connection passing check failed' },
@@ -124,6 +134,10 @@ export class LoopThread {
   /** The number of clients and control connections, including those that are in transit to the thread. */
   get clientCount(): number {
     return this.#connectionsSent - (this.#plan.boot.counters[CLIENTS_CLOSED] ?? 0);
+  }
+
+  get isResponsive(): boolean {
+    return this.#silentSeconds < UNRESPONSIVE_SECONDS;
   }
 
   /** Passes a connection to the thread. It counts as a client at once, unless sending it fails. */
@@ -158,6 +172,7 @@ export class LoopThread {
   /** Terminates the thread and closes its connections, including those in transit. */
   async end(): Promise<void> {
     this.#isServing = false;
+    this.#cancelWatch?.();
     if (this.#closeMs > 0) {
       this.send({ kind: 'drain', scope: 'all', graceMs: 0 });
       await this.closePlugins();
@@ -165,6 +180,16 @@ export class LoopThread {
     this.#sender.close();
     this.#signalPort.close();
     await this.#worker.terminate();
+  }
+
+  /** Counts checks instead of measuring time, so that a pause of the whole process is not held against the thread. */
+  #watch(lastTicks: number): void {
+    const { boot, clock, events } = this.#plan;
+    const ticks = boot.counters[THREAD_TICKS] ?? 0;
+    this.#silentSeconds = ticks === lastTicks ? this.#silentSeconds + 1 : 0;
+    if (this.#silentSeconds < DEAD_SECONDS)
+      this.#cancelWatch = clock.after(1000, () => this.#watch(ticks));
+    else events.onDeath(this, new Error(`its event loop has not run for ${DEAD_SECONDS} seconds`));
   }
 
   /** Resolves with an empty string once the thread is ready, or with the reason why it failed to start. */

@@ -18,7 +18,7 @@ import type {
   MessageFromWorker,
   SignalMessage,
 } from './loop-messages.ts';
-import { CLIENTS_CLOSED } from '../stats/loop-counters.ts';
+import { CLIENTS_CLOSED, THREAD_TICKS } from '../stats/loop-counters.ts';
 import { RemoteBroadcaster } from './loop-broadcaster.ts';
 import { createRemoteVerifier } from './remote-logins.ts';
 import { RemoteAdmin } from './remote-admin.ts';
@@ -94,7 +94,7 @@ export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<
   }
   warmUpSwap(threadLoop.serving);
   threadLoop.serving.awaitMetadata();
-  reportStats(threadLoop.serving, report);
+  reportStats(threadLoop.serving, boot.counters, report);
   report({ kind: 'ready', closeMs: plugins.closeMs });
 }
 
@@ -236,9 +236,14 @@ class ThreadLoop {
 }
 
 /** Periodically reports backend connection statistics to the control loop, for INFO. */
-function reportStats(serving: ServingLoop, report: (message: MessageFromWorker) => void): void {
+function reportStats(
+  serving: ServingLoop,
+  counters: Float64Array,
+  report: (message: MessageFromWorker) => void,
+): void {
   let last = '';
   const send = (): void => {
+    counters[THREAD_TICKS] = (counters[THREAD_TICKS] ?? 0) + 1;
     const { traffic } = serving;
     const stats = {
       backends: serving.backendStats(),

@@ -33,7 +33,7 @@ export async function startThreads(
   events: LoopThreadEvents,
   workerFile?: URL,
 ): Promise<WorkerLoops> {
-  const { threads: loopCount, logger } = options;
+  const { threads: loopCount, clock, logger } = options;
   const counters = new LoopCounters(loopCount);
   const signalWord = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   const permits = new ServerPermits();
@@ -63,7 +63,7 @@ export async function startThreads(
         oldestCommands,
         counters: counters.of(loopIndex),
       };
-      const plan = { index: loopIndex, file, boot, transports, events, logger };
+      const plan = { index: loopIndex, file, boot, transports, events, clock, logger };
       return LoopThread.start({ ...plan, authenticator: options.authenticator });
     }),
   );

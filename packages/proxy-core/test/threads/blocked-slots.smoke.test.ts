@@ -60,6 +60,7 @@ class LoopFixture {
         replicaAddress: null,
         sentinelAddress: null,
         readerAddress: null,
+        singleNodeAddress: null,
       },
       loop,
       admin: new LocalAdmin(createControl('127.0.0.1:6000')),

@@ -1,7 +1,9 @@
 import { readdirSync } from 'node:fs';
 import net from 'node:net';
 import { encodeCommand } from '@undermoon/resp';
-import { RawClient, startRedis, until } from '@undermoon/testkit';
+import type { Clock } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
+import { freePort, RawClient, startRedis, until } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { expect, test } from 'vitest';
 import { createProxyServer } from '../program-proxy.ts';
@@ -13,6 +15,8 @@ import { findLoopWorker, terminateThreads, startThreads } from '../../src/thread
 import { RecordingLogger } from '../control/control-fixture.ts';
 import { ALL_SLOTS, setCluster, startFixture } from '../fixture.ts';
 import { buildMetadata } from './metadata.ts';
+
+const WAIT = { timeoutMs: 30_000 };
 
 function textOf(reply: Awaited<ReturnType<RawClient['command']>>): string {
   return 'value' in reply ? String(reply.value) : reply.type;
@@ -292,11 +296,58 @@ test('falls back to one event loop when a worker fails to start, and reports a l
     replicaAddress: null,
     sentinelAddress: null,
     readerAddress: null,
+    singleNodeAddress: null,
   });
   const [thread, error] = await death;
   expect(threads).toEqual([thread]);
   expect(error.message).toBe('dies on purpose');
   await terminateThreads(threads);
+});
+
+test('a thread that hangs closes the ready port, and then stops the proxy', async () => {
+  // The proxy checks its thread once a second. The test fires those timers.
+  const timers: (() => void)[] = [];
+  const passSecond = (): void => timers.splice(0).forEach((callback) => callback());
+  const clock: Clock = {
+    ...systemClock,
+    after: (ms, callback) => {
+      if (ms !== 1000) return systemClock.after(ms, callback);
+      timers.push(callback);
+      return () => undefined;
+    },
+  };
+  await using redis = await startRedis();
+  const readyAddress = `127.0.0.1:${await freePort()}`;
+  await using proxy = await createProxyServer({
+    address: '127.0.0.1:0',
+    upstream: `redis://${redis.address}`,
+    plugins: [new URL('hanging-plugin.mjs', import.meta.url)],
+    threads: 2,
+    readyAddress,
+    clock,
+  }).listen();
+  const errors: Error[] = [];
+  proxy.on('error', (error) => errors.push(error));
+  const probe = (): Promise<number> =>
+    fetch(`http://${readyAddress}/`).then(
+      ({ status }) => status,
+      () => 0,
+    );
+  await until('the proxy is ready', async () => (await probe()) === 200, WAIT);
+
+  // One of two connections goes to the worker thread.
+  const clients = [await RawClient.connect(proxy.address), await RawClient.connect(proxy.address)];
+  const replies = clients.map((client) => client.command('test.hang').catch(() => null));
+  await Promise.any(replies);
+  const isUnready = async (): Promise<boolean> => {
+    passSecond();
+    return (await probe()) === 0;
+  };
+  await until('the ready port is closed', isUnready, { ...WAIT, intervalMs: 100 });
+  expect(errors).toEqual([]);
+  for (let i = 0; i < 60; i++) passSecond();
+  await until('the proxy has failed', () => errors.length > 0, WAIT);
+  expect(String(errors)).toContain('has not run for 60 seconds');
 });
 
 test('swaps the routing table without a late event loop and logs it', async () => {

@@ -69,7 +69,7 @@ export const PROCESS_METRICS: readonly MetricDefinition<undefined>[] = [
 
 /**
  * Serves `GET /metrics` over HTTP, without authentication: the text from `collect`, followed by `PROCESS_METRICS`.
- * If `collect` fails, the scrape fails with status 500. Rejects with INVALID_OPTION or LISTEN_FAILED.
+ * `/healthz` always has status 200, for liveness probes. If `collect` fails, the scrape fails with status 500. Rejects with INVALID_OPTION or LISTEN_FAILED.
  */
 export async function serveMetrics(options: MetricsServerOptions): Promise<MetricsServer> {
   const { address, logger = silentLogger } = options;
@@ -93,7 +93,9 @@ function createHandler(
   return ({ method, url = '' }, response) => {
     const [path] = url.split('?');
     const isHealthCheck = path === '/health' && checkHealth !== undefined;
-    if (path !== '/metrics' && !isHealthCheck) {
+    if (path === '/healthz') {
+      response.end('alive\n');
+    } else if (path !== '/metrics' && !isHealthCheck) {
       response.writeHead(404).end('Not found. Metrics are at /metrics.\n');
     } else if (method !== 'GET' && method !== 'HEAD') {
       response.writeHead(405, { allow: 'GET, HEAD' }).end();

@@ -19,6 +19,7 @@ import { readSettings, type Settings } from '../read-settings.ts';
 import { locatePrograms } from './locate-programs.ts';
 import { readTextFile } from './read-text-file.ts';
 import { type RunnableServer, runServer } from './run-server.ts';
+import { startWatchdog } from './watchdog.ts';
 
 /** A server that is ready to listen. */
 export interface StartedServer {
@@ -128,6 +129,8 @@ async function run<D extends SettingDefinitions>(
     destination({ fd: 2, sync: true }),
   );
   for (const { code, text } of settings.warnings) logger.warn({ code }, text);
+  const { watchdog_timeout_ms: watchdogMs } = settings.values;
+  if (watchdogMs > 0) startWatchdog(name, watchdogMs, logger);
   let started: StartedServer;
   try {
     started = await createServer(settings, logger, version);

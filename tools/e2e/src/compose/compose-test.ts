@@ -43,6 +43,7 @@ async function followGuide(project: ComposeProject): Promise<void> {
     await runStep('a lost host fails over, and is one host in status and incidents', () =>
       loseHost(project, load, password),
     );
+    await runStep('processes that hang are restarted', () => freezeHost(project, load));
     await runRestartSteps(project, load, password);
     await runStep('a scale-out causes no client error', async () => {
       await load.runWithoutErrors(() => project.run(...project.readGuide('Scale out')));
@@ -135,6 +136,30 @@ async function loseHost(project: ComposeProject, load: Load, password: string): 
       ['host-a'],
       events,
     );
+  });
+}
+
+/** Docker restarts only containers that exit, so this depends on the watchdogs. */
+async function freezeHost(project: ComposeProject, load: Load): Promise<void> {
+  const programs = { proxy: 'undermoon-proxy', control: 'undermoon-coordinator', redis: '6379' };
+  const countRestarts = (): Promise<string> =>
+    project.run(
+      'docker inspect -f {{.RestartCount}} $(docker compose ps -aq {proxy,control,redis}-b)',
+    );
+  await load.runWithOutage(async () => {
+    for (const [service, text] of Object.entries(programs)) {
+      // The images have no pkill.
+      const script = `for p in /proc/[0-9]*; do
+        case $(readlink $p/exe)$(tr -d "\\0" <$p/cmdline) in */node*${text}*|*-servervalkey*${text}*) kill -STOP \${p#/proc/};; esac
+      done`;
+      await project.exec(`${service}-b`, `bash -c '${script}'`);
+    }
+    const isRestarted = async (): Promise<boolean> => (await countRestarts()) === '1\n1\n1';
+    await until('all three have been restarted', isRestarted, {
+      timeoutMs: 150_000,
+      intervalMs: 2000,
+    });
+    await project.run(UP);
   });
 }
 

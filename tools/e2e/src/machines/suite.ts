@@ -8,6 +8,7 @@ import {
 } from './scenarios/credentials.ts';
 import {
   bootWithExpiredCertificates,
+  freezeProcesses,
   loseEachMachine,
   recoverQuorum,
 } from './scenarios/failures.ts';
@@ -40,6 +41,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   tokens: { run: refuseTokens },
   'dry-run': { run: checkDryRuns },
   renewal: { run: renewCertificates },
+  hang: { run: freezeProcesses },
   loss: { run: loseEachMachine },
   backup: { run: backUpAndRestore },
   sandbox: { run: checkSandboxes },

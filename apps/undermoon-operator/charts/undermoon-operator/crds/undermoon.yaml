@@ -154,8 +154,8 @@
                         "message": "port cannot be changed: create a new cluster and import the data"
                       },
                       {
-                        "rule": "!(self in [6002, 6003, 6004, 6005, 6006, 7001, 7002, 9299])",
-                        "message": "ports 6002, 6003, 6004, 6005, 6006, 7001, 7002, 9299 are used by the pods themselves"
+                        "rule": "!(self in [6002, 6003, 6004, 6005, 6006, 6007, 7001, 7002, 9299])",
+                        "message": "ports 6002, 6003, 6004, 6005, 6006, 6007, 7001, 7002, 9299 are used by the pods themselves"
                       }
                     ]
                   },
@@ -608,6 +608,12 @@
                           "NodePort"
                         ]
                       },
+                      "clusterAddress": {
+                        "type": "string",
+                        "description": "The host:port at which cluster clients reach the Service, and see one node with all slots. The Service gets that port, which is also its node port with NodePort. A change replaces the storage pods.",
+                        "pattern": "^([A-Za-z0-9.-]+|\\[[0-9A-Fa-f:]+\\]):[1-9][0-9]{0,4}$",
+                        "maxLength": 260
+                      },
                       "annotations": {
                         "type": "object",
                         "description": "Annotations of the Service.",
@@ -622,7 +628,13 @@
                           "type": "string"
                         }
                       }
-                    }
+                    },
+                    "x-kubernetes-validations": [
+                      {
+                        "rule": "!has(self.clusterAddress) || !self.clusterAddress.endsWith(':6379') && int(self.clusterAddress.substring(self.clusterAddress.lastIndexOf(':') + 1)) < 65536",
+                        "message": "clusterAddress needs a port up to 65535 other than 6379, which serves other clients"
+                      }
+                    ]
                   },
                   "metrics": {
                     "type": "object",

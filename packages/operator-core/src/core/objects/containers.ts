@@ -25,6 +25,21 @@ const USER = 1000;
 /** The container port of `/metrics`. The chart's PodMonitor selects it by name. */
 export const METRICS_PORT: Json = { name: 'metrics', containerPort: HOST_PORTS.proxyMetrics };
 
+/** Where a proxy serves cluster clients from outside Kubernetes. */
+export const SINGLE_NODE_PORT = 6007;
+
+/**
+ * Restarts a container whose event loop has not run for a minute. It depends on no other process, so a slow Redis
+ * server or broker cannot fail it. A process that hangs would not use a grace period.
+ */
+export const LIVENESS_PROBE: Json = {
+  httpGet: { path: '/healthz', port: HOST_PORTS.proxyMetrics },
+  periodSeconds: 10,
+  timeoutSeconds: 10,
+  failureThreshold: 6,
+  terminationGracePeriodSeconds: 1,
+};
+
 /** Builds the pod spec fields shared by all components. */
 export function buildPodDefaults({ spec }: Undermoon): Json {
   return {

@@ -16,6 +16,7 @@ import {
   fieldRef,
   buildPodDefaults,
   buildPodMetadata,
+  LIVENESS_PROBE,
   mergeAffinity,
   METRICS_PORT,
 } from './containers.ts';
@@ -117,12 +118,7 @@ function buildBrokerSet(resource: Undermoon): KubernetesObject {
       timeoutSeconds: 5,
       failureThreshold: 300,
     },
-    livenessProbe: {
-      httpGet: { path: '/healthz', ...endpoint },
-      periodSeconds: 10,
-      timeoutSeconds: 10,
-      failureThreshold: 6,
-    },
+    livenessProbe: { ...LIVENESS_PROBE, httpGet: { path: '/healthz', ...endpoint } },
   };
   return buildObject('apps/v1', 'StatefulSet', ownedMeta(resource, broker, 'broker'), {
     spec: {
@@ -158,6 +154,7 @@ function buildCoordinatorDeployment(resource: Undermoon): KubernetesObject {
       periodSeconds: 5,
       timeoutSeconds: 5,
     },
+    livenessProbe: LIVENESS_PROBE,
   };
   return buildObject('apps/v1', 'Deployment', ownedMeta(resource, coordinator, 'coordinator'), {
     spec: {

@@ -92,6 +92,29 @@ test('opens the standalone port, and exposes it only with external access', () =
   expect(JSON.stringify(objects['NetworkPolicy um-storage'])).toMatch(/6002.*6003.*6004.*6005/);
 });
 
+test.each([
+  ['NodePort', { port: 30_001, nodePort: 30_001 }],
+  ['LoadBalancer', { port: 30_001 }],
+])('serves cluster clients at the public address of a %s', (type, port) => {
+  const objects = build({ externalAccess: { type, clusterAddress: 'redis.example.com:30001' } });
+  expect(objects['Service um-external']).toHaveProperty('ports', [
+    { name: 'redis', port: 6379, targetPort: 'standalone' },
+    { name: 'cluster', targetPort: 'single-node', ...port },
+  ]);
+  expect(JSON.stringify(objects['StatefulSet um-a'])).toMatch(
+    /SINGLE_NODE_ADDRESS[^}]*:6007.*ANNOUNCE_SINGLE_NODE_ADDRESS[^}]*redis.example.com:30001.*"single-node","containerPort":6007/,
+  );
+  expect(JSON.stringify(objects['NetworkPolicy um-storage'])).toContain('6007');
+});
+
+test('probes every program with a request that its event loop must answer', () => {
+  const objects = build({});
+  for (const name of ['StatefulSet um-a', 'StatefulSet um-broker', 'Deployment um-coordinator'])
+    expect(JSON.stringify(objects[name])).toMatch(
+      /readinessProbe":{"httpGet.*livenessProbe":{"httpGet/,
+    );
+});
+
 test('opens the metrics port of every pod, and only that port, to Prometheus', () => {
   const objects = build({});
   for (const name of ['StatefulSet um-a', 'StatefulSet um-broker', 'Deployment um-coordinator']) {

@@ -3,6 +3,7 @@ import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import { buildObject, getObjectNames, getSelector, ownedMeta, type Component } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 import { getLayout, listStoragePods, type SetSizes } from '../shape.ts';
+import { SINGLE_NODE_PORT } from './containers.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -21,9 +22,10 @@ export function buildProtectionObjects(
     ...COMPONENTS.map((component) => selectPods(resource, component)),
     OPERATOR,
   ];
+  const clientPorts = CLIENT_PORTS.map((name) => HOST_PORTS[name]);
   return [
     buildNetworkPolicy(resource, 'storage', [
-      { ports: [port, ...CLIENT_PORTS.map((name) => HOST_PORTS[name])].map(tcp) },
+      { ports: [port, ...clientPorts, SINGLE_NODE_PORT].map(tcp) },
       { from: controlPlane, ports: [tcp(getControlPort(port))] },
       { from: REDIS_CLIENTS.map((one) => selectPods(resource, one)), ports: redisPorts.map(tcp) },
     ]),

@@ -27,8 +27,10 @@ import {
   fieldRef,
   buildPodDefaults,
   buildPodMetadata,
+  LIVENESS_PROBE,
   mergeAffinity,
   METRICS_PORT,
+  SINGLE_NODE_PORT,
 } from './containers.ts';
 import { buildRedisCommand, getSocketPath, SOCKET_DIRECTORY } from './redis-script.ts';
 import { buildSecretVolume, getSecretPath, mountSecrets } from './secrets.ts';
@@ -72,16 +74,22 @@ function buildProxyService(resource: Undermoon, name: string, fields: Json): Kub
   });
 }
 
-/** Exposes the standalone port, which never redirects a client to a pod name that it cannot resolve. */
+/** Exposes the standalone and single-node ports, which never send a client to a pod name that it cannot resolve. */
 function buildExternalService(resource: Undermoon): KubernetesObject[] {
   const { externalAccess } = resource.spec;
   if (externalAccess === undefined) return [];
-  const { type, annotations, loadBalancerSourceRanges } = externalAccess;
+  const { type, annotations, loadBalancerSourceRanges, clusterAddress } = externalAccess;
   const meta = {
     ...ownedMeta(resource, getObjectNames(resource).external, 'storage'),
     annotations,
   };
-  const ports = [{ name: 'redis', port: EXTERNAL_PORT, targetPort: 'standalone' }];
+  const ports: Json[] = [{ name: 'redis', port: EXTERNAL_PORT, targetPort: 'standalone' }];
+  if (clusterAddress !== undefined) {
+    const port = Number(clusterAddress.split(':').at(-1));
+    // A named target leaves out the pods that a rollout has yet to replace.
+    const nodePort = type === 'NodePort' ? { nodePort: port } : {};
+    ports.push({ name: 'cluster', port, targetPort: 'single-node', ...nodePort });
+  }
   const selector = getSelector(resource, 'storage');
   return [
     buildObject('v1', 'Service', meta, {
@@ -176,7 +184,7 @@ function buildAffinity(resource: Undermoon): Json {
 }
 
 function proxyContainer(resource: Undermoon): Json {
-  const { port, tls } = resource.spec;
+  const { port, tls, externalAccess: { clusterAddress } = {} } = resource.spec;
   const broker = `${serviceHost(resource, getObjectNames(resource).broker)}:${HOST_PORTS.broker}`;
   const host = proxyHost(resource, '$(POD_NAME)');
   const first = proxyHost(resource, `${storageSetName(resource, 'a')}-0`);
@@ -196,6 +204,10 @@ function proxyContainer(resource: Undermoon): Json {
       ),
       UNDERMOON_ANNOUNCE_ADDRESS: `${host}:${port}`,
       UNDERMOON_ANNOUNCE_REPLICA_ADDRESS: `${host}:${HOST_PORTS.replica}`,
+      ...(clusterAddress !== undefined && {
+        UNDERMOON_SINGLE_NODE_ADDRESS: wildcardAddress(SINGLE_NODE_PORT),
+        UNDERMOON_ANNOUNCE_SINGLE_NODE_ADDRESS: clusterAddress,
+      }),
       UNDERMOON_DEFAULT_REDIRECTION_ADDRESS: `${first}:${port}`,
       UNDERMOON_PASSWORD_FILE: getSecretPath('password'),
       UNDERMOON_CONTROL_PASSWORD_FILE: getSecretPath('control-password'),
@@ -219,6 +231,9 @@ function proxyContainer(resource: Undermoon): Json {
       { name: 'control', containerPort: getControlPort(port) },
       METRICS_PORT,
       ...CLIENT_PORTS.map((name) => ({ name, containerPort: HOST_PORTS[name] })),
+      ...(clusterAddress === undefined
+        ? []
+        : [{ name: 'single-node', containerPort: SINGLE_NODE_PORT }]),
     ],
     // The operator registers a proxy only once it listens. Otherwise the coordinators would report it as down.
     startupProbe: {
@@ -227,14 +242,14 @@ function proxyContainer(resource: Undermoon): Json {
       timeoutSeconds: 5,
       failureThreshold: 300,
     },
-    // Use a TCP probe: an exec probe costs the node more CPU than the proxy needs to serve its clients.
     // Four failures span more than the failure timeout, so a stall does not take the pod out of its Service.
     readinessProbe: {
-      tcpSocket: { port: HOST_PORTS.ready },
+      httpGet: { port: HOST_PORTS.ready },
       periodSeconds: 2,
-      timeoutSeconds: 5,
+      timeoutSeconds: 2,
       failureThreshold: 4,
     },
+    livenessProbe: LIVENESS_PROBE,
     lifecycle: { preStop: { exec: { command: ['sh', '-c', drainCommand(port)] } } },
   };
 }

@@ -25,7 +25,7 @@ import { reportDenial, reportFailedLogin } from './report-denial.ts';
 import type { LocalClient } from '../../request/context.ts';
 import { replyWhenDone } from '../../request/reply-when-done.ts';
 import { completeLogin, takeLoginTurn } from '../../request/login-delay.ts';
-import { isInCluster } from '../../request/routes.ts';
+import { seesClusterMode } from '../../request/routes.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 
 export const NO_PASSWORD: string =
@@ -234,7 +234,7 @@ function completeHello(client: LocalClient, request: HelloRequest): Buffer {
     writer.bulk('proto').integer(session.protocol).bulk('id').integer(session.id);
     writer
       .bulk('mode')
-      .bulk(isInCluster(client) ? 'cluster' : 'standalone')
+      .bulk(seesClusterMode(client) ? 'cluster' : 'standalone')
       .bulk('role')
       .bulk(isReplica ? 'replica' : 'master')
       .bulk('modules')

@@ -182,7 +182,7 @@ export function getClientInfo(client: Client): ClientInfo {
   return {
     session,
     address: client.peer,
-    localAddress: getPortAddress(context.addresses, session.isReader ? 'reader' : session.port),
+    localAddress: getPortAddress(context.addresses, session.listener),
     ageSeconds: Math.floor((nowMs - session.createdMs) / 1000),
     idleSeconds: Math.floor((context.loop.runningMs - client.activeMs) / 1000),
     isBlocked: client.blocked !== null || client.isPaused,

@@ -36,6 +36,28 @@ export async function loseEachMachine(site: Site): Promise<void> {
   }
 }
 
+/** Stops a proxy, a broker and a Redis server with a signal. Their watchdogs kill them, and systemd restarts them. */
+export async function freezeProcesses(site: Site): Promise<void> {
+  const machine = site.first;
+  const units = 'undermoon-proxy undermoon-broker undermoon-redis@7001';
+  const isRestarted = async (): Promise<boolean> => {
+    const counts = await machine.run(`systemctl show --value --property NRestarts ${units}`);
+    return counts.split(/\s+/).filter((count) => count === '1').length === 3;
+  };
+  await runWithoutLoss(site, async () => {
+    await machine.run(
+      'systemctl kill --kill-whom main --signal STOP undermoon-proxy undermoon-broker',
+    );
+    await machine.run(
+      'kill -STOP $(for p in $(cat /proc/$(systemctl show --value --property MainPID undermoon-redis@7001)/task/*/children); do grep -q bash /proc/$p/comm || echo $p; done)',
+    );
+    await until('all three have been restarted', isRestarted, {
+      timeoutMs: 150_000,
+      intervalMs: 2000,
+    });
+  });
+}
+
 /** Takes the whole replacement delay. Without a spare, the cluster stays degraded afterwards. */
 export async function waitUntilFailed(
   site: Site,
