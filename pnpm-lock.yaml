@@ -1023,6 +1023,9 @@ importers:
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../../packages/cluster-meta
+      '@undermoon/conformance':
+        specifier: workspace:*
+        version: link:../conformance
       '@undermoon/console':
         specifier: workspace:*
         version: link:../../packages/console

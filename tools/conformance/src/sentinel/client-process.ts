@@ -4,7 +4,8 @@ import { fileURLToPath } from 'node:url';
 import { killProcessGroup, onProcessExit } from '@undermoon/testkit';
 import type { Interpreter } from '../frameworks/runtimes.ts';
 
-const CLIENTS = fileURLToPath(new URL('clients', import.meta.url));
+/** The directory of the client programs. */
+export const CLIENTS: string = fileURLToPath(new URL('clients', import.meta.url));
 const LOG_LINES_MAX = 30;
 
 /** A program in `clients/`. */
@@ -28,6 +29,8 @@ export interface ClientProgram {
 
 /** Everything that a client is told. */
 export interface ClientSettings {
+  /** If set, the client is a cluster client with this `host:port` as its only seed, and ignores the Sentinels. */
+  readonly clusterAddress?: string;
   readonly sentinels: readonly string[];
   readonly masterName: string;
   readonly database: number;
@@ -66,6 +69,7 @@ export class ClientProcess implements Disposable {
     const env = {
       ...process.env,
       ...runtime.env,
+      CLUSTER: settings.clusterAddress,
       SENTINELS: settings.sentinels.join(),
       MASTER_NAME: settings.masterName,
       DATABASE: String(settings.database),

@@ -5,6 +5,7 @@ import { getErrorMessage } from '@undermoon/runtime';
 import { until } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
 import type { TestedCluster } from './cluster.ts';
+import { ExternalClients } from './external-clients.ts';
 
 const PACE_MS = 20;
 const BATCH_SIZE = 500;
@@ -21,6 +22,8 @@ interface Writer {
 
 /** A stock cluster client and a stock Sentinel client that know only the Service, and keep writing new keys. */
 export class Applications {
+  /** Has no clients until it is started. */
+  readonly external: ExternalClients = new ExternalClients();
   readonly #keys: string[] = [];
   readonly #writers = new Map<string, Writer>();
   readonly #running: Promise<unknown>;
@@ -66,7 +69,11 @@ export class Applications {
     );
     for (const writer of writers) writer.pauseMs = 0;
     const errors = writers.flatMap((writer) => writer.errors.splice(0));
-    return { errors, summary: summaries.join('; ') };
+    const external = await this.external.settle();
+    return {
+      errors: [...errors, ...external.errors],
+      summary: `${summaries.join('; ')}\n    from outside: ${external.summary}`,
+    };
   }
 
   /** Throws unless a cluster has every acknowledged write. Returns their number. */
@@ -79,7 +86,7 @@ export class Applications {
         const keys = this.#keys.slice(start, start + BATCH_SIZE);
         assert.deepEqual(await client.mget(keys), keys);
       }
-      return this.#keys.length;
+      return this.#keys.length + (await this.external.verify(client));
     } finally {
       client.disconnect();
     }
@@ -87,6 +94,7 @@ export class Applications {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isStopped = true;
+    this.external[Symbol.dispose]();
     await Promise.race([this.#running, wait(RESUME_MS / 10, null, { ref: false })]);
     for (const { client } of this.#writers.values()) client.disconnect();
   }

@@ -4,6 +4,7 @@
 import { parseArgs } from 'node:util';
 import { parseToolArguments, exitWithUsage, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
 import { findContainerBlocker, LAB_DIRECTORY, rerunInLab } from '../containers/lab.ts';
+import { installExternalClients } from './external-clients.ts';
 import { startRealKubernetes } from './real/real-kubernetes.ts';
 import { LAYOUTS } from './scenario.ts';
 import { BACKUP } from './scenarios/backup.ts';
@@ -68,7 +69,10 @@ async function main(): Promise<number> {
     return run(await realTarget(named, { nodeSwitch: namedSwitch(), otherImage: null }));
   if (LAB_DIRECTORY !== undefined) return run(await startRealKubernetes(LAB_DIRECTORY));
   const blocker = findContainerBlocker();
-  if (blocker === null) return rerunInLab();
+  if (blocker === null) {
+    installExternalClients();
+    return rerunInLab();
+  }
   console.info(`skipped: KUBECONFIG_TEST is not set, and no cluster can be started: ${blocker}`);
   return SKIPPED_EXIT_CODE;
 }

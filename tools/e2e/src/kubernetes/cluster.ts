@@ -235,7 +235,10 @@ export class TestedCluster {
     const services = [name, `*.${name}-storage`, `${name}-broker`, `*.${name}-broker`];
     const hosts = services.map((service) => `${service}.${namespace}.svc.cluster.local`);
     const authority = await createAuthority('undermoon local CA');
-    const { cert, key } = await issueCertificate(authority, { commonName: name, hosts });
+    const { cert, key } = await issueCertificate(authority, {
+      commonName: name,
+      hosts: [...hosts, 'localhost'],
+    });
     await this.applySecret(secretName, {
       'tls.crt': cert,
       'tls.key': key,

@@ -9,10 +9,14 @@ export class LoadBalancer {
   readonly #server = createServer({ noDelay: true }, (socket) => void this.#forward(socket));
   #next = 0;
 
-  /** Listens on a free port and returns its `host:port`. */
-  async listen(): Promise<string> {
-    await once(this.#server.listen(0, '127.0.0.1').unref(), 'listening');
+  /** Listens, by default on a free port, and returns its `host:port`. */
+  async listen(port = 0): Promise<string> {
+    await once(this.#server.listen(port, '127.0.0.1').unref(), 'listening');
     return `127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
+  }
+
+  close(): void {
+    this.#server.close();
   }
 
   async #forward(client: Socket): Promise<void> {

@@ -32,7 +32,16 @@ func main() {
 		options.ReadTimeout = time.Second
 		options.MaxRetries = -1
 	}
-	client := redis.NewFailoverClient(options)
+	var client redis.Cmdable
+	if address := os.Getenv("CLUSTER"); address == "" {
+		client = redis.NewFailoverClient(options)
+	} else {
+		client = redis.NewClusterClient(&redis.ClusterOptions{
+			Addrs:     []string{address},
+			Password:  options.Password,
+			TLSConfig: options.TLSConfig,
+		})
+	}
 
 	fmt.Println("version", redis.Version())
 	for number := 0; ; number++ {

@@ -1,8 +1,21 @@
 const { setTimeout: sleep } = require('node:timers/promises');
-const { Redis } = require('ioredis');
-const { hasTimeouts, ioredisOptions, logError, runLoad } = require('./load.cjs');
+const { Cluster, Redis } = require('ioredis');
+const {
+  cluster,
+  hasTimeouts,
+  ioredisOptions,
+  logError,
+  password,
+  runLoad,
+  tls,
+} = require('./load.cjs');
 
-const redis = new Redis(ioredisOptions).on('error', logError);
+const clusterOptions = {
+  dnsLookup: (name, callback) => callback(null, name),
+  redisOptions: { password, tls, connectTimeout: 3000, socketTimeout: 10_000 },
+};
+const redis = cluster ? new Cluster([cluster], clusterOptions) : new Redis(ioredisOptions);
+redis.on('error', logError);
 // ioredis follows no events about replicas, so only a timeout ends its connection to a frozen one.
 const replicaOptions = {
   ...ioredisOptions,

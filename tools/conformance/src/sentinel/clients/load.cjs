@@ -11,6 +11,8 @@ const sentinels = SENTINELS.split(',').map((address) => {
   return { host, port: Number(port) };
 });
 
+const cluster = process.env.CLUSTER && `rediss://${process.env.CLUSTER}`;
+
 const ioredisOptions = {
   sentinels,
   name,
@@ -44,6 +46,7 @@ function logError(error) {
 }
 
 module.exports = {
+  cluster,
   db,
   hasTimeouts,
   ioredisOptions,

@@ -1,5 +1,6 @@
-const { createSentinel } = require('redis');
+const { createCluster, createSentinel } = require('redis');
 const {
+  cluster,
   db,
   hasTimeouts,
   logError,
@@ -18,10 +19,13 @@ const options = {
   },
   ...(hasTimeouts && { pingInterval: 1000 }),
 };
-const redis = createSentinel({
-  name,
-  sentinelRootNodes: sentinels,
-  sentinelClientOptions: { ...options, password: process.env.SENTINEL_PASSWORD },
-  nodeClientOptions: { ...options, database: db },
-}).on('error', logError);
+const redis = cluster
+  ? createCluster({ rootNodes: [{ url: cluster }], defaults: options })
+  : createSentinel({
+      name,
+      sentinelRootNodes: sentinels,
+      sentinelClientOptions: { ...options, password: process.env.SENTINEL_PASSWORD },
+      nodeClientOptions: { ...options, database: db },
+    });
+redis.on('error', logError);
 void redis.connect().then(() => runLoad('redis', (key, number) => redis.rPush(key, number)));

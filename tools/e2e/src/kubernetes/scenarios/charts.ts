@@ -6,10 +6,12 @@ import { promisify } from 'node:util';
 import { findHelm } from '@undermoon/testkit';
 import { Applications } from '../applications.ts';
 import { TestedCluster } from '../cluster.ts';
+import { CLUSTER_ADDRESS } from '../external-clients.ts';
 import type { Scenario, Scene } from '../scenario.ts';
 import { createArchiveClaim, createKey, FIRST, untilArchived } from './backup.ts';
 
 const STEP_MS = 420_000;
+const EXTERNAL = `cluster.externalAccess.type=NodePort,cluster.externalAccess.clusterAddress=${CLUSTER_ADDRESS}`;
 const CHARTS = fileURLToPath(
   new URL('../../../../../apps/undermoon-operator/charts/', import.meta.url),
 );
@@ -53,10 +55,15 @@ class Guide {
     const ca = await cluster.issueCertificate('demo-tls');
     await this.#step('install', async () => {
       await this.#install('operator', `watchNamespaces={${this.namespace}}`);
-      await this.#install('demo', 'cluster.tls.secretName=demo-tls,cluster.deletionPolicy=Delete');
+      await this.#install(
+        'demo',
+        `cluster.tls.secretName=demo-tls,cluster.deletionPolicy=Delete,${EXTERNAL}`,
+      );
       await cluster.untilReady(STEP_MS);
     });
-    await using load = new Applications(cluster, await cluster.readCredential('password'), ca);
+    const password = await cluster.readCredential('password');
+    await using load = new Applications(cluster, password, ca);
+    await load.external.start(this.#target.kubernetes, password, ca);
     this.#load = load;
     await this.#step('helm test', () => this.#helm('test demo'));
     await this.#deletePods();

@@ -1,0 +1,123 @@
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { ClientProcess, type ClientProgram, CLIENTS } from '@undermoon/conformance/client-process';
+import { findGo, findJava, findNode, findPython } from '@undermoon/conformance/runtimes';
+import { KINDS, type KubernetesClient } from '@undermoon/kubernetes-client';
+import { until } from '@undermoon/testkit';
+import type { Redis } from 'ioredis';
+import { z } from 'zod';
+import { LoadBalancer } from '../maintenance/load-balancer.ts';
+
+/** The node port, and the port of the load balancer in front of it. */
+const PORT = 30_299;
+/** The only address that the clients know. */
+export const CLUSTER_ADDRESS: string = `localhost:${PORT}`;
+const WAIT = { timeoutMs: 180_000 };
+/** Enough consecutive writes to have reached each of a client's keys. */
+const STREAK = 6;
+
+const PROGRAMS = [
+  { name: 'ioredis', file: 'ioredis-load.cjs', findRuntime: findNode },
+  { name: 'node-redis', file: 'node-redis-load.cjs', findRuntime: findNode },
+  { name: 'redis-py', file: 'redis_py_load.py', findRuntime: findPython },
+  { name: 'go-redis', file: 'go_redis_load.go', findRuntime: findGo },
+  { name: 'lettuce', file: 'lettuce_cluster_load.java', findRuntime: findJava },
+];
+
+const nodeSchema = z.object({
+  status: z.object({ addresses: z.array(z.object({ type: z.string(), address: z.string() })) }),
+});
+
+/** Downloads the client libraries, which a lab cannot. Returns the programs that can run, and prints the others. */
+export function installExternalClients(): ClientProgram[] {
+  return PROGRAMS.flatMap(({ findRuntime, ...program }) => {
+    const runtime = findRuntime();
+    if ('missing' in runtime) {
+      console.info(`${program.name}: skipped, ${runtime.missing}`);
+      return [];
+    }
+    if (findRuntime === findGo) execFileSync('go', ['mod', 'download'], { cwd: CLIENTS });
+    return [{ ...program, runtime }];
+  });
+}
+
+/** The cluster clients of five libraries, which reach the external Service through a load balancer and verify its name. */
+export class ExternalClients implements Disposable {
+  readonly #clients: ClientProcess[] = [];
+  readonly #balancer = new LoadBalancer();
+  readonly #directory = mkdtempSync(path.join(tmpdir(), 'undermoon-external-'));
+
+  async start(kubernetes: KubernetesClient, password: string, ca: string): Promise<void> {
+    const { items } = await kubernetes.list(KINDS.node);
+    this.#balancer.backends = items
+      .flatMap((node) => nodeSchema.parse(node).status.addresses)
+      .flatMap(({ type, address }) => (type === 'InternalIP' ? `${address}:${PORT}` : []));
+    await this.#balancer.listen(PORT);
+    const caFile = path.join(this.#directory, 'ca.crt');
+    writeFileSync(caFile, ca);
+    for (const program of installExternalClients()) {
+      const client = new ClientProcess(program, {
+        clusterAddress: CLUSTER_ADDRESS,
+        sentinels: [],
+        masterName: '',
+        database: 0,
+        password,
+        sentinelPassword: undefined,
+        caFile,
+        hasTimeouts: true,
+      });
+      this.#clients.push(client);
+      // Runtimes that start together starve the proxies.
+      await waitForWrites(client);
+    }
+  }
+
+  /** Waits until every client writes. Returns their errors and longest pauses since the last call. */
+  async settle(): Promise<{ errors: string[]; summary: string }> {
+    await Promise.all(this.#clients.map(waitForWrites));
+    const results = this.#clients.map(({ program: { name }, failures, progress }) => {
+      const pauses = progress.slice(1).map((time, index) => time - (progress[index] ?? time));
+      progress.splice(0, pauses.length);
+      const errors = failures.splice(0).map((error) => `external ${name}: ${error}`);
+      const seconds = (Math.max(...pauses) / 1000).toFixed(1);
+      return { errors, summary: `${name} ${errors.length} errors, ${seconds} s` };
+    });
+    return {
+      errors: results.flatMap(({ errors }) => errors),
+      summary: results.map(({ summary }) => summary).join('; '),
+    };
+  }
+
+  /** Throws unless `reader` finds every acknowledged write. Returns their number. */
+  async verify(reader: Redis): Promise<number> {
+    let count = 0;
+    for (const { program, keys, acknowledged } of this.#clients) {
+      const expected = [...acknowledged];
+      const lists = await Promise.all(keys.map((key) => reader.lrange(key, 0, -1)));
+      const stored = new Set(lists.flat());
+      const lost = expected.filter((number) => !stored.has(number));
+      assert.deepEqual(lost, [], `${program.name} lost writes`);
+      count += expected.length;
+    }
+    return count;
+  }
+
+  [Symbol.dispose](): void {
+    for (const client of this.#clients) client[Symbol.dispose]();
+    this.#balancer.close();
+    rmSync(this.#directory, { recursive: true, force: true });
+  }
+}
+
+async function waitForWrites(client: ClientProcess): Promise<void> {
+  const { program, acknowledged, failures, log } = client;
+  const count = acknowledged.length + STREAK;
+  const isWriting = (): boolean => {
+    assert(acknowledged.length >= count, [...failures.slice(-3), ...log].join('\n'));
+    return true;
+  };
+  await until(`${program.name} writes`, isWriting, WAIT);
+}
