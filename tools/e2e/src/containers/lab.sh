@@ -30,6 +30,9 @@ echo 'nameserver 127.0.0.1' >"$CONTAINER_LAB/resolv.conf"
 # With systemd-resolved, the file is a link into /run.
 [ -e /etc/resolv.conf ] || install -D /dev/null "$(readlink -m /etc/resolv.conf)"
 mount --bind "$CONTAINER_LAB/resolv.conf" /etc/resolv.conf
+# The public name of a cluster on Kubernetes.
+{ cat /etc/hosts; echo '127.0.0.1 redis.undermoon.test'; } >"$CONTAINER_LAB/hosts"
+mount --bind "$CONTAINER_LAB/hosts" /etc/hosts
 # This shell stays process 1, which must reap the engines' orphans.
 "$@"
 exit

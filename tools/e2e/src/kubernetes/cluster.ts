@@ -5,6 +5,7 @@ import { createAuthority, issueCertificate } from '@undermoon/machine/certificat
 import { UNDERMOON, type UndermoonStatus } from '@undermoon/operator-core';
 import { RawClient, until, within } from '@undermoon/testkit';
 import { z } from 'zod';
+import { PUBLIC_NAME } from './external-clients.ts';
 import type { Target } from './target.ts';
 
 const statusSchema: z.ZodType<UndermoonStatus> = z.looseObject({
@@ -237,7 +238,7 @@ export class TestedCluster {
     const authority = await createAuthority('undermoon local CA');
     const { cert, key } = await issueCertificate(authority, {
       commonName: name,
-      hosts: [...hosts, 'localhost'],
+      hosts: [...hosts, PUBLIC_NAME],
     });
     await this.applySecret(secretName, {
       'tls.crt': cert,

@@ -13,8 +13,10 @@ import { LoadBalancer } from '../maintenance/load-balancer.ts';
 
 /** The node port, and the port of the load balancer in front of it. */
 const PORT = 30_299;
+/** It must resolve to 127.0.0.1. `localhost` would not do, because redis-py verifies that name as an IP address. */
+export const PUBLIC_NAME = 'redis.undermoon.test';
 /** The only address that the clients know. */
-export const CLUSTER_ADDRESS: string = `localhost:${PORT}`;
+export const CLUSTER_ADDRESS: string = `${PUBLIC_NAME}:${PORT}`;
 const WAIT = { timeoutMs: 180_000 };
 /** Enough consecutive writes to have reached each of a client's keys. */
 const STREAK = 6;
@@ -115,9 +117,8 @@ export class ExternalClients implements Disposable {
 async function waitForWrites(client: ClientProcess): Promise<void> {
   const { program, acknowledged, failures, log } = client;
   const count = acknowledged.length + STREAK;
-  const isWriting = (): boolean => {
-    assert(acknowledged.length >= count, [...failures.slice(-3), ...log].join('\n'));
-    return true;
-  };
-  await until(`${program.name} writes`, isWriting, WAIT);
+  const isSettled = (): boolean => acknowledged.length >= count || !client.isRunning;
+  await until(`${program.name} writes`, isSettled, WAIT).catch(() => undefined);
+  const details = [...failures.slice(-3), ...log].join('\n');
+  assert(acknowledged.length >= count, `${program.name} does not write:\n${details}`);
 }
