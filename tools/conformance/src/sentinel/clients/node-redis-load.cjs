@@ -19,6 +19,8 @@ const options = {
   },
   ...(hasTimeouts && { pingInterval: 1000 }),
 };
+// By default, node-redis does not reconnect after a socket timeout.
+if (cluster) options.socket.reconnectStrategy = 200;
 const redis = cluster
   ? createCluster({ rootNodes: [{ url: cluster }], defaults: options })
   : createSentinel({
