@@ -49,7 +49,11 @@ export {
   type RedisProfile,
 } from './deployed-host.ts';
 export { REDIS_WRAPPER } from './redis-wrapper.ts';
-export { deriveSyncSettings, recommendSyncSettings } from './sync-settings.ts';
+export {
+  deriveSyncSettings,
+  recommendSyncSettings,
+  resolveRedisSettings,
+} from './sync-settings.ts';
 export { EPOCH_ZERO, nextEpoch, parseEpoch } from './epoch.ts';
 export type { Epoch } from './epoch.ts';
 export { CLUSTER_CONFIG_CODEC } from './json/cluster-config.ts';

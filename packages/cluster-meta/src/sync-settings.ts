@@ -1,9 +1,11 @@
 // The Redis settings with which a full sync finishes the first time. See docs/operations/redis-settings.md.
 
 import { parseMemorySize, parseOutputLimits } from './client-limits.ts';
-import { OUTPUT_LIMIT_SETTING, type RedisSettings } from './redis-settings.ts';
+import type { ClusterConfig } from './cluster-config.ts';
+import { findLockReason, OUTPUT_LIMIT_SETTING, type RedisSettings } from './redis-settings.ts';
 
 const MB = 2 ** 20;
+const BACKLOG_SETTING = 'repl-backlog-size';
 
 /** The releases of Redis that introduced the newer parameters. A server does not start with one that it lacks. */
 const FIRST_RELEASES: Readonly<Record<string, number>> = {
@@ -27,7 +29,7 @@ export function deriveSyncSettings(
   // The output buffer holds the writes during a sync, whose duration grows with the data. A soft limit would cap that.
   const outputMb = memoryMb === 0 ? 2048 : Math.max(Math.ceil(memoryMb / 4), 256);
   const settings = {
-    'repl-backlog-size': `${backlogMb}mb`,
+    [BACKLOG_SETTING]: `${backlogMb}mb`,
     [OUTPUT_LIMIT_SETTING]: `replica ${outputMb}mb 0 0`,
     'replica-lazy-flush': 'yes',
     'lazyfree-lazy-server-del': 'yes',
@@ -45,6 +47,13 @@ export function deriveSyncSettings(
   );
 }
 
+/** Returns the settings that proxies apply. A stored `maxmemory` implies the backlog, unless that is stored or locked itself. */
+export function resolveRedisSettings({ redis = {}, redisLocked }: ClusterConfig): RedisSettings {
+  const bytes = parseMemorySize(redis['maxmemory'] ?? '');
+  if (bytes === null || findLockReason(redisLocked, BACKLOG_SETTING) !== null) return redis;
+  return { [BACKLOG_SETTING]: deriveSyncSettings(bytes)[BACKLOG_SETTING] ?? '', ...redis };
+}
+
 /**
  * Compares the settings of a server with `deriveSyncSettings`. More generous values and other safe sync modes pass.
  * @param actual The values from `CONFIG GET`. A parameter that the server lacks is not checked.
@@ -56,7 +65,7 @@ export function recommendSyncSettings(
 ): RedisSettings {
   const isAdequate = (name: string, value: string, derived: string): boolean => {
     switch (name) {
-      case 'repl-backlog-size': {
+      case BACKLOG_SETTING: {
         const bytes = parseMemorySize(value) ?? 0;
         const derivedBytes = parseMemorySize(derived) ?? 0;
         // One that is left from a much larger `maxmemory` crowds out the data.

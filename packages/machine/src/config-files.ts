@@ -46,10 +46,8 @@ export function listBrokers({
 
 /** The settings that the cluster stores, because they change when a smaller machine joins. */
 export function getMemorySettings(maxMemoryBytes: number): Record<string, string> {
-  const sized = Object.entries(deriveSyncSettings(maxMemoryBytes)).filter(
-    ([name]) => name === 'repl-backlog-size' || name === OUTPUT_LIMIT_SETTING,
-  );
-  return { maxmemory: String(maxMemoryBytes), ...Object.fromEntries(sized) };
+  const outputLimit = deriveSyncSettings(maxMemoryBytes)[OUTPUT_LIMIT_SETTING] ?? '';
+  return { maxmemory: String(maxMemoryBytes), [OUTPUT_LIMIT_SETTING]: outputLimit };
 }
 
 export function getPeerUrl(address: string): string {

@@ -72,8 +72,7 @@ export function createStore({
     name: 'demo',
     config: {
       durability: 'replicated',
-      redis_locked:
-        'appendonly maxmemory-policy=noeviction maxmemory=256mb repl-backlog-size=16mb save',
+      redis_locked: 'appendonly maxmemory-policy=noeviction maxmemory=256mb save',
       compression_strategy: 'disabled',
       migration_config: {
         max_migration_time: 10_800,

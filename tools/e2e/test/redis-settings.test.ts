@@ -1,4 +1,4 @@
-import { changeSettings, getStatus } from '@undermoon/admin';
+import { changeSettings, diagnose, getStatus } from '@undermoon/admin';
 import { RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { untilHealthy } from '../src/cluster-state.ts';
@@ -56,6 +56,29 @@ it('concurrent changes through several proxies each get their own reply', async 
   await untilSetEverywhere('maxmemory', String(Number.parseInt(stored ?? '', 10) * 2 ** 20));
 });
 
+it('the backlog follows maxmemory, unless it is stored or locked', async () => {
+  const { adminOptions, brokerClient, name: cluster } = running();
+  const expectBacklog = async (settings: Record<string, string | null>, megabytes: number) => {
+    await changeSettings({ ...adminOptions, cluster, settings, timeoutMs: WAIT_MS });
+    await untilSetEverywhere('repl-backlog-size', String(megabytes * 2 ** 20));
+  };
+  await expectBacklog({ maxmemory: '50mb' }, 4);
+  await expectBacklog({ maxmemory: '160mb', 'repl-backlog-size': '20mb' }, 20);
+  await expectBacklog({ 'repl-backlog-size': null }, 10);
+  await brokerClient.changeClusterConfig(cluster, { redis_locked: 'repl-backlog-size' });
+  await expectBacklog({ maxmemory: '80mb' }, 10);
+  await brokerClient.changeClusterConfig(cluster, { redis_locked: '' });
+  await expectBacklog({ maxmemory: '0' }, 32);
+  await expectBacklog({ maxmemory: '50mb' }, 4);
+  // The servers keep both values.
+  await expectBacklog({ maxmemory: null }, 4);
+  const listSettingProblems = async () =>
+    (await diagnose(adminOptions)).checks
+      .flatMap(({ problems }) => problems)
+      .filter(({ code }) => code.includes('SETTING'));
+  await expect.poll(listSettingProblems, { timeout: WAIT_MS }).toEqual([]);
+}, 120_000);
+
 it(
   'Redis settings reach servers that restart or join, and status reports those that differ',
   { timeout: 300_000 },
@@ -72,6 +95,7 @@ it(
       maxmemory: '777mb',
     });
     await untilSetEverywhere('maxmemory', String(777 * 2 ** 20));
+    await untilSetEverywhere('repl-backlog-size', String(49 * 2 ** 20));
 
     // A rejected setting does not hold up the others.
     const settings = { hz: '20', 'maxmemory-policy': 'nosuch' };

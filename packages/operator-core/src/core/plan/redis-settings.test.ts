@@ -16,10 +16,10 @@ function change(fields: Partial<UndermoonSpec>): ObservedState {
   });
 }
 
-test('stores maxMemory with its buffers, and is not ready before', () => {
+test('stores maxMemory with its output buffer, and is not ready before', () => {
   const state = change({ maxMemory: 2048 });
   expect(planRedisSettings(state)).toEqual([
-    ['redis_locked', expect.stringContaining('maxmemory=2048mb repl-backlog-size=128mb')],
+    ['redis_locked', expect.stringContaining('maxmemory=2048mb save')],
     ['redis.client-output-buffer-limit', 'replica 512mb 0 0'],
   ]);
   expect([getStatus(state).phase, getStatus(change({})).phase]).toEqual(['Upgrading', 'Ready']);

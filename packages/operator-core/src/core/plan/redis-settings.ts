@@ -12,24 +12,20 @@ import { getCurrentMaxMemory } from './capacity.ts';
 import { findCluster, isOutdated, isShapeReached, listMembers } from './members.ts';
 import type { ObservedState } from './observed-state.ts';
 
-const BACKLOG_SETTING = 'repl-backlog-size';
-
 /** Returns the configuration fields that store and lock the resource's Redis settings, or none if no change is due. */
 export function planRedisSettings(state: ObservedState): readonly (readonly [string, string])[] {
   const maxMemory = chooseMaxMemory(state);
   const derived = deriveSyncSettings(maxMemory * 2 ** 20);
   const flags = listRedisParameters(state.resource);
-  const isFlag = (name: string): boolean =>
-    findLockReason(formatLockedSettings(flags), name) !== null;
   const locked = formatLockedSettings([
     ...flags,
     `maxmemory=${maxMemory}mb`,
     `maxmemory-policy=${choosePolicy(state, maxMemory)}`,
-    ...(isFlag(BACKLOG_SETTING) ? [] : [`${BACKLOG_SETTING}=${derived[BACKLOG_SETTING]}`]),
   ]);
   if (findCluster(state)?.config.redisLocked === locked) return [];
   const lock = ['redis_locked', locked] as const;
-  if (isFlag(OUTPUT_LIMIT_SETTING) || maxMemory === getCurrentMaxMemory(state)) return [lock];
+  const isFlag = findLockReason(locked, OUTPUT_LIMIT_SETTING) !== null;
+  if (isFlag || maxMemory === getCurrentMaxMemory(state)) return [lock];
   // This one is not locked, because it also has the limits for clients.
   return [
     lock,

@@ -42,7 +42,7 @@ describe('cluster creation', () => {
     const resource = createResource(1);
     const spec = { ...resource.spec, redisArgs: ['--lua-time-limit', '2'] };
     const names =
-      'appendonly busy-reply-threshold maxmemory-policy=noeviction maxmemory=256mb repl-backlog-size=16mb save';
+      'appendonly busy-reply-threshold maxmemory-policy=noeviction maxmemory=256mb save';
     expect(planSteps(createState({ resource: { ...resource, spec } }))).toEqual([
       { kind: 'configure', changes: { redis_locked: names } },
     ]);
