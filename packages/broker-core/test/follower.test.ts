@@ -1,26 +1,30 @@
-// A follower whose leader or storage fails. See etcd.test.ts for real elections.
+// A broker whose leader, peers or storage fail. See etcd.test.ts for real elections.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { routePath } from '@undermoon/broker-api';
+import { routePath, type ControlMember } from '@undermoon/broker-api';
+import { toLinkTarget } from '@undermoon/cluster-meta';
 import { expect, onTestFinished, test } from 'vitest';
 import { memoryStorage, type SharedStorage, type Writer } from '../src/persistence/meta-storage.ts';
-import { startBroker } from './http-fixture.ts';
+import { startBroker, TestClock } from './http-fixture.ts';
 import { DEMO } from './store-fixture.ts';
 
-async function startFollower(writer: Writer) {
+async function startFollower(writer: Writer, recordedMembers?: ControlMember[]) {
   const storage: SharedStorage = {
     ...memoryStorage(),
     current: { state: null, version: null },
     compareAndSwap: () => Promise.reject(new Error('a follower must not write')),
     writer,
+    recordedMembers,
     ignoresPushes: true,
     refresh: () => Promise.resolve(),
     writerChange: async (_known, signal) => void (await once(signal, 'abort')),
     onChange: () => undefined,
     announce: () => undefined,
   };
-  return { ...(await startBroker({ storage })), storage };
+  const time = { ms: 0 };
+  const clock = Object.assign(new TestClock(), { monotonicMs: () => time.ms });
+  return { ...(await startBroker({ storage, clock })), storage, time };
 }
 
 /** Starts a leader without TLS that reads each request and then disconnects. */
@@ -59,4 +63,31 @@ test('serves failures without a leader, and problems while the storage hangs', a
   expect((await ask('GET', routePath('failures'))).status).toBe(200);
   storage.refresh = () => new Promise(() => undefined);
   expect((await ask('GET', routePath('problems'))).status).toBe(200);
+});
+
+test('stops counting recorded pods that have failed, although the record stays', async () => {
+  const recorded = (['broker', 'coordinator'] as const).flatMap((kind) =>
+    [1, 10].map((n) => ({ kind, name: `${kind}-${n}`, host: `node-${n}`, isUp: true })),
+  );
+  const { client, time } = await startFollower({ kind: 'self' }, recorded);
+  const listNames = async () =>
+    (await client.call('members')).controlPlane?.members.map(({ name }) => name);
+  const report = (name: string, unreachable: readonly string[]) => {
+    const error = { kind: 'unreachable', message: 'timeout' } as const;
+    const links = unreachable.map((pod) => ({
+      ...toLinkTarget('broker', `${pod}.brokers.default.svc:7799`),
+      error,
+      failingForMs: 2000,
+    }));
+    const body = { report: { kind: 'coordinator', name, links }, clockOffsetMs: 0 } as const;
+    return client.call('reportLinks', { body });
+  };
+  expect(await listNames()).toHaveLength(4);
+  time.ms += 15_000;
+  await report('coordinator-1', []);
+  await report('coordinator-10', ['broker-1']);
+  expect(await listNames()).toHaveLength(4);
+  time.ms += 15_000;
+  await report('coordinator-10', ['broker-1']);
+  expect(await listNames()).toEqual(['broker-10', 'coordinator-10']);
 });

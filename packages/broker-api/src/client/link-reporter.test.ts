@@ -34,4 +34,7 @@ it('reports a broker that accepts no new connection, over the one that it has', 
   await expect.poll(() => reported, POLL).toContain(broker);
   server.maxConnections = 10;
   await expect.poll(() => reported, POLL).toContain('"links":[]');
+  // It repeats that report too.
+  reported = '';
+  await expect.poll(() => reported, POLL).toContain('"links":[]');
 });

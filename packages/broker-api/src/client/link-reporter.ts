@@ -38,11 +38,10 @@ const CONNECT_INTERVAL_MS = 2 * INTERVAL_MS;
 const TIMEOUT_MS = 2500;
 /** How long a link must fail before it is reported. A single late reply on a busy machine does not count. */
 const FAILING_MS_MIN = 2000;
-const NOTHING = '0';
 
 /**
  * Checks the links of a coordinator or a broker to each broker, and compares its clock with the leader's. It reports
- * them, and the other links in `tracker`, only while something is wrong.
+ * them, and the other links in `tracker`, even if nothing is wrong, which shows that it is running.
  */
 export class LinkReporter {
   /** The owner adds its other links here. */
@@ -54,7 +53,7 @@ export class LinkReporter {
   readonly #checking = new Set<string>();
   readonly #stopping = new AbortController();
   #clockOffsetMs = 0;
-  #sent = { summary: NOTHING, at: -Infinity };
+  #sent = { summary: '', at: -Infinity };
 
   constructor(options: LinkReporterOptions) {
     this.#options = options;
@@ -149,8 +148,7 @@ export class LinkReporter {
     if (source.upgradeReason !== undefined) keys.push(source.upgradeReason);
     const summary = [Math.sign(clockOffsetMs), ...keys].join();
     const at = clock.monotonicMs();
-    if (summary === this.#sent.summary && (summary === NOTHING || at - this.#sent.at < INTERVAL_MS))
-      return;
+    if (summary === this.#sent.summary && at - this.#sent.at < INTERVAL_MS) return;
     const body = { report: { ...source, links }, clockOffsetMs };
     // Send the report to each broker that leads, which is all of them if the storage elects no leader. If none is
     // reachable, send it to a follower, which forwards it.

@@ -49,7 +49,8 @@ export const BROKER_HANDLERS: RouteHandlers<'broker'> = {
     if (query.checkLinks) await links.refresh();
     const store = isShared(storage) ? storage.members : undefined;
     const recorded = isShared(storage) ? storage.recordedMembers : undefined;
-    const members = memberWatch.members ?? (await store?.load()) ?? recorded ?? [];
+    const members =
+      memberWatch.members ?? (await store?.load()) ?? links.selectRunning(recorded ?? []);
     const usesSpares = !runner.state.enableOrderedProxy;
     const etcd = store?.security ?? null;
     return ok({

@@ -89,11 +89,13 @@ export class LinkSurvey {
   #owners = { proxies: new Map() as StoreState['proxies'], of: new Map<string, StoredProxy>() };
   #brokers: readonly string[] = [];
   #wasLeader = false;
+  readonly #createdAt: number;
   #isRunning = false;
 
   constructor(options: LinkSurveyOptions) {
     this.#options = options;
     const { clock, token, tls, isLeader, storage } = options;
+    this.#createdAt = clock.monotonicMs();
     const getSource = () => ({
       ...this.#self,
       upgradeReason: isShared(storage) ? storage.upgradeReason : undefined,
@@ -143,7 +145,24 @@ export class LinkSurvey {
     if (this.#reports.size > REPORTERS_MAX) this.#reports.delete(oldest);
   }
 
-  /** Returns the current report of a coordinator, which sends none while all is well. */
+  /**
+   * Checks the pods that the operator has recorded, because it may have failed with them. A coordinator must have sent a
+   * current report, and a broker must be reachable for one of those.
+   */
+  selectRunning(recorded: readonly ControlMember[]): readonly ControlMember[] {
+    const since = this.#options.clock.monotonicMs() - REPORT_TTL_MS;
+    if (this.#createdAt > since) return recorded;
+    const reports = [...this.#reports.values()].flatMap(({ report, at }) =>
+      at > since ? report : [],
+    );
+    return recorded.filter(({ kind, name }) => {
+      if (kind === 'coordinator') return reports.some((report) => report.name === name);
+      const isBroken = ({ address }: BrokenLink): boolean => address.startsWith(`${name}.`);
+      return reports.length === 0 || reports.some(({ links }) => !links.some(isBroken));
+    });
+  }
+
+  /** Returns the current report of a coordinator, or an empty one. */
   getCoordinatorReport(name: string): LinkReport {
     const { report, at = -Infinity } = this.#reports.get(`coordinator ${name}`) ?? {};
     const isCurrent = at > this.#options.clock.monotonicMs() - REPORT_TTL_MS;
