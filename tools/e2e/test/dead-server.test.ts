@@ -133,3 +133,15 @@ it('waits longer for a server that hangs, and makes it a replica when it resumes
   expect(await failMaster(victim, pauseAll)).toBeGreaterThan(3 * FAILURE_TIMEOUT_MS);
   await reviveMaster(victim);
 }, 120_000);
+
+it('withdraws a report that arrives after its withdrawal', async () => {
+  const { brokerClient: broker, proxies } = running();
+  const { controlPlane } = await broker.call('members');
+  const { name: reporterId } = controlPlane!.members.find(({ kind }) => kind === 'coordinator')!;
+  const { address } = proxies[0]!;
+  await broker.withdrawReport(address, reporterId);
+  await broker.reportFailure(address, reporterId);
+  const countReported = async () => (await broker.topology()).failures.size;
+  // It would expire only after a minute.
+  await expect.poll(countReported, { timeout: HEALTHY_MS }).toBe(0);
+}, 60_000);

@@ -229,7 +229,12 @@ export const FAILURE_ROUTES = defineRoutes('failures', {
     scope: 'filtered',
     summary:
       'Lists the proxies whose failure reports have reached the quorum, and removes expired reports.',
-    response: addressesSchema,
+    query: wireObject({ reporterId: z.string().optional() }),
+    response: wireObject({
+      addresses: listOf(nodeAddressSchema),
+      /** With `reporterId`: the proxies about which that reporter has a report, with or without a quorum. */
+      reported: listOf(nodeAddressSchema).optional(),
+    }),
     isMutation: true,
   },
   reportFailure: {

@@ -54,7 +54,7 @@ export const FAILURE_HANDLERS: RouteHandlers<'failures'> = {
     return ok({ clusters: [...new Set(names)] });
   },
 
-  async failures(context) {
+  async failures(context, { query: { reporterId } }) {
     const { runner } = context;
     // Reports and drains expire without a mutation. Purging them may free a proxy for a pending replacement.
     const now = context.applyContext();
@@ -65,7 +65,10 @@ export const FAILURE_HANDLERS: RouteHandlers<'failures'> = {
       await runner.run({ kind: 'purge-failures' }, context.origin);
     }
     const state = getVisibleState(context.caller, runner.state);
-    return ok({ addresses: reportedProxies(state, context.applyContext()) });
+    const addresses = reportedProxies(state, context.applyContext());
+    if (reporterId === undefined) return ok({ addresses });
+    const own = [...state.failures].filter(([, { reports }]) => reports.has(reporterId));
+    return ok({ addresses, reported: own.map(([address]) => address) });
   },
 
   reportFailure(context, { params }) {

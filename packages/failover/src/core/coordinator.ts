@@ -235,7 +235,7 @@ function onInventory(
   const failureState =
     event.failures === null
       ? state.failures
-      : failures.confirmFailures(state.failures, event.failures);
+      : failures.confirmFailures(state.failures, event.failures, event.reported);
   const next: CoordinatorState = {
     ...state,
     broker: applied.state,

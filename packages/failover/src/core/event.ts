@@ -110,6 +110,8 @@ interface Inputs {
     failed: readonly NodeAddress[] | null;
     /** `null` if the list was not requested. */
     failures: readonly NodeAddress[] | null;
+    /** The proxies about which the broker has a report from this coordinator, if it says so. */
+    reported?: readonly NodeAddress[] | undefined;
     /** True for a broker of undermoon 0.6.2, or `null` if this was not requested. */
     isLegacy: boolean | null;
   };

@@ -1,5 +1,6 @@
 // Reports failures to the broker, requests failovers, and withdraws the reports after recovery. Each proxy has at most
-// one of these requests in flight, so a withdrawal does not overtake its report.
+// one of these requests in flight, but a report that has timed out can still arrive after its withdrawal, and a process
+// can exit before it has withdrawn one. So the broker lists the reports in this coordinator's name, and each gets a case.
 //
 // A failover is requested once a quorum has reported the proxy, or if it is marked as failed but not yet replaced. In
 // both cases this coordinator must see the failure too, and it repeats the request for as long as it does.
@@ -76,12 +77,14 @@ export function newFailureHandler(): FailureHandlerState {
   return { confirmed: new Set(), cases: new Map(), nextId: 1 };
 }
 
-/** Stores the broker's list of confirmed failures. */
+/** Stores the broker's list of confirmed failures, and opens a case for each proxy in `reported` that has none. */
 export function confirmFailures(
   state: FailureHandlerState,
   addresses: readonly NodeAddress[],
+  reported: readonly NodeAddress[] = [],
 ): FailureHandlerState {
-  return { ...state, confirmed: new Set(addresses) };
+  const cases = new Map([...reported.map((each) => [each, NEW_CASE] as const), ...state.cases]);
+  return { ...state, cases, confirmed: new Set(addresses) };
 }
 
 /** Starts the reports, failovers and withdrawals that are due. */

@@ -49,13 +49,15 @@ export class BrokerGateway {
     const epoch = await this.#client.epoch();
     if (known.isBrief && epoch === known.knownEpoch)
       return { epoch, addresses: null, failed: null, failures: null, isLegacy: null };
-    const [addresses, failed, failures, isLegacy] = await Promise.all([
+    const query = { reporterId: this.#reporterId() };
+    const [addresses, failed, listed, isLegacy] = await Promise.all([
       epoch === known.knownEpoch ? null : this.#client.proxyAddresses(),
       this.#client.failedProxies(),
-      known.withFailures ? this.#client.failures() : null,
+      known.withFailures ? this.#client.call('failures', { query }) : null,
       known.withVersion ? this.#isLegacy() : null,
     ]);
-    return { epoch, addresses, failed, failures, isLegacy };
+    const { addresses: failures = null, reported } = listed ?? {};
+    return { epoch, addresses, failed, failures, reported, isLegacy };
   }
 
   syncShards(requests: readonly SyncRequest[]): Promise<readonly ClusterName[]> {
