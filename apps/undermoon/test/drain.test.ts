@@ -27,6 +27,7 @@ async function drain(
       return void response.writeHead(lookups++ < outages ? 503 : 200).end(proxy);
     if (!request.url?.includes('drain'))
       return void response.writeHead(404).end('{"error":"ROUTE_NOT_FOUND"}');
+    if (request.method === 'GET') return void response.end('{"blocker":null}');
     requests += 1;
     response.statusCode = requests <= 2 ? 409 : 200;
     response.end(requests <= 2 ? '{"error":"PROXY_NOT_SYNC"}' : '');

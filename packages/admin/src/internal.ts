@@ -29,7 +29,6 @@ export {
   listLiveProxies,
   selectBlockedLinks,
 } from './proxies/check-connectivity.ts';
-export { isDemoting } from './proxies/role-changes.ts';
 export {
   countTaggedSlots,
   formatSlots,

@@ -57,7 +57,7 @@ export type {
   WatchCursor,
 } from './contract/metadata.ts';
 export type { ClusterMigrations, ClusterPlan, MigrationStatus } from './contract/migrations.ts';
-export type { ProxyReplies, RelayedReply, ScrapeTarget } from './contract/proxies.ts';
+export type { ProxyReplies, RelayedReply, ScrapeTarget, StopBlocker } from './contract/proxies.ts';
 export type {
   MasterLoad,
   RebalanceMetric,

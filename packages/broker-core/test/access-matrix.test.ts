@@ -51,6 +51,7 @@ const READ_ONE: Routes = [
   'migrations',
   'userStatus',
   'proxyStatus',
+  'stopBlocker',
 ];
 const READ_ALL: Routes = ['metrics', 'watch', 'audit', 'checkResources', 'config'];
 const OPERATE_ONE: Routes = [

@@ -238,6 +238,8 @@ const CALLS: readonly Call[] = [
   ['slowLog', 404, { name: 'none' }],
   ['drainProxy', 200, { address: '10.0.0.1:6001' }],
   ['drainProxy', 404, { address: '10.0.0.9:6001' }],
+  ['stopBlocker', 200, { address: '10.0.0.1:6001' }],
+  ['stopBlocker', 404, { address: '10.0.0.9:6001' }],
   ['drainedProxies', 200],
   ['addProxy', 200, {}, { ...proxyBody(7), zone: 'z', weight: 5, metrics_address: '10.0.0.7:9' }],
   ['addProxy', 400, {}, { ...proxyBody(7), nodes: ['a:1', 'a:1'] }],

@@ -1,8 +1,7 @@
 // A reboot is a drain with a grace period. systemd runs these steps, in the order that unit-files.ts gives them.
 // Safety depends on none of them: a machine that stops without a handover is failed over like any other.
-import { isDemoting } from '@undermoon/admin/internal';
 import { SWITCHOVERS_MS_MAX } from '@undermoon/broker-api/internal';
-import { getReplicaState, getSyncState } from '@undermoon/cluster-meta';
+import { getReplicaState } from '@undermoon/cluster-meta';
 import { getErrorMessage } from '@undermoon/runtime';
 
 import { endOwnDrain, fetchMembership, REBOOT_OWNER, type Membership } from './drain.ts';
@@ -49,7 +48,6 @@ export function runRebootStep(options: RebootOptions): Promise<void> {
 }
 
 async function handOver(machine: Machine, graceMs: number): Promise<void> {
-  const handedOver = new Set<number>();
   const request = {
     params: { address: machine.proxyAddress },
     query: { graceSeconds: Math.ceil(graceMs / 1000), owner: REBOOT_OWNER },
@@ -58,30 +56,16 @@ async function handOver(machine: Machine, graceMs: number): Promise<void> {
   await waitAtShutdown(machine, 'hand over the masters', HANDOVER_MS, async ({ shards }) => {
     // Without replicas, a drain would copy all data to other machines.
     if (shards.length === 0) return null;
-    for (const { id, master, own } of shards) if (master === own) handedOver.add(id);
     return machine
       .withBroker((broker) => broker.call('drainProxy', request))
       .then(() => null, getErrorMessage);
   });
-  // A former master can continue with a partial sync only if it follows its successor before it stops.
-  await waitAtShutdown(
-    machine,
-    'wait for the new masters',
-    SETTLE_MS,
-    async ({ proxy, shards }) => {
-      const pending = shards.find(({ id, sync, own }) =>
-        handedOver.has(id)
-          ? getReplicaState(sync, own) !== 'in-sync'
-          : getSyncState(sync) === 'promoting',
-      );
-      if (pending !== undefined) return `shard ${pending.id} is switching over`;
-      if (proxy?.isDrained !== true) return null;
-      const isWaiting = await machine.withBroker((broker) =>
-        isDemoting(broker, proxy.proxyAddress),
-      );
-      return isWaiting ? 'a former master does not follow its successor yet' : null;
-    },
-  );
+  await waitAtShutdown(machine, 'wait for the new masters', SETTLE_MS, async ({ shards }) => {
+    if (shards.length === 0) return null;
+    return machine
+      .withBroker((broker) => broker.call('stopBlocker', { params: request.params }))
+      .then(({ blocker }) => blocker?.message ?? null, getErrorMessage);
+  });
 }
 
 /**

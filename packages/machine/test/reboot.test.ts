@@ -1,7 +1,8 @@
+import { drainProxy } from '@undermoon/admin';
 import { isShardMaster } from '@undermoon/cluster-meta';
 import { expect, it } from 'vitest';
 
-import { removeMachine } from '../src/index.ts';
+import { removeMachine, upgradeMachine } from '../src/index.ts';
 import { runRebootStep } from '../src/reboot.ts';
 import type { FakeMachine } from './fake/machine.ts';
 import { createCluster, createFirstMachine, type Site } from './fake/site.ts';
@@ -31,12 +32,26 @@ it('takes its masters back after a reboot, unless an operator drained it', CPU_B
   expect([countMasters(), await client.drainedProxies()]).toEqual([0, ['10.0.0.1:6001']]);
 });
 
-it('ends a handover only once its former masters are replicas', CPU_BOUND, async () => {
-  const [site, first] = await createCluster();
-  site.cluster.demotesUntilMs = site.scheduler.nowMs + 5000;
-  await runStep(site, first, 'handover');
-  expect(site.scheduler.nowMs).toBeGreaterThanOrEqual(site.cluster.demotesUntilMs);
-});
+it.each(['drain', 'upgrade', 'reboot'] as const)(
+  'the %s waits until the former masters are replicas',
+  CPU_BOUND,
+  async (kind) => {
+    const [site, first] = await createCluster();
+    const { cluster } = site;
+    cluster.demotingChecks = 2;
+    if (kind === 'reboot') await runStep(site, first, 'handover');
+    else if (kind === 'upgrade') {
+      first.version = '1.1.0';
+      await site.run(first, upgradeMachine);
+    } else {
+      const { client } = cluster.broker;
+      await client.drainProxy('10.0.0.1:6001');
+      await cluster.advance();
+      await drainProxy({ broker: client, address: '10.0.0.1:6001' });
+    }
+    expect(cluster.demotingChecks).toBe(0);
+  },
+);
 
 it('does not hold up a shutdown without a partner or a quorum', CPU_BOUND, async () => {
   const [site, first, ...others] = await createCluster();

@@ -1,7 +1,8 @@
 import { drainProxy } from '@undermoon/admin';
-import { until } from '@undermoon/testkit';
+import { CheckedWriter, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
-import { getProxy, startIdleCluster } from '../src/test-cluster.ts';
+import { untilHealthy } from '../src/cluster-state.ts';
+import { crashHost, getProxy, reviveAll, startIdleCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const WAIT_MS = 60_000;
@@ -25,4 +26,31 @@ it('a drain of the last replica in sync waits for the other one', async () => {
   await server.restart();
   await drainProxy({ ...options, waitMs: WAIT_MS });
   expect(await isDropped()).toBe(false);
+  await cluster.brokerClient.undrainProxy(options.address);
 }, 120_000);
+
+it('a host that stops right after waitUntilDrained causes no client error', async () => {
+  const cluster = running();
+  const broker = cluster.brokerClient;
+  for (let round = 0; round < 10; round++) {
+    await untilHealthy(cluster, WAIT_MS);
+    const { nodes } = (await broker.cluster(cluster.name))!;
+    const { proxyAddress } = nodes.find(({ role }) => role === 'master')!;
+    const host = getProxy(cluster, proxyAddress);
+    const seeds = cluster.proxies.filter((each) => each !== host).map(({ address }) => address);
+    await using writer = new CheckedWriter({
+      clients: { seeds },
+      prefix: `round:${round}`,
+      workers: 8,
+      paceMs: 2,
+    });
+    await writer.waitForWrites(0, WAIT_MS);
+    await expect.poll(() => broker.drainProxy(proxyAddress), { timeout: WAIT_MS }).toBeUndefined();
+    await broker.waitUntilDrained(proxyAddress);
+    await writer.waitForWrites(await crashHost(host), WAIT_MS, 100);
+    await writer.verify();
+    expect(writer.getErrors()).toEqual([]);
+    await reviveAll([...host.redis, host]);
+    await broker.undrainProxy(proxyAddress);
+  }
+}, 300_000);

@@ -1,5 +1,6 @@
 // The plans for moving the master role: drains, failovers, and the return to the preferred servers.
-import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
+import type { BrokerClient } from '@undermoon/broker-api/client';
+import { pollBroker } from '@undermoon/broker-api/internal';
 import {
   getLaggingLossSeconds,
   getReplicaState,
@@ -9,7 +10,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { getErrorCode } from '@undermoon/runtime';
 
-import { sleep, throwIfAborted } from '../abort.ts';
+import { throwIfAborted } from '../abort.ts';
 import { fetchCluster } from '../clusters/fetch-cluster.ts';
 import { runOperation, type ClusterOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
@@ -18,9 +19,7 @@ import {
   balanceMasters,
   drainProxy,
   failOverProxy,
-  isRetryable,
   rejectReplica,
-  RETRY_INTERVAL_MS,
   undrainProxy,
   type FailoverResult,
 } from '../proxies/role-changes.ts';
@@ -57,15 +56,10 @@ export async function planDrain(
 ): Promise<ActionPlan> {
   // Planning and running share `waitMs`, because either can find the broker unavailable.
   const deadline = performance.now() + waitMs;
-  const fetchWithRetries = (): ReturnType<typeof fetchProxy> =>
-    fetchProxy(broker, address).catch(async (error: unknown) => {
-      const mayRecover = error instanceof BrokerClientError && isRetryable(error);
-      if (!mayRecover || performance.now() >= deadline) throw error;
-      await sleep(RETRY_INTERVAL_MS, signal);
-      throwIfAborted(signal);
-      return fetchWithRetries();
-    });
-  const { cluster, nodes } = await fetchWithRetries();
+  const { cluster, nodes } = await pollBroker(() => {
+    throwIfAborted(signal);
+    return fetchProxy(broker, address);
+  }, waitMs);
   const remainingMs = Math.max(0, deadline - performance.now());
   const masters = nodes.filter(isShardMaster);
   return {

@@ -14,7 +14,7 @@ import {
 } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { withProbe, type NodeAccess } from '../node-probe.ts';
-import { isMovingMasters, waitForDemotions } from '../proxies/role-changes.ts';
+import { waitForHandover } from '../proxies/role-changes.ts';
 import { withMonitor, type ClusterMonitor } from '../monitor/cluster-monitor.ts';
 import { findBlocker, MAINTENANCE_EXEMPTIONS } from '../status/judge/health.ts';
 import {
@@ -222,12 +222,11 @@ async function upgradeProxy(
   report('drain');
   await poll(upgrade, address, () => broker.drainProxy(address, { owner }));
   report('drained');
-  await poll(upgrade, address, async () =>
-    (await isMovingMasters(broker, address))
-      ? 'its former masters are still in their shards'
-      : null,
-  );
-  await poll(upgrade, address, () => waitForDemotions(broker, address, upgrade.signal));
+  await poll(upgrade, address, async () => {
+    const { reason, message } = (await waitForHandover(broker, address, upgrade.signal)) ?? {};
+    // The other reasons do not end by themselves, and are refused below.
+    return reason === 'taking-over' || reason === 'last-replica' ? message : null;
+  });
   const mayBeDown = proxy.isDrained || proxy.cluster === null;
   const drained = await waitUntilAvailable(upgrade, address, { mayBeDown });
   if (!drained.isDrained || hasMasters(drained)) {

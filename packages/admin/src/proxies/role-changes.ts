@@ -1,10 +1,10 @@
-import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import {
-  getReplicaState,
-  getSyncState,
-  type NodeAddress,
-  type NodeMeta,
-} from '@undermoon/cluster-meta';
+  BrokerClientError,
+  type BrokerClient,
+  type StopBlocker,
+} from '@undermoon/broker-api/client';
+import { isRetryable, pollBroker } from '@undermoon/broker-api/internal';
+import { getSyncState, type NodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
 
 import { isDeepEqual } from '@undermoon/runtime/node';
 import { sleep, throwIfAborted } from '../abort.ts';
@@ -18,7 +18,6 @@ import {
   type ProxyOptions,
 } from '../context.ts';
 import { AdminError } from '../errors.ts';
-import { fetchBackends } from '../status/collect/broker-relay.ts';
 
 /** The option of operations that the broker rejects if they could lose data. */
 export interface ForceOption {
@@ -58,7 +57,7 @@ export interface RecoveryResult {
 }
 
 /** The pause between two attempts to drain a proxy. */
-export const RETRY_INTERVAL_MS = 500;
+const RETRY_INTERVAL_MS = 500;
 /** The broker keeps the old masters until their successors have reported, which takes about one lease. */
 const TAKEOVER_WAIT_MS = 10_000;
 /** Outlasts a stall of the old master, with the default timeouts. */
@@ -88,23 +87,16 @@ export function drainProxy(options: DrainOptions): Promise<void> {
       throwIfAborted(signal);
       try {
         await broker.drainProxy(address);
-        // A former master still grants a lease until it has left its shard.
-        if (hasMoved && (await isMovingMasters(broker, address))) continue;
-        const fetchNodes = async () => (await broker.proxy(address))?.nodes ?? [];
-        const nodes = await waitForTakeovers(fetchNodes, signal);
-        // A switchover is reversed if the successor seems to fail.
-        const master = nodes.find(({ role, slots }) => role === 'master' && slots.length > 0);
-        const message = master
-          ? `${master.address} is a master again, because its switchover was reversed. Run "undermoon status", and try again`
-          : await describeNeededReplica(broker, nodes);
-        if (message === null) break;
-        if (performance.now() >= deadline)
-          throw new AdminError(master ? 'REFUSED' : 'DATA_LOSS_RISK', message);
+        const blocker = await waitForHandover(broker, address, signal);
+        if (blocker === null) return;
+        const { reason, message } = blocker;
+        if (reason === 'taking-over' && !hasMoved) throw new AdminError('TIMEOUT', message);
+        if (reason !== 'taking-over' && performance.now() >= deadline)
+          throw new AdminError(reason === 'last-replica' ? 'DATA_LOSS_RISK' : 'REFUSED', message);
       } catch (error) {
         if (!(error instanceof BrokerClientError)) throw error;
-        const isMoving =
-          error.code === 'PROXY_NOT_SYNC' &&
-          (await isMovingMasters(broker, address).catch(() => hasMoved));
+        const isMoving: boolean =
+          error.code === 'PROXY_NOT_SYNC' && (hasMoved || (await hasNoReplicas(broker, address)));
         if (isMoving && !hasMoved) options.onMove?.();
         hasMoved ||= isMoving;
         const mayRecover =
@@ -113,89 +105,27 @@ export function drainProxy(options: DrainOptions): Promise<void> {
         if (!isMoving && (!mayRecover || performance.now() >= deadline)) rethrowRejection(error);
       }
     }
-    await waitForDemotions(broker, address, signal);
   });
 }
 
 /**
- * Says why a drained proxy should keep running, or returns `null`: it has the last replica of a shard that is in sync,
- * and another one can catch up. That happens in a rolling restart with two replicas.
+ * Waits up to 30 s for the successors of a drained proxy's masters to take over, and returns what still keeps its host
+ * from stopping. No data depends on a demotion, so that counts for only 10 s.
  */
-async function describeNeededReplica(
-  broker: BrokerClient,
-  nodes: readonly NodeMeta[],
-): Promise<string | null> {
-  const last = nodes.filter(
-    ({ address, sync }) => sync?.inSync.length === 1 && sync.inSync[0]?.node === address,
-  );
-  if (last.length === 0) return null;
-  const [{ clusters }, ...down] = await Promise.all([
-    broker.topology(),
-    broker.failures(),
-    broker.failedProxies(),
-  ]);
-  for (const { master, servers, sync } of [...clusters.values()].flatMap(({ shards }) => shards)) {
-    const own = last.find((node) => servers.some(({ address }) => address === node.address));
-    const behind = servers.find(
-      ({ address, proxy }) =>
-        address !== master &&
-        !down.flat().includes(proxy) &&
-        getReplicaState(sync, address) === 'out-of-sync',
-    );
-    if (own && behind)
-      return `${own.proxyAddress} is drained, but has the only replica of ${master} that is in sync. Keep it running until ${behind.address} has caught up`;
-  }
-  return null;
-}
-
-/**
- * Checks whether a server of a drained proxy still runs as a master. It would need a full sync if it stopped now, although
- * its shard's record may already list it as in sync.
- */
-export async function isDemoting(broker: BrokerClient, address: NodeAddress): Promise<boolean> {
-  const backends = await fetchBackends(broker, address);
-  return backends.some(
-    ({ peers, status }) => peers.length > 0 && status?.observedRole === 'master',
-  );
-}
-
-/** Waits while `isDemoting`. No data depends on this wait, so it ends after 10 s without an error. */
-export async function waitForDemotions(
+export async function waitForHandover(
   broker: BrokerClient,
   address: NodeAddress,
   signal: AbortSignal,
-): Promise<void> {
-  const deadline = performance.now() + DEMOTION_WAIT_MS;
-  while (performance.now() < deadline && (await isDemoting(broker, address))) {
-    await sleep(TAKEOVER_POLL_MS, signal);
+): Promise<StopBlocker | null> {
+  const fetchBlocker = async (): Promise<StopBlocker | null> => {
     throwIfAborted(signal);
-  }
-}
-
-/** Waits until the new masters in the shards of these servers have reported that they have taken over. Returns the servers. */
-async function waitForTakeovers(
-  fetchNodes: () => Promise<readonly NodeMeta[]>,
-  signal: AbortSignal,
-): Promise<readonly NodeMeta[]> {
-  const deadline = performance.now() + SWITCHOVER_WAIT_MS;
-  for (; ; await sleep(TAKEOVER_POLL_MS, signal)) {
-    throwIfAborted(signal);
-    const isLate = performance.now() >= deadline;
-    try {
-      const nodes = await fetchNodes();
-      const pending = nodes.find(({ sync }) => getSyncState(sync) === 'promoting');
-      if (pending === undefined) return nodes;
-      const message = `the switchover in the shard of ${pending.address} has not finished, so its old master is still needed. Run "undermoon status" to see why`;
-      if (isLate) throw new AdminError('TIMEOUT', message);
-    } catch (error) {
-      if (isLate || !(error instanceof BrokerClientError && isRetryable(error))) throw error;
-    }
-  }
-}
-
-/** Checks whether a failed request may succeed later. A status below 409 means that the request itself is wrong. */
-export function isRetryable({ status }: BrokerClientError): boolean {
-  return status === null || status >= 409;
+    return (await broker.call('stopBlocker', { params: { address } })).blocker;
+  };
+  const waitWhile = (reason: StopBlocker['reason'], timeoutMs: number) =>
+    pollBroker(fetchBlocker, timeoutMs, (blocker) => blocker?.reason === reason);
+  const first = await waitWhile('taking-over', SWITCHOVER_WAIT_MS);
+  const last = first?.reason === 'demoting' ? await waitWhile('demoting', DEMOTION_WAIT_MS) : first;
+  return last?.reason === 'demoting' ? null : last;
 }
 
 /** Throws if the target of a failover is a replica. The broker would accept it as a repeated request, and do nothing. */
@@ -211,18 +141,6 @@ async function hasNoReplicas(broker: BrokerClient, address: NodeAddress): Promis
   const topology = await broker.topology().catch(() => null);
   const name = topology?.proxies.get(address)?.cluster ?? null;
   return name !== null && topology?.clusters.get(name)?.replicas === 0;
-}
-
-/** Checks whether a drained proxy of a cluster without replicas still has a server in a shard. */
-export async function isMovingMasters(
-  broker: BrokerClient,
-  address: NodeAddress,
-): Promise<boolean> {
-  const { proxies, clusters } = await broker.topology();
-  const { isDrained = false, cluster: name = null } = proxies.get(address) ?? {};
-  const cluster = isDrained && name !== null ? clusters.get(name) : undefined;
-  if (cluster?.replicas !== 0) return false;
-  return cluster.shards.some(({ servers }) => servers.some(({ proxy }) => proxy === address));
 }
 
 /** Allows a drained or recently failed proxy to have masters again. Coordinators rebalance the roles later. */
@@ -289,11 +207,17 @@ export function balanceMasters(
       .balanceCluster(name, { isForced: force === true, skipDamped })
       .catch(rethrowRejection);
     // A shard whose master is still displaced is failing over, which this call did not cause.
-    const fetchReturned = async (): Promise<NodeMeta[]> =>
-      (await broker.cluster(name))?.nodes.filter(
-        ({ role, isDisplaced }) => role === 'master' && isDisplaced !== true,
-      ) ?? [];
-    await waitForTakeovers(fetchReturned, signal);
+    const findPending = async (): Promise<NodeMeta | undefined> => {
+      throwIfAborted(signal);
+      return (await broker.cluster(name))?.nodes.find(
+        ({ role, isDisplaced, sync }) =>
+          role === 'master' && isDisplaced !== true && getSyncState(sync) === 'promoting',
+      );
+    };
+    const pending = await pollBroker(findPending, SWITCHOVER_WAIT_MS, Boolean);
+    if (pending === undefined) return;
+    const message = `the switchover to ${pending.address} has not finished. Run "undermoon status" to see why`;
+    throw new AdminError('TIMEOUT', message);
   });
 }
 

@@ -265,8 +265,14 @@ export interface ProxyCalls {
    * Masters move one at a time, for up to 30 s. If a replica fails meanwhile, those that have moved stay where they are.
    * A master of a cluster without replicas is moved to a free server: repeat the call while it rejects with PROXY_NOT_SYNC.
    * `owner` names the procedure that will end the drain, in up to 64 characters. An operator's drain has none, and takes precedence.
+   * The host may not stop yet when this resolves: call `waitUntilDrained` first.
    */
   drainProxy(address: string, options?: { readonly owner?: string | undefined }): Promise<void>;
+  /**
+   * Resolves once the host of a drained proxy may stop. It retries while the brokers are unavailable. After `timeoutMs`
+   * (default: 60,000), it rejects with their error, or with DRAIN_TIMEOUT.
+   */
+  waitUntilDrained(address: string, options?: { readonly timeoutMs?: number }): Promise<void>;
   /**
    * Lets a drained proxy host masters again. It first waits for any drain or balance that is running in its cluster.
    * With `owner`, it does nothing unless the drain has that owner.

@@ -19,6 +19,7 @@ import { BrokerList } from './broker-list.ts';
 import { BrokerClientError } from './errors.ts';
 import { BrokerExchange } from './exchange.ts';
 import { resolveClientOptions, type BrokerClientOptions } from './options.ts';
+import { pollBroker } from './poll.ts';
 import { RouteCalls } from './route-calls.ts';
 
 /** The options that say where the brokers are and how to log in to them. */
@@ -253,6 +254,11 @@ function proxyCalls({ call }: RouteCalls): ProxyCalls {
     removeProxy: (address) => call('removeProxy', { params: { address } }),
     drainProxy: (address, { owner } = {}) =>
       call('drainProxy', { params: { address }, query: { owner }, waitMs: SWITCHOVERS_MS_MAX }),
+    waitUntilDrained: async (address, { timeoutMs = 60_000 } = {}) => {
+      const request = async () => (await call('stopBlocker', { params: { address } })).blocker;
+      const blocker = await pollBroker(request, timeoutMs, Boolean);
+      if (blocker !== null) throw new BrokerClientError('DRAIN_TIMEOUT', blocker.message, blocker);
+    },
     undrainProxy: (address, { owner } = {}) =>
       call('undrainProxy', { params: { address }, query: { owner }, waitMs: SWITCHOVERS_MS_MAX }),
     drainedProxies: async () => [...(await call('drainedProxies')).addresses],

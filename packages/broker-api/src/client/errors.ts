@@ -8,6 +8,7 @@ import type { BrokerErrorCode } from '../codes.ts';
  * - `BROKER_UNSUPPORTED`: the server lacks the route, because it runs undermoon 0.6 or is not a broker.
  * - `BAD_RESPONSE`: the response does not match the API contract.
  * - `RESPONSE_TOO_NEW`: the response has a value that only a newer release knows. Upgrade this package.
+ * - `DRAIN_TIMEOUT`: the host of a proxy must still keep running. `reason` and the message say why.
  * - `INVALID_OPTION`: an option is unknown or invalid. The message names it.
  */
 export type BrokerClientErrorCode =
@@ -18,6 +19,7 @@ export type BrokerClientErrorCode =
   | 'BROKER_UNSUPPORTED'
   | 'BAD_RESPONSE'
   | 'RESPONSE_TOO_NEW'
+  | 'DRAIN_TIMEOUT'
   | 'INVALID_OPTION';
 
 /** Optional details of a `BrokerClientError`. */
@@ -39,7 +41,7 @@ export class BrokerClientError extends Error {
   readonly status: number | null;
   /** The request field that the broker rejected, or `null` if it named none. */
   readonly field: string | null;
-  /** For FAILOVER_BLOCKED, the reason code (see `BlockedReasonCode`). */
+  /** For FAILOVER_BLOCKED, the reason code (see `BlockedReasonCode`). For DRAIN_TIMEOUT, that of the `StopBlocker`. */
   readonly reason: string | null;
   /** For FAILOVER_BLOCKED, the CLI command that forces the failover. */
   readonly command: string | null;

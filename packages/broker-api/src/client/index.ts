@@ -41,7 +41,7 @@ export type {
 export type { ClockOffset, LinkFindings } from '../contract/links.ts';
 export type { ClientOutage, MetaSnapshot, MetaStore, StoredProxy } from '../contract/meta-store.ts';
 export type { ClusterPlan } from '../contract/migrations.ts';
-export type { NewProxy, ProxyReplies, RelayedReply } from '../contract/proxies.ts';
+export type { NewProxy, ProxyReplies, RelayedReply, StopBlocker } from '../contract/proxies.ts';
 export type {
   MasterLoad,
   RebalanceMetric,

@@ -20,6 +20,22 @@ export const proxySchema = wireObject({ proxy: orNull(fromJsonCodec(PROXY_CODEC)
 
 const drainOwnerSchema = z.string().min(1).max(64);
 
+const stopBlockerSchema = wireObject({
+  /**
+   * The first of these that applies:
+   * - `has-masters`: it has a master, which is still to be moved, or whose switchover was reversed.
+   * - `not-drained`: it could get a master at any time.
+   * - `taking-over`: a new master still needs the old one.
+   * - `last-replica`: it has the only replica of a shard that is in sync, and another one can catch up.
+   * - `demoting`: a former master is not known to follow its successor. It could need a full sync, but no data is at risk.
+   */
+  reason: z.enum(['has-masters', 'not-drained', 'taking-over', 'last-replica', 'demoting']),
+  message: z.string(),
+});
+
+/** Why the host of a proxy must keep running. */
+export interface StopBlocker extends z.output<typeof stopBlockerSchema> {}
+
 const addProxySchema = wireObject({
   /** Not validated here, so that the broker can respond with INVALID_PROXY_ADDRESS. */
   proxyAddress: z.string(),
@@ -221,7 +237,7 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     role: 'operate',
     scope: 'proxy',
     summary:
-      'Drains a proxy: promotes the replicas of its masters if they are in sync, and assigns it no new ones.',
+      'Drains a proxy: promotes the replicas of its masters if they are in sync, and assigns it no new ones. Its host must keep running until a GET of this path returns no blocker.',
     query: wireObject({
       /** Ends the drain after this time, at most a day, so that a proxy that does not return is replaced. */
       graceSeconds: limitUpTo(86_400).optional(),
@@ -230,6 +246,16 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     }),
     codes: ['PROXY_NOT_FOUND', 'NO_AVAILABLE_RESOURCE', 'PROXY_NOT_SYNC', 'NODE_NUMBER_CHANGING'],
     isLongRunning: true,
+  },
+  stopBlocker: {
+    method: 'GET',
+    path: '/api/v3/proxies/drain/:address',
+    role: 'read',
+    scope: 'proxy',
+    summary:
+      'Says why the host of a drained proxy must keep running, or returns null if it may stop.',
+    response: wireObject({ blocker: typed<StopBlocker>(stopBlockerSchema).nullable() }),
+    codes: ['PROXY_NOT_FOUND', 'ROLES_DIFFER'],
   },
   undrainProxy: {
     method: 'DELETE',

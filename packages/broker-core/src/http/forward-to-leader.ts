@@ -259,6 +259,7 @@ const TIMED_PATHS: ReadonlySet<string> = new Set([
   BROKER_ROUTES.failures.path,
   BROKER_ROUTES.failovers.path,
   BROKER_ROUTES.members.path,
+  BROKER_ROUTES.stopBlocker.path,
 ]);
 
 const DOCUMENT_PATHS: ReadonlySet<string> = new Set([

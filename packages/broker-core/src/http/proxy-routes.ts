@@ -1,15 +1,22 @@
 import { getAddressHost, parseNodeAddress } from '@undermoon/cluster-meta';
-import { ok } from '@undermoon/runtime';
-import { drainedProxies, listProxiesToCheckForDrain } from '../core/operations/drain-ops.ts';
+import { err, ok } from '@undermoon/runtime';
+import {
+  drainedProxies,
+  findStopBlocker,
+  listProxiesToCheckForDrain,
+} from '../core/operations/drain-ops.ts';
 import { addProxy } from '../core/operations/proxy-ops.ts';
 import { readdressProxy } from '../core/operations/readdress-proxy.ts';
 import { findProxyCluster } from '../core/state/model.ts';
 import { paginate } from '../core/state/query.ts';
 import { listScrapeTargets } from '../core/state/scrape-targets.ts';
+import { collectStatuses } from '../proxies/fetch-status.ts';
 import { canSeeProxy, getVisibleState } from './access-policy.ts';
 import { checkIdentities, checkNewServers, eraseServers } from './new-servers.ts';
 import { mutate, type RouteHandlers } from './route-definition.ts';
 import { switchOver, takeTurn } from './switch-over.ts';
+
+const UNREGISTERED = err('PROXY_NOT_FOUND', 'address: not a registered proxy');
 
 /** Handlers for the registration and maintenance of proxies. */
 export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
@@ -30,9 +37,7 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
 
   async proxyStatus({ runner, options }, { params: { address } }) {
     // The broker logs in with the control password, so the caller must not be able to choose the server.
-    if (!runner.state.proxies.has(address)) {
-      return { ok: false, code: 'PROXY_NOT_FOUND', message: 'address: not a registered proxy' };
-    }
+    if (!runner.state.proxies.has(address)) return UNREGISTERED;
     return ok({ replies: await options.proxyGateway.relayStatus(address) });
   },
 
@@ -108,6 +113,16 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
       waitsForReplicas: true,
       createCommand: (step) => ({ kind: 'drain', address, ...query, ...step }),
     }),
+
+  async stopBlocker(context, { params: { address } }) {
+    const { runner, options, recovery } = context;
+    if (!runner.state.proxies.has(address)) return UNREGISTERED;
+    const statuses = await collectStatuses([address], options.proxyGateway.fetchStatus);
+    if (recovery.differences !== null)
+      return err('ROLES_DIFFER', 'the proxies have newer metadata than this broker');
+    const blocker = findStopBlocker(runner.state, address, statuses, context.applyContext());
+    return ok({ blocker });
+  },
 
   // A drain continues after its caller has given up, and would otherwise take effect after this request.
   undrainProxy: (context, { params: { address }, query }) =>

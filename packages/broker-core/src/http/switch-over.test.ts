@@ -59,6 +59,10 @@ it('moves the remaining masters together if a switchover stalls', async () => {
   time.ms += 5000;
   await drained;
   expect(getProgress()).toEqual({ away: 3, promoting: 3, isDrained: true });
+  await expect(client.waitUntilDrained(proxyAt(1), { timeoutMs: 0 })).rejects.toMatchObject({
+    code: 'DRAIN_TIMEOUT',
+    reason: 'taking-over',
+  });
 });
 
 it('continues a drain after a replica has briefly fallen behind', async () => {

@@ -12,7 +12,7 @@ import { encodeProxyReport, getAddressHost, getAddressPort } from '@undermoon/cl
 import { getReplicaState, getSyncState, isShardMaster } from '@undermoon/cluster-meta';
 import type { Epoch, NodeAddress, NodeMeta, ProxyMeta, SyncRequest } from '@undermoon/cluster-meta';
 import { parseServerUsage, type ServerReport } from '@undermoon/cluster-meta';
-import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
+import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlResult } from '@undermoon/resp/node';
 import { getOrCreate, type Clock } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
@@ -48,8 +48,8 @@ export class FakeCluster {
   lacksAofUntilMs = 0;
   /** Until then, a master that has lost its replicas keeps them as lagging. */
   lagsUntilMs = 0;
-  /** Until then, the replicas still run as masters. */
-  demotesUntilMs = 0;
+  /** For this many more checks of a drained proxy, its replicas still run as masters. */
+  demotingChecks = 0;
   readonly #keys = new Map<string, string>();
   /** The broker's short timers, which fire in `advance`. */
   readonly #timers = new Set<() => void>();
@@ -180,12 +180,6 @@ export class FakeCluster {
       const servers = report.servers.map((server) => this.#checkServer(server));
       return toBulk(encodeProxyReport({ ...report, servers }));
     }
-    // The broker relays a proxy's status only if the first of these succeeds.
-    const isRelayed = command === 'UMCTL GETEPOCH' || command === 'UMCTL INFOREPL';
-    if (isRelayed && this.#scheduler.nowMs < this.demotesUntilMs) {
-      const replicas = this.listNodes(host).filter(({ role }) => role === 'replica');
-      return { ok: true, value: { type: 'array', items: replicas.map(describeFormerMaster) } };
-    }
     if (args[0] !== 'INFO')
       return { ok: false, code: 'ERROR_REPLY', message: 'ERR Invalid sub command' };
     const node = view?.nodes.find((each) => each.address === address);
@@ -313,10 +307,13 @@ export class FakeCluster {
 
   #getStatus(proxy: NodeAddress): BackendStatus[] | null {
     if (!this.#isUp(proxy)) return null;
+    const isDemoting = this.demotingChecks > 0 && this.broker.state().proxies.get(proxy)?.isDrained;
+    if (isDemoting) this.demotingChecks--;
     return this.listNodes(getAddressHost(proxy)).map(({ address, role, peers }) => ({
       node: address,
       master: role === 'replica' ? peers[0]!.nodeAddress : null,
       isManaged: true,
+      ...(isDemoting && { mayBeMaster: true }),
       isUp: this.#isUp(address),
       runId: RUN_ID,
       hasSynced: true,
@@ -338,15 +335,6 @@ export class FakeCluster {
 
 function isRedisPort(port: number): boolean {
   return port >= PORTS.firstRedis && port < PORTS.firstRedis + SERVERS_MAX;
-}
-
-function describeFormerMaster({ address, peers: [master] }: NodeMeta): RespValue {
-  const peer = `master:${master!.nodeAddress}@${master!.proxyAddress}`;
-  const lines = `role:replica node_address:${address} ${peer} observed_role:master down_for_ms:0`;
-  const items = lines
-    .split(' ')
-    .map((line) => ({ type: 'bulk', value: Buffer.from(line) }) as const);
-  return { type: 'array', items };
 }
 
 function toBulk(text: string): ControlResult {

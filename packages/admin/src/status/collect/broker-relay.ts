@@ -4,7 +4,7 @@ import {
   type ProxyReplies,
   type RelayedReply,
 } from '@undermoon/broker-api/client';
-import { parseInfoRepl, type BackendInfo, type NodeAddress } from '@undermoon/cluster-meta';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 
 import type { NodeAccess } from '../../node-probe.ts';
@@ -26,16 +26,6 @@ export function withBrokerRelay(access: NodeAccess, broker: BrokerClient): NodeA
     return reply === undefined ? null : toRespValue(reply);
   };
   return { ...access, relay };
-}
-
-/** Fetches the state of a proxy's servers through the broker. The list is empty if either does not respond. */
-export async function fetchBackends(
-  broker: BrokerClient,
-  address: NodeAddress,
-): Promise<readonly BackendInfo[]> {
-  const reply = (await fetchReplies(broker, address))?.['UMCTL INFOREPL'];
-  const backends = parseInfoRepl(toRespValue(reply ?? []));
-  return backends.ok ? backends.value : [];
 }
 
 async function fetchReplies(

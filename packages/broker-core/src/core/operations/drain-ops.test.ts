@@ -1,7 +1,10 @@
 import { metaStoreSchema, metaStoreToJson } from '@undermoon/broker-api';
 import { expect, test } from 'vitest';
+import { storeWithShards, syncReplicas } from '../../../test/shard-fixture.ts';
 import {
   addProxyCommand,
+  buildSyncRequest,
+  listDemoShards,
   CheckedStore,
   clusterName,
   DEMO,
@@ -10,6 +13,7 @@ import {
   storeWithCluster,
 } from '../../../test/store-fixture.ts';
 import type { StoreCommand } from '../state/command.ts';
+import { findStopBlocker } from './drain-ops.ts';
 
 const undrain = (n: number): StoreCommand => ({ kind: 'undrain', address: proxyAt(n) });
 
@@ -128,4 +132,43 @@ test('does not allocate a drained proxy to a chunk', () => {
   expect(store.code(create)).toBe('NO_AVAILABLE_RESOURCE');
   store.must(undrain(1));
   store.must(create);
+});
+
+/** The steps of a drain of proxy 1, which has the master of a shard with two replicas. */
+const DRAIN_STEPS = {
+  start: syncReplicas,
+  drained: (store) => void drain(store, 1),
+  'taken over': (store) => {
+    const shard = listDemoShards(store.state)[0]!;
+    const former = shard.replicas.find(({ proxy }) => proxy === proxyAt(1))!;
+    const requests = [buildSyncRequest(shard, 'mark-in-sync', [former.address])];
+    store.must({ kind: 'sync-shards', requests });
+  },
+  'in sync': syncReplicas,
+  undrained: (store) => store.must(undrain(1)),
+} satisfies Record<string, (store: CheckedStore) => void>;
+
+test.each([
+  { after: 'start', reason: 'has-masters' },
+  { after: 'drained', reason: 'taking-over' },
+  { after: 'drained', down: 1, status: null, reason: 'taking-over' },
+  { after: 'taken over', reason: 'last-replica' },
+  { after: 'taken over', status: { mayBeMaster: true }, reason: 'last-replica' },
+  { after: 'taken over', down: 3, reason: undefined },
+  { after: 'in sync', status: { mayBeMaster: true }, reason: 'demoting' },
+  { after: 'in sync', status: { master: null }, reason: 'demoting' },
+  { after: 'in sync', status: null, reason: 'demoting' },
+  { after: 'in sync', down: 1, status: null, reason: undefined },
+  { after: 'in sync', reason: undefined },
+  { after: 'undrained', reason: 'not-drained' },
+] as const)('finds what keeps a host from stopping: %j', (row) => {
+  const store = storeWithShards([1, 1, 1], [[1, 2, 3]]);
+  for (const [name, step] of Object.entries(DRAIN_STEPS)) {
+    step(store);
+    if (name === row.after) break;
+  }
+  if (row.down) store.must({ kind: 'report-failure', address: proxyAt(row.down), reporterId: 'c' });
+  const statuses = buildStatuses(store.state, () => (row.status === undefined ? {} : row.status));
+  const blocker = findStopBlocker(store.state, proxyAt(1), statuses, store.context);
+  expect(blocker?.reason).toBe(row.reason);
 });

@@ -1,6 +1,6 @@
 // Planned switchovers: draining a proxy and balancing a cluster.
 
-import type { StoredCluster, StoredProxy } from '@undermoon/broker-api';
+import type { StopBlocker, StoredCluster, StoredProxy } from '@undermoon/broker-api';
 import { getMaster } from '@undermoon/broker-api/internal';
 import {
   findServerMisfit,
@@ -37,6 +37,7 @@ import {
   listShards,
   type Member,
 } from '../state/shard.ts';
+import { isPromoting } from '../state/shard-record.ts';
 import { clusterNotFound } from './cluster-ops.ts';
 import { storeRoleChange } from './migration-ops.ts';
 import { toPromotionEvent } from './promotion-ops.ts';
@@ -152,6 +153,49 @@ function findDrainBlocker(promotion: Promotion, statuses: readonly ProxyStatus[]
   return status?.isAofIncomplete
     ? `the replica ${replica.address} is still writing its AOF, and would lose new writes in a crash`
     : null;
+}
+
+/**
+ * Says why the host of a proxy must keep running, or returns `null`. `demoting` comes last, because callers may give up
+ * on it.
+ * @param statuses Has the proxy's own status, fetched for this decision.
+ */
+export function findStopBlocker(
+  state: StoreState,
+  address: NodeAddress,
+  statuses: readonly ProxyStatus[],
+  context: ApplyContext,
+): StopBlocker | null {
+  const member = findMember(state, address);
+  const shards = member?.shards ?? [];
+  const mastered = shards.find(({ masterProxy }) => masterProxy === address);
+  if (mastered) return { reason: 'has-masters', message: `${mastered.master} is a master` };
+  if (state.proxies.get(address)?.isDrained !== true)
+    return { reason: 'not-drained', message: `proxy ${address} is not drained` };
+  // In a cluster without replicas, a former master grants a lease until it has left its shard.
+  const pending = shards.find((shard) => isPromoting(shard) || member?.cluster.replicas === 0);
+  if (pending) {
+    const message = `the switchover to ${pending.master} has not finished, so the old master is still needed. Run "undermoon status" to see why`;
+    return { reason: 'taking-over', message };
+  }
+  const own = shards.flatMap(({ replicas }) => replicas.filter(({ proxy }) => proxy === address));
+  for (const { master, replicas, sync } of shards) {
+    const others = replicas.filter(({ proxy }) => proxy !== address);
+    const behind = others.find(({ proxy }) => !isDown(state, proxy, context));
+    const last = sync.inSync.length === 1 ? sync.inSync[0]?.node : null;
+    if (behind && own.some((each) => each.address === last)) {
+      const message = `${address} is drained, but has the only replica of ${master} that is in sync. Keep it running until ${behind.address} has caught up`;
+      return { reason: 'last-replica', message };
+    }
+  }
+  // The record can list a former master as in sync before it follows its successor. A missing status proves nothing,
+  // unless the coordinators have found the proxy down.
+  const demoting = own.find((server) => {
+    const status = findBackendStatus(statuses, address, server.address);
+    return status ? status.master === null || status.mayBeMaster : !isDown(state, address, context);
+  });
+  if (demoting === undefined) return null;
+  return { reason: 'demoting', message: `${demoting.address} may still run as a master` };
 }
 
 /** Starts to move the masters to free servers. The drain succeeds once the proxy has none left. */

@@ -20,6 +20,8 @@ export interface BackendStatus {
    * without its data, even if its proxy has not found that out yet.
    */
   readonly isUp: boolean;
+  /** Set if the server runs as a master, or its proxy has not read its role yet. */
+  readonly mayBeMaster?: true;
   /** Set if the server is unreachable or has lost its data: for how long. */
   readonly downForMs?: number;
   /** Set if the server accepts connections but does not reply, so that it may only be busy. */
@@ -81,6 +83,7 @@ export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInf
     master,
     isManaged: status.mode !== 'unmanaged',
     isUp,
+    ...(['master', 'unknown'].includes(status.observedRole) && { mayBeMaster: true }),
     ...(isUnresponsive && { isUnresponsive }),
     ...(replies && !isUp && { isWaiting: true }),
     ...(replies && hasDataLoss && { restart: status.comparison ?? 'behind' }),
