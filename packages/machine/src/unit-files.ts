@@ -102,6 +102,7 @@ UnsetEnvironment=ETCD_SNAPSHOT_COUNT
 Type=notify`;
   const exclusive = 'Conflicts=undermoon-etcd.service\nAfter=undermoon-etcd.service';
   const broker = `${runProgram(state, 'broker', CONTROL_GROUPS)}\nStateDirectory=undermoon-broker`;
+  const coordinator = runProgram(state, 'coordinator', CONTROL_GROUPS);
   return [
     toUnit('etcd', 'etcd member', `${etcd}\n${SUPERVISED}`),
     {
@@ -109,7 +110,8 @@ Type=notify`;
       text: `[Unit]\n${exclusive}\n\n[Service]\n${recovery}\n`,
     },
     toUnit('broker', 'broker', broker, `${ORDER}\nAfter=undermoon-etcd.service`),
-    toUnit('coordinator', 'coordinator', runProgram(state, 'coordinator', CONTROL_GROUPS)),
+    // It withdraws its failure reports as it stops, for which it needs the broker.
+    toUnit('coordinator', 'coordinator', coordinator, `${ORDER}\nAfter=undermoon-broker.service`),
   ];
 }
 
