@@ -11,26 +11,29 @@ import {
 import path from 'node:path';
 import { isInPath } from './apt.mjs';
 
-/** The arguments for apt-get that fetch each server. The Go programs need no other package, and Redis needs some libraries. */
+/** Also fetches the libraries that the system lacks. */
+const WITH_LIBRARIES = [
+  'install',
+  '--download-only',
+  '--reinstall',
+  '--yes',
+  '--no-install-recommends',
+];
+
+/** The arguments for apt-get that fetch each server. The Go programs need no other package. */
 const DOWNLOADS = {
   etcd: ['download', 'etcd-server'],
   nutcracker: ['download', 'nutcracker'],
   stunnel4: ['download', 'stunnel4', 'libwrap0'],
   prometheus: ['download', 'prometheus'],
-  redis: [
-    'install',
-    '--download-only',
-    '--reinstall',
-    '--yes',
-    '--no-install-recommends',
-    'redis-tools',
-  ],
+  haproxy: [...WITH_LIBRARIES, 'haproxy'],
+  redis: [...WITH_LIBRARIES, 'redis-tools'],
 };
 
 /**
  * Provides a server in .tools/<name> if it is missing. The tests that need it are skipped if it is unavailable.
  *
- * @param {'etcd' | 'prometheus'} name @param {import('./apt.mjs').Setting} setting
+ * @param {'etcd' | 'haproxy' | 'prometheus'} name @param {import('./apt.mjs').Setting} setting
  */
 export function fetchDebianServer(name, setting) {
   const { env, note } = setting;

@@ -63,7 +63,8 @@ const SUITES = {
       install: (setting) => {
         installNetworkTools(setting);
         fetchDebianRoot(setting, 'debian');
-        fetchFromConda('redis8', setting);
+        fetchDebianServer('haproxy', setting);
+        for (const each of ['redis8', 'redis-py']) fetchFromConda(each, setting);
       },
     },
     kubernetes: {

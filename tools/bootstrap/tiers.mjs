@@ -270,7 +270,10 @@ const RELEASE_SUITES = {
   machines: {
     title: 'machines with systemd',
     args: ['run', 'e2e', 'machines'],
-    size: ['--only', 'install,setup,inspect,hang,loss,sandbox,upgrade,rotation,reboot,shutdown'],
+    size: [
+      '--only',
+      'install,setup,inspect,hang,loss,sandbox,upgrade,rotation,reboot,shutdown,balancer',
+    ],
   },
 };
 

@@ -7,6 +7,8 @@ export { withArchive } from './archive.ts';
 export type { ArchiveOptions } from './archive.ts';
 export { recoverMachine } from './control-plane.ts';
 export type { ConfirmOptions } from './control-plane.ts';
+export { setDnsNames } from './dns-names.ts';
+export type { DnsNameOptions } from './dns-names.ts';
 export { MachineError } from './errors.ts';
 export type { MachineErrorCode } from './errors.ts';
 export type { MachineEvent, MachineOptions } from './host.ts';

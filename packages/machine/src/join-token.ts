@@ -3,7 +3,7 @@
 import { Buffer } from 'node:buffer';
 import { createHash, randomBytes, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { connect } from 'node:tls';
+import { connect, type DetailedPeerCertificate } from 'node:tls';
 import { BrokerClientError, createBrokerClient } from '@undermoon/broker-api/client';
 import { getErrorMessage } from '@undermoon/runtime';
 import { Agent } from 'undici';
@@ -31,6 +31,11 @@ export interface FetchedPayload extends JoinPayload {
   /** The local end of the route to the broker. */
   readonly localAddress: string | undefined;
   readonly clockOffsetMs: number;
+}
+
+interface Handshake {
+  readonly certificate: Partial<DetailedPeerCertificate>;
+  readonly localAddress: string | undefined;
 }
 
 export function createJoinToken(ca: string, brokers: readonly string[]): string {
@@ -77,7 +82,8 @@ export async function fetchPayload(token: string): Promise<FetchedPayload> {
 }
 
 async function fetchFrom(url: URL, token: string): Promise<FetchedPayload> {
-  const { issuer, localAddress } = await readIssuer(url);
+  const { certificate, localAddress } = await shakeHands(url.hostname, Number(url.port));
+  const issuer = certificate.issuerCertificate?.raw;
   if (issuer === undefined || !namesAuthority(token, issuer)) {
     throw new Error("its certificate is not from the token's CA");
   }
@@ -96,15 +102,13 @@ async function fetchFrom(url: URL, token: string): Promise<FetchedPayload> {
   }
 }
 
-async function readIssuer(
-  url: URL,
-): Promise<{ issuer: Buffer | undefined; localAddress: string | undefined }> {
-  const socket = connect({ host: url.hostname, port: Number(url.port), rejectUnauthorized: false });
+/** Returns the certificate chain that a server presents. It verifies nothing, and sends no data. */
+export async function shakeHands(host: string, port: number): Promise<Handshake> {
+  const socket = connect({ host, port, rejectUnauthorized: false });
   socket.setTimeout(HANDSHAKE_TIMEOUT_MS, () => socket.destroy(new Error('connection timed out')));
   try {
     await once(socket, 'secureConnect');
-    const leaf: { issuerCertificate?: { raw: Buffer } } = socket.getPeerCertificate(true);
-    return { issuer: leaf.issuerCertificate?.raw, localAddress: socket.localAddress };
+    return { certificate: socket.getPeerCertificate(true), localAddress: socket.localAddress };
   } finally {
     socket.destroy();
   }

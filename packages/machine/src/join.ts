@@ -8,6 +8,7 @@ import { getErrorMessage } from '@undermoon/runtime';
 
 import { listBrokers } from './config-files.ts';
 import { countSeats, REMOVED, requireAdmission, startControlPlane } from './control-plane.ts';
+import { checkDnsNames, storeDnsNames } from './dns-names.ts';
 import { discardDrain, isDrained } from './drain.ts';
 import { MachineError, refuse } from './errors.ts';
 import { checkServing, createFirstCluster, growCluster, lowerMaxMemory } from './growth.ts';
@@ -61,6 +62,8 @@ export interface InitOptions extends ProgramOptions, SizeOptions {
   readonly durability?: string | undefined;
   /** With false, the cluster keeps one shard, and database 0 behaves as on a single server. Default: true. */
   readonly sharding?: boolean | undefined;
+  /** The names that every machine's certificate holds, as for `setDnsNames`. Default: none. */
+  readonly dnsNames?: readonly string[] | undefined;
 }
 
 /** Options of `joinMachine`. */
@@ -97,7 +100,7 @@ const SHARED_OPTIONS = ['address', 'servers', 'threads', 'release', 'engine', 'e
  * @throws MachineError REQUIREMENTS, or REFUSED if the machine was set up with other options
  */
 export function initMachine(options: InitOptions): Promise<void> {
-  const own = ['cluster', ...CLUSTER_OPTIONS, ...SHARED_OPTIONS] as const;
+  const own = ['cluster', 'dnsNames', ...CLUSTER_OPTIONS, ...SHARED_OPTIONS] as const;
   return runOnHost(options, own, async (host) => {
     const cluster = toClusterName(options.cluster);
     checkOptions(options);
@@ -130,6 +133,7 @@ export function initMachine(options: InitOptions): Promise<void> {
       },
       size: { ...size, threads: options.threads ?? countThreads(resources) },
       controlMachines: [address],
+      dnsNames: options.dnsNames,
       etcdPeers: [address],
       bootstrapsEtcd: true,
       joining: { createsCluster: true },
@@ -201,6 +205,7 @@ export function joinMachine(options: JoinOptions = {}): Promise<void> {
 function checkOptions(options: Partial<InitOptions>): void {
   const { servers = 1, threads = 1, replicas = CLUSTER_DEFAULTS.replicas, durability } = options;
   const { maxMemoryBytes = MAX_MEMORY_BYTES_MIN } = options;
+  checkDnsNames(options.dnsNames ?? []);
   const isInRange = (value: number, min: number, max = Infinity): boolean =>
     Number.isSafeInteger(value) && value >= min && value <= max;
   const checks: [boolean, string][] = [
@@ -287,6 +292,8 @@ async function resume(
       `this machine is already set up with another --${option}. Omit the option, or ${fixes[changed]}`,
     );
   }
+  if (options.dnsNames && options.dnsNames.join() !== (state.dnsNames ?? []).join())
+    refuse('the cluster has other DNS names. Omit the option, or run "undermoon machine dns"');
   if (state.joining === undefined) {
     // No broker may respond until this command has started one.
     const proxies = await listProxies(getAdminOptions(host, state)).catch(() => null);
@@ -312,6 +319,9 @@ async function setUp(host: Host, state: MachineState, checksLinks = false): Prom
   await host.systemctl('enable', 'undermoon-sync.service');
   await host.systemctl('enable', '--now', 'undermoon-sync.timer');
   await startControlPlane(machine);
+  // Before the proxy starts, so that it never presents a certificate without the DNS names.
+  if (state.joining?.createsCluster === true) await storeDnsNames(machine, state.dnsNames ?? []);
+  else await machine.save();
   await host.systemctl(
     'enable',
     '--now',

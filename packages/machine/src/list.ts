@@ -46,6 +46,8 @@ export interface MachineList {
   /** The address of this machine. */
   readonly self: string;
   readonly machines: readonly MachineInfo[];
+  /** The names that the machines' certificates hold besides their addresses. See `setDnsNames`. */
+  readonly dnsNames: readonly string[];
   /** `null` if it was deleted. */
   readonly cluster: MachineCluster | null;
   /** How to get the control machines that are missing, or `null` if there are enough. */
@@ -83,7 +85,7 @@ export function listMachines(options: ListOptions = {}): Promise<MachineList> {
 
 async function describeMachines(machine: Machine): Promise<MachineList> {
   const addresses = await machine.listAddresses();
-  const { bundle, controlMachines, address: self } = machine.state;
+  const { bundle, controlMachines, address: self, dnsNames = [] } = machine.state;
   const [{ snapshot }, rotation, ...controlProblems] = await Promise.all([
     getStatus(machine.admin),
     findPendingRotation(machine, addresses),
@@ -127,7 +129,7 @@ async function describeMachines(machine: Machine): Promise<MachineList> {
       ? null
       : `The control plane has ${controlMachines.length} of the ${seats} machines that it needs to survive ${seats > 3 ? 'two failures' : 'a failure'}. ${fix}`;
   const cluster = state && describeCluster(bundle, state);
-  return { self, machines, cluster, controlAdvice, risk, rotation };
+  return { self, machines, dnsNames, cluster, controlAdvice, risk, rotation };
 }
 
 function describeCluster(

@@ -37,6 +37,9 @@ const QUORUM_FIX =
 /** The etcd keys of this package. The brokers' keys have another prefix. */
 export const ETCD_PREFIX = '/undermoon-machines/';
 
+/** The cluster's DNS names, separated by commas. Absent until `init` has stored them. */
+export const DNS_NAMES_KEY: string = `${ETCD_PREFIX}dns-names`;
+
 export interface Member extends EtcdMember {
   readonly address: string;
 }
@@ -148,7 +151,8 @@ export class Machine {
   async save(changes: Partial<MachineState> = {}): Promise<void> {
     this.state = { ...this.state, ...changes };
     const [{ ca, crossCertificates, etcdCa }] = listAccepted(this.state, 'authorities');
-    const certificate = await this.#renew(PATHS.certificate, ca, crossCertificates || ca.cert);
+    const chain = crossCertificates || ca.cert;
+    const certificate = await this.#renew(PATHS.certificate, ca, chain, this.state.dnsNames);
     const etcdCertificate = await this.#renew(PATHS.etcdCertificate, etcdCa, '');
     // The operator may have added keys, without which a part of the archive would be lost.
     const backupKeys =
@@ -209,11 +213,14 @@ export class Machine {
     }
   }
 
-  /** Lists etcd's members, and uses its voters for later requests. */
-  async listMembers(): Promise<Member[]> {
+  /** Lists etcd's members, and uses its voters for later requests. It also fetches the DNS names for the next `save`. */
+  async listMembers(timeoutMs = 60_000): Promise<Member[]> {
     const listed = await this.withEtcd(async (etcd) => {
+      const cancel = this.host.system.repeat(timeoutMs, () => void etcd.close());
       // The list is local to a member. A linearizable read selects one that has a quorum, and brings it up to date.
-      await etcd.getPrefix(ETCD_PREFIX);
+      const names = (await etcd.getPrefix(DNS_NAMES_KEY).finally(cancel)).get(DNS_NAMES_KEY);
+      if (names !== undefined)
+        this.state = { ...this.state, dnsNames: names.match(/[^,]+/g) ?? [] };
       return etcd.listMembers();
     }).catch((cause: unknown) => {
       throw new Error(`${getErrorMessage(cause)}. ${QUORUM_FIX}`, { cause });
@@ -310,12 +317,17 @@ export class Machine {
     await this.host.retry(`wait for undermoon-${service}`, () => this.checkService(service));
   }
 
-  async #renew(path: string, authority: Certificate, chain: string): Promise<string> {
+  async #renew(
+    path: string,
+    authority: Certificate,
+    chain: string,
+    names: readonly string[] = [],
+  ): Promise<string> {
     const current = (await this.host.read(path)) ?? '';
-    const { address } = this.state;
+    const hosts = [this.state.address, ...names];
     const isValid = !needsRenewal(current, authority, this.host.system.now());
-    if (isValid && new X509Certificate(current).checkIP(address) !== undefined) return current;
-    const request = { commonName: address, hosts: [address], days: CERTIFICATE_DAYS };
+    if (isValid && hasHosts(new X509Certificate(current).subjectAltName, hosts)) return current;
+    const request = { commonName: this.state.address, hosts, days: CERTIFICATE_DAYS };
     const { cert, key } = await issueCertificate(authority, request);
     // One file, so that the certificate and its key change together.
     return cert + chain + key;
@@ -328,6 +340,11 @@ export function adviseOnLostMachine(address: string): string {
 
 function describeUnresponsive(service: string, address: string): string {
   return `undermoon-${service} on ${address} does not respond. See "journalctl -u undermoon-${service}" there`;
+}
+
+/** Checks whether a certificate's subject alternative names are exactly these hosts, in this order. */
+export function hasHosts(altNames: string | undefined, hosts: readonly string[]): boolean {
+  return altNames?.replaceAll(/DNS:|IP Address:/g, '') === hosts.join(', ');
 }
 
 export function needsRenewal(pem: string, authority: Certificate, now: number): boolean {

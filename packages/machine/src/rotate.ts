@@ -41,7 +41,7 @@ const PHASES: readonly { readonly goal: string; readonly restart?: 'control' | '
 ];
 const PAYLOAD_KEY = `${ETCD_PREFIX}rotation`;
 /** The services check their files once a second. */
-const RELOAD_MS = 1500;
+export const RELOAD_MS = 1500;
 
 /** Options of `rotateMachine`. It asks for confirmation only if the restart interrupts shards that have no replica. */
 export interface RotateOptions extends ConfirmOptions {

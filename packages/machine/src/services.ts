@@ -8,6 +8,9 @@ import { openMachine, runOnHost, type Machine } from './machine.ts';
 import { getCommand } from './release.ts';
 import type { BackupService } from './state.ts';
 
+/** At boot, the services wait for `syncMachine`. This allows for two control machines that do not respond. */
+const ETCD_WAIT_MS = 5000;
+
 /** Options of `installBackupService`. */
 export interface BackupServiceOptions extends MachineOptions, BackupService {
   /** Switches from another archive, which stays restorable. Default: false. */
@@ -15,8 +18,8 @@ export interface BackupServiceOptions extends MachineOptions, BackupService {
 }
 
 /**
- * Renews the certificates that expire within 31 days, and refreshes the CLI's list of brokers. It restarts nothing and
- * needs no other machine. systemd runs it at boot and every ten minutes.
+ * Renews the certificates that expire within 31 days, which needs no other machine, and fetches the cluster's DNS names
+ * and list of brokers. It restarts nothing. systemd runs it at boot and every ten minutes.
  */
 export function syncMachine(options: MachineOptions = {}): Promise<void> {
   return runOnHost(options, [], async (host) => {
@@ -26,9 +29,10 @@ export function syncMachine(options: MachineOptions = {}): Promise<void> {
     const machine = await openMachine(host, { checksAddress: false });
     await machine.save();
     await machine.reloadRedis();
-    // At boot, etcd is waiting for this command.
-    if (!(await succeeds(host.run('systemctl', 'is-active', 'undermoon-proxy')))) return;
-    if (await succeeds(machine.listMembers())) await machine.save();
+    const isBooting = !(await succeeds(host.run('systemctl', 'is-active', 'undermoon-proxy')));
+    // This machine's etcd is waiting for this command, so a quorum takes two others.
+    if (isBooting && machine.state.controlMachines.length < 3) return;
+    if (await succeeds(machine.listMembers(ETCD_WAIT_MS))) await machine.save();
   });
 }
 

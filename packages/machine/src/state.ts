@@ -66,6 +66,8 @@ export interface MachineState extends Programs {
   readonly size: Size & { readonly threads: number };
   /** The addresses of etcd's voting members, as last seen. */
   readonly controlMachines: readonly string[];
+  /** The cluster's DNS names, as last seen in etcd. */
+  readonly dnsNames?: readonly string[] | undefined;
   /** The members with which this machine's etcd member first started. Absent if it has none. */
   readonly etcdPeers?: readonly string[] | undefined;
   /** etcd may bootstrap a cluster. Cleared after its first start, so that a lost disk cannot lead to a second one. */

@@ -18,7 +18,7 @@ import type { Engine } from '@undermoon/runtime/node';
 import { Agent, request } from 'undici';
 
 import { findRelease, type Release } from './find-release.ts';
-import { fetchPayload, type FetchedPayload } from './join-token.ts';
+import { fetchPayload, shakeHands, type FetchedPayload } from './join-token.ts';
 import { HIDDEN_PATH } from './sandbox.ts';
 
 const ETCD_TIMEOUT_MS = 2000;
@@ -96,6 +96,8 @@ export interface System {
   /** Returns the addresses of all members from etcd's peer port, which needs no quorum. */
   fetchEtcdPeers(peerUrl: string, tls: TlsOptions): Promise<string[]>;
   fetchJoinPayload(token: string): Promise<FetchedPayload>;
+  /** Returns the subject alternative names of a TLS server's certificate, without verifying it. */
+  fetchAltNames(host: string, port: number): Promise<string | undefined>;
   /** Requests `/health` at `host:port`, and rejects unless it succeeds. */
   checkHealth(address: string): Promise<void>;
   /** Sends one command on a new connection, and rejects unless it succeeds. Returns the reply if that is a bulk string. */
@@ -201,6 +203,7 @@ export const localSystem: System = {
     }
   },
   fetchJoinPayload: fetchPayload,
+  fetchAltNames: async (host, port) => (await shakeHands(host, port)).certificate.subjectaltname,
   async checkHealth(address) {
     const signal = AbortSignal.timeout(HEALTH_TIMEOUT_MS);
     const response = await fetch(`http://${address}/health`, { signal });

@@ -47,7 +47,7 @@ ${SUPERVISED}`;
       proxy,
       `${ORDER}\nAfter=${listRedisUnits(state.size.servers).join(' ')}`,
     ),
-    toUnit('sync', 'certificate renewal', sync, 'After=time-sync.target'),
+    toUnit('sync', 'certificate renewal', sync, 'After=time-sync.target network-online.target'),
     { path: `${PATHS.units}/undermoon-sync.timer`, text: timer },
     toUnit('rotate', 'credential rotation', rotate),
     ...renderRebootUnits(cli),

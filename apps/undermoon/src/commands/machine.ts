@@ -42,6 +42,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
       'Needs the release archive, root, systemd, etcd, and Redis or Valkey. The cluster serves at once. Prints the command for the other machines.',
     flags: [
       ADDRESS_FLAG,
+      { name: 'dns-names', value: 'list', doc: 'Names for the certificates, separated by commas' },
       {
         name: 'replicas',
         value: 'n',
@@ -100,6 +101,15 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     flags: [JSON_FLAG],
     examples: ['undermoon machine list'],
     run: runLazily('list'),
+  },
+  {
+    name: 'machine dns',
+    args: [],
+    optional: 'list',
+    summary: "Show or replace the DNS names in every machine's certificate.",
+    flags: [{ name: 'clear', doc: 'Remove all names' }, DRY_RUN_FLAG],
+    examples: ['undermoon machine dns redis.example.com,cache.example.com'],
+    run: runLazily('dns'),
   },
   {
     name: 'machine upgrade',
@@ -176,7 +186,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
   {
     name: 'machine sync',
     args: [],
-    summary: 'Renew certificates that are due. A timer runs this.',
+    summary: 'Renew certificates and fetch DNS names. A timer runs this.',
     flags: [DRY_RUN_FLAG],
     examples: ['undermoon machine sync'],
     isAdvanced: true,

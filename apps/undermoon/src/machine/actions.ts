@@ -62,6 +62,7 @@ export const init: Action = async (invocation, options) => {
     cluster: readClusterName(invocation),
     replicas: readCount(invocation, 'replicas'),
     durability,
+    dnsNames: invocation.text('dns-names')?.split(','),
     sharding: invocation.has('no-sharding') ? false : undefined,
     address: invocation.text('address') ?? undefined,
     maxMemoryBytes: maxmemory === null ? undefined : (parseMemorySize(maxmemory) ?? NaN),
@@ -99,6 +100,14 @@ export const invite: Action = async (invocation) => {
 export const list: Action = async (invocation) => {
   const result = await machine.listMachines();
   return invocation.has('json') ? JSON.stringify(result) : formatMachineList(result);
+};
+
+export const dns: Action = async (invocation, options) => {
+  const dnsNames = invocation.args[0]?.split(',');
+  const clears = invocation.has('clear');
+  if (clears && dnsNames) throw new CommandError('USAGE', 'give either names or --clear');
+  if (clears || dnsNames) await machine.setDnsNames({ ...options, dnsNames: dnsNames ?? [] });
+  return (await machine.listMachines()).dnsNames.join('\n') || 'The cluster has no DNS names.';
 };
 
 export const upgrade: Action = async (invocation, options) => {

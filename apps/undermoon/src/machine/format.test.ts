@@ -6,6 +6,7 @@ import { formatJoinResult, formatMachineList, formatTokenCommand } from './forma
 
 const LIST: MachineList = {
   self: '10.0.0.1',
+  dnsNames: [],
   machines: [],
   cluster: null,
   controlAdvice: null,

@@ -10,6 +10,8 @@ export type Files = ReadonlyMap<string, string>;
 export interface Trust {
   readonly uses?: string | undefined;
   readonly accepts: readonly string[];
+  /** The subject alternative names of the certificate that it uses. */
+  readonly altNames?: string | undefined;
 }
 
 export type Kind = 'ca' | 'etcdCa' | 'controlPassword' | 'redisPassword' | 'brokerToken';
@@ -25,6 +27,7 @@ export function listCertificates(pem = ''): X509Certificate[] {
 export function readTrusts(files: Files): Record<Kind, Trust> {
   const readAuthorities = (caFile: string, certFile: string): Trust => ({
     uses: listCertificates(files.get(certFile))[0]?.issuer,
+    altNames: listCertificates(files.get(certFile))[0]?.subjectAltName,
     accepts: listCertificates(files.get(caFile)).map(({ subject }) => subject),
   });
   const readSecrets = (file: string): Trust => {

@@ -100,7 +100,9 @@ export class FakeEtcd {
         call(undefined, () => {
           const keys = [...this.#entries.keys()].filter((key) => key.startsWith(prefix));
           const entries = keys.map((key) => [key, this.get(key)] as const);
-          return new Map(entries.filter((entry): entry is [string, string] => !!entry[1]));
+          return new Map(
+            entries.filter((entry): entry is [string, string] => entry[1] !== undefined),
+          );
         }),
       put: (key, value) => call(`put ${key}`, () => this.put(key, value)),
       delete: (key) => call(`delete ${key}`, () => void this.#entries.delete(key)),

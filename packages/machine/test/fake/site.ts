@@ -394,6 +394,10 @@ export class Site {
         const payload = unseal<JoinPayload>(token, (await broker.joinPayload()).payload)!;
         return { ...payload, localAddress: machine.address, clockOffsetMs: 0 };
       },
+      fetchAltNames: async (host) => {
+        const proxy = this.machines.get(host)?.services.get('proxy');
+        return (proxy ?? assert.fail('connect ECONNREFUSED')).trusts.ca?.altNames;
+      },
       checkHealth: async (address) => {
         const target = this.machines.get(getAddressHost(address));
         assert.ok(target?.services.has('coordinator'), 'connect ECONNREFUSED');

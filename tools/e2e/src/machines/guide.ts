@@ -14,10 +14,10 @@ export function findUntestedCommands(scripts: readonly string[]): string[] {
     .map((parts) => parts.join(' '));
 }
 
-/** Returns the lines of the first shell block in a section of the machines guide. */
-export function readGuideCommands(heading: string): string[] {
+/** Returns the lines of the first block in this language in a section of the machines guide. */
+export function readGuideCommands(heading: string, language = 'sh'): string[] {
   const [, section = ''] = readFileSync(GUIDE, 'utf8').split(`\n## ${heading}\n`);
-  const block = /```sh\n([^]*?)\n```/.exec(section)?.[1];
+  const block = new RegExp(`\`{3}${language}\n([^]*?)\n\`{3}`).exec(section)?.[1];
   return block?.split('\n') ?? assert.fail(`the guide has no commands under "${heading}"`);
 }
 

@@ -1,5 +1,6 @@
 import { findUntestedCommands } from './guide.ts';
 import { changeAddresses, changeOneAddress, removeOneOfTwo } from './scenarios/advice.ts';
+import { writeThroughBalancer } from './scenarios/balancer.ts';
 import {
   checkPermissions,
   refuseTokens,
@@ -50,6 +51,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   reboot: { run: rebootInTurn },
   grace: { run: exceedGracePeriod },
   shutdown: { run: rebootAll },
+  balancer: { run: writeThroughBalancer, startsEmpty: true },
   'concurrent-joins': { run: joinConcurrently, startsEmpty: true },
   expired: { run: bootWithExpiredCertificates },
   recover: { run: recoverQuorum },

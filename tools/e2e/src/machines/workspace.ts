@@ -8,12 +8,14 @@ import {
   rmSync,
   symlinkSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { machine, tmpdir } from 'node:os';
 import path from 'node:path';
+import { findProgram, findRedisPy } from '@undermoon/testkit';
 
 const ROOT = path.resolve(import.meta.dirname, '../../../..');
 const DEBIAN = path.join(ROOT, '.tools/debian');
 const REDIS8 = path.join(ROOT, '.tools/redis8');
+const HAPROXY = path.join(ROOT, '.tools/haproxy');
 const CGROUP_MOUNTS = ['/sys/fs/cgroup', '/sys/fs/cgroup/unified'];
 
 /** Where the machines have the release archive. */
@@ -43,8 +45,17 @@ interface WorkspaceOptions {
 /** Returns the reason why machines cannot be booted, or `null`. */
 export function findWorkspaceBlocker(): string | null {
   if (findOwnCgroup() === null) return 'cgroup v2 is not mounted';
+  if (findRedisPy() === null) return 'redis-py could not be installed';
+  if (!existsSync(findHaproxy().file)) return 'HAProxy could not be installed';
   const missing = [DEBIAN, REDIS8].find((directory) => !existsSync(directory));
   return missing === undefined ? null : `${missing} could not be installed`;
+}
+
+/** Returns HAProxy, and the environment in which an unpacked one finds its libraries. */
+export function findHaproxy(): { file: string; env: NodeJS.ProcessEnv } {
+  const file =
+    process.env['UNDERMOON_HAPROXY'] ?? findProgram('haproxy') ?? `${HAPROXY}/usr/sbin/haproxy`;
+  return { file, env: { LD_LIBRARY_PATH: `${HAPROXY}/usr/lib/${machine()}-linux-gnu` } };
 }
 
 /** Puts the archive in a layer above Debian, which has no Node.js. Everything is deleted when this process exits. */

@@ -43,6 +43,7 @@ export async function checkDryRuns(site: Site): Promise<void> {
     [member, 'undermoon machine reset --force'],
     [member, 'undermoon machine sync'],
     [member, 'undermoon machine rotate'],
+    [member, 'undermoon machine dns redis.example.com'],
     [member, `undermoon machine backup ${ARCHIVE}`],
   ];
   const describeSite = (): Promise<unknown> =>
