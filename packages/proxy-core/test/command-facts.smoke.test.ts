@@ -23,7 +23,7 @@ import { MULTI_SOURCE_COMMANDS } from '../src/commands/cross-shard/combine-acros
 import { MOVE_COMMANDS } from '../src/commands/cross-shard/move-across.ts';
 import { isPop } from '../src/commands/cross-shard/pop-across.ts';
 import { isStreamRead } from '../src/commands/cross-shard/read-streams.ts';
-import { KEY_SPECS_LUA } from '../src/lua/wrapper.generated.ts';
+import { KEY_SPECS_LUA } from '../src/lua/wrapper/key-specs.generated.ts';
 import { resolveOptions } from '../src/options/options.ts';
 import { PluginHost } from '../src/plugins/plugin-host.ts';
 import { usesStringValues } from '../src/protocol/compressed-arguments.ts';

@@ -1,27 +1,15 @@
-// Generates files from data/ and the Lua files. With --check, writes nothing and fails if a generated file is out of date.
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+// Generates files from data/. With --check, writes nothing and fails if a generated file is out of date.
+import { readFileSync, writeFileSync } from 'node:fs';
 import { readReasons, readRows } from './read-data.mjs';
 import { renderDocs } from './render-docs.mjs';
-import { renderKeySpecs, renderLuaModule } from './render-lua.mjs';
+import { renderKeySpecs } from './render-lua.mjs';
 import { renderTable } from './render-table.mjs';
 
 const ROOT = new URL('../../../', import.meta.url);
-const LUA = 'packages/proxy-core/src/lua/wrapper';
-const KEY_SPECS = 'key-specs.generated.lua';
 const isCheck = process.argv.includes('--check');
 const rows = readRows();
-const luaSources = {
-  ...Object.fromEntries(
-    readdirSync(new URL(LUA, ROOT))
-      .filter((name) => /^[\w-]+\.lua$/.test(name))
-      .toSorted()
-      .map((name) => [name, readIfExists(`${LUA}/${name}`)]),
-  ),
-  [KEY_SPECS]: renderKeySpecs(rows),
-};
 const files = {
-  [`${LUA}/${KEY_SPECS}`]: luaSources[KEY_SPECS],
-  [`${LUA}.generated.ts`]: renderLuaModule(luaSources),
+  'packages/proxy-core/src/lua/wrapper/key-specs.generated.ts': renderKeySpecs(rows),
   'packages/commands/src/command-table.generated.ts': renderTable(rows),
   'docs/reference/commands.md': renderDocs(rows, readReasons()),
 };

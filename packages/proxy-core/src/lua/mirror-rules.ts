@@ -2,7 +2,7 @@
 // client's permissions on its scripts. The gate is the proxy's own authorization of client commands.
 //
 // A strict mirror lacks every command with which a script could pass the server's check although the gate would deny
-// it. A sandbox mirror has those commands, and `wrapper/check-access.lua` checks their arguments.
+// it. A sandbox mirror has those commands, and `wrapper/check-access.ts` checks their arguments.
 import { type AclUser, parseDefinition, type Selector } from '@undermoon/acl';
 import { describeSelector } from '@undermoon/acl/internal';
 import {

@@ -1,4 +1,4 @@
-// The guard (`wrapper/create-guard.lua`) stops a script in database 0 when it uses a key outside its server's slots.
+// The guard (`wrapper/create-guard.ts`) stops a script in database 0 when it uses a key outside its server's slots.
 // This file has what the proxy must know about the guard, and finds the scripts that need none.
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID, lookupCommand, singleKeyIndex } from '@undermoon/commands';

@@ -21,7 +21,7 @@ const CALL_BYTES = 512;
 const RUNNERS_MAX = 64;
 const ORIGIN = /^(undermoon-\w+-)(inline|runner):([\da-f]{40})/;
 
-/** The number of arguments that `wrapper.lua` takes: the slots, the two prefixes and the origin. */
+/** The number of arguments that the wrapper takes: the slots, the two prefixes and the origin. */
 export const WRAPPER_ARGUMENTS = 4;
 
 interface WrapperText {

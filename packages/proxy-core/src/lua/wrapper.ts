@@ -1,4 +1,4 @@
-// Assembles the wrapper from the files in `wrapper/`, which `pnpm codegen` copies into `wrapper.generated.ts`.
+// Assembles the wrapper from the Lua code in `wrapper/`, which `lua-lint.test.ts` checks with selene.
 //
 // The wrapper is Lua code around a client's script. It replaces `redis.call` with a version that checks commands and
 // adds a tenant's prefixes. `parts` selects its features, as a bit set of `PART` in `script-policy.ts`.
@@ -21,9 +21,17 @@ import { listNames } from './script-facts.ts';
 import * as guard from './script-guard.ts';
 import { PART } from './script-policy.ts';
 import { stripCommentsAndStrings } from './script-text.ts';
-import * as lua from './wrapper.generated.ts';
+import { ADD_PREFIX_LUA } from './wrapper/add-prefix.ts';
+import { CHECK_ACCESS_LUA } from './wrapper/check-access.ts';
+import { COMMAND_CHECKS_LUA } from './wrapper/command-checks.ts';
+import { CREATE_GUARD_LUA } from './wrapper/create-guard.ts';
+import { FIND_KEYS_LUA } from './wrapper/find-keys.ts';
+import { KEY_SPECS_LUA } from './wrapper/key-specs.generated.ts';
+import { RUNNER_LUA } from './wrapper/runner.ts';
+import { SANDBOX_LUA } from './wrapper/sandbox.ts';
+import { WRAPPER_LUA } from './wrapper/wrapper.ts';
 
-/** The globals that the wrapper shadows, in the order of the values that `wrapper.lua` and `sandbox.lua` return. */
+/** The globals that the wrapper shadows, in the order of the values that `wrapper/wrapper.ts` and `wrapper/sandbox.ts` return. */
 const API_NAMES = 'redis,server';
 const SANDBOX_NAMES = `${API_NAMES},_G,loadstring,cjson,getmetatable,collectgarbage,load,getfenv,setfenv,debug,newproxy`;
 
@@ -68,9 +76,9 @@ const KEY_COUNTS: ReadonlyMap<string, number> = new Map(
   }),
 );
 
-/** Returns the code of a script that runs the source in its arguments. See `runner.lua`. */
+/** Returns the code of a script that runs the source in its arguments. See `wrapper/runner.ts`. */
 export function buildRunner(parts: number): string {
-  return fillIn(lua.RUNNER_LUA, parts | ANY_COMMAND);
+  return fillIn(RUNNER_LUA, parts | ANY_COMMAND);
 }
 
 /**
@@ -116,21 +124,21 @@ function fillIn(code: string, parts: number): string {
   const include = (file: string, isNeeded = true): string =>
     isNeeded ? `function(...)${fillIn(file, parts)} end` : 'nil';
   const values: Readonly<Record<string, () => string | number | boolean>> = {
-    ADD_PREFIX: () => include(lua.ADD_PREFIX_LUA, has(PART.PREFIX)),
-    CHECK_ACCESS: () => include(lua.CHECK_ACCESS_LUA, has(PART.ACCESS)),
-    COMMAND_CHECKS: () => include(lua.COMMAND_CHECKS_LUA, has(ANY_COMMAND)),
-    CREATE_GUARD: () => include(lua.CREATE_GUARD_LUA, has(PART.GUARD)),
-    CREATE_SANDBOX: () => include(lua.SANDBOX_LUA, has(PART.SANDBOX)),
-    FIND_KEYS: () => include(lua.FIND_KEYS_LUA, has(PART.PREFIX | PART.GUARD) && has(ANY_COMMAND)),
+    ADD_PREFIX: () => include(ADD_PREFIX_LUA, has(PART.PREFIX)),
+    CHECK_ACCESS: () => include(CHECK_ACCESS_LUA, has(PART.ACCESS)),
+    COMMAND_CHECKS: () => include(COMMAND_CHECKS_LUA, has(ANY_COMMAND)),
+    CREATE_GUARD: () => include(CREATE_GUARD_LUA, has(PART.GUARD)),
+    CREATE_SANDBOX: () => include(SANDBOX_LUA, has(PART.SANDBOX)),
+    FIND_KEYS: () => include(FIND_KEYS_LUA, has(PART.PREFIX | PART.GUARD) && has(ANY_COMMAND)),
     HAS_ANY_COMMAND: () => has(ANY_COMMAND),
     HAS_GUARD: () => has(PART.GUARD),
     HAS_PREFIX: () => has(PART.PREFIX),
     HAS_SANDBOX: () => has(PART.SANDBOX),
-    MATCH_KEY_SPECS: () => include(lua.KEY_SPECS_LUA),
+    MATCH_KEY_SPECS: () => include(KEY_SPECS_LUA),
     READS_ALL_KEYS: () => has(PART.READS_ALL_KEYS),
     SHADOWED_NAMES: () => JSON.stringify(getShadowedNames(parts)),
     SLOT_COUNT: () => SLOT_COUNT,
-    WRAPPER: () => include(lua.WRAPPER_LUA),
+    WRAPPER: () => include(WRAPPER_LUA),
   };
   return joinLua(code).replaceAll(/\b[A-Z][A-Z_]+\b/g, (name) =>
     name in STRINGS ? JSON.stringify(STRINGS[name]) : String(values[name]?.() ?? name),

@@ -1,4 +1,4 @@
-# The globals of a Redis script, and the names that ../wrapper.ts fills in.
+# The globals of a Redis script, and the names that src/lua/wrapper.ts fills in.
 base: lua51
 globals:
   redis: { any: true }

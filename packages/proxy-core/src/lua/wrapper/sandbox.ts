@@ -1,9 +1,10 @@
--- Replaces the globals through which a script could reach the server's own redis.call, or change the interpreter that all
--- scripts share. Lua has lexical scope, so it is enough to shadow their names. This relies on read-only globals, which
--- servers have since Redis 7.0.
---
--- Returns the values in the order of `SHADOWED_NAMES`. The remaining names become nil: `load`, `getfenv`, `setfenv`,
--- `debug`, and `newproxy`, whose finalizers would run during later scripts.
+// Replaces the globals through which a script could reach the server's own redis.call, or change the interpreter that all
+// scripts share. Lua has lexical scope, so it is enough to shadow their names. This relies on read-only globals, which
+// servers have since Redis 7.0.
+//
+// Returns the values in the order of `SHADOWED_NAMES`. The remaining names become nil: `load`, `getfenv`, `setfenv`,
+// `debug`, and `newproxy`, whose finalizers would run during later scripts.
+export const SANDBOX_LUA: string = String.raw`
 local calls = ...
 
 local function createView(index)
@@ -68,3 +69,4 @@ function own.collectgarbage(option)
 end
 
 return listValues()
+`;

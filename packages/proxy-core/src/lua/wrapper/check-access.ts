@@ -1,5 +1,6 @@
--- Covers the commands that only the sandbox mirror has, because the server would allow forms of them that the gate
--- denies. `script-gate.test.ts` compares the two. Returns an error reply if the command must not run.
+// Covers the commands that only the sandbox mirror has, because the server would allow forms of them that the gate
+// denies. `script-gate.test.ts` compares the two. Returns an error reply if the command must not run.
+export const CHECK_ACCESS_LUA: string = `
 local base, name, args = ...
 
 -- Reads an argument as the server compares it. 18 bytes are one more than the longest name below.
@@ -58,3 +59,4 @@ elseif not READS_ALL_KEYS then
     or string.find(name, '.', 1, true) and base.pcall('command', 'getkeys', name, unpack(args)).err
   return isKeyless and { err = 'NOPERM this command names no keys, so it needs read access to all keys' }
 end
+`;

@@ -1,14 +1,14 @@
--- Replaces redis.call and redis.pcall for one call of a client's script. `../wrapper.ts` fills in the upper-case names,
--- and the parts that a call does not need are nil.
---
--- The script sees the results as its `redis` and `server`. That is a boundary because a script that passes the word check
--- has no other way to the global table, and any other script also gets `sandbox.lua`.
---
--- This runs on every call, so it only creates a few closures. The parts are created when a command needs them.
-
+// Replaces redis.call and redis.pcall for one call of a client's script. `../wrapper.ts` fills in the upper-case names,
+// and the parts that a call does not need are nil.
+//
+// The script sees the results as its `redis` and `server`. That is a boundary because a script that passes the word check
+// has no other way to the global table, and any other script also gets `sandbox.ts`.
+//
+// This runs on every call, so it only creates a few closures. The parts are created when a command needs them.
+export const WRAPPER_LUA: string = `
 -- The commands that the script names, with the number of leading arguments that are keys: 1, 2, or 0 for all.
 local keyCounts = ...
--- Only the path of `keyCounts` has locals for its functions: each captured local is an allocation.
+-- Only the path of keyCounts has locals for its functions: each captured local is an allocation.
 local type, find = type, string.find
 
 -- The proxy's arguments are hidden from the script.
@@ -17,7 +17,7 @@ local last = #argv
 local slots, prefix, channelPrefix, origin = argv[last - 3], argv[last - 2], argv[last - 1], argv[last]
 argv[last - 3], argv[last - 2], argv[last - 1], argv[last] = nil, nil, nil, nil
 
--- The script can change KEYS, so the guard relies only on these copies. A key that starts with `head` has the same hash
+-- The script can change KEYS, so the guard relies only on these copies. A key that starts with head has the same hash
 -- tag as the first one. Without the guard, any key does.
 local firstKey = KEYS[1]
 local head = not HAS_GUARD and '' or firstKey and string.match(firstKey, '^[^{]*{[^}]+}')
@@ -30,7 +30,7 @@ end
 
 local guard
 
--- Runs a command that is not known to be allowed. `run` is the server's call, pcall or acl_check_cmd.
+-- Runs a command that is not known to be allowed. run is the server's call, pcall or acl_check_cmd.
 local function runChecked(run, command, ...)
   local args, count = { ... }, keyCounts[command]
   local isValid = type(command) == 'string'
@@ -77,7 +77,7 @@ local function runChecked(run, command, ...)
   return reply
 end
 
--- Checks a key that does not start with `head`. After false, the guard decides.
+-- Checks a key that does not start with head. After false, the guard decides.
 local function isLocal(key)
   local hasTag = head and string.match(key, '^[^{]*({[^}]+})') == string.match(head, '{.*')
   return (hasTag or find(slots, ALL_SLOTS, 1, true) == 1) and find(key, RESERVED_KEY_PREFIX, 1, true) ~= 1
@@ -152,3 +152,4 @@ if HAS_SANDBOX then
   return runScript, (CREATE_SANDBOX)(api)
 end
 return runScript, api, api
+`;

@@ -1,4 +1,5 @@
--- The part of the guard for commands that do more than use the keys at fixed positions.
+// The part of the guard for commands that do more than use the keys at fixed positions.
+export const COMMAND_CHECKS_LUA: string = `
 local isOneOf, isReserved, isWholeNode = ...
 local find, try = string.find, redis.pcall
 
@@ -72,3 +73,4 @@ local function runOnKeyspace(command, name, args)
 end
 
 return checkNames, listPatterns, runOnKeyspace
+`;

@@ -1,7 +1,8 @@
--- Adds a tenant's prefixes to the arguments of a command. What keeps the script within the tenant is not this code, but
--- its mirror, which also denies the commands whose keys are unknown here.
---
--- Returns a function that removes the prefix from the keys in the reply, if that has any.
+// Adds a tenant's prefixes to the arguments of a command. What keeps the script within the tenant is not this code, but
+// its mirror, which also denies the commands whose keys are unknown here.
+//
+// Returns a function that removes the prefix from the keys in the reply, if that has any.
+export const ADD_PREFIX_LUA: string = `
 local name, args, keys, prefix, channelPrefix = ...
 
 local function prepend(index, text)
@@ -32,3 +33,4 @@ return string.find(name, '^xread') and function(reply)
   end
   reply.map = reply.map and map
 end
+`;

@@ -1,9 +1,10 @@
--- The guard of database 0. It rejects access to keys outside `slots`, to reserved names and to other databases.
---
--- If a script has no declared keys and its first key is on another server, it aborts without side effects, so that it
--- can be retried there. That error repeats the nonce that may end `slots`, after ' #'.
---
--- The first declared key, if there is one, belongs to this server.
+// The guard of database 0. It rejects access to keys outside `slots`, to reserved names and to other databases.
+//
+// If a script has no declared keys and its first key is on another server, it aborts without side effects, so that it
+// can be retried there. That error repeats the nonce that may end `slots`, after ' #'.
+//
+// The first declared key, if there is one, belongs to this server.
+export const CREATE_GUARD_LUA: string = String.raw`
 local base, slots, firstKey = ...
 local find, try = string.find, base.pcall
 local hasAllSlots, isWholeNode = find(slots, ALL_SLOTS, 1, true) == 1, find(slots, WHOLE_NODE, 1, true)
@@ -109,3 +110,4 @@ return function(command, name, args, keys)
   end
   return (try(command, unpack(args)))
 end
+`;
