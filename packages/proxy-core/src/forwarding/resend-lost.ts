@@ -5,7 +5,6 @@
 // the user of a backend connection.
 import { COMMAND_FLAG, findKeys, hasFlag, KeyPositions, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, RequestScanner } from '@undermoon/resp';
-import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import type { LostUnit } from '../backend/resend-rules.ts';
 import {
   execAbortReply,
@@ -27,7 +26,7 @@ import { prepareScripts } from './prepare-scripts.ts';
 import { checkSlotServed } from './moved-reply.ts';
 import { findReadReplica } from './replica-reads.ts';
 import { findDiscoveredKeys, resolveDiscovered } from '../protocol/discovered-command.ts';
-import { getWholeCommandSlot } from './shard-slots.ts';
+import { getKeySlots, getWholeCommandSlot } from './shard-slots.ts';
 
 /** The connection that will deliver a reply, or the reply itself if it is already known. */
 type ReplyTarget = BackendConnection | Buffer;
@@ -217,11 +216,7 @@ class Router {
       ? findDiscoveredKeys(discovered, bytes, scanner, this.#keys) > 0
       : id >= 0 && findKeys(id, bytes, scanner, this.#keys) > 0;
     if (!hasKeys) return false;
-    const { argStart, argEnd } = scanner;
-    for (let i = 0; i < this.#keys.count; i++) {
-      const index = this.#keys.indexes[i] ?? 0;
-      slots.add(uncheckedKeySlot(bytes, argStart[index] ?? 0, argEnd[index] ?? 0));
-    }
+    for (const slot of getKeySlots({ keys: this.#keys }, scanner, bytes)) slots.add(slot);
     return true;
   }
 }

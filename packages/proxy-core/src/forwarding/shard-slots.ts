@@ -119,7 +119,7 @@ export function maySplitCommands(client: Client): boolean {
 
 /** Returns the slots of the keys in `context.keys`, which are in database 0. */
 export function getKeySlots(
-  { keys }: ProxyContext,
+  { keys }: Pick<ProxyContext, 'keys'>,
   { argStart, argEnd }: RequestScanner,
   bytes: Buffer,
 ): ReadonlySet<number> {
