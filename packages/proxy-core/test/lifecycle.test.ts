@@ -1,4 +1,5 @@
 import { encodeCommand } from '@undermoon/resp';
+import { systemClock } from '@undermoon/runtime/node';
 import { freePort, freePorts, RawClient, startRedis, until } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
@@ -33,6 +34,21 @@ test('replies to received commands before closing; close and destroy are idempot
   fixture.proxy.destroy();
   await fixture.proxy.close();
   await expect(RawClient.connect(fixture.proxy.address)).rejects.toThrow('ECONNREFUSED');
+  await fixture.stop();
+});
+
+test('lets a new connection finish its handshake and first command before closing it', async () => {
+  // Time stands still, so the connection stays new.
+  const fixture = await startFixture(['0-16383'], {
+    clock: { ...systemClock, monotonicMs: () => 1 },
+  });
+  const [old, fresh] = [await fixture.connect(), await fixture.connect()];
+  await Promise.all([old.command('GET', 'k'), fresh.command('HELLO')]);
+  const closed = fixture.proxy.close();
+  await old.closed;
+  await fresh.command('CLIENT', 'SETNAME', 'app');
+  expect(await fresh.command('SET', 'k', '1')).toMatchObject({ value: 'OK' });
+  await Promise.all([fresh.closed, closed]);
   await fixture.stop();
 });
 

@@ -14,7 +14,7 @@ import { findHaproxy } from '../workspace.ts';
 const NAME = 'redis.example.com';
 const SECOND_NAME = 'cache.example.com';
 const PORT = 6379;
-/** A stopping proxy closes connections that have not logged in yet, and redis-py 6 does not retry those. */
+/** The kernel resets the connections that a proxy has not accepted when it closes its port, and redis-py 6 does not retry those. */
 const CUT_OFF_HANDSHAKE = /^redis-py: reconnecting failed ConnectionError(?!.*certificate)/i;
 
 /** redis-py knows only a DNS name, which it verifies. The guide's HAProxy configuration takes it to the machines. */
