@@ -1,5 +1,4 @@
-import { SINGLE_NODE_PORT } from './objects/containers.ts';
-import { REDIS_PORTS } from './shape.ts';
+import { REDIS_PORTS, SINGLE_NODE_PORT } from './shape.ts';
 import { REPLICAS_MAX } from '@undermoon/broker-api/internal';
 import {
   CLIENT_PORTS,

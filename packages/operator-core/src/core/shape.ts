@@ -19,6 +19,9 @@ export interface Layout {
 /** The ports of the Redis servers in a pod of a chunk. */
 export const REDIS_PORTS: readonly number[] = [HOST_PORTS.firstRedis, HOST_PORTS.firstRedis + 1];
 
+/** Where a proxy serves cluster clients from outside Kubernetes. */
+export const SINGLE_NODE_PORT = 6007;
+
 const LAYOUTS: Readonly<Record<Layout['name'], Layout>> = {
   chunks: { name: 'chunks', field: 'chunkNumber', sides: ['a', 'b'], redisPorts: REDIS_PORTS },
   shards: { name: 'shards', field: 'shards', sides: SIDES, redisPorts: [HOST_PORTS.firstRedis] },

@@ -25,9 +25,6 @@ const USER = 1000;
 /** The container port of `/metrics`. The chart's PodMonitor selects it by name. */
 export const METRICS_PORT: Json = { name: 'metrics', containerPort: HOST_PORTS.proxyMetrics };
 
-/** Where a proxy serves cluster clients from outside Kubernetes. */
-export const SINGLE_NODE_PORT = 6007;
-
 /**
  * Restarts a container whose event loop has not run for a minute. It depends on no other process, so a slow Redis
  * server or broker cannot fail it. A process that hangs would not use a grace period.

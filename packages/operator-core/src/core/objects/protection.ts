@@ -2,8 +2,7 @@ import { CLIENT_PORTS, getControlPort, HOST_PORTS } from '@undermoon/cluster-met
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import { buildObject, getObjectNames, getSelector, ownedMeta, type Component } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
-import { getLayout, listStoragePods, type SetSizes } from '../shape.ts';
-import { SINGLE_NODE_PORT } from './containers.ts';
+import { getLayout, listStoragePods, type SetSizes, SINGLE_NODE_PORT } from '../shape.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 

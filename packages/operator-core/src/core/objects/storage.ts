@@ -19,7 +19,7 @@ import {
   type Side,
 } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
-import { getLayout, type SetSizes } from '../shape.ts';
+import { getLayout, type SetSizes, SINGLE_NODE_PORT } from '../shape.ts';
 import {
   buildContainerDefaults,
   buildEnv,
@@ -30,7 +30,6 @@ import {
   LIVENESS_PROBE,
   mergeAffinity,
   METRICS_PORT,
-  SINGLE_NODE_PORT,
 } from './containers.ts';
 import { buildRedisCommand, getSocketPath, SOCKET_DIRECTORY } from './redis-script.ts';
 import { buildSecretVolume, getSecretPath, mountSecrets } from './secrets.ts';
