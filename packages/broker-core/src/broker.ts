@@ -10,6 +10,7 @@ import type { BrokerClient } from '@undermoon/broker-api/client';
 import { toBrokerUrl } from '@undermoon/broker-api/internal';
 import type { FastifyInstance } from 'fastify';
 import { getErrorCode, isInstance, sleep } from '@undermoon/runtime';
+import { toListenHost } from '@undermoon/runtime/node';
 import type { Broker, BrokerEvents } from './api.ts';
 import type { ApplyContext } from './core/state/command.ts';
 import { emptyStore, type StoreState } from './core/state/model.ts';
@@ -232,7 +233,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     // For `localhost`, Fastify opens a server per address, and only the first would apply the TLS mode.
     const isAmbiguous = tls.mode !== 'disabled' && host === 'localhost';
     try {
-      await app.listen({ host: isAmbiguous ? '127.0.0.1' : host, port });
+      await app.listen({ host: isAmbiguous ? '127.0.0.1' : toListenHost(host), port });
     } catch (cause) {
       const message = `cannot listen on ${this.address}: ${getErrorCode(cause)}`;
       throw new BrokerError('LISTEN_FAILED', message, { cause });

@@ -116,7 +116,7 @@ test.each([
 });
 
 test('reports the roles, keys and replication of a shard', async () => {
-  const proxy = await startProxy({ metricsAddress: '0.0.0.0:0' });
+  const proxy = await startProxy({ metricsAddress: '[::]:0' });
   const partner = await startProxy();
   const [master, replica] = [servers[0]!.address, servers[1]!.address];
   const shard = await ManagedShard.start(
@@ -136,7 +136,7 @@ test('reports the roles, keys and replication of a shard', async () => {
     coveredSlots: 16_384,
     hasPassword: false,
     tlsMode: 'disabled',
-    metricsAddress: proxy.metricsAddress?.replace('0.0.0.0', '127.0.0.1'),
+    metricsAddress: proxy.metricsAddress?.replace('[::]', '127.0.0.1'),
     servers: [{ address: master, role: 'master', peer: replica, slotCount: 16_384 }],
   });
   expect(report.servers[0]?.usage).toMatchObject({ evictionPolicy: 'noeviction', save: '' });

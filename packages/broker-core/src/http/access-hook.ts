@@ -188,7 +188,7 @@ function trackReporter({ reporters }: ServerContext, request: FastifyRequest): v
   const value = headers[MASS_FAILURE_HEADER];
   const host = String(headers[FORWARDED_HEADER] ?? getPeerAddress(request));
   reporters.markActive(reporterId, {
-    host: host.replace('::ffff:', ''),
+    host,
     socket: request.raw.socket,
     unreachable: headers[UNREACHABLE_HEADER]?.toString().split(','),
   });

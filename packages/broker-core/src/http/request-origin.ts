@@ -68,5 +68,5 @@ function sign(key: string, { id }: FastifyRequest, address: string): string {
 
 /** Returns the IP address of a request's connection, or `local` for a Unix socket and for `broker.client`. */
 export function getPeerAddress({ raw }: FastifyRequest): string {
-  return raw.socket.remoteAddress ?? 'local';
+  return raw.socket.remoteAddress?.replace(/^::ffff:/, '') ?? 'local';
 }

@@ -1,5 +1,4 @@
-import type { Server } from 'node:http';
-import { once, setMaxListeners } from 'node:events';
+import { setMaxListeners } from 'node:events';
 import {
   type Kind,
   KINDS,
@@ -16,7 +15,7 @@ import {
   rejectUnknownOptions,
   sleep,
 } from '@undermoon/runtime';
-import { createPublicServer, serveMetrics, type MetricsServer } from '@undermoon/runtime/node';
+import { type HttpEndpoint, serveHttp, serveMetrics } from '@undermoon/runtime/node';
 import { buildCrd } from '../core/crd.ts';
 import { getOwnerLabels } from '../core/names.ts';
 import { UNDERMOON } from '../core/resource.ts';
@@ -54,7 +53,7 @@ export interface Operator extends AsyncDisposable {
   readonly metricsAddress: string | null;
   /** Returns the state and the counters that the metrics are based on. */
   stats(): OperatorStats;
-  /** Rejects with the system's error if the port is unavailable, or with LISTEN_FAILED if the metrics port is. */
+  /** Rejects with LISTEN_FAILED if a port is unavailable. */
   listen(): Promise<this>;
   /** Stops reconciling, and resolves once the work in flight has ended. */
   close(): Promise<void>;
@@ -103,7 +102,6 @@ export function createOperator(options: OperatorOptions): Operator {
 
 class OperatorServer implements Operator {
   readonly #options: OperatorOptions;
-  readonly #server: Server;
   readonly #stopped = new AbortController();
   readonly #workers = new Map<string, ClusterWorker>();
   readonly #reconciles = { ok: 0, failed: 0 };
@@ -111,21 +109,16 @@ class OperatorServer implements Operator {
   #watchErrors = 0;
   /** Aborts when leadership is lost. */
   #term = AbortSignal.abort();
-  #metrics: MetricsServer | null = null;
+  #health: HttpEndpoint | null = null;
+  #metrics: HttpEndpoint | null = null;
   #running: Promise<void> = Promise.resolve();
 
   constructor(options: OperatorOptions) {
     this.#options = options;
-    this.#server = createPublicServer((request, response) => {
-      response.statusCode = request.url === '/healthz' || request.url === '/readyz' ? 200 : 404;
-      response.end();
-    });
   }
 
   get address(): string {
-    const bound = this.#server.address();
-    if (bound === null || typeof bound === 'string') return this.#options.address;
-    return `${bound.family === 'IPv6' ? `[${bound.address}]` : bound.address}:${bound.port}`;
+    return this.#health?.address ?? this.#options.address;
   }
 
   get url(): string {
@@ -148,12 +141,8 @@ class OperatorServer implements Operator {
   }
 
   async listen(): Promise<this> {
-    const { address, leaseNamespace, ...rest } = this.#options;
-    const colon = address.lastIndexOf(':');
-    const host = address.slice(0, colon).replace(/^\[|\]$/g, '');
-    this.#server.listen(Number(address.slice(colon + 1)), host);
-    await once(this.#server, 'listening');
-    await this.#serveMetrics();
+    const { leaseNamespace, ...rest } = this.#options;
+    await this.#openPorts();
     const leadership = new Leadership({
       ...rest,
       namespace: leaseNamespace,
@@ -165,7 +154,7 @@ class OperatorServer implements Operator {
 
   async close(): Promise<void> {
     this.destroy();
-    await Promise.all([this.#metrics?.close(), this.#running]);
+    await Promise.all([this.#health?.close(), this.#metrics?.close(), this.#running]);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -174,21 +163,25 @@ class OperatorServer implements Operator {
 
   destroy(): void {
     this.#stopped.abort();
-    this.#server.close();
-    this.#server.closeAllConnections();
+    void this.#health?.close();
     void this.#metrics?.close();
   }
 
-  async #serveMetrics(): Promise<void> {
-    const { metricsAddress: address = null, logger } = this.#options;
-    if (address === null) return;
+  async #openPorts(): Promise<void> {
+    const { address, metricsAddress = null, logger } = this.#options;
     const collect = (): string => formatMetrics(OPERATOR_METRICS, this.stats());
     try {
-      this.#metrics = await serveMetrics({ address, collect, logger });
-    } finally {
-      // The port is unavailable, or the operator was closed while it was being opened.
-      if (this.#metrics === null || this.#stopped.signal.aborted) this.destroy();
+      this.#health = await serveHttp({ address, setting: 'address', logger }, ({ url }, reply) => {
+        reply.writeHead(url === '/healthz' || url === '/readyz' ? 200 : 404).end();
+      });
+      if (metricsAddress !== null)
+        this.#metrics = await serveMetrics({ address: metricsAddress, collect, logger });
+    } catch (error) {
+      this.destroy();
+      throw error;
     }
+    // The operator was closed while the ports were being opened.
+    if (this.#stopped.signal.aborted) this.destroy();
   }
 
   /** Updates the CRD. Helm installs a missing CRD but never upgrades it. */

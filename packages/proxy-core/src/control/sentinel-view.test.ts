@@ -23,9 +23,9 @@ it('spreads clients', () => {
     expect(CLIENTS.filter((peer) => resolve('abc', peer) === proxy).length).toBeGreaterThan(60);
 });
 
-it('ignores the port of a client, and whether the listener is dual-stack', () => {
-  const mapped = CLIENTS.map((peer) => `[::ffff:${peer.replace(':5000', '')}]:6000`);
-  expect(mapped.map((peer) => resolve('abc', peer))).toEqual(
+it('ignores the port of a client', () => {
+  const others = CLIENTS.map((peer) => peer.replace(':5000', ':6000'));
+  expect(others.map((peer) => resolve('abc', peer))).toEqual(
     CLIENTS.map((peer) => resolve('abc', peer)),
   );
 });

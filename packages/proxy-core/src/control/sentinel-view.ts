@@ -1,6 +1,6 @@
 // What a proxy tells Sentinel clients. See docs/decisions/0044-sentinel.md.
 import { hash } from 'node:crypto';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 
 /** Clients are divided into this many groups by their IP address. Those of a group get the same answers. */
 export const CLIENT_GROUPS = 256;
@@ -77,9 +77,7 @@ export function resolveMasters(view: SentinelView, peer: string): readonly Named
 }
 
 function getClientGroup(peer: string): number {
-  // A dual-stack listener reports IPv4 clients in another form.
-  const host = peer.replaceAll(/^\[(?:::ffff:)?|\]?:\d+$/g, '');
-  return hash('sha1', host, 'buffer').readUInt16BE() % CLIENT_GROUPS;
+  return hash('sha1', getAddressHost(peer), 'buffer').readUInt16BE() % CLIENT_GROUPS;
 }
 
 /** Rendezvous hashing of the client's group: all proxies agree, and only the clients of a lost proxy move. */

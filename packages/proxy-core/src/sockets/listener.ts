@@ -5,6 +5,7 @@ import {
   parseNodeAddress,
   getAddressPort,
 } from '@undermoon/cluster-meta';
+import { toListenHost } from '@undermoon/runtime/node';
 import { ProxyError } from '../errors.ts';
 import {
   type AcceptedConnection,
@@ -50,6 +51,7 @@ export class Listener {
    * @throws ProxyError `LISTEN_FAILED`, or `CLOSED` if `close` is called in the meantime.
    */
   async listen(address: NodeAddress, transports: TransportFactory): Promise<NodeAddress> {
+    const host = toListenHost(getAddressHost(address));
     await new Promise<void>((resolve, reject) => {
       const onClosed = (): void => {
         reject(new ProxyError('CLOSED', 'the proxy was closed during startup'));
@@ -65,22 +67,18 @@ export class Listener {
       };
       this.#server.once('error', onFailure);
       this.#server.once('close', onClosed);
-      this.#server.listen(
-        { host: getAddressHost(address), port: getAddressPort(address), backlog: LISTEN_BACKLOG },
-        () => {
-          this.#server.off('error', onFailure);
-          this.#server.off('close', onClosed);
-          this.#server.on('error', this.#onError);
-          transports.acceptFrom(this.#server, this.#onAccepted);
-          resolve(transports.acceptPerTurn(this.#server, ACCEPTS_PER_TURN));
-        },
-      );
+      this.#server.listen({ host, port: getAddressPort(address), backlog: LISTEN_BACKLOG }, () => {
+        this.#server.off('error', onFailure);
+        this.#server.off('close', onClosed);
+        this.#server.on('error', this.#onError);
+        transports.acceptFrom(this.#server, this.#onAccepted);
+        resolve(transports.acceptPerTurn(this.#server, ACCEPTS_PER_TURN));
+      });
     });
     // Keep the configured host, but report the actual port, which the system chooses for port 0.
     const bound = this.#server.address();
     if (bound === null || typeof bound === 'string') return address;
-    const host = address.slice(0, address.lastIndexOf(':'));
-    return parseNodeAddress(`${host}:${bound.port}`) ?? address;
+    return parseNodeAddress(address.replace(/\d+$/, `${bound.port}`)) ?? address;
   }
 
   /** Stops accepting. Existing connections stay open. */

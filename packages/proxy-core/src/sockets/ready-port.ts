@@ -1,6 +1,6 @@
 import { getAddressHost, type NodeAddress, getAddressPort } from '@undermoon/cluster-meta';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
-import { createPublicServer } from '@undermoon/runtime/node';
+import { createPublicServer, toListenHost } from '@undermoon/runtime/node';
 
 const POLL_INTERVAL_MS = 250;
 
@@ -39,7 +39,7 @@ export class ReadyPort {
     const { address, clock, isReady } = this.#options;
     if (isReady() !== this.#server.listening) {
       if (this.#server.listening) this.#server.close().closeAllConnections();
-      else this.#server.listen({ host: getAddressHost(address), port: getAddressPort(address) });
+      else this.#server.listen(getAddressPort(address), toListenHost(getAddressHost(address)));
     }
     this.#cancelTimer = clock.after(POLL_INTERVAL_MS, () => this.#poll());
   }

@@ -3,6 +3,7 @@
 
 import type net from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
+import { joinHostPort } from '@undermoon/cluster-meta';
 import type { Slab } from './slab.ts';
 
 export interface TransportHandler {
@@ -131,8 +132,8 @@ export const LINGER_MS = 1000;
  */
 export const UNKNOWN_PEER = '?:0';
 
-/** Formats an address as Redis does. */
+/** Formats an address as Redis does. A dual-stack listener reports IPv4 clients with the prefix `::ffff:`. */
 export function formatPeer(host: string | undefined, port: number | undefined): string {
   if (host === undefined || port === undefined) return UNKNOWN_PEER;
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+  return joinHostPort(host.replace(/^::ffff:(?=\d+\.)/, ''), port);
 }

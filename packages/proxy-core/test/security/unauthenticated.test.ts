@@ -1,9 +1,10 @@
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
-import { tmpdir } from 'node:os';
+import { networkInterfaces, tmpdir } from 'node:os';
 import path from 'node:path';
 import { text } from 'node:stream/consumers';
+import { getAddressPort, joinHostPort } from '@undermoon/cluster-meta';
 import { systemClock } from '@undermoon/runtime/node';
 import { RawClient } from '@undermoon/testkit';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -59,6 +60,18 @@ describe('protected mode', () => {
   ])('accepts %j', (options) => {
     expect(() => createProxyServer(options)).not.toThrow();
   });
+});
+
+it('listens on [::] with every IP family of the machine, and reports IPv4 clients as such', async () => {
+  const { address } = await start({ address: '[::]:0', ...PASSWORDS });
+  const hasIPv6 = JSON.stringify(networkInterfaces()).includes('"::1"');
+  for (const host of hasIPv6 ? ['127.0.0.1', '::1'] : ['127.0.0.1']) {
+    await using client = await RawClient.connect({ host, port: getAddressPort(address) });
+    await client.command('AUTH', 'client');
+    expect(replyToString(await client.command('CLIENT', 'INFO'))).toContain(
+      ` addr=${joinHostPort(host, '')}`,
+    );
+  }
 });
 
 describe('an unauthenticated client', () => {

@@ -15,6 +15,7 @@ export {
 export { makeFolders } from './make-folders.ts';
 export { systemClock } from './system-clock.ts';
 export { systemRandom } from './system-random.ts';
+export { toListenHost } from './listen-host.ts';
 export { isLoopbackHost } from './loopback.ts';
 export { hasLocalHostHeader, readBearerToken } from './http-headers.ts';
 export { serveHttp } from './serve-http.ts';

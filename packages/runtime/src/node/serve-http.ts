@@ -4,6 +4,7 @@ import { isInstance } from '../realms.ts';
 import type { Logger } from '../logger.ts';
 import { createPublicServer } from './admission.ts';
 import { invalidOption } from './invalid-option.ts';
+import { toListenHost } from './listen-host.ts';
 
 // Longer than the usual scrape intervals, so that Prometheus keeps its connection.
 const IDLE_TIMEOUT_MS = 90_000;
@@ -33,7 +34,7 @@ export async function serveHttp(
   server.keepAliveTimeout = IDLE_TIMEOUT_MS;
   server.timeout = IDLE_TIMEOUT_MS;
   try {
-    await once(server.listen(Number(port), host.replace(/^\[(.*)\]$/, '$1')), 'listening');
+    await once(server.listen(Number(port), toListenHost(host)), 'listening');
   } catch (cause) {
     const reason = isInstance(cause, Error) && 'code' in cause ? cause.code : cause;
     const message = `cannot listen on ${address} (${setting}): ${String(reason)}`;
