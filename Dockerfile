@@ -17,5 +17,6 @@ ENV NODE_ENV=production PATH=/opt/undermoon/node_modules/.bin:/usr/local/sbin:/u
 # Directory for the broker's metadata. Nothing else is written, so the root file system can be read-only.
 RUN install -d -o node -g node /var/lib/undermoon
 WORKDIR /var/lib/undermoon
-USER node
+# The user node. Kubernetes can verify runAsNonRoot only for a numeric ID.
+USER 1000:1000
 CMD ["undermoon", "--help"]

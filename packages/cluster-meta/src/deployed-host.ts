@@ -74,7 +74,7 @@ export interface RedisProfile {
   readonly isPersistent?: boolean;
   /**
    * The `maxmemory` that the replication buffers are sized for. Default: 0, for none, as in `up` and Compose, whose share
-   * of the machine is unknown. The operator stores these sizes in the cluster instead, so that a change replaces no pod.
+   * of the machine is unknown. The operator stores these sizes in the cluster instead, so that a change need not replace pods.
    */
   readonly maxMemoryBytes?: number;
   /** The server's major and minor version, such as 6.2. Parameters that it lacks are left out. Default: the latest. */

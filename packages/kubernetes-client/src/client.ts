@@ -52,8 +52,6 @@ export interface RemoveOptions {
   readonly uid?: string | undefined;
   /** Grace period before the object is deleted. 0 forces immediate deletion. */
   readonly graceSeconds?: number;
-  /** Orphans dependent objects instead of deleting them. Defaults to `false`. */
-  readonly orphanDependents?: boolean;
 }
 
 /** Options for `watch`. */
@@ -196,12 +194,12 @@ class Client implements KubernetesClient {
     kind: Kind,
     name: string,
     namespace?: string,
-    { uid, graceSeconds, orphanDependents = false }: RemoveOptions = {},
+    { uid, graceSeconds }: RemoveOptions = {},
   ): Promise<void> {
     const body = {
       apiVersion: 'v1',
       kind: 'DeleteOptions',
-      propagationPolicy: orphanDependents ? 'Orphan' : 'Background',
+      propagationPolicy: 'Background',
       ...(uid === undefined ? {} : { preconditions: { uid } }),
       ...(graceSeconds === undefined ? {} : { gracePeriodSeconds: graceSeconds }),
     };

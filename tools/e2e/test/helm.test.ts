@@ -56,6 +56,8 @@ const EVERYTHING = {
   affinity: { podAntiAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [] } },
   priorityClassName: 'critical',
   podAnnotations: { team: 'cache' },
+  podLabels: { team: 'cache' },
+  podSecurityContext: { runAsUser: 5 },
   sidecars: [{ name: 'exporter', image: 'registry/exporter:1' }],
   externalAccess: { type: 'LoadBalancer', loadBalancerSourceRanges: ['10.0.0.0/8'] },
   metrics: { allowFrom: [{ podSelector: { matchLabels: { app: 'collector' } } }] },
@@ -127,6 +129,14 @@ it.skipIf(findHelm() === null)(
     expect(text.match(/localhost\/undermoon:\d+\.\d+\.\d+\S*@sha256:abc/g)).toHaveLength(2);
   },
 );
+
+it.skipIf(findHelm() === null)('leaves the user IDs to OpenShift', async () => {
+  const render = (name: string): Promise<string> =>
+    helm('template', chart(name), '--api-versions=security.openshift.io/v1');
+  const text = (await Promise.all(CHARTS.map(render))).join('');
+  expect(text).toContain('podSecurityContext: {}');
+  expect(text).not.toMatch(/(runAsUser|runAsGroup|fsGroup)"?:/);
+});
 
 it.skipIf(findHelm() === null)('installs the alert rules and the dashboard unchanged', async () => {
   const monitoring = {

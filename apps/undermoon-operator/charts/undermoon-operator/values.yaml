@@ -9,8 +9,8 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Number of operator pods. One is elected leader; the others are on standby.
-replicas: 1
+# Number of operator pods, which are spread over the nodes. One is elected leader; the others are on standby.
+replicas: 2
 # Existing namespaces to watch and to grant permissions in. If empty, all namespaces.
 watchNamespaces: []
 logLevel: info
@@ -20,9 +20,13 @@ resources:
   limits: { memory: 200Mi }
 priorityClassName: ''
 podAnnotations: {}
+podLabels: {}
+# Without runAsUser, the pods run as the user that the platform assigns, or else as that of the image, 1000.
+podSecurityContext:
+  runAsNonRoot: true
+  seccompProfile: { type: RuntimeDefault }
 nodeSelector: {}
 tolerations: []
-# If empty, operator pods prefer different nodes.
 affinity: {}
 
 # For the operator and all of its clusters. See docs/operations/monitoring.md.

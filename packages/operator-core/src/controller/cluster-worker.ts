@@ -1,5 +1,4 @@
 import {
-  KINDS,
   type KubernetesClient,
   KubernetesError,
   type KubernetesObject,
@@ -11,6 +10,7 @@ import { parseUndermoon, UNDERMOON, type Undermoon } from '../core/resource.ts';
 import type { OperatorStats } from './metrics.ts';
 import { Reconciler } from './reconciler.ts';
 import { deleteCluster, addFinalizer } from './deletion.ts';
+import { recordEvent } from './events.ts';
 import { ConflictError, FIELD_MANAGER } from './object-sync.ts';
 import { syncScale } from './scale-sync.ts';
 import type { Semaphore } from './semaphore.ts';
@@ -116,7 +116,8 @@ export class ClusterWorker {
     }
     if (resource.isDeleted) {
       this.#isReady = false;
-      return (await deleteCluster(kubernetes, resource, object)) ? null : BUSY_INTERVAL_MS;
+      const isDeleted = await deleteCluster(kubernetes, resource, object, clock.now());
+      return isDeleted ? null : BUSY_INTERVAL_MS;
     }
     await addFinalizer(kubernetes, resource, object);
     try {
@@ -137,26 +138,12 @@ export class ClusterWorker {
     const { phase, message } = status;
     if (resource.status['phase'] === phase) return;
     this.#options.logger.info({ phase, reason: message }, 'cluster phase changed');
-    await this.#recordEvent(resource, status);
-  }
-
-  /** Records the phase change as an Event, which `kubectl describe` shows. */
-  async #recordEvent(resource: Undermoon, { phase, message }: UndermoonStatus): Promise<void> {
-    const { kubernetes, clock } = this.#options;
-    const { name, namespace, uid } = resource;
-    const now = formatTime(clock.now(), 'seconds');
-    await kubernetes.create(KINDS.event, {
-      apiVersion: 'v1',
-      kind: 'Event',
-      metadata: { name: `${name}.${clock.now().toString(16)}`, namespace },
-      involvedObject: { ...UNDERMOON_TYPE, name, namespace, uid },
-      type: phase === 'Degraded' ? 'Warning' : 'Normal',
+    const time = this.#options.clock.now();
+    await recordEvent(this.#options.kubernetes, resource, {
+      id: time.toString(16),
+      time,
       reason: phase,
       message: message === '' ? `The cluster entered phase ${phase}.` : message,
-      source: { component: FIELD_MANAGER },
-      firstTimestamp: now,
-      lastTimestamp: now,
-      count: 1,
     });
   }
 

@@ -116,10 +116,13 @@ const clusterSchemas = (): Schema => ({
     pattern: '^[A-Za-z0-9]([-_A-Za-z0-9]*[A-Za-z0-9])?$',
     'x-kubernetes-validations': [immutableRule('clusterName')],
   }),
-  maxMemory: integerField('maxmemory of each Redis server, in MB. A change restarts no pod.', {
-    minimum: 1,
-    default: 256,
-  }),
+  maxMemory: integerField(
+    'maxmemory of each Redis server, in MB. Its default memory request follows.',
+    {
+      minimum: 1,
+      default: 256,
+    },
+  ),
   maxMemoryPolicy: stringField(
     'Redis maxmemory-policy. Every policy except noeviction deletes keys when memory is full.',
     {
@@ -372,7 +375,7 @@ const placementSchemas = (): Schema => ({
     { enum: ['Required', 'Preferred'], default: 'Required' },
   ),
   resources: objectField(
-    'Resource requests and limits for each container type. The default requests suit a light load, and do not include the data in Redis.',
+    'Resource requests and limits for each container type. CPU and memory each keep their default request unless you set a request or a limit for them.',
     {
       proxy: opaqueField('Resources of each proxy.'),
       redis: opaqueField('Resources of each Redis server.'),
@@ -393,6 +396,10 @@ const podSchemas = (): Schema => ({
   }),
   priorityClassName: nameField('Priority class of all pods.'),
   podAnnotations: stringMapField('Annotations of all pods.'),
+  podLabels: stringMapField("Labels of all pods. They cannot override the operator's own."),
+  podSecurityContext: opaqueField(
+    'Security context of all pods. It replaces the default user and group 1000, so set runAsUser unless the platform assigns one. fsGroup defaults to runAsUser.',
+  ),
   sidecars: arrayField(
     'Additional containers in each storage pod, such as a Redis exporter.',
     opaqueField('A container.'),

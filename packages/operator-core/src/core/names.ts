@@ -65,6 +65,9 @@ export const RESTORE_ANNOTATION = 'undermoon.io/restore';
 /** Annotation of the metadata ConfigMap, with the layout of the data. The cluster chart reads it too. */
 export const LAYOUT_ANNOTATION = 'undermoon.io/layout';
 
+/** Annotation of a storage pod whose whole cluster is being deleted, with the time at which it was set. Its preStop hook reads it. */
+export const SKIP_DRAIN_ANNOTATION = 'undermoon.io/skip-drain';
+
 /** The label of a node that names its zone. */
 export const ZONE_LABEL = 'topology.kubernetes.io/zone';
 

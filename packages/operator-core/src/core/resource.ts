@@ -103,20 +103,13 @@ export interface UndermoonSpec {
   readonly users: readonly UserSpec[];
   readonly backup?: BackupSpec | undefined;
   readonly restore?: RestoreSpec | undefined;
-  /** Additional settings for each component, by setting key. */
-  readonly settings: Readonly<
-    Partial<
-      Record<
-        Exclude<ContainerType, 'redis' | 'backup'>,
-        Readonly<Record<string, string>> | undefined
-      >
-    >
-  >;
+  /** Additional settings for `proxy`, `broker` and `coordinator`, by setting key. */
+  readonly settings: Readonly<Record<string, Readonly<Record<string, string>>>>;
   /** Additional command-line arguments for the Redis servers. */
   readonly redisArgs: readonly string[];
   /** Kubernetes resource requests and limits for each container type. */
   readonly resources: Readonly<
-    Partial<Record<ContainerType, Readonly<Record<string, unknown>> | undefined>>
+    Partial<Record<ContainerType, Partial<Record<'requests' | 'limits', object | undefined>>>>
   >;
   readonly nodeSelector: Readonly<Record<string, string>>;
   readonly tolerations: readonly Readonly<Record<string, unknown>>[];
@@ -128,6 +121,9 @@ export interface UndermoonSpec {
   };
   readonly priorityClassName?: string | undefined;
   readonly podAnnotations: Readonly<Record<string, string>>;
+  readonly podLabels: Readonly<Record<string, string>>;
+  /** A Kubernetes `PodSecurityContext` for all pods. It replaces the default user and group. */
+  readonly podSecurityContext?: Readonly<Record<string, unknown>> | undefined;
   /** Additional Kubernetes containers in each storage pod. */
   readonly sidecars: readonly Readonly<Record<string, unknown>>[];
   /** Exposes the standalone port outside Kubernetes. */
@@ -220,22 +216,13 @@ const specSchema: z.ZodType<UndermoonSpec> = z.object({
       settings: z.boolean().optional(),
     })
     .optional(),
-  settings: z
-    .object({
-      proxy: stringMapSchema.optional(),
-      broker: stringMapSchema.optional(),
-      coordinator: stringMapSchema.optional(),
-    })
-    .default({}),
+  settings: z.record(z.string(), stringMapSchema).default({}),
   redisArgs: z.array(z.string()).default([]),
   resources: z
-    .object({
-      proxy: recordSchema.optional(),
-      redis: recordSchema.optional(),
-      broker: recordSchema.optional(),
-      coordinator: recordSchema.optional(),
-      backup: recordSchema.optional(),
-    })
+    .partialRecord(
+      z.enum(['proxy', 'redis', 'broker', 'coordinator', 'backup']),
+      z.looseObject({ requests: recordSchema.optional(), limits: recordSchema.optional() }),
+    )
     .default({}),
   nodeSelector: stringMapSchema.default({}),
   tolerations: z.array(recordSchema).default([]),
@@ -248,6 +235,8 @@ const specSchema: z.ZodType<UndermoonSpec> = z.object({
     .default({}),
   priorityClassName: z.string().optional(),
   podAnnotations: stringMapSchema.default({}),
+  podLabels: stringMapSchema.default({}),
+  podSecurityContext: recordSchema.optional(),
   sidecars: z.array(recordSchema).default([]),
   externalAccess: z
     .object({

@@ -1,5 +1,8 @@
 {{- $name := include "cluster.name" . -}}
 {{- $spec := mergeOverwrite (dict "clusterName" (.Release.Name | trunc 31 | trimSuffix "-")) .Values.cluster -}}
+{{- with include "cluster.podSecurityContext" . -}}
+  {{- $_ := set $spec "podSecurityContext" (fromJson .) -}}
+{{- end -}}
 {{- $hasShards := or (hasKey $spec "shards") (hasKey $spec "replicasPerShard") -}}
 {{- if and $hasShards $spec.chunkNumber -}}
   {{- fail "Set either cluster.chunkNumber, or cluster.shards and cluster.replicasPerShard." -}}

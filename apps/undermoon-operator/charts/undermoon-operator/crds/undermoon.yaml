@@ -100,7 +100,7 @@
                   "maxMemory": {
                     "type": "integer",
                     "format": "int32",
-                    "description": "maxmemory of each Redis server, in MB. A change restarts no pod.",
+                    "description": "maxmemory of each Redis server, in MB. Its default memory request follows.",
                     "minimum": 1,
                     "default": 256
                   },
@@ -453,7 +453,7 @@
                   },
                   "resources": {
                     "type": "object",
-                    "description": "Resource requests and limits for each container type. The default requests suit a light load, and do not include the data in Redis.",
+                    "description": "Resource requests and limits for each container type. CPU and memory each keep their default request unless you set a request or a limit for them.",
                     "properties": {
                       "proxy": {
                         "type": "object",
@@ -530,6 +530,18 @@
                     "additionalProperties": {
                       "type": "string"
                     }
+                  },
+                  "podLabels": {
+                    "type": "object",
+                    "description": "Labels of all pods. They cannot override the operator's own.",
+                    "additionalProperties": {
+                      "type": "string"
+                    }
+                  },
+                  "podSecurityContext": {
+                    "type": "object",
+                    "description": "Security context of all pods. It replaces the default user and group 1000, so set runAsUser unless the platform assigns one. fsGroup defaults to runAsUser.",
+                    "x-kubernetes-preserve-unknown-fields": true
                   },
                   "sidecars": {
                     "type": "array",

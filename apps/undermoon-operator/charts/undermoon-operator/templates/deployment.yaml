@@ -11,7 +11,7 @@ spec:
     matchLabels: {{- include "operator.labels" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "operator.labels" . | nindent 8 }}
+      labels: {{- merge (include "operator.labels" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -21,11 +21,7 @@ spec:
       {{- end }}
       serviceAccountName: {{ $name }}
       terminationGracePeriodSeconds: 10
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        seccompProfile: { type: RuntimeDefault }
+      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -35,8 +31,8 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [undermoon-operator]
           env:
-            - { name: UNDERMOON_ADDRESS, value: '0.0.0.0:8080' }
-            - { name: UNDERMOON_METRICS_ADDRESS, value: '0.0.0.0:9299' }
+            - { name: UNDERMOON_ADDRESS, value: '[::]:8080' }
+            - { name: UNDERMOON_METRICS_ADDRESS, value: '[::]:9299' }
             - { name: UNDERMOON_NAMESPACE, value: {{ join "," .Values.watchNamespaces | quote }} }
             - { name: UNDERMOON_IMAGE, value: {{ include "operator.image" . | quote }} }
             - { name: UNDERMOON_LEASE_NAMESPACE, value: {{ .Release.Namespace | quote }} }
@@ -55,18 +51,23 @@ spec:
       {{- with .Values.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      tolerations:
+        {{- range list "not-ready" "unreachable" }}
+        - { key: node.kubernetes.io/{{ . }}, operator: Exists, effect: NoExecute, tolerationSeconds: 15 }
+        {{- end }}
+        {{- with .Values.tolerations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       {{- with .Values.affinity }}
       affinity: {{- toYaml . | nindent 8 }}
-      {{- else }}
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: {{- include "operator.labels" . | nindent 20 }}
       {{- end }}
+      # The standby must not be lost with the leader. They share a node only if no other accepts them.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
+          labelSelector:
+            matchLabels: {{- include "operator.labels" . | nindent 14 }}
+          # Pods that a rollout is about to remove must not count.
+          matchLabelKeys: [pod-template-hash]

@@ -1,5 +1,5 @@
 import { HOST_PORTS } from '@undermoon/cluster-meta';
-import type { ContainerType, Undermoon } from '../resource.ts';
+import type { ContainerType, Undermoon, UndermoonSpec } from '../resource.ts';
 import { buildTlsVariables } from './secrets.ts';
 
 type Json = Readonly<Record<string, unknown>>;
@@ -9,18 +9,21 @@ type Variables = Readonly<Record<string, string | Json>>;
 
 /**
  * On a busy node, a container gets CPU time in proportion to its request. With too little, proxies miss lease renewals
- * and replicas lag. docs/reference/kubernetes.md has the measurements. The memory of Redis does not cover its data.
+ * and replicas lag. docs/reference/kubernetes.md has the measurements. Redis requests memory for its data on top.
  */
-const DEFAULT_REQUESTS: Readonly<Record<ContainerType, Json>> = {
-  proxy: { cpu: '150m', memory: '160Mi' },
-  redis: { cpu: '100m', memory: '64Mi' },
-  broker: { cpu: '100m', memory: '128Mi' },
-  coordinator: { cpu: '100m', memory: '128Mi' },
-  backup: { cpu: '100m', memory: '128Mi' },
+const DEFAULT_REQUESTS: Readonly<Record<ContainerType, { cpu: string; memoryMiB: number }>> = {
+  proxy: { cpu: '150m', memoryMiB: 160 },
+  redis: { cpu: '100m', memoryMiB: 64 },
+  broker: { cpu: '100m', memoryMiB: 288 },
+  coordinator: { cpu: '100m', memoryMiB: 128 },
+  backup: { cpu: '100m', memoryMiB: 128 },
 };
 
-/** All containers run as the user of the undermoon image. The Redis images work with any user. */
-const USER = 1000;
+/** Leaves room for what `maxmemory` does not count: fragmentation, and the buffers and copied pages of a full sync. */
+const REQUEST_PER_MAX_MEMORY = 1.25;
+
+/** The user of the undermoon image. The Redis images would run as root, and both work with any user. */
+const DEFAULT_USER: Json = { runAsUser: 1000, runAsGroup: 1000 };
 
 /** The container port of `/metrics`. The chart's PodMonitor selects it by name. */
 export const METRICS_PORT: Json = { name: 'metrics', containerPort: HOST_PORTS.proxyMetrics };
@@ -39,14 +42,15 @@ export const LIVENESS_PROBE: Json = {
 
 /** Builds the pod spec fields shared by all components. */
 export function buildPodDefaults({ spec }: Undermoon): Json {
+  const { podSecurityContext = DEFAULT_USER } = spec;
   return {
     securityContext: {
       runAsNonRoot: true,
-      runAsUser: USER,
-      runAsGroup: USER,
-      fsGroup: USER,
+      // Only this group can read the Secrets and write to the volumes. A platform that assigns the user also assigns it.
+      fsGroup: podSecurityContext['runAsUser'],
       fsGroupChangePolicy: 'OnRootMismatch',
       seccompProfile: { type: 'RuntimeDefault' },
+      ...podSecurityContext,
     },
     enableServiceLinks: false,
     ...omitEmpty({
@@ -58,9 +62,9 @@ export function buildPodDefaults({ spec }: Undermoon): Json {
   };
 }
 
-/** Builds the metadata of a pod template. */
+/** Builds the metadata of a pod template. `spec.podLabels` cannot override the `labels` that select the pod. */
 export const buildPodMetadata = ({ spec }: Undermoon, labels: Json): Json => ({
-  labels,
+  labels: { ...spec.podLabels, ...labels },
   ...omitEmpty({ annotations: spec.podAnnotations }),
 });
 
@@ -94,8 +98,22 @@ export function buildContainerDefaults({ spec }: Undermoon, part: ContainerType)
       readOnlyRootFilesystem: true,
       capabilities: { drop: ['ALL'] },
     },
-    resources: spec.resources[part] ?? { requests: DEFAULT_REQUESTS[part] },
+    resources: buildResources(spec, part),
   };
+}
+
+/**
+ * Adds the default request of each resource for which the spec has neither a request nor a limit. A default could
+ * exceed a limit, which Kubernetes rejects. Without one, Kubernetes requests the limit.
+ */
+function buildResources({ resources, maxMemory }: UndermoonSpec, part: ContainerType): Json {
+  const { requests, limits = {} } = resources[part] ?? {};
+  const { cpu, memoryMiB } = DEFAULT_REQUESTS[part];
+  const size = memoryMiB + (part === 'redis' ? Math.ceil(maxMemory * REQUEST_PER_MAX_MEMORY) : 0);
+  // The API server stores this form. Any other would look like a difference in every pass.
+  const memory = size % 1024 === 0 ? `${size / 1024}Gi` : `${size}Mi`;
+  const defaults = Object.entries({ cpu, memory }).filter(([name]) => !(name in limits));
+  return { ...resources[part], requests: { ...Object.fromEntries(defaults), ...requests } };
 }
 
 /** Builds a container's `env` list. Entries in `spec.settings` override `variables`. */
@@ -123,8 +141,8 @@ export const fieldRef = (fieldPath: string): Json => ({
   fieldRef: { apiVersion: 'v1', fieldPath },
 });
 
-/** Returns the address for listening on all IPv4 interfaces. */
-export const wildcardAddress = (port: number): string => `0.0.0.0:${port}`;
+/** Returns the address for listening on all interfaces, with IPv4 and, if the node has it, IPv6. */
+export const wildcardAddress = (port: number): string => `[::]:${port}`;
 
 function omitEmpty(fields: Readonly<Record<string, object>>): Json {
   return Object.fromEntries(

@@ -76,6 +76,7 @@ test("adds pod settings to the operator's own", () => {
 test('opens the standalone port, and exposes it only with external access', () => {
   const objects = build({});
   expect(objects['Service um']).toMatchObject({
+    ipFamilyPolicy: 'PreferDualStack',
     ports: [{ port: 5299 }, { port: 6002 }, { port: 6003 }, { port: 6004 }, { port: 6005 }],
   });
   expect(objects['Service um-external']).toBeUndefined();
@@ -84,7 +85,7 @@ test('opens the standalone port, and exposes it only with external access', () =
     ports: [{ targetPort: 'standalone' }],
   });
   expect(JSON.stringify(objects['StatefulSet um-a'])).toMatch(
-    /0\.0\.0\.0:6002.*"standalone","containerPort":6002/,
+    /\[::\]:6002.*"standalone","containerPort":6002/,
   );
   expect(JSON.stringify(objects['StatefulSet um-a'])).toMatch(
     /SENTINEL_ADDRESS[^}]*:6003.*READER_ADDRESS[^}]*:6004.*"sentinel","containerPort":6003.*"reader","containerPort":6004/,
@@ -119,7 +120,7 @@ test('opens the metrics port of every pod, and only that port, to Prometheus', (
   const objects = build({});
   for (const name of ['StatefulSet um-a', 'StatefulSet um-broker', 'Deployment um-coordinator']) {
     expect(JSON.stringify(objects[name])).toMatch(
-      /METRICS_ADDRESS","value":"0\.0\.0\.0:9299".*"metrics","containerPort":9299/,
+      /METRICS_ADDRESS","value":"\[::\]:9299".*"metrics","containerPort":9299/,
     );
   }
   const ports = [{ protocol: 'TCP', port: 9299 }];
@@ -182,8 +183,50 @@ test('does not replace other pods when a backup is added', () => {
   expect(build({ backup: ARCHIVE })).toMatchObject(build({}));
 });
 
-test('replaces no pod when the memory settings change', () => {
-  expect(build({ maxMemory: 4096, maxMemoryPolicy: 'allkeys-lru' })).toEqual(build({}));
+test.each([
+  [{}, { requests: { cpu: '100m', memory: '1Gi' } }],
+  [{ requests: { memory: '320Mi' } }, { requests: { cpu: '100m', memory: '320Mi' } }],
+  [{ requests: { cpu: 2 } }, { requests: { cpu: 2, memory: '1Gi' } }],
+  [{ limits: { cpu: '50m' } }, { requests: { memory: '1Gi' }, limits: { cpu: '50m' } }],
+])('completes the resources %j of Redis from the defaults and maxMemory', (redis, resources) => {
+  const set = build({ maxMemory: 768, resources: { redis } })['StatefulSet um-a'];
+  expect(set).toHaveProperty('template.spec.initContainers.0.resources', resources);
+});
+
+test.each(['requests', 'limits'])('maxMemory replaces no pod if Redis has memory %s', (field) => {
+  const resources = { redis: { [field]: { memory: '8Gi' } } };
+  const changed = { resources, maxMemory: 4096, maxMemoryPolicy: 'allkeys-lru' };
+  expect(build(changed)).toEqual(build({ resources }));
+});
+
+test.each([
+  [undefined, { runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000 }],
+  [{ runAsUser: 5 }, { runAsUser: 5, fsGroup: 5 }],
+  [
+    { runAsUser: 5, fsGroup: 6 },
+    { runAsUser: 5, fsGroup: 6 },
+  ],
+  [{}, {}],
+])('gives every pod its labels and the security context %j', (podSecurityContext, ids) => {
+  const podLabels = { team: 'cache', 'app.kubernetes.io/instance': 'other' };
+  const objects = build(
+    { podSecurityContext, podLabels, backup: ARCHIVE, restore: ARCHIVE },
+    { stage: 'Pending', isRestoring: true, createsJob: true, hasArchiver: true },
+  );
+  const workloads = Object.keys(objects).filter((name) =>
+    /^(StatefulSet|Deployment|Job)/.test(name),
+  );
+  expect(workloads).toHaveLength(6);
+  for (const name of workloads) {
+    const labels = { team: 'cache', 'app.kubernetes.io/instance': 'um' };
+    expect(objects[name]).toMatchObject({ template: { metadata: { labels } } });
+    expect(objects[name]).toHaveProperty('template.spec.securityContext', {
+      ...ids,
+      runAsNonRoot: true,
+      fsGroupChangePolicy: 'OnRootMismatch',
+      seccompProfile: { type: 'RuntimeDefault' },
+    });
+  }
 });
 
 test('restores with the modules of the cluster, and without client Services', () => {

@@ -14,6 +14,7 @@ import {
   ownedMeta,
   proxyHost,
   serviceHost,
+  SKIP_DRAIN_ANNOTATION,
   storageSetName,
   ZONE_LABEL,
   type Side,
@@ -46,6 +47,9 @@ const MAX_MEMORY_ANNOTATION = 'undermoon.io/max-memory';
 const EXTERNAL_PORT = 6379;
 const REDIS_SECRETS_VOLUME = 'redis-secrets';
 const SOCKET_VOLUME = 'sockets';
+const POD_MOUNT = { name: 'pod-info', mountPath: '/etc/undermoon/pod' };
+/** Clients can use every IP family that the Kubernetes cluster has. */
+const DUAL_STACK = { ipFamilyPolicy: 'PreferDualStack' };
 
 /** Builds the storage StatefulSets and their headless Service. */
 export function buildStorageObjects(resource: Undermoon, sizes: SetSizes): KubernetesObject[] {
@@ -69,7 +73,7 @@ function buildProxyService(resource: Undermoon, name: string, fields: Json): Kub
     ...CLIENT_PORTS.map((kind) => ({ name: kind, port: HOST_PORTS[kind], targetPort: kind })),
   ];
   return buildObject('v1', 'Service', ownedMeta(resource, name, 'storage'), {
-    spec: { ...fields, selector: getSelector(resource, 'storage'), ports },
+    spec: { ...fields, ...DUAL_STACK, selector: getSelector(resource, 'storage'), ports },
   });
 }
 
@@ -92,7 +96,7 @@ function buildExternalService(resource: Undermoon): KubernetesObject[] {
   const selector = getSelector(resource, 'storage');
   return [
     buildObject('v1', 'Service', meta, {
-      spec: { type, selector, ports, loadBalancerSourceRanges },
+      spec: { type, ...DUAL_STACK, selector, ports, loadBalancerSourceRanges },
     }),
   ];
 }
@@ -137,6 +141,7 @@ function claimTemplate({ spec }: Undermoon): Json {
 
 function podSpec(resource: Undermoon): Json {
   const { persistence } = resource.spec;
+  const skipDrain = fieldRef(`metadata.annotations['${SKIP_DRAIN_ANNOTATION}']`);
   return {
     ...buildPodDefaults(resource),
     automountServiceAccountToken: false,
@@ -156,6 +161,7 @@ function podSpec(resource: Undermoon): Json {
       ]),
       buildSecretVolume(resource, ['redis-password'], REDIS_SECRETS_VOLUME),
       { name: SOCKET_VOLUME, emptyDir: { medium: 'Memory' } },
+      { name: POD_MOUNT.name, downwardAPI: { items: [{ path: 'skip-drain', ...skipDrain }] } },
       ...(persistence.enabled ? [] : [{ name: DATA_VOLUME, emptyDir: {} }]),
     ],
   };
@@ -224,6 +230,7 @@ function proxyContainer(resource: Undermoon): Json {
     volumeMounts: [
       mountSecrets(),
       { name: SOCKET_VOLUME, mountPath: SOCKET_DIRECTORY, readOnly: true },
+      POD_MOUNT,
     ],
     ports: [
       { name: 'redis', containerPort: port },
@@ -255,7 +262,7 @@ function proxyContainer(resource: Undermoon): Json {
 
 // Kubernetes does not expand variables in hook commands, so the command runs in a shell.
 const drainCommand = (port: number): string =>
-  `exec undermoon proxy drain "\${UNDERMOON_ANNOUNCE_ADDRESS%:*}:${port}" --wait ${DRAIN_SECONDS}`;
+  `[ -s ${POD_MOUNT.mountPath}/skip-drain ] || exec undermoon proxy drain "\${UNDERMOON_ANNOUNCE_ADDRESS%:*}:${port}" --wait ${DRAIN_SECONDS}`;
 
 /** Returns the `maxMemory` (in MB) of the spec that a StatefulSet was built from, or `null` if it runs no Redis. */
 export function readMaxMemory({ metadata }: KubernetesObject): number | null {
