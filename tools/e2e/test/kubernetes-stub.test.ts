@@ -9,6 +9,7 @@ const SHORT = [
   'invalid specs are rejected',
   'objects of others',
   'metadata is restored',
+  'each failover becomes one event',
   'brokers and coordinators start',
   'users are reconciled',
 ];

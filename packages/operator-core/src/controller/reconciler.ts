@@ -52,6 +52,7 @@ import { listManagedUsers } from '../core/plan/users.ts';
 import { checkVolumes, planVolumes } from '../core/plan/volumes.ts';
 import type { Undermoon } from '../core/resource.ts';
 import { getLayout } from '../core/shape.ts';
+import { FailoverEvents } from './events.ts';
 import { LocationSync } from './location-sync.ts';
 import {
   applyClaims,
@@ -84,11 +85,12 @@ export interface ReconcileResult {
   readonly hasActed: boolean;
 }
 
-/** Reconciles one cluster. The only state kept between passes is the broker client. */
+/** Reconciles one cluster. Between passes, it keeps only the broker client and what saves requests. */
 export class Reconciler {
   readonly #kubernetes: KubernetesClient;
   readonly #logger: Logger;
   readonly #locations = new LocationSync();
+  readonly #failovers = new FailoverEvents();
   #broker: { readonly settings: string; readonly client: BrokerClient } | null = null;
 
   constructor(kubernetes: KubernetesClient, logger: Logger) {
@@ -99,6 +101,8 @@ export class Reconciler {
   /** Runs one reconcile pass. Rejects with `KubernetesError` if an API request fails, or with `ConflictError`. */
   async run(resource: Undermoon, now: number): Promise<ReconcileResult> {
     const { state: initial, owned, secrets } = await this.#observe(resource, now);
+    if (this.#broker !== null && initial.store !== null)
+      await this.#failovers.run(this.#kubernetes, this.#broker.client, initial, this.#logger);
     const layoutChange = findLayoutChange(initial, owned.all);
     if (layoutChange !== null) throw new ConflictError(layoutChange);
     const backup = planBackup(initial, owned.all, secrets);

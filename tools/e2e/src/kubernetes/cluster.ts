@@ -135,6 +135,18 @@ export class TestedCluster {
     return message ?? '';
   }
 
+  /** Lists the messages of the resource's Events with this reason. */
+  async listEvents(reason: string): Promise<readonly string[]> {
+    const { items } = await this.#target.kubernetes.list(KINDS.event, {
+      namespace: this.namespace,
+    });
+    return items
+      .filter(
+        (event) => event['reason'] === reason && event.metadata.name.startsWith(`${this.name}.`),
+      )
+      .map((event) => String(event['message']));
+  }
+
   /** Connects with the admin token. Pass the CA if the cluster has TLS. */
   async connectToBroker(ca?: string): Promise<BrokerClient> {
     const serverName = `${this.name}-broker.${this.namespace}.svc.cluster.local`;

@@ -104,7 +104,7 @@ export function computeStatus(
   const { resource } = state;
   const members = listMembers(state);
   const cluster = findCluster(state);
-  const ready = members.filter(({ pod }) => pod.isReady).length;
+  const ready = members.filter((member) => isUp(state, member)).length;
   const layout = getLayout(resource);
   const shape = state.store === null ? getRecordedShape(resource) : getCurrentShape(state);
   const found = summarize(state, actions);
@@ -179,15 +179,14 @@ function checkRedundancy(state: ObservedState): Finding {
   return { type: 'ControlPlaneRedundant', is: problem === null, phase, message: problem ?? '' };
 }
 
-/**
- * Checks whether all slots are served, that is, every pod that hosts masters is ready and not reported as down. Without broker metadata, all
- * pods must be ready.
- */
+/** The broker learns of a dead node within seconds, whereas Kubernetes calls its pods ready for most of a minute. */
+const isUp = ({ store }: ObservedState, { pod, address }: Member): boolean =>
+  pod.isReady && !store?.failures.has(address) && !store?.failedProxies.has(address);
+
+/** Checks whether all slots are served, that is, every pod that hosts masters is up. Without broker metadata, all pods must be. */
 function isServing(state: ObservedState): boolean {
   const shards = findCluster(state)?.shards ?? [];
-  const ready = listMembers(state).filter(
-    ({ pod, address }) => pod.isReady && state.store?.failures.has(address) !== true,
-  );
+  const ready = listMembers(state).filter((member) => isUp(state, member));
   if (state.store === null) {
     return (
       wasCreated(state) && ready.length >= Math.max(1, countPods(getRecordedShape(state.resource)))
@@ -236,8 +235,12 @@ function describeProblem(state: ObservedState, pod: ObservedPod): string {
   return `pod ${pod.name}: ${pod.problem}${choice}`;
 }
 
-const describeUnready = (pod: ObservedPod | undefined): string =>
-  `${pod?.isWaitingForSidecar === true ? 'a sidecar of ' : ''}${pod?.name ?? 'a storage pod'} is not ${pod?.isReady ? 'in sync' : 'ready'}`;
+function describeUnready(state: ObservedState, member: Member | undefined): string {
+  if (member === undefined) return 'a storage pod is not ready';
+  const { name, isReady, isWaitingForSidecar } = member.pod;
+  if (!isReady) return `${isWaitingForSidecar ? 'a sidecar of ' : ''}${name} is not ready`;
+  return `${name} is ${isUp(state, member) ? 'not in sync' : 'reported as down'}`;
+}
 
 /** A restore is over once clients can log in again. */
 const isRestoring = ({ resource }: ObservedState, { backup, users }: ReconcileActions): boolean =>
@@ -285,9 +288,9 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
     return { phase: 'Scaling', message: `${describeScaling(state, cluster)}${held}${errorSuffix}` };
   }
   const unready =
-    members.find(({ pod }) => !pod.isReady) ?? members.find(({ isInSync }) => !isInSync);
+    members.find((member) => !isUp(state, member)) ?? members.find(({ isInSync }) => !isInSync);
   if (outdated.length > 0) {
-    const message = `outdated pods remaining: ${outdated.length}${unready === undefined ? held : `; ${describeUnready(unready.pod)}`}`;
+    const message = `outdated pods remaining: ${outdated.length}${unready === undefined ? held : `; ${describeUnready(state, unready)}`}`;
     return { phase: 'Upgrading', message: `${message}${errorSuffix}` };
   }
   const replaced = state.sets.find(({ isUpdated }) => !isUpdated);
@@ -296,7 +299,7 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
     return { phase: 'Upgrading', message: `updating ${what}${errorSuffix}` };
   }
   if (unready !== undefined || members.length < countPods(getShape(resource))) {
-    return { phase: 'Degraded', message: `${describeUnready(unready?.pod)}${errorSuffix}` };
+    return { phase: 'Degraded', message: `${describeUnready(state, unready)}${errorSuffix}` };
   }
   if (!hasRedisSettings(state))
     return { phase: 'Upgrading', message: `updating Redis settings${errorSuffix}` };

@@ -501,3 +501,13 @@ describe('restore', () => {
     expect(restored?.message).toMatch(/delete the Job um-restore; restore: wrong key$/);
   });
 });
+
+test('does not count a ready pod whose proxy the broker has given up', () => {
+  const store = createStore({ chunks: 1, known: TWO, failed: ['um-b-0'] });
+  const status = getStatus(createState({ resource: createResource(1, { phase: 'Ready' }), store }));
+  expect(status).toMatchObject({
+    phase: 'Degraded',
+    readyPods: '1/2',
+    message: 'um-b-0 is reported as down',
+  });
+});

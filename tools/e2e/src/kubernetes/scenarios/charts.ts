@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { findHelm } from '@undermoon/testkit';
+import { findHelm, until } from '@undermoon/testkit';
 import { Applications } from '../applications.ts';
 import { TestedCluster } from '../cluster.ts';
 import { CLUSTER_ADDRESS } from '../external-clients.ts';
@@ -12,6 +12,9 @@ import { createArchiveClaim, createKey, FIRST, untilArchived } from './backup.ts
 
 const STEP_MS = 420_000;
 const EXTERNAL = `cluster.externalAccess.type=NodePort,cluster.externalAccess.clusterAddress=${CLUSTER_ADDRESS}`;
+/** As on OpenShift: a user without a passwd entry, in the group 0. */
+const USER = 'podSecurityContext.runAsUser=1000660000';
+const DEMO = `cluster.tls.secretName=demo-tls,cluster.${USER}`;
 const CHARTS = fileURLToPath(
   new URL('../../../../../apps/undermoon-operator/charts/', import.meta.url),
 );
@@ -54,11 +57,8 @@ class Guide {
     const cluster = this.#cluster;
     const ca = await cluster.issueCertificate('demo-tls');
     await this.#step('install', async () => {
-      await this.#install('operator', `watchNamespaces={${this.namespace}}`);
-      await this.#install(
-        'demo',
-        `cluster.tls.secretName=demo-tls,cluster.deletionPolicy=Delete,${EXTERNAL}`,
-      );
+      await this.#install('operator', `watchNamespaces={${this.namespace}},${USER}`);
+      await this.#install('demo', `${DEMO},${EXTERNAL}`);
       await cluster.untilReady(STEP_MS);
     });
     const password = await cluster.readCredential('password');
@@ -70,14 +70,18 @@ class Guide {
     await this.#upgrade();
     await this.#scale();
     await this.#drainNode();
-    await this.#loseNode();
+    await this.#loseNode(ca);
     await this.#backUp(ca);
+    await this.#reinstall(ca);
     await load.verify(cluster, ca);
     await this.#helm('uninstall demo --wait');
 
     const copy = new TestedCluster(this.#target, this.namespace, 'copy', {});
     await this.#step('restore into two chunks', async () => {
-      await this.#install('copy', `cluster.chunkNumber=2,${formatArchive('restore')}`);
+      await this.#install(
+        'copy',
+        `cluster.chunkNumber=2,cluster.${USER},${formatArchive('restore')}`,
+      );
       await copy.untilReady(STEP_MS);
     });
     const count = await load.verify(copy);
@@ -129,19 +133,47 @@ class Guide {
     });
   }
 
-  async #loseNode(): Promise<void> {
+  async #loseNode(ca: string): Promise<void> {
     const { nodeSwitch } = this.#target;
-    const { node } = await this.#cluster.pod('demo-a-1');
-    assert(node !== null && nodeSwitch !== null);
-    await this.#step('lose a node', () => nodeSwitch.off(node), { isPlanned: false });
+    const cluster = this.#cluster;
+    const holder = await this.kubectl(
+      'get lease undermoon-operator -o jsonpath={.spec.holderIdentity}',
+    );
+    const node = await this.kubectl(
+      `get pod ${holder.replace(/-\d+$/, '')} -o jsonpath={.spec.nodeName}`,
+    );
+    const lost = (await cluster.pods('storage')).filter((pod) => pod.node === node);
+    assert(lost[0] !== undefined && nodeSwitch !== null, `${node} has no storage pod`);
+    // Make sure that the node has a master.
+    const { name } = lost[0];
+    const partner = cluster.proxyIn(name.replace(/-[ab]-/, name.includes('-a-') ? '-b-' : '-a-'));
+    for (const action of [`drain ${partner} --wait 60`, `undrain ${partner}`])
+      await this.kubectl(`exec ${name} -c proxy -- undermoon proxy ${action}`);
+    await cluster.untilReady(STEP_MS);
+    await using broker = await cluster.connectToBroker(ca);
+    const loseNode = async (): Promise<void> => {
+      await nodeSwitch.off(node);
+      const expected = `${6 - lost.length}/6`;
+      await cluster.untilStatus(
+        'the standby operator reports the lost pods',
+        STEP_MS,
+        ({ phase, readyPods }) => phase === 'Degraded' && readyPods === expected,
+      );
+      const isRecorded = async (): Promise<boolean> => {
+        const { events } = await broker.events({ limit: 1000 });
+        const failovers = events.filter(({ kind }) => kind === 'failover');
+        const recorded = await cluster.listEvents('Failover');
+        return recorded.length === failovers.length && recorded.join().includes(`master ${name}.`);
+      };
+      await until('each failover has an event', isRecorded, {
+        timeoutMs: STEP_MS,
+        intervalMs: 500,
+      });
+    };
+    await this.#step("lose the operator's node", loseNode, { isPlanned: false });
     await this.#step('the node returns', async () => {
       await nodeSwitch.on(node);
-      // The status can still be the one from before the failure.
-      await this.kubectl(
-        'wait pod/demo-a-1 --for=jsonpath={.status.containerStatuses[0].restartCount}=1 --timeout=5m',
-      );
-      await this.kubectl('wait pod/demo-a-1 --for=condition=Ready --timeout=5m');
-      await this.#cluster.untilReady(STEP_MS);
+      await cluster.untilReady(STEP_MS);
     });
   }
 
@@ -156,6 +188,19 @@ class Guide {
     await this.#load?.[Symbol.asyncDispose]();
     this.#load = null;
     await untilArchived(broker, FIRST.location);
+  }
+
+  async #reinstall(ca: string): Promise<void> {
+    const since = Date.now();
+    await this.#step('reinstall', async () => {
+      await this.#helm('uninstall demo --wait');
+      await this.#install('demo', `${DEMO},cluster.deletionPolicy=Delete`);
+      await this.#cluster.untilReady(STEP_MS);
+    });
+    await using broker = await this.#cluster.connectToBroker(ca);
+    const { events } = await broker.events({ since });
+    const losses = events.filter(({ kind }) => kind === 'master-restarted' || kind === 'failover');
+    this.#report(losses.map(({ message }) => message));
   }
 
   /** A step whose replaced pods must resume with a partial sync. */
@@ -202,7 +247,7 @@ class Guide {
 
   async #run(program: string, line: string): Promise<string> {
     const flags = ['--kubeconfig', this.#target.kubeconfig ?? '', '--namespace', this.namespace];
-    const args = [...line.split(' '), ...flags];
+    const args = [...flags, ...line.split(' ')];
     return (await promisify(execFile)(program, args, { cwd: CHARTS })).stdout;
   }
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
+import { toClusterName } from '@undermoon/admin/internal';
 import { HOST_PORTS } from '@undermoon/cluster-meta';
 import {
   type Kind,
@@ -234,6 +235,11 @@ export const OBJECTS: readonly Scenario[] = [
         throw new Error('the restored cluster has a different size');
       await removeAll(scene, cluster);
     },
+  },
+  {
+    name: 'each failover becomes one event, and a deletion stops the brokers first',
+    needs: STUB,
+    run: checkFailoverEventsAndDeletion,
   },
   {
     name: 'brokers and coordinators start on a single node and are separated when a second joins',
@@ -541,4 +547,44 @@ function endingAfterWrite(kubernetes: KubernetesClient, ended: AbortController):
     remove: (kind, name, namespace, options) =>
       once(kind, () => kubernetes.remove(kind, name, namespace, options)),
   };
+}
+
+async function checkFailoverEventsAndDeletion(scene: Scene): Promise<void> {
+  const cluster = scene.cluster('failing', { deletionPolicy: 'Delete', [scene.sizeField]: 2 });
+  await cluster.apply();
+  await cluster.untilReady(STEP_MS);
+  await using broker = await cluster.connectToBroker();
+  const failOver = async (ordinal: number): Promise<void> => {
+    const name = toClusterName(cluster.name);
+    const masters = (await broker.cluster(name))?.nodes.filter(({ role }) => role === 'master');
+    const master = masters?.find(({ address }) => address.includes(`-${ordinal}.`));
+    await broker.failover(master?.proxyAddress ?? '', { isForced: true });
+  };
+  const untilEvents = (count: number): Promise<unknown> =>
+    until(
+      `there are ${count} events`,
+      async () => (await cluster.listEvents('Failover')).length === count,
+      { timeoutMs: STEP_MS },
+    );
+  await failOver(0);
+  await untilEvents(1);
+  await scene.operator.stop();
+  await failOver(1);
+  await scene.operator.start();
+  await untilEvents(2);
+  const [first = '', second = ''] = await cluster.listEvents('Failover');
+  assert.match(first, /^Shard \d: .* replica failing-.-0\S+ replaced master failing-.-0/);
+  assert.match(second, /^Shard \d: .* replica failing-.-1\S+ replaced master failing-.-1/);
+
+  const { store } = scene.target.stub ?? assert.fail();
+  const find = (name: string): string =>
+    JSON.stringify(store.get({ plural: 'pods', namespace: scene.namespace, name }));
+  const seen = new Set<string>();
+  const stopListening = store.listen(() => {
+    const pod = find('failing-a-0');
+    if (pod.includes('deletionTimestamp'))
+      seen.add(`${pod.includes('"undermoon.io/skip-drain":')} ${find('failing-broker-0')}`);
+  });
+  await removeAll(scene, cluster).finally(stopListening);
+  assert.deepEqual([...seen], ['true null'], 'the pod must skip its drain, after the brokers');
 }

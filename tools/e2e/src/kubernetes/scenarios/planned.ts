@@ -43,14 +43,14 @@ export const PLANNED: readonly Scenario[] = [
     },
   },
   {
-    name: 'a rolling upgrade of Redis needs no full sync, and maxMemory alone replaces no pod',
+    name: 'a rolling upgrade of Redis needs no full sync, and maxMemory replaces no pod that has a memory request',
     needs: NEEDS,
     run: async (scene) => {
       const cluster = await scene.shared();
       return underLoad(cluster, 'no errors', async () => {
         await cluster.apply({
           maxMemory: 80,
-          resources: { redis: { requests: { cpu: '100m', memory: '80Mi' } } },
+          resources: { redis: { requests: { memory: '80Mi' } } },
         });
         await cluster.untilReady(STEP_MS);
         const pods = await cluster.pods('storage');
