@@ -70,7 +70,7 @@ describe.skipIf(findKubernetes() === null)(
         'at least one replica',
       ],
       [{ clusterName: 'not a name' }, 'clusterName'],
-      [{ clusterName: 'demo', port: 7001 }, 'reserved for internal use'],
+      [{ clusterName: 'demo', port: 7001 }, 'used by the pods themselves'],
       [{ clusterName: 'demo', redisArgs: ['--appendonly', 'no'] }, 'use maxMemory'],
       [{}, 'clusterName'],
     ])('the API server rejects %o', async (spec, message) => {
