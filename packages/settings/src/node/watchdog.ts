@@ -26,5 +26,6 @@ export function startWatchdog(name: string, timeoutMs: number, logger: Logger): 
   child.on('error', (error) => logger.error({ error }, 'cannot start the watchdog'));
   // A supervisor may stop the watchdog before this process.
   child.stdin.on('error', () => undefined);
-  setInterval(() => child.stdin.write('\n'), waitMs);
+  // Several per wait, because `read` can discard a line that arrives just as it times out.
+  setInterval(() => child.stdin.write('\n'), waitMs / 3);
 }

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { findUntestedCommands } from './guide.ts';
 import { changeAddresses, changeOneAddress, removeOneOfTwo } from './scenarios/advice.ts';
 import { writeThroughBalancer } from './scenarios/balancer.ts';
@@ -69,6 +70,15 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
 
 export const SCENARIO_NAMES: readonly string[] = Object.keys(SCENARIOS);
 
+/** A watchdog must kill only what a scenario has frozen, and that scenario leaves no machines. */
+async function expectNoKills({ machines }: Site): Promise<void> {
+  for (const machine of machines)
+    assert.doesNotMatch(
+      await machine.run("journalctl -u 'undermoon-*' | grep hangs || true"),
+      /killing/,
+    );
+}
+
 /** Runs the named scenarios, with new machines after a failure. Returns the failures and the missed targets. */
 export async function runScenarios(
   workspace: Workspace,
@@ -85,6 +95,7 @@ export async function runScenarios(
       else if (site.machines.length === 0) await site.setUp(await site.bootThree());
       await run(site);
       if (site.machines.length > 0) await site.waitUntilHealthy();
+      await expectNoKills(site);
       console.info(`  ok in ${Math.round((performance.now() - startedAt) / 1000)} s`);
     } catch (error) {
       console.error(error);

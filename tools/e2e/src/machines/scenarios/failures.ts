@@ -56,6 +56,8 @@ export async function freezeProcesses(site: Site): Promise<void> {
       intervalMs: 2000,
     });
   });
+  // Flap damping would keep masters off this machine in the next scenario.
+  await site.clear();
 }
 
 /** Takes the whole replacement delay. Without a spare, the cluster stays degraded afterwards. */
