@@ -4,6 +4,7 @@ import {
   drainedProxies,
   findStopBlocker,
   listProxiesToCheckForDrain,
+  listProxiesToCheckForStop,
 } from '../core/operations/drain-ops.ts';
 import { addProxy } from '../core/operations/proxy-ops.ts';
 import { readdressProxy } from '../core/operations/readdress-proxy.ts';
@@ -117,7 +118,8 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
   async stopBlocker(context, { params: { address } }) {
     const { runner, options, recovery } = context;
     if (!runner.state.proxies.has(address)) return UNREGISTERED;
-    const statuses = await collectStatuses([address], options.proxyGateway.fetchStatus);
+    const proxies = listProxiesToCheckForStop(runner.state, address);
+    const statuses = await collectStatuses(proxies, options.proxyGateway.fetchStatus);
     if (recovery.differences !== null)
       return err('ROLES_DIFFER', 'the proxies have newer metadata than this broker');
     const blocker = findStopBlocker(runner.state, address, statuses, context.applyContext());

@@ -1,4 +1,5 @@
 import { metaStoreSchema, metaStoreToJson } from '@undermoon/broker-api';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
 import { storeWithShards, syncReplicas } from '../../../test/shard-fixture.ts';
 import {
@@ -13,6 +14,7 @@ import {
   storeWithCluster,
 } from '../../../test/store-fixture.ts';
 import type { StoreCommand } from '../state/command.ts';
+import type { BackendStatus } from '../state/proxy-status.ts';
 import { findStopBlocker } from './drain-ops.ts';
 
 const undrain = (n: number): StoreCommand => ({ kind: 'undrain', address: proxyAt(n) });
@@ -158,6 +160,8 @@ test.each([
   { after: 'in sync', status: { mayBeMaster: true }, reason: 'demoting' },
   { after: 'in sync', status: { master: null }, reason: 'demoting' },
   { after: 'in sync', status: null, reason: 'demoting' },
+  { after: 'in sync', master: null, reason: 'last-replica' },
+  { after: 'in sync', master: { isUp: false }, reason: 'last-replica' },
   { after: 'in sync', down: 1, status: null, reason: undefined },
   { after: 'in sync', reason: undefined },
   { after: 'undrained', reason: 'not-drained' },
@@ -168,7 +172,9 @@ test.each([
     if (name === row.after) break;
   }
   if (row.down) store.must({ kind: 'report-failure', address: proxyAt(row.down), reporterId: 'c' });
-  const statuses = buildStatuses(store.state, () => (row.status === undefined ? {} : row.status));
+  const getStatus = (proxy: NodeAddress, change: Partial<BackendStatus> | null = {}) =>
+    buildStatuses(store.state, () => change).filter((status) => status.proxy === proxy);
+  const statuses = [...getStatus(proxyAt(1), row.status), ...getStatus(proxyAt(2), row.master)];
   const blocker = findStopBlocker(store.state, proxyAt(1), statuses, store.context);
   expect(blocker?.reason).toBe(row.reason);
 });

@@ -158,7 +158,7 @@ function findDrainBlocker(promotion: Promotion, statuses: readonly ProxyStatus[]
 /**
  * Says why the host of a proxy must keep running, or returns `null`. `demoting` comes last, because callers may give up
  * on it.
- * @param statuses Has the proxy's own status, fetched for this decision.
+ * @param statuses Those of `listProxiesToCheckForStop`, fetched for this decision.
  */
 export function findStopBlocker(
   state: StoreState,
@@ -169,7 +169,10 @@ export function findStopBlocker(
   const member = findMember(state, address);
   const shards = member?.shards ?? [];
   const mastered = shards.find(({ masterProxy }) => masterProxy === address);
-  if (mastered) return { reason: 'has-masters', message: `${mastered.master} is a master` };
+  if (mastered) {
+    const message = `${mastered.master} is still a master, or its switchover was reversed. Run "undermoon status", and drain it again`;
+    return { reason: 'has-masters', message };
+  }
   if (state.proxies.get(address)?.isDrained !== true)
     return { reason: 'not-drained', message: `proxy ${address} is not drained` };
   // In a cluster without replicas, a former master grants a lease until it has left its shard.
@@ -179,11 +182,17 @@ export function findStopBlocker(
     return { reason: 'taking-over', message };
   }
   const own = shards.flatMap(({ replicas }) => replicas.filter(({ proxy }) => proxy === address));
-  for (const { master, replicas, sync } of shards) {
-    const others = replicas.filter(({ proxy }) => proxy !== address);
-    const behind = others.find(({ proxy }) => !isDown(state, proxy, context));
-    const last = sync.inSync.length === 1 ? sync.inSync[0]?.node : null;
-    if (behind && own.some((each) => each.address === last)) {
+  for (const { master, masterProxy, replicas, sync } of shards) {
+    if (!sync.inSync.some(({ node }) => own.some((each) => each.address === node))) continue;
+    const isMasterUp = findBackendStatus(statuses, masterProxy, master)?.isUp === true;
+    if (!isMasterUp && !isDown(state, address, context)) {
+      const message = `${address} is drained, but has a replica of ${master}, which is not known to be up. Keep it running, and run "undermoon status"`;
+      return { reason: 'last-replica', message };
+    }
+    const behind = replicas.find(
+      ({ proxy }) => proxy !== address && !isDown(state, proxy, context),
+    );
+    if (behind && sync.inSync.length === 1) {
       const message = `${address} is drained, but has the only replica of ${master} that is in sync. Keep it running until ${behind.address} has caught up`;
       return { reason: 'last-replica', message };
     }
@@ -196,6 +205,11 @@ export function findStopBlocker(
   });
   if (demoting === undefined) return null;
   return { reason: 'demoting', message: `${demoting.address} may still run as a master` };
+}
+
+/** Lists a proxy and those with the masters of its shards. */
+export function listProxiesToCheckForStop(state: StoreState, address: NodeAddress): NodeAddress[] {
+  return [address, ...(findMember(state, address)?.shards ?? []).map((one) => one.masterProxy)];
 }
 
 /** Starts to move the masters to free servers. The drain succeeds once the proxy has none left. */
