@@ -95,7 +95,10 @@ watch() {
   while before=$(progress) && sleep 30 2>/dev/null; do
     is_stuck && readlink "/proc/$pid"/fd/* | grep -q '\.aof$' || continue
     timeout 30 "$cli" -s "$socket" PING 2>/dev/null
-    (($? == 124)) && is_stuck && echo 'the server hangs; killing it' >&2 && kill -KILL "$pid"
+    (($? == 124)) && is_stuck || continue
+    # The log may be what the server waits for.
+    echo 'the server hangs; killing it' >&2 &
+    sleep 0.1 && kill -KILL "$pid"
   done
 }
 

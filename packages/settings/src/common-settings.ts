@@ -37,7 +37,7 @@ export const COMMON_SETTINGS: {
     min: 0,
     max: 3_600_000,
     unit: 'milliseconds',
-    doc: 'Kills the process if it hangs for this long, so that its supervisor restarts it. 0 turns that off. Needs Bash, and has no effect on the first process of a container.',
+    doc: 'Kills the process if it hangs for this long (at least 5000), so that its supervisor restarts it. 0 turns that off. Needs Bash, and has no effect on the first process of a container.',
   },
 };
 

@@ -150,7 +150,7 @@ async function freezeHost(project: ComposeProject, load: Load): Promise<void> {
     for (const [service, text] of Object.entries(programs)) {
       // The images have no pkill.
       const script = `for p in /proc/[0-9]*; do
-        case $(readlink $p/exe)$(tr -d "\\0" <$p/cmdline) in */node*${text}*|*-servervalkey*${text}*) kill -STOP \${p#/proc/};; esac
+        if [[ $(readlink $p/exe) =~ (node|-server)$ ]] && grep -qa ${text} $p/cmdline; then kill -STOP \${p#/proc/}; fi
       done`;
       await project.exec(`${service}-b`, `bash -c '${script}'`);
     }
