@@ -65,13 +65,15 @@ test('serves failures without a leader, and problems while the storage hangs', a
   expect((await ask('GET', routePath('problems'))).status).toBe(200);
 });
 
-test('stops counting recorded pods that have failed, although the record stays', async () => {
+test('reports recorded pods that have failed as down, although the record stays', async () => {
   const recorded = (['broker', 'coordinator'] as const).flatMap((kind) =>
     [1, 10].map((n) => ({ kind, name: `${kind}-${n}`, host: `node-${n}`, isUp: true })),
   );
   const { client, time } = await startFollower({ kind: 'self' }, recorded);
   const listNames = async () =>
-    (await client.call('members')).controlPlane?.members.map(({ name }) => name);
+    (await client.call('members')).controlPlane?.members.flatMap(({ name, isUp }) =>
+      isUp ? name : [],
+    );
   const report = (name: string, unreachable: readonly string[]) => {
     const error = { kind: 'unreachable', message: 'timeout' } as const;
     const links = unreachable.map((pod) => ({

@@ -156,6 +156,7 @@ export function createState(more: Partial<ObservedState>): ObservedState {
     secretProblem: null,
     creationFailure: null,
     memory: null,
+    problems: [],
     store: createStore({ chunks: 1, known: TWO }),
     ...more,
   };

@@ -53,7 +53,7 @@ const etcdSecuritySchema: z.ZodType<EtcdSecurity> = wireObject({
 });
 
 const controlPlaneSchema = wireObject({
-  /** Empty with the HTTP storage. With Kubernetes, only the ready pods that still respond, whose `host` is their node. */
+  /** Empty with the HTTP storage. With Kubernetes, only the ready pods, whose `host` is their node. */
   members: controlMembersSchema,
   /** The fewest coordinators that can fail over a proxy. */
   failureQuorum: z.int(),

@@ -50,7 +50,7 @@ export const BROKER_HANDLERS: RouteHandlers<'broker'> = {
     const store = isShared(storage) ? storage.members : undefined;
     const recorded = isShared(storage) ? storage.recordedMembers : undefined;
     const members =
-      memberWatch.members ?? (await store?.load()) ?? links.selectRunning(recorded ?? []);
+      memberWatch.members ?? (await store?.load()) ?? links.checkRecorded(recorded ?? []);
     const usesSpares = !runner.state.enableOrderedProxy;
     const etcd = store?.security ?? null;
     return ok({

@@ -149,17 +149,18 @@ export class LinkSurvey {
    * Checks the pods that the operator has recorded, because it may have failed with them. A coordinator must have sent a
    * current report, and a broker must be reachable for one of those.
    */
-  selectRunning(recorded: readonly ControlMember[]): readonly ControlMember[] {
+  checkRecorded(recorded: readonly ControlMember[]): readonly ControlMember[] {
     const since = this.#options.clock.monotonicMs() - REPORT_TTL_MS;
     if (this.#createdAt > since) return recorded;
     const reports = [...this.#reports.values()].flatMap(({ report, at }) =>
       at > since ? report : [],
     );
-    return recorded.filter(({ kind, name }) => {
+    const isUp = ({ kind, name }: ControlMember): boolean => {
       if (kind === 'coordinator') return reports.some((report) => report.name === name);
       const isBroken = ({ address }: BrokenLink): boolean => address.startsWith(`${name}.`);
       return reports.length === 0 || reports.some(({ links }) => !links.some(isBroken));
-    });
+    };
+    return recorded.map((member) => ({ ...member, isUp: isUp(member) }));
   }
 
   /** Returns the current report of a coordinator, or an empty one. */

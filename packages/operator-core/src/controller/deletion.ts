@@ -94,7 +94,9 @@ async function stopPods(
   const isEarly = isManaged || (keepsData && now - markedAt < ANNOTATION_DELAY_MS);
   const options = keepsData ? {} : { graceSeconds: DISCARD_GRACE_SECONDS };
   for (const kind of [KINDS.statefulSet, KINDS.deployment, KINDS.job, KINDS.pod]) {
-    for (const { metadata } of select(kind, isEarly ? CONTROL : [...CONTROL, ...DATA]))
+    // The ReplicaSet of the coordinators would replace a deleted pod.
+    const components = [...(kind === KINDS.pod ? [] : CONTROL), ...(isEarly ? [] : DATA)];
+    for (const { metadata } of select(kind, components))
       await kubernetes.remove(kind, metadata.name, metadata.namespace, options);
   }
   return !isEarly && select(KINDS.pod, DATA).length === 0;

@@ -201,6 +201,7 @@ export class Reconciler {
       ),
       availableNodes: [],
       secretProblem: findSecretProblem(resource, secrets),
+      problems: (store && (await this.#ask((one) => one.call('problems')))?.problems) ?? [],
       memory: null,
     };
     const memory = isShrinking(state) ? await this.#fetchMemory(resource) : null;
@@ -283,8 +284,13 @@ export class Reconciler {
 
   async #fetchMemory({ spec }: Undermoon): Promise<ClusterMemory | null> {
     const name = parseClusterName(spec.clusterName);
+    return name === null ? null : this.#ask((broker) => broker.clusterMemory(name));
+  }
+
+  /** Returns `null` if the brokers do not answer. */
+  async #ask<T>(request: (broker: BrokerClient) => Promise<T>): Promise<T | null> {
     try {
-      return name === null ? null : ((await this.#broker?.client.clusterMemory(name)) ?? null);
+      return this.#broker && (await request(this.#broker.client));
     } catch (error) {
       if (!(error instanceof BrokerClientError)) throw error;
       return null;

@@ -27,6 +27,17 @@ const integerField = (description: string, extra: Schema): Schema => ({
   description,
   ...extra,
 });
+const settingsField = (component: string): Schema => ({
+  ...stringMapField(`Settings for undermoon-${component}.`),
+  'x-kubernetes-validations': [
+    {
+      rule: "!('metrics_address' in self) && !('ready_address' in self)",
+      message:
+        'metrics_address and ready_address cannot be set, because the probes use their ports',
+    },
+  ],
+});
+
 const stringMapField = (description: string): Schema => ({
   type: 'object',
   description,
@@ -305,9 +316,9 @@ const programSchemas = (): Schema => ({
   settings: objectField(
     'Additional settings for each component, by the keys in docs/reference/configuration.md.',
     {
-      proxy: stringMapField('Settings for undermoon-proxy.'),
-      broker: stringMapField('Settings for undermoon-broker.'),
-      coordinator: stringMapField('Settings for undermoon-coordinator.'),
+      proxy: settingsField('proxy'),
+      broker: settingsField('broker'),
+      coordinator: settingsField('coordinator'),
     },
   ),
   redisArgs: {

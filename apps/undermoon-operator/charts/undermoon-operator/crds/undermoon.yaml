@@ -561,21 +561,39 @@
                         "description": "Settings for undermoon-proxy.",
                         "additionalProperties": {
                           "type": "string"
-                        }
+                        },
+                        "x-kubernetes-validations": [
+                          {
+                            "rule": "!('metrics_address' in self) && !('ready_address' in self)",
+                            "message": "metrics_address and ready_address cannot be set, because the probes use their ports"
+                          }
+                        ]
                       },
                       "broker": {
                         "type": "object",
                         "description": "Settings for undermoon-broker.",
                         "additionalProperties": {
                           "type": "string"
-                        }
+                        },
+                        "x-kubernetes-validations": [
+                          {
+                            "rule": "!('metrics_address' in self) && !('ready_address' in self)",
+                            "message": "metrics_address and ready_address cannot be set, because the probes use their ports"
+                          }
+                        ]
                       },
                       "coordinator": {
                         "type": "object",
                         "description": "Settings for undermoon-coordinator.",
                         "additionalProperties": {
                           "type": "string"
-                        }
+                        },
+                        "x-kubernetes-validations": [
+                          {
+                            "rule": "!('metrics_address' in self) && !('ready_address' in self)",
+                            "message": "metrics_address and ready_address cannot be set, because the probes use their ports"
+                          }
+                        ]
                       }
                     }
                   },

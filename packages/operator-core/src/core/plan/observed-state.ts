@@ -1,4 +1,4 @@
-import type { ClusterMemory, MetaStore } from '@undermoon/broker-api';
+import type { ClusterMemory, MetaStore, ReportedProblem } from '@undermoon/broker-api';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import * as z from 'zod';
 import { readMaxMemory } from '../objects/storage.ts';
@@ -81,6 +81,8 @@ export interface ObservedState {
   readonly creationFailure: string | null;
   /** Broker metadata, fetched before the pods were listed, or `null` if no broker responded. */
   readonly store: MetaStore | null;
+  /** What the broker's monitor reports, as in `undermoon status`. Empty if unknown. */
+  readonly problems: readonly Pick<ReportedProblem, 'code' | 'subject' | 'message'>[];
   /** Memory usage of the masters, or `null` if unknown. Fetched only while the cluster is shrinking. */
   readonly memory: ClusterMemory | null;
 }

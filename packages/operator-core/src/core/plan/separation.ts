@@ -21,9 +21,12 @@ const COMPONENTS = ['broker', 'coordinator'] as const;
 const RETRY_AFTER_MS = 10 * 60_000;
 
 /** Explains which component would not survive the loss of one node, or returns `null` if both would. */
-export function findRedundancyProblem({ pods }: ObservedState): string | null {
+export function findRedundancyProblem({ pods, problems }: ObservedState): string | null {
+  // Kubernetes calls the pods of a dead node ready for most of a minute.
+  const isUp = ({ name }: ObservedPod): boolean =>
+    !problems.some(({ code, subject }) => subject === name && code.endsWith('_DOWN'));
   for (const component of COMPONENTS) {
-    const ready = pods.filter((pod) => pod.component === component && isStable(pod));
+    const ready = pods.filter((pod) => pod.component === component && isStable(pod) && isUp(pod));
     const [first] = ready;
     if (first === undefined) return `no ${component} is ready`;
     if (ready.length === 1) return `only one ${component} is ready; at least two are needed`;

@@ -183,7 +183,11 @@ function checkRedundancy(state: ObservedState): Finding {
 const isUp = ({ store }: ObservedState, { pod, address }: Member): boolean =>
   pod.isReady && !store?.failures.has(address) && !store?.failedProxies.has(address);
 
-/** Checks whether all slots are served, that is, every pod that hosts masters is up. Without broker metadata, all pods must be. */
+/** Says why clients cannot use a shard. Its pods can be up meanwhile, as during a long script. */
+const findOutage = ({ problems }: ObservedState): string | undefined =>
+  problems.find(({ code }) => code === 'SHARD_UNAVAILABLE')?.message;
+
+/** Checks whether all slots are served, for which every pod that hosts masters must be up. Without broker metadata, all pods must be. */
 function isServing(state: ObservedState): boolean {
   const shards = findCluster(state)?.shards ?? [];
   const ready = listMembers(state).filter((member) => isUp(state, member));
@@ -192,6 +196,7 @@ function isServing(state: ObservedState): boolean {
       wasCreated(state) && ready.length >= Math.max(1, countPods(getRecordedShape(state.resource)))
     );
   }
+  if (findOutage(state) !== undefined) return false;
   const addresses = new Set(ready.map(({ address }) => address));
   return shards.length > 0 && shards.every((shard) => addresses.has(getMaster(shard).proxy));
 }
@@ -294,7 +299,8 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
     return { phase: 'Upgrading', message: `${message}${errorSuffix}` };
   }
   const replaced = state.sets.find(({ isUpdated }) => !isUpdated);
-  if (hasChanged || replaced !== undefined) {
+  // A failure changes objects too, such as the disruption budgets.
+  if ((hasChanged && unready === undefined) || replaced !== undefined) {
     const what = replaced === undefined ? 'objects' : `pods of ${replaced.name}`;
     return { phase: 'Upgrading', message: `updating ${what}${errorSuffix}` };
   }
@@ -304,6 +310,8 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
   if (!hasRedisSettings(state))
     return { phase: 'Upgrading', message: `updating Redis settings${errorSuffix}` };
   if (tooSmall !== null) return { phase: 'TooSmall', message: tooSmall };
+  const outage = findOutage(state);
+  if (outage !== undefined) return { phase: 'Degraded', message: outage };
   return { phase: 'Ready', message: stepError ?? '' };
 }
 

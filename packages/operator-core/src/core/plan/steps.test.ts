@@ -511,3 +511,17 @@ test('does not count a ready pod whose proxy the broker has given up', () => {
     message: 'um-b-0 is reported as down',
   });
 });
+
+test('is not Ready while the broker finds a shard unavailable, although all pods are up', () => {
+  const resource = createResource(1, { phase: 'Ready', created: true });
+  const problems = [{ code: 'SHARD_UNAVAILABLE', subject: '1', message: 'shard 1 is busy' }];
+  const state = createState({ resource, store: createStore({ chunks: 1, known: TWO }) });
+  const isAvailable = (status: ReturnType<typeof getStatus>): unknown =>
+    status.conditions.find(({ type }) => type === 'Available')?.status;
+  expect(isAvailable(getStatus(state))).toBe('True');
+  expect(isAvailable(getStatus({ ...state, problems }))).toBe('False');
+  expect(getStatus({ ...state, problems })).toMatchObject({
+    phase: 'Degraded',
+    message: 'shard 1 is busy',
+  });
+});
