@@ -40,9 +40,7 @@ export function countMovableClients(clients: Iterable<Client>): number {
  */
 function canMove({ session, tracking }: Client): boolean {
   const { moving, port, protocol, subscriptions, transaction, isMonitor } = session;
-  if (port !== 'standalone' || protocol === 2) return false;
-  // The targets are standalone ports, which do not suit the clients of these two.
-  if (session.isReader || session.listener === 'single-node') return false;
+  if (port !== 'standalone' || session.isReader || protocol === 2) return false;
   // The client must have opted in, to get a new address or only to reconnect, and not have been sent the push yet.
   if (moving !== 'address' && moving !== 'reconnect') return false;
   // After a reconnect, its handshake also has a database that was chosen with `select()`, which `MOVING` would lose.
@@ -58,7 +56,10 @@ function findPush(client: Client, { id, targets, isClosing }: MoveRequest): Buff
   if (client.session.moving === 'reconnect') {
     return isClosing ? encodeMovingPush(id, RECONNECT_SECONDS, null) : null;
   }
-  const usable = targets.filter((target) => canReach(client, target));
+  // Cluster clients know only the load balancer, which leads back here until this proxy stops listening.
+  const balancer = isClosing ? client.context.options.announceSingleNodeAddress : null;
+  const candidates = client.session.listener === 'single-node' ? [balancer ?? []].flat() : targets;
+  const usable = candidates.filter((target) => canReach(client, target));
   // Spread the clients, but send all connections of a pool to the same proxy.
   const host = client.peer.slice(0, client.peer.lastIndexOf(':'));
   const target = usable[Buffer.from(host).reduce((sum, byte) => sum + byte, 0) % usable.length];
