@@ -3,9 +3,10 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import type { BrokerClient } from '@undermoon/broker-api/client';
 import { findHelm, until } from '@undermoon/testkit';
 import { Applications } from '../applications.ts';
-import { TestedCluster } from '../cluster.ts';
+import { type Pod, TestedCluster } from '../cluster.ts';
 import { CLUSTER_ADDRESS } from '../external-clients.ts';
 import type { Scenario, Scene } from '../scenario.ts';
 import { createArchiveClaim, createKey, FIRST, untilArchived } from './backup.ts';
@@ -136,21 +137,14 @@ class Guide {
   async #loseNode(ca: string): Promise<void> {
     const { nodeSwitch } = this.#target;
     const cluster = this.#cluster;
-    const holder = await this.kubectl(
-      'get lease undermoon-operator -o jsonpath={.spec.holderIdentity}',
-    );
-    const node = await this.kubectl(
-      `get pod ${holder.replace(/-\d+$/, '')} -o jsonpath={.spec.nodeName}`,
-    );
-    const lost = (await cluster.pods('storage')).filter((pod) => pod.node === node);
-    assert(lost[0] !== undefined && nodeSwitch !== null, `${node} has no storage pod`);
-    // Make sure that the node has a master.
-    const { name } = lost[0];
-    const partner = cluster.proxyIn(name.replace(/-[ab]-/, name.includes('-a-') ? '-b-' : '-a-'));
-    for (const action of [`drain ${partner} --wait 60`, `undrain ${partner}`])
-      await this.kubectl(`exec ${name} -c proxy -- undermoon proxy ${action}`);
-    await cluster.untilReady(STEP_MS);
     await using broker = await cluster.connectToBroker(ca);
+    const { name, node } = await until(
+      'the leader is on the node of a master',
+      () => this.#findMasterAtLeader(broker),
+      { timeoutMs: STEP_MS, intervalMs: 3000 },
+    );
+    assert(node !== null && nodeSwitch !== null);
+    const lost = (await cluster.pods('storage')).filter((pod) => pod.node === node);
     const loseNode = async (): Promise<void> => {
       await nodeSwitch.off(node);
       const expected = `${6 - lost.length}/6`;
@@ -175,6 +169,23 @@ class Guide {
       await nodeSwitch.on(node);
       await cluster.untilReady(STEP_MS);
     });
+  }
+
+  /** Returns a pod with a master on the node of the leading operator. If there is none, it makes another operator lead. */
+  async #findMasterAtLeader(broker: BrokerClient): Promise<Pod | false> {
+    const holder = await this.kubectl(
+      'get lease undermoon-operator -o jsonpath={.spec.holderIdentity}',
+    );
+    const leader = holder.replace(/-\d+$/, '');
+    const node = await this.kubectl(`get pod ${leader} -o jsonpath={.spec.nodeName}`);
+    const servers = (await broker.cluster('demo'))?.nodes ?? [];
+    const hasMaster = ({ name }: Pod): boolean =>
+      servers.some(({ role, address }) => role === 'master' && address.startsWith(`${name}.`));
+    const found = (await this.#cluster.pods('storage')).find(
+      (pod) => pod.node === node && hasMaster(pod),
+    );
+    if (found === undefined) await this.kubectl(`delete pod ${leader}`);
+    return found ?? false;
   }
 
   async #backUp(ca: string): Promise<void> {
