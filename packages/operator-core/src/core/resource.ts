@@ -126,7 +126,7 @@ export interface UndermoonSpec {
   readonly podSecurityContext?: Readonly<Record<string, unknown>> | undefined;
   /** Additional Kubernetes containers in each storage pod. */
   readonly sidecars: readonly Readonly<Record<string, unknown>>[];
-  /** Exposes the standalone port outside Kubernetes. */
+  /** Exposes the cluster to clients outside Kubernetes. */
   readonly externalAccess?:
     | {
         readonly type: 'LoadBalancer' | 'NodePort';

@@ -178,3 +178,10 @@ test.each([
   const blocker = findStopBlocker(store.state, proxyAt(1), statuses, store.context);
   expect(blocker?.reason).toBe(row.reason);
 });
+
+test('a drain without replicas fails while the target of its move is down', () => {
+  const store = storeWithShards([1, 1], [[1]]);
+  expect(drain(store, 1)).toBe('PROXY_NOT_SYNC');
+  store.must({ kind: 'report-failure', address: proxyAt(2), reporterId: 'c' });
+  expect(drain(store, 1)).toBe('NO_AVAILABLE_RESOURCE');
+});

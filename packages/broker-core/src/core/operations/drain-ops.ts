@@ -220,8 +220,17 @@ function drainByMoving(state: StoreState, member: Member, context: ApplyContext)
     return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
   }
   const drained = setDrained(state, address, true);
-  const step = moveMasters(drained.state, cluster, listMasterShards(member), context);
+  const shards = listMasterShards(member);
+  const step = moveMasters(drained.state, cluster, shards, context);
   if (!step.outcome.ok) return { ...step, state };
+  const planned = step.state.clusters.get(cluster.name)?.plannedShards ?? [];
+  const down = planned
+    .flatMap(({ id, servers }) => (shards.some((each) => each.id === id) ? servers : []))
+    .find(({ proxy }) => isDown(state, proxy, context));
+  if (down !== undefined) {
+    const message = `the masters of ${address} cannot move while ${down.proxy} is down; run "undermoon status", and drain again`;
+    return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
+  }
   const message = `the masters of ${address} have no replicas, and are being copied to free servers`;
   return rejected(step.state, 'PROXY_NOT_SYNC', message, [...drained.events, ...step.events]);
 }
