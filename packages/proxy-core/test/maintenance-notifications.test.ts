@@ -1,7 +1,7 @@
 import type { RespValue } from '@undermoon/resp';
 import type { Clock } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { RawClient, startFaultRelay } from '@undermoon/testkit';
+import { RawClient } from '@undermoon/testkit';
 import { createClient } from 'redis';
 import { expect, it, onTestFinished } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
@@ -29,12 +29,13 @@ const nextPush = async (client: RawClient): Promise<unknown> => toPlain(await cl
 const query = async (client: RawClient, line: string): Promise<unknown> =>
   toPlain(await client.command(...line.split(' ')));
 
-/** Connects as a client that asks for notifications and reads them while it is idle. */
+/** Connects as a client that asks for notifications, and is sent those of its port while it is idle. */
 async function connect(address: string, ...lines: readonly string[]): Promise<RawClient> {
   const client = await RawClient.connect(address);
   onTestFinished(() => client.close());
   await client.command('HELLO', '3');
-  await query(client, 'CLIENT SETINFO LIB-NAME node-redis');
+  const isClusterPort = fixture.proxies.some((proxy) => proxy.address === address);
+  await query(client, `CLIENT SETINFO LIB-NAME ${isClusterPort ? 'node-redis' : 'go-redis'}`);
   await query(client, 'CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type internal-ip');
   for (const line of lines) await query(client, line);
   return client;
@@ -107,20 +108,16 @@ it('moves only those standalone clients of a drained proxy that can follow', asy
       ['CLIENT MAINT_NOTIFICATIONS OFF'],
       ['CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type none'],
       ['CLIENT SETINFO LIB-NAME redis-py'],
-      ['CLIENT SETINFO LIB-NAME go-redis', 'SELECT 1'],
-      HANDSHAKE_IN_DATABASE_1,
-      ['CLIENT SETINFO LIB-NAME other', ...HANDSHAKE_IN_DATABASE_1],
+      ['CLIENT SETINFO LIB-NAME node-redis'],
+      ['CLIENT SETINFO LIB-NAME other'],
+      ['SELECT 1'],
       [`WATCH ${KEY}`, 'UNWATCH'],
       ['SUBSCRIBE news'],
       ['CLIENT TRACKING ON'],
     ].map((lines) => connect(getStandalone(0), ...lines)),
   );
   const client = await connect(getStandalone(0));
-  const inDatabase = await connect(
-    getStandalone(0),
-    'CLIENT SETINFO LIB-NAME go-redis',
-    ...HANDSHAKE_IN_DATABASE_1,
-  );
+  const inDatabase = await connect(getStandalone(0), ...HANDSHAKE_IN_DATABASE_1);
   await fixture.sendMetadata(DRAINED);
   expect(await nextPush(inDatabase)).toEqual(['MOVING', ANY_ID, 120, getStandalone(1)]);
   expect(await nextPush(client)).toEqual(['MOVING', ANY_ID, 120, getStandalone(1)]);
@@ -159,67 +156,26 @@ it.each([
   expect(toPlain(await fixture.query(1, 'UMCTL', 'ENDPOINT', 'test'))).toEqual(expected);
 });
 
-it('lets node-redis outlive the drained proxy that it was configured with', async () => {
-  await start();
-  const client = createClient({ url: `redis://${getStandalone(0)}` });
-  await client.connect();
-  onTestFinished(() => client.destroy());
-  await fixture.sendMetadata(DRAINED);
-  await expect.poll(() => client.clientInfo(), SOON).toMatchObject({ laddr: getStandalone(1) });
-  fixture.proxies[0]!.destroy();
-  expect(await client.set(KEY, '1')).toBe('OK');
-});
-
-/** Returns the values of `KEY` in databases 0 and 1. */
-async function readDatabases(): Promise<readonly unknown[]> {
-  const client = await connect(getStandalone(1));
-  const first = await query(client, `GET ${KEY}`);
-  await query(client, 'SELECT 1');
-  return [first, await query(client, `GET ${KEY}`)];
-}
-
 it.each([false, true])(
-  'keeps node-redis in the database of select() after a reconnect (disableClientInfo: %s)',
+  'lets node-redis reconnect after a drain (disableClientInfo: %s)',
   async (disableClientInfo) => {
     await start();
     const client = createClient({ url: `redis://${getStandalone(0)}`, disableClientInfo });
     await client.on('error', () => undefined).connect();
     onTestFinished(() => client.destroy());
-    await client.select(1);
     const other = await connect(getStandalone(0));
-    const reconnected = new Promise((resolve) => client.once('ready', resolve));
-    expect(await query(other, `CLIENT KILL ID ${await client.clientId()}`)).toBe(1);
-    await reconnected;
     await fixture.sendMetadata(DRAINED);
     expect(await nextPush(other)).toContain('MOVING');
     // A notification would arrive before this reply, and the next command would wait for the move.
     await client.ping();
-    await client.set(KEY, '1');
-    expect(await readDatabases()).toEqual([null, '1']);
+    const { id, laddr } = await client.clientInfo();
+    expect(laddr).toBe(getStandalone(0));
+    const reconnected = new Promise((resolve) => client.once('ready', resolve));
+    expect(await query(other, `CLIENT KILL ID ${id}`)).toBe(1);
+    await reconnected;
+    expect(await client.set(KEY, '1')).toBe('OK');
   },
 );
-
-it('fails a select() of node-redis that crosses MOVING', async () => {
-  await start();
-  const target = { port: Number(getStandalone(0).split(':')[1]) };
-  await using relay = await startFaultRelay({ target });
-  const client = createClient({ url: `redis://${relay.address}`, disableClientInfo: true });
-  await client.on('error', () => undefined).connect();
-  onTestFinished(() => client.destroy());
-  relay.freeze(['down']);
-  const { down } = relay.receivedBytes;
-  await fixture.sendMetadata(DRAINED);
-  await expect.poll(() => relay.receivedBytes.down, SOON).toBeGreaterThan(down);
-  const { up } = relay.receivedBytes;
-  const results = Promise.allSettled([client.select(1), client.set(KEY, 'crossed')]);
-  await expect.poll(() => relay.receivedBytes.up, SOON).toBeGreaterThan(up);
-  relay.thaw();
-  expect(await results).toMatchObject([{ status: 'rejected' }, { status: 'rejected' }]);
-  await expect.poll(() => client.clientInfo(), SOON).toMatchObject({ laddr: getStandalone(1) });
-  await client.select(1);
-  await client.set(KEY, '1');
-  expect(await readDatabases()).toEqual([null, '1']);
-});
 
 it.each([1, 2])(
   'serves standalone clients after a scale-in, but never from another cluster (%i threads)',

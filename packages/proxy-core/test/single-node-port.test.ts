@@ -84,21 +84,6 @@ describe.each([0, 1])('through proxy %i', (index) => {
   });
 });
 
-test('a proxy that stops sends its clients to the load balancer', async () => {
-  const options = { ...PORTS, address: '127.0.0.1:0', standaloneAddress: '127.0.0.1:0' };
-  await using proxy = await createProxyServer({ ...options, metadataWaitMs: 0 }).listen();
-  await using client = await RawClient.connect(proxy.singleNodeAddress ?? '');
-  await new TextClient(client).query(
-    'HELLO 3',
-    'CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type external-fqdn',
-  );
-  const push = client.reply();
-  void proxy.close();
-  await push;
-  expect(String(client.receivedBytes)).toMatch(/MOVING.*redis\.example\.com:5299/s);
-  await expect(RawClient.connect(proxy.singleNodeAddress ?? '')).rejects.toThrow('ECONNREFUSED');
-});
-
 test.each([
   [{ singleNodeAddress: '127.0.0.1:0' }, 'singleNodeAddress: requires announceSingleNodeAddress'],
   [PORTS, 'singleNodeAddress: requires standaloneAddress'],

@@ -27,11 +27,3 @@ export function encodeMovingPush(id: number, seconds: number, address: string | 
 function bulk(text: string): string {
   return `$${Buffer.byteLength(text)}\r\n${text}\r\n`;
 }
-
-/**
- * Checks whether a client library is known to follow `MOVING` into the database of its handshake. node-redis does
- * not, and it cannot be recognized with `disableClientInfo`, so this is an allow list.
- */
-export function keepsDatabaseWhenMoved(libraryName: string): boolean {
-  return /^(?:go-redis|redis-py)(?:$|\()/.test(libraryName);
-}

@@ -1,7 +1,7 @@
 // One event loop's part of `client-mover.ts`: sends the RESP3 push `MOVING`, which asks a client to reconnect
 // elsewhere.
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
-import { encodeMovingPush, keepsDatabaseWhenMoved } from '../protocol/maintenance-pushes.ts';
+import { encodeMovingPush } from '../protocol/maintenance-pushes.ts';
 import { getPortAddress } from '../routing/port-addresses.ts';
 import type { Client } from '../request/context.ts';
 import type { MoveRequest } from '../event-loop/loop-request.ts';
@@ -10,6 +10,11 @@ import type { MoveRequest } from '../event-loop/loop-request.ts';
 const MOVING_SECONDS = 120;
 /** A client that gets no address reconnects after half of this time, which must come before a shutdown closes it. */
 const RECONNECT_SECONDS = 1;
+/**
+ * The libraries that are known to follow `MOVING` safely. node-redis 6 asks for it too, but once it has moved, it never
+ * reconnects after a lost connection. It does not always send its name, so this is an allow list.
+ */
+const MOVABLE_LIBRARY = /^(?:go-redis|redis-py)(?:$|\()/;
 
 /**
  * Sends `MOVING` to the standalone clients that can follow it, at most once per connection.
@@ -34,17 +39,15 @@ export function countMovableClients(clients: Iterable<Client>): number {
     .length;
 }
 
-/**
- * After `MOVING`, node-redis swaps its socket without restoring the connection's state, which it does restore when the
- * connection is closed. It would silently lose subscriptions, or write to the wrong database.
- */
+/** A client that moves repeats its handshake, but would lose any other state of its connection. */
 function canMove({ session, tracking }: Client): boolean {
   const { moving, port, protocol, subscriptions, transaction, isMonitor } = session;
-  if (port !== 'standalone' || session.isReader || protocol === 2) return false;
+  if (port !== 'standalone' || protocol === 2) return false;
+  // The targets are standalone ports, which do not suit the clients of these two.
+  if (session.isReader || session.listener === 'single-node') return false;
   // The client must have opted in, to get a new address or only to reconnect, and not have been sent the push yet.
   if (moving !== 'address' && moving !== 'reconnect') return false;
-  // After a reconnect, its handshake also has a database that was chosen with `select()`, which `MOVING` would lose.
-  if (session.database !== 0 && !keepsDatabaseWhenMoved(session.libraryName)) return false;
+  if (!MOVABLE_LIBRARY.test(session.libraryName)) return false;
   const hasState = subscriptions !== null || transaction !== null || tracking !== null || isMonitor;
   // `isStateful`: it has used WATCH or switched databases since its handshake, and may do so again at any moment.
   return !hasState && !session.isStateful;
@@ -56,10 +59,7 @@ function findPush(client: Client, { id, targets, isClosing }: MoveRequest): Buff
   if (client.session.moving === 'reconnect') {
     return isClosing ? encodeMovingPush(id, RECONNECT_SECONDS, null) : null;
   }
-  // Cluster clients know only the load balancer, which leads back here until this proxy stops listening.
-  const balancer = isClosing ? client.context.options.announceSingleNodeAddress : null;
-  const candidates = client.session.listener === 'single-node' ? [balancer ?? []].flat() : targets;
-  const usable = candidates.filter((target) => canReach(client, target));
+  const usable = targets.filter((target) => canReach(client, target));
   // Spread the clients, but send all connections of a pool to the same proxy.
   const host = client.peer.slice(0, client.peer.lastIndexOf(':'));
   const target = usable[Buffer.from(host).reduce((sum, byte) => sum + byte, 0) % usable.length];
@@ -67,7 +67,7 @@ function findPush(client: Client, { id, targets, isClosing }: MoveRequest): Buff
 }
 
 function canReach({ session, context }: Client, target: NodeAddress): boolean {
-  // node-redis and Lettuce split the address at its first colon.
+  // redis-py splits the address at its first colon.
   if (getAddressHost(target).includes(':')) return false;
   // redis-py takes only the host and keeps its port, where another cluster may be listening.
   const own =

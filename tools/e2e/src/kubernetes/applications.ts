@@ -58,7 +58,7 @@ export class Applications {
   }
 
   /** Waits until both clients write to all shards. Returns their errors and longest pauses since the last call. */
-  async settle(): Promise<{ errors: string[]; summary: string }> {
+  async settle(stopsProxies: boolean): Promise<{ errors: string[]; summary: string }> {
     const writers = [...this.#writers.values()];
     for (const writer of writers) writer.streak = 0;
     const isWriting = (): boolean => writers.every(({ streak }) => streak >= STREAK);
@@ -69,7 +69,7 @@ export class Applications {
     );
     for (const writer of writers) writer.pauseMs = 0;
     const errors = writers.flatMap((writer) => writer.errors.splice(0));
-    const external = await this.external.settle();
+    const external = await this.external.settle(stopsProxies);
     return {
       errors: [...errors, ...external.errors],
       summary: `${summaries.join('; ')}\n    from outside: ${external.summary}`,

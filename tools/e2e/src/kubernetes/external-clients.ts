@@ -23,7 +23,13 @@ const STREAK = 6;
 
 const PROGRAMS = [
   { name: 'ioredis', file: 'ioredis-load.cjs', findRuntime: findNode },
-  { name: 'node-redis', file: 'node-redis-load.cjs', findRuntime: findNode },
+  // It does not resend a command that crosses the close of a stopping proxy.
+  {
+    name: 'node-redis',
+    file: 'node-redis-load.cjs',
+    findRuntime: findNode,
+    plannedError: /^Socket closed unexpectedly/,
+  },
   { name: 'redis-py', file: 'redis_py_load.py', findRuntime: findPython },
   { name: 'go-redis', file: 'go_redis_load.go', findRuntime: findGo },
   { name: 'lettuce', file: 'lettuce_cluster_load.java', findRuntime: findJava },
@@ -78,14 +84,14 @@ export class ExternalClients implements Disposable {
   }
 
   /** Waits until every client writes. Returns their errors and longest pauses since the last call. */
-  async settle(): Promise<{ errors: string[]; summary: string }> {
+  async settle(stopsProxies: boolean): Promise<{ errors: string[]; summary: string }> {
     await Promise.all(this.#clients.map(waitForWrites));
-    const results = this.#clients.map(({ program: { name }, failures, progress }) => {
+    const results = this.#clients.map(({ program: { name, plannedError }, failures, progress }) => {
       const pauses = progress.slice(1).map((time, index) => time - (progress[index] ?? time));
       progress.splice(0, pauses.length);
-      const errors = failures.splice(0).map((error) => `external ${name}: ${error}`);
-      const seconds = (Math.max(...pauses) / 1000).toFixed(1);
-      return { errors, summary: `${name} ${errors.length} errors, ${seconds} s` };
+      const summary = `${name} ${failures.length} errors, ${(Math.max(...pauses) / 1000).toFixed(1)} s`;
+      if (stopsProxies && plannedError?.test(failures[0] ?? '')) failures.shift();
+      return { errors: failures.splice(0).map((error) => `external ${name}: ${error}`), summary };
     });
     return {
       errors: results.flatMap(({ errors }) => errors),

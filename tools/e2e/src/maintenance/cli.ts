@@ -28,7 +28,9 @@ const { values, positionals } = parseToolArguments(USAGE, (args) =>
 const libraries = positionals.length > 0 ? positionals : Object.keys(LOAD_PROGRAMS);
 const programs = libraries.flatMap(install);
 const failureCount = await run();
-console.info(failureCount === 0 ? 'no errors and no wrong values' : `${failureCount} failures`);
+console.info(
+  failureCount === 0 ? 'no unknown errors and no wrong values' : `${failureCount} failures`,
+);
 const isComplete = programs.length === libraries.length;
 process.exit(failureCount > 0 ? 1 : isComplete ? 0 : SKIPPED_EXIT_CODE);
 
@@ -52,9 +54,13 @@ async function run(): Promise<number> {
   const addClient = (name: string, address: string): Promise<unknown> =>
     Promise.all(loads.map((load) => load.addClient(name, address)));
   let count = 0;
-  const step = async (title: string, action: () => Promise<unknown>): Promise<void> => {
+  const step = async (
+    title: string,
+    action: () => Promise<unknown>,
+    closeCount = 0,
+  ): Promise<void> => {
     await action();
-    const failures = (await Promise.all(loads.map((load) => load.takeFailures()))).flat();
+    const failures = (await Promise.all(loads.map((load) => load.takeFailures(closeCount)))).flat();
     console.info(`${title}: ${failures.length === 0 ? 'passed' : 'FAILED'}`);
     for (const failure of failures) console.info(`  ${failure}`);
     count += failures.length;
@@ -80,7 +86,11 @@ async function run(): Promise<number> {
       await undrainProxy(first);
       await balanceMasters(all);
     });
-    await step('upgrade', () => upgradeCluster({ ...all, restart: (at) => testbed.restart(at) }));
+    await step(
+      'upgrade',
+      () => upgradeCluster({ ...all, restart: (at) => testbed.restart(at) }),
+      cluster.proxies.length,
+    );
     const { removedProxies } = await previewScaling({ ...all, shards: 2 });
     // Any proxy can become a spare. The one that clients are configured with keeps running.
     const removed = cluster.proxies.filter(
@@ -90,8 +100,10 @@ async function run(): Promise<number> {
     assert(removed.length > 0, 'scaling in removes no proxy');
     testbed.routeTo(cluster.proxies.filter((proxy) => !removed.includes(proxy)));
     await step('scale in', () => cluster.scale({ shards: 2 }, WAIT));
-    await step('stop the removed proxies', () =>
-      Promise.all(removed.map((one) => one.kill('SIGTERM'))),
+    await step(
+      'stop the removed proxies',
+      () => Promise.all(removed.map((one) => one.kill('SIGTERM'))),
+      removed.length,
     );
   } finally {
     for (const load of loads) load.stop();

@@ -7,6 +7,9 @@ import { lastLines } from '../last-lines.ts';
 const PROOF_ROUNDS = 64;
 const FAILURES_SHOWN = 8;
 const PROOF_TIMEOUT_MS = 60_000;
+/** node-redis gets no `MOVING`, and does not resend the commands of its four workers that cross a proxy's close. */
+const CROSSED_CLOSE = /^standalone\S* failed SocketClosedUnexpectedlyError/;
+const CROSSED_PER_CLOSE_MAX = 4;
 
 /** The command that starts the load program of one client library. */
 export interface LoadProgram {
@@ -60,9 +63,17 @@ export class LoadProcess {
     return findStalled();
   }
 
-  /** Waits for progress, and returns the failures since the last call. */
-  async takeFailures(): Promise<string[]> {
+  /**
+   * Waits for progress, and returns the failures since the last call.
+   * @param closeCount How many proxies have closed the connections of their standalone clients since then.
+   */
+  async takeFailures(closeCount: number): Promise<string[]> {
     const stalled = await this.#waitForProgress();
+    for (const [line, count] of this.#failures) {
+      if (!CROSSED_CLOSE.test(line) || count > CROSSED_PER_CLOSE_MAX * closeCount) continue;
+      console.info(`  known: ${this.#library}: ${line} (${count} times)`);
+      this.#failures.delete(line);
+    }
     const failures = [
       ...[...this.#failures]
         .map(([line, count]) => `${line} (${count} times)`)

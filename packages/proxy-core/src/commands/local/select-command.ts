@@ -3,7 +3,6 @@ import { parseRedisInteger } from '@undermoon/commands';
 import { getOrCreate } from '@undermoon/runtime';
 import { maySelectAtOnce } from '../../forwarding/database-order.ts';
 import { NOT_BOUND } from '../../protocol/failure-replies.ts';
-import { keepsDatabaseWhenMoved } from '../../protocol/maintenance-pushes.ts';
 import { errorReply, isError, REPLY_OK } from '../../protocol/replies.ts';
 import type { LocalClient, ProxyContext } from '../../request/context.ts';
 import { parseDatabase } from '../../request/parse-database.ts';
@@ -11,9 +10,6 @@ import { recordRefusedSelect } from '../../request/refused-select.ts';
 import { SLOW_PATH } from '../../session/session.ts';
 import { replyAsync, sendByKey } from '../fan-out/send-by-key.ts';
 
-const REPLY_MOVING = errorReply(
-  'TRYAGAIN cannot switch databases while this connection moves to another proxy; reconnect and retry',
-);
 const EMPTY = Buffer.alloc(0);
 
 /** The databases that a server has accepted, for each event loop. */
@@ -34,7 +30,7 @@ export function select(client: LocalClient, args: readonly Buffer[]): void {
     // Not redundant: it lifts the effect of an earlier SELECT that was refused.
     client.session.select(database);
     client.reply(REPLY_OK);
-  } else if (isUsable(client, database) && maySelectAtOnce(client.underlying)) {
+  } else if (getConfirmed(client).has(database) && maySelectAtOnce(client.underlying)) {
     // Each database has its own connections, so later commands could overtake those that are still in flight.
     // `maySelectAtOnce` has checked that those are confined to their database and use shared connections.
     if (client.underlying.pendingReplies > 0) client.session.slowPath |= SLOW_PATH.DATABASE_ORDER;
@@ -47,15 +43,11 @@ function getConfirmed({ context }: LocalClient): Set<number> {
   return getOrCreate(CONFIRMED, context.loop, () => new Set([0]));
 }
 
-function isUsable(client: LocalClient, database: number): boolean {
-  return getConfirmed(client).has(database) && !mayLoseDatabase(client);
-}
-
 /** Switches once the earlier replies have arrived. An unconfirmed database is first tested with DBSIZE. */
 function confirmAndSwitch(client: LocalClient, database: number): void {
   // The flag marks a command in flight that uses other databases, and nothing is in flight now.
   client.session.mayCrossDatabases = false;
-  if (isUsable(client, database)) {
+  if (getConfirmed(client).has(database)) {
     client.session.select(database);
     return client.reply(REPLY_OK);
   }
@@ -69,23 +61,8 @@ function confirmAndSwitch(client: LocalClient, database: number): void {
     }
     // Switch despite any other error. It may be temporary, and a client that ignored it would use the wrong database.
     if (!isError(reply)) getConfirmed(client).add(database);
-    return switchDatabase(client, database);
+    client.session.select(database);
+    return REPLY_OK;
   };
   replyAsync(client, probe.then(onReply));
-}
-
-/** Selects the database, or ends a connection that could lose it. Returns the reply, which must have been deferred. */
-function switchDatabase(client: LocalClient, database: number): Buffer {
-  if (mayLoseDatabase(client)) {
-    // The commands that follow would run in the wrong database, on this connection and on the next one.
-    client.endAfterReplies();
-    return REPLY_MOVING;
-  }
-  client.session.select(database);
-  return REPLY_OK;
-}
-
-/** Checks whether the client has been told to reconnect (`MOVING`), and its library may not repeat this SELECT. */
-function mayLoseDatabase({ session }: LocalClient): boolean {
-  return session.moving === 'sent' && !keepsDatabaseWhenMoved(session.libraryName);
 }

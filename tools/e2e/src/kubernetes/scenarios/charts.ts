@@ -114,14 +114,18 @@ class Guide {
 
   async #scale(): Promise<void> {
     for (const count of [4, 3]) {
-      await this.#step(`scale to ${count} shards`, async () => {
-        await this.kubectl(`scale undermoon/demo --replicas=${count}`);
-        await this.#cluster.untilStatus(
-          'the cluster has its new size',
-          STEP_MS,
-          ({ phase, shards }) => phase === 'Ready' && shards === count,
-        );
-      });
+      await this.#step(
+        `scale to ${count} shards`,
+        async () => {
+          await this.kubectl(`scale undermoon/demo --replicas=${count}`);
+          await this.#cluster.untilStatus(
+            'the cluster has its new size',
+            STEP_MS,
+            ({ phase, shards }) => phase === 'Ready' && shards === count,
+          );
+        },
+        { stopsProxies: count === 3 },
+      );
     }
   }
 
@@ -217,10 +221,14 @@ class Guide {
   /** A step whose replaced pods must resume with a partial sync. */
   async #restartStep(title: string, work: () => Promise<void>): Promise<void> {
     const since = new Date().toISOString();
-    await this.#step(title, async () => {
-      await work();
-      await this.#cluster.untilReady(STEP_MS);
-    });
+    await this.#step(
+      title,
+      async () => {
+        await work();
+        await this.#cluster.untilReady(STEP_MS);
+      },
+      { stopsProxies: true },
+    );
     const log = await this.kubectl(
       `logs -l app.kubernetes.io/component=storage -c redis-1 --prefix --tail=-1 --since-time=${since}`,
     );
@@ -228,10 +236,14 @@ class Guide {
     this.#report(log.split('\n').filter((line) => line.includes('Full resync from')));
   }
 
-  async #step(title: string, work: () => Promise<unknown>, { isPlanned = true } = {}) {
+  async #step(
+    title: string,
+    work: () => Promise<unknown>,
+    { isPlanned = true, stopsProxies = false } = {},
+  ) {
     const startedAt = performance.now();
     await work();
-    const { errors = [], summary = 'no clients' } = (await this.#load?.settle()) ?? {};
+    const { errors = [], summary = 'no clients' } = (await this.#load?.settle(stopsProxies)) ?? {};
     console.info(
       `  ${title} (${Math.round((performance.now() - startedAt) / 1000)} s): ${summary}`,
     );
