@@ -67,7 +67,7 @@ export class LoadProcess {
    * Waits for progress, and returns the failures since the last call.
    * @param closeCount How many proxies have closed the connections of their standalone clients since then.
    */
-  async takeFailures(closeCount: number): Promise<string[]> {
+  async takeFailures(closeCount = 0): Promise<string[]> {
     const stalled = await this.#waitForProgress();
     for (const [line, count] of this.#failures) {
       if (!CROSSED_CLOSE.test(line) || count > CROSSED_PER_CLOSE_MAX * closeCount) continue;

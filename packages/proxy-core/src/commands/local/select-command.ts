@@ -3,7 +3,7 @@ import { parseRedisInteger } from '@undermoon/commands';
 import { getOrCreate } from '@undermoon/runtime';
 import { maySelectAtOnce } from '../../forwarding/database-order.ts';
 import { NOT_BOUND } from '../../protocol/failure-replies.ts';
-import { errorReply, isError, REPLY_OK } from '../../protocol/replies.ts';
+import { isError, REPLY_OK } from '../../protocol/replies.ts';
 import type { LocalClient, ProxyContext } from '../../request/context.ts';
 import { parseDatabase } from '../../request/parse-database.ts';
 import { recordRefusedSelect } from '../../request/refused-select.ts';
