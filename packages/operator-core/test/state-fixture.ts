@@ -127,6 +127,7 @@ export function createPod(name: string, more: Partial<ObservedPod> = {}): Observ
     revision: 'new',
     problem: null,
     hasStarted: true,
+    hasMemoryLimit: false,
     oomKilled: [],
     isWaitingForSidecar: false,
     ...more,

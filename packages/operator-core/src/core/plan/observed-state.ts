@@ -28,6 +28,8 @@ export interface ObservedPod {
   readonly problem: string | null;
   /** True if any container has ever run, so that the pod may hold data. */
   readonly hasStarted: boolean;
+  /** True if a Redis container has a memory limit, also one from a LimitRange. */
+  readonly hasMemoryLimit: boolean;
   /** Names of the containers whose most recent termination was `OOMKilled`. */
   readonly oomKilled: readonly string[];
 }
@@ -116,8 +118,13 @@ const containersSchema = z
   )
   .default([]);
 
+const limitsSchema = z.object({ limits: z.record(z.string(), z.unknown()).optional() }).optional();
+
 const podSchema = z.object({
-  spec: z.object({ nodeName: z.string().optional() }),
+  spec: z.object({
+    nodeName: z.string().optional(),
+    initContainers: z.array(z.object({ resources: limitsSchema })).default([]),
+  }),
   status: z.object({
     phase: z.string().optional(),
     podIP: z.string().optional(),
@@ -194,6 +201,7 @@ export function parsePod(
       ({ state, lastState, restartCount }) =>
         state.waiting === undefined || lastState.terminated !== undefined || restartCount > 0,
     ),
+    hasMemoryLimit: spec.initContainers.some(({ resources }) => resources?.limits?.['memory']),
     oomKilled: containers.filter(isOomKilled).map((container) => container.name),
   };
 }

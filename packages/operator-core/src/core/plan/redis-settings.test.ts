@@ -4,7 +4,7 @@ import type { UndermoonSpec } from '../resource.ts';
 import type { ObservedState } from './observed-state.ts';
 import { planRedisSettings } from './redis-settings.ts';
 
-const OLD_PODS = TWO.map((name) => createPod(name, { revision: 'old' }));
+const OLD_PODS = TWO.map((name) => createPod(name, { revision: 'old', hasMemoryLimit: true }));
 
 /** Returns a cluster with 256 MB whose StatefulSets have been built from the changed spec. */
 function change(fields: Partial<UndermoonSpec>): ObservedState {
@@ -38,6 +38,12 @@ test('raises maxMemory and starts eviction only once every pod has the resources
   for (const more of [{ sets: change({}).sets }, { sets: unobserved }, { pods: OLD_PODS }]) {
     expect(planRedisSettings({ ...state, ...more })).toEqual([]);
   }
+});
+
+test('raises maxMemory at once if no outdated pod has a memory limit', () => {
+  const pods = OLD_PODS.map((pod) => ({ ...pod, hasMemoryLimit: false }));
+  const [lock] = planRedisSettings({ ...change({ maxMemory: 512 }), pods });
+  expect(lock?.[1]).toContain('maxmemory=512mb');
 });
 
 test('lowers maxMemory after a scale-out, and before a rollout', () => {

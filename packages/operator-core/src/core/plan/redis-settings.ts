@@ -43,12 +43,13 @@ function chooseMaxMemory(state: ObservedState): number {
   const current = getCurrentMaxMemory(state) ?? desired;
   // The data may fit only once it is spread over the added shards.
   if (desired <= current) return isShapeReached(state) ? desired : current;
-  // An outdated pod may have a memory limit that is too low.
+  // An outdated pod may have a memory limit that is too low. Its request caps nothing, and it may never be replaced.
   const isRolledOut =
     state.sets.every(
       ({ maxMemory, revision }) =>
         maxMemory === null || (maxMemory === desired && revision !== null),
-    ) && !listMembers(state).some((member) => isOutdated(state, member));
+    ) &&
+    !listMembers(state).some((member) => member.pod.hasMemoryLimit && isOutdated(state, member));
   return isRolledOut ? desired : current;
 }
 
