@@ -64,7 +64,10 @@ async function handOver(machine: Machine, graceMs: number): Promise<void> {
     if (shards.length === 0) return null;
     return machine
       .withBroker((broker) => broker.call('stopBlocker', { params: request.params }))
-      .then(({ blocker }) => blocker?.message ?? null, getErrorMessage);
+      .then(
+        ({ blocker }) => (blocker && blocker.reason !== 'blocks-writes' ? blocker.message : null),
+        getErrorMessage,
+      );
   });
 }
 

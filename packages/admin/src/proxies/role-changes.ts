@@ -110,7 +110,8 @@ export function drainProxy(options: DrainOptions): Promise<void> {
 
 /**
  * Waits up to 30 s for the successors of a drained proxy's masters to take over, and returns what still keeps its host
- * from stopping. No data depends on a demotion, so that counts for only 10 s.
+ * from stopping. No data depends on a demotion, so that counts for only 10 s. Rejected writes are what
+ * `replicated_strict` asks for, and no wait would prevent them.
  */
 export async function waitForHandover(
   broker: BrokerClient,
@@ -125,7 +126,7 @@ export async function waitForHandover(
     pollBroker(fetchBlocker, timeoutMs, (blocker) => blocker?.reason === reason);
   const first = await waitWhile('taking-over', SWITCHOVER_WAIT_MS);
   const last = first?.reason === 'demoting' ? await waitWhile('demoting', DEMOTION_WAIT_MS) : first;
-  return last?.reason === 'demoting' ? null : last;
+  return last?.reason === 'demoting' || last?.reason === 'blocks-writes' ? null : last;
 }
 
 /** Throws if the target of a failover is a replica. The broker would accept it as a repeated request, and do nothing. */

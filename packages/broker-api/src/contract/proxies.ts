@@ -26,10 +26,18 @@ const stopBlockerSchema = wireObject({
    * - `has-masters`: it has a master, which is still to be moved, or whose switchover was reversed.
    * - `not-drained`: it could get a master at any time.
    * - `taking-over`: a new master still needs the old one.
-   * - `last-replica`: it has a replica that is in sync while its master may be down, or the only one while another can catch up.
+   * - `last-replica`: it has the best replica of a master that may be down, or the only one in sync while another can catch up.
    * - `demoting`: a former master is not known to follow its successor. It could need a full sync, but no data is at risk.
+   * - `blocks-writes`: it has the only in-sync replica of a `replicated_strict` shard, which rejects writes while it is down.
    */
-  reason: z.enum(['has-masters', 'not-drained', 'taking-over', 'last-replica', 'demoting']),
+  reason: z.enum([
+    'has-masters',
+    'not-drained',
+    'taking-over',
+    'last-replica',
+    'demoting',
+    'blocks-writes',
+  ]),
   message: z.string(),
 });
 

@@ -148,6 +148,13 @@ const DRAIN_STEPS = {
   },
   'in sync': syncReplicas,
   undrained: (store) => store.must(undrain(1)),
+  'out of sync': (store) => {
+    drain(store, 1);
+    const shard = listDemoShards(store.state)[0]!;
+    const replicas = shard.replicas.map(({ address }) => address);
+    const requests = [buildSyncRequest(shard, 'mark-out-of-sync', replicas)];
+    store.must({ kind: 'sync-shards', requests });
+  },
 } satisfies Record<string, (store: CheckedStore) => void>;
 
 test.each([
@@ -164,13 +171,23 @@ test.each([
   { after: 'in sync', master: { isUp: false }, reason: 'last-replica' },
   { after: 'in sync', down: 1, status: null, reason: undefined },
   { after: 'in sync', reason: undefined },
+  { after: 'taken over', down: 3, isStrict: true, reason: 'blocks-writes' },
+  { after: 'in sync', isStrict: true, reason: undefined },
   { after: 'undrained', reason: 'not-drained' },
+  { after: 'out of sync', reason: undefined },
+  { after: 'out of sync', master: { isUp: false }, reason: 'last-replica' },
 ] as const)('finds what keeps a host from stopping: %j', (row) => {
   const store = storeWithShards([1, 1, 1], [[1, 2, 3]]);
   for (const [name, step] of Object.entries(DRAIN_STEPS)) {
     step(store);
     if (name === row.after) break;
   }
+  if (row.isStrict)
+    store.must({
+      kind: 'change-config',
+      name: DEMO,
+      changes: [['durability', 'replicated_strict']],
+    });
   if (row.down) store.must({ kind: 'report-failure', address: proxyAt(row.down), reporterId: 'c' });
   const getStatus = (proxy: NodeAddress, change: Partial<BackendStatus> | null = {}) =>
     buildStatuses(store.state, () => change).filter((status) => status.proxy === proxy);

@@ -4,6 +4,7 @@ import type { StopBlocker, StoredCluster, StoredProxy } from '@undermoon/broker-
 import { getMaster } from '@undermoon/broker-api/internal';
 import {
   findServerMisfit,
+  getSyncState,
   nextEpoch,
   type ClusterName,
   type NodeAddress,
@@ -156,8 +157,8 @@ function findDrainBlocker(promotion: Promotion, statuses: readonly ProxyStatus[]
 }
 
 /**
- * Says why the host of a proxy must keep running, or returns `null`. `demoting` comes last, because callers may give up
- * on it.
+ * Says why the host of a proxy must keep running, or returns `null`. The reasons that risk no data come last, because
+ * callers may give up on them.
  * @param statuses Those of `listProxiesToCheckForStop`, fetched for this decision.
  */
 export function findStopBlocker(
@@ -182,8 +183,13 @@ export function findStopBlocker(
     return { reason: 'taking-over', message };
   }
   const own = shards.flatMap(({ replicas }) => replicas.filter(({ proxy }) => proxy === address));
-  for (const { master, masterProxy, replicas, sync } of shards) {
-    if (!sync.inSync.some(({ node }) => own.some((each) => each.address === node))) continue;
+  // The shards in which this host has an in-sync replica, or the best that is left.
+  const backed = shards.filter(
+    ({ sync }) =>
+      getSyncState(sync) === 'out-of-sync' ||
+      sync.inSync.some(({ node }) => own.some((each) => each.address === node)),
+  );
+  for (const { master, masterProxy, replicas, sync } of backed) {
     const isMasterUp = findBackendStatus(statuses, masterProxy, master)?.isUp === true;
     if (!isMasterUp && !isDown(state, address, context)) {
       const message = `${address} is drained, but has a replica of ${master}, which is not known to be up. Keep it running, and run "undermoon status"`;
@@ -203,8 +209,12 @@ export function findStopBlocker(
     const status = findBackendStatus(statuses, address, server.address);
     return status ? status.master === null || status.mayBeMaster : !isDown(state, address, context);
   });
-  if (demoting === undefined) return null;
-  return { reason: 'demoting', message: `${demoting.address} may still run as a master` };
+  if (demoting)
+    return { reason: 'demoting', message: `${demoting.address} may still run as a master` };
+  const needy = backed.find(({ sync }) => sync.inSync.length === 1);
+  if (!needy || member?.cluster.config.durability !== 'replicated_strict') return null;
+  const message = `${needy.master} rejects writes while ${address} is down, because the durability is replicated_strict and no other replica is in sync`;
+  return { reason: 'blocks-writes', message };
 }
 
 /** Lists a proxy and those with the masters of its shards. */
