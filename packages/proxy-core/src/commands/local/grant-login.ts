@@ -15,7 +15,7 @@ import { getClientInfo } from '../../request/client-info.ts';
 import { failClient } from '../../request/fail-client.ts';
 import { completeLogin, recordFailedLogin } from '../../request/login-delay.ts';
 import type { Client, LocalClient } from '../../request/context.ts';
-import { isInCluster } from '../../request/routes.ts';
+import { seesClusterMode } from '../../request/routes.ts';
 import type { LoginResult } from '../../session/authenticator.ts';
 import { recordDeniedLogin } from './acl-log.ts';
 import { endListening } from './connection-commands.ts';
@@ -23,7 +23,7 @@ import { endListening } from './connection-commands.ts';
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.';
 const NOT_VERIFIED = 'TRYAGAIN the proxy could not verify the login; try again';
 const NOT_IN_CLUSTER =
-  'keyPrefix is not supported on the cluster port, whose clients compute slots from key names; use the standalone port';
+  'keyPrefix is not supported for cluster clients, which compute slots from key names; use the standalone port';
 const LOGGED_OUT: Principal = { user: null, permissions: 0 };
 /** How long a connection whose grant has expired may take to receive its pending replies. */
 const EXPIRY_GRACE_MS = 1000;
@@ -146,7 +146,7 @@ function admit(
   grant: ParsedGrant,
 ): Outcome<Principal, 'INVALID' | 'REJECTED' | 'LOADING'> {
   const { clock, options } = client.context;
-  if (grant.tenant !== null && isInCluster(client)) return err('INVALID', NOT_IN_CLUSTER);
+  if (grant.tenant !== null && seesClusterMode(client)) return err('INVALID', NOT_IN_CLUSTER);
   if (grant.expiresAtMs <= clock.now()) return err('REJECTED', 'expiresAt is in the past');
   // A grant without rules of its own names an ACL user. `undefined`: none is needed; `null`: it does not exist.
   const user = grant.rules === null ? options.users.get(grant.user) : undefined;
