@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as wait } from 'node:timers/promises';
 import { drainProxy, undrainProxy } from '@undermoon/admin';
-import { ClusterClient } from '@undermoon/testkit';
+import { ClusterClient, until } from '@undermoon/testkit';
 import { queryFields, queryText } from '../query-node.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
 import type { Clients } from './clients.ts';
@@ -42,7 +42,10 @@ export async function drainWithExpiringKeys(
   );
   try {
     await cluster.untilHealthy(WAIT_MS);
-    await wait(LEAD_MS);
+    // Redis lets a tenth of the keys outstay their expiry. Until that backlog has built up, it deletes fewer than expire.
+    const isSteady = async (): Promise<boolean> =>
+      (await sumStat('expired_keys')) > EXPIRIES_PER_SECOND / 2;
+    await until('keys expire steadily', isSteady, { timeoutMs: WAIT_MS });
     const since = performance.now();
     const [syncsBefore, expiredBefore] = [
       await sumStat('sync_full'),
