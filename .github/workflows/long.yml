@@ -42,16 +42,5 @@ jobs:
           node-version: 24
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-tools llvm
-      - name: Build undermoon 0.6.2
-        if: matrix.step == 'test:release -- upgrade'
-        run: |
-          git clone https://github.com/doyoubi/undermoon "$RUNNER_TEMP/undermoon-0.6.2"
-          cd "$RUNNER_TEMP/undermoon-0.6.2"
-          git checkout --detach 6598dfa080efc2bc398eefe77c6b70f8d68cede9
-          # Use the runner's Rust, which needs a higher recursion limit than the pinned version.
-          rm rust-toolchain
-          sed -i -E 's/recursion_limit = "[0-9]+"/recursion_limit = "1024"/' src/bin/mem_broker.rs
-          cargo build --bins
-          echo "UNDERMOON_OLD_PROGRAMS=$PWD/target/debug" >> "$GITHUB_ENV"
       # Root lets the tests create network namespaces and small disks.
       - run: sudo --preserve-env env "PATH=$PATH" npm run ${{ matrix.step }} --campaign --no-cache
