@@ -144,11 +144,11 @@ pnpm bench idle [--only NAME]... [--no-build]
 
 pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--no-build]
                     [--overload MINUTES] [--control-plane-down MINUTES]
-  Measures the write outage after a fault and the impact of a planned switchover, compared with Redis Cluster.
+  Measures the write outage and the lost writes after a fault, and the impact of a planned switchover, compared with Redis Cluster.
   The default is 30 rounds per row. Exits with 1 if a goal is missed, and 77 without network namespaces.
   --only NAME   a subject (undermoon, undermoon-async, redis-5000, and only on request redis-15000 and undermoon-leader, whose failed host
                 also has the leaders of the brokers and of etcd) or a row (host-killed, host-frozen, host-partitioned,
-                redis-killed, replica-lost, planned); repeatable
+                host-cut-off, redis-killed, replica-lost, planned); repeatable
   --clusters N  clusters that run rounds concurrently (default: 1 of undermoon, 6 of Redis Cluster)
   --overload MINUTES            write while 10 busy loops per core run
   --control-plane-down MINUTES  write while the broker and the coordinators are down

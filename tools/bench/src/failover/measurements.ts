@@ -5,13 +5,14 @@ import { Clients } from '@undermoon/e2e/chaos/clients';
 import {
   checkHistory,
   findLongestPauseMs,
+  isAcknowledgedWrite,
   isRedirected,
   type Operation,
 } from '@undermoon/e2e/chaos/history';
 import type { Heal } from '@undermoon/e2e/chaos/network';
 import { openIoredis } from '@undermoon/e2e/ioredis-client';
 import { startWriteProbe } from '@undermoon/e2e/writers';
-import { slotTags } from '@undermoon/testkit';
+import { slotTags, until } from '@undermoon/testkit';
 import type { FailoverSubject, FaultKind } from './subject.ts';
 
 /** Longer outages are reported as infinite. */
@@ -30,6 +31,8 @@ export interface Sample {
   readonly ms: number;
   /** Failed commands. Counted only for planned switchovers. */
   readonly errors: number;
+  /** Acknowledged writes that are missing afterwards. Counted only for faults. */
+  readonly lost: number;
 }
 
 /** What clients observed during a long disturbance. */
@@ -43,7 +46,7 @@ export interface Endurance {
   readonly longestPauseMs: number;
 }
 
-/** Measures the longest time without an acknowledged write to one slot after a fault, then heals the cluster. */
+/** Measures the longest time without an acknowledged write to one slot after a fault, heals the cluster, and counts the lost writes. */
 export async function measureFault(
   subject: FailoverSubject,
   kind: FaultKind,
@@ -64,14 +67,25 @@ export async function measureFault(
   const since = performance.now();
   const heal = await inject();
   if (kind === 'replica-lost') await wait(REPLICA_LOST_OBSERVE_MS);
-  const hasRecovered = await clients.untilWritable(OUTAGE_MS_MAX).then(
-    () => true,
-    () => false,
-  );
-  const pauseMs = findLongestPauseMs(clients.histories.get(key) ?? [], since);
+  const history = clients.histories.get(key) ?? [];
+  const former = history.findLast(isAcknowledgedWrite)?.node;
+  // A master that is cut off may keep acknowledging writes, so that fault ends only when another node does.
+  const hasSuccessor = (): boolean =>
+    kind !== 'host-cut-off' ||
+    history.some((each) => isAcknowledgedWrite(each) && each.node !== former);
+  const hasRecovered = await until('a replica takes over', hasSuccessor, {
+    timeoutMs: OUTAGE_MS_MAX,
+  })
+    .then(() => clients.untilWritable(OUTAGE_MS_MAX))
+    .then(
+      () => true,
+      () => false,
+    );
+  const pauseMs = findLongestPauseMs(history, since);
   heal();
   await Promise.all([clients.stop(), subject.untilHealthy()]);
-  return { ms: hasRecovered ? pauseMs : Number.POSITIVE_INFINITY, errors: 0 };
+  const { lost } = checkHistory(history, await clients.readList(key, OUTAGE_MS_MAX), null);
+  return { ms: hasRecovered ? pauseMs : Number.POSITIVE_INFINITY, errors: 0, lost };
 }
 
 /** Measures what ioredis experiences during a planned switchover. */
@@ -83,7 +97,7 @@ export async function measurePlanned(subject: FailoverSubject, slot: number): Pr
   await subject.switchOver(`{${slotTags()[slot]}}`);
   await probe.stop();
   await client.close();
-  return { ms: probe.getMaxLatencyMs(since), errors: probe.getErrors(since).length };
+  return { ms: probe.getMaxLatencyMs(since), errors: probe.getErrors(since).length, lost: 0 };
 }
 
 /** Writes while a disturbance lasts, and checks the data afterwards. */

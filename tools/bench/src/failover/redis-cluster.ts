@@ -62,6 +62,7 @@ export async function startRedisSubject(
       const [master, replica] = await locate(shards, key);
       if (kind === 'host-frozen') return () => master.server.freeze();
       if (kind === 'host-partitioned') return () => network.isolate([master.host]);
+      if (kind === 'host-cut-off') return () => network.isolate([master.host], [network.client]);
       if (kind === 'replica-lost') return () => network.isolate([replica.host]);
       return () => master.server.crash();
     },

@@ -12,6 +12,7 @@ import { describeMachine } from '../machine.ts';
 import { buildApp, REPOSITORY } from '../programs.ts';
 import { renderMarkdown } from '../render.ts';
 import type { Section } from '../report.ts';
+import { median } from '../statistics.ts';
 import {
   type Endurance,
   measureEndurance,
@@ -46,6 +47,7 @@ const LIMITS_MS = {
   'host-killed': 1500,
   'host-frozen': 7000,
   'host-partitioned': 7000,
+  'host-cut-off': 7000,
   'redis-killed': 1500,
   planned: Infinity,
 };
@@ -91,6 +93,7 @@ const TITLES: Readonly<Record<Row, string>> = {
   'host-killed': 'host killed',
   'host-frozen': 'host frozen',
   'host-partitioned': 'host partitioned',
+  'host-cut-off': 'host cut off from all but its clients',
   'redis-killed': 'Redis killed',
   'replica-lost': "replica's host lost",
   planned: 'planned switchover, slowest write',
@@ -220,6 +223,13 @@ function findMissedGoals({ name, samples, overload, controlPlaneDown }: SubjectR
     return ms > limitMs ? [`${name}, ${row}: ${formatMs(ms)}, goal ${formatMs(limitMs)}`] : [];
   });
   if (countErrors(samples.planned ?? []) > 0) missed.push('planned: commands failed');
+  if (
+    name !== 'undermoon-async' &&
+    Object.values(samples)
+      .flat()
+      .some(({ lost }) => lost > 0)
+  )
+    missed.push(`${name}: a failover lost writes`);
   if (overload !== null && overload.lost > 0 && name !== 'undermoon-async')
     missed.push('overload: writes were lost');
   if (controlPlaneDown !== null && controlPlaneDown.lost + controlPlaneDown.errors > 0) {
@@ -260,7 +270,9 @@ function formatSamples(row: Row, samples: readonly Sample[] | undefined): string
   if (samples === undefined) return 'n/a';
   const { p50Ms, maxMs } = summarizeTimings(samples.map(({ ms }) => ms));
   const times = [p50Ms, maxMs].map(formatMs).join(' / ');
-  return row === 'planned' ? `${times}, ${countErrors(samples)} errors` : times;
+  if (row === 'planned') return `${times}, ${countErrors(samples)} errors`;
+  const lost = samples.map((sample) => sample.lost);
+  return `${times}, ${median(lost)} / ${Math.max(...lost)} writes lost`;
 }
 
 function formatEndurance(result: Endurance | null): string {

@@ -1,10 +1,11 @@
 import type { Heal } from '@undermoon/e2e/chaos/network';
 
-/** The faults, in table order. All but the last hit the master of a key. */
+/** The faults, in table order. All but the last hit the master of a key. A host that is cut off is still reached by its clients. */
 export const FAULT_KINDS = [
   'host-killed',
   'host-frozen',
   'host-partitioned',
+  'host-cut-off',
   'redis-killed',
   'replica-lost',
 ] as const;

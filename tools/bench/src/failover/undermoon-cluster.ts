@@ -51,6 +51,7 @@ export async function startUndermoon(
         'host-killed': () => crashAll(cluster.listProcesses(master)),
         'host-frozen': () => freezeAll(cluster.listProcesses(master)),
         'host-partitioned': () => network.isolate([master.host]),
+        'host-cut-off': () => network.isolate([master.host], [network.client]),
         'redis-killed': () => masterServer.crash(),
         'replica-lost': () => replica.powerOff(),
       };

@@ -43,9 +43,22 @@ export const BULLMQ: Application = {
 /** One client, which sends one request at a time. */
 const ALONE = { operations: 300, instanceCount: 1, concurrency: 1 } as const;
 
+const GET = {
+  ...ALONE,
+  name: 'get',
+  title: '`GET`',
+  start: repeat((redis, key) => redis.get(key)),
+};
+const SET = {
+  ...ALONE,
+  name: 'set',
+  title: '`SET`',
+  start: repeat((redis, key) => redis.set(key, key)),
+};
+
 export const APPLICATIONS: readonly Application[] = [
-  { ...ALONE, name: 'get', title: '`GET`', start: repeat((redis, key) => redis.get(key)) },
-  { ...ALONE, name: 'set', title: '`SET`', start: repeat((redis, key) => redis.set(key, key)) },
+  GET,
+  SET,
   {
     ...ALONE,
     name: 'transaction',
@@ -63,6 +76,25 @@ export const APPLICATIONS: readonly Application[] = [
     start: startCache,
   },
 ];
+
+/** For clients next to a master whose replica is in another zone. A plain server needs `WAIT` to confirm a write. */
+export function listZoneApplications(
+  isPlain: (destination: LoadDestination) => boolean,
+): Application[] {
+  const setAndWait = repeat(async (redis, key) => {
+    const replies = await redis.pipeline().set(key, key).wait(1, 0).exec();
+    assert.deepEqual(replies, [
+      [null, 'OK'],
+      [null, 1],
+    ]);
+  });
+  const start: Application['start'] = (destination, index) =>
+    (isPlain(destination) ? setAndWait : SET.start)(destination, index);
+  return [
+    { ...GET, name: 'zone-get' },
+    { ...SET, name: 'zone-set', start },
+  ];
+}
 
 /** An operation sends a request for the next of many keys. */
 function repeat(send: (redis: Redis, key: string) => Promise<unknown>): Application['start'] {

@@ -1,5 +1,5 @@
 import { createRequire } from 'node:module';
-import { HOST_PORTS } from '@undermoon/cluster-meta';
+import { CLUSTER_DEFAULTS, HOST_PORTS } from '@undermoon/cluster-meta';
 import { ChaosCluster } from '@undermoon/e2e/chaos/chaos-cluster';
 import { LabRedis } from '@undermoon/e2e/chaos/data-host';
 import { initLab, isInLab } from '@undermoon/e2e/chaos/enter-lab';
@@ -10,9 +10,15 @@ import type { MixCommand } from '../command-line.ts';
 import { enterLab, note } from '../failover/run-failover.ts';
 import { LatencyHistogram } from '../latency-histogram.ts';
 import { sumCpuUs } from '../os-counters.ts';
+import type { Section } from '../report.ts';
 import { median } from '../statistics.ts';
 import { selectByName } from '../workloads.ts';
-import { type AppInstance, type Application, APPLICATIONS } from './applications.ts';
+import {
+  type AppInstance,
+  type Application,
+  APPLICATIONS,
+  listZoneApplications,
+} from './applications.ts';
 import { computeRatio, interleave, selectFigure } from './interleave.ts';
 import { type Subject, Testbed } from './testbed.ts';
 
@@ -32,7 +38,8 @@ type Sample = Record<(typeof FIGURES)[number]['key'] | 'serverCpuUs', number>;
 
 /** Runs `bench apps` and returns its exit code. */
 export async function runApps(command: MixCommand): Promise<number> {
-  const selected = selectByName(APPLICATIONS, command.only);
+  const zoneApplications = listZoneApplications(({ port }) => port === HOST_PORTS.firstRedis);
+  const selected = selectByName([...APPLICATIONS, ...zoneApplications], command.only);
   const blocker = findDistanceBlocker();
   if (blocker !== null) {
     note(`skipped: ${blocker}`);
@@ -41,9 +48,39 @@ export async function runApps(command: MixCommand): Promise<number> {
   if (!isInLab()) return enterLab(command);
   initLab();
   await using testbed = new Testbed({ ...command, isBuilt: false });
-  const subjects = await startSubjects(testbed);
+  const network = new Network({ roundTripMs: ZONE_ROUND_TRIP_MS });
+  const comparisons = [
+    {
+      title: `Applications on one server, and on three hosts with ${ZONE_ROUND_TRIP_MS} ms between them`,
+      columns: ['one server', 'standalone port', 'ratio', 'with `async`', 'ratio'],
+      apps: selected.filter((app) => APPLICATIONS.includes(app)),
+      start: startSubjects,
+    },
+    {
+      title: `One client next to a master whose replica is ${ZONE_ROUND_TRIP_MS} ms away`,
+      columns: ['plain server, with `WAIT`', 'standalone port', 'ratio'],
+      apps: selected.filter((app) => zoneApplications.includes(app)),
+      start: startZoneSubjects,
+    },
+  ];
+  const sections: Section[] = [];
+  for (const { title, columns, apps, start } of comparisons) {
+    if (apps.length === 0) continue;
+    const rows = await measureRows(apps, await start(network, testbed), command);
+    sections.push({ title, head: ['operation', 'in flight', 'figure', ...columns], rows });
+  }
+  testbed.print(sections, ['bullmq', 'ioredis'].map(describePackage));
+  return 0;
+}
+
+/** Returns the rows of a table that compares the other subjects with the first. */
+async function measureRows(
+  apps: readonly Application[],
+  subjects: readonly Subject[],
+  command: MixCommand,
+): Promise<string[][]> {
   const rows: string[][] = [];
-  for (const app of selected) {
+  for (const app of apps) {
     note(app.name);
     const series = await measureApp(app, subjects, command);
     const clients = app.instanceCount * app.concurrency;
@@ -56,34 +93,60 @@ export async function runApps(command: MixCommand): Promise<number> {
       rows.push([app.title, `${clients}`, title, median(plain).toFixed(digits), ...cells]);
     }
   }
-  const title = `Applications on one server, and on three hosts with ${ZONE_ROUND_TRIP_MS} ms between them`;
-  const modes = ['standalone port', 'ratio', 'with `async`', 'ratio'];
-  const head = ['operation', 'in flight', 'figure', 'one server', ...modes];
-  testbed.print([{ title, head, rows }], ['bullmq', 'ioredis'].map(describePackage));
-  return 0;
+  return rows;
 }
 
 /** Starts a plain server and a cluster for each durability. No distance lies between the clients and any of them. */
-async function startSubjects(testbed: Testbed): Promise<Subject[]> {
-  const network = new Network({ roundTripMs: ZONE_ROUND_TRIP_MS });
-  const toSubject = (address: string, processes: readonly HostProcess[]): Subject => {
-    const [host = '', port] = address.split(':');
-    const pids = processes.flatMap(({ pid }) => pid ?? []);
-    return { ...testbed.createSubject(Number(port), pids), host };
-  };
-  const server = new LabRedis(network, network.host('server'), HOST_PORTS.firstRedis, {});
-  server.start();
-  testbed.track({ stop: () => server.kill() });
-  const subjects = [toSubject(server.address, [server])];
+async function startSubjects(network: Network, testbed: Testbed): Promise<Subject[]> {
+  const server = startServer(network, testbed, 'server');
+  const subjects = [toSubject(testbed, server.address, [server])];
   for (const durability of ['replicated', 'async']) {
     const shape = { layout: 'shards', shards: 3, replicas: 1, hosts: [2, 2, 2] } as const;
     const options = { ...shape, durability, prefix: `${durability}-`, isOptimized: true };
     const cluster = testbed.track(new ChaosCluster(network, options));
     await cluster.start();
     const processes = cluster.dataHosts.flatMap((host) => host.processes);
-    subjects.push(toSubject(cluster.dataHosts[0]?.standaloneAddress ?? '', processes));
+    subjects.push(toSubject(testbed, cluster.dataHosts[0]?.standaloneAddress ?? '', processes));
   }
   return subjects;
+}
+
+/** Starts a plain master and one shard with default settings, each with a replica on another host. */
+async function startZoneSubjects(network: Network, testbed: Testbed): Promise<Subject[]> {
+  const plain = startServer(network, testbed, 'master');
+  startServer(network, testbed, 'replica', ['--replicaof', ...plain.address.split(':')]);
+  const shape = { layout: 'shards', shards: 1, replicas: 1, hosts: [1, 1] } as const;
+  const options = {
+    ...shape,
+    durability: CLUSTER_DEFAULTS.durability,
+    prefix: 'zone-',
+    isOptimized: true,
+  };
+  const cluster = testbed.track(new ChaosCluster(network, options));
+  await cluster.start();
+  const { master } = await cluster.locate('key');
+  return [
+    toSubject(testbed, plain.address, [plain]),
+    toSubject(testbed, master.standaloneAddress, master.processes),
+  ];
+}
+
+function startServer(
+  network: Network,
+  testbed: Testbed,
+  host: string,
+  flags: readonly string[] = [],
+): LabRedis {
+  const server = new LabRedis(network, network.host(host), HOST_PORTS.firstRedis, { flags });
+  server.start();
+  testbed.track({ stop: () => server.kill() });
+  return server;
+}
+
+function toSubject(testbed: Testbed, address: string, processes: readonly HostProcess[]): Subject {
+  const [host = '', port] = address.split(':');
+  const pids = processes.flatMap(({ pid }) => pid ?? []);
+  return { ...testbed.createSubject(Number(port), pids), host };
 }
 
 /** Returns one sample per round for each subject. Rejects if an operation has a wrong result. */

@@ -140,11 +140,11 @@ export class Network {
     return this.block(links, mode);
   }
 
-  /** Disconnects `hosts` from all other hosts, including the client. */
-  isolate(hosts: readonly Host[]): Heal {
+  /** Disconnects `hosts` from all other hosts, including the client, unless it is in `except`. */
+  isolate(hosts: readonly Host[], except: readonly Host[] = []): Heal {
     return this.split(
       hosts,
-      this.#hosts.filter((other) => !hosts.includes(other)),
+      this.#hosts.filter((other) => !hosts.includes(other) && !except.includes(other)),
     );
   }
 
