@@ -152,7 +152,18 @@ export default defineConfig({
     ],
     sidebar: [...readSidebar(), ...GENERATED_SIDEBAR, readApiSidebar()],
     outline: [2, 3],
-    search: { provider: 'local' },
+    search: {
+      provider: 'local',
+      options: {
+        miniSearch: {
+          searchOptions: {
+            // Pages that explain a task come before tables that only mention its words. The browser gets this function as text.
+            boostDocument: (id: string) =>
+              /^\/(api|cli|decisions|packages|reference)\//.test(id) ? 0.25 : 1,
+          },
+        },
+      },
+    },
     ...(REPOSITORY_URL !== null && {
       socialLinks: [{ icon: 'github', link: REPOSITORY_URL }],
       editLink: { pattern: `${REPOSITORY_URL}/edit/main/docs/:path` },
