@@ -123,6 +123,12 @@ const COMMON = [
 /** Used only outside transactions, where some of them make Redis send an incomplete array. */
 const OUTSIDE = ['HELLO 2', 'HELLO 3', 'CLIENT REPLY OFF', 'CLIENT REPLY ON', 'CLIENT REPLY SKIP'];
 
+/** Checks whether a node of a cluster rejects a command when it is queued. A tenant is compared with a standalone server. */
+function isRejectedInCluster(line: string, user: UserKind): boolean {
+  const isDenied = user === 'an ACL user' && /\bX\b|SET .*R\b|^STRLEN/.test(line);
+  return user !== 'a tenant' && (isDenied || /^nosuch|^GET$|[KL] Q/.test(line));
+}
+
 function generateSession(random: () => number, round: number, user: UserKind): string[] {
   const pick = (list: readonly string[]): string => list[Math.floor(random() * list.length)] ?? '';
   const lines: string[] = [];
@@ -131,17 +137,21 @@ function generateSession(random: () => number, round: number, user: UserKind): s
   let mayBeWatching = false;
   /** The slots of the transaction so far, as `true` for that of Q and `false` for that of all other keys. */
   const slots = new Set<boolean>();
+  /** The names of the transaction's commands so far. */
+  const queued = new Set<string>();
   for (let left = 3 + Math.floor(random() * 30); left > 0; left--) {
     const line = !isInTransaction && random() < 0.15 ? pick(OUTSIDE) : pick(COMMON);
     if (isInTransaction && line === 'CLIENT UNBLOCK 999999') continue;
     // The proxy rejects a tenant's WAIT if the transaction also has a script. security/tenants.test.ts covers that.
-    if (isInTransaction && line.startsWith('WAIT') && user === 'a tenant') continue;
+    const other = line.startsWith('WAIT') ? 'EVAL' : line.startsWith('EVAL') ? 'WAIT' : null;
+    if (user === 'a tenant' && isInTransaction && other !== null && queued.has(other)) continue;
     // Valkey aborts the transaction after these. The proxy continues it, like Redis.
     if (isInTransaction && /^(?:MULTI|WATCH)/.test(line) && getEngineKind() === 'valkey') continue;
-    if (!isInTransaction) slots.clear();
+    if (!isInTransaction) for (const set of [slots, queued]) set.clear();
     // If a transaction spans two slots and a later command is rejected, Valkey answers EXEC with EXECABORT. The proxy
     // answers CROSSSLOT, like Redis. Neither runs the transaction.
-    else if (slots.size > 1 && line !== 'EXEC' && getEngineKind() === 'valkey') continue;
+    else if (slots.size > 1 && isRejectedInCluster(line, user) && getEngineKind() === 'valkey')
+      continue;
     else if (/\b[KNLSQRX]\b/.test(line) && !line.startsWith('WATCH')) {
       const isQ = line.includes('Q');
       // Once a watched key has changed, Redis stops queueing and so never notices a second slot. The proxy
@@ -149,6 +159,7 @@ function generateSession(random: () => number, round: number, user: UserKind): s
       if (mayBeWatching && slots.has(!isQ)) continue;
       slots.add(isQ);
     }
+    if (isInTransaction) queued.add(line.split(' ')[0] ?? '');
     mayBeWatching ||= line.startsWith('WATCH');
     if (line === 'MULTI') isInTransaction = true;
     if (line === 'EXEC' || line === 'DISCARD' || line === 'RESET') isInTransaction = false;

@@ -30,6 +30,7 @@ const CLIENTS = [
     file: 'redis_py_load.py',
     findRuntime: findPython,
     plannedError: /^ConnectionError: Connection closed by server/,
+    plannedErrorStep: 'stop',
   },
   { name: 'go-redis', file: 'go_redis_load.go', findRuntime: findGo },
   { name: 'lettuce', file: 'lettuce_load.java', findRuntime: findJava },
@@ -210,8 +211,8 @@ async function checkStep(
     }),
   );
   for (const { client, ms, errors } of results) {
-    const { resumeMsMax = Infinity, plannedError } = client.program;
-    const knownCount = plannedError?.test(errors[0] ?? '') ? 1 : 0;
+    const { resumeMsMax = Infinity, plannedError, plannedErrorStep = title } = client.program;
+    const knownCount = plannedErrorStep === title && plannedError?.test(errors[0] ?? '') ? 1 : 0;
     if (ms === null) fail(client, `did not work within ${timeoutMs} ms`, errors);
     else if (kind === 'kill' && ms > resumeMsMax)
       fail(client, `took more than ${resumeMsMax} ms`, errors);

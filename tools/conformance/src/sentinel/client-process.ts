@@ -23,6 +23,8 @@ export interface ClientProgram {
   readonly lostPerFailureMax?: number;
   /** Matches the error that one command may get when a planned step moves it to another proxy. */
   readonly plannedError?: RegExp;
+  /** The title of the only step that may cause it. Default: any. */
+  readonly plannedErrorStep?: string;
   /** The time in which it must work again after its host was killed. */
   readonly resumeMsMax?: number;
 }
