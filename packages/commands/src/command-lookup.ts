@@ -36,7 +36,10 @@ const FOLD: Uint8Array = Uint8Array.from({ length: 256 }, (_, byte) =>
 );
 fillIds();
 
-/** Returns the id of the command named `bytes[start, end)`, ignoring case, or UNKNOWN_COMMAND. */
+/**
+ * Returns the id of the command named `bytes[start, end)`, ignoring case. An id is an index into the command table, or
+ * the negative UNKNOWN_COMMAND.
+ */
 export function lookupCommand(bytes: Uint8Array, start: number, end: number): number {
   return lookup(bytes, start, end, -1);
 }

@@ -232,7 +232,7 @@ it('joins the stream without a snapshot if there is a backlog', async () => {
   const lost = { id: 'f'.repeat(40), offset: 1 };
   const again = openReplicationStream({ port: server.port, from: lost, acceptSnapshot: false });
   await expect(again.started).rejects.toMatchObject({ code: 'HISTORY_LOST' });
-  const anew = openReplicationStream({ port: server.port, from: lost });
-  expect(await anew.started).toMatchObject({ id, isSnapshot: true });
-  await anew.close();
+  const restarted = openReplicationStream({ port: server.port, from: lost });
+  expect(await restarted.started).toMatchObject({ id, isSnapshot: true });
+  await restarted.close();
 });

@@ -1,6 +1,6 @@
 // The authorization policy. Nothing else in the proxy decides whether a principal may run a command.
 //
-// A principal is the identity of a connection. Permissions are bit masks of `PERMISSION`, so 0 requires nothing.
+// Permissions are bit masks of `PERMISSION`, so 0 requires nothing.
 //
 // `DATA` allows Redis commands, `CONTROL` admin commands, and `INTERNAL` the keys and channels with reserved names.
 import type { Buffer } from 'node:buffer';

@@ -1,6 +1,5 @@
 // Decides who a connection is. System users are the two with which the cluster's own components log in. A realm names
-// the origin of the ACL users in force, such as `broker:<cluster>`, and is `null` while the proxy serves no cluster. A
-// grant is a login that the embedding application has verified.
+// the origin of the ACL users in force, such as `broker:<cluster>`, and is `null` while the proxy serves no cluster.
 import { hashPassword } from '@undermoon/acl/internal';
 import type { ParsedGrant } from './grant.ts';
 import { DEFAULT_USER, type ProxyUser, type UserTable } from './user-table.ts';
@@ -21,7 +20,7 @@ export const PERMISSION = {
   INTERNAL: 16,
 } as const;
 
-/** The identity of a connection. */
+/** The identity of a connection: its user and permissions. */
 export interface Principal {
   /** The user name, or `null` before authentication. */
   readonly user: string | null;

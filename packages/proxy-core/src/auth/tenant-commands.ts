@@ -1,7 +1,5 @@
 // The commands that tenants may run. A command is denied unless the proxy can prefix all that it names, or it is
 // listed here because it concerns only the client's own connection or is limited to the tenant where it is handled.
-//
-// A tenant is a client whose keys and channels get a prefix, which isolates it from other tenants.
 import {
   COMMAND_FAMILY,
   COMMAND_FLAG,

@@ -1,6 +1,5 @@
 // Prepares a new backend socket in two parts. `BackendHandshake` logs in and checks the server. `BindHandshake` then
-// establishes the binding: the database and the user that the commands need. A backend that `speaksUmctl` is another
-// proxy.
+// establishes the binding that the commands need.
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import {
@@ -301,7 +300,7 @@ export class HandshakeRunner {
       run,
       // The user on an upstream server is often restricted.
       checksMulti: isExternal === true && credentials.length > 0,
-      avoidsEviction: !this.#options.kind.speaksUmctl,
+      avoidsEviction: !this.#options.kind.isProxy,
       limits: this.#options.serverLimits,
     });
     this.rejectsMulti = false;

@@ -5,9 +5,8 @@
 // - The RESP version.
 // - The lane: an index that spreads clients over otherwise equal connections.
 //
-// A mirror is an ACL user that the proxy creates on the servers for a client's scripts. It is retired when it is due
-// for deletion. On-demand connections are all but those of the main queue with the default binding. An upstream
-// (`isExternal`) server is one that the proxy does not manage.
+// A mirror is retired when it is due for deletion. On-demand connections are all but those of the main queue with the
+// default binding.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getOrCreate, iterateSnapshot } from '@undermoon/runtime';
 import { BackendConnection } from './backend-connection.ts';
@@ -124,7 +123,7 @@ export class BackendGroup {
     this.name = removeTag(address);
     this.#loop = loop;
     const endpoint = options.getEndpoint(address);
-    this.isProxy = endpoint.kind.speaksUmctl;
+    this.isProxy = endpoint.kind.isProxy;
     this.#shared = {
       ...options,
       ...endpoint,

@@ -1,8 +1,7 @@
-// The exchanges that give a connection its binding: its database, and possibly a mirror as its user (an ACL user that
-// the proxy creates with a client's permissions; see `mirrored-users.ts`). They are generators without I/O, so the
-// handshake and `rebind.ts` share them.
+// The exchanges that give a connection its binding. They are generators without I/O, so the handshake and `rebind.ts`
+// share them.
 //
-// A backend that `speaksUmctl` is another proxy. It gets the whole binding in one UMCTL BIND.
+// Another proxy gets the whole binding in one UMCTL BIND.
 import { hashPassword } from '@undermoon/acl/internal';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import { omitEchoedArguments } from '@undermoon/resp/internal';
@@ -49,7 +48,7 @@ export function* bindConnection(target: BindTarget, binding: Binding): Steps {
 
 function* selectAndLogIn(target: BindTarget, binding: Binding): Steps {
   const { database, mirror } = binding;
-  if (target.kind.speaksUmctl) return checkBind(findError(yield [buildBindCommand(binding)]));
+  if (target.kind.isProxy) return checkBind(findError(yield [buildBindCommand(binding)]));
   const serverDatabase = getServerDatabase(target, database);
   const error = database === 0 ? null : yield* selectDatabase(serverDatabase);
   if (error !== null || mirror === null) return error;

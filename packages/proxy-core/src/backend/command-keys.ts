@@ -20,7 +20,7 @@ import {
   findDiscoveredKeys,
   resolveDiscovered,
 } from '../protocol/discovered-command.ts';
-import { skipFence } from './script-fences.ts';
+import { skipDelimiter } from './reply-delimiters.ts';
 
 /** What an event loop knows about commands, beyond the command table. */
 export interface KeySources {
@@ -80,7 +80,7 @@ export function containsWrite(
   end: number,
   discovered: DiscoveredByName,
 ): boolean {
-  for (let position = start; position < end; position = skipFence(bytes, position)) {
+  for (let position = start; position < end; position = skipDelimiter(bytes, position)) {
     position = scanner.scan(bytes, position, end);
     if (position < 0) return position === MALFORMED;
     if (needsAck(resolveCommand(bytes, scanner), bytes, scanner, discovered)) return true;

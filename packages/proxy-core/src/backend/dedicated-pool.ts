@@ -1,6 +1,5 @@
 // The backend connections that clients do not share: those that one holder (such as a blocking command or WATCH)
-// reserves, and a few auxiliary ones per backend for the proxy's own commands. A binding is the database and the user
-// of a backend connection. A backend that `speaksUmctl` or `isAlwaysResponsive` is another proxy.
+// reserves, and a few auxiliary ones per backend for the proxy's own commands.
 //
 // A probe is a PING that `LivenessCheck` sends to a backend with blocked commands or overdue replies. A sweep is a tick
 // that visits all reserved connections. With thousands of them, not every tick is one.
@@ -178,7 +177,7 @@ export class DedicatedPool {
       onBusy: (address) => {
         for (const connection of this.#getNonBlocking(address)) {
           connection.restartTimeout();
-          if (!connection.options.kind.speaksUmctl) connection.order?.waive();
+          if (!connection.options.kind.isProxy) connection.order?.waive();
         }
       },
     });
@@ -281,7 +280,7 @@ export class DedicatedPool {
     // 'idle' means that it has no socket, so after a failed attempt it is waiting to reconnect.
     if (state !== 'idle' || !hasFailedToConnect || pending > 0) return false;
     // A link to another proxy can be down while its established connections look intact.
-    if (options.kind.speaksUmctl || this.#earlyRetries.has(connection)) return false;
+    if (options.kind.isProxy || this.#earlyRetries.has(connection)) return false;
     return this.#options.shared
       .connectionsTo(options.address)
       .some((each) => each.state === 'ready');
@@ -513,9 +512,7 @@ export class DedicatedPool {
     holder: DedicatedConnectionHolder,
   ): DedicatedConnection {
     // Another proxy may have several shards, and orders the writes for each itself.
-    const shardName = this.#options.getEndpoint(address).kind.speaksUmctl
-      ? undefined
-      : `${address} 0`;
+    const shardName = this.#options.getEndpoint(address).kind.isProxy ? undefined : `${address} 0`;
     const connection = this.#createConnection(address, { ...own, shardName });
     const entry = new DedicatedConnection(connection, holder);
     connection.isBlocking = () => entry.holder.isBlocking;

@@ -5,7 +5,7 @@ import type { BackendTimeouts } from './backend-timeouts.ts';
 import type { BackendLoss } from './lost-replies.ts';
 import { sendTextCommand } from './reply-text.ts';
 
-/** Marks the PING that probes another proxy (a backend that `speaksUmctl`), which may then reply with DELAYED. */
+/** Marks the PING that probes another proxy, which may then reply with DELAYED. */
 export const PROBE_MESSAGE = 'undermoon-probe';
 /**
  * The replies to PING while a script runs for longer than `busy-reply-threshold`, and while a proxy pauses its clients
@@ -75,7 +75,7 @@ export class LivenessCheck {
     watched.sinceMs = nowMs();
     watched.isProbing = true;
     const connection = control(address);
-    const command = connection.options.kind.speaksUmctl ? ['PING', PROBE_MESSAGE] : ['PING'];
+    const command = connection.options.kind.isProxy ? ['PING', PROBE_MESSAGE] : ['PING'];
     sendTextCommand(connection, command, (text, loss) => {
       if (EXPLAINED_DELAY.test(text ?? '')) this.#options.onBusy(address);
       this.#onProbeResult(watched, loss ?? null);

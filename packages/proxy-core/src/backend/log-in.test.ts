@@ -6,12 +6,12 @@ import { DEFAULT_BINDING } from '../protocol/binding.ts';
 test('skips the passwords that expire while a connection is blocked', () => {
   const warn = vi.fn<() => void>();
   const sent = new Map<string | undefined, ReplySink>();
-  const request: BackendConnection['request'] = (sink, _count, _canMerge, bytes) => {
+  const send: BackendConnection['send'] = (sink, bytes) => {
     if (bytes.includes('AUTH')) sent.set(String(bytes).split('\r\n').at(-2), sink);
     return true;
   };
   const connection = {
-    request,
+    send,
     binding: DEFAULT_BINDING,
     options: { logger: { warn } },
   } as unknown as BackendConnection;

@@ -1,6 +1,5 @@
 // Changes the login of a backend connection that is already in use: to switch users, or to renew a password that
-// expires. A mirror is an ACL user that the proxy creates on the servers to run a client's scripts with that client's
-// rights.
+// expires.
 
 import { encodeCommand } from '@undermoon/resp';
 import { omitEchoedArguments } from '@undermoon/resp/internal';
@@ -17,7 +16,7 @@ const renewing = new WeakSet<BackendConnection>();
 
 /**
  * Sends AUTH in the middle of a pipeline. Redis 8 may leave out the reply to a failed one. So HELLO follows, whose
- * reply cannot be mistaken for that of AUTH (see `ScriptFences.check`).
+ * reply cannot be mistaken for that of AUTH (see `ReplyDelimiters.check`).
  * @param callback Receives the raw reply, or `null` if the connection was lost.
  * @returns `false`, without calling `callback`, if the server is unreachable.
  */

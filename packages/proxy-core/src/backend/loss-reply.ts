@@ -19,8 +19,8 @@ export function lossReply(source: BackendConnection, loss: BackendLoss): Buffer 
   const { gate, kind, isDedicated } = source.options;
   const address = removeTag(source.options.address);
   // `rejection` is the error of the last connection attempt. The advice to raise `maxclients` applies to a Redis
-  // server, not to another proxy (`speaksUmctl`).
-  const isServerFull = !kind.speaksUmctl && source.rejection.startsWith(MAX_CLIENTS_ERROR);
+  // server, not to another proxy.
+  const isServerFull = !kind.isProxy && source.rejection.startsWith(MAX_CLIENTS_ERROR);
   // This error says that the command did not run. On a shared connection that is certain only for 'unreachable',
   // because other commands may have been sent on an earlier socket.
   if (isServerFull && (isDedicated || loss === 'unreachable')) return serverFullReply(address);

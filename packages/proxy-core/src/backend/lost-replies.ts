@@ -1,5 +1,4 @@
-// Carries out the plan of `resend-rules.ts` after a backend connection (the source) has broken. A sink is the object
-// that receives a command's reply. A unit is one command or one transaction.
+// Carries out the plan of `resend-rules.ts` after a backend connection (the source) has broken.
 
 import { groupBy } from '@undermoon/runtime';
 import type { Abandoning } from './abandoned-writes.ts';

@@ -2,9 +2,6 @@
 //
 // Invariant: no later command is written until the server has confirmed every step. If one fails, the connection
 // closes.
-//
-// A binding is the database and the user of a backend connection. A mirror is an ACL user that the proxy creates on the
-// servers to run a client's scripts with that client's rights. A backend that `speaksUmctl` is another proxy.
 import { type Binding, buildBindCommand, type Mirror } from '../protocol/binding.ts';
 import { decodeValue } from '../protocol/decode-value.ts';
 import type { BackendConnection } from './backend-connection.ts';
@@ -46,7 +43,7 @@ export function rebind(
     );
   const logInAs = (login: BackendCredentials, onDone?: Done): void =>
     confirm(connection, (done) => logIn(connection, login, (text) => done(toError(text))), onDone);
-  if (options.kind.speaksUmctl) return send(buildBindCommand(to), checkBind);
+  if (options.kind.isProxy) return send(buildBindCommand(to), checkBind);
   const { mirror } = to;
   const database = getServerDatabase(options, to.database);
   const selects = to.database !== from.database;

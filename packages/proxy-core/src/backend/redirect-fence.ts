@@ -18,14 +18,7 @@ interface PendingSink {
 
 /** The part of `BackendConnection` that the fence needs. */
 interface Connection {
-  request(
-    sink: RedirectFence,
-    count: number,
-    canMerge: boolean,
-    bytes: Buffer,
-    start: number,
-    end: number,
-  ): boolean;
+  send(sink: RedirectFence, command: Buffer): boolean;
 }
 
 /** Sends the fences of one connection, one at a time, and receives their replies. */
@@ -39,8 +32,7 @@ export class RedirectFence {
     if (this.#isInFlight) return false;
     for (const owner of new Set(pending.listRuns().map(({ sink }) => sink.owner)))
       owner?.holdInput?.();
-    // One command, whose reply is not merged with others.
-    this.#isInFlight = connection.request(this, 1, false, FENCE, 0, FENCE.length);
+    this.#isInFlight = connection.send(this, FENCE);
     return true;
   }
 

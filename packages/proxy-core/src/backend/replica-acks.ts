@@ -22,8 +22,7 @@
 // A needed replica is one that the master's permit lists (see `ServerPermit`). A master without any is solo. A strict
 // master is one with the durability `replicated_strict`.
 //
-// A commit marker is a write that shows after a restart how recent the AOF is. The gate (`server-gate.ts`) holds
-// commands and replies while the master has no lease. A round is the set of replies that one probe covers.
+// A round is the set of replies that one probe covers.
 
 import type { Durability, NodeAddress } from '@undermoon/cluster-meta';
 import { NOOP_WRITE } from '@undermoon/migration/internal';
@@ -295,8 +294,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     this.#pendingReplies = commands.length;
     const connection = (this.#connection ??= this.#connect());
     for (const command of commands) {
-      if (!connection.request(this, 1, false, command, 0, command.length))
-        this.onReplyLoss(connection, 1, 'unreachable');
+      if (!connection.send(this, command)) this.onReplyLoss(connection, 1, 'unreachable');
     }
     connection.flushTurn();
   }

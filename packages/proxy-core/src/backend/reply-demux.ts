@@ -3,7 +3,7 @@ import { REPLY_SLOT_DOWN } from '../protocol/replies.ts';
 import { SLAB_BYTES } from '../sockets/slab.ts';
 import { PUSH_MARKER, type PushFrames } from './push-frames.ts';
 import { RunQueue } from './run-queue.ts';
-import { ScriptFences } from './script-fences.ts';
+import { ReplyDelimiters } from './reply-delimiters.ts';
 
 const ERROR_MARKER = 0x2d;
 const MOVED_PREFIX = Buffer.from('-MOVED ');
@@ -44,7 +44,7 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
   /** True if the bytes delivered last are an error reply or part of one. An error is always delivered on its own. */
   isError = false;
   /** The extra commands in flight that mark where the reply of a script ends. */
-  readonly fences: ScriptFences = new ScriptFences();
+  readonly delimiters: ReplyDelimiters = new ReplyDelimiters();
   /** Number of replies delivered completely. */
   repliedCount = 0;
   /** Number of error replies delivered since the caller last reset it. */
@@ -82,41 +82,41 @@ export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
 
   /** Delivers `buffer[0, length)`. Returns `false` on a protocol error or an unsolicited reply. */
   deliver(source: Source, buffer: Buffer, length: number): boolean {
-    const { fences } = this;
+    const { delimiters } = this;
     let pos = 0;
-    // A fence marks the end of a script's reply, which may be malformed (see `script-fences.ts`). For each fence,
-    // deliver the replies before the script as usual, and let `fences` check or repair the bytes from there to the
-    // fence.
-    while (fences.pending.length > 0) {
-      const fence = fences.pending[0]!;
-      // `isReading` means that an earlier read has reached the script's reply, and `fences` is buffering it.
-      if (!fences.isReading)
-        pos = this.#distribute(source, buffer, pos, length, fence.repliesBefore);
+    // A delimiter marks the end of a script's reply, which may be malformed (see `reply-delimiters.ts`). For each
+    // delimiter, deliver the replies before the script as usual, and let `delimiters` check or repair the bytes from
+    // there to the delimiter.
+    while (delimiters.pending.length > 0) {
+      const delimiter = delimiters.pending[0]!;
+      // `isReading` means that an earlier read has reached the script's reply, and `delimiters` is buffering it.
+      if (!delimiters.isReading)
+        pos = this.#distribute(source, buffer, pos, length, delimiter.repliesBefore);
       if (pos === MALFORMED || pos === length) return pos === length;
-      if (!fences.isReading && fence.follows === 'script' && buffer[pos] !== ERROR_MARKER) {
-        // Only an error can be malformed. Stream this reply as usual, and expect nothing between it and the fence.
-        fence.follows = 'none';
-        fence.repliesBefore++;
+      if (!delimiters.isReading && delimiter.follows === 'script' && buffer[pos] !== ERROR_MARKER) {
+        // Only an error can be malformed. Stream this reply as usual, and expect nothing between it and the delimiter.
+        delimiter.follows = 'none';
+        delimiter.repliesBefore++;
         continue;
       }
-      // These entries have no fence on the wire, and only the reply's first byte is checked. `missing` is a reply that
-      // the server has left out, usually empty, or `null` if the connection is out of sync.
-      if (fence.follows === 'auth' || fence.follows === 'multi') {
-        const missing = fences.check(buffer[pos]!);
+      // These entries have no delimiter on the wire, and only the reply's first byte is checked. `missing` is a reply
+      // that the server has left out, usually empty, or `null` if the connection is out of sync.
+      if (delimiter.follows === 'auth' || delimiter.follows === 'multi') {
+        const missing = delimiters.check(buffer[pos]!);
         if (missing === null) return false;
         if (this.#distribute(source, missing, 0, missing.length, Infinity) === MALFORMED)
           return false;
         continue;
       }
-      // `replies` is empty until the fence's own reply has arrived. `null` means that the bytes cannot be repaired.
-      const fenced = fences.read(buffer.subarray(pos, length), this.pushes !== null);
-      if (fenced === null) return false;
-      const { replies } = fenced;
+      // `replies` is empty until the delimiter's own reply has arrived. `null` means that the bytes cannot be repaired.
+      const delimited = delimiters.read(buffer.subarray(pos, length), this.pushes !== null);
+      if (delimited === null) return false;
+      const { replies } = delimited;
       // A script has exactly one reply. The proxy's own test script ('probe') has no receiver.
-      const limit = fence.repliesBefore + (fence.follows === 'probe' ? 0 : 1);
+      const limit = delimiter.repliesBefore + (delimiter.follows === 'probe' ? 0 : 1);
       if (this.#distribute(source, replies, 0, replies.length, limit) !== replies.length)
         return false;
-      pos += fenced.end;
+      pos += delimited.end;
     }
     return this.#distribute(source, buffer, pos, length, Infinity) === length;
   }

@@ -20,8 +20,7 @@ export function sendTextCommand(
 ): boolean {
   const command = encodeCommand(args);
   const sink = new ReplyText(callback, isInternal);
-  // One command, whose reply is not merged with others.
-  const isSent = connection.request(sink, 1, false, command, 0, command.length);
+  const isSent = connection.send(sink, command);
   if (!isSent) callback(null, 'unreachable');
   return isSent;
 }
@@ -95,7 +94,7 @@ export function sendOnce(
 ): boolean {
   const command = ArrayBuffer.isView(args) ? args : encodeCommand(args);
   const sink = callback === undefined ? IGNORED : new ReplyText(callback, true, NEVER_RESENT);
-  return connection.request(sink, 1, false, command, 0, command.length);
+  return connection.send(sink, command);
 }
 
 /** Lets the next command on this connection use a slot that its Redis Cluster node is importing. */

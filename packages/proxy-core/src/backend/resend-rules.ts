@@ -1,13 +1,12 @@
-// Decides, without I/O, which commands are safe to send again after a backend connection has broken. A sink is the
-// object that receives a command's reply. A run is a series of commands with one sink, and a unit is one command or one
-// transaction.
+// Decides, without I/O, which commands are safe to send again after a backend connection has broken. Here, a run is an
+// entry of `RunQueue`: consecutive commands with one sink.
 //
 // All times are in `DataLoop.runningMs`.
 
 import { Buffer } from 'node:buffer';
 import { COMMAND_FLAG, hasFlag, resolveCommand } from '@undermoon/commands';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import { skipFence } from './script-fences.ts';
+import { skipDelimiter } from './reply-delimiters.ts';
 import { isCopyingRead } from '../protocol/copying-read.ts';
 import { type DiscoveredByName, resolveDiscovered } from '../protocol/discovered-command.ts';
 
@@ -267,7 +266,7 @@ class FrameReader {
     if (end < 0) throw new Error('retained command is incomplete or malformed');
     const id = resolveCommand(bytes, this.#scanner);
     // Leave out the marker command that follows a script. The next connection adds its own.
-    this.#pos = skipFence(bytes, end);
+    this.#pos = skipDelimiter(bytes, end);
     if (this.#pos === bytes.length) {
       this.#index++;
       this.#pos = 0;

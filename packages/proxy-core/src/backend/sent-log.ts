@@ -1,9 +1,9 @@
 // Keeps written commands so that they can be resent after a lost connection or a redirect. Commands are numbered from 1
-// on each socket. A slab is a pooled output buffer, and the arena is the event loop's pool of them.
+// on each socket.
 
 import type { RequestScanner } from '@undermoon/resp';
 import type { CommandBatch, RetainedCommands } from './resend-rules.ts';
-import { skipFence } from './script-fences.ts';
+import { skipDelimiter } from './reply-delimiters.ts';
 import type { Arena, Slab } from '../sockets/slab.ts';
 
 const INITIAL_CAPACITY = 16;
@@ -127,8 +127,8 @@ export class SentLog {
       let start = 0;
       let end = canResume ? this.#foundEnd : 0;
       for (let number = canResume ? this.#found : before; number < sequenceNumber; number++) {
-        // A fence, the marker command behind a script, has no sequence number.
-        start = skipFence(bytes, end);
+        // A delimiter has no sequence number.
+        start = skipDelimiter(bytes, end);
         end = scanner.scan(bytes, start, bytes.length);
       }
       this.#found = sequenceNumber;

@@ -20,7 +20,7 @@ interface Connection extends HoldingConnection {
   /** Number of replies on the current socket that have passed this buffer and the permit. */
   readonly repliedCount: number;
   readonly isCut: boolean;
-  readonly fences: { readonly pending: readonly unknown[] };
+  readonly delimiters: { readonly pending: readonly unknown[] };
   /** @param isConfirmed True if the replicas have whatever the replies show. */
   deliver(buffer: Buffer, length: number, isConfirmed: boolean): void;
 }
@@ -116,13 +116,13 @@ export class UnackedReplies implements AckWaiter {
 
   // Cold path: only while a pipeline window is full.
   #wakeWaiters(): void {
-    const { repliedCount, fences, isCut } = this.#connection;
+    const { repliedCount, delimiters, isCut } = this.#connection;
     const waiters = this.#waiters.splice(0);
     if (isCut || this.#sealedLength + this.#length > MAX_COUNTED_BYTES) return;
     const sealed = this.#sealed.subarray(0, this.#sealedLength);
     const bytes = Buffer.concat([sealed, this.#bytes.subarray(0, this.#length)]);
-    // The replies to fences belong to no command.
-    let count = repliedCount - fences.pending.length;
+    // The replies to delimiters belong to no command.
+    let count = repliedCount - delimiters.pending.length;
     for (let pos = 0; (pos = scanReply(bytes, pos, bytes.length)) >= 0;) count++;
     this.#waiters = waiters.filter(({ dueAt }) => dueAt > count);
     for (const { dueAt, callback } of waiters) if (dueAt <= count) callback();

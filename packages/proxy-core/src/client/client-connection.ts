@@ -10,9 +10,8 @@
 //
 // Invariant: commands run in the order of their arrival, and only under the event loop's `DispatchLock`.
 //
-// A turn is one iteration of the event loop. Once its time budget is spent, `parkForTurn` and `parkReadForTurn` park
-// the client until a later turn and return `true`. An internal connection is the cluster's own, such as another
-// proxy's.
+// Once a turn's time budget is spent, `parkForTurn` and `parkReadForTurn` park the client until a later turn and return
+// `true`. An internal connection is the cluster's own, such as another proxy's.
 import { Buffer } from 'node:buffer';
 import {
   BLOCKS,

@@ -36,9 +36,6 @@ const PASSED_WINDOWS_MAX = 2;
  * the output. As soon as there is a second source, which may be the proxy itself, a `ReplyOrder` sorts them until no
  * reply is pending. A reply is "cut" while only its beginning has been passed on; nothing else may be written to the
  * client until the rest has followed.
- *
- * A split command, such as MGET, is sent to several servers in parts whose replies are merged. A binding is the
- * database and the user of a backend connection. A group has the shared connections to one backend.
  */
 export abstract class ClientReplies
   extends ClientSending

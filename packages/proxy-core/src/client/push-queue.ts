@@ -103,7 +103,7 @@ export class PushQueue implements OutputTarget, TurnFlush {
     this.bufferedBytes = 0;
   }
 
-  /** Also called by the event loop's `output`, with the frames that `flush` has joined in a slab (a pooled buffer). */
+  /** Also called by the event loop's `output`, with the frames that `flush` has joined in a slab. */
   send(bytes: Uint8Array, slab: Slab | null): boolean {
     return this.#target.transmit(bytes, slab);
   }

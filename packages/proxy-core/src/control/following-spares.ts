@@ -1,5 +1,5 @@
-// A spare is a proxy that serves a cluster without being a member. It copies the routes and users from a member by long
-// polling (member/spare-routes.ts). This is the member's side. To hold a poll is to delay its reply.
+// A spare copies the routes and users from a member by long polling (member/spare-routes.ts). This is the member's
+// side. To hold a poll is to delay its reply.
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import { type Clock, sleep } from '@undermoon/runtime';
 

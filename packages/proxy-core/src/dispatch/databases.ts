@@ -1,5 +1,4 @@
-// Adapts commands and replies for a tenant: a client whose keys and channels are stored under a prefix that it never
-// sees.
+// Adapts commands and replies for a tenant.
 import type { Buffer } from 'node:buffer';
 import {
   COMMAND_ID,

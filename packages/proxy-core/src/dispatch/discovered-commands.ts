@@ -225,8 +225,7 @@ export class DiscoveredCommands implements ServerCommands {
         end();
         check();
       });
-      // One command, whose reply is not merged with others.
-      if (!control.request(sink, 1, false, command, 0, command.length)) continue;
+      if (!control.send(sink, command)) continue;
       unanswered++;
       awaited++;
       // The callback runs once: when `end` reports the reply, or when the server is late.

@@ -1,14 +1,13 @@
 // The hot loop, through which every command passes. A command takes the fast path if it can go to a backend unchanged.
 // Any other goes through `dispatchOne` to the slow path.
 //
-// - A target is the index of a backend in `context.groups`. A negative target means that the fast path does not apply.
-// - A run is a sequence of consecutive commands for one shard, which is forwarded as one slice of the input.
-// - A head is the part of a command before its key. See `CommandHeads`.
+// A negative target means that the fast path does not apply. Target, run, head and the other terms are defined in
+// docs/architecture.md#terms.
 //
 // Invariant: the open run is forwarded before any later command is handled, so commands keep their order.
 //
-// To park a client is to suspend it; its current command is dispatched again when it resumes. `mayStayBound` checks
-// that the ACL user of the client's backend connections, which changes for scripts, may run a command.
+// `mayStayBound` checks that the ACL user of the client's backend connections, which changes for scripts, may run a
+// command.
 import {
   findKeys,
   isArityOk,
@@ -39,7 +38,7 @@ import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import { admitCommand, admitToOneQueue, parkForAdmission } from './admit-command.ts';
 import { rewriteForNamespace } from './databases.ts';
 import { namesDatabase } from './validate-command.ts';
-import { authorize, isAllowed, isKeyAllowed } from './gate.ts';
+import { authorize, isAllowed, isKeyAllowed } from './authorize-command.ts';
 import { classifyConnection } from './internal-traffic.ts';
 import { forwardKeyCommand, forwardPrefixed } from './key-commands.ts';
 import { passesPlugins, refuse, runWithPlugins, usesPlugins } from './plugin-path.ts';

@@ -2,8 +2,7 @@
 // split, queued in MULTI, or put in an envelope (see `peers/script-envelope.ts`). They handle only the ordinary case.
 // For a command that has to wait or fails, they return `false` before sending anything, and `runAtServer` takes over.
 //
-// An `id` is an index into the command table, and is negative for a command that the table lacks. A target is the index
-// of a backend in `context.groups`. It is negative if the slot is blocked or not served here.
+// A target is negative if the slot is blocked or not served here.
 import {
   COMMAND_FLAG,
   commandName,
@@ -33,7 +32,7 @@ import { SLOW_PATH } from '../session/session.ts';
 import type { Transaction } from '../session/transaction.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import { usesStringValues } from '../protocol/compressed-arguments.ts';
-import { isKeyAllowed } from './gate.ts';
+import { isKeyAllowed } from './authorize-command.ts';
 import { hasOnlyPlainKeys, prefixKeys } from './prefix-command.ts';
 import { namesDatabase } from './validate-command.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';

@@ -1,6 +1,4 @@
-// Keeps clients with long pipelines from monopolizing a turn (one iteration) of the event loop. See `TurnBudget`.
-//
-// To park a client is to suspend it; its current command is dispatched again when it resumes.
+// Keeps clients with long pipelines from monopolizing a turn of the event loop. See `TurnBudget`.
 import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { WorkQueue } from '../event-loop/turn-budget.ts';
 import { isPeerProxy } from '../forwarding/escaped-errors.ts';

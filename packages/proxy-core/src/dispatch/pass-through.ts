@@ -12,7 +12,7 @@ import type { Progress, Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { parseDatabase } from '../request/parse-database.ts';
 import { hasAllDatabases } from '../request/single-server.ts';
-import { reauthorize } from './gate.ts';
+import { reauthorize } from './authorize-command.ts';
 import { rejectCommand } from './validate-command.ts';
 
 /** Forwards or queues a command as it is for the only server. */

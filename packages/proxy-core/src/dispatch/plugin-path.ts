@@ -1,4 +1,4 @@
-// Takes a command that has passed the gate (authorization) through the plugins and the diagnostics channels.
+// Takes an authorized command through the plugins and the diagnostics channels.
 //
 // Invariant: hooks run once per command. A command that has to wait stays in the client's input and is dispatched
 // again. Until it is done, `client.pluginCall` keeps its progress and `SLOW_PATH.PLUGIN` keeps it off the fast path.
@@ -9,9 +9,8 @@
 // by counting, so while a tap is attached, every command must announce its reply with `expect`; `null` means
 // unobserved.
 //
-// The gate is the authorization in `gate.ts`. A system user is the login of another proxy or of the control plane. A
-// custom command is one that a plugin defines. A command that the command table lacks has a negative id, and its
-// `type.info` comes from a server or a plugin. To park a client is to suspend it until its command can continue.
+// A custom command is one that a plugin defines. A command that the command table lacks has a negative id, and its
+// `type.info` comes from a server or a plugin.
 import {
   COMMAND_FLAG,
   COMMAND_ID,
@@ -50,7 +49,7 @@ import type { Span } from '../request/client.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import { lookupDiscoveredCommand } from './discovered-path.ts';
-import { authorize, reauthorizeOrReport } from './gate.ts';
+import { authorize, reauthorizeOrReport } from './authorize-command.ts';
 import { findRedirect } from './plugin-redirects.ts';
 import { deny } from './slow-path.ts';
 import { validateCommand } from './validate-command.ts';
@@ -133,7 +132,7 @@ export function passesPlugins(
 
 /**
  * Runs a command on the slow path.
- * @param denial The gate's error for the command as the client sent it.
+ * @param denial The error of `authorize` for the command as the client sent it.
  * @returns `false` if the client must wait and the command will be dispatched again.
  */
 export function runWithPlugins(
@@ -481,7 +480,7 @@ function send(client: Client, { scanner, span, observer, error, execute }: Reque
   tap?.expect(getExpectedReply(client, id, observer));
   if (error !== null) refuse(client, scanner, span, error);
   else if (!execute(client, scanner, span)) {
-    // The client was parked. Its command announces its reply anew when it is dispatched again.
+    // The client was parked. Its command announces its reply again on the next dispatch.
     tap?.cancelLast();
     if (tap?.isIdle === true) client.tap = null;
     return false;

@@ -1,5 +1,4 @@
-// Rewrites the commands of tenants. A tenant is a group of clients whose keys and channels are stored under a prefix
-// that they never see. `protocol/namespaced-reply.ts` removes the prefix from replies.
+// Rewrites the commands of tenants. `protocol/namespaced-reply.ts` removes the prefix from replies.
 
 import { Buffer } from 'node:buffer';
 import {

@@ -1,6 +1,4 @@
 // Enforces `maxCommandsPerSecond` by backpressure: a client over the limit is not read from until its turn comes.
-//
-// To park a client is to suspend it; its current command is dispatched again when it resumes.
 import { hrtime } from 'node:process';
 import { COMMAND_FLAG, COMMAND_ID, hasFlag, lookupCommand } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';

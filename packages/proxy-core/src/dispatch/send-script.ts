@@ -1,8 +1,8 @@
 // The slow path of EVAL, EVALSHA and FCALL. A script runs inside the server, beyond the proxy's checks, so two things
-// confine it:
+// limit what it can reach:
 //
-// - A mirror is an ACL user on the server with the client's permissions. See `backend/mirrored-users.ts`.
-// - The guard is Lua code, wrapped around the script, that rejects keys outside the server's slots.
+// - A mirror enforces the client's permissions. See `backend/mirrored-users.ts`.
+// - The guard enforces the server's slots. See `lua/script-guard.ts`.
 //
 // Which of them a script needs depends on its facts: what a scan of its source has found. See `lua/script-policy.ts`.
 import { isFunctionCall, isScriptCall, isScriptText, SLOT_NONE } from '@undermoon/commands';

@@ -4,8 +4,7 @@
 // A command whose client is parked is dispatched again from the start, so each layer must then leave its state as it
 // was.
 //
-// An `id` is an index into the command table, and is negative for a command that the table lacks. `container` is the id
-// of the first word alone, such as CLIENT in CLIENT LIST.
+// `container` is the id of the first word alone, such as CLIENT in CLIENT LIST.
 import {
   COMMAND_FAMILY,
   COMMAND_ID,
@@ -19,7 +18,7 @@ import {
 } from '@undermoon/commands';
 import { FAMILIES } from './command-families.ts';
 import { getReplyTransform } from './databases.ts';
-import { authorize, reauthorizeOrReport } from './gate.ts';
+import { authorize, reauthorizeOrReport } from './authorize-command.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
 import type { RequestScanner } from '@undermoon/resp';
 import { SLOW_PATH } from '../session/session.ts';
@@ -136,8 +135,8 @@ function run(client: Client, scanner: RequestScanner, span: Span): Progress {
   if (parkForOtherDatabases(client, id)) return 'parked';
   if (id === COMMAND_ID.FLUSHDB || id === COMMAND_ID.FLUSHALL)
     client.context.counters[FLUSH_REQUESTS]!++;
-  // Earlier replies must arrive before the client changes connections: from a replica to its master, or from the ACL
-  // user of its scripts (the mirror) to the proxy's own.
+  // Earlier replies must arrive before the client changes connections: from a replica to its master, or from its mirror
+  // to the proxy's own user.
   if (parkForReplicaReads(client, id) || parkToLeaveMirror(client, id)) return 'parked';
   if ((client.session.slowPath & SLOW_PATH.NOTIFICATIONS) !== 0) {
     sendDeferredNotifications(client, container);

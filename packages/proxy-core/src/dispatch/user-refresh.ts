@@ -5,7 +5,7 @@ import { getAnonymousPrincipal, type Principal, refreshPrincipal } from '../auth
 import { type Tenant, toClientChannel } from '../protocol/tenant.ts';
 import type { Client } from '../request/context.ts';
 import type { Subscriptions } from '../session/subscriptions.ts';
-import { reauthorize, reauthorizeOrReport } from './gate.ts';
+import { reauthorize, reauthorizeOrReport } from './authorize-command.ts';
 
 /**
  * Gives a client the current rights of its user, and ends whatever they no longer allow.

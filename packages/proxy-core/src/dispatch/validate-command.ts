@@ -1,6 +1,5 @@
-// The checks of the slow path that precede routing: name, arity, and support by the proxy. An `id` is an index into the
-// command table, and is negative for a command that the table lacks. `container` is the id of the first word alone,
-// such as CLUSTER in CLUSTER INFO.
+// The checks of the slow path that precede routing: name, arity, and support by the proxy. `container` is the id of the
+// first word alone, such as CLUSTER in CLUSTER INFO.
 
 import {
   argumentIs,

@@ -1,5 +1,4 @@
-// The last buffer before the sockets of clients. A slab is a pooled output buffer, and the arena is the event loop's
-// pool of them.
+// The last buffer before the sockets of clients.
 
 import { type Arena, SLAB_BYTES, type Slab } from '../sockets/slab.ts';
 import { copyToRetain } from '../protocol/retained-memory.ts';

@@ -2,8 +2,9 @@
 const COMMANDS_MAX = 4096;
 
 /**
- * What the fast path has found out about the commands of its open run, so that the backend connection need not scan them
- * again for their keys. All arrays are indexed by the position in the run.
+ * A run is a series of consecutive commands for one shard, which is forwarded as one slice of the input. This is what
+ * the fast path has found out about its open run, so that the backend connection need not scan them again for their
+ * keys. All arrays are indexed by the position in the run.
  */
 export class ScannedRun {
   /** The input that has the run from `start` on. It is `null` except while the run is being forwarded. */

@@ -15,7 +15,7 @@ export interface WorkQueue {
   readonly waiting: (() => void)[];
 }
 
-/** Limits the time that one turn of an event loop spends on clients. */
+/** Limits the time that a turn, which is one iteration of an event loop, spends on clients. */
 export class TurnBudget {
   /** Short input, which costs little more to run than to defer. */
   readonly light: WorkQueue = { sliceMs: 25, waiting: [] };

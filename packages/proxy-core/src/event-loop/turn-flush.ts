@@ -1,4 +1,4 @@
-/** Buffers output during a turn (one iteration of the event loop) and writes it at the end. */
+/** Buffers output during a turn and writes it at the end. */
 export interface TurnFlush {
   flushTurn(): void;
 }

@@ -1,13 +1,10 @@
-// Moves a client between bindings. A binding is the database and the user of a backend connection (see
-// `protocol/binding.ts`). That user is the proxy's own, or a mirror: an ACL user with the client's permissions, which
-// confines its scripts.
+// Moves a client between bindings. See `protocol/binding.ts`.
 //
 // A client switches to a mirror when it sends a script. Each switch waits for the pending replies, so the client stays
 // there as long as its commands are forwarded unchanged and the mirror may run them. Everything that the proxy emulates
 // runs as the proxy's own user.
 //
-// `Session.boundUser` is set if the client is another proxy (a peer), which has named the user of its scripts. To park
-// a client is to suspend it; its current command is dispatched again when it resumes.
+// `Session.boundUser` is set if the client is another proxy (a peer), which has named the user of its scripts.
 import { COMMAND_ID, isScript, singleKeyIndex } from '@undermoon/commands';
 import { formatScriptRules } from '../backend/mirrored-users.ts';
 import { getBinding, type MirrorKind, type ScriptUser } from '../protocol/binding.ts';

@@ -1,7 +1,5 @@
 // A redirected command runs later than its place in the pipeline. These rules hold a client's command back while it
 // could overtake an earlier one that way. `peers/ordered-retries.ts` keeps the order among the retries.
-//
-// To park a client is to suspend it; its current command is dispatched again when it resumes.
 import type { RequestScanner } from '@undermoon/resp';
 import type { Client } from '../request/context.ts';
 import { getServerKind } from '../routing/backend-kind.ts';

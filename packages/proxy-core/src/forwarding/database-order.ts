@@ -4,9 +4,6 @@
 // Invariant: while a client has commands in flight in several databases, each of them uses only keys of its own
 // database.
 //
-// A binding is the database and the user of a backend connection. A mirror is an ACL user that the proxy creates on the
-// servers to run a client's scripts with that client's rights.
-//
 // `SLOW_PATH.DATABASE_ORDER` is set while commands may be in flight in a database that was selected earlier.
 // `mayCrossDatabases` is set while one in flight may use other databases than its own, so that SELECT has to wait.
 import { COMMAND_ID, isForwarded, isScript } from '@undermoon/commands';

@@ -40,6 +40,6 @@ export function forwardWithHops(
 ): void {
   const bytes = encodeUmforward(command, hopsMax - 1);
   const replies = client.context.redirects.getSink(client, peer).createVerbatimSink();
-  if (peer.request(replies, 1, false, bytes, 0, bytes.length)) client.expectReplies(peer, 1);
+  if (peer.send(replies, bytes)) client.expectReplies(peer, 1);
   else client.reply(lossReply(peer, 'unreachable'));
 }

@@ -1,6 +1,5 @@
-// Chooses the connection for commands that have been routed, and sends them. A run is a series of consecutive commands
-// for one shard. A target is the index of a backend in `context.groups`. `mayRunLua` is false if the commands are known
-// to contain no script.
+// Chooses the connection for commands that have been routed, and sends them. `mayRunLua` is false if the commands are
+// known to contain no script.
 
 import { lossReply } from '../backend/loss-reply.ts';
 import { forwardOver } from './forward-over.ts';

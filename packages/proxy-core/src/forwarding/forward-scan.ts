@@ -62,8 +62,8 @@ class ScanSink extends BufferingSink {
     this.buffered.discard();
     // `replies.take` delivers a reply in order, or first follows the redirect that is its third argument.
     const replies = context.redirects.getSink(this.client, source);
-    // Another proxy (`speaksUmctl`) has marked the cursor already.
-    if (kind.speaksUmctl) {
+    // Another proxy has marked the cursor already.
+    if (kind.isProxy) {
       const redirection = isError(reply) ? parseRedirection(reply, kind) : null;
       const request = redirection && { command: source.copyRepliedCommand(), redirection };
       // A redirect to a local server means that the keys have just moved here. The cursor is not valid there, so the

@@ -4,8 +4,7 @@
 // its keys: a Redis Cluster node does so for several keys of a migrating slot, and another proxy for several slots of
 // which one has moved. The client's next command waits for such a part. All other parts are pipelined.
 //
-// A target is the index of a backend in `context.groups`. It is negative for keys whose slot has no owner. A backend
-// that `speaksUmctl` is another proxy.
+// The target is negative for keys whose slot has no owner.
 import type { CommandFrame } from '@undermoon/commands';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { lossReply } from '../backend/loss-reply.ts';
@@ -59,7 +58,7 @@ class ClientRoutes implements SplitRoutes {
     if (readsBySlot(this.#client)) return true;
     const { table, groups, loop } = this.#by;
     const kind = getBackendKind(table, target);
-    if (!kind.speaksUmctl || !this.#isAlone) return kind.isSingleSlot;
+    if (!kind.isProxy || !this.#isAlone) return kind.isSingleSlot;
     // That proxy has not yet shown that it accepts several slots, or has recently rejected such a part.
     if (loop.runningMs < this.#client.getBackend(groups[target]!, slot).singleSlotUntilMs)
       return true;

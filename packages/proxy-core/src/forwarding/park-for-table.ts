@@ -1,5 +1,4 @@
-// Makes commands wait while the owner of their slots is changing. To park a client is to suspend it; its current
-// command is dispatched again when it resumes.
+// Makes commands wait while the owner of their slots is changing.
 
 import { COMMAND_FAMILY, COMMAND_ID, FAMILY, isFannedOut } from '@undermoon/commands';
 import type { Client } from '../request/context.ts';

@@ -2,8 +2,8 @@
 // and those that are resent or redirected. Nothing here can wait for a lookup, because later commands would overtake
 // it.
 //
-// Scripts are confined by a mirror (an ACL user with the client's rights) and by a wrapper (Lua code around the
-// script), whose guard rejects keys outside the server's slots. See `dispatch/send-script.ts`.
+// Scripts are confined by a mirror and by a wrapper, whose guard rejects keys outside the server's slots. See
+// `dispatch/send-script.ts`.
 import { Buffer } from 'node:buffer';
 import {
   commandName,

@@ -1,5 +1,4 @@
-// Routing for cluster clients that have sent READONLY, whose reads may go to this proxy's replicas. An `id` is an index
-// into the command table, and is negative for a command that the table lacks.
+// Routing for cluster clients that have sent READONLY, whose reads may go to this proxy's replicas.
 
 import {
   COMMAND_FLAG,

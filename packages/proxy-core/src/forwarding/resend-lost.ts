@@ -1,8 +1,7 @@
 // Routes a client's commands again after their backend connection was lost, possibly to a new master.
-// `backend/resend-rules.ts` has already chosen those that are safe to resend. A unit is one command or one transaction.
+// `backend/resend-rules.ts` has already chosen those that are safe to resend.
 //
-// `source` is the lost connection. A sink is the object that receives a command's reply. A binding is the database and
-// the user of a backend connection.
+// `source` is the lost connection.
 import { COMMAND_FLAG, findKeys, hasFlag, KeyPositions, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, RequestScanner } from '@undermoon/resp';
 import type { LostUnit } from '../backend/resend-rules.ts';

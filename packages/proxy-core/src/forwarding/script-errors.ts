@@ -1,5 +1,4 @@
-// Handles script-related errors on their way from a server to a client. A mirror is an ACL user that the proxy creates
-// on the servers to run a client's scripts with that client's rights.
+// Handles script-related errors on their way from a server to a client.
 
 import { Buffer } from 'node:buffer';
 import type { BackendConnection } from '../backend/backend-connection.ts';

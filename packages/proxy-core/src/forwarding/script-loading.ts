@@ -25,9 +25,8 @@ export function ensureScriptLoaded(
   if (group.scripts.has(digest) || loadingScripts.has(digest)) return;
   const body = wrappedText ?? scripts.getBody(digest);
   if (body === null) return;
-  // For SCRIPT LOAD, another proxy (`speaksUmctl`) would wait for all its servers, and so would every client of this
-  // connection.
-  const command = options.kind.speaksUmctl ? ['UMCTL', 'SCRIPT', 'PUT'] : ['SCRIPT', 'LOAD'];
+  // For SCRIPT LOAD, another proxy would wait for all its servers, and so would every client of this connection.
+  const command = options.kind.isProxy ? ['UMCTL', 'SCRIPT', 'PUT'] : ['SCRIPT', 'LOAD'];
   loadingScripts.add(digest);
   sendTextCommand(backend, [...command, body], (text) => {
     loadingScripts.delete(digest);

@@ -24,7 +24,7 @@ export function forwardSampled(
 ): void {
   const { slowLog, counters, secondScanner } = client.context;
   // Commands for another proxy are timed where they run.
-  if (backend.options.kind.speaksUmctl) {
+  if (backend.options.kind.isProxy) {
     if (!forwardOver(client, backend, bytes, start, end, count))
       replyUnreachable(client, backend, count);
     return;

@@ -1,7 +1,7 @@
 // Finds the scripts that the guard is going to stop at KEYS, SCAN or a similar command, so that they can be rejected
 // before their first write. This only reads the source: whatever it misses, the guard rejects at the call.
 //
-// The guard is the Lua code that keeps a script within its server's slots. See `script-guard.ts`.
+// See `script-guard.ts` for the guard.
 import type { Buffer } from 'node:buffer';
 import { ANALYZED_BYTES_MAX, KEYSPACE_COMMANDS } from './script-guard.ts';
 import { findCalledFunction, stripCommentsAndStrings } from './script-text.ts';

@@ -1,7 +1,7 @@
 // The proxy's login on an upstream server can be a boundary for all clients, so a mirror must not exceed it. ACL rules
 // have no intersection. Instead, each selector gets the login's denials, and then those commands again that both allow.
 //
-// A mirror is the ACL user that the proxy creates on a server to run a client's scripts. See `mirror-rules.ts`.
+// See `mirror-rules.ts` for the rules of mirrors.
 import { parseDefinition } from '@undermoon/acl';
 import { COMMAND_FLAG, COMMAND_NAMES, commandName, hasFlag } from '@undermoon/commands';
 import { compileNameCheck } from './allowed-commands.ts';

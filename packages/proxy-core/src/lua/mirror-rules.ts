@@ -1,7 +1,6 @@
-// The ACL rules of the mirrors. A mirror is a user that the proxy creates on the servers, so that they enforce a
-// client's permissions on its scripts. The gate is the proxy's own authorization of client commands.
+// The ACL rules of the mirrors.
 //
-// A strict mirror lacks every command with which a script could pass the server's check although the gate would deny
+// A strict mirror lacks every command with which a script could pass the server's check although the proxy would deny
 // it. A sandbox mirror has those commands, and `wrapper/check-access.ts` checks their arguments.
 import { type AclUser, parseDefinition, type Selector } from '@undermoon/acl';
 import { describeSelector } from '@undermoon/acl/internal';
@@ -61,7 +60,7 @@ const DENIED = ['@admin', 'select', 'flushall', 'trimslots', ...UNSUPPORTED_COMM
 );
 
 /**
- * Every selector has this command, to test for full access to a key. The gate demands the same access for a client's
+ * Every selector has this command, to test for full access to a key. The proxy demands the same access for a client's
  * own EVALSHA, so that can run as the mirror.
  */
 export const READ_WRITE_PROBE = 'evalsha';
@@ -128,7 +127,7 @@ export function readsAllKeys(user: ScriptUser): boolean {
   return user.tenant === null && getPermissions(user).readsAllKeys;
 }
 
-/** Checks whether a mirror allows a client's own command whenever the gate does. */
+/** Checks whether a mirror allows a client's own command whenever the proxy does. */
 export function isInMirror(user: ScriptUser, id: number): boolean {
   const removed = user.kind === 'strict' ? getRemovedCommands(user, user.tenant) : 0;
   // The commands that a tenant's scripts may call are the smallest set that any mirror starts from.

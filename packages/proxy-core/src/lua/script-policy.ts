@@ -3,8 +3,7 @@
 //
 // Invariant: `chooseParts` is safe for any mirror. So it does not matter which proxy has chosen that, or when.
 //
-// A mirror is an ACL user on the server that has the client's permissions (`mirror-rules.ts`). The wrapper is Lua code
-// around the script (`wrapper.ts`). The word check finds names through which a script could reach global state.
+// See `mirror-rules.ts` and `wrapper.ts`. The word check finds names through which a script could reach global state.
 import { isFunctionCall } from '@undermoon/commands';
 import type { MirrorKind, ScriptUser } from '../protocol/binding.ts';
 import { readsAllKeys } from './mirror-rules.ts';
@@ -57,9 +56,8 @@ export function chooseParts(facts: ScriptFacts, user: ScriptUser | null, guard: 
 }
 
 /**
- * Checks whether a call for a Redis Cluster node needs the envelope: a MULTI … EXEC around it that tells a real
- * redirect from one that the script has made up (`peers/script-envelope.ts`). A function always does, because its
- * library can be replaced at any time.
+ * Checks whether a call for a Redis Cluster node needs the envelope (`peers/script-envelope.ts`). A function always
+ * does, because its library can be replaced at any time.
  * @param facts `null` if the source is unknown, or if the script is wrapped.
  */
 export function needsEnvelope(id: number, facts: ScriptFacts | null): boolean {

@@ -2,7 +2,7 @@
 // therefore starts as an argument of a shared runner, which compiles it on every call. It gets its own copy of the
 // wrapper once that has cost enough, which a script with values in its text never does.
 //
-// The wrapper is the Lua code that checks a script's commands. `parts` selects its features, as a bit set of `PART`.
+// `parts` selects the wrapper's features, as a bit set of `PART`.
 import { Buffer } from 'node:buffer';
 import type { CommandFrame } from '@undermoon/commands';
 import { readDigest } from './script-name.ts';

@@ -96,7 +96,7 @@ function queryPeers<Kind extends ClientQueryKind>(
     // needs a server of the other proxy.
     const connection =
       query.kind === 'unblock' ? dedicated.control(peer) : dedicated.query(peer, 'noServer');
-    if (!connection.request(sink, 1, false, command, 0, command.length)) sink.lose('unreachable');
+    if (!connection.send(sink, command)) sink.lose('unreachable');
   }
   if (peers.length === 0) callback(ok(own));
 }

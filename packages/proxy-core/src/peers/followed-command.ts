@@ -1,6 +1,5 @@
-// Resends a command that a backend has redirected, so that the client sees only the final reply. The command keeps its
-// binding: the database and the user of the connection that it was first sent on. A backend that `speaksUmctl` is
-// another proxy.
+// Resends a command that a backend has redirected, so that the client sees only the final reply. The command keeps the
+// binding of the connection that it was first sent on.
 
 import {
   isScript,
@@ -171,7 +170,7 @@ class FollowedCommand extends BufferingSink implements Redirected<Client> {
   protected onComplete(source: BackendConnection): void {
     const { client } = this;
     const { redirects } = client.context;
-    const isPeer = source.options.kind.speaksUmctl;
+    const isPeer = source.options.kind.isProxy;
     const replies = this.buffered.toBuffer();
     this.buffered.discard();
     if (client.isClosed) return;

@@ -1,5 +1,4 @@
-// To follow a redirect is to resend the command to the new owner on the client's behalf. A backend that `speaksUmctl`
-// is another proxy.
+// To follow a redirect is to resend the command to the new owner on the client's behalf.
 
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
@@ -86,7 +85,7 @@ export class FollowedReplies implements FollowingSink {
     finish: FinishReply = keepUnchanged,
   ): void {
     if (request === null) {
-      const isFromPeer = source.options.kind.speaksUmctl;
+      const isFromPeer = source.options.kind.isProxy;
       // Between proxies, errors that only look like redirects are escaped. `translateError` adds or removes that.
       const bytes = finish(translateError(this.#client, reply, isFromPeer), isFromPeer);
       this.relay(source, bytes, 0, bytes.length, 1);
@@ -137,7 +136,7 @@ export class FollowedReplies implements FollowingSink {
     // Another proxy replies CROSSSLOT to a part of a split command if it has lost some of the slots, or has them on two
     // servers, as after a failover. The part is then retried slot by slot.
     const isRejectedPart =
-      kind.speaksUmctl &&
+      kind.isProxy &&
       REPLY_CROSSSLOT.equals(reply) &&
       splitBySlot(source.copyRepliedCommand()) !== null;
     if (isRejectedPart) source.singleSlotUntilMs = context.loop.runningMs + SINGLE_SLOT_MS;

@@ -128,8 +128,8 @@ export class OrderedRetries {
     if (error !== null) onReply(error, false);
     if (error !== null || this.#client.isClosed) return error;
     // Once the slot's first retry has got through, the rest use the routing table if their redirect names no target or
-    // came from another proxy (`speaksUmctl`), which may have been behind. Otherwise each would wait for a timer tick.
-    const isOutdated = redirection.target === null || this.#source.options.kind.speaksUmctl;
+    // came from another proxy, which may have been behind. Otherwise each would wait for a timer tick.
+    const isOutdated = redirection.target === null || this.#source.options.kind.isProxy;
     const usesTable = earlier.length > 0 && (slots[0] ?? -1) >= 0 && isOutdated;
     return new Promise((resolve) =>
       send(usesTable, (reply, isFromPeer, isAbandoned = false) => {

@@ -39,18 +39,18 @@ export class RetriedCommand extends BufferingSink implements Repeated<Client> {
     this.#callbacks = callbacks;
   }
 
-  /** Sends the command to the same backend once more. `1, false` asks for one reply, not merged with earlier ones. */
+  /** Sends the command to the same backend once more. */
   again(): void {
     const command = this.#command;
-    if (this.#source.request(this, 1, false, command, 0, command.length)) return;
+    if (this.#source.send(this, command)) return;
     this.#callbacks.onReply(lossReply(this.#source, 'unreachable'), false);
   }
 
-  /** Fails the command at the deadline in `retryBudget`. A backend that `speaksUmctl` is another proxy. */
+  /** Fails the command at the deadline in `retryBudget`. */
   giveUp(): void {
     const time = `within ${this.client.context.timeouts.deadlines.commandWaitMs} ms`;
     const { address, kind } = this.#source.options;
-    const text = kind.speaksUmctl
+    const text = kind.isProxy
       ? `proxy ${address} had no backend available`
       : `node ${address} was not ready`;
     this.#callbacks.onReply(errorReply(`CLUSTERDOWN ${text} ${time}`), false, true);

@@ -116,8 +116,9 @@ function sendInEnvelope(client: Client, backend: BackendConnection, span: Span):
   block.append(EXEC, 0, EXEC.length);
   const { bytes, start, end } = block;
   const sink = new ScriptReplies(client);
-  // Fences guard against script errors that would parse as several replies. Some servers are known not to need them.
-  const isChecked = !backend.fences.isOptional;
+  // Delimiters guard against script errors that would parse as several replies. Some servers are known not to need
+  // them.
+  const isChecked = !backend.delimiters.isOptional;
   // `false` keeps the replies from being delivered together with those of an earlier request.
   const isSent = backend.request(sink, ENVELOPE_SIZE, false, bytes, start, end, isChecked);
   blocks.release(block);
@@ -157,7 +158,7 @@ class ScriptReplies implements ReplySink {
     if (isWhole && startsWith(ONE_ELEMENT, bytes, execStart, end))
       return sink.relay(source, bytes, execStart + ONE_ELEMENT.length, end, 1);
     // The first reply is that to MULTI. The connection must know if it failed, to withhold later transactions.
-    if (this.#buffered === null && source.isError) source.fences.rejectsMulti = true;
+    if (this.#buffered === null && source.isError) source.delimiters.rejectsMulti = true;
     this.#buffered ??= new BufferedReply(createReplyBudget(context));
     this.#buffered.add(bytes, start, end);
     this.#awaitedCount -= completed;

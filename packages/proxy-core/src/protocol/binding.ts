@@ -1,5 +1,3 @@
-// A binding is the state that a backend connection gives to its commands: a database, and the proxy's user or a mirror.
-//
 // Invariant: a client's commands in flight have one binding per database. So those in a database stay in order, and one
 // that is resent or redirected has the binding of the connection that it was first sent on.
 import { COMMAND_FAMILY, COMMAND_ID, FAMILY } from '@undermoon/commands';
@@ -37,7 +35,10 @@ export interface Mirror {
   isRetired: boolean;
 }
 
-/** A database and a user. Equal bindings are the same object, so they can be compared with `===`. */
+/**
+ * The state that a backend connection gives to its commands: a database, and the proxy's user or a mirror. Equal
+ * bindings are the same object, so they can be compared with `===`.
+ */
 export interface Binding {
   /** The number that clients use. */
   readonly database: number;

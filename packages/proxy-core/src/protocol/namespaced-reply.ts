@@ -1,6 +1,5 @@
-// Rewrites replies that contain key names. A tenant is a group of clients whose keys and channels are stored under a
-// prefix that they never see. Other clients have the empty prefix, and only the proxy's internal keys are hidden from
-// them.
+// Rewrites replies that contain key names. Clients that are not tenants have the empty prefix, and only the proxy's
+// internal keys are hidden from them.
 
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID, COMMAND_NAMES } from '@undermoon/commands';

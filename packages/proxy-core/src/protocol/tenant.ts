@@ -1,9 +1,8 @@
-// A tenant is a pair of prefixes. Its clients use names without them, and the servers store names with them.
 import { RESERVED_KEY_PREFIX } from './reserved-names.ts';
 
 /**
- * The prefixes of a tenant. Both have passed `findPrefixError`, so they have no character that is special in a pattern
- * or an ACL rule.
+ * A group of clients whose keys and channels are stored under prefixes that they never see. Both prefixes have passed
+ * `findPrefixError`, so they have no character that is special in a pattern or an ACL rule.
  */
 export interface Tenant {
   readonly keyPrefix: string;

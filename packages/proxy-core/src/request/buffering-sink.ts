@@ -1,5 +1,5 @@
 // The base class for code that needs a whole reply before it can act, for example to decompress it or to detect a
-// redirect. A sink is the object that receives a command's reply. Ordinary replies are streamed to the client instead.
+// redirect. Ordinary replies are streamed to the client instead.
 
 import { BufferedReply, ReplyBudget } from '../protocol/buffered-reply.ts';
 import { errorReply } from '../protocol/replies.ts';

@@ -1,6 +1,4 @@
-// The interfaces through which command handlers use a client connection. `client/` implements them. A binding is the
-// database and the user of a backend connection. A split command is one such as MGET that is sent to several servers in
-// parts.
+// The interfaces through which command handlers use a client connection. `client/` implements them.
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { ReplyMerger } from '../protocol/command-splitter.ts';

@@ -3,9 +3,6 @@
 //
 // System users never wait. A guesser on the same host must not delay lease renewals and health checks, and a
 // coordinator with a wrong password must get its error in time, or it reports this proxy as down.
-//
-// System users are the logins of other proxies and of the control plane. To park a client is to suspend it; its current
-// command is dispatched again when it resumes.
 import type { Buffer } from 'node:buffer';
 import { argumentIs, COMMAND_ID, type CommandFrame, resolveCommand } from '@undermoon/commands';
 import { CONTROL_USER, isSystemUser, type Principal } from '../auth/principal.ts';

@@ -1,5 +1,4 @@
-// The interfaces for following MOVED and ASK on a client's behalf. `peers/` implements them. A sink is the object that
-// receives a command's reply.
+// The interfaces for following MOVED and ASK on a client's behalf. `peers/` implements them.
 
 import type { Redirection } from '../routing/read-redirection.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';

@@ -18,7 +18,7 @@ export interface Routes {
   slots: Int16Array;
   /** `null` if values are not compressed. */
   compression: Compression | null;
-  /** The connections to each server, indexed as in the routing table. */
+  /** The connections to each backend, indexed as in the routing table. Such an index is a target. */
   groups: readonly BackendGroup[];
   /** The routing table without replicas, for commands that need a master. Same as `table` except in READONLY mode. */
   owners: RoutingTable;

@@ -4,7 +4,10 @@ export interface Waiting {
   readonly isPaused: boolean;
   /** True if more commands may run now. */
   readonly isAccepting: boolean;
-  /** Suspends processing before the current command, until `unpark`. Commands already in flight are unaffected. */
+  /**
+   * To park a client is to suspend it before its current command, which is dispatched again after `unpark`. Commands
+   * already in flight are unaffected.
+   */
   park(): void;
   /**
    * Sets an action for `unpark` to run before it resumes processing input.

@@ -13,7 +13,7 @@ export interface BackendKind {
    * It is another undermoon proxy. So it accepts UMCTL, and with that multi-slot transactions. It also times and counts
    * the commands that it runs.
    */
-  readonly speaksUmctl: boolean;
+  readonly isProxy: boolean;
   /** It takes and returns uncompressed values, even if the cluster uses compression. */
   readonly decompressesValues: boolean;
   /** It guards scripts, and confines them to the user that the connection acts for. Otherwise this proxy must do so. */
@@ -32,7 +32,7 @@ const SERVER: BackendKind = {
   redirects: false,
   redirectsPerCommand: false,
   isSingleSlot: false,
-  speaksUmctl: false,
+  isProxy: false,
   decompressesValues: false,
   confinesScripts: false,
   isAlwaysResponsive: false,
@@ -45,7 +45,7 @@ const PROXY: BackendKind = {
   ...SERVER,
   redirects: true,
   isSingleSlot: true,
-  speaksUmctl: true,
+  isProxy: true,
   decompressesValues: true,
   confinesScripts: true,
   isAlwaysResponsive: true,

@@ -49,8 +49,8 @@ export function parseRedirection(reply: Buffer, kind?: BackendKind): Redirection
   // The backend serves replica reads, and the master runs those that it rejects.
   if (kind?.fallsBackToMaster === true) {
     if (!isError(reply)) return null;
-    // Another proxy (`speaksUmctl`) reports the failure of its replica in many ways, so any error counts.
-    return kind.speaksUmctl || REPLICA_REJECTION.test(reply.toString('latin1')) ? NO_OWNER : null;
+    // Another proxy reports the failure of its replica in many ways, so any error counts.
+    return kind.isProxy || REPLICA_REJECTION.test(reply.toString('latin1')) ? NO_OWNER : null;
   }
   // The backend is a Redis Cluster node. The remaining cases are for another proxy.
   if (kind?.redirectsPerCommand === true) return parseNodeRedirection(reply);

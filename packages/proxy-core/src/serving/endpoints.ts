@@ -1,6 +1,6 @@
 // An endpoint says how to open a connection to a backend: with which TLS settings, logins and last handshake command
-// (`request`). `LoopBackends` picks one of these for each address: a Redis server, or a peer (another proxy).
-// An address with the tag 'replica' stands for the connections that carry replica reads. See `addTag`.
+// (`request`). `LoopBackends` picks one of these for each address: a Redis server, or a peer. An address with the tag
+// 'replica' stands for the connections that carry replica reads. See `addTag`.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getPeerLogins } from '../auth/proxy-logins.ts';
 import type { BackendEndpoint } from '../backend/backend-endpoint.ts';

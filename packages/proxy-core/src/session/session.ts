@@ -1,7 +1,4 @@
-// The state of one client connection. Its principal is who it is logged in as, and a grant is what the application's
-// `authenticate` returned for that login. A tenant is a group of clients whose keys and channels are stored under a
-// prefix that they never see. A binding is the database and the user of a backend connection. A mirror is an ACL user
-// that the proxy creates on the servers to run a client's scripts with that client's rights.
+// The state of one client connection.
 
 import { Buffer } from 'node:buffer';
 import type { AclUser } from '@undermoon/acl';

@@ -1,6 +1,4 @@
-// Queues a client's commands between MULTI and EXEC. A mirror is an ACL user that the proxy creates on the servers to
-// run a client's scripts. A strict mirror confines them by its rules alone. A sandbox mirror allows more commands,
-// which a wrapper (Lua code around the script) checks.
+// Queues a client's commands between MULTI and EXEC.
 import { Buffer } from 'node:buffer';
 import { SLOT_NONE } from '@undermoon/commands';
 import { copyBytes } from '../protocol/block-pool.ts';

@@ -1,6 +1,5 @@
 // The fastest transport, built on internals of Node.js. The methods of a handle return 0 or a negative libuv error
-// code. A slab is a pooled output buffer, and the arena is the event loop's pool of them. The arena also has the read
-// buffer.
+// code. The read buffer is in the event loop's arena.
 
 import { writeSync } from 'node:fs';
 import type net from 'node:net';

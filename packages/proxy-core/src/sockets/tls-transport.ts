@@ -1,5 +1,3 @@
-// A slab is a pooled output buffer, and the arena is the event loop's pool of them.
-
 import type net from 'node:net';
 import { openConnection } from '@undermoon/resp/node';
 import { hasMethods } from './runtime-binding.ts';

@@ -1,5 +1,4 @@
-// The socket interface of the data path, which hides whether a connection uses a libuv handle, a stream or TLS. A slab
-// is a pooled output buffer, and the arena is the event loop's pool of them.
+// The socket interface of the data path, which hides whether a connection uses a libuv handle, a stream or TLS.
 
 import type net from 'node:net';
 import type { ConnectionOptions } from 'node:tls';

@@ -5,8 +5,7 @@
 // that a workload does not use. Dedicated connections are refused first, which leaves room for clients that do not
 // block.
 //
-// Peers are connections on which other proxies forward commands. A dedicated connection is a backend connection that is
-// reserved for one client.
+// Peers are connections on which other proxies forward commands.
 import {
   ON_DEMAND_CONNECTIONS,
   CONTROL_CONNECTIONS,

@@ -330,8 +330,7 @@ function cpuFields({ process }: InfoSnapshot): Fields {
 }
 
 function undermoonFields(info: InfoSnapshot): Fields {
-  // A dedicated connection is a backend connection for one client, and a pub/sub link carries subscriptions. Solo
-  // writes were acknowledged without a replica. Request pauses are short sleeps that batch requests.
+  // Solo writes were acknowledged without a replica. Request pauses are short sleeps that batch requests.
   const { count: readCounter, dedicated, pubsub } = info.stats;
   return [
     ['undermoon_version', info.version],

@@ -61,10 +61,7 @@ export const INCOMING_CONNECTIONS = 23;
 export const DEDICATED_CONNECTIONS = 24;
 /** By how much `maxclients` of the local servers lowers the limit on dedicated connections. Set by the first loop. */
 export const DEDICATED_SHORTFALL = 25;
-/**
- * Open shared backend connections that close when idle: for a mirror (a server user with a client's permissions), a
- * database other than 0, or a separate queue.
- */
+/** Open shared backend connections that close when idle: for a mirror, a database other than 0, or a separate queue. */
 export const ON_DEMAND_CONNECTIONS = 26;
 /** The file descriptors that are set aside for additional local servers. Set by the first loop. */
 export const SERVER_FILES = 27;

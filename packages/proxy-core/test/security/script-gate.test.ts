@@ -1,6 +1,6 @@
-// The gate checks a client's commands, but the server checks those of its scripts, and servers differ in the keys, flags
-// and categories that they find. So every command of each server, with arguments that are generated from its COMMAND DOCS,
-// must fail in a script if the gate denies it.
+// The proxy checks a client's commands, but the server checks those of its scripts, and servers differ in the keys,
+// flags and categories that they find. So every command of each server, with arguments that are generated from its
+// COMMAND DOCS, must fail in a script if the proxy denies it.
 import { hash } from 'node:crypto';
 import { ACL_CATEGORY_NAMES } from '@undermoon/commands';
 import { decodeReply, encodeCommand } from '@undermoon/resp';
@@ -82,7 +82,7 @@ function removeDuplicates(commands: readonly Command[]): Command[] {
   return [...new Map(commands.map((command) => [command.join(' '), command])).values()];
 }
 
-/** Returns the number of commands that the gate denies, and adds those that a script can run to `escaped`. */
+/** Returns the number of commands that the proxy denies, and adds those that a script can run to `escaped`. */
 async function compare(
   [admin, user]: readonly [RawClient, RawClient],
   commands: readonly Command[],

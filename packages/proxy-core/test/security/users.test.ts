@@ -204,7 +204,7 @@ describe('key patterns', () => {
 });
 
 describe('unusual arguments', () => {
-  test('mean the same to the emulation of a command as to the gate', async () => {
+  test('mean the same to the emulation of a command as to its authorization', async () => {
     const { proxy, setUsers } = await startPair();
     await setUsers([createUser('app', OWN)]);
     const admin = await open(proxy.standaloneAddress, 'client');

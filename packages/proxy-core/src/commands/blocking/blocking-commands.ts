@@ -1,9 +1,7 @@
 // BLPOP, XREAD BLOCK and the like, for keys on one server. They would stall a shared backend connection, so each
 // reserves a dedicated one. `cross-shard/polling-call.ts` handles keys on several servers.
 //
-// A handover is the last step of moving a slot to another server, during which the slot's commands wait. An upstream
-// (`isExternal`) is a server that the proxy does not manage. `secondScanner` is a reusable parser, which holds the
-// argument positions of the command that it scanned last.
+// `secondScanner` is a reusable parser, which holds the argument positions of the command that it scanned last.
 import { COMMAND_FLAG, hasFlag, resolveCommand, SLOT_NONE } from '@undermoon/commands';
 import { parseBlockingTimeoutMs, shortenTimeout } from './blocking-timeout.ts';
 import { parseRedirection } from '../../routing/read-redirection.ts';
@@ -61,7 +59,7 @@ function begin(client: Client, command: Buffer, slot: number, needsMaster: boole
     waitForReplicas(client, command, getTimeoutMs(client, command));
     return;
   }
-  // `error` is MOVED if another node serves the slot. A group is the set of connections to one server or proxy.
+  // `error` is MOVED if another node serves the slot.
   const error = checkSlotServed(context, slot, needsMaster);
   const group = context.groups[context.table.slots[slot] ?? 0];
   if (error !== null || group === undefined) {
@@ -167,8 +165,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.#replyConnection = connection;
     this.#reservation = reservation;
     this.client.blocked = this;
-    // `1, false`: one command, whose reply is not merged with others.
-    if (!connection.request(this, 1, false, command, 0, command.length)) {
+    if (!connection.send(this, command)) {
       this.client.reply(lossReply(connection, 'unreachable'));
       this.#finish();
       return;
@@ -316,7 +313,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     if (this.#reservation === null) return this.reject(REPLY_NO_CONNECTION);
     this.#retriedAtMs = this.client.context.loop.runningMs;
     if (isAsking) sendAsking(this.#reservation.connection);
-    if (!this.#reservation.connection.request(this, 1, false, command, 0, command.length)) {
+    if (!this.#reservation.connection.send(this, command)) {
       this.reject(lossReply(this.#reservation.connection, 'unreachable'));
     }
   }
@@ -392,12 +389,10 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     else {
       const { dedicated } = this.client.context;
       unblockClient(dedicated, reservation, 'ERROR', (text, loss) => {
-        // The link to another proxy (`speaksUmctl`) may be down for a moment. Its probes decide when to give up.
+        // The link to another proxy may be down for a moment. Its probes decide when to give up.
         const { kind, address } = reservation.connection.options;
         const isLinkDown =
-          kind.speaksUmctl &&
-          this.#failure === null &&
-          dedicated.control(address).hasFailedToConnect;
+          kind.isProxy && this.#failure === null && dedicated.control(address).hasFailedToConnect;
         // ":0" means that the server has found no blocked command.
         if (text === ':0' || isLinkDown) this.#unblockMissedOn = reservation;
         else if (loss === 'unreachable') drop();

@@ -233,14 +233,14 @@ function listServers({ servers, table }: ProxyContext): readonly BackendGroup[] 
 
 /** Advances the connection's replication offset. If that fails, `onError` gets the reply for the client. */
 function markOffset(connection: BackendConnection, onError: (reply: string) => void): void {
-  // Only Redis Cluster nodes share messages. Another proxy (`speaksUmctl`) marks the offsets of its servers itself.
+  // Only Redis Cluster nodes share messages. Another proxy marks the offsets of its servers itself.
   if (connection.options.kind.sharesMessages) {
     sendTextCommand(connection, MARK_NODE_OFFSET, (text) => {
       // Before Redis 7, which added functions, every command advanced the offset.
       if (text?.startsWith('-') !== true || text.startsWith('-ERR unknown command')) return;
       onError(`${text} (WAIT needs FUNCTION RESTORE on ${connection.options.address})`);
     });
-  } else if (!connection.options.kind.speaksUmctl) {
+  } else if (!connection.options.kind.isProxy) {
     sendTextCommand(connection, MARK_OFFSET, (text) => {
       if (text?.startsWith('-NOPERM') === true) onError(MARK_DENIED);
     });
@@ -347,8 +347,7 @@ class WaitCall implements Blocking, DedicatedConnectionHolder {
           this.#client.context.dedicated.drop(reservation);
         this.#onReply(markError ?? text ?? lost);
       }, false);
-      // `1, false`: one command, whose reply is not merged with others.
-      if (!connection.request(sink, 1, false, command, 0, command.length)) {
+      if (!connection.send(sink, command)) {
         this.#onReply(lossReply(connection, 'unreachable').toString().trimEnd());
       }
     }

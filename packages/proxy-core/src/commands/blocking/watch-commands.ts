@@ -136,7 +136,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
     return this.#reserved.address;
   }
 
-  /** The watching connection, switched to the session's current database and server user (its binding). */
+  /** The watching connection, switched to the session's current binding. */
   get connection(): BackendConnection {
     const { context, session } = this.#client;
     return context.dedicated.bind(this.#reserved, session.binding);

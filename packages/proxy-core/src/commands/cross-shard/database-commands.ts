@@ -1,7 +1,6 @@
 // FLUSHALL, and the commands on a whole database that have to be limited to a tenant.
 //
-// Database 0 is sharded by key, and every other database lives in one slot. A tenant is a client whose keys all get a
-// prefix, in databases that it shares with others.
+// Database 0 is sharded by key, and every other database lives in one slot.
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID } from '@undermoon/commands';
 import { TAGGED_COMMANDS } from '@undermoon/migration/internal';
@@ -108,7 +107,7 @@ async function fetchUsedDatabases(client: Client): Promise<ReadonlySet<number> |
   await waitForHandover(reader);
   const { context } = reader;
   const { slots, peerStart } = context.table;
-  // A target is an index of a backend. It is negative without an owner, and another proxy from `peerStart` on.
+  // A target is negative without an owner, and another proxy from `peerStart` on.
   const isCovered = (target = -1): boolean =>
     !isInCluster(client) || (target >= 0 && target < peerStart);
   const parts = context.servers.map((_, target) => ({ target, command: INFO_KEYSPACE }));

@@ -1,7 +1,6 @@
 // Finds out which keys exist, with as few commands as possible, and has the servers report their next change.
 //
-// `key-watcher.ts` uses these probes for blocking commands whose keys are on several servers. A backend that
-// `speaksUmctl` is another proxy.
+// `key-watcher.ts` uses these probes for blocking commands whose keys are on several servers.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_NONE } from '@undermoon/commands';
 import { keySlot } from '@undermoon/slots';
@@ -62,8 +61,8 @@ export function batchKeys<T extends { readonly key: Buffer }>(
 
 /** Resolves with a `KEY_STATE` for each key. Any failure, including a redirect, makes it unknown. */
 async function probeKeys(connection: BackendConnection, keys: readonly Buffer[]): Promise<string> {
-  const { speaksUmctl } = connection.options.kind;
-  const command = [...(speaksUmctl ? ['UMCTL'] : []), 'EXISTS', ...keys];
+  const { isProxy } = connection.options.kind;
+  const command = [...(isProxy ? ['UMCTL'] : []), 'EXISTS', ...keys];
   // Counted in advance, so that the server never reports a miss that is not known to be the proxy's.
   connection.meter.countOwnLookups(0, keys.length);
   const reply = await new Promise<string>((resolve) => {
@@ -74,7 +73,7 @@ async function probeKeys(connection: BackendConnection, keys: readonly Buffer[])
   connection.meter.countOwnLookups(count ?? 0, -(count ?? keys.length));
   // Another proxy replies with the states themselves. A server replies with the number of keys that exist.
   if (reply.startsWith('+') && reply.length === 1 + keys.length) return reply.slice(1);
-  if (speaksUmctl || count === null) return KEY_STATE.UNKNOWN.repeat(keys.length);
+  if (isProxy || count === null) return KEY_STATE.UNKNOWN.repeat(keys.length);
   if (count === 0) return KEY_STATE.ABSENT.repeat(keys.length);
   if (!(count < keys.length)) return KEY_STATE.PRESENT.repeat(keys.length);
   const size = Math.ceil(keys.length / PART_COUNT);

@@ -162,8 +162,7 @@ function fetchPage(connection: BackendConnection, cursor: string): Promise<Page 
       onReplyLoss: (source, _, loss) => resolve(lossReply(source, loss)),
     };
     const command = encodeCommand(['SCAN', cursor, 'COUNT', PAGE_KEYS]);
-    // `1, false`: one command, whose reply is not merged with others.
-    if (connection.request(sink, 1, false, command, 0, command.length)) return;
+    if (connection.send(sink, command)) return;
     resolve(lossReply(connection, 'unreachable'));
   });
 }

@@ -1,5 +1,5 @@
 // Sends the parts of one client command to several backends, and collects their replies for merging. A part is an
-// encoded command with a target: the index of its server or proxy.
+// encoded command with a target.
 import { SLOT_NONE } from '@undermoon/commands';
 import type { FanOutPart, Merge } from '../../protocol/split-command.ts';
 import type { ReplyBudget } from '../../protocol/buffered-reply.ts';
@@ -55,9 +55,8 @@ export class FanOutCall {
     this.#parts.forEach(({ command }, index) => {
       const backend = this.#connections[index] ?? null;
       const sink = new PartSink(this, index);
-      // `1, false` below: one command, whose reply is not merged with others.
       if (backend === null) this.#record(index, REPLY_SLOT_DOWN);
-      else if (!backend.request(sink, 1, false, command, 0, command.length)) {
+      else if (!backend.send(sink, command)) {
         this.#record(index, lossReply(backend, 'unreachable'));
       }
     });
@@ -112,7 +111,7 @@ export class FanOutCall {
 /** The connection for each part, or `null` where no server owns the keys. */
 export type PartConnections = readonly (BackendConnection | null)[];
 
-/** Returns the client's connection for each part. A part's target is an index into `groups`. */
+/** Returns the client's connection for each part. */
 export function getPartConnections(
   client: Client,
   groups: readonly BackendGroup[],

@@ -46,7 +46,7 @@ export async function sendEachByKey(
   const { context } = client;
   const slots = keys.map((key) => getKeySlot(client, key, 0, key.length));
   if (isAnySlotBlocked(context, slots)) return 'blocked';
-  // A target is the index of a backend. A negative one has no backend, and its command gets an error reply.
+  // A negative target has no backend, and its command gets an error reply.
   const targets = slots.map((slot) => context.table.slots[slot] ?? -1);
   return fetchReplies(
     client,

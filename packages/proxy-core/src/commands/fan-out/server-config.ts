@@ -1,9 +1,9 @@
 // Clients see one configuration, but a parameter can belong to the proxy, to its Redis servers, or to both. This file
 // does the servers' part of CONFIG, and leaves the proxy's part to the admin handler.
 //
-// A spare is a proxy that serves a cluster without being a member of it. The `find…Name` functions return a parameter's
-// canonical name, or `null` unless it is of their kind: clients may read it (`Readable`) or set it (`Writable`) on the
-// servers, the proxy and the servers both have it (`Shared`), or a cluster can store it (`RedisSetting`).
+// The `find…Name` functions return a parameter's canonical name, or `null` unless it is of their kind: clients may read
+// it (`Readable`) or set it (`Writable`) on the servers, the proxy and the servers both have it (`Shared`), or a
+// cluster can store it (`RedisSetting`).
 
 import {
   checkRedisSettingValue,

@@ -51,7 +51,7 @@ const NAMES: readonly string[] = [...SERVER_SECTIONS, 'REPLICATION', ...ALL_SECT
 export function handleInfo(client: LocalClient, args: readonly Buffer[]): void {
   const { context, session } = client;
   const { admin, options } = context;
-  // A tenant, which is confined to a key prefix, gets no statistics: they would reveal the activity of others.
+  // A tenant gets no statistics: they would reveal the activity of others.
   if (session.tenant !== null) return handleTenantInfo(client, args);
   const requested = parseSections(args);
   const isStandalone = !isInCluster(client);

@@ -6,8 +6,6 @@
 // until a replica has acknowledged it. The replicas are judged by their periodic acknowledgements instead.
 //
 // Anyone may send it, so all callers on an event loop share one result, and that contains no address.
-//
-// A lease is a master's temporary permission to serve clients. A peer is another proxy.
 import { encodeProbeReply, PROBE_WAIT_MS, type ProbedBackend } from '@undermoon/cluster-meta';
 import { SLOT_NONE } from '@undermoon/commands';
 import { RespWriter } from '@undermoon/resp';

@@ -35,7 +35,7 @@ export function mergeInfo(replies: readonly Buffer[]): Fields {
     }
   }
   return [...found].map(([name, values]): [string, string | number] => {
-    // A field such as `used_memory_human` is formatted anew from the merged `used_memory`.
+    // A field such as `used_memory_human` is formatted again from the merged `used_memory`.
     const isReadable = name.endsWith('_human');
     const numbers = isReadable ? found.get(name.slice(0, -'_human'.length)) : undefined;
     const field = name.slice(name.indexOf('.') + 1);

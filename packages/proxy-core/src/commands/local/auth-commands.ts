@@ -1,6 +1,6 @@
-// AUTH and HELLO. A login gives the session a principal: a user and its permissions. That comes from the proxy's ACL
-// users, or from a grant, which the embedding application issues. A session is pinned if the application has logged it
-// in when it handed over the connection.
+// AUTH and HELLO. A login gives the session a principal. That comes from the proxy's ACL users, or from a grant, which
+// the embedding application issues. A session is pinned if the application has logged it in when it handed over the
+// connection.
 import {
   COMMAND_ID,
   type CommandFrame,

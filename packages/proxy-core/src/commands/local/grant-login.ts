@@ -1,9 +1,7 @@
-// Logs clients in with grants. A grant is the identity that the embedding application gives a connection: a user, and
-// optionally ACL rules, a key prefix and an expiry time. It comes from `authenticate` or `ProxyServer.handle`.
+// Logs clients in with grants, which come from `authenticate` or `ProxyServer.handle`.
 //
-// A principal is a connection's user and permissions. The pinned one is that to which RESET returns. A login can fail
-// as REJECTED (wrong or expired), LOADING (the cluster's users have not arrived), FAILED (`authenticate` gave no
-// answer) or INVALID (the grant is unusable).
+// The pinned principal is the one to which RESET returns. A login can fail as REJECTED (wrong or expired), LOADING (the
+// cluster's users have not arrived), FAILED (`authenticate` gave no answer) or INVALID (the grant is unusable).
 import { isUtf8 } from 'node:buffer';
 import { err, ok, type Outcome } from '@undermoon/runtime';
 import type { ParsedGrant } from '../../auth/grant.ts';

@@ -75,9 +75,8 @@ export function getPubsubOptions(
 /**
  * Pub/Sub state and message delivery for the clients of one event loop.
  *
- * A topic is a channel, a pattern or a shard channel. However many clients want a topic, the loop subscribes to it once
- * per link (a subscriber connection to a server or another proxy), and copies each message to those clients. A topic's
- * `members` are ordinary clients, and its `links` are other proxies that subscribe through this one.
+ * However many clients want a topic, the loop subscribes to it once per link, and copies each message to those clients.
+ * A topic's `members` are ordinary clients, and its `links` are other proxies that subscribe through this one.
  */
 export class PubsubHub implements Pubsub, LinkListener<Client> {
   readonly #options: PubsubHubOptions;
@@ -240,7 +239,7 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
     if (topic === undefined || channel.startsWith(MARK_CHANNEL_PREFIX)) return;
     const { address } = link.options;
     // Only other proxies speak UMCTL, and only the nodes of a Redis Cluster share messages.
-    const isPeer = link.options.kind.speaksUmctl;
+    const isPeer = link.options.kind.isProxy;
     const isEvent = kind !== 'shard' && isKeyspaceChannel(channel);
     const payload = isEvent ? readMessagePayload(bytes, parts, end) : '';
     const event = isEvent ? parseKeyEvent(channel, payload, this.#options) : null;

@@ -1,4 +1,3 @@
-// A backend whose kind `speaksUmctl` is another proxy. One that `isExternal` is an upstream server.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 import { encodeCommand, getReplyItems, MALFORMED, ValueDecoder } from '@undermoon/resp';
@@ -168,7 +167,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     const command = getSubscriptionCommand(kind, isOn).toUpperCase();
     // Consecutive names for another proxy are joined into one command, because that proxy needs a round trip to its
     // servers for each command, while the later subscriptions wait.
-    const mayJoin = this.options.kind.speaksUmctl && kind !== 'shard' && !isAlone;
+    const mayJoin = this.options.kind.isProxy && kind !== 'shard' && !isAlone;
     const last = this.#unsent.at(-1);
     const args =
       mayJoin && last?.[0] === command && last.length <= BATCH_NAMES_MAX ? last : [command];
@@ -248,11 +247,11 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
       // A RESP2 subscriber cannot send AUTH.
       expiringLogin ? 3 : 2,
       logins(),
-      kind.speaksUmctl ? LINK_COMMAND : serverCommand,
+      kind.isProxy ? LINK_COMMAND : serverCommand,
       // The command above is not optional: an error reply fails the handshake.
       false,
       // Sends CLIENT NO-EVICT ON to a server.
-      { avoidsEviction: !kind.speaksUmctl },
+      { avoidsEviction: !kind.isProxy },
     );
     this.#lastReadMs = this.#loop.runningMs;
     this.#state = 'handshake';
@@ -434,7 +433,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     this.#state = 'down';
     this.#hasFailed = true;
     // A local server that is being promoted rejects the link, and gets messages as soon as it is a master.
-    const isLocal = !this.options.kind.speaksUmctl && this.options.isExternal !== true;
+    const isLocal = !this.options.kind.isProxy && this.options.isExternal !== true;
     this.#retryAtMs = nowMs + this.options.retryDelayMs * (isLocal ? 1 : 2 ** this.#failures);
     this.#failures = Math.min(this.#failures + 1, BACKOFF_EXPONENT_MAX);
     this.#drop();

@@ -1,5 +1,4 @@
-// A link is a subscriber connection to a Redis server or to a peer: another proxy, recognized by `speaksUmctl`. A topic
-// is a channel, a pattern or a shard channel.
+// A link is a subscriber connection to a Redis server or to another proxy.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { latin1KeySlot } from '@undermoon/slots/internal';
 import { toPeerIndex, type RoutingTable, SLOT_UNCOVERED } from '../../routing/routing-table.ts';
@@ -143,7 +142,7 @@ export class SubscriberLinks<S> implements LinkOwner {
     for (const [address, link] of this.#links) {
       const isInvolved =
         owners.has(address) ||
-        (link.options.kind.speaksUmctl ? isSubscribedOnPeers : isSubscribedLocally);
+        (link.options.kind.isProxy ? isSubscribedOnPeers : isSubscribedLocally);
       // With a single upstream server, no other link can deliver the messages, so skip the reconnect backoff.
       if (isInvolved && this.#table?.isSingleServer === true) link.retryNow();
       // If the wait gets a time limit below, `end` is replaced by the function that ends that limited wait.
@@ -178,7 +177,7 @@ export class SubscriberLinks<S> implements LinkOwner {
   /** Sends a link's subscriptions after it has connected or reconnected. */
   onReady(link: SubscriberLink): void {
     const { address } = link.options;
-    const isPeer = link.options.kind.speaksUmctl;
+    const isPeer = link.options.kind.isProxy;
     for (const kind of ['channel', 'pattern'] as const) {
       for (const topic of this.#registry.all(kind)) {
         if (isPeer ? topic.isSubscribedOnPeers : topic.isSubscribedLocally)
@@ -235,7 +234,7 @@ export class SubscriberLinks<S> implements LinkOwner {
 
   #setSubscribedOnAll(topic: Topic<S>, isOn: boolean, isPeer: boolean): void {
     for (const link of this.#links.values()) {
-      if (link.options.kind.speaksUmctl === isPeer) this.#setSubscribed(link, topic, isOn);
+      if (link.options.kind.isProxy === isPeer) this.#setSubscribed(link, topic, isOn);
     }
   }
 

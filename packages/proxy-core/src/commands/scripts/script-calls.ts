@@ -1,12 +1,8 @@
 // Decides what a script call needs before it can be forwarded. A server runs a script's commands without the proxy
 // seeing them, so two mechanisms restrict them:
 //
-// - A mirror is an ACL user on the server that carries the client's permissions (`lua/mirror-rules.ts`).
-// - The guard is Lua code around the script that rejects keys of other shards (`lua/script-guard.ts`).
-//
-// The guard is one part of the wrapper, which is all the Lua code that the proxy adds. A binding is the database and
-// the server user of a client's backend connections. The envelope is a MULTI … EXEC around a call to a Redis Cluster
-// node, which tells a real redirect from an error that the script has made up.
+// - A mirror enforces the client's permissions (`lua/mirror-rules.ts`).
+// - The guard rejects keys of other shards (`lua/script-guard.ts`).
 
 import {
   COMMAND_ID,

@@ -257,7 +257,7 @@ async function sendKill(
   const replies = await fetchReplies(client, parts, connections);
   // An FCALL that the proxy has converted to a script needs SCRIPT KILL. Other proxies handle this for their servers.
   const inScript = connections.filter(
-    ({ options }, i) => !options.kind.speaksUmctl && NEEDS_SCRIPT_KILL.test(String(replies[i])),
+    ({ options }, i) => !options.kind.isProxy && NEEDS_SCRIPT_KILL.test(String(replies[i])),
   );
   const isFunctionKill = String(args[0]).toLowerCase() === 'function';
   if (isFunctionKill && inScript.length > 0 && (await runsFunctionsAsScripts(client.context)))

@@ -110,8 +110,7 @@ export class ExecCall implements ReplySink {
   sendPacked(peer: BackendConnection): boolean {
     const call = new ExecCall(this.#client, this.#transaction, 'packed', this.#execOwner);
     const { packed } = this.#transaction;
-    // `1, false`: one command, whose reply is not merged with others.
-    return peer.request(call, 1, false, packed, 0, packed.length);
+    return peer.send(call, packed);
   }
 
   /** Receives a chunk that ends `completed` replies. The reply to EXEC never shares a chunk with the earlier ones. */

@@ -1,7 +1,5 @@
 // Queues commands between MULTI and EXEC. The proxy replies QUEUED itself and sends nothing until EXEC. A command is
 // either forwarded (a server will run it) or local (the proxy will run it).
-//
-// A mirror is an ACL user that the proxy creates on the servers to restrict scripts. See `lua/mirror-rules.ts`.
 
 import {
   copyArgs,

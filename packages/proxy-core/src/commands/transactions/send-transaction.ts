@@ -1,5 +1,5 @@
 // Sends a queued transaction to a single backend, and follows its redirects. That backend is a Redis server, a Redis
-// Cluster node, or another proxy (a kind that `speaksUmctl`). `split-exec.ts` handles several backends.
+// Cluster node, or another proxy. `split-exec.ts` handles several backends.
 import { encodeCommand } from '@undermoon/resp';
 import type { Redirection } from '../../routing/read-redirection.ts';
 import { errorReply } from '../../protocol/replies.ts';
@@ -49,7 +49,7 @@ export function sendTransaction(
  * redirect it. A Redis Cluster node could reject it and execute the next command for the same key.
  */
 export function canPipeline(client: Client, transaction: Transaction, kind: BackendKind): boolean {
-  return kind.speaksUmctl && !transaction.hasSeveralSlots && isPlain(client, transaction);
+  return kind.isProxy && !transaction.hasSeveralSlots && isPlain(client, transaction);
 }
 
 /** Checks that a transaction has keys, and nothing that the client's next command could depend on or overtake. */
@@ -72,7 +72,7 @@ interface Route {
  * single slot only.
  */
 export function isPacked(transaction: Transaction, { options }: BackendConnection): boolean {
-  return options.kind.speaksUmctl && (transaction.hasSeveralSlots || transaction.watchesOtherSlot);
+  return options.kind.isProxy && (transaction.hasSeveralSlots || transaction.watchesOtherSlot);
 }
 
 /** Writes the whole transaction to `backend`. Returns `false` if the connection does not accept it. */

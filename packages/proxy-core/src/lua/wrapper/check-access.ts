@@ -1,4 +1,4 @@
-// Covers the commands that only the sandbox mirror has, because the server would allow forms of them that the gate
+// Covers the commands that only the sandbox mirror has, because the server would allow forms of them that the proxy
 // denies. `script-gate.test.ts` compares the two. Returns an error reply if the command must not run.
 export const CHECK_ACCESS_LUA: string = `
 local base, name, args = ...

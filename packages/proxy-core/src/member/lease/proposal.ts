@@ -155,7 +155,7 @@ function propose(state: ShardState, members: readonly Replica[], isLagging: bool
     masterRunId: server?.runId ?? null,
     inSync: members.map(({ peer: { nodeAddress: node }, caughtUpRunId }) => ({
       node,
-      // A lagging replica is not confirmed anew, so it keeps the process that the record names.
+      // A lagging replica is not confirmed again, so it keeps the process that the record names.
       runId: (isLagging ? null : caughtUpRunId) ?? getReplicaRunId(assignment.sync, node),
     })),
     brokerLeaseMs: isLagging ? getBrokerLeaseMs(getLeaseMs(state)) : 0,

@@ -3,7 +3,7 @@
 // A time of `-Infinity` means "never" for a past event, and "already expired" for a lease.
 //
 // The record is the broker's `ShardSync`, which names the replicas that may be promoted. A term lasts from one
-// promotion or reset to the next. A witness is a free server whose proxy grants leases to a master without replicas.
+// promotion or reset to the next.
 
 import {
   getSyncState,

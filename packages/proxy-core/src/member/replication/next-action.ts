@@ -83,7 +83,7 @@ function listPreparations(check: RoleCheck, change: RoleChange | null): Preparat
   const { desired, observed } = check;
   const mustReset = desired.role === 'replica' && check.mustReset;
   const isPromotion = change?.kind === 'promote';
-  // A reset detaches a replica, so it then has to follow its master anew.
+  // A reset detaches a replica, so it then has to follow its master again.
   const isNew = change?.kind === 'follow' || mustReset;
   // The coordinator of undermoon 0.6.2 expects an immediate demotion, and promotes a replica whatever data it has.
   const isManaged = desired.leaseMs !== null;

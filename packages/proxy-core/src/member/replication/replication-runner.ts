@@ -1,5 +1,4 @@
-// A permit tells the event loops until when they may use a server as a master. A witness is a free server whose proxy
-// grants leases to a master that has no replicas.
+// A permit tells the event loops until when they may use a server as a master.
 import {
   getSyncState,
   hasServerFailed,

@@ -1,5 +1,5 @@
-// A turn is the permission to run one full sync, and a `key` identifies that sync. All times are monotonic
-// milliseconds, and `at` is always the current time.
+// A `key` identifies one full sync. See `sync-pacer.ts`. All times are monotonic milliseconds, and `at` is always the
+// current time.
 
 /** The full syncs that one proxy's servers may send at a time, and as many that they may receive. */
 const SYNCS_MAX = 2;

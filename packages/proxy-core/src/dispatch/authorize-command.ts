@@ -1,18 +1,16 @@
-// The authorization gate: the one place that decides whether a client's principal (its login) may run a command.
+// The one place that decides whether a client's principal may run a command.
 //
-// Invariant: a client's command passes the gate with the arguments that the client sent, before it is prefixed, paused,
-// queued, split or forwarded. A command inside UMFORWARD or UMCTL TRANSACTION passes it again when it is unwrapped, a
-// queued one at EXEC, and a paused one when it resumes. What the proxy then sends on its behalf is not checked.
+// Invariant: a client's command is authorized with the arguments that the client sent, before it is prefixed, paused,
+// queued, split or forwarded. A command inside UMFORWARD or UMCTL TRANSACTION is authorized again when it is unwrapped,
+// a queued one at EXEC, and a paused one when it resumes. What the proxy then sends on its behalf is not checked.
 //
-// The fast path skips the gate only where the result is known: the principal has `PERMISSION.DATA` (otherwise
+// The fast path skips `authorize` only where the result is known: the principal has `PERMISSION.DATA` (otherwise
 // `SLOW_PATH.AUTHORIZE` is set), the command has a single key, that key is not reserved, and the user's rules allow the
 // command on that key with any arguments.
 //
 // A client that shares the upstream's login has no rules here. See `serving/inherited-login.ts`.
 //
-// A reserved key is one of the proxy's internal keys. A tenant is a client whose keys are stored under a prefix; it may
-// use only some commands. `session.acl` is `null` if there are no rules to enforce. An `id` is negative for a command
-// that the command table lacks.
+// A reserved key is one of the proxy's internal keys. `session.acl` is `null` if there are no rules to enforce.
 import type { AclDenial, AclUser } from '@undermoon/acl';
 import {
   copyArgs,
@@ -163,7 +161,7 @@ function mayWait(id: number): boolean {
 
 /**
  * Checks the principal's permissions, the user's ACL rules and the restrictions of the port, in that order.
- * @param isAgain True if the command has passed the gate before, and is now queued or waiting.
+ * @param isAgain True if the command has been authorized before, and is now queued or waiting.
  * @returns The error reply, or `null` if the command is allowed.
  */
 function findError(
@@ -238,7 +236,7 @@ function checkDiscovered(
   // No server is ever asked about such a name, so the command is rejected as unknown later.
   if (name === null) return null;
   const command = findDiscoveredCommand(context, name, scanner, bytes);
-  // Without a description, the rules cannot be applied. A new command may continue, because it passes the gate again
+  // Without a description, the rules cannot be applied. A new command may continue, because it is authorized again
   // after the lookup. A command that is being reauthorized gets no further check, so it is denied.
   if (command === null || command === undefined) {
     return isAgain ? { reason: 'command', command: name, index: 0 } : null;

@@ -21,19 +21,19 @@ function send() {
     demux.queue.push({ onReplyBytes }, 1, false);
   }
   const commands = Buffer.concat(COMMANDS);
-  const sent = demux.fences.insert(commands, 0, commands.length, 0) ?? commands;
+  const sent = demux.delimiters.insert(commands, 0, commands.length, 0) ?? commands;
   const scanner = new RequestScanner();
   scanner.scan(sent, Buffer.concat(COMMANDS.slice(0, 2)).length, sent.length);
   const secret = sent.toString('latin1', scanner.argStart[0], scanner.argEnd[0]);
-  return { demux, replies, sent, fence: `-ERR unknown command '${secret}'\r\n` };
+  return { demux, replies, sent, delimiter: `-ERR unknown command '${secret}'\r\n` };
 }
 
-test.each([1, 2, 7, 50, 1000])('finds the fences in chunks of %i bytes', (size) => {
-  const { demux, replies, fence } = send();
+test.each([1, 2, 7, 50, 1000])('finds the delimiters in chunks of %i bytes', (size) => {
+  const { demux, replies, delimiter } = send();
   const long = 'x'.repeat(300);
-  const probe = `-ERR line\r\nbreak${SUFFIX}${fence}`;
+  const probe = `-ERR line\r\nbreak${SUFFIX}${delimiter}`;
   const stream = Buffer.from(
-    `+a\r\n-${long}\r\n$99\r\n${SUFFIX}${fence}${probe}*1\r\n:1\r\n${fence}+b\r\n`,
+    `+a\r\n-${long}\r\n$99\r\n${SUFFIX}${delimiter}${probe}*1\r\n:1\r\n${delimiter}+b\r\n`,
   );
   for (let pos = 0; pos < stream.length; pos += size) {
     const chunk = stream.subarray(pos, pos + size);
@@ -47,15 +47,15 @@ test.each([
   { error: `-x\r\n>1\r\n+p${SUFFIX}`, isValid: false, expected: [] },
   { error: '-x\r\n>1\r\n$1000\r\n script: f, on =other:1.\r\n', isValid: false, expected: [] },
 ])('passes on real pushes only: $isValid', ({ error, isValid, expected }) => {
-  const { demux, fence } = send();
+  const { demux, delimiter } = send();
   const pushes: string[] = [];
   demux.pushes = new PushFrames(1000, (frame) => pushes.push(frame.toString()));
-  const stream = Buffer.from(`+a\r\n${error}${fence}`);
+  const stream = Buffer.from(`+a\r\n${error}${delimiter}`);
   expect(demux.deliver(null, stream, stream.length)).toBe(isValid);
   expect(pushes).toEqual(expected);
 });
 
-test('resends commands without their fences', () => {
+test('resends commands without their delimiters', () => {
   const batches = [{ bytes: send().sent, sentBytes: 0, lostAtMs: -1, wasSent: false }];
   const rules = {
     nowMs: 0,

@@ -1,9 +1,9 @@
 // Servers copy text from Lua into error replies, some without removing line breaks. On a shared connection, the extra
-// lines would count as the replies to other clients. So such a command is followed by a fence: a command whose reply
-// contains a secret. Whatever precedes that reply belongs to the script, however it would parse.
+// lines would count as the replies to other clients. So such a command is followed by a delimiter: a command whose
+// reply contains a secret. Whatever precedes that reply belongs to the script, however it would parse.
 //
-// The fence is an unknown command, because ECHO and PING echo nothing if ACL rules deny them or the server is busy or
-// loading. It also stays out of MONITOR and the slow log. Fences are not counted as commands or replies.
+// The delimiter is an unknown command, because ECHO and PING echo nothing if ACL rules deny them or the server is busy
+// or loading. It also stays out of MONITOR and the slow log. Delimiters are not counted as commands or replies.
 //
 // The replies to AUTH and MULTI can also put a connection out of sync, so their first byte is checked. See `check`.
 import { Buffer } from 'node:buffer';
@@ -24,18 +24,18 @@ const SCANNER = new RequestScanner(PASS_THROUGH_LIMITS);
 const EMPTY: Buffer = Buffer.alloc(0);
 
 const SECRET = Buffer.from(randomBytes(16).toString('hex').toUpperCase());
-const FENCE = encodeCommand([SECRET.toString()]);
-/** Follows the first fence of a connection, to find out whether the server's scripts need fences. */
-const PROBE = Buffer.concat([encodeCommand(['EVAL', "error('line\\r\\nbreak')", '0']), FENCE]);
+const DELIMITER = encodeCommand([SECRET.toString()]);
+/** Follows the first delimiter of a connection, to find out whether the server's scripts need delimiters. */
+const PROBE = Buffer.concat([encodeCommand(['EVAL', "error('line\\r\\nbreak')", '0']), DELIMITER]);
 /** The error text of `PROBE` on a server that replaces line breaks with spaces. */
 const PROBE_PASSED = 'line  break';
 /** Replaces each command of a transaction while the server rejects MULTI, so that none of them runs on its own. */
 const WITHHELD = encodeCommand([WITHHELD_COMMAND]);
 /** The size of the RDB version and the checksum, which are all that an empty FUNCTION DUMP contains. */
 const DUMP_FOOTER_BYTES = 10;
-/** An upper bound on the size of the reply to a fence. */
-const FENCE_REPLY_BYTES = 256;
-/** A larger reply that has to be buffered up to its fence fails the connection. */
+/** An upper bound on the size of the reply to a delimiter. */
+const DELIMITER_REPLY_BYTES = 256;
+/** A larger reply that has to be buffered up to its delimiter fails the connection. */
 const BUFFERED_BYTES_MAX = 268_435_456;
 
 /** The text that the server appends to the error of a script. */
@@ -46,21 +46,21 @@ const UNREADABLE_EXEC = errorReply(
 
 const WRONG_PASSWORD = errorReply('WRONGPASS invalid username-password pair or user is disabled.');
 
-interface Fence {
-  /** Number of replies on the connection before the bytes that the fence ends. */
+interface Delimiter {
+  /** Number of replies on the connection before the bytes that the delimiter ends. */
   repliesBefore: number;
   /**
-   * What precedes the fence: a script, an EXEC that runs one, or the script of `PROBE`. It becomes 'none' once the
-   * reply turns out to be no error and is forwarded as it arrives. For 'auth' and 'multi', no fence is sent, and the
-   * entry only marks a reply for `check`.
+   * What precedes the delimiter: a script, an EXEC that runs one, or the script of `PROBE`. It becomes 'none' once the
+   * reply turns out to be no error and is forwarded as it arrives. For 'auth' and 'multi', no delimiter is sent, and
+   * the entry only marks a reply for `check`.
    */
   follows: 'script' | 'exec' | 'probe' | 'none' | 'auth' | 'multi';
 }
 
-/** Returns the offset after the fence at `pos` of a batch of commands, or `pos` if there is none. */
-export function skipFence(bytes: Buffer, pos: number): number {
-  if (!hasAt(bytes, pos, FENCE)) return pos;
-  const end = pos + FENCE.length;
+/** Returns the offset after the delimiter at `pos` of a batch of commands, or `pos` if there is none. */
+export function skipDelimiter(bytes: Buffer, pos: number): number {
+  if (!hasAt(bytes, pos, DELIMITER)) return pos;
+  const end = pos + DELIMITER.length;
   return hasAt(bytes, end, PROBE) ? end + PROBE.length : end;
 }
 
@@ -74,10 +74,10 @@ function hasAt(bytes: Buffer, pos: number, part: Buffer): boolean {
   return bytes[pos + 1] === part[1] && part.equals(bytes.subarray(pos, pos + part.length));
 }
 
-/** Adds fences to the commands for one socket, and removes them from its replies. */
-export class ScriptFences {
-  /** The fences in flight, oldest first. */
-  readonly pending: Fence[] = [];
+/** Adds delimiters to the commands for one socket, and removes them from its replies. */
+export class ReplyDelimiters {
+  /** The delimiters in flight, oldest first. */
+  readonly pending: Delimiter[] = [];
   /** True if the server rejected the last MULTI. It would run the commands of a transaction one by one. */
   rejectsMulti = false;
   /**
@@ -86,14 +86,14 @@ export class ScriptFences {
    */
   #server: 'unknown' | 'unsafe' | 'safe' = 'unknown';
   /**
-   * The transaction that the commands so far have left open. With 'needsFence', it contains Lua, so its EXEC gets a
-   * fence. With 'withheld', its commands are replaced by `WITHHELD`.
+   * The transaction that the commands so far have left open. With 'needsDelimiter', it contains Lua, so its EXEC gets a
+   * delimiter. With 'withheld', its commands are replaced by `WITHHELD`.
    */
-  #transaction: 'none' | 'open' | 'needsFence' | 'withheld' = 'none';
-  /** The bytes that have arrived in front of the oldest fence's reply. `#bufferedBytes` is their total size. */
+  #transaction: 'none' | 'open' | 'needsDelimiter' | 'withheld' = 'none';
+  /** The bytes that have arrived in front of the oldest delimiter's reply. `#bufferedBytes` is their total size. */
   #parts: Buffer[] = [];
   #bufferedBytes = 0;
-  /** The end of the buffered bytes, in which the reply to the fence may have started. */
+  /** The end of the buffered bytes, in which the reply to the delimiter may have started. */
   #tail = EMPTY;
 
   /** True if scripts and MULTI may bypass `insert`. The sender must then set `rejectsMulti` itself. */
@@ -101,13 +101,13 @@ export class ScriptFences {
     return this.#server === 'safe' && !this.rejectsMulti;
   }
 
-  /** True if bytes in front of the oldest fence have been buffered. */
+  /** True if bytes in front of the oldest delimiter have been buffered. */
   get isReading(): boolean {
     return this.#bufferedBytes > 0;
   }
 
   /**
-   * Returns the commands in `bytes[start, end)` with their fences, or `null` if they need none.
+   * Returns the commands in `bytes[start, end)` with their delimiters, or `null` if they need none.
    * @param sentCount Number of earlier commands on the socket.
    */
   insert(bytes: Buffer, start: number, end: number, sentCount: number): Buffer | null {
@@ -126,10 +126,10 @@ export class ScriptFences {
       if (id === COMMAND_ID.AUTH) this.pending.push({ repliesBefore, follows: 'auth' });
       if (id === COMMAND_ID.MULTI) this.pending.push({ repliesBefore, follows: 'multi' });
       if (!this.#trackCommand(id)) continue;
-      (parts ??= []).push(bytes.subarray(copied, pos), FENCE);
+      (parts ??= []).push(bytes.subarray(copied, pos), DELIMITER);
       copied = pos;
       this.pending.push({ repliesBefore, follows: id === COMMAND_ID.EXEC ? 'exec' : 'script' });
-      // The first fence on a socket is followed by the probe.
+      // The first delimiter on a socket is followed by the probe.
       if (this.#server !== 'unknown') continue;
       this.#server = 'unsafe';
       parts.push(PROBE);
@@ -138,12 +138,12 @@ export class ScriptFences {
     return parts === null ? null : Buffer.concat([...parts, bytes.subarray(copied, end)]);
   }
 
-  /** Updates `#transaction` for the next command. Returns `true` if a fence must follow that command. */
+  /** Updates `#transaction` for the next command. Returns `true` if a delimiter must follow that command. */
   #trackCommand(id: number): boolean {
     const transaction = this.#transaction;
     if (id === COMMAND_ID.EXEC || id === COMMAND_ID.DISCARD) {
       this.#transaction = 'none';
-      return id === COMMAND_ID.EXEC && transaction === 'needsFence';
+      return id === COMMAND_ID.EXEC && transaction === 'needsDelimiter';
     }
     if (id === COMMAND_ID.MULTI && transaction === 'none')
       this.#transaction = this.rejectsMulti ? 'withheld' : 'open';
@@ -152,8 +152,8 @@ export class ScriptFences {
       id === COMMAND_ID.FUNCTION_LOAD || (id === COMMAND_ID.FUNCTION_RESTORE && !hasEmptyDump());
     const isLua = id >= 0 && (isScript(id) || id === COMMAND_ID.SCRIPT_LOAD);
     if (!isLibrary && !(isLua && this.#server !== 'safe')) return false;
-    // A fence inside a transaction would abort it.
-    if (transaction !== 'none') this.#transaction = 'needsFence';
+    // A delimiter inside a transaction would abort it.
+    if (transaction !== 'none') this.#transaction = 'needsDelimiter';
     return transaction === 'none';
   }
 
@@ -167,12 +167,12 @@ export class ScriptFences {
     if (this.pending.shift()?.follows === 'auth')
       return marker === STATUS_MARKER || marker === ERROR_MARKER ? EMPTY : WRONG_PASSWORD;
     this.rejectsMulti = marker === ERROR_MARKER;
-    // The scripts of this transaction have run on their own, without fences.
+    // The scripts of this transaction have run on their own, without delimiters.
     return this.rejectsMulti && this.pending[0]?.follows === 'exec' ? null : EMPTY;
   }
 
   /**
-   * Consumes `bytes` up to the end of the oldest fence's reply.
+   * Consumes `bytes` up to the end of the oldest delimiter's reply.
    * @param hasPushes True if the server may send push frames on this connection.
    * @returns The replies to deliver in place of `bytes[0, end)`, or `null` if the connection must be closed.
    */
@@ -183,26 +183,26 @@ export class ScriptFences {
     if (lineEnd < 0) {
       this.#parts.push(Buffer.from(bytes));
       this.#bufferedBytes += bytes.length;
-      this.#tail = Buffer.from(window.subarray(-FENCE_REPLY_BYTES));
+      this.#tail = Buffer.from(window.subarray(-DELIMITER_REPLY_BYTES));
       if (this.#bufferedBytes > BUFFERED_BYTES_MAX) return null;
       return { replies: EMPTY, end: bytes.length };
     }
     // Offsets in `window` include `#tail`, which an earlier call has consumed.
     const end = lineEnd + 1 - this.#tail.length;
     const all = this.isReading ? Buffer.concat([...this.#parts, bytes.subarray(0, end)]) : bytes;
-    // The reply to the fence is the line with the secret. Everything before that line belongs to the script.
-    const fenceAt = all.lastIndexOf(LF, this.#bufferedBytes + secretAt - this.#tail.length) + 1;
+    // The reply to the delimiter is the line with the secret. Everything before that line belongs to the script.
+    const delimiterAt = all.lastIndexOf(LF, this.#bufferedBytes + secretAt - this.#tail.length) + 1;
     this.#parts = [];
     this.#bufferedBytes = 0;
     this.#tail = EMPTY;
-    const replies = this.#repair(all.subarray(0, fenceAt), hasPushes);
+    const replies = this.#repair(all.subarray(0, delimiterAt), hasPushes);
     // V8 shares hidden classes between literals that begin alike. If the number came first, a fraction under that key
     // anywhere else would make it a double, and with it every offset on the reply path.
     return replies === null ? null : { replies, end };
   }
 
   /**
-   * Turns the bytes in front of the oldest fence into exactly one reply, or none if no client waits for them.
+   * Turns the bytes in front of the oldest delimiter into exactly one reply, or none if no client waits for them.
    * @returns `null` if that is not safe, so that the connection must be closed.
    */
   #repair(bytes: Buffer, hasPushes: boolean): Buffer | null {
