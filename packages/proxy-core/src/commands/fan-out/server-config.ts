@@ -1,8 +1,8 @@
 // Clients see one configuration, but a parameter can belong to the proxy, to its Redis servers, or to both. This file
 // does the servers' part of CONFIG, and leaves the proxy's part to the admin handler.
 //
-// The `find…Name` functions return a parameter's canonical name, or `null` unless it is of their kind: clients may read
-// it (`Readable`) or set it (`Writable`) on the servers, the proxy and the servers both have it (`Shared`), or a
+// The `find…Name` functions return a parameter's canonical name, or `null` unless it is of their kind: clients may
+// read it (`Readable`) or set it (`Writable`) on the servers, the proxy and the servers both have it (`Shared`), or a
 // cluster can store it (`RedisSetting`).
 
 import {
