@@ -5,7 +5,7 @@ import { getErrorMessage } from '@undermoon/runtime';
 
 import type { Preview, Size } from '../../src/api-types.ts';
 import { post } from '../api.ts';
-import { Command, Notice, Segmented } from '../components/basics.tsx';
+import { type Choice, Command, Notice, Segmented } from '../components/basics.tsx';
 import { Message, Notices } from '../components/shared.tsx';
 import { pluralize } from '../lib/format.ts';
 import { describeAction, getVerb, NEW_CLUSTER, openAction, type Draft } from './action-button.tsx';
@@ -15,18 +15,6 @@ const REBALANCE_OPTIONS = [
   ['traffic', 'Traffic'],
   ['slots', 'Slot count'],
 ] as const;
-
-const REPLICA_OPTIONS = [
-  ['0', 'None'],
-  ['1', '1'],
-  ['2', '2'],
-] as const;
-
-const SHARDING_OPTIONS = (['on', 'off'] as const).map((value) => [value, value] as const);
-
-const DURABILITY_OPTIONS = (['async', 'replicated', 'replicated_strict'] as const).map(
-  (mode) => [mode, mode] as const,
-);
 
 const DURABILITY_HINTS: Readonly<Record<Durability, string>> = {
   async: 'Writes do not wait for replicas, so a failover can lose the latest ones.',
@@ -134,28 +122,24 @@ function Dialog({ initial }: { initial: Draft }) {
 function Fields({ action, onChange }: { action: Draft; onChange: (action: Draft) => void }) {
   if (action.kind === 'rebalance') {
     return (
-      <div class="field">
-        Balance by
-        <Segmented
-          label="Balance by"
-          options={REBALANCE_OPTIONS}
-          value={action.by}
-          onChange={(by) => onChange({ ...action, by })}
-        />
-        <p class="muted">Slots migrate between the shards while clients continue.</p>
-      </div>
+      <ChoiceField
+        label="Balance by"
+        options={REBALANCE_OPTIONS}
+        value={action.by}
+        onChange={(by) => onChange({ ...action, by })}
+        hint="Slots migrate between the shards while clients continue."
+      />
     );
   }
   if (action.kind === 'configure' && action.value !== null) {
     const { name, value, setting } = action;
     const setName = (text: string) => onChange({ ...action, name: text });
     const setValue = (text: string) => onChange({ ...action, value: text });
-    const options = setting?.choices?.map((choice) => [choice, choice] as const);
     return (
       <div class="field">
         {!setting && <TextField label="Parameter" required value={name} onInput={setName} />}
-        {options ? (
-          <Segmented label="Value" options={options} value={value} onChange={setValue} />
+        {setting?.choices ? (
+          <Segmented label="Value" options={setting.choices} value={value} onChange={setValue} />
         ) : (
           <TextField label="Value" value={value} onInput={setValue} />
         )}
@@ -164,45 +148,42 @@ function Fields({ action, onChange }: { action: Draft; onChange: (action: Draft)
     );
   }
   if (action.kind !== 'create' && action.kind !== 'scale') return null;
+  const size = <SizeFields size={action} onChange={(next) => onChange({ ...action, ...next })} />;
+  if (action.kind === 'scale') return size;
+  const { durability = NEW_CLUSTER.durability } = action;
   return (
     <>
-      {action.kind === 'create' && (
-        <TextField
-          label="Name"
-          required
-          value={action.cluster}
-          onInput={(cluster) => onChange({ ...action, cluster })}
-        />
-      )}
-      <SizeFields size={action} onChange={(size) => onChange({ ...action, ...size })} />
-      {action.kind === 'create' && (
-        <div class="field">
-          Sharding
-          <Segmented
-            label="Sharding"
-            options={SHARDING_OPTIONS}
-            value={action.sharding === false ? 'off' : 'on'}
-            onChange={(value) => onChange({ ...action, sharding: value === 'on' })}
-          />
-          <p class="muted">Off needs one shard. Database 0 then behaves as on a single server.</p>
-        </div>
-      )}
-      {action.kind === 'create' && (
-        <DurabilityField
-          value={action.durability ?? NEW_CLUSTER.durability}
-          onChange={(durability) => onChange({ ...action, durability })}
-        />
-      )}
+      <TextField
+        label="Name"
+        required
+        value={action.cluster}
+        onInput={(cluster) => onChange({ ...action, cluster })}
+      />
+      {size}
+      <ChoiceField
+        label="Sharding"
+        options={['on', 'off']}
+        value={action.sharding === false ? 'off' : 'on'}
+        onChange={(value) => onChange({ ...action, sharding: value === 'on' })}
+        hint="Off needs one shard. Database 0 then behaves as on a single server."
+      />
+      <ChoiceField<Durability>
+        label="Durability"
+        options={['async', 'replicated', 'replicated_strict']}
+        value={durability}
+        onChange={(value) => onChange({ ...action, durability: value })}
+        hint={DURABILITY_HINTS[durability]}
+      />
     </>
   );
 }
 
-function DurabilityField(props: { value: Durability; onChange: (value: Durability) => void }) {
+function ChoiceField<T extends string>({ hint, ...choice }: Choice<T> & { hint: string }) {
   return (
     <div class="field">
-      Durability
-      <Segmented label="Durability" options={DURABILITY_OPTIONS} {...props} />
-      <p class="muted">{DURABILITY_HINTS[props.value]}</p>
+      {choice.label}
+      <Segmented {...choice} />
+      <p class="muted">{hint}</p>
     </div>
   );
 }
@@ -227,19 +208,13 @@ function SizeFields({ size, onChange }: { size: Size; onChange: (size: Size) => 
       <p id="size-hint" class="muted">
         Each shard has one master, and an equal share of the slots.
       </p>
-      <div class="field">
-        Replicas per shard
-        <Segmented
-          label="Replicas per shard"
-          options={REPLICA_OPTIONS}
-          value={String(replicas)}
-          onChange={(value) => onChange({ shards, replicas: Number(value) })}
-        />
-        <p class="muted">
-          This needs {pluralize(shards * (replicas + 1), 'Redis server')} on at least{' '}
-          {pluralize(replicas + 1, 'host')}.
-        </p>
-      </div>
+      <ChoiceField<string>
+        label="Replicas per shard"
+        options={[['0', 'None'], '1', '2']}
+        value={String(replicas)}
+        onChange={(value) => onChange({ shards, replicas: Number(value) })}
+        hint={`This needs ${pluralize(shards * (replicas + 1), 'Redis server')} on at least ${pluralize(replicas + 1, 'host')}.`}
+      />
     </>
   );
 }

@@ -99,8 +99,8 @@ export function Notice({ tone, children }: Parent & { tone: Tone }) {
   );
 }
 
-/** A shell command with a button that copies it. */
-export function Command({ text }: { text: string }) {
+/** A shell command, or the text that `label` names, with a button that copies it. */
+export function Command({ text, label = 'command' }: { text: string; label?: string }) {
   const code = useRef<HTMLElement>(null);
   const isCopied = useSignal(false);
   const copy = async () => {
@@ -116,7 +116,7 @@ export function Command({ text }: { text: string }) {
       <code ref={code}>{text}</code>
       <IconButton
         icon={isCopied.value ? 'check' : 'copy'}
-        label={isCopied.value ? 'Copied' : 'Copy command'}
+        label={isCopied.value ? 'Copied' : `Copy ${label}`}
         onClick={() => void copy()}
       />
     </span>
@@ -132,16 +132,22 @@ export function IconButton(props: { icon: IconName; label: string; onClick: () =
   );
 }
 
-/** A choice of one of a few values. */
-export function Segmented<T>(props: {
+export interface Choice<T extends string> {
   label: string;
-  options: readonly (readonly [value: T, label: string])[];
+  /** A value without a label is shown as it is. */
+  options: readonly (T | readonly [value: T, label: string])[];
   value: T;
   onChange: (value: T) => void;
-}) {
+}
+
+/** A choice of one of a few values. */
+export function Segmented<T extends string>(props: Choice<T>) {
+  const options = props.options.map((each) =>
+    typeof each === 'string' ? ([each, each] as const) : each,
+  );
   return (
     <div class="segmented" role="group" aria-label={props.label}>
-      {props.options.map(([value, label]) => (
+      {options.map(([value, label]) => (
         <button
           key={value}
           type="button"
