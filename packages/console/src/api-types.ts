@@ -168,6 +168,7 @@ export interface Overview {
   readonly problemCount: number;
   /** Why data is missing or stale, such as a missing password for the proxies, with the fix. */
   readonly notices: readonly string[];
+  /** The least healthy first. */
   readonly clusters: readonly ClusterSummary[];
   readonly proxies: {
     readonly total: number;
@@ -295,7 +296,11 @@ export interface ClusterView {
     readonly purpose: string;
     readonly addresses: readonly string[];
     readonly command: string;
+    /** It has a placeholder for the password. `null` for the Sentinel port. */
+    readonly url: string | null;
   }[];
+  /** The lines of a program that connects, by client library. They contain no secret. */
+  readonly clientCode: Readonly<Record<string, readonly string[]>>;
   /** The most frequent first. */
   readonly commands: readonly { readonly name: string; readonly perSecond: number }[];
   /** Running ones first, at most 100. */

@@ -11,6 +11,8 @@ import { groupBy, nameSome } from '@undermoon/runtime';
 import type { Settings, SettingView } from './api-types.ts';
 
 const VALUES_MAX = 5;
+/** The settings that most users look for, which are listed first. */
+const COMMON = ['maxmemory', 'maxmemory-policy', 'durability', 'save', 'maxclients'];
 
 type Reported = readonly { readonly address: string; readonly value: string }[];
 
@@ -27,7 +29,9 @@ const REPORTED: Readonly<Record<string, (report: ProxyReport, proxy: string) => 
 export function buildSettings(config: ClusterConfig, proxies: readonly ProxyStatus[]): Settings {
   const stored = listSettings(config).filter(({ name }) => !findConfigField(name)?.isLegacy);
   const others = Object.keys(REPORTED).filter((name) => config.redis?.[name] === undefined);
-  const settings = [...stored, ...(others.length === 0 ? [] : listSettings(config, others))];
+  const all = [...stored, ...(others.length === 0 ? [] : listSettings(config, others))];
+  const common = COMMON.flatMap((wanted) => all.filter(({ name }) => name === wanted));
+  const settings = [...new Set([...common, ...all])];
   const unconfirmed = proxies
     .filter(({ epoch, desiredEpoch }) => epoch === null || epoch < desiredEpoch)
     .map(({ address }) => address);

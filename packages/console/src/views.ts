@@ -8,12 +8,12 @@ import {
 } from '@undermoon/admin';
 import {
   addProblemHosts,
+  describeAccess,
   formatOutage,
   formatReplicaSync,
   getProxyHealth,
   isSpare,
   judgeCluster,
-  listEndpoints,
   selectVisibleProblems,
 } from '@undermoon/admin/internal';
 import { SLOT_COUNT } from '@undermoon/slots';
@@ -28,6 +28,7 @@ import { round } from './round.ts';
 type Scope = readonly string[] | null;
 
 const LIST_LENGTH_MAX = 100;
+const URGENCY = { ok: 0, warning: 1, critical: 2 };
 
 /** Checks whether a caller may see a cluster. `null` stands for the spares and the installation as a whole. */
 function isVisible(scope: Scope, cluster: string | null): boolean {
@@ -51,7 +52,9 @@ export function buildOverview(
     problems: toProblemViews(frame, problems),
     problemCount: problems.filter(({ severity }) => severity !== 'info').length,
     notices: listNotices(frame, proxies, isStandby),
-    clusters: clusters.map(([, cluster]) => summarize(frame, cluster)),
+    clusters: clusters
+      .map(([, cluster]) => summarize(frame, cluster))
+      .toSorted((a, b) => URGENCY[b.health] - URGENCY[a.health]),
     proxies: {
       total: proxies.length,
       healthy: severities.filter((severity) => severity === 'ok').length,
@@ -145,7 +148,7 @@ export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.Clust
       };
     }),
     migrations: cluster.migration?.migrations.slice(0, LIST_LENGTH_MAX) ?? [],
-    endpoints: listEndpoints(frame.snapshot.proxies, name),
+    ...describeAccess(frame.snapshot.proxies, name),
     commands: cluster.monitored.commands,
     backup: findBackup(frame, name),
   };

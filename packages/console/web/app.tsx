@@ -120,7 +120,7 @@ function Status({ overview }: { overview: Overview | null }) {
   const labels = { ok: 'Healthy', neutral: 'No clusters', warning: problems, critical: problems };
   const tone = getTone(overview);
   return (
-    <a href={linkTo('overview', route.value.cluster)}>
+    <a href={linkTo('overview')}>
       <Badge tone={tone}>{labels[tone]}</Badge>
     </a>
   );

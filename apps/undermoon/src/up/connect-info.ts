@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 
+import { formatClientCode } from '@undermoon/admin/internal';
 import type { CredentialFiles, LocalCluster } from '@undermoon/local-cluster';
 import { quoteForShell } from '@undermoon/runtime';
 
@@ -55,42 +56,8 @@ export function prepareConnectInfo(
     examples: {
       undermoon: [`${source}; ${self} status`],
       'redis-cli': [`${source}; ${cli} -c -h ${host} -p ${port}${tlsFlags} set greeting hello`],
-      ...formatPrograms(host, port, files.password, caFile),
+      ...formatClientCode({ host, port, password: { file: files.password }, caFile }),
     },
-  };
-}
-
-function formatPrograms(
-  host: string,
-  port: number,
-  passwordFile: string,
-  caFile: string | null,
-): Pick<ConnectInfo['examples'], 'ioredis' | 'node-redis' | 'redis-py'> {
-  // A JSON string is also a valid literal in JavaScript and Python.
-  const [password, ca] = [JSON.stringify(passwordFile), JSON.stringify(caFile)];
-  const ifTls = (text: string): string => (caFile === null ? '' : text);
-  const readFiles = [
-    `const password = readFileSync(${password}, "utf8");`,
-    ...(caFile === null ? [] : [`const ca = readFileSync(${ca});`]),
-  ];
-  const seed = `{ host: "${host}", port: ${port} }`;
-  return {
-    ioredis: [
-      'import { readFileSync } from "node:fs"; import { Cluster } from "ioredis";',
-      ...readFiles,
-      `const client = new Cluster([${seed}], { redisOptions: { password${ifTls(', tls: { ca }')} } });`,
-    ],
-    'node-redis': [
-      'import { readFileSync } from "node:fs"; import { createCluster } from "redis";',
-      ...readFiles,
-      `const defaults = { password${ifTls(', socket: { tls: true, ca }')} };`,
-      `const client = await createCluster({ rootNodes: [{ socket: ${seed} }], defaults }).connect();`,
-    ],
-    'redis-py': [
-      'from redis.cluster import RedisCluster',
-      `password = open(${password}).read()`,
-      `client = RedisCluster(host="${host}", port=${port}, password=password${ifTls(`, ssl=True, ssl_ca_certs=${ca}`)})`,
-    ],
   };
 }
 

@@ -12,20 +12,24 @@ import { quoteForShell } from '@undermoon/runtime';
 import { runAbortable, type ClusterOptions } from '../context.ts';
 import { withMonitor } from '../monitor/cluster-monitor.ts';
 import type { ProxyStatus } from '../status/snapshot.ts';
+import { formatClientCode } from './client-code.ts';
+
+/** Stands for the path of the user's CA certificate. */
+const CA_FILE = 'ca.crt';
 
 /** One kind of port of a cluster. */
 interface Endpoint {
   readonly kind: 'cluster' | ClientPort;
   /** Which clients it is for. */
   readonly purpose: string;
-  readonly addresses: readonly string[];
+  readonly addresses: readonly NodeAddress[];
   /** A shell command that connects to the first address. It contains no secret. */
   readonly command: string;
 }
 
 /** What is known about the shell into which the commands are pasted. */
 interface Shell {
-  /** Default: the placeholder `ca.crt`. */
+  /** Default: `CA_FILE`. */
   readonly caFile?: string | undefined;
   /** `REDISCLI_AUTH` is set, so redis-cli need not ask for the password. */
   readonly hasPassword?: boolean;
@@ -47,18 +51,49 @@ export function fetchEndpoints(options: ClusterOptions, shell: Shell): Promise<C
   });
 }
 
-/** Lists the ports of a cluster's working proxies. If none replies, it lists those that the broker knows. */
-export function listEndpoints(
-  all: readonly ProxyStatus[],
-  cluster: string,
-  shell: Shell = {},
-): Endpoint[] {
+/** The ports of a cluster with their URLs, and code for client libraries. Placeholders stand for the credentials. */
+interface ClusterAccess {
+  /** The Sentinel port has no URL, because clients do not agree on a format. */
+  readonly endpoints: readonly (Endpoint & { readonly url: string | null })[];
+  readonly clientCode: Readonly<Record<string, readonly string[]>>;
+}
+
+/** Describes how applications connect to a cluster. */
+export function describeAccess(all: readonly ProxyStatus[], cluster: string): ClusterAccess {
+  const { hasTls, hasPassword } = selectProxies(all, cluster);
+  const prefix = `${hasTls ? 'rediss' : 'redis'}://${hasPassword ? 'default:PASSWORD@' : ''}`;
+  const endpoints = listEndpoints(all, cluster).map((endpoint) => ({
+    ...endpoint,
+    url: endpoint.kind === 'sentinel' ? null : `${prefix}${endpoint.addresses[0]}`,
+  }));
+  const seed = endpoints.find(({ kind }) => kind === 'cluster')?.addresses[0];
+  if (seed === undefined) return { endpoints, clientCode: {} };
+  const clientCode = formatClientCode({
+    host: getAddressHost(seed),
+    port: getAddressPort(seed),
+    password: hasPassword ? { variable: 'REDIS_PASSWORD' } : null,
+    caFile: hasTls ? CA_FILE : null,
+  });
+  return { endpoints, clientCode };
+}
+
+/** Selects a cluster's working proxies. If none replies, it selects those that the broker knows. */
+function selectProxies(all: readonly ProxyStatus[], cluster: string) {
   const members = all.filter((proxy) => proxy.cluster === cluster);
   const working = members.filter(({ epoch, isFailed }) => epoch !== null && !isFailed);
   const proxies = working.length > 0 ? working : members;
   const { tlsMode, hasPassword } = proxies[0]?.report ?? {};
-  const caFile = quoteForShell(shell.caFile ?? 'ca.crt');
-  const tls = tlsMode === 'require' || tlsMode === 'prefer' ? ` --tls --cacert ${caFile}` : '';
+  return { proxies, hasPassword, hasTls: tlsMode === 'require' || tlsMode === 'prefer' };
+}
+
+function listEndpoints(
+  all: readonly ProxyStatus[],
+  cluster: string,
+  shell: Shell = {},
+): Endpoint[] {
+  const { proxies, hasTls, hasPassword } = selectProxies(all, cluster);
+  const caFile = quoteForShell(shell.caFile ?? CA_FILE);
+  const tls = hasTls ? ` --tls --cacert ${caFile}` : '';
   const login = hasPassword && !shell.hasPassword ? ' --askpass' : '';
   const kinds = [
     ['cluster', 'Cluster clients', ` -c${login}`],

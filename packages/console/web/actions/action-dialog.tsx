@@ -164,7 +164,9 @@ function Fields({ action, onChange }: { action: Draft; onChange: (action: Draft)
         label="Sharding"
         options={['on', 'off']}
         value={action.sharding === false ? 'off' : 'on'}
-        onChange={(value) => onChange({ ...action, sharding: value === 'on' })}
+        onChange={(value) =>
+          onChange({ ...action, sharding: value === 'on', ...(value === 'off' && { shards: 1 }) })
+        }
         hint="Off needs one shard. Database 0 then behaves as on a single server."
       />
       <ChoiceField<Durability>

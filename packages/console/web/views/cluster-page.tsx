@@ -11,9 +11,17 @@ export interface ClusterProps {
   overview: Overview;
 }
 
-/** Returns the cluster in the URL, or the first one if the URL names none. */
-export function findCurrentCluster({ clusters }: Overview): ClusterSummary | undefined {
-  return clusters.find(({ name }) => name === (route.value.cluster ?? name));
+let lastShown: string | undefined;
+
+/**
+ * Returns the cluster in the URL. If that names none, it returns `preferred`, or else the least healthy one.
+ * @param preferred Default: the last result, so that a view does not switch clusters while someone is changing one.
+ */
+export function chooseCluster({ clusters }: Overview, preferred = lastShown) {
+  const cluster = clusters.find(({ name }) => name === (route.value.cluster ?? preferred));
+  if (route.value.cluster !== undefined) return cluster;
+  lastShown = (cluster ?? clusters[0])?.name;
+  return cluster ?? clusters[0];
 }
 
 /** The frame of every view of one cluster: the choice of the cluster, and its actions. */
@@ -24,7 +32,7 @@ export function ClusterPage(props: {
   overview: Overview;
 }) {
   const { view, title, content: Content, overview } = props;
-  const cluster = findCurrentCluster(overview);
+  const cluster = chooseCluster(overview);
   return (
     <>
       <PageHeader title={title}>

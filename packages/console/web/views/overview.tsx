@@ -1,8 +1,9 @@
+import { useSignal } from '@preact/signals';
 import { formatBytes, formatDuration, nameSome } from '@undermoon/runtime';
 import type { ClusterSummary, Health, Overview, ProblemView } from '../../src/api-types.ts';
 import { ActionButton, ClusterActions, CreateButton } from '../actions/action-button.tsx';
 import { getServerTime, usePoll } from '../api.ts';
-import { Badge, Card, Command, Stat } from '../components/basics.tsx';
+import { Badge, Card, Command, Segmented, Stat } from '../components/basics.tsx';
 import { Icon } from '../components/icon.tsx';
 import {
   HealthBadge,
@@ -24,7 +25,7 @@ import {
 import { SPANS_MS } from '../lib/periods.ts';
 import { toSparklinePath } from '../lib/scales.ts';
 import { linkTo } from '../route.ts';
-import { ClusterSelect, findCurrentCluster, NoCluster } from './cluster-page.tsx';
+import { chooseCluster, ClusterSelect, NoCluster } from './cluster-page.tsx';
 import { EntryList, listEntries } from './timeline.tsx';
 import { TotalChart } from './traffic.tsx';
 
@@ -74,7 +75,6 @@ const CLUSTER_COLUMNS: Column<ClusterSummary>[] = [
 
 export function OverviewView({ overview, isStale }: { overview: Overview; isStale: boolean }) {
   const { clusters } = overview;
-  const cluster = findCurrentCluster(overview) ?? clusters[0];
   const timeline = usePoll('GET api/events', { limit: 5 });
   const entries = timeline.data ? listEntries(timeline.data) : [];
   const pinned = entries.filter(
@@ -83,12 +83,26 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
       (incident.state !== 'resolved' ||
         (incident.endedAt ?? time) > getServerTime() - SPANS_MS['24h']),
   );
+  const unhealthy = clusters.find(({ health }) => health !== 'ok');
+  const troubled = unhealthy?.name ?? pinned.flatMap(({ incident }) => incident?.clusters ?? [])[0];
+  const cluster = chooseCluster(overview, troubled) ?? clusters[0];
   const recent = entries.filter((entry) => !pinned.includes(entry)).slice(0, 5);
   return (
     <>
       <Headline overview={overview} isStale={isStale} />
       <Notices messages={overview.notices} />
       {overview.problems.length > 0 && <Problems overview={overview} />}
+      {cluster && (
+        <Card title="Clusters" aside={<CreateButton look="small" />}>
+          <Table
+            label="Clusters"
+            columns={CLUSTER_COLUMNS}
+            rows={clusters}
+            pageSize={5}
+            getKey={({ name }) => name}
+          />
+        </Card>
+      )}
       {pinned.length > 0 && (
         <Card title="Incidents" hint="Unresolved, or in the last 24 hours">
           <EntryList entries={pinned} />
@@ -121,17 +135,7 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
           <Loaded from={timeline}>{() => <EntryList entries={recent} isBrief />}</Loaded>
         </Card>
       </div>
-      {cluster && <Endpoints key={cluster.name} name={cluster.name} />}
-      {cluster && (
-        <Card title="Clusters" aside={<CreateButton look="small" />}>
-          <Table
-            label="Clusters"
-            columns={CLUSTER_COLUMNS}
-            rows={clusters}
-            getKey={({ name }) => name}
-          />
-        </Card>
-      )}
+      {cluster && <Connect key={cluster.name} name={cluster.name} />}
     </>
   );
 }
@@ -151,25 +155,38 @@ function Migration({ name, migration }: ClusterSummary) {
   );
 }
 
-function Endpoints({ name }: { name: string }) {
+function Connect({ name }: { name: string }) {
   const details = usePoll('GET api/clusters/:name', { name });
+  const library = useSignal('ioredis');
   return (
     <Card title="Connect" hint={name}>
       <Loaded from={details}>
-        {({ endpoints }) =>
-          endpoints.map(({ kind, purpose, addresses, command }) => (
-            <div key={kind} class="endpoint">
-              <div>
-                <p>
-                  <strong>{capitalize(kind)} port</strong>{' '}
-                  <span title={addresses.join(' ')}>{nameSome(addresses)}</span>
-                </p>
-                <p class="muted">{purpose}</p>
+        {({ endpoints, clientCode }) => (
+          <>
+            {endpoints.map(({ kind, purpose, addresses, url, command }) => (
+              <div key={kind} class="endpoint">
+                <div>
+                  <p>
+                    <strong>{capitalize(kind)} port</strong>{' '}
+                    <span title={addresses.join(' ')}>{nameSome(addresses)}</span>
+                  </p>
+                  <p class="muted">{purpose}</p>
+                </div>
+                {url !== null && <Command text={url} label="URL" />}
+                <Command text={command} />
               </div>
-              <Command text={command} />
+            ))}
+            <div class="endpoint client-code">
+              <Segmented
+                label="Client library"
+                options={Object.keys(clientCode)}
+                value={library.value}
+                onChange={(value) => (library.value = value)}
+              />
+              <Command text={clientCode[library.value]?.join('\n') ?? ''} label="code" />
             </div>
-          ))
-        }
+          </>
+        )}
       </Loaded>
     </Card>
   );

@@ -7,7 +7,7 @@ import { usePoll } from '../api.ts';
 import { Badge, Command, Empty, PageHeader } from '../components/basics.tsx';
 import { useFilter } from '../components/filter.tsx';
 import { Icon } from '../components/icon.tsx';
-import { Loaded, Memory, ServerState } from '../components/shared.tsx';
+import { HealthBadge, Loaded, Memory, ServerState } from '../components/shared.tsx';
 import { usePage } from '../components/table.tsx';
 import { capitalize, formatInteger, pluralize } from '../lib/format.ts';
 
@@ -18,17 +18,16 @@ const FILTERS = {
 const UNUSED_LISTED_MAX = 2;
 const { compare } = new Intl.Collator('en', { numeric: true });
 
-const toZoneTitle = ({ zone }: ProxyView) => (zone === null ? 'No zone' : `Zone ${zone}`);
-
 export function TopologyView({ overview }: { overview: Overview }) {
   const topology = usePoll('GET api/topology');
-  const proxies = useMemo(
-    () =>
-      topology.data?.proxies.toSorted(
-        (a, b) => compare(a.zone ?? '', b.zone ?? '') || compare(a.host, b.host),
-      ),
-    [topology.data],
-  );
+  const proxies = useMemo(() => {
+    // The clusters come in the order of the overview, followed by the proxies that are in none.
+    const names = [...overview.clusters.map(({ name }) => name), null];
+    const rank = ({ cluster }: ProxyView) => (names.length > 2 ? names.indexOf(cluster) : 0);
+    return topology.data?.proxies.toSorted(
+      (a, b) => rank(a) - rank(b) || compare(a.zone ?? '', b.zone ?? '') || compare(a.host, b.host),
+    );
+  }, [topology.data, overview.clusters]);
   const { matching, controls } = useFilter('Filter proxies', proxies, FILTERS, listFields);
   return (
     <>
@@ -39,7 +38,7 @@ export function TopologyView({ overview }: { overview: Overview }) {
         </Empty>
       ) : (
         <Loaded from={topology}>
-          {(data) => <Zones proxies={data.proxies} matching={matching} />}
+          {(data) => <Sections proxies={data.proxies} matching={matching} overview={overview} />}
         </Loaded>
       )}
     </>
@@ -50,23 +49,38 @@ function listFields({ address, host, zone, cluster, status, servers }: ProxyView
   return [address, host, zone, cluster, status, ...servers.map((server) => server.address)];
 }
 
-function Zones({ proxies, matching }: Record<'proxies' | 'matching', readonly ProxyView[]>) {
+/** One section per zone. If there are several clusters, each has its own. */
+function Sections(
+  props: Record<'proxies' | 'matching', readonly ProxyView[]> & { overview: Overview },
+) {
+  const { proxies, matching, overview } = props;
   const { visible, pager } = usePage('Topology', matching, 36);
   if (visible.length === 0) return <Empty icon="server" title="No matching proxies" />;
-  const zones = [...groupBy(visible, toZoneTitle)].map(([title, ofZone]) => {
-    const all = proxies.filter((proxy) => toZoneTitle(proxy) === title);
+  const isByCluster = overview.clusters.length > 1;
+  const isByZone = proxies.some(({ zone }) => zone !== null);
+  const toTitle = ({ cluster, zone }: ProxyView) =>
+    [
+      isByCluster && (cluster === null ? 'In no cluster' : `Cluster ${cluster}`),
+      isByZone && (zone === null ? 'No zone' : `Zone ${zone}`),
+    ]
+      .filter(Boolean)
+      .join(' · ') || 'All hosts';
+  const sections = [...groupBy(visible, toTitle)].map(([title, shown]) => {
+    const all = proxies.filter((proxy) => toTitle(proxy) === title);
+    const cluster = overview.clusters.find(({ name }) => name === shown[0].cluster);
     const hostCount = new Set(all.map(({ host }) => host)).size;
     return (
-      <section key={title} class="zone">
+      <section key={title} class="hosts">
         <header class="row">
-          <h2>{proxies.some(({ zone }) => zone !== null) ? title : 'All hosts'}</h2>
+          <h2>{title}</h2>
+          {isByCluster && cluster && <HealthBadge health={cluster.health} />}
           <span class="muted">
             {pluralize(hostCount, 'host')} · {pluralize(all.length, 'proxy', 'proxies')} ·{' '}
             {formatInteger(all.filter(({ isSpare }) => isSpare).length)} spare
           </span>
         </header>
         <div class="tiles">
-          {[...groupBy(ofZone, ({ host }) => host)].map(([host, ofHost]) => (
+          {[...groupBy(shown, ({ host }) => host)].map(([host, ofHost]) => (
             <Host key={host} host={host} proxies={ofHost} />
           ))}
         </div>
@@ -75,7 +89,7 @@ function Zones({ proxies, matching }: Record<'proxies' | 'matching', readonly Pr
   });
   return (
     <>
-      {zones}
+      {sections}
       {pager}
     </>
   );

@@ -60,6 +60,12 @@ async function signIn({ cluster, view }: Testbed): Promise<void> {
   assert.ok(bytes > 10_000 && bytes <= LOAD_BYTES_MAX);
   const connect = view.page.getByRole('region', { name: 'Connect' });
   await connect.getByText('--tls --cacert ca.crt sentinel get-master-addr-by-name shop').waitFor();
+  await connect.getByText(`rediss://default:PASSWORD@${cluster.host}:`).first().waitFor();
+  await connect.getByText('{ password, tls: { ca } }').waitFor();
+  await connect.getByRole('button', { name: 'redis-py' }).click();
+  await connect.getByText('password = os.environ["REDIS_PASSWORD"]').waitFor();
+  const password = readFileSync(cluster.credentialFiles?.password ?? '', 'utf8');
+  assert.ok(!(await view.readText()).includes(password));
 }
 
 async function findKeys({ view }: Testbed): Promise<void> {
@@ -87,6 +93,8 @@ async function changeSettings({ cluster, view }: Testbed): Promise<void> {
   const fetchConfig = async () => (await cluster.brokerClient.cluster(cluster.name))?.config;
   await view.show('Settings');
   await view.page.getByRole('row', { name: /^maxmemory 256 MiB/ }).waitFor();
+  const names = await view.page.locator('tbody td:first-child').allInnerTexts();
+  assert.deepEqual(names.slice(0, 3), ['maxmemory', 'maxmemory-policy', 'durability']);
   assert.equal(await view.page.getByText('migration_scan_count').count(), 0);
   const dialog = await view.openAction('Change durability');
   const preview = () => dialog.getByRole('button', { name: 'Preview' }).click();

@@ -32,7 +32,59 @@ export const SHAPE_SCENARIOS: Record<string, (testbed: Testbed) => Promise<void>
     await view.waitForSuccess('Create cluster');
     await checkShape(testbed, 5, 1);
   },
+  'opens on the cluster that has a problem': showSecondCluster,
 };
+
+async function showSecondCluster({ cluster, view }: Testbed): Promise<void> {
+  const { page } = view;
+  // By name and by age, it comes last.
+  const name = 'sessions';
+  const hosts = [await cluster.addHost(name), await cluster.addHost(name)] as const;
+  await view.show('Overview');
+  await page.getByText('5 proxies').waitFor();
+  const dialog = await view.openAction('Create cluster');
+  await dialog.getByLabel('Name').fill(name);
+  await dialog
+    .getByRole('group', { name: 'Sharding' })
+    .getByRole('button', { name: 'off' })
+    .click();
+  await view.assertAccessible();
+  await dialog.getByRole('button', { name: 'Preview' }).click();
+  await view.confirm('Create cluster');
+  await view.waitForSuccess('Create cluster');
+  const created = await cluster.brokerClient.cluster(name);
+  assert.equal(created?.config.sharding, false);
+
+  // A view of one cluster stays on it, whatever happens to another.
+  await page.getByText('Everything is all right').waitFor();
+  await view.show('Settings');
+  const selection = page.getByRole('combobox', { name: 'Cluster' });
+  const selected = await selection.inputValue();
+  assert.equal(selected, cluster.name);
+  await hosts[0].kill();
+  await page.getByRole('link', { name: /\d problem/ }).waitFor();
+  assert.equal(await selection.inputValue(), selected);
+  await page.reload();
+  assert.equal(await selection.inputValue(), name);
+
+  await view.show('Overview');
+  await page.getByRole('region', { name: 'Throughput' }).getByText(`${name} ·`).waitFor();
+  const links = page.getByRole('table', { name: 'Clusters' }).getByRole('link');
+  assert.deepEqual(await links.allInnerTexts(), [name, cluster.name]);
+  const titles = await page.getByRole('heading', { level: 2 }).allInnerTexts();
+  assert.deepEqual(titles.slice(0, 2), ['Problems', 'Clusters']);
+  const connect = page.getByRole('region', { name: 'Connect' });
+  await connect.getByText(`redis://${hosts[1].address}`).waitFor();
+  await connect.getByText(`port: ${hosts[1].port} }], { redisOptions: {} });`).waitFor();
+  await view.assertAccessible();
+
+  await view.show('Topology');
+  const first = page.locator('section').first();
+  await first.getByRole('heading', { name: `Cluster ${name}` }).waitFor();
+  assert.equal(await first.getByRole('article').count(), hosts.length);
+  await page.getByRole('heading', { name: `Cluster ${cluster.name}` }).waitFor();
+  await view.assertAccessible();
+}
 
 async function preview(
   view: ConsolePage,

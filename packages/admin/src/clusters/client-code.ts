@@ -1,0 +1,52 @@
+/** How a program reaches a cluster port. */
+interface ClientSetup {
+  readonly host: string;
+  readonly port: number;
+  /** Where the program reads the password, so that the code contains no secret. `null` if there is none. */
+  readonly password: { readonly file: string } | { readonly variable: string } | null;
+  /** `null` without TLS. */
+  readonly caFile: string | null;
+}
+
+/** Returns, for each client library, the lines of a program that leave a connected client in the variable `client`. */
+export function formatClientCode(
+  setup: ClientSetup,
+): Record<'ioredis' | 'node-redis' | 'redis-py', string[]> {
+  const { host, port, password, caFile } = setup;
+  // A JSON string is also a valid literal in JavaScript and Python.
+  const ca = JSON.stringify(caFile);
+  const isFile = password !== null && 'file' in password;
+  const source = password && JSON.stringify(isFile ? password.file : password.variable);
+  const imports = isFile || caFile ? 'import { readFileSync } from "node:fs"; ' : '';
+  const read = isFile ? `readFileSync(${source}, "utf8")` : `process.env[${source}]`;
+  const reads = [
+    source && `const password = ${read};`,
+    caFile && `const ca = readFileSync(${ca});`,
+  ];
+  const seed = `{ host: "${host}", port: ${port} }`;
+  const formatOptions = (tls: string): string =>
+    source || caFile ? `{ ${compact([source && 'password', caFile && tls]).join(', ')} }` : '{}';
+  return {
+    ioredis: compact([
+      `${imports}import { Cluster } from "ioredis";`,
+      ...reads,
+      `const client = new Cluster([${seed}], { redisOptions: ${formatOptions('tls: { ca }')} });`,
+    ]),
+    'node-redis': compact([
+      `${imports}import { createCluster } from "redis";`,
+      ...reads,
+      `const defaults = ${formatOptions('socket: { tls: true, ca }')};`,
+      `const client = await createCluster({ rootNodes: [{ socket: ${seed} }], defaults }).connect();`,
+    ]),
+    'redis-py': compact([
+      'from redis.cluster import RedisCluster',
+      source && !isFile ? 'import os' : null,
+      source && `password = ${isFile ? `open(${source}).read()` : `os.environ[${source}]`}`,
+      `client = RedisCluster(host="${host}", port=${port}${source ? ', password=password' : ''}${caFile ? `, ssl=True, ssl_ca_certs=${ca}` : ''})`,
+    ]),
+  };
+}
+
+function compact(lines: readonly (string | null)[]): string[] {
+  return lines.filter((line) => line !== null);
+}
