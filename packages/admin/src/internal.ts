@@ -4,7 +4,12 @@ export { areReplicasInSync } from './actions/role-actions.ts';
 export { throwIfAborted, unlessAborted } from './abort.ts';
 export { formatClientCode } from './clusters/client-code.ts';
 export { DURABILITIES } from './clusters/create-cluster.ts';
-export { describeAccess, fetchEndpoints, type ClusterEndpoints } from './clusters/endpoints.ts';
+export {
+  describeAccess,
+  fetchEndpoints,
+  type ClusterAccess,
+  type ClusterEndpoints,
+} from './clusters/endpoints.ts';
 export { fetchCluster } from './clusters/fetch-cluster.ts';
 export {
   checkNonNegative,

@@ -8,7 +8,8 @@
 // - Times are Unix milliseconds. `null` means unknown, never zero.
 // - Key names, prefixes, user names and slow log arguments come from clients. Render them as text.
 
-import type { Incident } from '@undermoon/admin';
+import type { Incident, Margin, Problem, SettingStatus } from '@undermoon/admin';
+import type { ClusterAccess } from '@undermoon/admin/internal';
 import type { Durability } from '@undermoon/cluster-meta';
 
 /** The routes of the console's API. `:name` is a cluster. A failure has the body `ApiError`. */
@@ -104,19 +105,7 @@ export type Severity = 'critical' | 'warning' | 'info';
 export type Health = 'ok' | 'warning' | 'critical';
 
 /** Something that is wrong, and its fix. */
-export interface ProblemView {
-  readonly code: string;
-  readonly severity: Severity;
-  readonly cluster: string | null;
-  /** What it is about, such as the address of a proxy. */
-  readonly subject: string;
-  /** The hosts at fault, if they are known. */
-  readonly hosts?: readonly string[];
-  readonly message: string;
-  /** What the system is doing about it by itself, if anything. */
-  readonly remediation: string | null;
-  /** What to do. Commands are in double quotes. */
-  readonly fix: string;
+export interface ProblemView extends Problem {
   /** The fix as an action, if there is one. Offer it only if `Session.actions` has its kind. */
   readonly action: Action | null;
 }
@@ -180,15 +169,7 @@ export interface Overview {
   };
   readonly hostCount: number;
   /** What could fail now without an outage. `null` if unknown, or if the caller is limited to clusters. */
-  readonly margin: {
-    readonly summary: string;
-    readonly components: readonly {
-      kind: string;
-      up: number;
-      total: number;
-      isRedundant: boolean;
-    }[];
-  } | null;
+  readonly margin: Margin | null;
   /** Running and recent actions of this console, newest first. */
   readonly operations: readonly Operation[];
 }
@@ -285,22 +266,11 @@ export interface MigrationView {
 }
 
 /** One cluster in detail. */
-export interface ClusterView {
+export interface ClusterView extends ClusterAccess {
   readonly time: number;
   readonly summary: ClusterSummary;
   readonly problems: readonly ProblemView[];
   readonly shards: readonly ShardView[];
-  /** Where clients connect: each kind of port, with a shell command to try it. */
-  readonly endpoints: readonly {
-    readonly kind: string;
-    readonly purpose: string;
-    readonly addresses: readonly string[];
-    readonly command: string;
-    /** It has a placeholder for the password. `null` for the Sentinel port. */
-    readonly url: string | null;
-  }[];
-  /** The lines of a program that connects, by client library. They contain no secret. */
-  readonly clientCode: Readonly<Record<string, readonly string[]>>;
   /** The most frequent first. */
   readonly commands: readonly { readonly name: string; readonly perSecond: number }[];
   /** Running ones first, at most 100. */
@@ -472,13 +442,7 @@ export interface IncidentView extends Omit<Incident, 'effect' | 'events'> {
 }
 
 /** A cluster setting, or a Redis setting, whose `default` is `null`, like its `value` unless it is stored. */
-export interface SettingView {
-  readonly name: string;
-  readonly value: string | null;
-  readonly default: string | null;
-  readonly description: string;
-  /** All accepted values, or `null` if there are many. */
-  readonly choices: readonly string[] | null;
+export interface SettingView extends SettingStatus {
   /** The values that proxies and servers use, the most common first. Empty if none has reported. */
   readonly inForce: readonly {
     readonly value: string | null;

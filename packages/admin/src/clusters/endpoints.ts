@@ -52,9 +52,10 @@ export function fetchEndpoints(options: ClusterOptions, shell: Shell): Promise<C
 }
 
 /** The ports of a cluster with their URLs, and code for client libraries. Placeholders stand for the credentials. */
-interface ClusterAccess {
+export interface ClusterAccess {
   /** The Sentinel port has no URL, because clients do not agree on a format. */
   readonly endpoints: readonly (Endpoint & { readonly url: string | null })[];
+  /** The lines of a program that connects, by client library. */
   readonly clientCode: Readonly<Record<string, readonly string[]>>;
 }
 
