@@ -67,16 +67,16 @@ function Sections(
       .join(' · ') || 'All hosts';
   const sections = [...groupBy(visible, toTitle)].map(([title, shown]) => {
     const all = proxies.filter((proxy) => toTitle(proxy) === title);
-    const cluster = overview.clusters.find(({ name }) => name === shown[0].cluster);
+    const cluster = overview.clusters.find(({ name }) => isByCluster && name === shown[0].cluster);
     const hostCount = new Set(all.map(({ host }) => host)).size;
     return (
       <section key={title} class="hosts">
         <header class="row">
           <h2>{title}</h2>
-          {isByCluster && cluster && <HealthBadge health={cluster.health} />}
+          {cluster && <HealthBadge health={cluster.health} />}
           <span class="muted">
-            {pluralize(hostCount, 'host')} · {pluralize(all.length, 'proxy', 'proxies')} ·{' '}
-            {formatInteger(all.filter(({ isSpare }) => isSpare).length)} spare
+            {pluralize(hostCount, 'host')} · {pluralize(all.length, 'proxy', 'proxies')}
+            {!cluster && ` · ${formatInteger(all.filter(({ isSpare }) => isSpare).length)} spare`}
           </span>
         </header>
         <div class="tiles">

@@ -54,6 +54,9 @@ async function showSecondCluster({ cluster, view }: Testbed): Promise<void> {
   await view.waitForSuccess('Create cluster');
   const created = await cluster.brokerClient.cluster(name);
   assert.equal(created?.config.sharding, false);
+  const master = created?.nodes.find(({ role }) => role === 'master')?.proxyAddress;
+  const [lost, survivor] = hosts[0].address === master ? hosts : [hosts[1], hosts[0]];
+  await page.getByText('Replicas 6/6').waitFor();
 
   // A view of one cluster stays on it, whatever happens to another.
   await page.getByText('Everything is all right').waitFor();
@@ -61,21 +64,22 @@ async function showSecondCluster({ cluster, view }: Testbed): Promise<void> {
   const selection = page.getByRole('combobox', { name: 'Cluster' });
   const selected = await selection.inputValue();
   assert.equal(selected, cluster.name);
-  await hosts[0].kill();
+  await lost.kill();
   await page.getByRole('link', { name: /\d problem/ }).waitFor();
   assert.equal(await selection.inputValue(), selected);
   await page.reload();
   assert.equal(await selection.inputValue(), name);
 
   await view.show('Overview');
-  await page.getByRole('region', { name: 'Throughput' }).getByText(`${name} ·`).waitFor();
+  const chart = page.getByRole('region', { name: 'Throughput' }).getByText(`${name} ·`);
+  await chart.waitFor();
   const links = page.getByRole('table', { name: 'Clusters' }).getByRole('link');
   assert.deepEqual(await links.allInnerTexts(), [name, cluster.name]);
   const titles = await page.getByRole('heading', { level: 2 }).allInnerTexts();
   assert.deepEqual(titles.slice(0, 2), ['Problems', 'Clusters']);
   const connect = page.getByRole('region', { name: 'Connect' });
-  await connect.getByText(`redis://${hosts[1].address}`).waitFor();
-  await connect.getByText(`port: ${hosts[1].port} }], { redisOptions: {} });`).waitFor();
+  await connect.getByText(`redis://${survivor.address}`).waitFor();
+  await connect.getByText(`port: ${survivor.port} }], { redisOptions: {} });`).waitFor();
   await view.assertAccessible();
 
   await view.show('Topology');
@@ -84,6 +88,13 @@ async function showSecondCluster({ cluster, view }: Testbed): Promise<void> {
   assert.equal(await first.getByRole('article').count(), hosts.length);
   await page.getByRole('heading', { name: `Cluster ${cluster.name}` }).waitFor();
   await view.assertAccessible();
+
+  // Once both are healthy, the recent incident decides.
+  await lost.start();
+  await view.show('Overview');
+  await page.getByText('Everything is all right').waitFor();
+  await page.reload();
+  await chart.waitFor();
 }
 
 async function preview(
