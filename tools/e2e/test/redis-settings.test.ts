@@ -97,8 +97,19 @@ it(
     await untilSetEverywhere('maxmemory', String(777 * 2 ** 20));
     await untilSetEverywhere('repl-backlog-size', String(49 * 2 ** 20));
 
-    // A rejected setting does not hold up the others.
-    const settings = { hz: '20', 'maxmemory-policy': 'nosuch' };
+    // The servers check a value before it is stored, on every route, and without applying it.
+    const typo = { hz: '20', 'maxmemory-policy': 'nosuch' };
+    await expect(changeSettings({ ...admin, settings: typo })).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      message: expect.stringContaining('rejects maxmemory-policy "nosuch"') as string,
+    });
+    await expect(
+      cluster.brokerClient.changeClusterConfig(cluster.name, { 'redis.hz': 'often' }),
+    ).rejects.toMatchObject({ code: 'INVALID_CONFIG', field: 'redis.hz' });
+    expect(await send(first!.redis[0].address, 'CONFIG GET hz')).toBe('10');
+
+    // A server rejects an unknown locale only when it applies it. That does not hold up the other settings.
+    const settings = { hz: '20', 'locale-collate': 'nosuch' };
     const { warnings } = await changeSettings({ ...admin, settings });
     expect(warnings).toMatchObject([{ code: 'REDIS_SETTING_REJECTED' }]);
     await untilSetEverywhere('hz', '20');
@@ -109,8 +120,8 @@ it(
 
     for (const redis of first!.redis) await redis.restart();
     await untilSetEverywhere('hz', '20');
-    await untilWarning('REDIS_SETTING_REJECTED', 'maxmemory-policy "nosuch"');
-    await changeSettings({ ...admin, settings: { 'maxmemory-policy': null } });
+    await untilWarning('REDIS_SETTING_REJECTED', 'locale-collate "nosuch"');
+    await changeSettings({ ...admin, settings: { 'locale-collate': null } });
     expect((await cluster.brokerClient.cluster(cluster.name))?.config.redis).toEqual({
       hz: '20',
       maxmemory: '777mb',

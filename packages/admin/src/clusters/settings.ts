@@ -1,3 +1,4 @@
+import { BrokerClientError } from '@undermoon/broker-api/client';
 import {
   applyConfigField,
   CLUSTER_DEFAULTS,
@@ -15,7 +16,6 @@ import {
 } from '@undermoon/cluster-meta';
 import { formatBytes, suggestion } from '@undermoon/runtime';
 
-import { sleep, throwIfAborted } from '../abort.ts';
 import {
   checkNonNegative,
   invalidArgument,
@@ -30,11 +30,10 @@ import { getInstructions } from '../status/describe/installation.ts';
 import { addFixes, type Problem } from '../status/problem.ts';
 import { findSettingWarnings } from '../status/judge/setting-warnings.ts';
 import type { ProxyStatus } from '../status/snapshot.ts';
+import { waitForProxies } from './wait-for-proxies.ts';
 
-const DEFAULT_TIMEOUT_MS = 10_000;
 /** What a new cluster has, and what a setting is reset to. */
 const DEFAULTS = { ...DEFAULT_CLUSTER_CONFIG, durability: CLUSTER_DEFAULTS.durability };
-const POLL_INTERVAL_MS = 100;
 const SCOPE_NAMES = { servers: 'Redis server', proxies: 'proxy', both: 'proxy and Redis server' };
 const USER_SETTINGS = CLUSTER_SETTINGS.filter(({ managedBy }) => managedBy === undefined).toSorted(
   (a, b) => Number(a.isLegacy ?? false) - Number(b.isLegacy ?? false) || (a.name < b.name ? -1 : 1),
@@ -79,7 +78,7 @@ export interface SettingsResult {
   readonly pending: readonly NodeAddress[];
   /** The changed settings that servers have rejected, or that have another value there. */
   readonly warnings: readonly Problem[];
-  /** The Redis settings whose new value may be invalid, because no server could check it. */
+  /** The Redis settings that no server has applied yet, so that their values may be invalid. */
   readonly unchecked: readonly string[];
 }
 
@@ -165,48 +164,38 @@ export async function checkMemoryLimit(
 }
 
 /**
- * Stores all the settings or none, and waits until the reachable proxies have applied them. Only the servers can
- * validate the value of a Redis setting, so one that they reject is stored, and reported in `warnings`.
- * @throws AdminError INVALID_ARGUMENT for an unknown name or an invalid value.
+ * Stores all the settings or none, and waits until the reachable proxies have applied them. The reachable servers
+ * validate the Redis settings first. A value that is rejected only later stays stored, and is reported in `warnings`.
+ * @throws AdminError INVALID_ARGUMENT for an unknown name or an invalid value, or TIMEOUT if the broker stops
+ * responding after it has stored the settings.
  */
 export function changeSettings(options: SettingsOptions): Promise<SettingsResult> {
   return runOperation(options, ['cluster', 'settings', 'timeoutMs'], async (context) => {
-    const { broker, signal } = context;
-    const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
-    checkNonNegative('timeoutMs', timeoutMs);
+    checkNonNegative('timeoutMs', options.timeoutMs);
     const cluster = toClusterName(options.cluster);
     const settings = parseSettings(options.settings);
     const fields = toFields(settings);
     // The broker's error would not name the accepted values.
     for (const field of fields) applyField(DEFAULT_CLUSTER_CONFIG, field);
-    await broker.changeClusterConfig(cluster, Object.fromEntries(fields));
-    const endAt = performance.now() + timeoutMs;
-    for (;;) {
-      const { snapshot } = await withMonitor(context, (monitor) =>
-        monitor.next({ skipProbes: true }),
-      );
-      const proxies = snapshot.proxies
-        .filter((proxy) => proxy.cluster === cluster)
-        .map((proxy) => ({
-          ...proxy,
-          settingProblems: (proxy.settingProblems ?? []).filter(({ name }) => settings.has(name)),
-        }));
-      const pending = proxies.filter(isPending);
-      if (pending.every(({ epoch }) => epoch === null) || performance.now() >= endAt) {
-        const warnings = addFixes(findSettingWarnings(proxies), getInstructions(snapshot));
-        const isChecked = proxies.some(
-          (proxy) =>
-            !isPending(proxy) && proxy.nodes.some(({ replication }) => replication !== null),
-        );
-        const unchecked = [...settings.keys()].filter(
-          (name) =>
-            !isChecked && settings.get(name) !== null && findRedisSettingScope(name) === 'servers',
-        );
-        return { pending: pending.map(({ address }) => address), warnings, unchecked };
-      }
-      await sleep(POLL_INTERVAL_MS, signal);
-      throwIfAborted(signal);
-    }
+    await context.broker
+      .changeClusterConfig(cluster, Object.fromEntries(fields))
+      .catch(rethrowInvalid);
+    const select = (proxy: ProxyStatus) =>
+      proxy.cluster === cluster && {
+        ...proxy,
+        settingProblems: (proxy.settingProblems ?? []).filter(({ name }) => settings.has(name)),
+      };
+    const { snapshot, proxies, pending } = await waitForProxies(context, select, options.timeoutMs);
+    const warnings = addFixes(findSettingWarnings(proxies), getInstructions(snapshot));
+    const isChecked = proxies.some(
+      (proxy) =>
+        !pending.includes(proxy) && proxy.nodes.some(({ replication }) => replication !== null),
+    );
+    const unchecked = [...settings.keys()].filter(
+      (name) =>
+        !isChecked && settings.get(name) !== null && findRedisSettingScope(name) === 'servers',
+    );
+    return { pending: pending.map(({ address }) => address), warnings, unchecked };
   });
 }
 
@@ -250,8 +239,7 @@ function applyField(config: ClusterConfig, [name, value]: [string, string]): Clu
   throw new AdminError(changed.code === 'LOCKED' ? 'REFUSED' : 'INVALID_ARGUMENT', changed.message);
 }
 
-function isPending({ epoch, desiredEpoch, settingProblems = [] }: ProxyStatus): boolean {
-  return (
-    epoch === null || epoch < desiredEpoch || settingProblems.some(({ kind }) => kind === 'pending')
-  );
+function rethrowInvalid(error: unknown): never {
+  if (!(error instanceof BrokerClientError) || error.code !== 'INVALID_CONFIG') throw error;
+  throw new AdminError('INVALID_ARGUMENT', error.explanation ?? error.message, { cause: error });
 }

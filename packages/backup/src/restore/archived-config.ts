@@ -1,4 +1,5 @@
 import {
+  AdminError,
   changeSettings,
   listSettings,
   planSettings,
@@ -130,9 +131,18 @@ export async function restoreSettings(
 ): Promise<string[]> {
   if (changes.length === 0) return [];
   const settings = Object.fromEntries(changes.map(({ name, to }) => [name, to]));
-  const { pending, warnings } = await changeSettings({ ...target, settings });
-  for (const address of pending) warn(`proxy ${address} has not applied the settings yet`);
-  return warnings.map(({ message }) => message);
+  try {
+    const { pending, warnings } = await changeSettings({ ...target, settings });
+    for (const address of pending) warn(`proxy ${address} has not applied the settings yet`);
+    return warnings.map(({ message }) => message);
+  } catch (error) {
+    if (!(error instanceof AdminError) || error.code !== 'INVALID_ARGUMENT') throw error;
+    // The servers may be older than those of the archive. One rejected setting must not hold up the others.
+    const field = error.cause instanceof BrokerClientError && error.cause.field;
+    const others = changes.filter(({ name }) => REDIS_FIELD_PREFIX + name !== field);
+    if (others.length === changes.length) throw error;
+    return [error.message, ...(await restoreSettings(target, others, warn))];
+  }
 }
 
 /** Returns how the stored users differ from these. */

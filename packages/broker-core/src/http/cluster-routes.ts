@@ -1,16 +1,25 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
-import type { StoredCluster } from '@undermoon/broker-api';
+import type { ConfigChanges, StoredCluster } from '@undermoon/broker-api';
 import { fitsInMemory, isIdle } from '@undermoon/broker-api/internal';
-import { CLUSTER_DEFAULTS, parseClusterName } from '@undermoon/cluster-meta';
+import {
+  CLUSTER_DEFAULTS,
+  findServerValue,
+  parseClusterName,
+  REDIS_FIELD_PREFIX,
+  type ClusterName,
+} from '@undermoon/cluster-meta';
 import { omitEchoedArguments } from '@undermoon/resp/internal';
 import { formatBytes, ok } from '@undermoon/runtime';
 import { listBackups } from '../core/operations/backup-ops.ts';
+import { changeConfig } from '../core/operations/cluster-ops.ts';
 import { listProxiesToCheckForBalance } from '../core/operations/drain-ops.ts';
+import { listMembers } from '../core/placement/proxy-pool.ts';
 import type { StoreError } from '../core/state/command.ts';
 import { clusterInfo, clusterView, paginate } from '../core/state/query.ts';
 import { fetchClusterMemory } from '../proxies/fetch-memory.ts';
 import { fetchSlowLog } from '../proxies/fetch-slow-log.ts';
+import { mapInBatches } from '../proxies/proxy-command.ts';
 import { sanitize } from '../store/timeline-events.ts';
 import { getVisibleState } from './access-policy.ts';
 import { change, preview, type ClusterCommand, type DryRunQuery } from './migration-routes.ts';
@@ -92,8 +101,10 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
     return ok(await fetchSlowLog(cluster, { count, showsValues }, options.proxyGateway.relayKeys));
   },
 
-  changeClusterConfig: (context, { params, body }) =>
-    mutate(context, { kind: 'change-config', ...params, changes: body }),
+  async changeClusterConfig(context, { params: { name }, body: changes }) {
+    const rejection = await checkRedisSettings(context, name, changes);
+    return rejection ?? mutate(context, { kind: 'change-config', name, changes });
+  },
 
   backups: ({ caller, runner, options }) =>
     ok({ backups: listBackups(getVisibleState(caller, runner.state), options.clock.now()) }),
@@ -139,6 +150,32 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
   deleteFreeNodes: (context, { params, query }) =>
     change(context, query, { kind: 'delete-free-nodes', ...params }),
 };
+
+/**
+ * Rejects a Redis setting that a server cannot parse, because it would replace the valid value that restarted servers
+ * get. A proxy or server that does not reply is no reason to reject it.
+ */
+async function checkRedisSettings(
+  { runner: { state }, options: { proxyGateway } }: RouteContext,
+  name: ClusterName,
+  changes: ConfigChanges,
+): Promise<StoreError | null> {
+  const cluster = state.clusters.get(name);
+  if (cluster === undefined) return null;
+  const { redis = {} } = changeConfig(state, name, changes).state.clusters.get(name)?.config ?? {};
+  const checks = listMembers(state, cluster).flatMap((proxy) =>
+    Object.entries(redis).flatMap(([key, stored]) => {
+      const value = stored === cluster.config.redis?.[key] ? null : findServerValue(key, stored);
+      return value === null ? [] : { ...proxy, key, value };
+    }),
+  );
+  const errors = await mapInBatches(checks, async ({ proxyAddress, nodeAddresses, key, value }) => {
+    const message = await proxyGateway.checkSetting(proxyAddress, [key, value], nodeAddresses);
+    const field = { key: REDIS_FIELD_PREFIX + key, value };
+    return message && ({ ok: false, code: 'INVALID_CONFIG', message, ...field } as const);
+  });
+  return errors.find(Boolean) || null;
+}
 
 /** Masters that run out of memory during a scale-in would reject client writes. */
 async function checkMemory(

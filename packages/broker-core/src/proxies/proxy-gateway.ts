@@ -1,6 +1,6 @@
-import type { LinkTarget, MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
+import type { LinkTarget, NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
-import { checkAcks } from './check-acks.ts';
+import { checkAcks, checkSetting } from './check-servers.ts';
 import { checkLinks } from './check-links.ts';
 import { eraseServer, fetchExistingData, fetchRunIds } from './existing-data.ts';
 import { fetchProxyEpoch } from './fetch-epoch.ts';
@@ -14,43 +14,33 @@ import { relayKeys, relayStatus } from './relay-status.ts';
 import { requestCancel } from './request-cancel.ts';
 import { fetchSlotStats, type FetchSlotStats } from './sample-cluster.ts';
 
+/** A request whose last parameter, the `ProxyAccess`, is already bound. */
+type WithAccess<Request> = Request extends (...args: [...infer Args, ProxyAccess]) => infer Result
+  ? (...args: Args) => Result
+  : never;
+
 /** Every request that the broker sends to proxies. None of them rejects; each function describes its failures. */
 export interface ProxyGateway {
   readonly fetchEpoch: (proxy: NodeAddress) => ReturnType<typeof fetchProxyEpoch>;
-  readonly fetchStatus: (proxy: NodeAddress) => ReturnType<typeof fetchStatus>;
-  readonly fetchRoles: (proxy: NodeAddress) => ReturnType<typeof fetchRoles>;
-  readonly fetchUsersInfo: (proxy: NodeAddress) => ReturnType<typeof fetchUsersInfo>;
-  readonly fetchMemory: (proxy: NodeAddress) => ReturnType<typeof fetchMemory>;
-  readonly fetchServers: (
-    proxy: NodeAddress,
-    nodes: readonly NodeAddress[],
-  ) => ReturnType<typeof fetchServers>;
-  readonly fetchExistingData: (
-    proxy: NodeAddress,
-    servers: readonly NodeAddress[],
-  ) => ReturnType<typeof fetchExistingData>;
-  readonly fetchRunIds: (
-    proxy: NodeAddress,
-    servers: readonly NodeAddress[],
-  ) => ReturnType<typeof fetchRunIds>;
-  readonly checkAcks: (
-    proxy: NodeAddress,
-    servers: readonly NodeAddress[],
-  ) => ReturnType<typeof checkAcks>;
-  readonly eraseServer: (proxy: NodeAddress, server: NodeAddress) => ReturnType<typeof eraseServer>;
+  readonly fetchStatus: WithAccess<typeof fetchStatus>;
+  readonly fetchRoles: WithAccess<typeof fetchRoles>;
+  readonly fetchUsersInfo: WithAccess<typeof fetchUsersInfo>;
+  readonly fetchMemory: WithAccess<typeof fetchMemory>;
+  readonly fetchServers: WithAccess<typeof fetchServers>;
+  readonly fetchExistingData: WithAccess<typeof fetchExistingData>;
+  readonly fetchRunIds: WithAccess<typeof fetchRunIds>;
+  readonly checkAcks: WithAccess<typeof checkAcks>;
+  readonly checkSetting: WithAccess<typeof checkSetting>;
+  readonly eraseServer: WithAccess<typeof eraseServer>;
   readonly fetchSlotStats: FetchSlotStats;
-  readonly relayStatus: (proxy: NodeAddress) => ReturnType<typeof relayStatus>;
-  readonly relayKeys: (
-    proxy: NodeAddress,
-    cluster: string,
-    command: readonly string[],
-  ) => ReturnType<typeof relayKeys>;
+  readonly relayStatus: WithAccess<typeof relayStatus>;
+  readonly relayKeys: WithAccess<typeof relayKeys>;
   readonly checkLinks: (
     proxy: NodeAddress,
     targets: readonly LinkTarget[],
     clock: Clock,
   ) => ReturnType<typeof checkLinks>;
-  readonly requestCancel: (task: MigrationTask) => ReturnType<typeof requestCancel>;
+  readonly requestCancel: WithAccess<typeof requestCancel>;
 }
 
 /** Creates a gateway that opens a connection for each request. */
@@ -65,6 +55,7 @@ export function createProxyGateway(access: ProxyAccess): ProxyGateway {
     fetchExistingData: (proxy, servers) => fetchExistingData(proxy, servers, access),
     fetchRunIds: (proxy, servers) => fetchRunIds(proxy, servers, access),
     checkAcks: (proxy, servers) => checkAcks(proxy, servers, access),
+    checkSetting: (proxy, setting, servers) => checkSetting(proxy, setting, servers, access),
     eraseServer: (proxy, server) => eraseServer(proxy, server, access),
     fetchSlotStats: (proxy, args) => fetchSlotStats(proxy, args, access),
     relayStatus: (proxy) => relayStatus(proxy, access),

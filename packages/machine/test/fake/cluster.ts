@@ -89,6 +89,7 @@ export class FakeCluster {
         fetchStatus: async (proxy) => this.#getStatus(proxy),
         checkLinks: async (proxy, targets) => this.#checkLinks(proxy, targets),
         checkAcks: () => Promise.resolve(null),
+        checkSetting: () => Promise.resolve(null),
         fetchRunIds: async () => [],
         fetchExistingData: async () => [],
         fetchRoles: async (proxy) => (this.#isUp(proxy) ? roles : null),

@@ -23,6 +23,7 @@ const SUBCOMMANDS = {
   CANCELMGR: { permission: 'CONTROL', runsOn: 'control' },
   CHARTS: { permission: 'CONTROL', runsOn: 'control' },
   CHECKACKS: { permission: 'CONTROL', runsOn: 'control' },
+  CHECKCONFIG: { permission: 'CONTROL', runsOn: 'control' },
   RUNIDS: { permission: 'CONTROL', runsOn: 'control' },
   CHECKDATA: { permission: 'CONTROL', runsOn: 'control' },
   CHECKLINKS: { permission: 'CONTROL', runsOn: 'control' },

@@ -49,6 +49,23 @@ async function findMissingCommand(
 }
 
 /**
+ * Handles UMCTL CHECKCONFIG: says why one of the given servers rejects the value of a parameter, or returns an empty
+ * string. CONFIG SET has no dry run, but it parses all pairs in order before it applies any. So with an invalid last
+ * pair, it changes nothing, and its error names the first pair that is invalid.
+ */
+export function handleCheckConfig(state: ControlState, call: ControlCall): Promise<Buffer> | void {
+  const [name = '', value = ''] = call.args.slice(2, 4).map(String);
+  const check = async (server: NodeAddress, client: RedisControlClient) => {
+    const reply = await client.request(['CONFIG', 'SET', name, value, 'tcp-keepalive', 'invalid']);
+    // A server without CONFIG quotes the arguments too.
+    if (reply.ok || /(?:argument|SET -) '(.*?)'/.exec(reply.message)?.[1] !== name)
+      return undefined;
+    return `Redis server ${server} rejects ${name} "${value}": ${reply.message}`;
+  };
+  return checkServers(state, call, check, ([reason = '']) => reason, 4);
+}
+
+/**
  * Handles UMCTL RUNIDS: returns the run IDs of the given servers, separated by commas. One that is unknown is empty.
  */
 export function handleRunIds(state: ControlState, call: ControlCall): Promise<Buffer> | void {
@@ -86,8 +103,9 @@ function checkServers<Finding>(
   { args, writer }: ControlCall,
   check: (server: NodeAddress, client: RedisControlClient) => Promise<Finding | undefined>,
   encode: (findings: readonly Finding[]) => string,
+  firstServerIndex = 2,
 ): Promise<Buffer> | void {
-  const servers = args.slice(2).map((arg) => parseNodeAddress(arg.toString()));
+  const servers = args.slice(firstServerIndex).map((arg) => parseNodeAddress(arg.toString()));
   if (servers.length > state.localNodesMax || !servers.every((server) => server !== null))
     return writeError(writer, `ERR expected at most ${state.localNodesMax} addresses`);
   const checks = servers.map(async (server) => {

@@ -41,6 +41,7 @@ export class SimulatedCluster {
         fetchStatus: async (proxy) => getBackendStatuses(this.#broker, proxy),
         fetchRoles: async () => null,
         checkAcks: () => Promise.resolve(null),
+        checkSetting: () => Promise.resolve(null),
         fetchRunIds: async () => [],
         fetchExistingData: async () => [],
         fetchServers: async () => [],

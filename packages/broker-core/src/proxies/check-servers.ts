@@ -12,3 +12,15 @@ export async function checkAcks(
   if (reply.ok) return getReplyText(reply.value) || null;
   return isUnknownSubcommand(reply.message) ? `proxy ${proxy} runs undermoon 0.6` : null;
 }
+
+/** Asks a proxy why one of these servers would reject a Redis setting. Resolves to `null` if no reason is known. */
+export async function checkSetting(
+  proxy: NodeAddress,
+  setting: readonly [name: string, value: string],
+  servers: readonly NodeAddress[],
+  access: ProxyAccess,
+): Promise<string | null> {
+  const args = ['UMCTL', 'CHECKCONFIG', ...setting, ...servers];
+  const reply = await sendProxyCommand(proxy, args, access);
+  return (reply.ok && getReplyText(reply.value)) || null;
+}
