@@ -67,11 +67,17 @@ function findBrokerProblem({ epoch, unreadiness, proxies, differences }: Snapsho
   });
 }
 
-function findCoordinatorProblem({ proxies }: Snapshot): Finding | null {
-  const seen = proxies.flatMap(({ coordinatorSeenMs }) => coordinatorSeenMs ?? []);
+function findCoordinatorProblem({ proxies, controlPlane }: Snapshot): Finding | null {
+  // Proxies do not notice a coordinator of undermoon 0.6.2, but it would have sent them their cluster.
+  const isListed = controlPlane?.members.some(({ kind, isUp }) => kind === 'coordinator' && isUp);
+  const isAbsent = !isListed && proxies.every(({ epoch }) => !epoch);
+  const seen = proxies.flatMap(
+    ({ coordinatorSeenMs, cluster, report }) =>
+      coordinatorSeenMs ?? (isAbsent && cluster && report ? report.uptimeMs : []),
+  );
   const latestMs = Math.min(...seen);
   if (seen.length === 0 || latestMs < COORDINATOR_TIMEOUT_MS) return null;
   return createFinding('NO_COORDINATOR', 'critical', 'coordinator', {
-    message: `no coordinator has contacted any proxy for ${Math.round(latestMs / 1000)} s: automatic failover is unavailable`,
+    message: `no coordinator has contacted any proxy for ${Math.round(latestMs / 1000)} s: automatic failover is unavailable, and changes do not take effect`,
   });
 }

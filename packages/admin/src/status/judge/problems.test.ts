@@ -9,6 +9,7 @@ import {
   type ProxyStatus,
   type Snapshot,
 } from '../snapshot.ts';
+import { createLayout, observeLayout } from '../../../test/reports.ts';
 import { address, DEMO, failedOver, healthyCluster, listFaults } from '../../../test/snapshots.ts';
 
 /** Creates a healthy cluster with one proxy or one Redis server changed. */
@@ -333,6 +334,23 @@ describe('findProblems', () => {
     expect(findProblems(silentFor(60_000, 61_000))[0]?.message).toMatch(
       /^no coordinator has contacted any proxy for 60 s: automatic failover is unavailable/,
     );
+  });
+
+  it.each([
+    [60_000, true],
+    [1000, false],
+  ])('reports a coordinator that has not appeared for %i ms: %s', (uptimeMs, isReported) => {
+    const { proxies, ...rest } = healthyCluster();
+    const { report } = observeLayout(createLayout(2)).proxies[0]!;
+    const waiting = proxies.map((proxy) => ({
+      ...proxy,
+      epoch: 0,
+      coordinatorSeenMs: null,
+      report: { ...report!, uptimeMs },
+    }));
+    const problems = findProblems({ ...rest, proxies: waiting });
+    expect(problems.some(({ code }) => code === 'NO_COORDINATOR')).toBe(isReported);
+    expect(JSON.stringify(problems).includes('Coordinators are sending')).toBe(!isReported);
   });
 
   it('reports coordinators whose circuit breaker is open', () => {
