@@ -22,6 +22,8 @@ export interface Invocation {
   readonly env: Readonly<Record<string, string | undefined>>;
   has(flag: string): boolean;
   text(flag: string): string | null;
+  /** Call it once the command has changed something. A failure then exits with code 4, because 1 means unchanged. */
+  readonly onChange?: () => void;
 }
 
 /** A CLI command and its help text. */

@@ -16,6 +16,8 @@ export async function main(
   version: string,
   env: NodeJS.ProcessEnv,
 ): Promise<number> {
+  let hasChanged = false;
+  const onChange = (): void => void (hasChanged = true);
   try {
     const request = await readRequest(argv, env);
     switch (request.kind) {
@@ -35,12 +37,14 @@ export async function main(
         }
         for (const warning of checkFlags(request.invocation)) printError(`warning: ${warning}`);
         disableWasmOptimizer();
-        return await request.command.run(request.invocation);
+        return await request.command.run({ ...request.invocation, onChange });
     }
   } catch (error) {
     const isExpected = error instanceof CommandError || error instanceof AdminError;
     if (!isExpected) throw error;
     printError(error.message);
+    // Operations time out only while they wait for the effect of a change.
+    if (hasChanged || error.code === 'TIMEOUT') return EXIT_CODES.partial;
     const isUsage = error.code === 'USAGE' || error.code === 'INVALID_ARGUMENT';
     return isUsage ? EXIT_CODES.usage : EXIT_CODES.failure;
   }

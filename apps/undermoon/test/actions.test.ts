@@ -99,6 +99,17 @@ it('does not ask before a failover that keeps all acknowledged writes', async ()
   expect((await run(`proxy failover ${PROXY}`)).stderr).toContain('FAILOVER_BLOCKED');
 });
 
+it.each([
+  'cluster create two --shards 1 --replicas 0',
+  'cluster scale demo --shards 4 --detach',
+  'cluster config set demo split_commands true',
+  'cluster migrations demo --limit 20',
+  'proxy assign 127.1.0.4:6001 demo',
+])('exits with code 4 after "%s", which no proxy applies', async (line) => {
+  const { code, stdout } = await run(line);
+  expect([code, stdout]).toEqual([4, expect.stringMatching(/not in effect yet.*coordinator/)]);
+});
+
 it('migrates no slots with --by masters', async () => {
   await skewWeights();
   const { stdout } = await run('cluster rebalance demo --by masters --json');
@@ -119,7 +130,7 @@ it('rebalances, pauses and cancels', async () => {
   expect((await run('cluster migrations demo --pause --cancel')).code).toBe(2);
   // The source of the running migration is unreachable, so that one continues.
   const { code, stdout, stderr } = await run('cluster migrations demo --cancel --json');
-  expect([code, stderr]).toEqual([1, expect.stringContaining('cannot be cancelled')]);
+  expect([code, stderr]).toEqual([4, expect.stringContaining('cannot be cancelled')]);
   expect(JSON.parse(stdout)).toMatchObject({
     cluster: 'demo',
     isPaused: false,
@@ -141,7 +152,7 @@ it('says how to continue if the migrations are paused', async () => {
   expect((await following.ended).stderr).toContain('"undermoon cluster migrations demo --resume"');
 }, 60_000);
 
-it('follows migrations across a broker restart, and exits with code 1 if one is cancelled', async () => {
+it('follows migrations across a broker restart, and exits with code 4 if one is cancelled', async () => {
   await skewWeights();
   const following = startCommand(toArgv('cluster rebalance demo --json'));
   await vi.waitFor(() => expect(following.stdout).toContain('"progress"'), { timeout: 30_000 });
@@ -152,7 +163,7 @@ it('follows migrations across a broker restart, and exits with code 1 if one is 
   await broker.client.cancelMigrations('demo');
   await broker.client.commitMigration((await broker.client.migrations('demo')).migrations[0]!.task);
   const { code, stdout, stderr } = await following.ended;
-  expect(code).toBe(1);
+  expect(code).toBe(4);
   expect(stderr).toContain('was cancelled. To continue, run "undermoon cluster rebalance demo"');
   for (const event of ['cancelled', 'migrated']) expect(stdout).toContain(`"event":"${event}"`);
 }, 60_000);

@@ -34,11 +34,11 @@ it('changes all settings or none, and keeps them in a dump', async () => {
     const [proxy, ...nodes] = ports.map((port) => `127.0.0.1:${port}`);
     await post('proxies/meta', { proxy_address: proxy, nodes, host });
   }
-  await run('cluster create demo --shards 2');
+  await run('cluster create demo --shards 2', 4);
 
-  const output = await run('cluster config set demo durability replicated_strict hz 20', 1);
+  const output = await run('cluster config set demo durability replicated_strict hz 20', 4);
   expect(output).toContain('from replicated to replicated_strict, and hz from unset to 20.');
-  expect(output).toContain('hz is stored, but no server could check');
+  expect(output).toContain('No Redis server has applied hz yet');
   expect(await run('cluster config set demo hz 30 split_commands on', 2)).toContain('true, false');
   expect(await run('cluster config unset demo hz durability', 2)).toMatch(
     /With replicated, .*no replica.*--yes/s,

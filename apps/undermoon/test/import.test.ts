@@ -189,7 +189,7 @@ it('exits on a second Ctrl-C if the source is frozen', async () => {
     await until('it awaits the last writes', () => program.stdout.includes('"stopping"'));
     program.kill('SIGINT');
     const { code, stderr } = await program.ended;
-    expect([code, stderr]).toEqual([1, expect.stringContaining('the last writes may be missing')]);
+    expect([code, stderr]).toEqual([4, expect.stringContaining('the last writes may be missing')]);
   } finally {
     process.kill(server.pid, 'SIGCONT');
   }
@@ -289,7 +289,7 @@ it('fails if the source dies, and keeps the imported keys', { timeout: 120_000 }
   await waitUntilInSync(program);
   await server.kill();
   const { code, stderr } = await program.ended;
-  expect([code, stderr]).toEqual([1, expect.stringMatching(/failed|did not reply/)]);
+  expect([code, stderr]).toEqual([4, expect.stringMatching(/failed|did not reply/)]);
   const cluster = new Cluster([{ host: '127.0.0.1', port: sandbox.port }]);
   expect(await cluster.get('only')).toBe('copy');
   cluster.disconnect();

@@ -21,9 +21,9 @@ it('uses the only cluster, but never in place of a name or for a destructive com
 
   await client.createCluster(parseClusterName('demo')!, { shards: 2 });
   expect(await run('cluster info')).toMatch(/^demo: /);
-  await run('cluster config set durability replicated_strict');
+  await run('cluster config set durability replicated_strict', 4);
   expect(await run('cluster config get durability')).toMatch(/durability +replicated_strict/);
-  await run('user set app on +@all -@admin');
+  await run('user set app on +@all -@admin', 4);
   expect(await run('user get app')).toContain('+@all -@admin');
   expect(await run('import a.rdb redis://127.0.0.1:1', 2)).toContain('files and running servers');
 

@@ -124,7 +124,8 @@ it(
     expect((await client.store()).failedProxies.size).toBe(0);
     // The spare replaces the first proxy.
     expect(await run(...failover, '--force', '--yes')).toMatchObject({
-      code: 0,
+      // No proxy is running that could apply it.
+      code: 4,
       stdout: expect.stringContaining('Proxy 127.1.0.1:6001 is out of service.') as unknown,
     });
     expect((await run('proxy', 'list')).stdout).toMatch(
@@ -138,7 +139,7 @@ it(
     expect(await client.failedProxies()).toEqual([]);
     // Remove the last spare, so that the next failed proxy stays in its cluster.
     await client.removeProxy(address('127.1.0.1:6001'));
-    expect((await run('proxy', 'failover', '127.1.0.2:6001', '--force', '--yes')).code).toBe(0);
+    expect((await run('proxy', 'failover', '127.1.0.2:6001', '--force', '--yes')).code).toBe(4);
     const member = await run('proxy', 'add', '127.1.0.2:6001');
     expect(member.stdout).toBe(
       'proxy 127.1.0.2:6001 is no longer marked as failed and is still in cluster demo\n' +

@@ -1,4 +1,4 @@
-// The proxies do not run, so a change of shape never gets past its first step.
+// The proxies do not run, so a change of shape never gets past its first step, and a stored change exits with code 4.
 import { fileURLToPath } from 'node:url';
 
 import { createBroker, type Broker } from '@undermoon/broker-core';
@@ -48,7 +48,7 @@ it('previews and creates a cluster, and refuses one that does not fit', async ()
 it('creates one shard with --no-sharding, and refuses a second', async () => {
   expect((await run('cluster create demo --no-sharding --shards 2')).code).toBe(2);
   await addHosts(1, 1);
-  expect((await run('cluster create demo --no-sharding --replicas 0')).code).toBe(0);
+  expect((await run('cluster create demo --no-sharding --replicas 0')).code).toBe(4);
   expect((await broker.client.cluster('demo'))?.config.sharding).toBe(false);
   const { stderr } = await run('cluster scale demo --shards 2 --yes');
   expect(stderr).toContain('"undermoon cluster config set demo sharding true"');
@@ -61,13 +61,13 @@ it('creates a cache with --recreate-lost-shards, which needs --replicas 0', asyn
     code: 2,
     stderr: expect.stringContaining('--recreate-lost-shards requires --replicas 0') as string,
   });
-  expect((await run(`${create} --replicas 0`)).code).toBe(0);
+  expect((await run(`${create} --replicas 0`)).code).toBe(4);
   expect((await broker.client.cluster('demo'))?.config.recreateLostShards).toBe(true);
   await broker.client.deleteCluster('demo');
   await run('cluster create demo --shards 1 --replicas 0');
   const set = 'cluster config set demo recreate_lost_shards true';
   expect((await run(set)).stderr).toContain('Pass --yes');
-  expect((await run(`${set} --yes`)).code).toBe(0);
+  expect((await run(`${set} --yes`)).code).toBe(4);
   expect((await broker.client.cluster('demo'))?.config.recreateLostShards).toBe(true);
 });
 
@@ -90,7 +90,7 @@ it('replaces a dead master without a replica by force, after showing the loss', 
   const findProxy = async () => (await broker.client.cluster('demo'))!.nodes[0]!.proxyAddress;
   dead = await findProxy();
   expect(await run(`proxy failover ${dead} --force --yes`)).toMatchObject({
-    code: 0,
+    code: 4,
     stderr: expect.stringContaining('loses all data of') as string,
   });
   expect(await findProxy()).not.toBe(dead);
@@ -104,11 +104,11 @@ it('shows what would be down before it asks to remove replicas', async () => {
   expect(end.stdout).toMatch(/Shard 1: remove 10\.0\.0\.\d:700\d\n/);
   expect(end.stdout).toContain('any of these hosts takes shards down: 10.0.0.1 and 10.0.0.2.\n');
   expect((await broker.client.clusterInfo('demo')).shape?.desiredReplicas).toBe(1);
-  expect((await run('cluster scale demo --replicas 0 --yes --detach')).code).toBe(0);
+  expect((await run('cluster scale demo --replicas 0 --yes --detach')).code).toBe(4);
   expect((await run('cluster list')).stdout).toContain(' change to 2 shards without replicas\n');
 });
 
-it('says how to follow an interrupted change, and exits with code 1 if it is cancelled', async () => {
+it('says how to follow an interrupted change, and exits with code 4 if it is cancelled', async () => {
   await addHosts(3, 3);
   await broker.client.createCluster('demo', { shards: 2 });
   await using first = startProgram(CLI, toArgv('cluster scale demo --shards 3'));
@@ -117,16 +117,16 @@ it('says how to follow an interrupted change, and exits with code 1 if it is can
   });
   first.kill('SIGINT');
   const interrupted = await first.ended;
-  expect(interrupted.code).toBe(1);
+  expect(interrupted.code).toBe(4);
   expect(interrupted.stdout).toContain('and migrate 546');
   expect(interrupted.stderr).toContain(
     'continues in the background. To follow it, run "undermoon cluster scale demo".',
   );
   const second = startCommand(toArgv('cluster scale demo --json'));
   await vi.waitFor(() => expect(second.stdout).toContain('"desiredShards":3'), { timeout: 30_000 });
-  expect((await run('cluster migrations demo --cancel')).code).toBe(0);
+  expect((await run('cluster migrations demo --cancel')).code).toBe(4);
   expect(await second.ended).toMatchObject({
-    code: 1,
+    code: 4,
     stderr:
       'undermoon: the change was cancelled or replaced. To continue, run "undermoon cluster scale demo --shards 3 --replicas 1"\n',
   });

@@ -30,7 +30,7 @@ it('sets, lists and deletes a user, and names the proxies that lack the change',
     'set demo app on +@all -@admin -client|no-touch --max-connections 5 --generate-password --json',
   );
   expect(set.stderr).toContain('not in force at proxy 127.0.0.1:4');
-  expect(set.code).toBe(0);
+  expect(set.code).toBe(4);
   const { user, password } = JSON.parse(set.stdout) as {
     user: { rules: string };
     password: string;
@@ -42,5 +42,5 @@ it('sets, lists and deletes a user, and names the proxies that lack the change',
   expect((await run('list demo')).stdout).toMatch(
     /^app +on +1 +5 connections +resetchannels \+@all/m,
   );
-  expect(await run('delete demo app')).toMatchObject({ code: 0, stdout: 'user app deleted\n' });
+  expect(await run('delete demo app')).toMatchObject({ code: 4, stdout: 'user app deleted\n' });
 });

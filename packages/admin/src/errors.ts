@@ -22,7 +22,7 @@ export type AdminErrorCode =
   | 'MIGRATION_PAUSED'
   /** Some slot migrations were cancelled, or a change of shape was cancelled or replaced. */
   | 'MIGRATION_CANCELLED'
-  /** A switchover or a step of an upgrade did not finish in time, or a server was not ready after scaling. */
+  /** A step of an upgrade, or the effect of a stored change such as a switchover, was not observed in time. */
   | 'TIMEOUT'
   /** Keys could not be imported. */
   | 'IMPORT'

@@ -1,4 +1,5 @@
 // For undermoon's own packages. These exports can change in any release.
+export { confirmResult } from './actions/confirm-result.ts';
 export { addMissingHosts } from './actions/missing-hosts.ts';
 export { areReplicasInSync } from './actions/role-actions.ts';
 export { throwIfAborted, unlessAborted } from './abort.ts';

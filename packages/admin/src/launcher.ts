@@ -53,9 +53,9 @@ export async function askLauncher(
     const message = `cannot reach "undermoon up" in ${directory} (${reason}). It must be running on this machine, as this user`;
     throw new AdminError('REFUSED', message, { cause: error });
   });
-  const { message, isDone } = isJsonObject(reply) ? reply : {};
+  const { message, isDone, code } = isJsonObject(reply) ? reply : {};
   if (typeof message !== 'string')
     throw new AdminError('REFUSED', 'invalid reply from "undermoon up"');
-  if (isDone !== true) throw new AdminError('REFUSED', message);
+  if (isDone !== true) throw new AdminError(code === 'TIMEOUT' ? code : 'REFUSED', message);
   return message;
 }

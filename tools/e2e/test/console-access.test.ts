@@ -30,6 +30,11 @@ type Body = ApiError &
   Pick<Preview, 'id'> &
   Pick<Operation, 'state'>;
 
+/** The end of an action that the broker has accepted, and that no proxy applies. */
+const STORED = {
+  state: 'failed',
+  message: expect.stringContaining('The change is stored') as string,
+};
 const ADMIN = 'bootstrap-secret';
 const WAIT = { timeoutMs: 30_000 };
 let webDirectory = '';
@@ -230,7 +235,7 @@ describe('with tokens', () => {
       shards: 2,
       replicas: 1,
     });
-    expect(created).toMatchObject({ state: 'succeeded', actor: 'token:alice' });
+    expect(created).toMatchObject({ ...STORED, actor: 'token:alice' });
 
     const { json: preview } = await call(broker, token, 'api/previews', {
       kind: 'delete',
@@ -345,7 +350,7 @@ it('needs no login without tokens, but rejects other sites and DNS rebinding', a
     (await call(broker, { origin: 'http://evil.example' }, 'api/previews', action)).status,
   ).toBe(403);
   expect(await getStatus(broker, '/api/overview', { host: 'evil.example' })).toBe(403);
-  expect(await run(broker, { origin: broker.url }, action)).toMatchObject({ state: 'succeeded' });
+  expect(await run(broker, { origin: broker.url }, action)).toMatchObject(STORED);
 });
 
 it('does not carry out a preview that is no longer accurate', async () => {
@@ -435,7 +440,7 @@ it('runs an action without the connection of its preview, which is closed', asyn
   await addProxies(broker, 2);
   await broker.client.createCluster('red', { shards: 2, replicas: 1 });
   const operation = await run(broker, {}, { kind: 'undrain', proxy: '127.0.0.1:1' });
-  expect(operation).toMatchObject({ state: 'succeeded' });
+  expect(operation).toMatchObject(STORED);
 });
 
 it('says that a standby is one', async () => {
@@ -465,7 +470,7 @@ it.skipIf(findEtcd() === null)(
       replicas: 1,
     });
     expect((await call(leader, ADMIN, 'api/overview')).json.operations).toMatchObject([
-      { id, state: 'succeeded' },
+      { id, ...STORED },
     ]);
     const { headers } = await call(follower, ADMIN, 'api/session');
     expect(headers.has('x-undermoon-time')).toBe(true);

@@ -8,6 +8,7 @@ import {
   getErrorMessage,
   quoteForShell,
 } from '@undermoon/runtime';
+import { EXIT_CODES } from '@undermoon/settings/cli';
 
 import { getOwnCommand, usage, type Invocation } from '../command-line.ts';
 import { readClusterName, runWithBroker } from '../commands/broker-call.ts';
@@ -33,9 +34,6 @@ import { formatEntry, LOG_HEADER, readDatabasesAndShards, listUndoAdvice } from 
 
 const NO_BACKUPS =
   'nothing to restore yet. Use "undermoon backup run" or "undermoon backup snapshot"';
-
-/** The restore has finished, but its result is not what the plan said. */
-const DIFFERS_EXIT_CODE = 4;
 
 interface Archive {
   readonly location: string;
@@ -219,7 +217,7 @@ export async function restore(invocation: Invocation): Promise<number> {
       const planned = new Set(plan.leftOut.map(({ message }) => message));
       reportLeftOut(leftOut.filter(({ message }) => !planned.has(message)));
       for (const difference of differences) onWarning(difference);
-      if (differences.length > 0) return DIFFERS_EXIT_CODE;
+      if (differences.length > 0) return EXIT_CODES.partial;
       return leftOut.length > 0 ? INCOMPLETE_EXIT_CODE : 0;
     }),
   );

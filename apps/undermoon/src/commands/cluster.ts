@@ -182,7 +182,7 @@ async function create(call: Call): Promise<number> {
   // The cluster exists, so a failed query must not fail the command.
   const endpoints = await findEndpoints(call, cluster).catch(() => null);
   const code = printResult(invocation, { ...result, details: { ...result.details, ...endpoints } });
-  if (endpoints !== null && !invocation.has('json')) printEndpoints(endpoints);
+  if (code === 0 && endpoints !== null && !invocation.has('json')) printEndpoints(endpoints);
   return code;
 }
 

@@ -31,7 +31,7 @@ export const CONFIG_COMMANDS: readonly Command[] = [
     summary: 'Change cluster settings and Redis settings.',
     details:
       'Nothing is changed if a pair is invalid. A change that endangers data must be confirmed, such as a maxmemory below the memory in use.\n' +
-      'Proxies apply Redis settings to every server that joins or restarts. A value that a server rejects stays stored, and the exit code is 1.\n' +
+      'Proxies apply Redis settings to every server that joins or restarts. If the change is stored but not in effect everywhere, the exit code is 4.\n' +
       'On Kubernetes, set durability and failover_max_loss in the Undermoon resource.',
     flags: [YES_FLAG, DRY_RUN, ...BROKER_FLAGS],
     examples: [

@@ -239,6 +239,7 @@ async function runLiveImport(call: Call, options: VerifyImportOptions): Promise<
     }
   };
   const onProgress = (event: ImportEvent): void => {
+    if (event.type !== 'warning') invocation.onChange?.();
     if (event.type === 'warning') printWarning(event.message);
     else if (event.type !== 'progress') print(event.type, event);
     else if (isJson) printJson({ event: 'progress', transfers: event.transfers });

@@ -6,7 +6,7 @@ import {
   removeProxy,
   type RegisterProxyOptions,
 } from '@undermoon/admin';
-import { toAddress, toClusterName } from '@undermoon/admin/internal';
+import { confirmResult, toAddress, toClusterName } from '@undermoon/admin/internal';
 import type { StoredProxy } from '@undermoon/broker-api/client';
 import { getOwner, mayServe } from '@undermoon/broker-api/internal';
 import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
@@ -17,6 +17,7 @@ import { NO_PROXIES, printJson, printText } from '../output/print.ts';
 import { formatOwner, formatTable } from '../output/status-table.ts';
 import { runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
+import { printResult } from './run-action.ts';
 
 const WEIGHT_MAX = 1000;
 const WEIGHT_DEFAULT = 100;
@@ -153,6 +154,7 @@ async function add({ admin, broker, invocation }: Call): Promise<void> {
     throw error;
   });
   const { proxy, wasKnown, wasFailed, isReachable } = result;
+  invocation.onChange?.();
   // The proxy may have been assigned in the meantime.
   checkOwner(address, proxy, cluster);
   const { nodeAddresses: redis, host } = proxy;
@@ -204,15 +206,14 @@ function readRegistration(invocation: Invocation): Omit<RegisterProxyOptions, 'b
   };
 }
 
-async function assign({ admin, invocation }: Call): Promise<void> {
+async function assign({ admin, invocation }: Call): Promise<number> {
   const address = readProxyAddress(invocation);
   const cluster = invocation.args[1] ?? null;
   await assignProxy({ ...admin, address, cluster });
-  if (invocation.has('json')) printJson({ address, assignedTo: cluster });
-  else
-    printText(
-      `proxy ${address} is ${cluster === null ? 'released' : `assigned to cluster ${cluster}`}`,
-    );
+  const message = `proxy ${address} is ${cluster === null ? 'released' : `assigned to cluster ${cluster}`}`;
+  const stored = { message, details: { address, assignedTo: cluster } };
+  const result = await confirmResult(admin, stored, (proxy) => proxy.address === address);
+  return printResult(invocation, result);
 }
 
 async function remove({ admin, invocation }: Call): Promise<void> {

@@ -51,11 +51,12 @@ export async function reviewAction(
 
 /** Prints the outcome of an action, and returns the exit code. */
 export function printResult(invocation: Invocation, result: ActionResult): number {
+  invocation.onChange?.();
   const isJson = invocation.has('json');
   if (!isJson) printText(result.message);
   else if (result.details !== undefined) printJson(result.details);
   printWarnings(result.warnings ?? [], isJson ? process.stderr : process.stdout);
-  return result.isPartial ? EXIT_CODES.failure : EXIT_CODES.ok;
+  return result.isPartial ? EXIT_CODES.partial : EXIT_CODES.ok;
 }
 
 function printWarnings(messages: readonly string[], stream: NodeJS.WriteStream): void {

@@ -1,4 +1,5 @@
 import { AdminError, convertCluster, getMigrations, type ActionPlan } from '@undermoon/admin';
+import { confirmResult } from '@undermoon/admin/internal';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { formatShape, REBALANCE_LIMITS } from '@undermoon/broker-api/internal';
 import type { ClusterName } from '@undermoon/cluster-meta';
@@ -136,7 +137,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
   },
 ];
 
-async function scale(call: Call): Promise<void> {
+async function scale(call: Call): Promise<number> {
   const { invocation } = call;
   const cluster = readClusterName(invocation);
   const { shards, replicas } = readShapeFlags(invocation);
@@ -144,7 +145,7 @@ async function scale(call: Call): Promise<void> {
   const action = { kind: 'scale', cluster, shards, replicas, force, detach } as const;
   try {
     const plan = await reviewAction(call, action, (shards ?? replicas) !== undefined);
-    if (plan !== null) await runWithProgress(call, plan, 'scale');
+    return plan === null ? 0 : await runWithProgress(call, plan, 'scale');
   } catch (error) {
     if (!(error instanceof AdminError) || error.code !== 'INSUFFICIENT_MEMORY') throw error;
     throw new CommandError('FAILED', `${error.message}, or pass --force`, { cause: error });
@@ -173,7 +174,7 @@ async function runWithProgress(
   { admin, invocation }: Call,
   plan: ActionPlan,
   followCommand: string,
-): Promise<void> {
+): Promise<number> {
   const cluster = readClusterName(invocation);
   const printer = new ScalingPrinter(cluster, invocation.has('json'));
   const migrations = `undermoon cluster migrations ${cluster}`;
@@ -192,14 +193,16 @@ async function runWithProgress(
     plan.run({ ...admin, signal }, { onProgress: (event) => printer.print(event) }),
   ).catch((error: unknown) => {
     const message = error instanceof AdminError ? explain(error) : null;
+    if (message !== null || printer.phase !== 'request') invocation.onChange?.();
     throw message === null ? error : new CommandError('FAILED', message, { cause: error });
   });
-  printResult(invocation, result);
-  const isDone = plan.isEmpty || !invocation.has('detach');
+  const isDone = !result.isPartial && (plan.isEmpty || !invocation.has('detach'));
+  const exitCode = printResult(invocation, result);
   if (isDone && invocation.has('json')) printJson({ event: 'done', cluster });
+  return exitCode;
 }
 
-async function rebalance(call: Call): Promise<number | void> {
+async function rebalance(call: Call): Promise<number> {
   const { invocation } = call;
   const by = invocation.text('by') ?? 'slots';
   const isMeasured = by === 'memory' || by === 'traffic';
@@ -222,10 +225,10 @@ async function rebalance(call: Call): Promise<number | void> {
   if (isMeasured && !invocation.has('json'))
     printText(`measuring ${by} for ${by === 'memory' ? 'up to ' : ''}${action.sampleSeconds} s`);
   const plan = await reviewAction(call, action, isMeasured);
-  if (plan === null) return;
+  if (plan === null) return 0;
   // Each measurement gives another plan, so an earlier --dry-run has not shown this one.
   if (isMeasured && !plan.isEmpty) await requireConfirmation(invocation, 'Migrate these slots?');
-  await runWithProgress(call, plan, 'migrations');
+  return runWithProgress(call, plan, 'migrations');
 }
 
 async function manageMigrations(call: Call): Promise<number> {
@@ -238,9 +241,13 @@ async function manageMigrations(call: Call): Promise<number> {
     .filter(([flag]) => invocation.has(flag))
     .map(([flag, field]) => [field, `${readBytesPerSecond(invocation, flag)}`] as const);
   const isDryRun = invocation.has('dry-run');
-  const exitCode = kind === undefined ? 0 : await runAction(call, { kind, cluster });
-  if (changes.length > 0 && !isDryRun)
+  let exitCode = kind === undefined ? 0 : await runAction(call, { kind, cluster });
+  if (changes.length > 0 && !isDryRun) {
     await broker.changeClusterConfig(cluster, Object.fromEntries(changes));
+    const stored = { message: 'The transfer rate is stored.' };
+    const result = await confirmResult(call.admin, stored, (proxy) => proxy.cluster === cluster);
+    exitCode = Math.max(exitCode, printResult(invocation, result));
+  }
   if (kind === undefined || !isDryRun) await listMigrations(call, cluster);
   return exitCode;
 }

@@ -77,6 +77,7 @@ async function upgrade({ admin, invocation }: Call): Promise<void> {
   // Non-empty while a proxy is drained.
   let hint = '';
   const onProgress = ({ step, address, position, total }: UpgradeEvent): void => {
+    if (step === 'drained' || step === 'restart') invocation.onChange?.();
     const message = STEP_MESSAGES[step];
     if (message !== undefined)
       print(step, address, `${position} of ${total}: ${address} ${message}`);

@@ -225,7 +225,7 @@ async function readNewPasswords(invocation: Invocation): Promise<string[]> {
   return [randomBytes(GENERATED_PASSWORD_BYTES).toString('hex')];
 }
 
-/** Names the proxies that do not enforce a change. Fails only if one of them could have. */
+/** Names the proxies that do not enforce a change. Returns the exit code. */
 function reportPending(pending: UserChangeResult['pending']): number {
   const lines = pending?.map(
     ({ address, state }) => `not in force at proxy ${address}: ${PENDING_REASONS[state]}`,
@@ -233,9 +233,7 @@ function reportPending(pending: UserChangeResult['pending']): number {
     'the change is stored, but the broker did not report whether it is in force. Run "undermoon status"',
   ];
   for (const line of lines) process.stderr.write(`undermoon: ${line}\n`);
-  return pending?.every(({ state }) => state !== 'behind' && state !== 'rejecting') === true
-    ? EXIT_CODES.ok
-    : EXIT_CODES.failure;
+  return lines.length === 0 ? EXIT_CODES.ok : EXIT_CODES.partial;
 }
 
 function formatUsers(users: readonly ClusterUser[]): string {

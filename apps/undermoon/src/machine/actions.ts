@@ -39,8 +39,11 @@ export async function runAction(action: Action, invocation: Invocation): Promise
   const dryRun = invocation.has('dry-run');
   // The plan is the result of a dry run.
   const stream = dryRun ? process.stdout : process.stderr;
-  const onProgress = (event: machine.MachineEvent): void =>
-    void stream.write(`${toPrintable(formatEvent(event))}\n`);
+  const onProgress = (event: machine.MachineEvent): void => {
+    if (!dryRun && event.type === 'step' && !/^(?:check|wait) /.test(event.text))
+      invocation.onChange?.();
+    stream.write(`${toPrintable(formatEvent(event))}\n`);
+  };
   try {
     const result = await action(invocation, { dryRun, onProgress });
     if (typeof result === 'number') return result;

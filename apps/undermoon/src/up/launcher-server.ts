@@ -2,9 +2,10 @@ import { once } from 'node:events';
 import { chmodSync, rmSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 
+import { AdminError } from '@undermoon/admin';
 import { getLauncherSocket } from '@undermoon/admin/internal';
 import type { LocalCluster } from '@undermoon/local-cluster';
-import { getErrorMessage } from '@undermoon/runtime';
+import { getErrorCode, getErrorMessage } from '@undermoon/runtime';
 
 const RECOVERY_TIMEOUT_MS = 30_000;
 
@@ -19,7 +20,11 @@ export async function serveLauncher(
     socket.once('data', (request) => {
       queue = queue
         .then(async () => ({ message: await handle(cluster, request.toString()), isDone: true }))
-        .catch((error: unknown) => ({ message: getErrorMessage(error), isDone: false }))
+        .catch((error: unknown) => ({
+          message: getErrorMessage(error),
+          isDone: false,
+          code: getErrorCode(error),
+        }))
         .then((reply) => socket.end(JSON.stringify(reply)));
     });
   });
@@ -59,7 +64,7 @@ async function startExited(cluster: LocalCluster): Promise<string> {
     await cluster.waitUntilHealthy(wait);
   } catch (error) {
     const message = `${started} Cluster ${cluster.name} is ${getErrorMessage(error)}\nRun "undermoon status" to see what to do.`;
-    throw new Error(message, { cause: error });
+    throw new AdminError('TIMEOUT', message, { cause: error });
   }
   return `${started} Cluster ${cluster.name} is healthy.`;
 }

@@ -61,7 +61,7 @@ export interface ActionPlan {
 export interface ActionResult {
   readonly message: string;
   readonly warnings?: readonly string[];
-  /** Only a part of the action took effect, as the warnings explain. Report it as a failure. */
+  /** Something was changed, but the action is not fully in effect, as the warnings explain. Do not report success. */
   readonly isPartial?: boolean;
   /** The outcome as data, for the CLI's `--json`. */
   readonly details?: object;

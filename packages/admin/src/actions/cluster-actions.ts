@@ -12,6 +12,7 @@ import { changeSettings, checkMemoryLimit, planSettings } from '../clusters/sett
 import { checkShapeOptions } from '../clusters/shape-request.ts';
 import { runOperation, type Context } from '../context.ts';
 import type { Action, ActionPlan } from './action.ts';
+import { markPending } from './confirm-result.ts';
 import { describeChange, formatCommand } from './describe-change.ts';
 import { previewShape, START_HOSTS_STEP } from './missing-hosts.ts';
 
@@ -41,7 +42,7 @@ export async function planCreate(
       const { proxies, existingKeys: keys } = await createCluster({ ...admin, ...options });
       const warning = `Existing keys on its Redis servers: ${keys}. The proxies delete those that they know to be from another cluster. Before clients connect, check with DBSIZE, and delete the rest with FLUSHALL.`;
       return {
-        message: `Cluster ${cluster} was created. Clients can connect within seconds.`,
+        message: `Cluster ${cluster} was created.`,
         warnings: keys ? [warning] : [],
         details: { created: cluster, ...size, proxies, keys },
       };
@@ -123,23 +124,19 @@ export async function planConfigure(
     run: async (admin) => {
       const result = await changeSettings({ ...admin, cluster, settings });
       const { pending, warnings, unchecked } = result;
-      return {
+      const outcome = {
         message: `The settings of cluster ${cluster} are stored.`,
         warnings: [
           ...warnings.map(({ message, fix }) => `${message}. ${fix}.`),
           ...unchecked.map(
             (name) =>
-              `${name} is stored, but no server could check its value. Run "undermoon status" once the servers are up.`,
-          ),
-          ...pending.map(
-            (proxy) =>
-              `Proxy ${proxy} has not confirmed the change. It applies it once a coordinator reaches it.`,
+              `No Redis server has applied ${name} yet, so its value may be invalid. Run "undermoon status".`,
           ),
         ],
-        isPartial:
-          unchecked.length > 0 || warnings.some(({ code }) => code === 'REDIS_SETTING_REJECTED'),
+        isPartial: unchecked.length + warnings.length > 0,
         details: { cluster, settings, ...plan, ...result },
       };
+      return markPending(outcome, pending);
     },
   };
 }

@@ -1,19 +1,24 @@
 import { invalidArgument, runAbortable, type AdminOptions } from '../context.ts';
+import type { ProxyStatus } from '../status/snapshot.ts';
 import type { Action, ActionPlan } from './action.ts';
 import { planConfigure, planCreate, planDelete, planScale } from './cluster-actions.ts';
+import { confirmResult } from './confirm-result.ts';
 import { planDrain, planFailover, planMasterBalance, planUndrain } from './role-actions.ts';
 import { planCancel, planEvenLoad, planEvenSlots, planPause } from './slot-actions.ts';
+
+/** The actions that observe their own effect. Every other one ends with `confirmResult`. */
+const SELF_CHECKING: ReadonlySet<Action['kind']> = new Set(['configure', 'drain']);
 
 /**
  * Describes what an action would do and what it puts at risk, without changing anything. The CLI and the web console
  * both show this plan, have its `risk` confirmed, and then call its `run`.
  * @throws AdminError or BrokerClientError if the action is known to be impossible
  */
-export function planAction(
+export async function planAction(
   options: AdminOptions & { readonly action: Action },
 ): Promise<ActionPlan> {
   const { action } = options;
-  return runAbortable(options, ['action'], async (context) => {
+  const plan = await runAbortable(options, ['action'], async (context) => {
     const { broker, signal } = context;
     switch (action.kind) {
       case 'create':
@@ -43,4 +48,14 @@ export function planAction(
         throw invalidArgument('action', 'a known kind of action', action);
     }
   });
+  const { cluster, isEmpty } = plan;
+  if (cluster === null || isEmpty || SELF_CHECKING.has(action.kind)) return plan;
+  // The proxies of a deleted cluster report it until they have the change.
+  const isMember = (proxy: ProxyStatus): boolean =>
+    (proxy.cluster ?? proxy.report?.cluster) === cluster;
+  return {
+    ...plan,
+    run: async (admin, progress) =>
+      confirmResult(admin, await plan.run(admin, progress), isMember, action.kind === 'create'),
+  };
 }

@@ -8,11 +8,11 @@ import {
   isShardMaster,
   type NodeMeta,
 } from '@undermoon/cluster-meta';
-import { getErrorCode } from '@undermoon/runtime';
+import { getErrorMessage } from '@undermoon/runtime';
 
 import { throwIfAborted } from '../abort.ts';
 import { fetchCluster } from '../clusters/fetch-cluster.ts';
-import { runOperation, type ClusterOptions } from '../context.ts';
+import { runOperation, toAddress, type ClusterOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { warnOfLastSpare } from '../proxies/list-proxies.ts';
 import {
@@ -72,9 +72,18 @@ export async function planDrain(
     ],
     warnings: warnOfStaleReplicas(masters, 'The drain fails unless one catches up.'),
     run: async (admin) => {
-      await drainProxy({ ...admin, address, waitMs: remainingMs, onMove });
-      const message = `Proxy ${address} is drained. To undo this, run "undermoon proxy undrain ${address}".`;
-      return { message, details: { drained: address } };
+      const undo = `To undo this, run "undermoon proxy undrain ${address}".`;
+      try {
+        await drainProxy({ ...admin, address, waitMs: remainingMs, onMove });
+        return { message: `Proxy ${address} is drained. ${undo}`, details: { drained: address } };
+      } catch (error) {
+        const store = await runOperation(admin, [], (each) => each.broker.topology()).catch(
+          () => null,
+        );
+        if (!store?.proxies.get(toAddress(address))?.isDrained) throw error;
+        const message = `The drain of proxy ${address} has started, but do not stop its host yet. ${undo}`;
+        return { message, warnings: [getErrorMessage(error)], isPartial: true };
+      }
     },
   };
 }
@@ -93,11 +102,12 @@ export async function planUndrain(
     ],
     run: async (admin) => {
       await undrainProxy({ ...admin, address });
+      // The proxy is undrained even if its masters cannot return now, and coordinators try again.
       const areBack =
         cluster !== null &&
         (await runOperation(admin, [], (context) =>
           tryReturnMasters(context.broker, { ...admin, cluster }, address),
-        ));
+        ).catch(() => false));
       const message = `Proxy ${address} may have masters again${areBack ? ', and its masters are back' : ''}.`;
       return { message, details: { undrained: address } };
     },
@@ -122,13 +132,7 @@ async function tryReturnMasters(
     isDisplaced === true && peers[0]?.proxyAddress === address;
   const nodes = await fetchNodes();
   if (!areReplicasInSync(nodes) || !nodes.some(isAway)) return false;
-  await balanceMasters({ ...options, skipDamped: true }).catch((error: unknown) => {
-    // The proxy is undrained either way, and coordinators try again.
-    const isSkipped = ['DATA_LOSS_RISK', 'VERSIONS_DIFFER', 'REFUSED'].includes(
-      getErrorCode(error) ?? '',
-    );
-    if (!isSkipped) throw error;
-  });
+  await balanceMasters({ ...options, skipDamped: true });
   return !(await fetchNodes()).some(isAway);
 }
 
