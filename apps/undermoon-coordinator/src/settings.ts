@@ -90,7 +90,7 @@ export const COORDINATOR_PROGRAM: ProgramWithRules<typeof COORDINATOR_SETTINGS> 
     tls_ca_file: 'CA certificates (PEM). Enables TLS.',
   },
   describeNextStep:
-    () => `This coordinator does nothing until it reaches a broker at ${COORDINATOR_OPTIONS.brokers.default.join(',')}. Next, do one of these:
+    () => `This coordinator configures proxies and fails them over. For that, it needs a broker at ${COORDINATOR_OPTIONS.brokers.default.join(',')}. Next, do one of these:
 
   Start a broker there:
     undermoon-broker

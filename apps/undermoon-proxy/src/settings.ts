@@ -335,7 +335,7 @@ export const PROXY_PROGRAM: ProgramWithRules<typeof PROXY_SETTINGS> = {
   },
   describeNextStep: (
     address,
-  ) => `This proxy serves nothing until a coordinator sends it metadata. Next, do one of these:
+  ) => `This proxy has no Redis server yet, so clients cannot read or write keys. Next, do one of these:
 
   Put it in front of an existing Redis server or cluster:
     undermoon-proxy 127.0.0.1:6379 --console

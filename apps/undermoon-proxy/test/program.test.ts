@@ -108,7 +108,7 @@ describe('undermoon-proxy', () => {
     program.kill('SIGTERM');
     const { code, stdout, stderr } = await program.ended;
     expect(code).toBe(0);
-    expect(stdout).toContain('serves nothing until a coordinator sends it metadata');
+    expect(stdout).toContain('has no Redis server yet');
     const levels = stderr
       .trim()
       .split('\n')

@@ -36,7 +36,7 @@ it('previews and creates a cluster, and refuses one that does not fit', async ()
   expect(stdout).toMatch(/^Create cluster demo with 3 shards with 1 replica each on /);
   expect(stdout).toMatch(/Shard 3: create on 10\.0\.0\.\d:700\d, 10\.0\.0\.\d:700\d\n/);
   expect(stdout).toContain(
-    '\nAfterwards, any one host can fail, but none of these pairs: 10.0.0.1 + 10.0.0.2',
+    '\nAfterwards, any one host can fail. A shard goes down if both hosts of a pair fail: 10.0.0.1 + 10.0.0.2',
   );
   expect(await broker.client.clusterNames()).toEqual([]);
   await broker.client.createCluster('demo', { shards: 3 });

@@ -168,7 +168,7 @@ describe('the file', () => {
     'is reported without the password in %s',
     (path) => {
       expect(refusal({ argv: [path] }).message).toMatch(
-        /file not found: (\w+:\/\/)?\(redacted\)@host/,
+        /(file not found:|unexpected argument) (\w+:\/\/)?\(redacted\)@host/,
       );
     },
   );

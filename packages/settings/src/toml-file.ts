@@ -49,15 +49,16 @@ function readWithOptionalExtension(
   }
   // A bare word, such as "start" or "6380", was probably not meant as a file.
   const isWord = argument ? !/\/|\.toml$/.test(path) : /^[^./]*$|:\d+$/.test(path);
+  const example = /^\d+$/.test(path) ? `127.0.0.1:${path}` : `<${argument?.usage}>`;
   const fix = argument
-    ? `For the ${argument.key}, pass <${argument.usage}>`
-    : 'There are no subcommands';
-  const advice = isWord
-    ? `. The argument was read as a configuration file. ${fix}; see --help`
-    : '';
+    ? `For the ${argument.key} Redis server, pass ${example}. To set the port for clients, use --address`
+    : 'Settings are passed as flags, and there are no subcommands';
   // It may be a mistyped URL with a password.
   const shown = path.includes(':') ? redactUrl(path) : path;
-  throw new SettingsError({ code: 'FILE_NOT_FOUND', text: `file not found: ${shown}${advice}` });
+  const text = isWord
+    ? `unexpected argument ${shown}: no configuration file has this name. ${fix}; see --help`
+    : `file not found: ${shown}`;
+  throw new SettingsError({ code: 'FILE_NOT_FOUND', text });
 }
 
 function describeReadError(code: string, error: unknown): string {

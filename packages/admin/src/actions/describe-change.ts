@@ -104,7 +104,7 @@ function describeFaultTolerance(tolerance: FaultTolerance): string[] {
       : `Afterwards, any ${count === 1 ? 'one host' : `${count} hosts`} can fail` +
         (pairs.length === 0
           ? ''
-          : `, but none of these pairs: ${nameSome(pairs, NAMES_SHOWN_MAX)}`),
+          : `. A shard goes down if both hosts of a pair fail: ${nameSome(pairs, NAMES_SHOWN_MAX)}`),
   ];
   if (zones.length === 0 || count === 0) return lines;
   const fatal = listFatal(zones);

@@ -212,8 +212,11 @@ function parseName(given: string): string {
   const names = USER_SETTINGS.map((each) => each.name);
   const hint =
     suggestion(given, [...names, ...REDIS_SETTING_NAMES], '"') ||
-    `: expected ${names.join(', ')}, or a Redis parameter that a cluster can store (persistence mode, replication, networking and credentials belong in redis.conf)`;
-  throw new AdminError('INVALID_ARGUMENT', `unknown setting ${JSON.stringify(given)}${hint}`);
+    '. Redis parameters for the AOF, replication, networking and passwords belong in redis.conf on each server. "undermoon cluster config get" lists the settings of undermoon';
+  throw new AdminError(
+    'INVALID_ARGUMENT',
+    `a cluster has no setting ${JSON.stringify(given)}${hint}`,
+  );
 }
 
 function parseSettings(settings: SettingsOptions['settings']): Map<string, string | null> {

@@ -124,6 +124,12 @@ it.each<[string | undefined, string[], string]>([
   expect(summary === SAFE ? found : found?.slice(0, summary.length)).toBe(summary);
 });
 
+it('does not present the single broker of "undermoon up" as a fault', () => {
+  const snapshot = install({ broker2: { host: '10.0.0.1' }, broker3: { host: '10.0.0.1' } });
+  expect(findMargin(snapshot)?.risk).toBe('losing host-1 would leave no broker');
+  expect(findMargin({ ...snapshot, installation: 'up' })?.risk).toMatch(/^this development setup/);
+});
+
 it('says that a node with both pods of a shard cannot fail', () => {
   const snapshot = install({ proxy1: { host: 'node' }, proxy2: { host: 'node' } });
   expect(findMargin(snapshot)?.risk).toMatch(/^losing node would leave .*a shard without/);

@@ -12,7 +12,7 @@ import { findHostName, listBrokenLinks } from './links.ts';
 import { sum } from '../collect/rates.ts';
 import { getShape, listServers, listShards, type Shard } from './shards.ts';
 import { nameShards } from '../describe/shard-texts.ts';
-import { describeSharedMachine, mergeSharedHosts } from './shared-machines.ts';
+import { describeSharedMachine, isSimulated, mergeSharedHosts } from './shared-machines.ts';
 import type { Snapshot } from '../snapshot.ts';
 import { findUnusableSpares, listIrreplaceable, listFreeServers } from './spares.ts';
 import { listUnwitnessedShards } from './witnesses.ts';
@@ -87,11 +87,8 @@ export function findMargin(observed: Snapshot): Margin | null {
   );
   const bare = snapshot.clusters.filter((name) => getShape(snapshot, name).replicas === 0);
   const replicated = shards.filter(({ cluster }) => !bare.includes(cluster));
-  const { risks, notes } = describeWeaknesses([
-    ...control,
-    assessReplicas(snapshot, replicated),
-    ...spares,
-  ]);
+  const copiesAndSpares = [assessReplicas(snapshot, replicated), ...spares];
+  const { risks, notes } = describeWeaknesses([...control, ...copiesAndSpares], snapshot);
   const caches = bare.filter((name) => listUnwitnessedShards(snapshot, name)?.length === 0);
   const describe = (name: ClusterName): string => describeBareCluster(snapshot, name);
   const exposed = bare.filter((name) => !caches.includes(name));
@@ -140,11 +137,14 @@ export function describeBareCluster(snapshot: Snapshot, cluster: ClusterName): s
 
 function describeWeaknesses(
   components: readonly ComponentMargin[],
+  snapshot: Snapshot,
 ): Record<'risks' | 'notes', string[]> {
   const weak = components
     .filter(({ isRedundant }) => !isRedundant)
     .map(({ kind, criticalHosts }) => ({ kind, hosts: nameAlternatives(criticalHosts) }));
   const risks = [...groupBy(weak, ({ hosts }) => hosts)].flatMap(([hosts, group]) => {
+    if (hosts !== '' && isSimulated(snapshot) && group.some(({ kind }) => kind === 'broker'))
+      return 'this development setup is not meant to survive the loss of its machine';
     const effects = group.flatMap(({ kind }) => (kind === 'spare' ? [] : CONSEQUENCES[kind]));
     const cause = hosts === '' ? 'the installation has' : `losing ${hosts} would leave`;
     return effects.length === 0 ? [] : `${cause} ${new Intl.ListFormat('en').format(effects)}`;

@@ -50,6 +50,7 @@ export function describeSharedMachine(snapshot: Snapshot): string[] {
   });
 }
 
-function isSimulated(snapshot: Snapshot): boolean {
+/** Checks whether all hosts are on one machine on purpose. */
+export function isSimulated(snapshot: Snapshot): boolean {
   return getInstructions(snapshot).kind === 'up' || isDevelopmentSetup(snapshot);
 }
