@@ -6,11 +6,10 @@ const RETRY_INTERVAL_MS = 500;
 /** Proxies keep working without a broker, so a broker restart should not fail a long operation. */
 const OUTAGE_MS_MAX = 60_000;
 
-/** Retries a request for up to a minute while the broker is unreachable. Calls `onDown` once. */
+/** Retries a request for up to a minute while the broker is unreachable. Reports the outage once. */
 export async function retryWhileBrokerIsDown<T>(
+  { signal, emit }: { signal: AbortSignal; emit: (event: { type: 'broker-unreachable' }) => void },
   request: () => Promise<T>,
-  onDown: () => void,
-  signal: AbortSignal,
 ): Promise<T> {
   const startedAt = performance.now();
   for (let attempt = 0; ; attempt++) {
@@ -22,7 +21,7 @@ export async function retryWhileBrokerIsDown<T>(
         error instanceof BrokerClientError &&
         (error.code === 'BROKER_UNREACHABLE' || error.code === 'BROKER_TIMEOUT');
       if (!isDown || performance.now() - startedAt > OUTAGE_MS_MAX) throw error;
-      if (attempt === 0) onDown();
+      if (attempt === 0) emit({ type: 'broker-unreachable' });
       await sleep(RETRY_INTERVAL_MS, signal);
     }
   }

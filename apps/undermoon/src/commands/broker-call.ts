@@ -4,7 +4,7 @@ import { parseClusterName, type ClusterName } from '@undermoon/cluster-meta';
 
 import { formatExamples, usage, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
-import { explainBrokerErrors } from './broker-errors.ts';
+import { explainBrokerError } from './broker-errors.ts';
 import { resolveBrokerTarget, withBroker } from './broker-target.ts';
 import { fillInCluster } from './only-cluster.ts';
 
@@ -23,21 +23,22 @@ export async function runWithBroker(
   run: (call: Call) => Promise<number | void>,
 ): Promise<number> {
   const target = resolveBrokerTarget(invocation);
-  const exitCode = await explainBrokerErrors(target, () =>
-    withBroker(target, async (broker) => {
-      const admin = { broker, ...target.access };
-      const filled = await fillInCluster(invocation, broker);
-      try {
-        return await run({ broker, brokerUrl: target.url, admin, invocation: filled });
-      } catch (error) {
-        const isUnknown = error instanceof BrokerClientError && error.code === 'CLUSTER_NOT_FOUND';
-        if (!isUnknown || filled.command.args[0] !== '[cluster]') throw error;
-        // In "cluster scale 4", the argument was not meant as a name.
-        const text = `cluster ${readClusterName(filled)} not found. Run "undermoon cluster list" to see all clusters`;
-        throw new CommandError('FAILED', text + formatExamples(filled.command), { cause: error });
-      }
-    }),
-  );
+  const exitCode = await withBroker(target, async (broker) => {
+    const admin = { broker, ...target.access };
+    const filled = await fillInCluster(invocation, broker);
+    try {
+      return await run({ broker, brokerUrl: target.url, admin, invocation: filled });
+    } catch (error) {
+      const isUnknown = error instanceof BrokerClientError && error.code === 'CLUSTER_NOT_FOUND';
+      if (!isUnknown || filled.command.args[0] !== '[cluster]') throw error;
+      // In "cluster scale 4", the argument was not meant as a name.
+      const text = `cluster ${readClusterName(filled)} not found. Run "undermoon cluster list" to see all clusters`;
+      throw new CommandError('FAILED', text + formatExamples(filled.command), { cause: error });
+    }
+  }).catch((error: unknown) => {
+    if (!(error instanceof BrokerClientError)) throw error;
+    throw new CommandError('FAILED', explainBrokerError(target, error), { cause: error });
+  });
   return exitCode ?? 0;
 }
 

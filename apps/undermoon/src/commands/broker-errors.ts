@@ -1,6 +1,5 @@
-import { BrokerClientError } from '@undermoon/broker-api/client';
+import type { BrokerClientError } from '@undermoon/broker-api/client';
 
-import { CommandError } from '../errors.ts';
 import { findMachineAdvice } from '../machine/defaults.ts';
 import type { BrokerTarget } from './broker-target.ts';
 
@@ -38,19 +37,6 @@ const EXPLANATIONS: Readonly<Partial<Record<BrokerClientError['code'], string>>>
 const START_BROKER =
   'Check that it is running, pass another URL with --broker, or start a local cluster with "undermoon up"';
 const NO_TOKEN = 'a token is required. Set UNDERMOON_BROKER_TOKEN, or pass --broker-token-file';
-
-/** Runs a command and converts broker errors, including connection failures, to `CommandError`s. */
-export async function explainBrokerErrors<T>(
-  target: BrokerTarget,
-  run: () => Promise<T>,
-): Promise<T> {
-  try {
-    return await run();
-  } catch (error) {
-    if (!(error instanceof BrokerClientError)) throw error;
-    throw new CommandError('FAILED', explainBrokerError(target, error), { cause: error });
-  }
-}
 
 /** Describes a failed broker request and what to do about it. */
 export function explainBrokerError(target: BrokerTarget, error: BrokerClientError): string {

@@ -10,7 +10,7 @@ import {
   followMigrations,
   type ScalingContext,
 } from '../migrations/follow-migrations.ts';
-import { ClusterMonitor } from '../monitor/cluster-monitor.ts';
+import { withMonitor } from '../monitor/cluster-monitor.ts';
 import { findBlocker, MAINTENANCE_EXEMPTIONS } from '../status/judge/health.ts';
 import { isUnused, type Snapshot } from '../status/snapshot.ts';
 
@@ -37,18 +37,16 @@ export function requireShape({ name, shape }: ClusterInfo): ShapeStatus {
  * @returns The number of slot migrations that finished meanwhile.
  * @throws AdminError MIGRATION_PAUSED, MIGRATION_CANCELLED, TIMEOUT or INTERRUPTED
  */
-export async function followShape(
+export function followShape(
   context: ScalingContext,
   target: { readonly shards: number; readonly replicas: number },
 ): Promise<number> {
-  const { broker, cluster, access, signal, emit } = context;
-  const query = <T>(request: () => Promise<T>): Promise<T> =>
-    retryWhileBrokerIsDown(request, () => emit({ type: 'broker-unreachable' }), signal);
-  const monitor = new ClusterMonitor(broker, access);
+  const { broker, cluster, signal, emit } = context;
+  const query = <T>(request: () => Promise<T>) => retryWhileBrokerIsDown(context, request);
   let previous: ShapeStatus | null = null;
   let migrationCount = 0;
   let deadline = Infinity;
-  try {
+  return withMonitor(context, async (monitor) => {
     for (; ; await sleep(POLL_INTERVAL_MS, signal)) {
       const status = requireShape(await query(() => broker.clusterInfo(cluster)));
       const { phase, desiredShards, desiredReplicas } = status;
@@ -78,9 +76,7 @@ export async function followShape(
       const message = `cluster ${cluster} ${state}: ${problem}. Run "undermoon status"`;
       throw new AdminError('TIMEOUT', message);
     }
-  } finally {
-    monitor.close();
-  }
+  });
 }
 
 /** Says why a cluster does not have a shape yet, or returns `null`. */

@@ -6,7 +6,13 @@ import type {
 } from '@undermoon/broker-api/client';
 import { REBALANCE_LIMITS } from '@undermoon/broker-api/internal';
 
-import { runAbortable, toAddress, toClusterName, type ClusterOptions } from '../context.ts';
+import {
+  invalidArgument,
+  runAbortable,
+  toAddress,
+  toClusterName,
+  type ClusterOptions,
+} from '../context.ts';
 import { AdminError } from '../errors.ts';
 import {
   followCleanup,
@@ -138,17 +144,13 @@ async function checkVacated(
 export function planRebalance(options: RebalancePlanOptions): Promise<RebalancePlan> {
   return runScaling(options, ['by', 'thresholdPercent', 'sampleSeconds'], async (context) => {
     const { by, thresholdPercent, sampleSeconds } = options;
-    if (by !== 'memory' && by !== 'traffic') {
-      throw new AdminError('INVALID_ARGUMENT', 'by: expected "memory" or "traffic"');
-    }
+    if (by !== 'memory' && by !== 'traffic')
+      throw invalidArgument('by', '"memory" or "traffic"', by);
     for (const name of ['thresholdPercent', 'sampleSeconds'] as const) {
       const { min, max } = REBALANCE_LIMITS[name];
       const value = options[name] ?? min;
       if (Number.isInteger(value) && value >= min && value <= max) continue;
-      throw new AdminError(
-        'INVALID_ARGUMENT',
-        `${name}: expected an integer from ${min} to ${max}`,
-      );
+      throw invalidArgument(name, `an integer from ${min} to ${max}`, value);
     }
     return context.broker.planRebalance(context.cluster, { by, thresholdPercent, sampleSeconds });
   });

@@ -138,10 +138,7 @@ export async function checkMemoryLimit(
 ): Promise<string[]> {
   const { from, to } = changes.find(({ name }) => name === 'maxmemory') ?? {};
   const limit = parseMemorySize(to ?? '0');
-  if (limit === null) {
-    const message = `maxmemory: expected a size such as 512mb, got ${JSON.stringify(to)}`;
-    throw new AdminError('INVALID_ARGUMENT', message);
-  }
+  if (limit === null) throw invalidArgument('maxmemory', 'a size such as 512mb', to);
   // 0 means no limit.
   if (limit === 0) return [];
   const { snapshot } = await withMonitor(context, (monitor) => monitor.next({ skipProbes: true }));

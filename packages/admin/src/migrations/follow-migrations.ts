@@ -86,8 +86,7 @@ export function getMigrations(options: ClusterOptions): Promise<MigrationList> {
  */
 export async function followMigrations(context: ScalingContext): Promise<number> {
   const { broker, cluster, signal, emit } = context;
-  const query = <T>(request: () => Promise<T>): Promise<T> =>
-    retryWhileBrokerIsDown(request, () => emit({ type: 'broker-unreachable' }), signal);
+  const query = <T>(request: () => Promise<T>) => retryWhileBrokerIsDown(context, request);
   const reader = new ProgressReader(context);
   let previous: readonly MigrationStatus[] = [];
   let cancelledSlots = 0;
@@ -130,8 +129,7 @@ export async function followMigrations(context: ScalingContext): Promise<number>
  */
 export async function followCleanup(context: ScalingContext): Promise<void> {
   const { broker, cluster, signal, emit } = context;
-  const onDown = (): void => emit({ type: 'broker-unreachable' });
-  const meta = await retryWhileBrokerIsDown(() => broker.cluster(cluster), onDown, signal);
+  const meta = await retryWhileBrokerIsDown(context, () => broker.cluster(cluster));
   const proxies = [...new Set(meta?.nodes.map(({ proxyAddress }) => proxyAddress))];
   const reader = new ProgressReader(context);
   let previous: unknown = [];
