@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { metaStoreToJson, type TimelineEvent } from '@undermoon/broker-api';
 import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
+import { silentLogger, type Logger } from '@undermoon/runtime';
 import { startKubernetesStub } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import { emptyStore } from '../src/core/state/model.ts';
@@ -44,15 +45,20 @@ async function syncShards(
 }
 
 /** Starts a broker with one cluster whose replicas are all in sync. */
-async function startSyncedCluster(size: {
-  proxies: number;
-  nodes: number;
-}): Promise<RunningBroker> {
-  const running = await startBroker();
+async function startSyncedCluster(
+  size: { proxies: number; nodes: number },
+  logger = silentLogger,
+): Promise<RunningBroker> {
+  const running = await startBroker({ logger });
   await addProxies(running.client, size.proxies);
   await running.client.createCluster(DEMO, { nodeNumber: size.nodes });
   await syncShards(running, 'mark-in-sync');
   return running;
+}
+
+function recordWarnings(): { logger: Logger; warnings: string[] } {
+  const warnings: string[] = [];
+  return { logger: { ...silentLogger, warn: (_, message) => warnings.push(message) }, warnings };
 }
 
 function getShards({ broker }: RunningBroker) {
@@ -64,7 +70,8 @@ async function scrape({ broker }: RunningBroker): Promise<string> {
 }
 
 test('records a blocked failover once, and then its end', async () => {
-  const running = await startBroker({ failureQuorum: 1, metricsAddress: '127.0.0.1:0' });
+  const { logger, warnings } = recordWarnings();
+  const running = await startBroker({ failureQuorum: 1, metricsAddress: '127.0.0.1:0', logger });
   const { client } = running;
   const coordinator = connect(running, { reporterId: () => 'c1' });
   await addProxies(client, 2);
@@ -99,6 +106,12 @@ test('records a blocked failover once, and then its end', async () => {
       reason: 'REPLICA_OUT_OF_SYNC',
       message: expect.stringContaining('REPLICA_OUT_OF_SYNC') as string,
     },
+  ]);
+  expect(warnings).toEqual([
+    'replica out of sync',
+    'replica out of sync',
+    'proxy down',
+    'failover blocked',
   ]);
   expect((await scrape(running)).split('\n')).toEqual(
     expect.arrayContaining([
@@ -145,13 +158,15 @@ test('records no warning for a drain', async () => {
 });
 
 test('records no warning for the restart of a drained proxy', async () => {
-  const running = await startSyncedCluster({ proxies: 2, nodes: 4 });
+  const { logger, warnings } = recordWarnings();
+  const running = await startSyncedCluster({ proxies: 2, nodes: 4 }, logger);
   await running.client.drainProxy(proxyAt(1));
   await syncShards(running, 'mark-in-sync');
   const next = await follow(running.client);
   await syncShards(running, 'mark-out-of-sync');
   await running.client.reportFailure(proxyAt(1), 'c1');
   expect((await next()).map(({ severity }) => severity)).toEqual(['info', 'info', 'info']);
+  expect(warnings).toEqual([]);
 });
 
 test('records no warning for the replicas of shards that receive their first slots', async () => {

@@ -237,7 +237,7 @@ export class StoreRunner {
         pending.reject(lost);
         continue;
       }
-      this.#log(step.events);
+      this.#log(step.events, recorded);
       pending.resolve(step);
     }
   }
@@ -364,11 +364,20 @@ export class StoreRunner {
     this.#options.onMutation?.({ command, origin, ...result });
   }
 
-  #log(events: readonly StoreEvent[]): void {
+  /** The timeline decides whether a change is a fault, or a step of planned work such as a drain. */
+  #log(events: readonly StoreEvent[], recorded: readonly TimelineEvent[]): void {
+    const isFault = recorded.some(({ severity }) => severity !== 'info');
     for (const { kind, ...fields } of events) {
-      const level = WARNINGS.has(kind) ? 'warn' : 'info';
+      const level = isFault && WARNINGS.has(kind) ? 'warn' : 'info';
       this.#options.logger[level]({ event: kind, ...fields }, kind.replaceAll('-', ' '));
     }
+    // A failure report has no store event.
+    for (const { kind: event, severity, proxy: address } of recorded)
+      if (event === 'proxy-down')
+        this.#options.logger[severity === 'info' ? 'info' : 'warn'](
+          { event, address },
+          'proxy down',
+        );
   }
 }
 

@@ -3,14 +3,16 @@ import type { CoordinatorNotice } from '../core/notice.ts';
 
 type Line = readonly [level: keyof Logger, message: string];
 
+// The broker warns of a proxy that is down and of a replica that is behind, because only it can tell a failure from
+// planned work, such as the restart of a drained proxy.
 const LINES: Readonly<Record<CoordinatorNotice['kind'], Line>> = {
-  'failure-reported': ['warn', 'proxy or its Redis server is down; reported to the broker'],
+  'failure-reported': ['info', 'proxy or its Redis server is down; reported to the broker'],
   'report-failed': ['warn', 'failed to send failure report to the broker'],
   'probe-rejected': ['error', 'proxy rejects heartbeats; check control_password and TLS'],
   'server-unavailable': ['warn', 'Redis server is unavailable'],
   'server-recovered': ['info', 'Redis server is available again'],
-  'replica-lagging': ['warn', 'replica is lagging; its master can still be failed over'],
-  'replica-out-of-sync': ['warn', 'replica is out of sync and cannot be promoted'],
+  'replica-lagging': ['info', 'replica is lagging; its master can still be failed over'],
+  'replica-out-of-sync': ['info', 'replica is out of sync and cannot be promoted'],
   'replica-in-sync': ['info', 'replica is in sync'],
   'relay-failed': ['warn', 'failed to relay replica status to the broker; retrying'],
   'user-relay-failed': ['warn', 'failed to relay an ACL user change to the broker; retrying'],
@@ -64,10 +66,16 @@ const HINTS: Readonly<Partial<Record<string, string>>> = {
     'the TLS handshake failed; check the expiry and host names of the certificates, tls_ca_file and tls_mode',
 };
 
+/** The causes of a notice that a restart explains. If they last, the proxy or the broker warns. */
+const RESTART_CAUSE =
+  /^(?:PROXY_(?:UNREACHABLE|CONNECTION_LOST|RESTARTED)|down|unresponsive|data-loss)$/;
+
 /** Writes one line for a notice. */
 export function logNotice(logger: Logger, notice: CoordinatorNotice): void {
   const { kind, ...fields } = notice;
   const [level, message] = LINES[kind];
-  const hint = 'code' in notice ? HINTS[notice.code ?? ''] : undefined;
-  logger[level]({ event: kind, ...fields, ...(hint !== undefined && { hint }) }, message);
+  const cause = 'code' in notice ? notice.code : 'problem' in notice ? notice.problem : null;
+  const hint = HINTS[cause ?? ''];
+  const line = { event: kind, ...fields, ...(hint !== undefined && { hint }) };
+  logger[RESTART_CAUSE.test(cause ?? '') ? 'info' : level](line, message);
 }
