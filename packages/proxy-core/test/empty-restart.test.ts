@@ -14,6 +14,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import type { Durability } from '@undermoon/cluster-meta';
 import {
+  jumpingClock,
   RawClient,
   type RedisServer,
   type RedisServerOptions,
@@ -21,6 +22,7 @@ import {
 } from '@undermoon/testkit';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { ProxyServer } from '../src/index.ts';
+import { OUTAGE_GRACE_MS } from '../src/stats/lasting-warning.ts';
 import { RecordingLogger } from './control/control-fixture.ts';
 import { ManagedShard, POLL, type Side } from './lease/managed-shard.ts';
 import { applyMetadata, type Pair } from './replicated.ts';
@@ -30,7 +32,9 @@ const KEYS = 100;
 const CONTROL_SECRET = 'for the control plane';
 const SECRET = 'of-the-operator';
 const logger = new RecordingLogger();
+const clock = jumpingClock();
 const { startProxy } = useReplicated({
+  clock,
   replicationCheckIntervalMs: 100,
   failureTimeoutMs: 250,
   logger,
@@ -205,7 +209,13 @@ describe('a restarted master', () => {
       await write(pair);
       pair.replicaProxy.destroy();
       await pair.shard.waitFor('out-of-sync');
+      const from = logger.lines.length;
       await pair.master.restart();
+      await expect.poll(() => isLost(pair), POLL).toBe(true);
+      clock.jumpMs += OUTAGE_GRACE_MS;
+      await expect
+        .poll(() => logger.listWarnings(from), POLL)
+        .toContain('master restarted and cannot be compared with its replica; refusing traffic');
       await startProxy({ address: pair.replicaProxy.address });
       await pair.shard.waitFor('in-sync');
       const { runId } = (await pair.shard.fetchStatus(pair.shard.replica))!;
@@ -263,8 +273,12 @@ describe('a restarted master', () => {
       await using client = await direct(pair.master);
       expect(await query(client, 'SAVE')).toBe('OK');
       await write(pair, 2);
+      const from = logger.lines.length;
       await pair.master.restart();
       await expect.poll(() => isLost(pair), POLL).toBe(true);
+      expect(logger.listWarnings(from)).toContain(
+        'master restarted; refusing traffic until its replica has taken over',
+      );
       await using replicaClient = await direct(pair.replica);
       expect(await query(replicaClient, 'GET key:1')).toBe('2');
     },

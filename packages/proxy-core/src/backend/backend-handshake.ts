@@ -116,6 +116,11 @@ export class BackendHandshake {
     return this.#pendingReplies === 0;
   }
 
+  /** True if it failed only because no process is trusted yet. The server's guard warns if that is a fault. */
+  get isPremature(): boolean {
+    return this.#expectedRunId === null && this.failureReason === UNEXPECTED_RUN;
+  }
+
   /** Consumes handshake replies. Returns `false` if the handshake failed or the server violated the protocol. */
   accept(bytes: Buffer): boolean {
     try {
@@ -335,6 +340,7 @@ export class HandshakeRunner {
     if (handshake === null) return false;
     if (!handshake.accept(bytes)) {
       this.failureReason = handshake.failureReason;
+      if (handshake instanceof BackendHandshake && handshake.isPremature) return false;
       // Log only the first failure: a busy proxy retries thousands of times.
       if (!this.#hasLoggedFailure) logHandshakeFailure(this.#options, handshake.failureReason);
       this.#hasLoggedFailure = true;

@@ -93,23 +93,34 @@ export function executeControl(
 
 /** A logger that records its lines so that tests can wait for them. */
 export class RecordingLogger implements Logger {
-  readonly lines: { readonly fields: LogFields; readonly message: string }[] = [];
+  readonly lines: {
+    readonly level: keyof Logger;
+    readonly fields: LogFields;
+    readonly message: string;
+  }[] = [];
   #wake: () => void = () => undefined;
 
   debug(fields: LogFields, message: string): void {
-    this.#add(fields, message);
+    this.#add('debug', fields, message);
   }
 
   info(fields: LogFields, message: string): void {
-    this.#add(fields, message);
+    this.#add('info', fields, message);
   }
 
   warn(fields: LogFields, message: string): void {
-    this.#add(fields, message);
+    this.#add('warn', fields, message);
   }
 
   error(fields: LogFields, message: string): void {
-    this.#add(fields, message);
+    this.#add('error', fields, message);
+  }
+
+  /** Returns the messages that were logged as warnings, starting at this line. */
+  listWarnings(from = 0): string[] {
+    return this.lines
+      .slice(from)
+      .flatMap(({ level, message }) => (level === 'warn' ? message : []));
   }
 
   /** Resolves once `isDone` returns true. It is checked after each log line. */
@@ -121,8 +132,8 @@ export class RecordingLogger implements Logger {
     }
   }
 
-  #add(fields: LogFields, message: string): void {
-    this.lines.push({ fields, message });
+  #add(level: keyof Logger, fields: LogFields, message: string): void {
+    this.lines.push({ level, fields, message });
     this.#wake();
   }
 }

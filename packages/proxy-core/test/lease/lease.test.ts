@@ -1,6 +1,7 @@
-import { RawClient, startRedis } from '@undermoon/testkit';
+import { jumpingClock, RawClient, startRedis } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import type { ProxyServer } from '../../src/index.ts';
+import { OUTAGE_GRACE_MS } from '../../src/stats/lasting-warning.ts';
 import { RecordingLogger } from '../control/control-fixture.ts';
 import { query, useReplicated } from '../use-replicated.ts';
 import { ManagedShard, POLL, type Side } from './managed-shard.ts';
@@ -19,7 +20,8 @@ async function watchHeartbeat(client: RawClient): Promise<{ reply: Promise<strin
 
 test('a master that loses its replica stops, and serves solo only once the broker knows', async () => {
   const logger = new RecordingLogger();
-  const [proxy, partner] = [await startProxy({ logger }), await startProxy()];
+  const clock = jumpingClock();
+  const [proxy, partner] = [await startProxy({ logger, clock }), await startProxy()];
   const shard = await ManagedShard.start(toSide(proxy, 0), toSide(partner, 1));
   await using client = await RawClient.connect(proxy.address);
   expect(await query(client, 'INFO')).toContain('mode=lease,sync=in-sync');
@@ -34,6 +36,8 @@ test('a master that loses its replica stops, and serves solo only once the broke
   await expect.poll(() => query(client, 'GET key'), POLL).toMatch(/^CLUSTERDOWN/);
   expect(await query(client, 'CLUSTER INFO')).toContain('cluster_state:fail');
   expect((await shard.fetchHeartbeat(shard.master))?.requests).toMatchObject([{ inSync: [] }]);
+  clock.jumpMs += OUTAGE_GRACE_MS;
+  await expect.poll(() => logger.listWarnings(from).join(), POLL).toContain('lease expired');
 
   shard.resume();
   await shard.waitFor('out-of-sync');
@@ -44,6 +48,8 @@ test('a master that loses its replica stops, and serves solo only once the broke
   await shard.waitFor('in-sync');
   const messages = logger.lines.slice(from).map(({ message }) => message.split(';')[0]);
   expect(messages.filter((message) => /lease|sync/.test(message ?? ''))).toEqual([
+    // Once when it expires, and again as a warning.
+    'lease expired',
     'lease expired',
     'replica is out of sync',
     'replica is in sync',

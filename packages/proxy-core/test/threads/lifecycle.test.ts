@@ -38,6 +38,7 @@ test.each([2, 3])(
     const logger = new RecordingLogger();
     const fixture = await startFixture([ALL_SLOTS], { threads, logger });
     expect(logger.lines).toContainEqual({
+      level: 'info',
       message: 'proxy listening',
       fields: {
         address: fixture.proxy.address,
@@ -279,6 +280,7 @@ test('falls back to one event loop when a worker fails to start, and reports a l
     startThreads(options, transports, events, new URL(file, import.meta.url));
   expect((await start('./broken-worker.mjs')).threads).toEqual([]);
   expect(logger.lines).toContainEqual({
+    level: 'warn',
     message: 'event loop thread failed to start',
     fields: { reason: 'broken on purpose' },
   });

@@ -1,17 +1,23 @@
 import { getReplicaState, type ServingMode } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
+import { LastingWarning, OUTAGE_GRACE_MS, type LogOptions } from '../../stats/lasting-warning.ts';
 import { getServingMode, type ShardState } from './shard-state.ts';
 
-/** Logs each transition of a shard that an operator needs to know about, once. */
+/**
+ * Logs each transition of a shard that an operator needs to know about, once. The state of a replica is only
+ * information here. The broker warns of it, because it can tell a failure from planned work.
+ */
 export class ShardLog {
   readonly #logger: Logger;
+  readonly #expiry: LastingWarning;
   /** The serving mode after the last step, or `null` before the first. */
   #mode: ServingMode | null = null;
   /** True if the last change of mode was the expiry of a lease, so that its return is logged too. */
   #isExpired = false;
 
-  constructor(logger: Logger) {
-    this.#logger = logger;
+  constructor(options: LogOptions) {
+    this.#logger = options.logger;
+    this.#expiry = new LastingWarning(options);
   }
 
   /** Compares the states before and after one step of the state machine in shard.ts, which ran at `at`. */
@@ -44,25 +50,25 @@ export class ShardLog {
       if (is === was) continue;
       if (is === 'in-sync') logger.info({ node, replica }, 'replica is in sync');
       else if (is === 'lagging')
-        logger.warn({ node, replica }, 'replica is lagging; serving under a lease from the broker');
+        logger.info({ node, replica }, 'replica is lagging; serving under a lease from the broker');
       else if (is === 'out-of-sync' && assignment.sync.inSync.length > 0 && was !== 'untracked')
-        logger.warn(
+        logger.info(
           { node, replica },
           'replica is out of sync; serving without it until it has caught up',
         );
     }
-    if (mode === previous) return;
-    this.#mode = mode;
     const fields = { node, replicas };
     // A `solo` master needs no lease. Otherwise it holds one (`lease`), or it is `waiting` and serves no clients.
-    if (mode === 'solo' && replicas.length > 0) {
-      // Every new shard starts like this. Until its master's first report to the broker, it is not tracked.
-      const level = before.assignment.sync.isTracked ? 'warn' : 'info';
-      logger[level](fields, 'replica is out of sync; serving solo until it has caught up');
-    } else if (mode === 'waiting' && previous === 'lease') {
-      const grantor = state.witness === null ? 'replica' : 'witness';
-      logger.warn(fields, `lease expired; clients wait for the ${grantor} or the broker`);
-    } else if (mode === 'lease' && this.#isExpired) logger.info(fields, 'lease restored');
-    this.#isExpired = mode === 'waiting' && previous === 'lease';
+    if (mode !== previous) {
+      if (mode === 'solo' && replicas.length > 0)
+        logger.info(fields, 'replica is out of sync; serving solo until it has caught up');
+      else if (mode === 'lease' && this.#isExpired) logger.info(fields, 'lease restored');
+      this.#mode = mode;
+      this.#isExpired = mode === 'waiting' && previous === 'lease';
+    }
+    if (!this.#isExpired) return this.#expiry.end();
+    const grantor = state.witness === null ? 'replica' : 'witness';
+    const message = `lease expired; clients wait for the ${grantor} or the broker`;
+    this.#expiry.report(grantor, OUTAGE_GRACE_MS, fields, message);
   }
 }

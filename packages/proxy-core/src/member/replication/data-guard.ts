@@ -22,7 +22,8 @@ import {
   resolveOrigin,
 } from './key-origin.ts';
 import { getServerState, type NodeAssignment, type ObservedRole } from './replication.ts';
-import { type GuardedMaster, MasterGuard, type MasterGuardOptions } from './master-guard.ts';
+import type { LogOptions } from '../../stats/lasting-warning.ts';
+import { type GuardedMaster, MasterGuard } from './master-guard.ts';
 import type { Ownership } from './ownership.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
 import { ReplicaLogin, type ReplicaLoginOptions } from './replica-login.ts';
@@ -38,7 +39,7 @@ import {
 import type { ServerSettings } from './server-settings.ts';
 import type { SyncPacer } from './sync-pacer.ts';
 
-export interface DataGuardOptions extends MasterGuardOptions, ReplicaLoginOptions {
+export interface DataGuardOptions extends LogOptions, ReplicaLoginOptions {
   /** Returns the epoch of the newest metadata. */
   readonly getEpoch: () => Epoch;
   /** Classifies a master that was free until `freeUntil` by its slots. */

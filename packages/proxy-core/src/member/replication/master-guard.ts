@@ -11,7 +11,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
-import type { Clock, Logger } from '@undermoon/runtime';
+import { LastingWarning, OUTAGE_GRACE_MS, type LogOptions } from '../../stats/lasting-warning.ts';
 import { getMarkerUser, ReplicaUsers } from './replica-users.ts';
 import {
   chooseComparison,
@@ -35,11 +35,6 @@ import {
 import type { PartnerLinks, ReplicationUser } from './partner-link.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
 import type { ServerRun } from './server-queries.ts';
-
-export interface MasterGuardOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
-}
 
 /** The state of a master, as input to one check. */
 export interface GuardedMaster {
@@ -66,7 +61,8 @@ export interface GuardedMaster {
  * clients.
  */
 export class MasterGuard {
-  readonly #options: MasterGuardOptions;
+  readonly #options: LogOptions;
+  readonly #blocked: LastingWarning;
   /** The monotonic time at which this proxy began to manage the server. */
   readonly #startedAt: number;
   /** The run ID of the trusted process, or `null` if none is known. */
@@ -94,8 +90,9 @@ export class MasterGuard {
     rank: undefined as BackendStatus['comparison'],
   };
 
-  constructor(options: MasterGuardOptions) {
+  constructor(options: LogOptions) {
     this.#options = options;
+    this.#blocked = new LastingWarning(options);
     this.#startedAt = options.clock.monotonicMs();
   }
 
@@ -265,15 +262,17 @@ export class MasterGuard {
     const { nodeAddress: node } = desired;
     const { logger } = this.#options;
     if (verdict.kind === 'serve') {
-      if (this.#verdict !== SERVE) logger.warn({ node }, 'serving restarted master');
+      if (this.#verdict !== SERVE) logger.info({ node }, 'serving restarted master');
       return this.trust(run.id);
     }
     // The disabled user tells a later proxy that this process was rejected, regardless of its uptime by then.
     if (mark === null) await client.request(['ACL', 'SETUSER', name, 'off']);
-    if (verdict !== this.#verdict) {
-      const fields = { node, replicas: listPeerServers(desired), reason: verdict.reason };
-      logger.warn(fields, verdict.kind === 'lost' ? LOST_MESSAGE : UNDECIDED_MESSAGE);
-    }
+    // When a whole shard starts, the replica's proxy may get its metadata a moment later than this one.
+    const graceMs = verdict.kind === 'unknown' ? OUTAGE_GRACE_MS : 0;
+    const fields = { node, replicas: listPeerServers(desired), reason: verdict.reason };
+    const message = verdict.kind === 'lost' ? LOST_MESSAGE : UNDECIDED_MESSAGE;
+    if (this.#verdict === SERVE) this.#blocked.end();
+    this.#blocked.report(verdict.reason, graceMs, fields, message);
     this.#verdict = verdict;
   }
 
