@@ -1,3 +1,4 @@
+import { assertNoWarnings } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
@@ -19,31 +20,36 @@ function withoutPipelines(client: StockClient): StockClient {
   return { ...client, sendPipeline };
 }
 
-it('scales out and in under load without client errors', { timeout: 240_000 }, async () => {
-  const nodes = startNodes(running()).slice(0, 2);
-  const clients = await Promise.all([
-    openIoredis({ nodes, protocol: 2 }),
-    openNodeRedis({ nodes, protocol: 3 }).then(withoutPipelines),
-  ]);
-  const seed = printedSeed('live scaling');
-  const workloads = clients.map(
-    (client, index) => new Workload({ client, seed, label: `scaling-${index}` }),
-  );
-  for (const workload of workloads) workload.start();
-  await running().scale({ shards: 4 }, { timeoutMs: 120_000 });
-  const grown = await untilHealthy(running(), 60_000);
-  expect(servingAddresses(grown)).toHaveLength(4);
-  await running().scale({ shards: 2 }, { timeoutMs: 120_000 });
-  expect(servingAddresses(await untilHealthy(running(), 60_000))).toHaveLength(2);
-  for (const workload of workloads) {
-    await workload.pause();
-    await workload.verify();
-    console.info(workload.summary());
-    expect(workload.violations).toEqual([]);
-    // node-redis disconnects from a node that has lost its slots, which fails the commands in flight.
-    const own = workload.stats.errorTexts.get('Disconnects client') ?? 0;
-    expect(workload.stats.errors - own).toBe(0);
-    expect(workload.stats.replies).toBeGreaterThan(1000);
-  }
-  await Promise.all(clients.map((client) => client.close()));
-});
+it(
+  'scales out and in under load without client errors or warnings',
+  { timeout: 240_000 },
+  async () => {
+    const nodes = startNodes(running()).slice(0, 2);
+    const clients = await Promise.all([
+      openIoredis({ nodes, protocol: 2 }),
+      openNodeRedis({ nodes, protocol: 3 }).then(withoutPipelines),
+    ]);
+    const seed = printedSeed('live scaling');
+    const workloads = clients.map(
+      (client, index) => new Workload({ client, seed, label: `scaling-${index}` }),
+    );
+    for (const workload of workloads) workload.start();
+    await running().scale({ shards: 4 }, { timeoutMs: 120_000 });
+    const grown = await untilHealthy(running(), 60_000);
+    expect(servingAddresses(grown)).toHaveLength(4);
+    await running().scale({ shards: 2 }, { timeoutMs: 120_000 });
+    expect(servingAddresses(await untilHealthy(running(), 60_000))).toHaveLength(2);
+    for (const workload of workloads) {
+      await workload.pause();
+      await workload.verify();
+      console.info(workload.summary());
+      expect(workload.violations).toEqual([]);
+      // node-redis disconnects from a node that has lost its slots, which fails the commands in flight.
+      const own = workload.stats.errorTexts.get('Disconnects client') ?? 0;
+      expect(workload.stats.errors - own).toBe(0);
+      expect(workload.stats.replies).toBeGreaterThan(1000);
+    }
+    await Promise.all(clients.map((client) => client.close()));
+    assertNoWarnings(running().processes);
+  },
+);

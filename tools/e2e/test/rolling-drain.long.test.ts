@@ -1,5 +1,5 @@
 import { drainProxy } from '@undermoon/admin';
-import { CheckedWriter, until } from '@undermoon/testkit';
+import { assertNoWarnings, CheckedWriter, listWarnings, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { untilHealthy } from '../src/cluster-state.ts';
 import { crashHost, getProxy, reviveAll, startIdleCluster } from '../src/test-cluster.ts';
@@ -29,9 +29,11 @@ it('a drain of the last replica in sync waits for the other one', async () => {
   await cluster.brokerClient.undrainProxy(options.address);
 }, 120_000);
 
-it('a host that stops right after waitUntilDrained causes no client error', async () => {
+it('a host that stops right after waitUntilDrained causes no client error or warning', async () => {
   const cluster = running();
   const broker = cluster.brokerClient;
+  await untilHealthy(cluster, WAIT_MS);
+  const earlier = listWarnings(cluster.processes);
   for (let round = 0; round < 10; round++) {
     await untilHealthy(cluster, WAIT_MS);
     const { nodes } = (await broker.cluster(cluster.name))!;
@@ -53,4 +55,5 @@ it('a host that stops right after waitUntilDrained causes no client error', asyn
     await reviveAll([...host.redis, host]);
     await broker.undrainProxy(proxyAddress);
   }
+  assertNoWarnings(cluster.processes, earlier);
 }, 300_000);

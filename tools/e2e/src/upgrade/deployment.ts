@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import {
   freePort,
+  type LoggingProcess,
   type RedisServer,
   type RunningProgram,
   startExecutable,
@@ -87,6 +88,14 @@ export class Deployment {
     return this.hosts.flatMap(({ servers }) => servers);
   }
 
+  /** Every broker, coordinator and proxy that has been started, including those that have exited. */
+  get processes(): LoggingProcess[] {
+    return [...this.#started].map(([name, program]) => ({
+      name,
+      readLog: () => program.stdout + program.stderr,
+    }));
+  }
+
   get #brokerUrl(): string {
     return `http://${this.broker.address}`;
   }
@@ -153,8 +162,8 @@ export class Deployment {
   /** Writes the output of every process to a new directory, and returns its path. */
   saveLogs(): string {
     const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-upgrade-logs-'));
-    for (const [name, { stdout, stderr }] of this.#started)
-      writeFileSync(path.join(directory, `${name}.log`), stdout + stderr);
+    for (const each of this.processes)
+      writeFileSync(path.join(directory, `${each.name}.log`), each.readLog());
     for (const { port, log } of this.servers)
       writeFileSync(path.join(directory, `server-${port}.log`), log);
     return directory;

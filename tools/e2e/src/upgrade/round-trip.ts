@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { requireDefined } from '@undermoon/runtime';
-import { CheckedWriter, until } from '@undermoon/testkit';
+import { assertNoWarnings, CheckedWriter, listWarnings, until } from '@undermoon/testkit';
 import { proxyEpoch, queryText } from '../query-node.ts';
 import { type Deployment, WAIT } from './deployment.ts';
 import {
@@ -17,6 +17,9 @@ import {
 /** A server's role, and the settings that the guide lists as remaining after a rollback, with their aliases. */
 const CHANGED_SETTINGS =
   /^(?:(?:replica|slave)(?:of|-announce-ip|-announce-port)|repl-diskless-sync-delay|client-output-buffer-limit|maxclients)$/;
+
+/** The programs of 0.6.2 cannot log in, so the new ones need this setting, and rightly warn of it. */
+const INSECURE_SETTING = /allow_unauthenticated_control is set/;
 
 /** Upgrades up to a stage and rolls back, with faults after each direction. Throws if any acknowledged write is lost. */
 export async function runRoundTrip(system: Deployment, stage: Stage): Promise<void> {
@@ -53,7 +56,12 @@ export async function runRoundTrip(system: Deployment, stage: Stage): Promise<vo
   // Any server that has taken part in a full sync may have a snapshot from 0.6.
   await writer.waitForWrites(0, WAIT.timeoutMs, 5);
   for (const { address } of system.servers) await queryText(address, 'SAVE');
-  await runDirection('upgrade', () => upgrade(system, stage));
+  await runDirection('upgrade', async () => {
+    await upgrade(system, stage);
+    await waitForCluster(system);
+    const expected = listWarnings(system.processes).filter((line) => INSECURE_SETTING.test(line));
+    assertNoWarnings(system.processes, expected);
+  });
   await prepareRollback(system);
   await runDirection('roll back', () => rollBack(system));
   await writer.verify();
