@@ -1,24 +1,14 @@
 import type { LinkReport } from '@undermoon/cluster-meta';
-import type { Clock, Logger } from '@undermoon/runtime';
 import {
   listProxiesToCheckForClientPorts,
   reviewClientPorts,
 } from '../core/operations/client-port-ops.ts';
-import type { ApplyContext } from '../core/state/command.ts';
 import { collectStatuses } from '../proxies/fetch-status.ts';
-import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import type { LinkSurvey } from '../surveys/link-survey.ts';
 import type { ReporterRegistry } from '../surveys/reporter-registry.ts';
-import type { StoreRunner } from '../store/store-runner.ts';
+import type { LoopOptions } from './job-options.ts';
 
-interface ClientPortOptions {
-  readonly runner: StoreRunner;
-  readonly proxyGateway: ProxyGateway;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly context: () => ApplyContext;
-  /** False for a follower and for a standby broker. */
-  readonly isActive: () => boolean;
+interface ClientPortOptions extends LoopOptions {
   readonly reporters: ReporterRegistry;
   readonly links: LinkSurvey;
 }

@@ -1,26 +1,16 @@
 import type { StoredCluster } from '@undermoon/broker-api';
 import type { ClusterName } from '@undermoon/cluster-meta';
-import type { Clock, Logger } from '@undermoon/runtime';
 import { apply } from '../core/operations/apply.ts';
 import { listStrandedTasks } from '../core/operations/migration-control.ts';
 import { listProxiesToCheckForReconcile } from '../core/operations/reconcile.ts';
-import type { ApplyContext } from '../core/state/command.ts';
 import { isMigrating } from '../core/state/model.ts';
 import { findBackendStatus, type ProxyStatus } from '../core/state/proxy-status.ts';
 import { listShards } from '../core/state/shard.ts';
 import { collectStatuses } from '../proxies/fetch-status.ts';
 import { mapInBatches } from '../proxies/proxy-command.ts';
-import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
-import type { StoreRunner } from '../store/store-runner.ts';
+import type { LoopOptions } from './job-options.ts';
 
-interface ReconcileOptions {
-  readonly runner: StoreRunner;
-  readonly proxyGateway: ProxyGateway;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly context: () => ApplyContext;
-  /** False for a follower and for a standby broker. */
-  readonly isActive: () => boolean;
+interface ReconcileOptions extends LoopOptions {
   readonly switchingClusters: ReadonlySet<ClusterName>;
 }
 

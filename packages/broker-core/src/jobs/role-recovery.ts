@@ -1,6 +1,6 @@
 import type { StoredProxy } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
+import type { CancelTimer } from '@undermoon/runtime';
 import { isAllowedWhileBehind, isInconclusive } from '../core/operations/adopt-roles.ts';
 import { isAhead } from '../core/placement/reported-shards.ts';
 import type { StoreCommand, StoreOutcome } from '../core/state/command.ts';
@@ -8,16 +8,8 @@ import { countShards } from '../core/state/counts.ts';
 import type { RoleReport } from '../core/state/reported-roles.ts';
 import { BrokerError } from '../errors.ts';
 import { collectRoleReports } from '../proxies/fetch-roles.ts';
-import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import type { Origin } from '../store/mutation.ts';
-import type { StoreRunner } from '../store/store-runner.ts';
-
-export interface RoleRecoveryOptions {
-  readonly runner: StoreRunner;
-  readonly proxyGateway: ProxyGateway;
-  readonly clock: Clock;
-  readonly logger: Logger;
-}
+import type { JobOptions } from './job-options.ts';
 
 /** The result of a recovery attempt. */
 export interface Recovery {
@@ -35,12 +27,12 @@ const RETRY_MS = 5000;
  * because each one raises the epoch and the proxies would eventually accept the stale roles.
  */
 export class RoleRecovery {
-  readonly #options: RoleRecoveryOptions;
+  readonly #options: JobOptions;
   #differences: readonly string[] | null = null;
   #cancelRetry: CancelTimer | null = null;
   #isStopped = false;
 
-  constructor(options: RoleRecoveryOptions) {
+  constructor(options: JobOptions) {
     this.#options = options;
   }
 

@@ -1,20 +1,16 @@
 import { setMaxListeners } from 'node:events';
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
-import { nameSome, sleep, type Clock } from '@undermoon/runtime';
+import { nameSome, sleep } from '@undermoon/runtime';
 import type { StoreError } from '../core/state/command.ts';
 import { isMigrating } from '../core/state/model.ts';
 import { listAbsentProxies } from '../core/operations/replacement-delay.ts';
 import { hasIdleShard } from '../core/operations/scale-ops.ts';
-import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import { BATCH_SIZE } from '../proxies/proxy-command.ts';
 import type { Origin } from '../store/mutation.ts';
-import type { StoreRunner } from '../store/store-runner.ts';
+import type { JobOptions } from './job-options.ts';
 
 /** Options for `ScaleJobs`. */
-export interface ScaleJobsOptions {
-  readonly runner: StoreRunner;
-  readonly proxyGateway: ProxyGateway;
-  readonly clock: Clock;
+export interface ScaleJobsOptions extends JobOptions {
   /** Maximum time for all proxies to receive the metadata with the new nodes. */
   readonly scaleSyncTimeoutMs: number;
 }

@@ -1,15 +1,14 @@
 import type { Epoch } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
-import { type Clock, type Logger, sleep } from '@undermoon/runtime';
+import { sleep } from '@undermoon/runtime';
 import { type Departure, isRoutedAs } from '../../routing/departures.ts';
 import { withMovedSlots } from '../../routing/moved-slots.ts';
 import type { RoutingTable } from '../../routing/routing-table.ts';
 import type { Connector } from '../../sockets/connector.ts';
 import { ProxyCalls } from '../../sockets/proxy-calls.ts';
+import type { LogOptions } from '../../stats/lasting-warning.ts';
 
-export interface DepartingSlotsOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface DepartingSlotsOptions extends LogOptions {
   readonly peers: Connector;
   /** Maximum time to wait for another proxy. */
   readonly limitMs: () => number;

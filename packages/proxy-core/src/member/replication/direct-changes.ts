@@ -3,8 +3,8 @@
 import type { DirectChange } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
-import type { Clock, Logger } from '@undermoon/runtime';
 import { getHealth, getMaster, type NodeAssignment, type ObservedRole } from './replication.ts';
+import type { LogOptions } from '../../stats/lasting-warning.ts';
 
 /** The interval at which command statistics are read while nothing suggests a flush. */
 const SAMPLE_INTERVAL_MS = 10_000;
@@ -12,9 +12,7 @@ const SAMPLE_INTERVAL_MS = 10_000;
 const FLUSH_WAIT_MS = 60_000;
 const CHANGES_MAX = 4;
 
-export interface DirectChangeOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface DirectChangeOptions extends LogOptions {
   /** Returns the total number of flushes that clients have sent to this proxy. */
   readonly countFlushRequests?: () => number;
 }
