@@ -17,6 +17,7 @@ import { READ_LIMITS, type ServerLimits } from './server-limits.ts';
 
 /** The reason why a handshake fails if the server is not the trusted process. */
 export const UNEXPECTED_RUN = 'unexpected run_id; the server may have restarted without its data';
+const NOT_MASTER = 'server is a replica';
 
 /** Starts the error that a server at `maxclients` sends on a new connection, without reading any command. */
 export const MAX_CLIENTS_ERROR = 'ERR max number of clients';
@@ -116,9 +117,10 @@ export class BackendHandshake {
     return this.#pendingReplies === 0;
   }
 
-  /** True if it failed only because no process is trusted yet. The server's guard warns if that is a fault. */
+  /** True if it failed because the master is not trusted or not promoted yet. `RoleLog` warns if that lasts. */
   get isPremature(): boolean {
-    return this.#expectedRunId === null && this.failureReason === UNEXPECTED_RUN;
+    const reason = this.failureReason;
+    return reason === NOT_MASTER || (reason === UNEXPECTED_RUN && this.#expectedRunId === null);
   }
 
   /** Consumes handshake replies. Returns `false` if the handshake failed or the server violated the protocol. */
@@ -137,7 +139,7 @@ export class BackendHandshake {
           return this.#fail(omitEchoedArguments(reply.value));
         }
         if (this.#pendingReplies === this.#multiAt) this.rejectsMulti = reply.type === 'error';
-        if (this.#checksRole && isReplica(reply)) return this.#fail('server is a replica');
+        if (this.#checksRole && isReplica(reply)) return this.#fail(NOT_MASTER);
         if (this.#pendingReplies === 0) return this.#fail('more replies than requests');
         this.#pendingReplies--;
         if (this.#pendingReplies === 0 && !this.#isExpected(reply)) {

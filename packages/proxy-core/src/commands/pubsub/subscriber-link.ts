@@ -336,7 +336,8 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   /** Returns `false` if the handshake was rejected. */
   #onHandshakeBytes(handshake: BackendHandshake, bytes: Buffer): boolean {
     if (!handshake.accept(bytes)) {
-      if (!this.#isRejected) logHandshakeFailure(this.options, handshake.failureReason);
+      if (!this.#isRejected && !handshake.isPremature)
+        logHandshakeFailure(this.options, handshake.failureReason);
       this.#isRejected = true;
       return false;
     }
