@@ -9,8 +9,11 @@ it.each([
   [{ kind: 'push-failed', code: 'PROXY_TIMEOUT' }, true],
   [{ kind: 'server-unavailable', problem: 'down' }, false],
   [{ kind: 'server-unavailable', problem: 'write-error' }, true],
+  [{ kind: 'failover-blocked', reason: 'DRAINED' }, false],
+  [{ kind: 'failover-blocked', reason: 'PARTNER_DOWN' }, true],
 ])('warns only of what a restart does not explain: %j', (notice, isExpected) => {
   let hasWarned = false;
-  logNotice({ ...silentLogger, warn: () => (hasWarned = true) }, notice as CoordinatorNotice);
+  const warn = (): boolean => (hasWarned = true);
+  logNotice({ ...silentLogger, warn, error: warn }, notice as CoordinatorNotice);
   expect(hasWarned).toBe(isExpected);
 });

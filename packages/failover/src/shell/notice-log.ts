@@ -68,14 +68,15 @@ const HINTS: Readonly<Partial<Record<string, string>>> = {
 
 /** The causes of a notice that a restart explains. If they last, the proxy or the broker warns. */
 const RESTART_CAUSE =
-  /^(?:PROXY_(?:UNREACHABLE|CONNECTION_LOST|RESTARTED)|down|unresponsive|data-loss)$/;
+  /^(?:PROXY_(?:UNREACHABLE|CONNECTION_LOST|RESTARTED)|down|unresponsive|data-loss|DRAINED)$/;
 
 /** Writes one line for a notice. */
 export function logNotice(logger: Logger, notice: CoordinatorNotice): void {
   const { kind, ...fields } = notice;
   const [level, message] = LINES[kind];
-  const cause = 'code' in notice ? notice.code : 'problem' in notice ? notice.problem : null;
-  const hint = HINTS[cause ?? ''];
+  const { code, problem, reason }: Partial<Record<string, unknown>> = fields;
+  const cause = String(code ?? problem ?? reason);
+  const hint = HINTS[cause];
   const line = { event: kind, ...fields, ...(hint !== undefined && { hint }) };
-  logger[RESTART_CAUSE.test(cause ?? '') ? 'info' : level](line, message);
+  logger[RESTART_CAUSE.test(cause) ? 'info' : level](line, message);
 }

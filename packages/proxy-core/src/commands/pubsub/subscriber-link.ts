@@ -416,9 +416,10 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     this.#retries.delete(getTopicKey(request));
     if (isBusy) this.#retries.set(getTopicKey(request), request);
     else if (request.isOn) {
-      logger.warn({ address, reason: text }, 'server rejected subscription');
-      if (isRejected({ ok: false, code: 'ERROR_REPLY', message: text }))
-        this.#owner.onRejected(this, request, request.args.length === 2 ? text : null);
+      // Other errors pass, such as MOVED after a switchover.
+      const isFinal = isRejected({ ok: false, code: 'ERROR_REPLY', message: text });
+      logger[isFinal ? 'warn' : 'info']({ address, reason: text }, 'server rejected subscription');
+      if (isFinal) this.#owner.onRejected(this, request, request.args.length === 2 ? text : null);
       else this.#owner.onEnded(this, request);
     }
     this.#pending.shift();

@@ -221,7 +221,9 @@ export class SubscriberLinks<S> implements LinkOwner {
 
   onLost(link: SubscriberLink): void {
     const { address } = link.options;
-    this.#options.logger.warn({ address }, 'lost Pub/Sub subscriber connection');
+    // A link to another proxy also ends during planned work. The broker warns if that proxy is down.
+    const level = this.#listTargets(true).includes(address) ? 'info' : 'warn';
+    this.#options.logger[level]({ address }, 'lost Pub/Sub subscriber connection');
     this.#listener.onLost();
   }
 
