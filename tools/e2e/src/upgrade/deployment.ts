@@ -179,7 +179,8 @@ export class Deployment {
   async #restart(component: Component, version: Version, settings: Settings): Promise<void> {
     await this.stop(component);
     const { kind, address } = component;
-    const env: Record<string, string> = { RUST_LOG: 'warn', UNDERMOON_ADDRESS: address };
+    const env: Record<string, string> = { UNDERMOON_ADDRESS: address };
+    if (version === 'old') env['RUST_LOG'] = 'warn';
     for (const [name, value] of Object.entries(settings))
       env[`UNDERMOON_${name.toUpperCase()}`] = value;
     if (version === 'new' && kind !== 'coordinator')

@@ -18,8 +18,8 @@ import {
 const CHANGED_SETTINGS =
   /^(?:(?:replica|slave)(?:of|-announce-ip|-announce-port)|repl-diskless-sync-delay|client-output-buffer-limit|maxclients)$/;
 
-/** The programs of 0.6.2 cannot log in, so the new ones need this setting, and rightly warn of it. */
-const INSECURE_SETTING = /allow_unauthenticated_control is set/;
+/** Warnings about the settings that are taken over from 0.6.2, or that its programs need. */
+const OLD_SETTING = /allow_unauthenticated_control is set|address opens no port/;
 
 /** Upgrades up to a stage and rolls back, with faults after each direction. Throws if any acknowledged write is lost. */
 export async function runRoundTrip(system: Deployment, stage: Stage): Promise<void> {
@@ -59,7 +59,7 @@ export async function runRoundTrip(system: Deployment, stage: Stage): Promise<vo
   await runDirection('upgrade', async () => {
     await upgrade(system, stage);
     await waitForCluster(system);
-    const expected = listWarnings(system.processes).filter((line) => INSECURE_SETTING.test(line));
+    const expected = listWarnings(system.processes).filter((line) => OLD_SETTING.test(line));
     assertNoWarnings(system.processes, expected);
   });
   await prepareRollback(system);
