@@ -113,7 +113,7 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
         : null,
   }),
   field('failover_max_loss', 'failoverMaxLoss', integerFrom(0), {
-    doc: 'Seconds that a replica may fall behind and still be promoted. replicated_strict loses no writes, so it has no such limit. With 0, it must be in sync.',
+    doc: 'Seconds that a replica may fall behind and still be promoted. Only async can lose the writes of that time. With 0, it must be in sync.',
     canChangeDuringMigration: true,
     findRisk: (before, after) =>
       getLaggingLossSeconds(after) > getLaggingLossSeconds(before)

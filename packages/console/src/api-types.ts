@@ -209,6 +209,8 @@ export interface ProxyView {
   /** A few words, as in `undermoon status`: `ok`, `unreachable`, `failed`, `drained`, `Redis down`, … */
   readonly status: string;
   readonly isSpare: boolean;
+  /** The only cluster that may use this spare, if any. */
+  readonly assignedTo: string | null;
   readonly isDrained: boolean;
   readonly isFailed: boolean;
   readonly servers: readonly ServerView[];

@@ -11,8 +11,14 @@ import { groupBy, nameSome } from '@undermoon/runtime';
 import type { Settings, SettingView } from './api-types.ts';
 
 const VALUES_MAX = 5;
-/** The settings that most users look for, which are listed first. */
-const COMMON = ['maxmemory', 'maxmemory-policy', 'durability', 'save', 'maxclients'];
+/** The settings that most users look for, which are listed first, and what the Redis parameters among them mean. */
+const COMMON: Readonly<Record<string, string>> = {
+  maxmemory: 'Memory limit for the data. ',
+  'maxmemory-policy': 'Which keys to evict at maxmemory. noeviction rejects writes instead. ',
+  durability: '',
+  save: 'When to write a snapshot. The append-only file does not depend on it. ',
+  maxclients: 'Maximum number of client connections. ',
+};
 
 type Reported = readonly { readonly address: string; readonly value: string }[];
 
@@ -30,13 +36,17 @@ export function buildSettings(config: ClusterConfig, proxies: readonly ProxyStat
   const stored = listSettings(config).filter(({ name }) => !findConfigField(name)?.isLegacy);
   const others = Object.keys(REPORTED).filter((name) => config.redis?.[name] === undefined);
   const all = [...stored, ...(others.length === 0 ? [] : listSettings(config, others))];
-  const common = COMMON.flatMap((wanted) => all.filter(({ name }) => name === wanted));
+  const common = Object.keys(COMMON).flatMap((wanted) => all.filter(({ name }) => name === wanted));
   const settings = [...new Set([...common, ...all])];
   const unconfirmed = proxies
     .filter(({ epoch, desiredEpoch }) => epoch === null || epoch < desiredEpoch)
     .map(({ address }) => address);
   return {
-    settings: settings.map((setting) => ({ ...setting, inForce: listInForce(setting, proxies) })),
+    settings: settings.map((setting) => ({
+      ...setting,
+      description: (COMMON[setting.name] ?? '') + setting.description,
+      inForce: listInForce(setting, proxies),
+    })),
     notices:
       unconfirmed.length === 0
         ? []

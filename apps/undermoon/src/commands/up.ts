@@ -1,6 +1,6 @@
 import path from 'node:path';
 
-import { askLauncher, type LauncherRequest } from '@undermoon/admin/internal';
+import { askLauncher, toClusterName, type LauncherRequest } from '@undermoon/admin/internal';
 
 import { HOST_PORTS } from '@undermoon/cluster-meta';
 import {
@@ -150,22 +150,31 @@ export const UP_COMMANDS: readonly Command[] = [
   createLocalCommand('add', {
     summary: 'Add a spare host to the running "undermoon up".',
     details: '"undermoon cluster scale" and "create" add the hosts that they need themselves.',
+    flags: [
+      {
+        name: 'cluster',
+        value: 'name',
+        doc: 'Cluster that may use the spare (default: that of "undermoon up")',
+      },
+    ],
   }),
 ];
 
 function createLocalCommand(
   request: LauncherRequest,
-  help: Pick<Command, 'summary' | 'details'>,
+  help: Pick<Command, 'summary' | 'details'> & Partial<Pick<Command, 'flags'>>,
 ): Command {
   const doc = `Directory of "undermoon up" (default: ${DEFAULTS.dir})`;
   return {
     name: `local ${request}`,
     args: [],
     ...help,
-    flags: [{ name: 'dir', value: 'path', doc }],
+    flags: [...(help.flags ?? []), { name: 'dir', value: 'path', doc }],
     examples: [`undermoon local ${request}`],
     run: async (invocation) => {
-      printText(await askLauncher(readDirectory(invocation), request));
+      const cluster = request === 'add' ? invocation.text('cluster') : null;
+      const full: LauncherRequest = cluster === null ? request : `add ${toClusterName(cluster)}`;
+      printText(await askLauncher(readDirectory(invocation), full));
       return 0;
     },
   };

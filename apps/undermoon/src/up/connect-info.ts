@@ -56,7 +56,7 @@ export function prepareConnectInfo(
     examples: {
       undermoon: [`${source}; ${self} status`],
       'redis-cli': [`${source}; ${cli} -c -h ${host} -p ${port}${tlsFlags} set greeting hello`],
-      ...formatClientCode({ host, port, password: { file: files.password }, caFile }),
+      ...formatClientCode({ seeds: [{ host, port }], password: { file: files.password }, caFile }),
     },
   };
 }

@@ -1,7 +1,7 @@
 /** How a program reaches a cluster port. */
 interface ClientSetup {
-  readonly host: string;
-  readonly port: number;
+  /** With several, a client can start while one proxy is down. */
+  readonly seeds: readonly { readonly host: string; readonly port: number }[];
   /** Where the program reads the password, so that the code contains no secret. `null` if there is none. */
   readonly password: { readonly file: string } | { readonly variable: string } | null;
   /** `null` without TLS. */
@@ -12,7 +12,7 @@ interface ClientSetup {
 export function formatClientCode(
   setup: ClientSetup,
 ): Record<'ioredis' | 'node-redis' | 'redis-py', string[]> {
-  const { host, port, password, caFile } = setup;
+  const { seeds, password, caFile } = setup;
   // A JSON string is also a valid literal in JavaScript and Python.
   const ca = JSON.stringify(caFile);
   const isFile = password !== null && 'file' in password;
@@ -23,26 +23,29 @@ export function formatClientCode(
     source && `const password = ${read};`,
     caFile && `const ca = readFileSync(${ca});`,
   ];
-  const seed = `{ host: "${host}", port: ${port} }`;
-  const formatOptions = (tls: string): string =>
-    source || caFile ? `{ ${compact([source && 'password', caFile && tls]).join(', ')} }` : '{}';
+  const nodes = seeds.map(({ host, port }) => `{ host: "${host}", port: ${port} }`);
+  const pythonNodes = seeds.map(({ host, port }) => `ClusterNode("${host}", ${port})`);
+  const formatOptions = (tls: string): string | null =>
+    (source || caFile) && `{ ${compact([source && 'password', caFile && tls]).join(', ')} }`;
+  const options = formatOptions('tls: { ca }');
+  const defaults = formatOptions('socket: { tls: true, ca }');
   return {
     ioredis: compact([
       `${imports}import { Cluster } from "ioredis";`,
       ...reads,
-      `const client = new Cluster([${seed}], { redisOptions: ${formatOptions('tls: { ca }')} });`,
+      `const client = new Cluster([${nodes.join(', ')}]${options ? `, { redisOptions: ${options} }` : ''});`,
     ]),
     'node-redis': compact([
       `${imports}import { createCluster } from "redis";`,
       ...reads,
-      `const defaults = ${formatOptions('socket: { tls: true, ca }')};`,
-      `const client = await createCluster({ rootNodes: [{ socket: ${seed} }], defaults }).connect();`,
+      `const rootNodes = [${nodes.map((node) => `{ socket: ${node} }`).join(', ')}];`,
+      `const client = await createCluster({ rootNodes${defaults ? `, defaults: ${defaults}` : ''} }).connect();`,
     ]),
     'redis-py': compact([
-      'from redis.cluster import RedisCluster',
+      'from redis.cluster import ClusterNode, RedisCluster',
       source && !isFile ? 'import os' : null,
       source && `password = ${isFile ? `open(${source}).read()` : `os.environ[${source}]`}`,
-      `client = RedisCluster(host="${host}", port=${port}${source ? ', password=password' : ''}${caFile ? `, ssl=True, ssl_ca_certs=${ca}` : ''})`,
+      `client = RedisCluster(startup_nodes=[${pythonNodes.join(', ')}]${source ? ', password=password' : ''}${caFile ? `, ssl=True, ssl_ca_certs=${ca}` : ''})`,
     ]),
   };
 }

@@ -67,11 +67,10 @@ export function describeAccess(all: readonly ProxyStatus[], cluster: string): Cl
     ...endpoint,
     url: endpoint.kind === 'sentinel' ? null : `${prefix}${endpoint.addresses[0]}`,
   }));
-  const seed = endpoints.find(({ kind }) => kind === 'cluster')?.addresses[0];
-  if (seed === undefined) return { endpoints, clientCode: {} };
+  const seeds = endpoints.find(({ kind }) => kind === 'cluster')?.addresses.slice(0, 3) ?? [];
+  if (seeds.length === 0) return { endpoints, clientCode: {} };
   const clientCode = formatClientCode({
-    host: getAddressHost(seed),
-    port: getAddressPort(seed),
+    seeds: seeds.map((seed) => ({ host: getAddressHost(seed), port: getAddressPort(seed) })),
     password: hasPassword ? { variable: 'REDIS_PASSWORD' } : null,
     caFile: hasTls ? CA_FILE : null,
   });

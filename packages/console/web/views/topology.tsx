@@ -117,6 +117,7 @@ function ProxyTile({ proxy }: { proxy: ProxyView }) {
   // Many unused servers would hide the others.
   const unused = servers.filter(({ shard, state }) => shard === null && state === 'ok');
   const folded = unused.length > UNUSED_LISTED_MAX ? unused : [];
+  const spareLabel = proxy.assignedTo === null ? 'Spare' : `Spare of ${proxy.assignedTo}`;
   const idleLabel = isServing || isSpare ? 'Free' : 'Idle';
   return (
     <article
@@ -143,7 +144,7 @@ function ProxyTile({ proxy }: { proxy: ProxyView }) {
         )}
       </ul>
       <footer class="row">
-        <span class="tag">{cluster ?? (isSpare ? 'Spare' : 'Not in use')}</span>
+        <span class="tag">{cluster ?? (isSpare ? spareLabel : 'Not in use')}</span>
         <span class="actions grow">
           {(isDrained || !isFailed) && (
             <ActionButton

@@ -79,7 +79,7 @@ async function showSecondCluster({ cluster, view }: Testbed): Promise<void> {
   assert.deepEqual(titles.slice(0, 2), ['Problems', 'Clusters']);
   const connect = page.getByRole('region', { name: 'Connect' });
   await connect.getByText(`redis://${survivor.address}`).waitFor();
-  await connect.getByText(`port: ${survivor.port} }], { redisOptions: {} });`).waitFor();
+  await connect.getByText(`port: ${survivor.port} }]);`).waitFor();
   await view.assertAccessible();
 
   await view.show('Topology');

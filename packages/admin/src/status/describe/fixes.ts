@@ -48,7 +48,7 @@ const freeMemory: Fix<'MEMORY_FULL'> = ({ cluster, shardCount }, { setMemory, sc
 function startMember(kind: 'etcd' | 'broker' | 'coordinator'): Fix<'BROKER_DOWN'> {
   return ({ subject, host }, how) => {
     const start = `Start it${how.start(kind, subject)}, or restore connectivity. Check its log${how.log(kind, subject)}`;
-    const machines = `${start}. If it is gone for good, ${how.remove(subject)}, and ${how.addSpare}`;
+    const machines = `${start}. If it is gone for good, ${how.remove(subject)}, and ${how.addSpare()}`;
     const byHand =
       kind === 'etcd'
         ? `Start etcd on ${host}. If it is gone for good, remove it with "etcdctl member remove <id>", and add another`
@@ -57,8 +57,11 @@ function startMember(kind: 'etcd' | 'broker' | 'coordinator'): Fix<'BROKER_DOWN'
   };
 }
 
-function suggestReplacement({ needsSpare, replaceableProxy }: Outage, how: Instructions): string {
-  if (needsSpare) return `. If it is gone for good, ${how.addSpare}`;
+function suggestReplacement(
+  { cluster, needsSpare, replaceableProxy }: Outage & { cluster: string | null },
+  how: Instructions,
+): string {
+  if (needsSpare) return `. If it is gone for good, ${how.addSpare(cluster)}`;
   if (replaceableProxy === undefined) return '';
   return `. To replace the proxy now, run "${how.cli} proxy failover ${replaceableProxy}"`;
 }
@@ -135,12 +138,12 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     const start = how.start('host', subject);
     if (state === 'blocked') return `Allow ${port} from the other hosts`;
     if (state === 'down')
-      return `Start the proxy and its Redis servers${start}, or ${cluster === null ? how.remove(subject) : how.addSpare}. If it is running, allow ${port}`;
+      return `Start the proxy and its Redis servers${start}, or ${cluster === null ? how.remove(subject) : how.addSpare(cluster)}. If it is running, allow ${port}`;
     if (downServers.length > 0)
       return `The proxy is running, but Redis is down. Start ${downServers.join(' and ')}${downServers.length > 1 ? start : how.start('redis', downServers[0])}, or restore connectivity`;
     if (unwritableServer)
       return `Redis server ${unwritableServer} cannot write to disk. ${FREE_DISK}`;
-    if (how.kind === 'kubernetes') return `If this lasts, ${how.addSpare}`;
+    if (how.kind === 'kubernetes') return `If this lasts, ${how.addSpare()}`;
     return `To reuse it now, run "${how.cli} proxy add ${subject}"`;
   },
   UPGRADE_REQUIRED: () =>
@@ -179,7 +182,7 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
   REPLICA_UNREACHABLE: (outage, how) =>
     `Start it${how.start('redis', outage.subject)}, or restore connectivity. If it has exited, check its log${how.log('redis', outage.subject)} and its disk space${suggestReplacement(outage, how)}`,
   REPLICA_MISSING: ({ cluster, replicas }, { addSpare, scale }) =>
-    `If this lasts, ${addSpare}${replicas === null ? '' : `, or keep fewer replicas${scale(cluster, { replicas })}`}`,
+    `If this lasts, ${addSpare(cluster)}${replicas === null ? '' : `, or keep fewer replicas${scale(cluster, { replicas })}`}`,
   REPLICA_LAGGING: ({ master }) => `If this lasts, check its load and its connection to ${master}`,
   REPLICA_OUT_OF_SYNC: ({ subject, master, isMasterDown }, { log }) =>
     isMasterDown
@@ -269,7 +272,7 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     `If it started before the upgrade, roll back ${upgradedProxy} as docs/guides/upgrade-from-0.6.md describes. Otherwise, upgrade ${legacyProxy}`,
   SHAPE_UNFINISHED: ({ cluster, shardCount, replicas }, { kind, addSpare, scale }) =>
     kind === 'kubernetes'
-      ? `If this lasts, ${addSpare}`
+      ? `If this lasts, ${addSpare(cluster)}`
       : `Request the shape that you want again, or remove the surplus${scale(cluster, { shards: shardCount, replicas })}`,
   PROXY_FLAPPING: ({ subject }, { cli }) =>
     `Look for the cause in the logs of its host. When you have fixed it, run "${cli} proxy undrain ${subject}"`,
@@ -282,7 +285,7 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
       ? `Start the proxy and its Redis servers${start('host', subject)}, or ${remove(subject)}`
       : `Start it${start('redis', subject)}, so that it can replace a server that fails`,
   SPARES_RESERVED: ({ subject, neededBy }, { cli, addSpare }) =>
-    `Remove its address from all clients and run "${cli} proxy assign ${subject} ${neededBy}", or ${addSpare}`,
+    `Remove its address from all clients and run "${cli} proxy assign ${subject} ${neededBy}", or ${addSpare(neededBy)}`,
   SPARE_UNUSABLE: ({ subject, chunkCluster }, { kind, cli, remove }) =>
     chunkCluster === null || kind === 'kubernetes'
       ? `Restart its Redis servers with the version and memory of the cluster's${kind === 'machines' ? ' with "undermoon machine upgrade"' : ''}, or ${remove(subject)}`
@@ -292,7 +295,7 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
   COORDINATOR_DOWN: startMember('coordinator'),
   BROKERS_ON_ONE_HOST: (_, how) =>
     select(how, 'Run three brokers on different hosts with --storage-type etcd', {
-      machines: `Until there are three, ${how.addSpare}`,
+      machines: `Until there are three, ${how.addSpare()}`,
       compose: `Start the others${how.start('broker')}`,
       kubernetes: `Use three nodes, and set spec.brokers to 3${how.edit}. The operator then spreads the brokers`,
     }),
@@ -307,7 +310,7 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
   DISK_FULL: ({ subject }) => `Free up disk space on ${subject}`,
   CLOCK_SKEW: ({ subject }, { kind }) =>
     `Synchronize the clock of ${subject} with NTP${kind === 'machines' ? ': run "timedatectl set-ntp true" on it' : ''}`,
-  NO_WITNESS: (_, { addSpare }) => `If this lasts, ${addSpare}`,
+  NO_WITNESS: ({ cluster }, { addSpare }) => `If this lasts, ${addSpare(cluster)}`,
   PROXY_UNSUPPORTED: () =>
     'Run the same release on all components. For undermoon 0.6, follow docs/guides/upgrade-from-0.6.md',
   NO_LEASES: () =>
@@ -335,7 +338,9 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
   NO_PERSISTENCE: ({ cluster }, how) =>
     how.kind === 'kubernetes'
       ? `Set spec.backup${how.edit}, or move the data to a cluster with spec.persistence.enabled`
-      : `Enable snapshots with "${how.cli} cluster config set ${cluster} save '3600 1'", or set "appendonly yes"${how.reconfigureRedis(cluster)}`,
+      : how.launcherDirectory
+        ? 'Start a new cluster with "undermoon up --keep", which writes its data to disk'
+        : `Enable snapshots with "${how.cli} cluster config set ${cluster} save '3600 1'", or set "appendonly yes"${how.reconfigureRedis(cluster)}`,
   NO_BACKUP: ({ cluster }, { startBackup }) => startBackup(cluster),
   BACKLOG_SMALL: ({ cluster, size }, { cli }) =>
     `Run "${cli} cluster config set ${cluster} repl-backlog-size ${size}"`,
@@ -353,20 +358,20 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
   NO_MAXMEMORY: ({ cluster }, { setMemory }) => `Set a limit${setMemory(cluster)}`,
   MEMORY_OVERCOMMITTED: ({ cluster }, { setMemory }) =>
     `Add memory, or lower the limit${setMemory(cluster)}`,
-  NO_SPARE: ({ isChunks }, { kind, addSpare }) =>
+  NO_SPARE: ({ cluster, isChunks }, { kind, addSpare }) =>
     kind === 'manual'
       ? `Start a proxy with ${isChunks ? 'two Redis servers' : 'as many Redis servers as that host has'} on another host, and run "undermoon proxy add <address> --redis <servers>"`
-      : `To get one, ${addSpare}`,
+      : `To get one, ${addSpare(cluster)}`,
   SHARD_ON_ONE_HOST: ({ subject }, how) => {
     if (how.kind === 'machines')
-      return `On other hardware, ${how.addSpare}. Then ${how.remove(subject)}`;
+      return `On other hardware, ${how.addSpare()}. Then ${how.remove(subject)}`;
     if (how.kind === 'kubernetes') return `Add a node, and ${movePod(subject, how)}`;
     return `Add a spare on another machine with "${how.cli} proxy add <address> --redis <servers>", then run "${how.cli} proxy failover ${subject}"`;
   },
   MASTERS_UNBALANCED: ({ cluster }, { cli }) =>
     `Run "${cli} cluster rebalance ${cluster} --by masters"`,
   SHARD_SETTINGS_DIFFER: ({ cluster, name }, how) => {
-    if (how.kind === 'kubernetes') return `If this lasts, ${how.addSpare}`;
+    if (how.kind === 'kubernetes') return `If this lasts, ${how.addSpare()}`;
     const needsRestart = name === 'appendonly' || name === 'databases';
     return `Give all servers one value${needsRestart ? how.reconfigureRedis(cluster) : how.setRedis(cluster, name)}`;
   },

@@ -25,8 +25,8 @@ export interface Instructions {
   readonly restart: Suffix;
   readonly log: Suffix;
   readonly configure: Suffix;
-  /** The advice for a shard that needs another server, as a clause. */
-  readonly addSpare: string;
+  /** The advice for a cluster that needs another server, as a clause. */
+  readonly addSpare: (cluster?: Cluster) => string;
   /** The advice for a proxy that is in no cluster and will not return, as a clause. */
   readonly remove: (proxy: string) => string;
   /** The command line that runs the CLI. */
@@ -66,7 +66,7 @@ function describeManualSetup(state: InstallationState, cli = 'undermoon'): Instr
     restart: () => '',
     log: () => '',
     configure: () => '',
-    addSpare: `add a spare with "${cli} ${PROXY_ADD}"`,
+    addSpare: () => `add a spare with "${cli} ${PROXY_ADD}"`,
     remove: (proxy) => `unregister it with "${cli} proxy remove ${proxy}"`,
     cli,
     edit: '',
@@ -110,7 +110,8 @@ function describeUp(state: InstallationState, directory: string): Instructions {
     launcherDirectory: directory,
     start: () => ` with "undermoon local start ${flag}"`,
     log: () => ` in ${directory}/logs`,
-    addSpare: `add a spare with "undermoon local add ${flag}"`,
+    addSpare: (cluster) =>
+      `add a spare with "undermoon local add ${cluster ? `--cluster ${cluster} ` : ''}${flag}"`,
   };
 }
 
@@ -146,7 +147,7 @@ function describeMachines(state: InstallationState): Instructions {
     restart: run('systemctl restart'),
     log: run('journalctl -e -u', ' -u '),
     configure: (component) => ` in /etc/undermoon/${component}.local.conf`,
-    addSpare: 'add a machine: "undermoon machine invite" prints the command to run on it',
+    addSpare: () => 'add a machine: "undermoon machine invite" prints the command to run on it',
     remove: (proxy) => `remove its machine with "undermoon machine remove ${getHost(proxy)}"`,
     fileLimit: 'LimitNOFILE, with "systemctl edit undermoon-proxy"',
     reconfigureRedis: () =>
@@ -183,7 +184,7 @@ function describeCompose(state: InstallationState): Instructions {
     restart: run('up --detach --no-deps --force-recreate'),
     log: run('logs --tail 100'),
     configure: () => file,
-    addSpare:
+    addSpare: () =>
       'add a host to compose.override.yaml as compose.scale-out.yaml shows, and run "docker compose up --wait"',
     fileLimit: 'ulimits.nofile in compose.yaml',
     reconfigureRedis: () => file,
@@ -226,7 +227,7 @@ function describeKubernetes(
       ` with "${kubectl} logs --tail 100 ${select(component, address)} ${getContainer(component, address)}"`,
     configure: (component) =>
       ` in spec.${component === 'redis' ? 'redisArgs' : `settings.${component}`}${edit}`,
-    addSpare: wait,
+    addSpare: () => wait,
     remove: () => wait,
     edit,
     fileLimit: "in the nodes' container runtime",
