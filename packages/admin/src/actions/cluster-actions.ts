@@ -12,7 +12,7 @@ import { changeSettings, checkMemoryLimit, planSettings } from '../clusters/sett
 import { checkShapeOptions } from '../clusters/shape-request.ts';
 import { runOperation, type Context } from '../context.ts';
 import type { Action, ActionPlan } from './action.ts';
-import { markPending } from './confirm-result.ts';
+import { confirmResult, markPending } from './confirm-result.ts';
 import { describeChange, formatCommand } from './describe-change.ts';
 import { previewShape, START_HOSTS_STEP } from './missing-hosts.ts';
 
@@ -151,13 +151,17 @@ export async function planDelete(
     'Clients lose access to all keys. The keys remain on the Redis servers, but can be overwritten as soon as these are used again.';
   return {
     cluster,
-    summary: `Delete cluster ${cluster} and release its ${proxies.length} proxies.`,
+    summary: `Delete cluster ${cluster} and release its ${proxies.length === 1 ? 'proxy' : `${proxies.length} proxies`}.`,
     command: `undermoon cluster delete ${cluster}`,
     steps: proxies.map((proxy) => `Release proxy ${proxy}`),
     risk: { dataLoss, confirmText: cluster },
     run: async (admin) => {
       await runOperation(admin, [], (context) => context.broker.deleteCluster(cluster));
-      return { message: `Cluster ${cluster} was deleted.`, details: { deleted: cluster, proxies } };
+      const result = {
+        message: `Cluster ${cluster} was deleted.`,
+        details: { deleted: cluster, proxies },
+      };
+      return confirmResult(admin, result, ({ address }) => proxies.includes(address));
     },
   };
 }

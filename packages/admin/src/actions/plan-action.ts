@@ -7,7 +7,7 @@ import { planDrain, planFailover, planMasterBalance, planUndrain } from './role-
 import { planCancel, planEvenLoad, planEvenSlots, planPause } from './slot-actions.ts';
 
 /** The actions that observe their own effect. Every other one ends with `confirmResult`. */
-const SELF_CHECKING: ReadonlySet<Action['kind']> = new Set(['configure', 'drain']);
+const SELF_CHECKING: ReadonlySet<Action['kind']> = new Set(['configure', 'delete', 'drain']);
 
 /**
  * Describes what an action would do and what it puts at risk, without changing anything. The CLI and the web console
@@ -50,9 +50,7 @@ export async function planAction(
   });
   const { cluster, isEmpty } = plan;
   if (cluster === null || isEmpty || SELF_CHECKING.has(action.kind)) return plan;
-  // The proxies of a deleted cluster report it until they have the change.
-  const isMember = (proxy: ProxyStatus): boolean =>
-    (proxy.cluster ?? proxy.report?.cluster) === cluster;
+  const isMember = (proxy: ProxyStatus): boolean => proxy.cluster === cluster;
   return {
     ...plan,
     run: async (admin, progress) =>

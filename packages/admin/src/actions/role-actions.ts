@@ -82,7 +82,12 @@ export async function planDrain(
         );
         if (!store?.proxies.get(toAddress(address))?.isDrained) throw error;
         const message = `The drain of proxy ${address} has started, but do not stop its host yet. ${undo}`;
-        return { message, warnings: [getErrorMessage(error)], isPartial: true };
+        return {
+          message,
+          warnings: [getErrorMessage(error)],
+          isPartial: true,
+          details: { draining: address },
+        };
       }
     },
   };

@@ -31,9 +31,12 @@ export function waitForProxies(
   };
   return pollBroker(observe, timeoutMs, ({ pending }) =>
     pending.some(({ epoch }) => epoch !== null),
-  ).catch((error: unknown) => {
-    if (!(error instanceof BrokerClientError)) throw error;
-    const message = `the change is stored, but the broker did not report whether it is in effect: ${error.code}. Run "undermoon status"`;
-    throw new AdminError('TIMEOUT', message, { cause: error });
-  });
+  ).catch(rethrowUnconfirmed);
+}
+
+/** Rethrows the failure of a request that followed a stored change, so that nobody concludes that nothing has changed. */
+export function rethrowUnconfirmed(error: unknown): never {
+  if (!(error instanceof BrokerClientError)) throw error;
+  const message = `the change is stored, but the broker did not report whether it is in effect: ${error.code}. Run "undermoon status"`;
+  throw new AdminError('TIMEOUT', message, { cause: error });
 }

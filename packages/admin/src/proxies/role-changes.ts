@@ -8,6 +8,7 @@ import { getSyncState, type NodeAddress, type NodeMeta } from '@undermoon/cluste
 
 import { isDeepEqual } from '@undermoon/runtime/node';
 import { sleep, throwIfAborted } from '../abort.ts';
+import { rethrowUnconfirmed } from '../clusters/wait-for-proxies.ts';
 import {
   checkNonNegative,
   runOperation,
@@ -83,10 +84,12 @@ export function drainProxy(options: DrainOptions): Promise<void> {
     checkNonNegative('waitMs', options.waitMs);
     const deadline = performance.now() + (options.waitMs ?? 0);
     let hasMoved = false;
+    let isStored = false;
     for (; ; await sleep(RETRY_INTERVAL_MS, signal)) {
       throwIfAborted(signal);
       try {
         await broker.drainProxy(address);
+        isStored = true;
         const blocker = await waitForHandover(broker, address, signal);
         if (blocker === null) return;
         const { reason, message } = blocker;
@@ -102,7 +105,8 @@ export function drainProxy(options: DrainOptions): Promise<void> {
         const mayRecover =
           isRetryable(error) &&
           !(error.code === 'NO_AVAILABLE_RESOURCE' && (await hasNoReplicas(broker, address)));
-        if (!isMoving && (!mayRecover || performance.now() >= deadline)) rethrowRejection(error);
+        if (!isMoving && (!mayRecover || performance.now() >= deadline))
+          rethrowRejection(error, isStored);
       }
     }
   });
@@ -170,17 +174,18 @@ export function failOverProxy(options: FailoverOptions): Promise<FailoverResult>
     }
     const isMarked = async (): Promise<boolean> => (await broker.failedProxies()).includes(address);
     const deadline = performance.now() + TAKEOVER_WAIT_MS;
-    for (;;) {
+    for (let isStored = false; ; isStored = true) {
       const replacement = await broker
         .failover(address, { isForced })
         .catch(async (error: unknown) => {
           const hasNoSpare =
             error instanceof BrokerClientError && error.code === 'NO_AVAILABLE_RESOURCE';
-          return hasNoSpare && (await isMarked()) ? null : rethrowRejection(error);
+          return hasNoSpare && (await isMarked()) ? null : rethrowRejection(error, isStored);
         });
       if (replacement !== null) return { isOutOfService: true, replacement: replacement.address };
-      if (await isMarked()) return { isOutOfService: true, replacement: null };
-      const { proxies, enableOrderedProxy } = await broker.topology();
+      if (await isMarked().catch(rethrowUnconfirmed))
+        return { isOutOfService: true, replacement: null };
+      const { proxies, enableOrderedProxy } = await broker.topology().catch(rethrowUnconfirmed);
       // Free proxies, and those of an ordered cluster, are never replaced.
       const isReplaceable = !enableOrderedProxy && Boolean(proxies.get(address)?.cluster);
       // A forced call does all that it can at once.
@@ -215,7 +220,9 @@ export function balanceMasters(
           role === 'master' && isDisplaced !== true && getSyncState(sync) === 'promoting',
       );
     };
-    const pending = await pollBroker(findPending, SWITCHOVER_WAIT_MS, Boolean);
+    const pending = await pollBroker(findPending, SWITCHOVER_WAIT_MS, Boolean).catch(
+      rethrowUnconfirmed,
+    );
     if (pending === undefined) return;
     const message = `the switchover to ${pending.address} has not finished. Run "undermoon status" to see why`;
     throw new AdminError('TIMEOUT', message);
@@ -245,8 +252,13 @@ async function fetchRecoverableState(broker: BrokerClient): Promise<unknown> {
   }));
 }
 
-/** Keeps the broker's own explanation, since these codes mean something else when scaling. */
-function rethrowRejection(error: unknown): never {
+/**
+ * Keeps the broker's own explanation, since these codes mean something else when scaling.
+ * @param isStored An earlier request of the operation has succeeded.
+ */
+function rethrowRejection(error: unknown, isStored = false): never {
+  if (isStored && error instanceof BrokerClientError && !error.explanation)
+    rethrowUnconfirmed(error);
   if (!(error instanceof BrokerClientError) || error.explanation === null) throw error;
   const { code, explanation, differences } = error;
   const risksDataLoss = DATA_LOSS_CODES.has(code);

@@ -139,7 +139,9 @@ test('rejects invalid grants with the reason', async () => {
     const [reply, after] = await pipeline(client, ['AUTH', JSON.stringify(grant)], 'PING');
     expect([reply, after]).toEqual([expect.stringContaining(reason), NOAUTH]);
   }
-  expect(await send(await connect(proxy.address), ...encodeLogin(A))).toContain('cluster port');
+  expect(await send(await connect(proxy.address), ...encodeLogin(A))).toContain(
+    'for cluster clients',
+  );
   await connect(proxy.address, { rules: '+ping' });
   await connect((await start({ prefixSegments: 2 })).address, { keyPrefix: 'tenant:a:' });
 });

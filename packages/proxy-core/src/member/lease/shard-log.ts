@@ -3,13 +3,17 @@ import type { Logger } from '@undermoon/runtime';
 import { LastingWarning, OUTAGE_GRACE_MS, type LogOptions } from '../../stats/lasting-warning.ts';
 import { getServingMode, type ShardState } from './shard-state.ts';
 
+/** Longer than the restart of a drained host, or an ordinary full sync. */
+const OUT_OF_SYNC_GRACE_MS = 300_000;
+
 /**
  * Logs each transition of a shard that an operator needs to know about, once. The state of a replica is only
- * information here. The broker warns of it, because it can tell a failure from planned work.
+ * information here, unless it lasts. The broker warns at once, because it can tell a failure from planned work.
  */
 export class ShardLog {
   readonly #logger: Logger;
   readonly #expiry: LastingWarning;
+  readonly #outOfSync: LastingWarning;
   /** The serving mode after the last step, or `null` before the first. */
   #mode: ServingMode | null = null;
   /** True if the last change of mode was the expiry of a lease, so that its return is logged too. */
@@ -18,6 +22,7 @@ export class ShardLog {
   constructor(options: LogOptions) {
     this.#logger = options.logger;
     this.#expiry = new LastingWarning(options);
+    this.#outOfSync = new LastingWarning(options);
   }
 
   /** Compares the states before and after one step of the state machine in shard.ts, which ran at `at`. */
@@ -58,6 +63,9 @@ export class ShardLog {
         );
     }
     const fields = { node, replicas };
+    if (replicas.every((each) => getReplicaState(assignment.sync, each) === 'in-sync'))
+      this.#outOfSync.end();
+    else this.#outOfSync.report('', OUT_OF_SYNC_GRACE_MS, fields, 'not all replicas are in sync');
     // A `solo` master needs no lease. Otherwise it holds one (`lease`), or it is `waiting` and serves no clients.
     if (mode !== previous) {
       if (mode === 'solo' && replicas.length > 0)

@@ -329,7 +329,8 @@ export class DataGuard {
     }
     const isUnmarked = await deleteResetUser(client, joining);
     if (keyCount !== 0) {
-      logger.warn(
+      // Scaling reuses the former replicas of the same cluster.
+      logger[this.#origin.cluster === desired.clusterName ? 'info' : 'warn'](
         { node, keys: keyCount },
         'flushed old keys from a server that is joining a cluster',
       );
