@@ -24,6 +24,7 @@ import {
   type StoreCommands,
   type StoreEvent,
   type StoreStep,
+  proxyNotFound,
 } from '../state/command.ts';
 import { isDamped } from '../state/damping.ts';
 import { bumpGlobal } from '../state/epoch.ts';
@@ -110,7 +111,7 @@ function handOverMasters(
   { address, statuses, isStepwise }: StoreCommands['drain'],
   context: ApplyContext,
 ): StoreStep {
-  if (!state.proxies.has(address)) return unknownProxy(state, address);
+  if (!state.proxies.has(address)) return proxyNotFound(state, address);
   const member = findMember(state, address);
   if (member === null || !hostsMaster(member)) return setDrained(state, address, true);
   const { cluster } = member;
@@ -340,7 +341,7 @@ export function undrain(
   { address, owner }: StoreCommands['undrain'],
 ): StoreStep {
   const proxy = state.proxies.get(address);
-  if (proxy === undefined) return unknownProxy(state, address);
+  if (proxy === undefined) return proxyNotFound(state, address);
   if (owner !== undefined && owner !== proxy.drainOwner) return done(state, []);
   const { clientOutage, damping, ...fields } = proxy;
   const isRecovering = clientOutage?.phase === 'recovering';
@@ -372,8 +373,4 @@ function setDrained(
   const proxies = withKey(state.proxies, address, { ...omitDrainTerms(proxy), isDrained });
   const kind = isDrained ? 'proxy-drained' : 'proxy-undrained';
   return done(bumpGlobal({ ...state, proxies }), [...events, { kind, address }]);
-}
-
-function unknownProxy(state: StoreState, address: NodeAddress): StoreStep {
-  return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
 }

@@ -13,6 +13,7 @@ import {
   type ApplyContext,
   type StoreCommands,
   type StoreStep,
+  proxyNotFound,
 } from '../state/command.ts';
 import type { StoreState } from '../state/model.ts';
 import { findBackendStatus, isReachable } from '../state/proxy-status.ts';
@@ -33,9 +34,7 @@ export function failover(
 ): StoreStep {
   const { address, node } = command;
   const proxy = state.proxies.get(address);
-  if (proxy === undefined) {
-    return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
-  }
+  if (proxy === undefined) return proxyNotFound(state, address);
   if (node !== null && !proxy.nodeAddresses.includes(node)) {
     return rejected(state, 'INVALID_REQUEST', `node: ${node} is not a server of proxy ${address}`);
   }

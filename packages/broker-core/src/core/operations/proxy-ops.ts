@@ -8,6 +8,7 @@ import {
   type StoreCommands,
   type StoreEvent,
   type StoreStep,
+  proxyNotFound,
 } from '../state/command.ts';
 import { bumpCluster, bumpGlobal } from '../state/epoch.ts';
 import { dropReports, markFailed } from '../state/failure-reports.ts';
@@ -94,9 +95,7 @@ export function removeProxy(state: StoreState, address: NodeAddress): StoreStep 
 /** Ends the membership of a proxy, unless one of its servers is in a shard. */
 function freeProxy(state: StoreState, address: NodeAddress): StoreStep {
   const proxy = state.proxies.get(address);
-  if (proxy === undefined) {
-    return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
-  }
+  if (proxy === undefined) return proxyNotFound(state, address);
   const cluster = findProxyCluster(state, address);
   if (cluster !== null && listUsedProxies(cluster).has(address)) {
     return rejected(state, 'IN_USE', `proxy ${address} belongs to cluster ${proxy.cluster}`);
@@ -110,9 +109,7 @@ export function locateProxy(
   { address, host, zone }: StoreCommands['locate-proxy'],
 ): StoreStep {
   const proxy = state.proxies.get(address);
-  if (proxy === undefined) {
-    return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
-  }
+  if (proxy === undefined) return proxyNotFound(state, address);
   if (proxy.host === host && proxy.zone === zone) return done(state, []);
   const cluster = findProxyCluster(state, address);
   // Only placement by index can cope with two servers of a shard on one host.

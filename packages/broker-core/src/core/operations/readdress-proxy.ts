@@ -9,7 +9,13 @@ import {
   type Epoch,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import { done, rejected, type StoreCommands, type StoreStep } from '../state/command.ts';
+import {
+  done,
+  rejected,
+  type StoreCommands,
+  type StoreStep,
+  proxyNotFound,
+} from '../state/command.ts';
 import { bumpGlobal } from '../state/epoch.ts';
 import { dropReports, markFailed } from '../state/failure-reports.ts';
 import { withKey, type StoreState } from '../state/model.ts';
@@ -23,9 +29,7 @@ export function readdressProxy(
   { address, proxyAddress }: StoreCommands['readdress-proxy'],
 ): StoreStep {
   const old = state.proxies.get(address);
-  if (old === undefined) {
-    return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
-  }
+  if (old === undefined) return proxyNotFound(state, address);
   const [from, to] = [getAddressHost(address), getAddressHost(proxyAddress)];
   const moved = new Set(listAddresses(old).filter((each) => getAddressHost(each) === from));
   const rename: Rename = (each) => {

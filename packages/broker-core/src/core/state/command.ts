@@ -318,3 +318,8 @@ export function rejected(
 export function failed(state: StoreState, outcome: StoreError): StoreStep {
   return { state, events: [], outcome };
 }
+
+/** Rejects a command that names a proxy that is not registered. */
+export function proxyNotFound(state: StoreState, address: NodeAddress): StoreStep {
+  return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
+}

@@ -1,6 +1,12 @@
 import type { BlockedReason, ReportedFailure } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { done, rejected, type ApplyContext, type StoreCommand, type StoreStep } from './command.ts';
+import {
+  done,
+  type ApplyContext,
+  type StoreCommand,
+  type StoreStep,
+  proxyNotFound,
+} from './command.ts';
 import { bumpGlobal } from './epoch.ts';
 import { withKey, type StoreState } from './model.ts';
 
@@ -18,9 +24,7 @@ export function reportFailure(
   { address, reporterId }: Extract<StoreCommand, { kind: 'report-failure' }>,
   context: ApplyContext,
 ): StoreStep {
-  if (!state.proxies.has(address)) {
-    return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
-  }
+  if (!state.proxies.has(address)) return proxyNotFound(state, address);
   const failure = state.failures.get(address) ?? NEVER_REPORTED;
   const { reports } = failure;
   const before = reports.get(reporterId);
@@ -42,9 +46,7 @@ export function withdrawReport(
   address: NodeAddress,
   reporterId: string,
 ): StoreStep {
-  if (!state.proxies.has(address)) {
-    return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
-  }
+  if (!state.proxies.has(address)) return proxyNotFound(state, address);
   const failure = state.failures.get(address);
   if (failure === undefined || !failure.reports.has(reporterId)) return done(state, []);
   const reports = withKey(failure.reports, reporterId, null);
