@@ -1,17 +1,7 @@
 import type { MonitorHost } from '@undermoon/broker-api';
-import type { LinkSurvey } from '../surveys/link-survey.ts';
-import type { MemberWatch } from '../surveys/member-watch.ts';
-import type { ReporterRegistry } from '../surveys/reporter-registry.ts';
-import type { RoleRecovery } from '../jobs/role-recovery.ts';
-import type { StoreRunner } from '../store/store-runner.ts';
+import type { ServerContext } from './route-definition.ts';
 
-interface Sources {
-  readonly runner: StoreRunner;
-  readonly reporters: ReporterRegistry;
-  readonly recovery: RoleRecovery;
-  readonly links: LinkSurvey;
-  readonly memberWatch: MemberWatch;
-}
+type Sources = Pick<ServerContext, 'runner' | 'reporters' | 'recovery' | 'links' | 'memberWatch'>;
 
 /** Implements `MonitorHost.getRevision`. */
 export function createRevisionCounter(sources: Sources): MonitorHost['getRevision'] {

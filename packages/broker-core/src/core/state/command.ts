@@ -9,6 +9,7 @@ import type {
   ProblemEvent,
   SlotMove,
   StoredToken,
+  RequestError,
 } from '@undermoon/broker-api';
 import type {
   ClusterConfig,
@@ -268,12 +269,7 @@ export interface ShardEvent {
 }
 
 /** The error result of a rejected mutation. */
-export interface StoreError {
-  readonly ok: false;
-  readonly code: BrokerErrorCode;
-  readonly message: string;
-  /** The invalid request field, if any. */
-  readonly field?: string;
+export interface StoreError extends RequestError {
   /** For INVALID_CONFIG, the configuration key and the rejected value. */
   readonly key?: string;
   readonly value?: string;
