@@ -27,6 +27,7 @@ export { unreachable } from './unreachable.ts';
 export type { Variants } from './variants.ts';
 export { LoginThrottle } from './login-throttle.ts';
 export { ThrottledLog } from './throttled-log.ts';
+export { TLS_OPTION_NAMES } from './tls-options.ts';
 export type { TlsMode, TlsOptions } from './tls-options.ts';
 export { explainTlsError } from './tls-errors.ts';
 export { findNearest, findUnknownOption, rejectUnknownOptions, suggestion } from './nearest.ts';

@@ -28,3 +28,16 @@ export interface TlsOptions {
   /** Whether clients must present a certificate that `caFile` verifies. Default: `no`. */
   readonly authClients?: 'no' | 'optional' | 'yes' | undefined;
 }
+
+/** The names of `TlsOptions` as object keys, so that the compiler checks that none is missing. */
+export const TLS_OPTION_NAMES: Readonly<Record<keyof TlsOptions, 0>> = {
+  mode: 0,
+  certFile: 0,
+  keyFile: 0,
+  clientCertFile: 0,
+  clientKeyFile: 0,
+  caFile: 0,
+  ca: 0,
+  serverName: 0,
+  authClients: 0,
+};

@@ -1,20 +1,10 @@
 // Rejects misspelled options. Names are written as object keys, so that the compiler checks that none is missing.
-import { findUnknownOption, type TlsOptions } from '@undermoon/runtime';
+import { findUnknownOption, TLS_OPTION_NAMES } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
 import type { SlowLogSettings } from '../stats/slow-log.ts';
 
 const NESTED_NAMES = {
-  tls: Object.keys({
-    mode: 0,
-    certFile: 0,
-    keyFile: 0,
-    clientCertFile: 0,
-    clientKeyFile: 0,
-    caFile: 0,
-    ca: 0,
-    serverName: 0,
-    authClients: 0,
-  } satisfies Record<keyof TlsOptions, 0>),
+  tls: Object.keys(TLS_OPTION_NAMES),
   slowLog: Object.keys({
     slowerThanUs: 0,
     entriesMax: 0,

@@ -5,7 +5,7 @@ import tls from 'node:tls';
 import { isInstance } from '../realms.ts';
 import { type Logger, silentLogger } from '../logger.ts';
 import { rejectUnknownOptions } from '../nearest.ts';
-import type { TlsMode, TlsOptions } from '../tls-options.ts';
+import { type TlsMode, type TlsOptions, TLS_OPTION_NAMES } from '../tls-options.ts';
 import { invalidOption } from './invalid-option.ts';
 import { ReloadingFiles } from './reloading-files.ts';
 
@@ -16,17 +16,6 @@ const HANDSHAKE_TIMEOUT_MS = 10_000;
 const MODES: readonly TlsMode[] = ['disabled', 'allow', 'prefer', 'require'];
 const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 const CLIENT_AUTH_OID = '1.3.6.1.5.5.7.3.2';
-const OPTION_NAMES = {
-  mode: 0,
-  certFile: 0,
-  keyFile: 0,
-  clientCertFile: 0,
-  clientKeyFile: 0,
-  caFile: 0,
-  ca: 0,
-  serverName: 0,
-  authClients: 0,
-} satisfies Record<keyof TlsOptions, 0>;
 
 interface Certificates {
   readonly secureContext: tls.SecureContext;
@@ -52,7 +41,7 @@ export class TlsContext {
 
   /** Throws if the options are inconsistent or a file is invalid. The message names the setting. */
   constructor(options: TlsOptions = {}, logger: Logger = silentLogger) {
-    rejectUnknownOptions(options, OPTION_NAMES, 'tls');
+    rejectUnknownOptions(options, TLS_OPTION_NAMES, 'tls');
     validateOptions(options);
     const { certFile, caFile, serverName } = options;
     const hasFiles = (certFile ?? options.clientCertFile ?? caFile ?? options.ca) !== undefined;
