@@ -9,22 +9,20 @@ import {
   getSyncState,
   type NodeAddress,
   type NodeMeta,
-  type ProxyMeta,
 } from '@undermoon/cluster-meta';
 import { groupBy, type Step } from '@undermoon/runtime';
-import type { BrokerCursor } from './broker-cursor.ts';
 import { listMembers } from './documents.ts';
 import { notify, type CoordinatorEffect } from './effect.ts';
-import type { CoordinatorEvent, Moment } from './event.ts';
-import { jittered } from './schedule.ts';
+import type { CoordinatorEvent, Moment, Fetched } from './event.ts';
+import { jittered, type Job, newJob } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
 export interface BrokerView {
   readonly reach: 'unknown' | 'reachable' | 'unreachable';
   /** True for a broker of undermoon 0.6.2, which does not track shards, or `null` until the first inventory. */
   readonly isLegacy: boolean | null;
-  readonly inventory: ReadSlot;
-  readonly documents: ReadSlot;
+  readonly inventory: Job;
+  readonly documents: Job;
   /** Epoch of the last inventory. */
   readonly epoch: Epoch | null;
   /** The broker's epoch before the last complete read of the documents. */
@@ -49,17 +47,10 @@ export interface BrokerView {
   readonly nextId: number;
 }
 
-/** The schedule of a recurring read. At most one is in flight. */
-export interface ReadSlot {
-  readonly runningId: number | null;
-  readonly startedAt: number;
-  readonly nextAt: number;
-}
-
 /** While idle and watching, failures are read once in this many `tickMs`. That also purges expired reports. */
 const IDLE_FAILURES_TICKS = 10;
 
-const IDLE: ReadSlot = { runningId: null, startedAt: -Infinity, nextAt: -Infinity };
+const IDLE = newJob(-Infinity);
 
 type ViewStep = Step<BrokerView, CoordinatorEffect>;
 type Inventory = Extract<CoordinatorEvent, { kind: 'inventory' }>;
@@ -67,14 +58,9 @@ type Documents = Extract<CoordinatorEvent, { kind: 'documents' }>;
 type FreeDocuments = Extract<CoordinatorEvent, { kind: 'free-documents' }>;
 
 /** The changes delivered by one watch response. */
-export interface WatchedChanges {
-  readonly cursor: BrokerCursor;
+export interface WatchedChanges extends Omit<Fetched<'watched'>, 'isResync' | 'isComplete'> {
   /** True if it directly follows the previous response and all changed documents were read. */
   readonly isGapless: boolean;
-  readonly clusters: readonly ClusterMeta[];
-  readonly removedClusters: readonly ClusterName[];
-  readonly freeProxies: readonly ProxyMeta[];
-  readonly removedProxies: readonly NodeAddress[];
 }
 
 /** Creates an empty view. */
@@ -243,10 +229,7 @@ export function applyDocuments(
     const cached = view.clusters.get(name);
     if (cached !== undefined) clusters.set(name, cached);
   }
-  for (const cluster of event.clusters) {
-    const cached = clusters.get(cluster.name);
-    if (cached === undefined || cached.epoch <= cluster.epoch) clusters.set(cluster.name, cluster);
-  }
+  for (const cluster of event.clusters) keepNewest(clusters, cluster);
   const next = withClusters(view, clusters);
   const addresses = next.registered.filter((address) => !next.clusterByProxy.has(address));
   const isIncomplete = event.unread.length > 0;
@@ -299,10 +282,7 @@ export function applyCluster(view: BrokerView, cluster: ClusterMeta): BrokerView
 export function applyChanges(view: BrokerView, changes: WatchedChanges): BrokerView {
   const clusters = new Map(view.clusters);
   for (const name of changes.removedClusters) clusters.delete(name);
-  for (const cluster of changes.clusters) {
-    const cached = clusters.get(cluster.name);
-    if (cached === undefined || cached.epoch <= cluster.epoch) clusters.set(cluster.name, cluster);
-  }
+  for (const cluster of changes.clusters) keepNewest(clusters, cluster);
   const registered = new Set(view.registered);
   for (const { address } of changes.freeProxies) registered.add(address);
   for (const cluster of changes.clusters) {
@@ -389,4 +369,9 @@ function withClusters(
   );
   const laggingByProxy = groupBy(lagging, ({ proxyAddress }) => proxyAddress);
   return { ...view, clusters, members, clusterByProxy, peersByProxy, laggingByProxy };
+}
+
+function keepNewest(clusters: Map<ClusterName, ClusterMeta>, cluster: ClusterMeta): void {
+  const cached = clusters.get(cluster.name);
+  if (cached === undefined || cached.epoch <= cluster.epoch) clusters.set(cluster.name, cluster);
 }

@@ -10,14 +10,11 @@ import type { Step } from '@undermoon/runtime';
 import type { BrokerCursor } from './broker-cursor.ts';
 import { notify, type CoordinatorEffect } from './effect.ts';
 import type { CoordinatorEvent, Moment } from './event.ts';
-import { backoffMs } from './schedule.ts';
+import { backoffMs, type Retry } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
-export interface BrokerWatch {
+export interface BrokerWatch extends Retry {
   readonly cursor: BrokerCursor | null;
-  readonly runningId: number | null;
-  readonly nextAt: number;
-  readonly attempts: number;
   /** True if the latest watch request succeeded. */
   readonly isWatching: boolean;
   readonly nextId: number;

@@ -52,16 +52,7 @@ interface Effects {
   };
   'sync-shards': { id: number; requests: readonly SyncRequest[] };
   'relay-user-request': { address: NodeAddress; request: UserRequest };
-  'read-inventory': {
-    id: number;
-    /** Skips listing the addresses if the broker still has this epoch. */
-    knownEpoch: Epoch | null;
-    /** Also skips the failures in that case. */
-    isBrief: boolean;
-    withFailures: boolean;
-    /** Also finds out whether the broker is of undermoon 0.6.2. */
-    withVersion: boolean;
-  };
+  'read-inventory': InventoryQuery & { id: number };
   'read-failures': object;
   /** Waits for changes after `since` and reads the changed documents. With `null`, only fetches the starting cursor. */
   watch: { id: number; since: BrokerCursor | null };
@@ -97,4 +88,15 @@ export function notify(notice: CoordinatorNotice): CoordinatorEffect {
 export interface Outage {
   readonly downForMs: number;
   readonly forReplacement: boolean;
+}
+
+/** What a read of the broker's inventory includes. */
+export interface InventoryQuery {
+  /** Skips listing the addresses if the broker still has this epoch. */
+  readonly knownEpoch: Epoch | null;
+  /** Also skips the failures in that case. */
+  readonly isBrief: boolean;
+  readonly withFailures: boolean;
+  /** Also finds out whether the broker is of undermoon 0.6.2. */
+  readonly withVersion: boolean;
 }

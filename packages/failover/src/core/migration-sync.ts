@@ -5,17 +5,13 @@ import type { MigrationMeta, MigrationTask, NodeAddress } from '@undermoon/clust
 import type { Step } from '@undermoon/runtime';
 import { notify, type CoordinatorEffect } from './effect.ts';
 import type { CoordinatorEvent, Moment } from './event.ts';
-import { backoffMs, drawAt, withEntries } from './schedule.ts';
+import { backoffMs, drawAt, withEntries, type Retry } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
-export interface FinishedMigration {
+export interface FinishedMigration extends Retry {
   readonly task: MigrationTask;
   readonly meta: MigrationMeta;
   readonly seenAt: number;
-  readonly runningId: number | null;
-  /** The number of commit requests since the migration was first reported. */
-  readonly attempts: number;
-  readonly nextAt: number;
 }
 
 export interface MigrationSyncState {

@@ -5,17 +5,11 @@ import type { NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import { notify, type CoordinatorEffect } from './effect.ts';
 import type { CoordinatorEvent } from './event.ts';
-import { backoffMs, withEntries } from './schedule.ts';
+import { backoffMs, withEntries, type Retry } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
-export interface ReturningProxy {
-  readonly runningId: number | null;
-  readonly attempts: number;
-  readonly nextAt: number;
-}
-
 export interface ReturnState {
-  readonly returning: ReadonlyMap<NodeAddress, ReturningProxy>;
+  readonly returning: ReadonlyMap<NodeAddress, Retry>;
   readonly nextId: number;
 }
 
@@ -43,7 +37,7 @@ export function planReturns(
 ): ReturnStep {
   if (settings.returnAfterMs === 0) return { state, effects: [] };
   if (conditions.failed.size === 0 && state.returning.size === 0) return { state, effects: [] };
-  const returning = new Map<NodeAddress, ReturningProxy>();
+  const returning = new Map<NodeAddress, Retry>();
   const effects: CoordinatorEffect[] = [];
   let { nextId } = state;
   for (const address of conditions.failed) {

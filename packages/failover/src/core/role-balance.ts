@@ -6,17 +6,11 @@ import type { ClusterMeta, ClusterName, NodeMeta } from '@undermoon/cluster-meta
 import type { Step } from '@undermoon/runtime';
 import { notify, type CoordinatorEffect } from './effect.ts';
 import type { CoordinatorEvent } from './event.ts';
-import { backoffMs, withEntries } from './schedule.ts';
+import { backoffMs, withEntries, type Retry } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
-interface UnevenCluster {
-  readonly runningId: number | null;
-  readonly attempts: number;
-  readonly nextAt: number;
-}
-
 export interface BalanceState {
-  readonly uneven: ReadonlyMap<ClusterName, UnevenCluster>;
+  readonly uneven: ReadonlyMap<ClusterName, Retry>;
   readonly nextId: number;
 }
 
@@ -47,7 +41,7 @@ export function planBalances(
 ): BalanceStep {
   if (ready.length === 0 && state.uneven.size === 0) return { state, effects: [] };
   const { at, draw } = moment;
-  const uneven = new Map<ClusterName, UnevenCluster>();
+  const uneven = new Map<ClusterName, Retry>();
   const effects: CoordinatorEffect[] = [];
   let { nextId } = state;
   for (const name of ready) {

@@ -23,6 +23,15 @@ export function backoffMs(
   return Math.round(jittered(Math.min(limits.minMs * 2 ** doublings, limits.maxMs), draw));
 }
 
+/** The state of a request that is retried with backoff. */
+export interface Retry {
+  /** The ID of the effect in flight, if any. */
+  readonly runningId: number | null;
+  readonly attempts: number;
+  readonly nextAt: number;
+}
+
+/** The schedule of a recurring request. At most one is in flight. */
 export interface Job {
   /** The ID of the effect in flight, if any. */
   readonly runningId: number | null;

@@ -1,7 +1,6 @@
 import type {
   ClusterMeta,
   ClusterName,
-  Epoch,
   MigrationTask,
   NodeAddress,
   ProxyMeta,
@@ -11,7 +10,7 @@ import type {
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import { isRouteMissing } from '@undermoon/broker-api/internal';
 import type { BrokerCursor } from '../core/broker-cursor.ts';
-import type { Outage } from '../core/effect.ts';
+import type { Outage, InventoryQuery } from '../core/effect.ts';
 import type { Fetched } from '../core/event.ts';
 import { buildRegistration } from '../core/proxy-return.ts';
 import type { NewerData } from './newer-data.ts';
@@ -40,12 +39,7 @@ export class BrokerGateway {
    * The epoch is read first: whatever changes later shows as a higher epoch in the next inventory. The
    * addresses are listed only when it is not `knownEpoch`.
    */
-  async inventory(known: {
-    readonly knownEpoch: Epoch | null;
-    readonly isBrief: boolean;
-    readonly withFailures: boolean;
-    readonly withVersion: boolean;
-  }): Promise<Fetched<'inventory'>> {
+  async inventory(known: InventoryQuery): Promise<Fetched<'inventory'>> {
     const epoch = await this.#client.epoch();
     if (known.isBrief && epoch === known.knownEpoch)
       return { epoch, addresses: null, failed: null, failures: null, isLegacy: null };
