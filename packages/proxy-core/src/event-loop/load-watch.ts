@@ -17,10 +17,7 @@ import type { RequestBatcher } from './request-batching.ts';
 const BUSY_AVERAGE_MS = 500;
 
 /** Running totals since the start. The difference between two samples is the load of the period between them. */
-interface Sample {
-  readonly bytes: number;
-  readonly requests: number;
-  readonly reads: number;
+interface Sample extends ClientLoad {
   /** Grows by one for each client in each 100 ms period in which it connects or sends data. */
   readonly activeClients: number;
   /** How often the batcher has slept before a write. */

@@ -2,16 +2,12 @@
 // have no intersection. Instead, each selector gets the login's denials, and then those commands again that both allow.
 //
 // See `mirror-rules.ts` for the rules of mirrors.
-import { parseDefinition } from '@undermoon/acl';
+import { parseDefinition, type SelectorDescription } from '@undermoon/acl';
 import { COMMAND_FLAG, COMMAND_NAMES, commandName, hasFlag } from '@undermoon/commands';
 import { compileNameCheck } from './allowed-commands.ts';
 
 /** The fields of a reply to `ACL GETUSER`. Selectors only add rights, so they are left out. */
-export interface LoginRules {
-  readonly commands: string;
-  readonly keys: string;
-  readonly channels: string;
-}
+export type LoginRules = SelectorDescription;
 
 /**
  * Returns a function that limits the rules of a selector to the commands of a login, or `null` if the login lacks
