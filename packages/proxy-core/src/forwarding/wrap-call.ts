@@ -22,9 +22,8 @@ import { isInCluster } from '../request/routes.ts';
 import { isPeerProxy } from './escaped-errors.ts';
 import { getGuardMode, confinesDatabases, getGuardSlots } from './own-slots.ts';
 import { ensureScriptLoaded } from './script-loading.ts';
+import { ARRAY_MARKER, BULK_MARKER } from '../protocol/resp-bytes.ts';
 
-const ARRAY_MARKER = 0x2a;
-const BULK_MARKER = 0x24;
 const CRLF = Buffer.from('\r\n');
 
 /** A command that runs a script or a function, and the scanner that is positioned on it. */

@@ -5,11 +5,9 @@ import { ReplyStream, scanReply } from '@undermoon/resp';
 import { isThenable } from './hook-result.ts';
 import { BufferedReply, type ReplyBudget } from '../protocol/buffered-reply.ts';
 import { REPLY_QUEUED } from '../protocol/replies.ts';
+import { ARRAY_MARKER, ERROR_MARKER, LINE_END } from '../protocol/resp-bytes.ts';
 
-const ARRAY_MARKER = 0x2a;
-const ERROR_MARKER = 0x2d;
 const PUSH_MARKER = 0x3e;
-const LINE_END = 0x0a;
 /** The list of expected replies is compacted once this many leading entries have been consumed. */
 const COMPACT_THRESHOLD = 1024;
 /** What a running interceptor adds to the size of its reply, so that small replies cause backpressure too. */

@@ -6,6 +6,7 @@ import type { Session } from '../session/session.ts';
 import type { Call } from './api/plugin.ts';
 import { encodeArguments, encodeValue, isRecord, markHandled, ReplyError } from './hook-result.ts';
 import { restoreTypes } from './reply-types.ts';
+import { BULK_MARKER } from '../protocol/resp-bytes.ts';
 
 /**
  * The state of a client that a plugin's commands inherit. `principal` is its user and rights, `lane` selects its shared
@@ -22,7 +23,6 @@ export type SendRequest = (request: Buffer) => Promise<Buffer>;
 
 /** The bytes behind decoded replies for each RESP version, so that a cached reply keeps its types too. */
 const ORIGINALS = { 2: new WeakMap<object, Buffer>(), 3: new WeakMap<object, Buffer>() };
-const BULK_MARKER = 0x24;
 
 /** Converts between the values of one run of a plugin's function and the bytes of the servers. */
 export class ServerCalls {

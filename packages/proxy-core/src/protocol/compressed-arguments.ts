@@ -6,6 +6,7 @@ import { argumentIs, COMMAND_ID, COMMAND_NAMES, type CommandFrame } from '@under
 import { encodeCommand } from '@undermoon/resp';
 import { findMsetexOptions } from './split-command.ts';
 import { errorReply, isError, splitElements } from './replies.ts';
+import { ARRAY_MARKER, BULK_MARKER, LINE_END, MINUS } from './resp-bytes.ts';
 
 /** Compresses and decompresses values. */
 export interface ValueCodec {
@@ -93,10 +94,6 @@ const COMPARE = `local args,at={unpack(ARGV,3)},ARGV[1]+1
 if redis.pcall('GET',KEYS[1])~=args[at] then args[at]=ARGV[2] end
 return redis.pcall(unpack(args))`;
 
-const ARRAY_MARKER = 0x2a;
-const BULK_MARKER = 0x24;
-const MINUS = 0x2d;
-const LINE_END = 0x0a;
 const CRLF = Buffer.from('\r\n');
 
 /** Describes a write with a value at argument `first`, and at every `step` after it. By default there is only one. */

@@ -1,9 +1,8 @@
 import { Buffer } from 'node:buffer';
 import { scanReply } from '@undermoon/resp';
+import { BULK_MARKER, LINE_END } from './resp-bytes.ts';
 
-const LINE_END = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
-const BULK = 0x24;
 const ZERO = 0x30;
 
 /** Tests the key `bytes[start, end)`. */
@@ -47,7 +46,7 @@ export function moveBulk(bytes: Buffer, at: number, start: number, end: number):
   // Find the position of the length's last digit, then write the digits backwards.
   let last = at + 1;
   for (let limit = 10; length >= limit; limit *= 10) last++;
-  bytes[at] = BULK;
+  bytes[at] = BULK_MARKER;
   for (let i = last, rest = length; i > at; i--, rest = Math.trunc(rest / 10))
     bytes[i] = ZERO + (rest % 10);
   bytes[last + 1] = CARRIAGE_RETURN;

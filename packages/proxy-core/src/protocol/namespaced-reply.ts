@@ -7,6 +7,7 @@ import { scanReply } from '@undermoon/resp';
 import { filterKeyList, findLineEnd, moveBulk, type KeyFilter } from './key-list.ts';
 import { getBulkPayload, isError, splitElements } from './replies.ts';
 import { isReservedKey, startsWith } from './reserved-names.ts';
+import { BULK_MARKER, LINE_END } from './resp-bytes.ts';
 
 /**
  * Where a reply contains key names:
@@ -89,18 +90,16 @@ export function stripExecReplyPrefix(
 
 /** Strips the prefix from a bulk string reply, if it has that prefix. */
 export function stripKeyPrefix(reply: Buffer, prefix: string): Buffer {
-  if (prefix === '' || reply[0] !== BULK) return reply;
+  if (prefix === '' || reply[0] !== BULK_MARKER) return reply;
   const text = getBulkPayload(reply);
   if (!startsWith(prefix, text, 0, text.length)) return reply;
   const rest = text.subarray(prefix.length);
   return Buffer.concat([Buffer.from(`$${rest.length}\r\n`), rest, Buffer.from('\r\n')]);
 }
 
-const BULK = 0x24;
 const MAP = 0x25;
 /** The type bytes of arrays, sets, maps, pushes and attributes. */
 const AGGREGATES: ReadonlySet<number> = new Set([0x2a, 0x7e, MAP, 0x3e, 0x7c]);
-const LINE_END = 0x0a;
 
 /**
  * Strips the prefix from bulk strings at any depth. No recursion is needed, because elements follow their
@@ -114,7 +113,7 @@ function stripAllPrefixes(reply: Buffer, prefix: string): Buffer {
     end = AGGREGATES.has(reply[at] ?? 0) ? start : scanReply(reply, at, reply.length);
     // The reply is incomplete or malformed.
     if (end <= at) return reply;
-    if (reply[at] === BULK && startsWith(prefix, reply, start, end - 2))
+    if (reply[at] === BULK_MARKER && startsWith(prefix, reply, start, end - 2))
       length = moveBulk(stripped, length, start + prefix.length, end);
     else {
       stripped.copyWithin(length, at, end);

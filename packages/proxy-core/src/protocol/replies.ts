@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { scanReply } from '@undermoon/resp';
 import { hideMirrorName } from './script-user.ts';
+import { LINE_END } from './resp-bytes.ts';
 
 const encodeLine = (line: string): Buffer => Buffer.from(`${line}\r\n`, 'latin1');
 
@@ -8,8 +9,6 @@ const encodeLine = (line: string): Buffer => Buffer.from(`${line}\r\n`, 'latin1'
 const QUOTED_BYTES_MAX = 128;
 
 const ERROR_CODE_BYTES_MAX = 32;
-
-const LINE_END = 0x0a;
 
 /** Constant replies, encoded once. */
 export const REPLY_OK: Buffer = encodeLine('+OK');

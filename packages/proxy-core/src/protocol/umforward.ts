@@ -1,6 +1,5 @@
 import { Buffer } from 'node:buffer';
-
-const LINE_END = 0x0a;
+import { LINE_END } from './resp-bytes.ts';
 
 /** Wraps a command in UMFORWARD for another proxy, which may forward it at most `hopsMax` more times. */
 export function encodeUmforward(command: Buffer, hopsMax: number): Buffer {

@@ -29,8 +29,8 @@ import { waitForReplicas } from './wait-command.ts';
 import { parkForSlot, parkForTable } from '../../forwarding/park-for-table.ts';
 import { sendAsking } from '../../backend/reply-text.ts';
 import { refreshTopology, reportDemotion } from '../../request/refresh-topology.ts';
+import { ERROR_MARKER } from '../../protocol/resp-bytes.ts';
 
-const ERROR_MARKER = 0x2d;
 /** A command whose redirect takes longer than this to arrive was accepted, and has been blocked in the meantime. */
 const BLOCKED_AFTER_MS = 500;
 

@@ -1,8 +1,7 @@
 import type { Buffer } from 'node:buffer';
 import type { RespWriter } from '@undermoon/resp';
 import { splitElements } from '../../protocol/replies.ts';
-
-const LINE_END = 0x0a;
+import { LINE_END } from '../../protocol/resp-bytes.ts';
 
 /** The latency distribution of one command. */
 interface Histogram {

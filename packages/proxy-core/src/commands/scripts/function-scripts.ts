@@ -6,8 +6,8 @@ import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from '../../lua/script-guard
 import { analyzeScript, type ScriptFacts } from '../../lua/script-facts.ts';
 import { stripCommentsAndStrings } from '../../lua/script-text.ts';
 import { joinLua } from '../../protocol/join-lua.ts';
+import { LINE_END } from '../../protocol/resp-bytes.ts';
 
-const LINE_END = 0x0a;
 const NONE = Buffer.alloc(0);
 const FLAG = /[a-z]+(?:-[a-z]+)+/g;
 

@@ -1,10 +1,10 @@
 // The invalidation messages of client-side caching (CLIENT TRACKING): a push in RESP3, and a Pub/Sub message in RESP2.
 import { Buffer } from 'node:buffer';
+import { ARRAY_MARKER } from '../../protocol/resp-bytes.ts';
 
 /** The prefix of an invalidation push. The payload follows it. */
 const HEAD = Buffer.from('>2\r\n$10\r\ninvalidate\r\n');
 const MESSAGE = Buffer.from('*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n');
-const ARRAY_MARKER = 0x2a;
 
 /** A RESP array of keys, or a RESP2 or RESP3 null to invalidate all keys. */
 export type InvalidationPayload = Uint8Array;

@@ -24,11 +24,8 @@ import { handleLocalCommand } from '../local/local-commands.ts';
 import type { BackendKind } from '../../routing/backend-kind.ts';
 import { reportDenial } from '../local/report-denial.ts';
 import { recordRefusedSelect } from '../../request/refused-select.ts';
+import { ARRAY_MARKER, ERROR_MARKER, INTEGER_MARKER, LINE_END } from '../../protocol/resp-bytes.ts';
 
-const ARRAY_MARKER = 0x2a;
-const ERROR_MARKER = 0x2d;
-const INTEGER_MARKER = 0x3a;
-const LINE_END = 0x0a;
 const ERROR_BYTES_MAX = 1024;
 /** The reply to a redirected transaction that is not retried. */
 const REPLY_MOVING = errorReply(
