@@ -26,7 +26,7 @@ export { collectBundle } from './doctor/bundle.ts';
 export { countEvictedKeys, countKeys } from './key-counts.ts';
 export { askLauncher, getLauncherSocket, type LauncherRequest } from './launcher.ts';
 export { describeMigrationProblem } from './migrations/migration-progress.ts';
-export { hasMigrations } from './migrations/slot-ownership.ts';
+export { findSlotOwner, hasMigrations } from './migrations/slot-ownership.ts';
 export { BrokerPoller } from './monitor/broker-monitor.ts';
 export { addProblemHosts } from './monitor/problem-place.ts';
 export { monitorUpstreamProxy } from './monitor/upstream-monitor.ts';

@@ -1,15 +1,5 @@
 import type { NodeStatus, ProxyStatus, Snapshot } from '@undermoon/admin';
-import { getOwnedSlots } from '@undermoon/admin/internal';
-import type { NodeMeta } from '@undermoon/cluster-meta';
-import { hasSlot, SLOT_COUNT, stringKeySlot } from '@undermoon/slots';
-
-/** Returns the master that serves `key`. */
-export function findKeyOwner(nodes: readonly NodeMeta[], key: string): NodeMeta | undefined {
-  const slot = stringKeySlot(key);
-  return nodes.find(({ slots }) =>
-    getOwnedSlots(slots).some(({ ranges }) => hasSlot(ranges, slot)),
-  );
-}
+import { SLOT_COUNT } from '@undermoon/slots';
 
 /** Lists the replicas of a master of `proxy`. */
 export function listReplicas(

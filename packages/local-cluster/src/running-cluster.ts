@@ -10,7 +10,7 @@ import {
   type ClusterAccess,
   type Snapshot,
 } from '@undermoon/admin';
-import { addMissingHosts, withProbe } from '@undermoon/admin/internal';
+import { addMissingHosts, withProbe, findSlotOwner } from '@undermoon/admin/internal';
 import {
   BrokerClientError,
   createBrokerClient,
@@ -18,18 +18,13 @@ import {
 } from '@undermoon/broker-api/client';
 import type { ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
 import { requireDefined } from '@undermoon/runtime';
+import { stringKeySlot } from '@undermoon/slots';
 
 import { readLogTail } from './child.ts';
 import type { CredentialFiles } from './credentials.ts';
 import type { Engine } from './engine.ts';
 import { LocalClusterError } from './errors.ts';
-import {
-  findFailoverProblems,
-  findKeyOwner,
-  findWitness,
-  hasFreeServer,
-  listReplicas,
-} from './host-failure.ts';
+import { findFailoverProblems, findWitness, hasFreeServer, listReplicas } from './host-failure.ts';
 import type { ClusterSeed, HostSelector, LocalCluster, WaitOptions } from './local-cluster.ts';
 import type { LocalProcess, LocalProxy } from './local-process.ts';
 import type { ClientOptions } from './logins.ts';
@@ -251,7 +246,7 @@ export class RunningCluster implements LocalCluster {
       const masters = (await this.#fetchNodes()).filter(({ slots }) => slots.length > 0);
       proxy = this.#members.findLast((member) => masters.some((node) => isOn(node, member)));
     } else if (typeof host === 'object' && 'key' in host) {
-      const owner = findKeyOwner(await this.#fetchNodes(), host.key);
+      const owner = findSlotOwner(await this.#fetchNodes(), stringKeySlot(host.key));
       proxy = this.proxies.find(({ address }) => address === owner?.proxyAddress);
     } else proxy = this.proxies.find((candidate) => candidate === host);
     if (proxy !== undefined) return proxy;

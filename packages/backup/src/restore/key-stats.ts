@@ -3,6 +3,7 @@ import type { ClientKey } from '@undermoon/migration';
 
 import { SLOT_COUNT } from '@undermoon/slots';
 import { toServerDatabase } from '@undermoon/slots/internal';
+import { getOrCreate } from '@undermoon/runtime';
 
 import type { MemoryEstimate } from '../import/planned-import.ts';
 import type { RdbSummary } from '../import/rdb-files.ts';
@@ -128,13 +129,9 @@ export class KeyStats {
   }
 
   #getClass(type: number, bytes: number): SizeClass {
-    const id = getClassId(type, bytes);
-    let found = this.#classes.get(id);
-    if (found === undefined) {
+    return getOrCreate(this.#classes, getClassId(type, bytes), () => {
       const slotWeights = new Float64Array(SLOT_COUNT);
-      found = { slotWeights, sampleCount: 0, sampleWeight: 0, sampleMemory: 0 };
-      this.#classes.set(id, found);
-    }
-    return found;
+      return { slotWeights, sampleCount: 0, sampleWeight: 0, sampleMemory: 0 };
+    });
   }
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 
-import { argumentIs } from '@undermoon/commands';
+import { argumentIs, getArgViews } from '@undermoon/commands';
 import { classifyInternalKey, withoutIdempotence } from '@undermoon/migration/internal';
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 
@@ -95,7 +95,5 @@ function ignoreFailure(args: readonly Buffer[]): Buffer {
 function splitArgs(command: Buffer): Buffer[] {
   const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
   scanner.scan(command, 0, command.length);
-  return Array.from({ length: scanner.argc }, (_, i) =>
-    command.subarray(scanner.argStart[i], scanner.argEnd[i]),
-  );
+  return getArgViews(scanner, command);
 }

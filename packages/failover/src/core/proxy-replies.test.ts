@@ -1,10 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import {
-  parseEpochReply,
-  parseFinishedTasks,
-  parsePushError,
-  parsePushReply,
-} from './proxy-replies.ts';
+import { parseEpoch } from '@undermoon/cluster-meta';
+import { parseFinishedTasks, parsePushError, parsePushReply } from './proxy-replies.ts';
 
 const TASK = 'demo MIGRATING 1 4096-8191 7 10.0.1.1:6001 10.0.1.1:7001 10.0.1.3:6001 10.0.1.3:7001';
 
@@ -47,7 +43,7 @@ describe('GETEPOCH', () => {
     [null, null],
     [[], null],
   ])('%j', (value, expected) => {
-    expect(parseEpochReply(value)).toBe(expected);
+    expect(parseEpoch(value)).toBe(expected);
   });
 });
 

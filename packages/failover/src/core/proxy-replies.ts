@@ -1,10 +1,5 @@
-import {
-  isUnknownSubcommand,
-  type Epoch,
-  type Heartbeat,
-  type MigrationTask,
-} from '@undermoon/cluster-meta';
-import { parseEpoch, parseHeartbeat, parseMigrationTask } from '@undermoon/cluster-meta';
+import { isUnknownSubcommand, type Heartbeat, type MigrationTask } from '@undermoon/cluster-meta';
+import { parseHeartbeat, parseMigrationTask } from '@undermoon/cluster-meta';
 import { ok, err, type Outcome } from '@undermoon/runtime';
 import type { PushReply } from './event.ts';
 
@@ -31,11 +26,6 @@ export function parsePushError(text: string): Outcome<PushReply, PushErrorCode> 
   if (prefix === 'WRONG_BOOT_ID') return err('PROXY_RESTARTED', text);
   if (prefix === 'ERR_NOT_MY_META') return err('PROXY_NOT_MY_META', text);
   return err(prefix === 'TRY_AGAIN' ? 'PROXY_TRY_AGAIN' : 'PROXY_REFUSED', text);
-}
-
-/** Parses the reply to GETEPOCH. Returns `null` if it is invalid. */
-export function parseEpochReply(value: unknown): Epoch | null {
-  return parseEpoch(value);
 }
 
 /** Parses the reply to HEARTBEAT. The value is `null` for a proxy of undermoon 0.6.2, which lacks the command. */

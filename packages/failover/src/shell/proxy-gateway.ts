@@ -1,11 +1,12 @@
 import { setMaxListeners } from 'node:events';
 import type { ConnectionOptions } from 'node:tls';
-import type {
-  Heartbeat,
-  LinkTracker,
-  NodeAddress,
-  ProxyMeta,
-  SpareAssignment,
+import {
+  type Heartbeat,
+  type LinkTracker,
+  type NodeAddress,
+  type ProxyMeta,
+  type SpareAssignment,
+  parseEpoch,
 } from '@undermoon/cluster-meta';
 import {
   encodeSetCluster,
@@ -25,7 +26,6 @@ import type { PushLease, PushParts } from '../core/effect.ts';
 import type { Fetched, PushReply } from '../core/event.ts';
 import type { PortFailure } from '../core/port-failure.ts';
 import {
-  parseEpochReply,
   parseFinishedTasks,
   parsePushError,
   parsePushReply,
@@ -164,7 +164,7 @@ export class ProxyGateway {
     // Leave nothing in flight when one of them fails.
     await Promise.allSettled(requests);
     const [epochReply, tasksReply] = await Promise.all(requests);
-    const epoch = epochReply.ok ? parseEpochReply(getReplyText(epochReply.value)) : null;
+    const epoch = epochReply.ok ? parseEpoch(getReplyText(epochReply.value)) : null;
     const list = tasksReply.ok ? tasksReply.value : null;
     const tasks =
       list && parseFinishedTasks(list.type === 'array' ? list.items.map(getReplyText) : null);

@@ -3,6 +3,7 @@
 
 import { Buffer } from 'node:buffer';
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getOrCreate } from '@undermoon/runtime';
 import { matchesClientGlob } from '../protocol/glob.ts';
 import type { TopicKind } from './subscriptions.ts';
 
@@ -61,23 +62,19 @@ export class TopicRegistry<S> {
 
   /** Registers an unconfirmed subscription, creating the topic if necessary. */
   retain(kind: TopicKind, name: string, isWide: boolean): Topic<S> {
-    let topic = this.#topics[kind].get(name);
-    if (topic === undefined) {
-      topic = {
-        kind,
-        name,
-        glob: kind === 'pattern' ? new Uint8Array(toBytes(name)) : NO_GLOB,
-        members: new Set(),
-        links: new Set(),
-        refCount: 0,
-        clusterWideRefCount: 0,
-        isSubscribedLocally: false,
-        isSubscribedOnPeers: false,
-        owner: null,
-        rejection: null,
-      };
-      this.#topics[kind].set(name, topic);
-    }
+    const topic = getOrCreate(this.#topics[kind], name, (): Topic<S> => ({
+      kind,
+      name,
+      glob: kind === 'pattern' ? new Uint8Array(toBytes(name)) : NO_GLOB,
+      members: new Set(),
+      links: new Set(),
+      refCount: 0,
+      clusterWideRefCount: 0,
+      isSubscribedLocally: false,
+      isSubscribedOnPeers: false,
+      owner: null,
+      rejection: null,
+    }));
     topic.refCount++;
     if (isWide) topic.clusterWideRefCount++;
     return topic;

@@ -4,6 +4,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import { groupBy } from '@undermoon/runtime';
+import { copyArgs } from '@undermoon/commands';
 import { isRedirectionTo, parseRedirection } from '../../routing/read-redirection.ts';
 import {
   errorReply,
@@ -48,10 +49,7 @@ export function watch(
     client.reply(WATCH_IN_MULTI);
     return;
   }
-  const keys: Buffer[] = [];
-  for (let i = 1; i < scanner.argc; i++) {
-    keys.push(Buffer.from(bytes.subarray(scanner.argStart[i], scanner.argEnd[i])));
-  }
+  const keys = copyArgs(scanner, bytes).slice(1);
   // The client's earlier writes used a different connection. Wait for them, or they could abort its own EXEC.
   client.afterReplies(() => start(client, keys, slots));
 }

@@ -14,6 +14,7 @@ import {
 import { REDIS_VERSION } from '../../stats/info.ts';
 import { DISCOVERY_COMMANDS } from './sentinel-command.ts';
 import type { SentinelCall, SentinelCommand, SentinelSession } from './sentinel-session.ts';
+import { writeConfirmation } from '../../commands/pubsub/pubsub-frames.ts';
 
 const SUBSCRIPTIONS_MAX = 64;
 const CHANNEL_BYTES_MAX = 64;
@@ -172,8 +173,5 @@ function unsubscribe(call: SentinelCall, subscriptions: Set<string>): void {
 
 /** Confirms one change of a subscription. `name` is `null` if there was nothing to unsubscribe from. */
 function confirm({ session, args, writer }: SentinelCall, name: string | null): void {
-  writer.push(3).bulk(String(args[0]).toLowerCase());
-  if (name === null) writer.null();
-  else writer.bulk(Buffer.from(name, 'latin1'));
-  writer.integer(session.subscriptionCount);
+  writeConfirmation(writer, String(args[0]).toLowerCase(), name, session.subscriptionCount);
 }
