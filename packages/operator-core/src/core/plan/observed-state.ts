@@ -54,8 +54,6 @@ export interface ObservedClaim {
   readonly uid: string | undefined;
   /** Name of the pod that mounts the claim. */
   readonly pod: string;
-  /** The node that the scheduler selected for the volume, or `null` if there is none. */
-  readonly node: string | null;
 }
 
 /** A node on which the cluster's pods can be scheduled, provided that it has the capacity. */
@@ -267,17 +265,10 @@ export function parseWorkload(object: KubernetesObject): ObservedWorkload {
   };
 }
 
-const SELECTED_NODE = 'volume.kubernetes.io/selected-node';
-
 /** Extracts the state of a storage pod's claim, which is named `<volume>-<pod>`. */
 export function parseClaim(object: KubernetesObject): ObservedClaim {
-  const { name, uid, annotations } = object.metadata;
-  return {
-    name,
-    uid,
-    pod: name.slice(name.indexOf('-') + 1),
-    node: annotations?.[SELECTED_NODE] ?? null,
-  };
+  const { name, uid } = object.metadata;
+  return { name, uid, pod: name.slice(name.indexOf('-') + 1) };
 }
 
 /** Checks whether a node's Ready condition is true. */

@@ -146,7 +146,7 @@ describe('a change of shape', () => {
 
   test('keeps pods and volumes until the broker has freed them', () => {
     const pods = listPods([2, 1]);
-    const claims = pods.map((pod) => ({ name: `data-${pod}`, uid: pod, pod, node: null }));
+    const claims = pods.map((pod) => ({ name: `data-${pod}`, uid: pod, pod }));
     const leaving = { ...observe([2, 1], [1, 0], { planned: [1, 0] }), claims };
     expect([computeSetSizes(leaving), planSteps(leaving)]).toEqual([[2, 2, 0], []]);
     // The spec was reverted before the broker used the new pods.

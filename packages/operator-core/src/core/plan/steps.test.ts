@@ -85,7 +85,7 @@ describe('scaling', () => {
     expect([computeSetSizes(empty), planStepKinds(empty)]).toEqual([[2, 2], ['remove-free']]);
     const out = createState({ pods, store: createStore({ chunks: 1, known: FOUR }) });
     expect([computeSetSizes(out), planStepKinds(out)]).toEqual([[1, 1], []]);
-    const claim = { name: 'data-um-a-1', uid: 'c', pod: 'um-a-1', node: null };
+    const claim = { name: 'data-um-a-1', uid: 'c', pod: 'um-a-1' };
     const gone = createState({ claims: [claim], store: createStore({ chunks: 1, known: FOUR }) });
     expect(planStepKinds(gone)).toEqual(['unregister', 'unregister', 'delete-claim']);
   });
