@@ -1,7 +1,6 @@
 import { getAddressHost } from '@undermoon/cluster-meta';
-import type { Logger, OptionValues, TlsOptions } from '@undermoon/runtime';
+import { type Logger, type OptionValues, type TlsOptions, isInstance } from '@undermoon/runtime';
 import { isLoopbackHost, loadControlPassword, Secret, TlsContext } from '@undermoon/runtime/node';
-import { isInstance } from '@undermoon/runtime';
 import type { Authorize } from './authorize.ts';
 import { BrokerError } from './errors.ts';
 import type { BROKER_OPTIONS } from './option-table.ts';

@@ -3,8 +3,7 @@ import { brokerAddressSchema } from '../payloads/broker-address.ts';
 import { listOf, typed } from '../payloads/codecs.ts';
 import { flagSchema } from '../payloads/primitives.ts';
 import { wireObject } from '../payloads/wire-object.ts';
-import { linkFindingsSchema } from './links.ts';
-import type { LinkFindings } from './links.ts';
+import { linkFindingsSchema, type LinkFindings } from './links.ts';
 import { defineRoutes } from './route.ts';
 
 const statusSchema = wireObject({ status: z.enum(['ok', 'ready']) });

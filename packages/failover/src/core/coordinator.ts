@@ -36,8 +36,8 @@ import {
   noEffects,
   retargetAll,
   andThen,
+  type CoordinatorStep,
 } from './plan.ts';
-import type { CoordinatorStep } from './plan.ts';
 import { onInspection } from './on-inspection.ts';
 import { onProbe, onRepeatedProbes } from './on-probe.ts';
 import { getLateMs, recordNews, startTick } from './pacing.ts';

@@ -4,14 +4,15 @@
 // A restarted proxy has forgotten its epoch, so it would accept stale metadata and could demote the real master.
 // Invariant: a push names a boot ID only if the proxy's document was read from the broker after that ID was first seen.
 
-import type {
-  ClusterName,
-  Epoch,
-  Heartbeat,
-  NodeAddress,
-  ProxyMeta,
+import {
+  type ClusterName,
+  type Epoch,
+  type Heartbeat,
+  type NodeAddress,
+  type ProxyMeta,
+  EPOCH_ZERO,
+  NO_USERS,
 } from '@undermoon/cluster-meta';
-import { EPOCH_ZERO, NO_USERS } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import { isImporting, RANK_IMPORTING, RANK_OTHER, type RankedDocument } from './documents.ts';
 import { notify, type CoordinatorEffect, type PushParts } from './effect.ts';

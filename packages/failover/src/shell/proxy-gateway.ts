@@ -7,8 +7,6 @@ import {
   type ProxyMeta,
   type SpareAssignment,
   parseEpoch,
-} from '@undermoon/cluster-meta';
-import {
   encodeSetCluster,
   encodeSetRepl,
   buildSetCluster,

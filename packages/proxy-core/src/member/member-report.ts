@@ -1,5 +1,5 @@
 // What a cluster member reports about itself in INFO, UMCTL REPORT and `stats()`. None of it queries a server.
-import { type ServerState } from '@undermoon/cluster-meta';
+import { type ServerState, formatRedisSettingProblems } from '@undermoon/cluster-meta';
 import { countSlots, SLOT_COUNT } from '@undermoon/slots';
 import type { ReplicationStatus } from './replication/replication-runner.ts';
 import { getServerState, listPeerServers } from './replication/replication.ts';
@@ -11,7 +11,6 @@ import { writeError } from '../control/command-args.ts';
 import type { ControlCall } from '../control/control-state.ts';
 import type { ControlState } from './member-state.ts';
 import { getClientRole } from './role-command.ts';
-import { formatRedisSettingProblems } from '@undermoon/cluster-meta';
 import { writeProxyReport } from '../control/node-report.ts';
 import { writeInfo } from '../control/proxy-info.ts';
 

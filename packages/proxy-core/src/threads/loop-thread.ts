@@ -1,6 +1,5 @@
 import { MessageChannel, type MessagePort, type Transferable, Worker } from 'node:worker_threads';
-import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
-import { isInstance } from '@undermoon/runtime';
+import { type CancelTimer, type Clock, type Logger, isInstance } from '@undermoon/runtime';
 import { TIMEOUT_MS_MAX } from '../plugins/parse-plugin.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { LoginVerifier } from '../session/authenticator.ts';
