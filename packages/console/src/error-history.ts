@@ -17,24 +17,17 @@ const entrySchema = z.object({
   type: z.string(),
   lastAt: z.number(),
   sample: z.string().nullable(),
+  /** The affected users, each with the time of its last error. `shards` has the same form. */
   users: pairsOf(z.string()),
   shards: pairsOf(z.number()),
+  /** The number of errors in each step that had any, by its start. */
   counts: z.object(mapRanges(() => pairsOf(z.number()))),
 });
 export const savedErrorsSchema: z.ZodType<Entry[]> = z.array(entrySchema).max(TYPES_MAX);
 
 type Pairs<Key> = [Key, number][];
 
-interface Entry {
-  readonly type: string;
-  readonly lastAt: number;
-  readonly sample: string | null;
-  /** The affected users, each with the time of its last error. `shards` has the same form. */
-  readonly users: Pairs<string>;
-  readonly shards: Pairs<number>;
-  /** The number of errors in each step that had any, by its start. */
-  readonly counts: Record<HistoryRange, Pairs<number>>;
-}
+type Entry = Readonly<z.output<typeof entrySchema>>;
 
 /** Estimates the number of errors from their rates. Its size is bounded. */
 export class ErrorHistory {

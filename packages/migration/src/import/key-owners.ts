@@ -17,18 +17,10 @@ export type KeyDecision = 'write' | 'skip' | 'recopy' | 'conflict';
  * `shared`: this owner, but another source has had it too. A replayed change could delete it unnoticed, as LPOP does.
  * `foreign`: another owner, which does not take precedence.
  */
-type KeyState =
-  | 'absent'
-  | 'own'
-  | 'shared'
-  | 'stale'
-  | 'foreign'
-  | 'outranked'
-  | 'replaceable'
-  | 'kept';
+type KeyState = keyof typeof DECISIONS;
 
 /** A change is replayed only on a value that came from the same stream, and an owner deletes only its own keys. */
-const DECISIONS: Record<KeyState, Record<KeyWrite, KeyDecision>> = {
+const DECISIONS = {
   absent: { value: 'write', delete: 'skip', change: 'write', mention: 'recopy' },
   own: { value: 'write', delete: 'write', change: 'write', mention: 'write' },
   shared: { value: 'write', delete: 'write', change: 'recopy', mention: 'recopy' },
@@ -37,7 +29,7 @@ const DECISIONS: Record<KeyState, Record<KeyWrite, KeyDecision>> = {
   outranked: { value: 'skip', delete: 'skip', change: 'recopy', mention: 'recopy' },
   replaceable: { value: 'write', delete: 'skip', change: 'recopy', mention: 'recopy' },
   kept: { value: 'skip', delete: 'skip', change: 'skip', mention: 'skip' },
-};
+} as const satisfies Record<string, Record<KeyWrite, KeyDecision>>;
 
 // Values in the table. Higher ones are claims; a negated claim marks an existing key that its owner has skipped.
 const REPLACEABLE = 1;
