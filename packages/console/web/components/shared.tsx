@@ -7,6 +7,7 @@ import type { Polled } from '../api.ts';
 import { capitalize, formatWholeSeconds, formatPercent } from '../lib/format.ts';
 import { splitQuoted } from '../lib/text.ts';
 import { Badge, Bar, Command, Loading, Notice, type Tone } from './basics.tsx';
+import type { Column } from './table.tsx';
 
 const HEALTH_LABELS = { ok: 'Healthy', warning: 'Degraded', critical: 'Critical' };
 const SERVER_STATES: Record<Exclude<ServerView['state'], 'ok'>, [Tone, string]> = {
@@ -84,6 +85,13 @@ export function Memory({ usage: { memoryBytes, maxMemoryBytes } }: { usage: Usag
     </Bar>
   );
 }
+
+export const MEMORY_COLUMN: Column<Usage> = {
+  header: 'Memory',
+  isNumeric: true,
+  sortBy: ({ memoryBytes }) => memoryBytes,
+  render: (usage) => <Memory usage={usage} />,
+};
 
 export function Progress({ label, done }: { label: string; done: number }) {
   return (

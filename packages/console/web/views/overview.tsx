@@ -8,11 +8,11 @@ import { Icon } from '../components/icon.tsx';
 import {
   HealthBadge,
   Loaded,
-  Memory,
   Message,
   Progress,
   Notices,
   TimeLeft,
+  MEMORY_COLUMN,
 } from '../components/shared.tsx';
 import { createNumberColumn, Table, usePage, type Column } from '../components/table.tsx';
 import {
@@ -56,12 +56,7 @@ const CLUSTER_COLUMNS: Column<ClusterSummary>[] = [
   },
   createNumberColumn('p99', 'p99Ms', formatDuration),
   createNumberColumn('Keys', 'keys', formatCount),
-  {
-    header: 'Memory',
-    isNumeric: true,
-    sortBy: ({ memoryBytes }) => memoryBytes,
-    render: (cluster) => <Memory usage={cluster} />,
-  },
+  MEMORY_COLUMN,
   {
     header: 'Actions',
     isAction: true,

@@ -6,7 +6,7 @@ import { ActionButton } from '../actions/action-button.tsx';
 import { getServerTime, usePoll } from '../api.ts';
 import { Badge, Card, Stat } from '../components/basics.tsx';
 import { Chart, MarkerLabel } from '../components/chart.tsx';
-import { HealthBadge, Loaded, Memory, ServerState } from '../components/shared.tsx';
+import { HealthBadge, Loaded, ServerState, MEMORY_COLUMN } from '../components/shared.tsx';
 import { createNumberColumn, Table, type Column } from '../components/table.tsx';
 import { capitalize, formatCount, formatInteger, formatMoment, pluralize } from '../lib/format.ts';
 import { listMarkers } from '../lib/markers.ts';
@@ -58,12 +58,7 @@ const SHARD_COLUMNS: Column<ShardView>[] = [
   createNumberColumn('p50', 'p50Ms', formatDuration),
   createNumberColumn('p99', 'p99Ms', formatDuration),
   createNumberColumn('Keys', 'keys', formatCount),
-  {
-    header: 'Memory',
-    isNumeric: true,
-    sortBy: ({ memoryBytes }) => memoryBytes,
-    render: (shard) => <Memory usage={shard} />,
-  },
+  MEMORY_COLUMN,
   {
     header: 'Actions',
     isAction: true,
