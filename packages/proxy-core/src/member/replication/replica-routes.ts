@@ -16,17 +16,12 @@ import {
 import { getMaster } from './replication.ts';
 import { EMPTY_TABLE, type ReplicaSlots, type RoutingTable } from '../../routing/routing-table.ts';
 import type { Connector } from '../../sockets/connector.ts';
+import type { CheckTiming } from '../../control/control-state.ts';
 
 const NODESLOTS_COMMAND = ['UMCTL', 'NODESLOTS'] as const;
 
-export interface ReplicaRoutesOptions {
+export interface ReplicaRoutesOptions extends CheckTiming {
   readonly clock: Clock;
-  readonly connectTimeoutMs: number;
-  readonly commandTimeoutMs: number;
-  /** Initial delay before retrying a proxy that is unresponsive or has older metadata. It doubles with each attempt. */
-  readonly retryMinMs: number;
-  /** The longest delay between two attempts. */
-  readonly checkIntervalMs: number;
   readonly peers: Connector;
   /** Receives the routing table, extended with the slots that are readable from local replicas. */
   readonly onTable: (table: RoutingTable) => void;

@@ -1,5 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { DedicatedLimit } from '../../control/control-state.ts';
+import type { DedicatedLimit, CheckTiming } from '../../control/control-state.ts';
 import type { ServerPermits } from '../../event-loop/server-permits.ts';
 import type { ShardRunnerOptions } from '../lease/shard-runner.ts';
 import type { MemberDeadlines } from '../../control/member-deadlines.ts';
@@ -12,6 +12,7 @@ import type { SyncHost } from './sync-pacer.ts';
 /** What `ReplicationRunner` gives to the `NodeWorker` of each local server. The callbacks name that worker's fields. */
 export interface NodeWorkerOptions
   extends
+    CheckTiming,
     UsageOptions,
     DataGuardOptions,
     ShardRunnerOptions,
@@ -20,12 +21,6 @@ export interface NodeWorkerOptions
   readonly deadlines: MemberDeadlines;
   /** The queues of full syncs, which all servers of this proxy share. */
   readonly syncHost: SyncHost;
-  /** Interval between role checks of a healthy server. */
-  readonly checkIntervalMs: number;
-  readonly connectTimeoutMs: number;
-  readonly commandTimeoutMs: number;
-  /** Delay after the first failure. It doubles up to `checkIntervalMs`. */
-  readonly retryMinMs: number;
   /** Tells the event loops until when they may use each server as a master. */
   readonly permits: Pick<ServerPermits, 'set' | 'delete'>;
   /** The servers that the broker knows to have keys of an earlier cluster. See `Ownership`. */
