@@ -453,13 +453,7 @@ function throwNotRunning(): never {
 
 function getStats(
   { tls, clock, monitor }: ResolvedBrokerOptions,
-  parts: {
-    runner: StoreRunner;
-    hub: WatchHub;
-    reporters: ReporterRegistry;
-    recovery: RoleRecovery;
-    links: Server.LinkSurvey;
-  },
+  parts: Pick<Components, 'runner' | 'reporters' | 'recovery' | 'links'> & { hub: WatchHub },
   { members }: MemberWatch,
 ): BrokerStats {
   const { runner, hub, reporters, recovery } = parts;

@@ -6,8 +6,8 @@ import { AdminError, createClusterAccess } from '@undermoon/admin';
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import { isLoopbackHost } from '@undermoon/runtime/node';
 
-import { generateCredentials, type CredentialFiles } from './credentials.ts';
-import { findEngine, type Engine } from './engine.ts';
+import { generateCredentials } from './credentials.ts';
+import { findEngine } from './engine.ts';
 import { LocalClusterError } from './errors.ts';
 import { keepPlan, readKeptPlan } from './kept-cluster.ts';
 import type { LocalCluster, WaitOptions } from './local-cluster.ts';
@@ -22,7 +22,7 @@ import {
   type PlannedProxy,
 } from './plan.ts';
 import { checkFreePorts, PortReservations } from './ports.ts';
-import { createSpecFactory, type SpecFactory } from './process-specs.ts';
+import { createSpecFactory, type SpecFactory, type SpecContext } from './process-specs.ts';
 import { claimRunDirectory, type RunDirectory } from './run-directory.ts';
 import { DEFAULT_TIMEOUT_MS, RunningCluster } from './running-cluster.ts';
 import { runSmokeTest, SMOKE_TEST_KEY_COUNT } from './smoke-test.ts';
@@ -112,15 +112,11 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
 
 type Cleanup = () => void | Promise<void>;
 
-interface Prepared {
+interface Prepared extends Omit<SpecContext, 'settings' | 'env'> {
   /** The directory has the cluster of an earlier run. */
   readonly isResumed: boolean;
-  readonly plan: ClusterPlan;
-  readonly directory: RunDirectory;
-  readonly engine: Engine;
   readonly specs: SpecFactory;
   readonly brokerUrl: string;
-  readonly credentialFiles: CredentialFiles | null;
   /** Plans a further host on free ports. */
   readonly planHost: (index: number) => Promise<PlannedProxy>;
 }

@@ -1,25 +1,22 @@
 import { SWITCHOVERS_MS_MAX } from '@undermoon/broker-api/internal';
 import { HEARTBEAT_WATCH_MS } from '@undermoon/cluster-meta';
-import { Histogram, withDeadline, type Clock, type Logger, type Random } from '@undermoon/runtime';
+import { Histogram, withDeadline } from '@undermoon/runtime';
 import { step } from '../core/coordinator.ts';
 import type { CoordinatorEffect } from '../core/effect.ts';
 import type { CoordinatorInput, ProbeReply } from '../core/event.ts';
 import { createFailureEvent, type RequestEffect } from '../core/failed-effect.ts';
 import type { CoordinatorNotice } from '../core/notice.ts';
 import { isRoutineReply } from '../core/pacing.ts';
-import type { CoordinatorSettings } from '../core/settings.ts';
 import { newCoordinatorState, type CoordinatorState } from '../core/state.ts';
 import { FailoverError } from '../errors.ts';
 import { WATCH_WAIT_MS } from './broker-gateway.ts';
 import type { CoordinatorStats } from './metrics.ts';
 import { logNotice } from './notice-log.ts';
 import { expectedCode, getErrorDetail, perform, type Gateways } from './perform.ts';
+import type { ResolvedOptions } from '../options.ts';
 
-export interface RunnerOptions extends Gateways {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
-  readonly settings: CoordinatorSettings;
+export interface RunnerOptions
+  extends Gateways, Pick<ResolvedOptions, 'clock' | 'random' | 'logger' | 'settings'> {
   readonly proxyTimeoutMs: number;
   readonly brokerTimeoutMs: number;
   /** Must not throw. */

@@ -1,10 +1,8 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
-import type { WriteSequencer } from '../ordering/write-sequencer.ts';
 import { quoteKey, UNAVAILABLE_ERROR } from '../protocol/error-replies.ts';
 import { KeyFrames } from '../protocol/key-frames.ts';
 import { ScannedKeys } from './scanned-keys.ts';
-import type { ValuePart } from '../large-values/large-value-copier.ts';
 import {
   buildBatchRead,
   listStreams,
@@ -14,25 +12,20 @@ import {
 } from './read-batch.ts';
 import { ReplyReader } from '../protocol/reply-reader.ts';
 import { LargeValues, type LargeValuesOptions } from '../large-values/large-values.ts';
-import type { ServerLink } from '../protocol/server-link.ts';
 import type { SharedScan } from './shared-scan.ts';
 import type { SourceInfo } from './source-info.ts';
 import { SourceTransactions } from './source-transactions.ts';
 
-export interface ReaderOptions extends SourceInfo, Pick<LargeValuesOptions, 'evicting'> {
-  readonly link: ServerLink;
+export interface ReaderOptions extends SourceInfo, Omit<LargeValuesOptions, 'capabilities'> {
   readonly scan: SharedScan;
-  readonly sequencer: WriteSequencer<BatchValues | ValuePart>;
   readonly isMoving: (slot: number) => boolean;
   readonly database: number;
   /** Larger values are copied in parts. */
   readonly valueBytesMax: number;
   /** Fetches the current source offset over the connection that reads keys and values. */
   readonly fetchOffset: (callback: (offset: number) => void) => void;
-  readonly onRejected: (reason: string) => void;
   /** Called when a value exceeds the reply size limit and cannot be copied in parts. */
   readonly onTooLarge: (reason: string) => void;
-  readonly onProgress: () => void;
   readonly onLookups: (count: number) => void;
 }
 

@@ -7,19 +7,16 @@ import {
   type ReplicationStream,
   type ReplicationStreamOptions,
 } from '@undermoon/replication-stream';
-import { type Clock, err, ok, type Outcome, sleep } from '@undermoon/runtime';
+import { err, ok, type Outcome, sleep } from '@undermoon/runtime';
 import type { TransferErrorCode } from '../transfer-types.ts';
-import type { TransferEndpoint } from '../protocol/server-link.ts';
+import type { LinkOptions } from '../protocol/server-link.ts';
 
 /** Prefix of the channels used to mark a position in a server's replication stream. Clients must never see them. */
 export const MARK_CHANNEL_PREFIX = '__undermoon_';
 
-export interface TailOptions {
-  readonly server: TransferEndpoint;
+export interface TailOptions extends Pick<LinkOptions, 'server' | 'clock' | 'connectTimeoutMs'> {
   /** Suffix of the marker channel; see `open`. */
   readonly name: string;
-  readonly clock: Clock;
-  readonly connectTimeoutMs: number;
   /** Time for which the handshake is retried while the source replies BUSY or LOADING. */
   readonly busyTimeoutMs: number;
   readonly onCommand: (command: ReplicatedCommand) => void;

@@ -7,13 +7,13 @@ import {
   type ReplEntry,
 } from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue, type RespWriter } from '@undermoon/resp';
-import type { CancelTimer, Clock } from '@undermoon/runtime';
+import type { CancelTimer } from '@undermoon/runtime';
 import { formatRanges, parseRanges } from '@undermoon/slots';
 import { isDeepEqual } from '@undermoon/runtime/node';
 import { findLocalRanges } from '../routing/departures.ts';
 import { getPeerAddresses, type ReaderRoute, type RoutingTable } from '../routing/routing-table.ts';
-import type { Connector } from '../sockets/connector.ts';
 import { ProxyCalls } from '../sockets/proxy-calls.ts';
+import type { PeerAccess } from './slotless-peers.ts';
 
 /**
  * Other proxies may get new metadata later than this one, so the interval starts short after a change, and then grows.
@@ -40,15 +40,9 @@ export function writeInSync(
   }
 }
 
-interface ReaderRoutesOptions {
-  readonly clock: Clock;
-  readonly peers: Connector;
-  readonly announceAddress: NodeAddress;
-}
-
 /** Polls the proxies that have masters. The last reply of one that is down stays in use until it loses its slots. */
 export class ReaderRoutes {
-  readonly #options: ReaderRoutesOptions;
+  readonly #options: PeerAccess;
   readonly #onChange: () => void;
   readonly #calls: ProxyCalls;
   /** The last reply of each proxy that is being polled. It is empty until that proxy has replied. */
@@ -60,7 +54,7 @@ export class ReaderRoutes {
   /** Cancels the call of `onChange` that is due, or `null` if none is. */
   #cancelChange: CancelTimer | null = null;
 
-  constructor(options: ReaderRoutesOptions, onChange: () => void) {
+  constructor(options: PeerAccess, onChange: () => void) {
     this.#options = options;
     this.#onChange = onChange;
     this.#calls = new ProxyCalls(options.clock, POLL.timeoutMs, options.peers);

@@ -12,10 +12,14 @@ const RENEW_INTERVAL_MS = 2000;
 const LIFETIME_MS = 5000;
 const PEERS_MAX = 1024;
 
-interface SlotlessPeersOptions {
+/** What a component needs to poll other proxies. */
+export interface PeerAccess {
   readonly clock: Clock;
   readonly peers: Connector;
   readonly announceAddress: NodeAddress;
+}
+
+interface SlotlessPeersOptions extends PeerAccess {
   readonly hasStandalonePort?: boolean;
 }
 

@@ -7,7 +7,7 @@ import {
   hasFlag,
   isInCategory,
 } from '@undermoon/commands';
-import { type CancelTimer, type Clock, type Logger, ThrottledLog } from '@undermoon/runtime';
+import { type CancelTimer, type Clock, ThrottledLog } from '@undermoon/runtime';
 import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
 import { errorReply } from '../protocol/replies.ts';
 import type { ClientInfo } from '../client-info.ts';
@@ -16,6 +16,7 @@ import type { CommandType } from './command.ts';
 import { InvalidResult, isThenable, ReplyError } from './hook-result.ts';
 import type { Plugin, PluginCommand } from './parse-plugin.ts';
 import type { Caller, SendRequest, ServerCalls } from './server-calls.ts';
+import type { LogOptions } from '../stats/lasting-warning.ts';
 
 const NOT_STARTED = errorReply('ERR call() is not available until the proxy has started');
 
@@ -32,11 +33,6 @@ export interface PluginRun {
   readonly hook: string;
   readonly command: Command;
   readonly calls: ServerCalls;
-}
-
-export interface HostOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 /**
@@ -74,7 +70,7 @@ export class PluginHost {
   readonly #timers = new Set<CancelTimer>();
   readonly #log: ThrottledLog;
 
-  constructor(plugins: readonly Plugin[], { clock, logger }: HostOptions) {
+  constructor(plugins: readonly Plugin[], { clock, logger }: LogOptions) {
     this.clock = clock;
     this.#hooked = plugins.filter((plugin) => plugin.onCommand !== null || readsReplies(plugin));
     this.commands = new Map(

@@ -1,7 +1,8 @@
 import { loadPlugins, type PluginSource } from './load-plugins.ts';
-import { type HostOptions, PluginHost } from './plugin-host.ts';
+import { PluginHost } from './plugin-host.ts';
 import { PluginLifecycle } from './plugin-lifecycle.ts';
 import { getFirstDatabase, type ServedDatabases } from '../protocol/served-databases.ts';
+import type { LogOptions } from '../stats/lasting-warning.ts';
 
 /** The plugins of one event loop. */
 export interface StartedPlugins {
@@ -19,7 +20,7 @@ export interface StartedPlugins {
  * @throws ProxyError INVALID_OPTION, or LISTEN_FAILED after closing the plugins before the one that failed.
  */
 export async function startPlugins(
-  options: HostOptions & ServedDatabases & { readonly plugins: readonly PluginSource[] },
+  options: LogOptions & ServedDatabases & { readonly plugins: readonly PluginSource[] },
   thread: number,
   onFailure: (error: Error) => void,
 ): Promise<StartedPlugins> {

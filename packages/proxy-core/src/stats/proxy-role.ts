@@ -36,7 +36,7 @@ export interface ConnectedReplica {
   readonly offset: number;
 }
 
-interface LocalServer {
+export interface LocalServer {
   /** The role that the metadata assigns. Its `peers` are the replicas of a master, or the master of a replica. */
   readonly desired: ReplEntry;
   /** The role that the server itself reports. */

@@ -25,6 +25,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import type { ObservedRole, ReplicaLink, ObservedReplica } from '../../stats/observed-role.ts';
+import type { LocalServer } from '../../stats/proxy-role.ts';
 
 export type { ObservedRole, ReplicaLink };
 
@@ -49,10 +50,8 @@ export type ServerLoad = Pick<
 >;
 
 /** A local server with its desired role and its last observed role. */
-export interface ReplicationStatus extends BackendStatus, Pick<ServerHealth, 'problem'> {
-  readonly desired: ReplEntry;
-  readonly observed: ObservedRole;
-}
+export interface ReplicationStatus
+  extends BackendStatus, LocalServer, Pick<ServerHealth, 'problem'> {}
 
 /** The command needed to bring a server into its desired role. */
 export type RoleChange =
