@@ -104,6 +104,7 @@ it.each([
   'cluster scale demo --shards 4 --detach',
   'cluster config set demo split_commands true',
   'cluster migrations demo --limit 20',
+  'cluster delete demo --yes',
   'proxy assign 127.1.0.4:6001 demo',
 ])('exits with code 4 after "%s", which no proxy applies', async (line) => {
   const { code, stdout } = await run(line);

@@ -51,8 +51,8 @@ beforeAll(async () => {
   masters = (await cluster.brokerClient.cluster('demo'))!.nodes
     .filter(({ role }) => role === 'master')
     .map(({ address }) => new Redis(`redis://${address}`));
-  // A backlog that is still growing would count as the memory of restored keys.
-  await configure('repl-backlog-size', '1mb');
+  // A backlog that is still growing would count as the memory of restored keys. Unless it is stored, maxmemory sizes it.
+  await changeSettings({ ...admin, settings: { 'repl-backlog-size': '1mb' } });
   // In memory, such a set takes about ten times its encoded size.
   const members = Array.from({ length: 20 }, (_, i) => `${i}`.padEnd(i === 0 ? 70 : 3, 'x'));
   await Promise.all(Array.from({ length: KEY_COUNT }, (_, i) => db0.sadd(`set:${i}`, members)));

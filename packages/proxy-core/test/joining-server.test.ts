@@ -71,7 +71,7 @@ test('flushes a free server that joins a cluster before serving the first client
   expect(await firstReply(proxy)).toBe('null');
   await waitForKeyCount(proxy, 0);
   const emptied = logger.lines.find(({ message }) => message.startsWith('flushed old keys'));
-  expect(emptied?.fields).toMatchObject({ node: servers[0]!.address, keys: 3 });
+  expect(emptied).toMatchObject({ level: 'warn', fields: { node: servers[0]!.address, keys: 3 } });
 });
 
 test("keeps the keys when the proxy does not know the server's previous cluster", async () => {
@@ -101,6 +101,8 @@ test('flushes a server that rejoins without slots, since its keys have migrated'
   await waitForKeyCount(proxy, 0);
   await assignCluster(proxy, 'fifth');
   expect(await firstReply(proxy)).toBe('null');
+  const emptied = logger.lines.findLast(({ message }) => message.startsWith('flushed old keys'));
+  expect(emptied?.level).toBe('info');
 });
 
 test('flushes the master of a new shard that is the first role of a restarted proxy', async () => {

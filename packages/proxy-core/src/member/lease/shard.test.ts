@@ -10,7 +10,10 @@ import {
   type SyncProposal,
   type SyncRequest,
 } from '@undermoon/cluster-meta';
+import { silentLogger } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 import { describe, expect, it } from 'vitest';
+import { ShardLog } from './shard-log.ts';
 import {
   getPermit,
   getServingMode,
@@ -687,4 +690,19 @@ describe('a promoted replica', () => {
     shard.change({ runId: 'a2', following: null, isLinked: false });
     expect(shard.wait(60_000)).toMatchObject({ mode: 'waiting', request: null });
   });
+});
+
+it('warns once of a replica that stays out of sync', () => {
+  let now = 0;
+  const warnings: string[] = [];
+  const log = new ShardLog({
+    clock: { ...systemClock, monotonicMs: () => now },
+    logger: { ...silentLogger, warn: (_, message) => void warnings.push(message) },
+  });
+  const { state } = new Shard('master', [PEER], createRecord(1, { inSync: [] }));
+  const countAt = (at: number): number => {
+    log.onStep(state, state, (now = at));
+    return warnings.filter((message) => message.includes('in sync')).length;
+  };
+  expect([0, 299_000, 300_000, 900_000].map(countAt)).toEqual([0, 0, 1, 1]);
 });
