@@ -1,5 +1,12 @@
 // Multi-slot transactions must stay atomic while slots migrate and connections break.
-import { chooseSeed, RawClient, seededRandom, sizeForTier, startRedis } from '@undermoon/testkit';
+import {
+  chooseSeed,
+  freePort,
+  RawClient,
+  seededRandom,
+  sizeForTier,
+  startRedis,
+} from '@undermoon/testkit';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { setCluster } from './fixture.ts';
 import { createProxyServer } from './program-proxy.ts';
@@ -366,4 +373,27 @@ test('WATCH waits for a dead peer only until it is failed over', async () => {
   const client = new TextClient(raw);
   expect((await client.query('MULTI', `INCR ${x}`, 'EXEC')).at(-1)).toBe('(nil)');
   expect((await client.query(`WATCH ${x}`, 'MULTI', `INCR ${x}`, 'EXEC')).at(-1)).toBe('[1]');
+});
+
+test('keeps a waiting transaction behind earlier commands when their proxy gains a shard', async () => {
+  await shards.stop();
+  // The connection that has been refused tries again long after a new one would have connected.
+  const address = `127.0.0.1:${await freePort()}`;
+  shards = await Shards.start(3, { backendRetryDelayMs: 1000 }, { address });
+  const [near = ''] = keysIn('0-4000', 1);
+  const assign = (proxy: number): SlotAssignment[] => [
+    ['0-4000', 0, 0],
+    ['4001-8191', proxy, 1],
+    ['8192-16383', 1, 2],
+  ];
+  await shards.sendMetadata(assign(0));
+  await shards.proxies[1]!.close();
+  const client = await shards.connect();
+  const transaction = ['MULTI', `RPUSH ${near} 2`, `RPUSH ${x} 2`, 'EXEC'];
+  const replies = client.query(`RPUSH ${x} 1`, ...transaction, `LRANGE ${x} 0 -1`);
+  await expect.poll(async () => (await shards.connect()).query(`LLEN ${near}`)).toEqual(['1']);
+  await using restarted = await createProxyServer({ address }).listen();
+  await setCluster(restarted, [[shards.redis[2]!.address, '8192-16383']], { epoch: 2 });
+  await shards.sendMetadata(assign(1), { to: [0] });
+  expect((await replies).at(-1)).toBe('[1 2]');
 });

@@ -64,7 +64,7 @@ export function resendLost(
   const targets: ReplyTarget[][] = [];
   for (const unit of units) {
     // With `true`, the sink routes its command again by itself.
-    if (unit.sink.replan?.() === true) continue;
+    if (unit.sink.replan?.(source) === true) continue;
     const sent = splitAgain(resender, unit).map((bytes) =>
       resendUnit(resender, source, { ...unit, bytes }, router),
     );
