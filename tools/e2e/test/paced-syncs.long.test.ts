@@ -79,13 +79,8 @@ it('recommends settings for a new maxmemory until they are stored', async () => 
   await changeSettings({ broker, cluster, settings: { maxmemory: '10gb' } });
   await expect
     .poll(findFix)
-    .toContain(
-      `config set ${cluster} repl-backlog-size 256mb client-output-buffer-limit 'replica 2560mb 0 0'"`,
-    );
-  const settings = {
-    'repl-backlog-size': '256mb',
-    'client-output-buffer-limit': 'replica 2560mb 0 0',
-  };
+    .toContain(`config set ${cluster} client-output-buffer-limit 'replica 2560mb 0 0'"`);
+  const settings = { 'client-output-buffer-limit': 'replica 2560mb 0 0' };
   await changeSettings({ broker, cluster, settings });
   await expect.poll(findFix).toBeUndefined();
 });

@@ -7,7 +7,11 @@ import { useCluster } from './use-cluster.ts';
 
 const WAIT_MS = 60_000;
 
-const running = useCluster(() => startIdleCluster({ shards: 1, replicas: 2, spareProxies: 0 }));
+// With the default delay, a host that restarts is not replaced.
+const settings = { broker: { replacement_delay_ms: 60_000 } };
+const running = useCluster(() =>
+  startIdleCluster({ shards: 1, replicas: 2, spareProxies: 0, settings }),
+);
 
 it('a drain of the last replica in sync waits for the other one', async () => {
   const cluster = running();
