@@ -120,6 +120,13 @@ describe('an unauthenticated client', () => {
     },
   );
 
+  it('is not logged if it only tries the cluster port of a proxy without a control password', async () => {
+    const logger = new RecordingLogger();
+    await using client = await RawClient.connect((await start({ logger })).address);
+    expect(replyToString(await client.command('AUTH', 'undermoon', ''))).toMatch(/control port/);
+    expect(logger.listWarnings()).toEqual([]);
+  });
+
   it('is logged with its address if it resets the connection after a wrong password', async () => {
     const logger = new RecordingLogger();
     const socket = connect(await start({ ...PASSWORDS, logger }));

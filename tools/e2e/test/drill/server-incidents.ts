@@ -38,6 +38,8 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
     name: 'full-disk',
     title: 'a master cannot write to its disk, and its replica takes over',
     async run({ site, onCall, master, replica }) {
+      // Once it is a replica, it would exit at the first write, as in the next incident.
+      await queryText(master.address, 'CONFIG', 'SET', 'replica-ignore-disk-write-errors', 'yes');
       const free = await fillDisk(master);
       const { fix } = await onCall.findRecorded('DISK_WRITE_ERROR', master.address);
       await expect.poll(async () => (await site.locate()).master.address).toBe(replica.address);

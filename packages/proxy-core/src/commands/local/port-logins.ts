@@ -28,8 +28,9 @@ export function checkLoginPort(
   // `allowUnauthenticatedControl` is the setting for running next to 0.6. Upstream mode has no system users.
   const isSeparated = !options.allowUnauthenticatedControl && options.upstream === null;
   if (isSeparated && isControlPort !== isSystemUser(name)) {
-    // Counts as a failed login, for throttling and in ACL LOG.
-    rejectLogin(client, command, user);
+    // Counts as a failed login, for throttling and in ACL LOG. But without a control password, other components try the
+    // cluster port whenever the control port has refused them, as it does while this proxy starts.
+    if (isControlPort || options.secrets.control !== null) rejectLogin(client, command, user);
     return isControlPort ? NOT_CLIENT_PORT : NOT_CONTROL_PORT;
   }
   if (!isControlPort || name !== PEER_USER || context.controlBudget.hasRoomForPeer()) return null;
