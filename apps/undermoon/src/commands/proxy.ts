@@ -206,13 +206,16 @@ function readRegistration(invocation: Invocation): Omit<RegisterProxyOptions, 'b
   };
 }
 
-async function assign({ admin, invocation }: Call): Promise<number> {
+async function assign({ admin, broker, invocation }: Call): Promise<number> {
   const address = readProxyAddress(invocation);
   const cluster = invocation.args[1] ?? null;
+  const epochBefore = await broker.epoch();
   await assignProxy({ ...admin, address, cluster });
   const message = `proxy ${address} is ${cluster === null ? 'released' : `assigned to cluster ${cluster}`}`;
   const stored = { message, details: { address, assignedTo: cluster } };
-  const result = await confirmResult(admin, stored, (proxy) => proxy.address === address);
+  const result = await confirmResult(admin, stored, (proxy) => proxy.address === address, {
+    epochBefore,
+  });
   return printResult(invocation, result);
 }
 

@@ -156,12 +156,15 @@ export async function planDelete(
     steps: proxies.map((proxy) => `Release proxy ${proxy}`),
     risk: { dataLoss, confirmText: cluster },
     run: async (admin) => {
+      const epochBefore = await runOperation(admin, [], (context) => context.broker.epoch());
       await runOperation(admin, [], (context) => context.broker.deleteCluster(cluster));
       const result = {
         message: `Cluster ${cluster} was deleted.`,
         details: { deleted: cluster, proxies },
       };
-      return confirmResult(admin, result, ({ address }) => proxies.includes(address));
+      return confirmResult(admin, result, ({ address }) => proxies.includes(address), {
+        epochBefore,
+      });
     },
   };
 }

@@ -8,17 +8,19 @@ import type { ActionResult } from './action.ts';
 /**
  * Waits for the selected proxies to apply a stored change, and makes the result partial if one does not.
  * @param needsAll Also counts the proxies that are down. By default, they count only if all of them are.
+ * @param epochBefore The broker's epoch before the change. Pass it for free proxies, which are not sent every later epoch.
  */
 export async function confirmResult(
   admin: AdminOptions,
   result: ActionResult,
   isSelected: (proxy: ProxyStatus) => boolean,
-  needsAll = false,
+  { needsAll = false, epochBefore = Infinity } = {},
 ): Promise<ActionResult> {
   const { proxies, pending } = await runOperation(admin, [], (context) =>
     waitForProxies(context, (proxy) => {
       const isExcused = !needsAll && (proxy.isFailed || proxy.isReported);
-      return isSelected(proxy) && !isExcused && { ...proxy, settingProblems: [] };
+      const desiredEpoch = Math.min(proxy.desiredEpoch, epochBefore + 1);
+      return isSelected(proxy) && !isExcused && { ...proxy, desiredEpoch, settingProblems: [] };
     }),
   );
   const countsAll = needsAll || pending.length === proxies.length;

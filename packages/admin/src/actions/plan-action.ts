@@ -54,6 +54,8 @@ export async function planAction(
   return {
     ...plan,
     run: async (admin, progress) =>
-      confirmResult(admin, await plan.run(admin, progress), isMember, action.kind === 'create'),
+      confirmResult(admin, await plan.run(admin, progress), isMember, {
+        needsAll: action.kind === 'create',
+      }),
   };
 }

@@ -8,9 +8,12 @@ import { AdminError } from '../errors.ts';
 import { withMonitor } from '../monitor/cluster-monitor.ts';
 import type { ProxyStatus, Snapshot } from '../status/snapshot.ts';
 
+/** One missed reply proves nothing: a proxy closes its connections when it is released or reassigned. */
+const ATTEMPTS_MIN = 3;
+
 /**
  * Waits until the proxies that `select` returns have applied everything that the broker has stored so far, and have no
- * pending Redis settings. It does not wait for those that are unreachable, but lists them as `pending` too.
+ * pending Redis settings. Those that are unreachable get only a few attempts, and are then listed as `pending` too.
  * @throws AdminError TIMEOUT if the broker stops responding
  */
 export function waitForProxies(
@@ -19,18 +22,20 @@ export function waitForProxies(
   timeoutMs = 10_000,
 ): Promise<{ snapshot: Snapshot; proxies: ProxyStatus[]; pending: ProxyStatus[] }> {
   let storedEpoch = Infinity;
+  let attempts = 0;
   const isPending = ({ epoch, desiredEpoch, settingProblems = [] }: ProxyStatus): boolean =>
     (epoch ?? -1) < Math.min(desiredEpoch, storedEpoch) ||
     settingProblems.some(({ kind }) => kind === 'pending');
   const observe = async () => {
     throwIfAborted(context.signal);
+    attempts++;
     const { snapshot } = await withMonitor(context, (each) => each.next({ skipProbes: true }));
     storedEpoch = Math.min(storedEpoch, snapshot.epoch);
     const proxies = snapshot.proxies.flatMap((proxy) => select(proxy) || []);
     return { snapshot, proxies, pending: proxies.filter(isPending) };
   };
   return pollBroker(observe, timeoutMs, ({ pending }) =>
-    pending.some(({ epoch }) => epoch !== null),
+    pending.some(({ epoch }) => epoch !== null || attempts < ATTEMPTS_MIN),
   ).catch(rethrowUnconfirmed);
 }
 

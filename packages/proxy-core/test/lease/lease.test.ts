@@ -51,6 +51,7 @@ test('a master that loses its replica stops, and serves solo only once the broke
     // Once when it expires, and again as a warning.
     'lease expired',
     'lease expired',
+    'not all replicas are in sync',
     'replica is out of sync',
     'replica is in sync',
   ]);
