@@ -14,7 +14,7 @@ export async function confirmResult(
   admin: AdminOptions,
   result: ActionResult,
   isSelected: (proxy: ProxyStatus) => boolean,
-  { needsAll = false, epochBefore = Infinity } = {},
+  { needsAll = false, epochBefore = Infinity }: { needsAll?: boolean; epochBefore?: number } = {},
 ): Promise<ActionResult> {
   const { proxies, pending } = await runOperation(admin, [], (context) =>
     waitForProxies(context, (proxy) => {
