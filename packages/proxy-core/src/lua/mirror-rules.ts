@@ -11,6 +11,7 @@ import {
   commandName,
   getUnsupportedError,
   hasFlag,
+  isInCategory,
   isScript,
 } from '@undermoon/commands';
 import { TENANT_SCRIPT_COMMANDS } from '../auth/tenant-commands.ts';
@@ -58,6 +59,8 @@ export const UNSUPPORTED_COMMANDS: readonly string[] = COMMAND_NAMES.filter(
 const DENIED = ['@admin', 'select', 'flushall', 'trimslots', ...UNSUPPORTED_COMMANDS].map(
   (name) => `-${name}`,
 );
+
+const IS_ADMIN = COMMAND_NAMES.map((_, id) => isInCategory(id, 'admin'));
 
 /**
  * Every selector has this command, to test for full access to a key. The proxy demands the same access for a client's
@@ -139,7 +142,7 @@ export function isInMirror(user: ScriptUser, id: number): boolean {
  */
 export function isBeyondMirrors(id: number, tenant: Tenant | null): boolean {
   if (id < 0 || isScript(id)) return false;
-  if (hasFlag(id, COMMAND_FLAG.ADMIN) || id === COMMAND_ID.SELECT) return true;
+  if (IS_ADMIN[id] === true || id === COMMAND_ID.SELECT) return true;
   if (getUnsupportedError(id) !== '') return true;
   if (tenant === null) return false;
   return !TENANT_SCRIPT_COMMANDS.includes(id) && !PROXY_COMMANDS.includes(commandName(id));

@@ -323,12 +323,11 @@ describe.each([
       ]) {
         expect(await send(bob, 'EVAL', CALL, '1', NEAR, ...call)).toMatch(/^ERR/);
       }
-      await pipeline(bob, [
-        ['MULTI'],
-        ['EVAL', CALL, '1', NEAR, 'ping'],
-        ['CONFIG', 'GET', 'maxmemory'],
-      ]);
-      expect(await send(bob, 'EXEC')).toMatch(/^EXECABORT(?!.*mirror)/);
+      // LASTSAVE is in `@admin`, but has no `admin` flag.
+      for (const call of [['CONFIG', 'GET', 'maxmemory'], ['LASTSAVE']]) {
+        await pipeline(bob, [['MULTI'], ['EVAL', CALL, '1', NEAR, 'ping'], call]);
+        expect(await send(bob, 'EXEC')).toMatch(/^EXECABORT .* previous errors/);
+      }
     });
 
     test('changed rules apply at once, even to a queued script, and the old mirror is deleted', async () => {

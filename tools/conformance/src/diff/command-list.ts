@@ -18,7 +18,7 @@ export interface CommandList {
   readonly unknownToServer: ReadonlySet<string>;
   /** Commands whose arity changed after that version. */
   readonly changedArity: ReadonlySet<string>;
-  /** Commands with the `admin` flag. */
+  /** Commands in the ACL category `@admin`. */
   readonly admin: ReadonlySet<string>;
   /** Commands that are not generated inside a transaction. */
   readonly notInTransaction?: ReadonlySet<string>;
@@ -87,8 +87,8 @@ export function readCommandList(): CommandList {
 }
 
 function isAdmin(spec: unknown): boolean {
-  const { flags } = objectAt(spec);
-  return typeof flags === 'string' && flags.split(' ').includes('admin');
+  const { acl } = objectAt(spec);
+  return typeof acl === 'string' && acl.split(' ').includes('admin');
 }
 
 function readArity(spec: unknown): number {
