@@ -35,6 +35,8 @@ const SET = ['SET', 'v64:__rand_int__', 'v'.repeat(64)];
 const TURN_BYTES_MAX = 500;
 /** One buffer view per client write above 4 KiB. A busy machine merges more replies into each write. */
 const RUN_BYTES_MAX = 96;
+/** The slow log times one command in 1,000, and copies its arguments. That cost is not shared by a turn or a write. */
+const SAMPLING_BYTES_MAX = 2;
 const FULL = 10_000_000;
 const FULL_UNPIPELINED = 1_000_000;
 
@@ -64,6 +66,9 @@ function load(name: string, pipeline: number, args: readonly string[]): Allocati
     name,
     part: { connections: 50, pipeline, command: args, isKeptAlive: true },
     requests: pipeline === 1 ? FULL_UNPIPELINED : FULL,
-    bounds: { turnBytesMax: TURN_BYTES_MAX, requestBytesMax: RUN_BYTES_MAX / pipeline },
+    bounds: {
+      turnBytesMax: TURN_BYTES_MAX,
+      requestBytesMax: RUN_BYTES_MAX / pipeline + SAMPLING_BYTES_MAX,
+    },
   };
 }
