@@ -67,6 +67,16 @@ describe('the circuit breaker', () => {
     expect(listFailedOver(world).toSorted()).toEqual(getZone('a').slice(0, 2));
   });
 
+  test('opens only when the silence of all proxies has lasted for the failure timeout', () => {
+    const { world, getZone } = createZones('ab', 'ab');
+    const proxies = [...getZone('a'), ...getZone('b')].map((address) => world.proxy(address));
+    for (const proxy of proxies) proxy.mode = 'frozen';
+    world.run(3000);
+    expect(world.notices('circuit-breaker-opened')).toEqual([]);
+    world.run(2400);
+    expect(world.notices('circuit-breaker-opened')).toHaveLength(1);
+  });
+
   test('does not delay proxies whose partner responds, and holds back the others', () => {
     const { world, getZone } = createZones('ab', 'ab', 'aa', 'aa');
     for (const proxy of getZone('a')) world.proxy(proxy).mode = 'frozen';

@@ -256,16 +256,20 @@ export function review(
   }
   const next = withTargets(state, aged);
   const count = countFailing(next, peersByProxy);
-  const isOpen = isMassFailure(count, settings);
+  const isMass = isMassFailure(count, settings);
   const hasRespondingPeer = (address: NodeAddress): boolean =>
     [...(peersByProxy.get(address) ?? [])].some((peer) => isResponding(next, peer));
-  const suspended = (isOpen ? aged : [])
+  const suspended = (isMass ? aged : [])
     .filter(([address]) => !hasRespondingPeer(address))
     .map(([address, target]): [NodeAddress, Target] => [address, { ...target, suspendedAt: at }]);
+  // One late reply from most proxies is common on a busy machine. It matters once a failover has to be held back.
+  const wasOpen = state.circuitBreaker !== null;
+  const isHeldBack = suspended.some(([, each]) => each.health === 'down' && !each.isMarkedFailed);
+  const isOpen = isMass && (wasOpen || isHeldBack);
   const kind = isOpen ? 'circuit-breaker-opened' : 'circuit-breaker-closed';
   return {
     state: { ...withTargets(next, suspended), circuitBreaker: isOpen ? count : null },
-    effects: isOpen === (state.circuitBreaker !== null) ? [] : [notify({ kind, ...count })],
+    effects: isOpen === wasOpen ? [] : [notify({ kind, ...count })],
   };
 }
 
