@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 
 import { changeSettings } from '@undermoon/admin';
-import { assertNoWarnings, listWarnings } from '@undermoon/testkit';
+import { assertNoWarnings } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished } from 'vitest';
 
@@ -38,10 +38,7 @@ it('resumes after SIGKILL with its keys, settings and added hosts, and rejects o
   expect(await call('GET', 'key')).toBe('value');
   expect(await call('CONFIG', 'GET', 'hz')).toEqual(['hz', '20']);
   expect((await second.snapshot()).dataLosses).toEqual([]);
-  // A master that is checked before its replica is reported as failed for a moment, which a coordinator may pass on.
-  const hasWaited = second.proxies.some((proxy) => proxy.readLog().includes('cannot be compared'));
-  const isReport = (text: string): boolean => hasWaited && /proxy-down|failover-blocked/.test(text);
-  assertNoWarnings(second.processes, listWarnings(second.processes).filter(isReport));
+  assertNoWarnings(second.processes);
   const { events } = await second.brokerClient.events();
-  expect(events.filter(({ kind, severity }) => severity !== 'info' && !isReport(kind))).toEqual([]);
+  expect(events.filter(({ severity }) => severity !== 'info')).toEqual([]);
 });

@@ -225,6 +225,26 @@ describe('a restarted master', () => {
   );
 
   test(
+    'that starts with its proxy is blocked at once, but reported only if its replica stays away',
+    { timeout: 60_000 },
+    async () => {
+      const pair = await startPair();
+      const { shard } = pair;
+      await write(pair);
+      for (const proxy of [pair.proxy, pair.replicaProxy]) proxy.destroy();
+      await pair.master.restart();
+      await startProxy({ address: pair.proxy.address });
+      await expect
+        .poll(() => shard.fetchStatus(shard.master), POLL)
+        .toMatchObject({ hasDataLoss: true });
+      expect(await isLost(pair)).toBe(false);
+      clock.jumpMs += OUTAGE_GRACE_MS;
+      await expect.poll(() => isLost(pair), POLL).toBe(true);
+      expect(await size(pair.replica)).toBe(KEYS);
+    },
+  );
+
+  test(
     'resumes with its AOF if it was solo, and replicates again',
     { timeout: 60_000 },
     async () => {

@@ -1,4 +1,4 @@
-import { assertNoWarnings, listStartupReports } from '@undermoon/testkit';
+import { assertNoWarnings } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
@@ -24,7 +24,6 @@ it(
   'scales out and in under load without client errors or warnings',
   { timeout: 240_000 },
   async () => {
-    const reports = listStartupReports(running().processes);
     const nodes = startNodes(running()).slice(0, 2);
     const clients = await Promise.all([
       openIoredis({ nodes, protocol: 2 }),
@@ -51,6 +50,6 @@ it(
       expect(workload.stats.replies).toBeGreaterThan(1000);
     }
     await Promise.all(clients.map((client) => client.close()));
-    assertNoWarnings(running().processes, reports);
+    assertNoWarnings(running().processes);
   },
 );

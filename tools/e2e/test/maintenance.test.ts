@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { getStatus } from '@undermoon/admin';
-import { assertNoWarnings, listStartupReports, slotTags, until } from '@undermoon/testkit';
+import { assertNoWarnings, slotTags, until } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { requestBroker, clusterDocument } from '../src/broker-http.ts';
 import { memberAddresses, servingAddresses, untilHealthy } from '../src/cluster-state.ts';
@@ -76,7 +76,6 @@ async function restartBroker(change: (file: string) => void): Promise<void> {
 
 it('a rolling restart of all proxies and servers under load loses no key and logs no warning', async () => {
   const cluster = running();
-  const reports = listStartupReports(cluster.processes);
   await write('before');
   const probe = startWriteProbe(client, 'upgrade', 20);
   const from = performance.now();
@@ -118,7 +117,7 @@ it('a rolling restart of all proxies and servers under load loses no key and log
   const document = await clusterDocument(cluster.brokerUrl, 'demo');
   expect(memberAddresses(document)).toEqual(members);
   expect(servingAddresses(document)).toHaveLength(2);
-  assertNoWarnings(cluster.processes, reports);
+  assertNoWarnings(cluster.processes);
 }, 240_000);
 
 it('a broker with stale or missing metadata recovers it from the proxies', async () => {

@@ -7,9 +7,8 @@ export interface LoggingProcess {
 }
 
 const WARNING = /^\{"level":"(?:warn|error|fatal)".*/gm;
-/** A stalled event loop, or late replies from most proxies at once, say only that the machine is busy. */
-const STALL = /"event":"(?:stalled|circuit-breaker-\w+)"/;
-const REPORT = /"event":"(?:proxy-down|failover-blocked)"/;
+/** A stalled event loop says only that the machine is busy. */
+const STALL = /"event":"stalled"/;
 
 /** Lists the warnings and errors in the JSON logs of brokers, coordinators and proxies. Other lines are ignored. */
 export function listWarnings(processes: readonly LoggingProcess[]): string[] {
@@ -18,14 +17,6 @@ export function listWarnings(processes: readonly LoggingProcess[]): string[] {
       .filter((line) => !STALL.test(line))
       .map((line) => `${each.name}: ${line}`),
   );
-}
-
-/**
- * Lists the failure reports so far, as `expected` for `assertNoWarnings`. On a busy machine, a new master can fail to
- * compare itself with its replica in time, and is then reported for a moment.
- */
-export function listStartupReports(processes: readonly LoggingProcess[]): string[] {
-  return listWarnings(processes).filter((line) => REPORT.test(line));
 }
 
 /**

@@ -116,6 +116,11 @@ export class DataGuard {
     return this.#desired.role === 'master' && this.#masterGuard.blockReason !== undefined;
   }
 
+  /** See `MasterGuard.isStarting`. */
+  get isStarting(): boolean {
+    return this.#masterGuard.isStarting;
+  }
+
   /**
    * For a blocked master: `newest` if no readable replica has newer data, `rival` if one may have, else `undefined`.
    */

@@ -2,6 +2,7 @@
 // that it has. A term lasts from one promotion or reset of the shard to the next.
 import {
   getAddressPort,
+  getSyncState,
   UNTRACKED,
   type BackendStatus,
   type InSyncReplica,
@@ -73,6 +74,7 @@ export class MasterGuard {
   #isUnsupported = false;
   /** The result of the last comparison with the replicas. It is `SERVE` unless a restarted process is blocked. */
   #verdict = SERVE;
+  #isStarting = false;
   /** The replicas' ACL users on the trusted process, or `null` until they are first needed. */
   #users: ReplicaUsers | null = null;
   /** For each replica that the trusted process has locked out, the last write that it can have. See `Cutoff`. */
@@ -104,6 +106,11 @@ export class MasterGuard {
   /** Why the master is not served after a restart, or `undefined` if it is not blocked. */
   get blockReason(): string | undefined {
     return this.#verdict.reason;
+  }
+
+  /** True if the master is blocked only because its replicas may still be starting, which is not a failure yet. */
+  get isStarting(): boolean {
+    return this.#isStarting && this.#verdict !== SERVE;
   }
 
   /**
@@ -260,7 +267,7 @@ export class MasterGuard {
       mark === 'on' ? SERVE : await this.#compareWithReplicas(desired, master, mark === 'off');
     if (verdict === null) return;
     const { nodeAddress: node } = desired;
-    const { logger } = this.#options;
+    const { clock, logger } = this.#options;
     if (verdict.kind === 'serve') {
       if (this.#verdict !== SERVE) logger.info({ node }, 'serving restarted master');
       return this.trust(run.id);
@@ -269,6 +276,8 @@ export class MasterGuard {
     if (mark === null) await client.request(['ACL', 'SETUSER', name, 'off']);
     // When a whole shard starts, the replica's proxy may get its metadata a moment later than this one.
     const graceMs = verdict.kind === 'unknown' ? OUTAGE_GRACE_MS : 0;
+    const isFirst = this.#trustedRunId === null && getSyncState(desired.sync) !== 'promoting';
+    this.#isStarting = isFirst && clock.monotonicMs() - this.#comparison.seenAt < graceMs;
     const fields = { node, replicas: listPeerServers(desired), reason: verdict.reason };
     const message = verdict.kind === 'lost' ? LOST_MESSAGE : UNDECIDED_MESSAGE;
     if (this.#verdict === SERVE) this.#blocked.end();
