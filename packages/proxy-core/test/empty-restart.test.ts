@@ -224,22 +224,27 @@ describe('a restarted master', () => {
     },
   );
 
-  test(
-    'that starts with its proxy is blocked at once, but reported only if its replica stays away',
+  test.each([
+    ['in-sync', false],
+    ['out-of-sync', true],
+  ] as const)(
+    'that starts with its proxy before an %s replica is blocked, and reported at once: %s',
     { timeout: 60_000 },
-    async () => {
+    async (state, isReported) => {
       const pair = await startPair();
       const { shard } = pair;
       await write(pair);
-      for (const proxy of [pair.proxy, pair.replicaProxy]) proxy.destroy();
+      pair.replicaProxy.destroy();
+      if (state === 'out-of-sync') await shard.waitFor(state);
+      pair.proxy.destroy();
       await pair.master.restart();
       await startProxy({ address: pair.proxy.address });
       await expect
         .poll(() => shard.fetchStatus(shard.master), POLL)
         .toMatchObject({ hasDataLoss: true });
-      expect(await isLost(pair)).toBe(false);
+      expect(await isLost(pair)).toBe(isReported);
       clock.jumpMs += OUTAGE_GRACE_MS;
-      await expect.poll(() => isLost(pair), POLL).toBe(true);
+      expect(await isLost(pair)).toBe(true);
       expect(await size(pair.replica)).toBe(KEYS);
     },
   );

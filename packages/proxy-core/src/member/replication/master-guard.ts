@@ -74,7 +74,8 @@ export class MasterGuard {
   #isUnsupported = false;
   /** The result of the last comparison with the replicas. It is `SERVE` unless a restarted process is blocked. */
   #verdict = SERVE;
-  #isStarting = false;
+  /** The monotonic time at which `isStarting` ends. */
+  #startingUntil = 0;
   /** The replicas' ACL users on the trusted process, or `null` until they are first needed. */
   #users: ReplicaUsers | null = null;
   /** For each replica that the trusted process has locked out, the last write that it can have. See `Cutoff`. */
@@ -110,7 +111,7 @@ export class MasterGuard {
 
   /** True if the master is blocked only because its replicas may still be starting, which is not a failure yet. */
   get isStarting(): boolean {
-    return this.#isStarting && this.#verdict !== SERVE;
+    return this.#verdict !== SERVE && this.#options.clock.monotonicMs() < this.#startingUntil;
   }
 
   /**
@@ -267,7 +268,7 @@ export class MasterGuard {
       mark === 'on' ? SERVE : await this.#compareWithReplicas(desired, master, mark === 'off');
     if (verdict === null) return;
     const { nodeAddress: node } = desired;
-    const { clock, logger } = this.#options;
+    const { logger } = this.#options;
     if (verdict.kind === 'serve') {
       if (this.#verdict !== SERVE) logger.info({ node }, 'serving restarted master');
       return this.trust(run.id);
@@ -276,8 +277,10 @@ export class MasterGuard {
     if (mark === null) await client.request(['ACL', 'SETUSER', name, 'off']);
     // When a whole shard starts, the replica's proxy may get its metadata a moment later than this one.
     const graceMs = verdict.kind === 'unknown' ? OUTAGE_GRACE_MS : 0;
-    const isFirst = this.#trustedRunId === null && getSyncState(desired.sync) !== 'promoting';
-    this.#isStarting = isFirst && clock.monotonicMs() - this.#comparison.seenAt < graceMs;
+    // Only the master's failure keeps the broker from replacing a replica that is out of sync, and may have the only copy.
+    const mayWait = !['out-of-sync', 'promoting'].includes(getSyncState(desired.sync));
+    const isFirst = this.#trustedRunId === null;
+    this.#startingUntil = isFirst && mayWait ? this.#comparison.seenAt + graceMs : 0;
     const fields = { node, replicas: listPeerServers(desired), reason: verdict.reason };
     const message = verdict.kind === 'lost' ? LOST_MESSAGE : UNDECIDED_MESSAGE;
     if (this.#verdict === SERVE) this.#blocked.end();
