@@ -27,6 +27,7 @@ export const SKIPPED_TESTS: Readonly<Record<string, string>> = {
   'EXEC with only read commands should not be rejected when OOM': QUEUED,
   'EXEC fails if there are errors while queueing commands #2': QUEUED,
   'DISCARD should not fail during OOM': QUEUED,
+  'EXEC and script timeout': QUEUED,
   'MULTI and script timeout': QUEUED,
   'MULTI-EXEC body and script timeout': QUEUED,
   'just EXEC and script timeout': QUEUED,
@@ -40,7 +41,6 @@ export const SKIPPED_AT_STANDALONE_PORT: Readonly<Record<string, string>> = {
     'it counts the keys above a limit, but each of the two servers has its own limit',
   'ACL can log errors in the context of Lua scripting':
     'the script may run behind the other proxy, which then has the ACL LOG entry',
-  'EXEC and script timeout': 'the script blocks one server and the transaction goes to the other',
 };
 
 /** Further tests that are skipped in database 1. */
