@@ -12,6 +12,6 @@ it('reports a setting that the servers reject, and goes on with the others', asy
   };
   const target = { broker: { ...client, changeClusterConfig }, cluster: 'demo' };
   const changes = ['hz', 'save'].map((name) => ({ name, from: null, to: '1' }));
-  const differences = await restoreSettings(target, changes, () => undefined);
+  const differences = await restoreSettings(target, changes);
   expect(differences).toEqual(['rejects redis.hz', 'rejects redis.save']);
 });

@@ -21,8 +21,8 @@ export interface DnsNameOptions extends MachineOptions {
 
 /**
  * Sets the DNS names that every machine's certificate holds, and waits until each proxy presents them, which can take
- * ten minutes. It restarts nothing. A machine that does not respond is reported to `onProgress` as a warning.
- * @throws MachineError INVALID_OPTION, or FAILED if a machine keeps other names
+ * ten minutes. It restarts nothing.
+ * @throws MachineError INVALID_OPTION, or FAILED if a machine keeps other names or does not respond
  */
 export function setDnsNames(options: DnsNameOptions): Promise<void> {
   return runOnHost(options, ['dnsNames'], async (host) => {
@@ -51,7 +51,7 @@ export function setDnsNames(options: DnsNameOptions): Promise<void> {
     // A handshake reaches only one thread of a proxy.
     await host.system.sleep(RELOAD_MS);
     const text = `the proxy on ${silent.join(', ')} does not respond. Its machine gets the names when it boots, or within ten minutes of reaching etcd`;
-    if (silent.length > 0) host.report({ type: 'warning', text });
+    if (silent.length > 0) throw new MachineError('FAILED', text);
   });
 }
 

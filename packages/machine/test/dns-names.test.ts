@@ -34,8 +34,7 @@ it('gives the names to machines that join, run or were off', CPU_BOUND, async ()
   expect([change.result, first.isLocked]).toEqual([null, false]);
   expect(JSON.stringify(change.events)).toMatch(/waiting","text":"10.0.0.2 should get them within/);
   await site.run(second, syncMachine);
-  await site.finish(change);
-  expect(JSON.stringify(change.events.at(-1))).toMatch(/warning.* on 10.0.0.3 does not respond/);
+  await expect(site.finish(change)).rejects.toThrow(' on 10.0.0.3 does not respond');
   for (const machine of [first, second]) expectNames(machine, names, 'trusts');
   expect(site.changes.join()).not.toContain('systemctl');
   await site.powerOn(third);

@@ -214,6 +214,7 @@ async function assign({ admin, broker, invocation }: Call): Promise<number> {
   const message = `proxy ${address} is ${cluster === null ? 'released' : `assigned to cluster ${cluster}`}`;
   const stored = { message, details: { address, assignedTo: cluster } };
   const result = await confirmResult(admin, stored, (proxy) => proxy.address === address, {
+    needsAll: true,
     epochBefore,
   });
   return printResult(invocation, result);

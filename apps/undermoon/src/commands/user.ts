@@ -151,15 +151,17 @@ async function changeUser(call: Call): Promise<number> {
   ) {
     throw usage('user set requires rules, a password or a limit; see "undermoon user set --help"');
   }
+  const [password] = invocation.has('generate-password') ? passwords : [];
+  // This comes first, because the change may be stored although the command is interrupted.
+  if (password !== undefined && !invocation.has('json'))
+    printText(`password (shown only once): ${password}\n`);
   const { user, pending } = await setUser({
     ...options,
     rules: [...rules, ...passwords.map((each) => `>${each}`)],
   });
-  const [password] = invocation.has('generate-password') ? passwords : [];
   if (invocation.has('json')) printJson({ user, password, pending });
   else {
     printText(formatUsers([user]));
-    if (password !== undefined) printText(`\npassword (shown only once): ${password}`);
     if (user.rules.startsWith('off') && !rules.includes('off')) {
       printText(`${user.name} is off and cannot log in. To enable it, add the rule "on"`);
     }

@@ -11,6 +11,7 @@ import * as machine from '@undermoon/machine';
 import { MachineError, PATHS, type MachineOptions } from '@undermoon/machine';
 import { runRebootStep } from '@undermoon/machine/internal';
 import { formatTime } from '@undermoon/runtime';
+import { EXIT_CODES } from '@undermoon/settings/cli';
 
 import type { Invocation } from '../command-line.ts';
 import { readClusterName } from '../commands/broker-call.ts';
@@ -53,6 +54,13 @@ export async function runAction(action: Action, invocation: Invocation): Promise
     if (!(error instanceof MachineError)) throw error;
     throw new CommandError(error.code === 'INVALID_OPTION' ? 'USAGE' : 'FAILED', error.message);
   }
+}
+
+/** Prints what the user has to do to finish a change, and returns the exit code. */
+function printUnfinished({ dryRun }: MachineOptions, text: string): string | number {
+  if (dryRun === true) return text;
+  printText(text);
+  return EXIT_CODES.partial;
 }
 
 export const init: Action = async (invocation, options) => {
@@ -150,12 +158,13 @@ export const remove: Action = async (invocation, options) => {
   const confirm = (...warnings: string[]): Promise<void> =>
     requireConfirmation(invocation, [...warnings, `Remove machine ${address}?`].join(' '));
   if (!(await machine.removeMachine({ ...options, address, confirm }))) {
-    return `Machine ${address} has left the control plane, but the others have no room for its servers.
+    const text = `Machine ${address} has left the control plane, but the others have no room for its servers.
 The next machine that joins takes them over and completes the removal: run "undermoon machine invite".
 To do without one, reduce the shards or replicas with "undermoon cluster scale", and repeat this command.
 If it comes back before that, "undermoon join" there makes it a full member again.
 
 It still has every credential of the cluster. If others may read its disk, block it in the firewall now, and run "undermoon machine rotate" once the removal is complete.`;
+    return printUnfinished(options, text);
   }
   // The machine may have run the leading broker.
   const summary = formatSummary(await machine.listMachines({ waitsForBroker: true }));
@@ -189,7 +198,8 @@ export const rotate: Action = async (invocation, options) => {
     confirm: askToContinue(invocation),
   });
   if (pending.length > 0) {
-    return `\nThe rotation starts once you have run this on ${pending.join(', ')}:\n\n  ${formatTokenCommand('machine rotate', token)}`;
+    const text = `\nThe rotation starts once you have run this on ${pending.join(', ')}:\n\n  ${formatTokenCommand('machine rotate', token)}`;
+    return printUnfinished(options, text);
   }
   return `
 Both CAs, the internal passwords and the bootstrap token were replaced. To finish:

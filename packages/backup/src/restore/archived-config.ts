@@ -127,31 +127,30 @@ export async function checkRoles(
 export async function restoreSettings(
   target: ClusterOptions,
   changes: SettingsPlan['changes'],
-  warn: Warn,
 ): Promise<string[]> {
   if (changes.length === 0) return [];
   const settings = Object.fromEntries(changes.map(({ name, to }) => [name, to]));
   try {
     const { pending, warnings } = await changeSettings({ ...target, settings });
-    for (const address of pending) warn(`proxy ${address} has not applied the settings yet`);
-    return warnings.map(({ message }) => message);
+    const late = pending.map((address) => `proxy ${address} has not applied the settings yet`);
+    return [...late, ...warnings.map(({ message }) => message)];
   } catch (error) {
     if (!(error instanceof AdminError) || error.code !== 'INVALID_ARGUMENT') throw error;
     // The servers may be older than those of the archive. One rejected setting must not hold up the others.
     const field = error.cause instanceof BrokerClientError && error.cause.field;
     const others = changes.filter(({ name }) => REDIS_FIELD_PREFIX + name !== field);
     if (others.length === changes.length) throw error;
-    return [error.message, ...(await restoreSettings(target, others, warn))];
+    return [error.message, ...(await restoreSettings(target, others))];
   }
 }
 
-/** Returns how the stored users differ from these. */
+/** Returns how the stored users differ from these, and which are not in effect yet. */
 export async function restoreUsers(
   target: ClusterOptions,
   users: readonly ClusterUser[],
-  warn: Warn,
 ): Promise<string[]> {
   const stored: ClusterUser[] = [];
+  const differences: string[] = [];
   for (const { name: user, rules, maxConnections, maxCommandsPerSecond } of users) {
     const update = {
       user,
@@ -161,10 +160,10 @@ export async function restoreUsers(
     };
     const result = await setUser({ ...target, ...update });
     stored.push(result.user);
-    if (result.pending?.length !== 0) warn(`not all proxies have confirmed the user ${user} yet`);
+    if (result.pending?.length !== 0)
+      differences.push(`not all proxies have confirmed the user ${user} yet`);
   }
-  return findUserChanges(users, stored).map(
-    ({ name, replaced }) =>
-      `the user ${name} differs from the backup in its ${replaced.join(', ')}`,
-  );
+  for (const { name, replaced } of findUserChanges(users, stored))
+    differences.push(`the user ${name} differs from the backup in its ${replaced.join(', ')}`);
+  return differences;
 }

@@ -147,7 +147,7 @@ function withPlan<T>(
       return work(plan, async () => {
         // A confirmation can take any time, and the settings must not change if the keys are then refused.
         if (settings.length > 0) await resolveWritableTarget(context, importing);
-        return applyPlan(plan, { target, preview, extracted, users: archived.users }, warn);
+        return applyPlan(plan, { target, preview, extracted, users: archived.users });
       });
     });
   });
@@ -165,15 +165,14 @@ interface Prepared {
 async function applyPlan(
   plan: RestorePlan,
   { target, preview, extracted, users }: Prepared,
-  onWarning: (message: string) => void,
 ): Promise<RestoreReport> {
-  const settingDifferences = await restoreSettings(target, plan.settings, onWarning);
+  const settingDifferences = await restoreSettings(target, plan.settings);
   const point = plan.before === null ? `at ${formatTime(plan.time)}` : `before ${plan.before}`;
   const advice = `To restore the same data, pass options.${point}`;
   const imported = await addOutcome(preview.apply(), advice);
   const userNames = plan.users.map(({ name }) => name);
   const changed = users.filter(({ name }) => userNames.includes(name));
-  const userDifferences = await restoreUsers(target, changed, onWarning);
+  const userDifferences = await restoreUsers(target, changed);
   const result = {
     keys: imported.keys,
     skippedKeys: imported.skippedKeys,

@@ -85,9 +85,12 @@ export class Site {
   }
 
   /** Runs `machine remove` on another machine and returns the output. */
-  remove(machine: Machine): Promise<string> {
+  async remove(machine: Machine): Promise<string> {
     this.machines = this.machines.filter((other) => other !== machine);
-    return this.first.run(`undermoon machine remove ${machine.address} --yes`);
+    const command = `undermoon machine remove ${machine.address} --yes`;
+    const { code, stdout, stderr } = await this.first.attempt(command);
+    assert.equal(code, stdout.includes('was removed') ? 0 : 4, stderr);
+    return stdout;
   }
 
   readLogin(): Login {

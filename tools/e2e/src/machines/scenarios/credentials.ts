@@ -143,10 +143,12 @@ export async function rotateCredentials(site: Site): Promise<void> {
     await removed.powerOff();
     await successor.run('undermoon join');
     await expectNoPlaintext(site, site.machines, async () => {
-      const output = await site.first.run('undermoon machine rotate');
+      const output = await site.first.run('undermoon machine rotate || test $? = 4');
       const token = /umr1\.\S+/.exec(output)?.[0] ?? assert.fail(output);
-      for (const machine of site.machines.slice(1))
-        await machine.run(`undermoon machine rotate - <<< ${token}`);
+      for (const machine of site.machines.slice(1)) {
+        const { code, stderr } = await machine.attempt(`undermoon machine rotate - <<< ${token}`);
+        assert.equal(code, machine === site.machines.at(-1) ? 0 : 4, stderr);
+      }
       return [token, ...readSecrets(removed)];
     });
     for (const machine of site.machines) {
