@@ -50,10 +50,15 @@ function mayBlockWrites(
   replica: Replica,
   at: number,
 ): boolean {
-  const healthy = replicas.filter(({ isNeeded, isUnavailable }) => isNeeded && !isUnavailable);
+  const { silentMs } = assignment.deadlines;
+  const since = replica.unansweredSince ?? at;
+  // A replica that was dropped shortly before counts too, because a failing link loses one after the other.
+  const isRecent = (each: Replica): boolean => (each.unansweredSince ?? at) > since - silentMs;
+  const healthy = replicas.filter(
+    (each) => !each.isUnavailable && (each.isNeeded || isRecent(each)),
+  );
   // Several healthy replicas are evidence against the master, which the coordinators then fail over.
-  const endsAt =
-    healthy.length > 1 ? Infinity : (replica.unansweredSince ?? at) + assignment.deadlines.silentMs;
+  const endsAt = healthy.length > 1 ? Infinity : since + silentMs;
   return healthy.includes(replica) && at < endsAt;
 }
 

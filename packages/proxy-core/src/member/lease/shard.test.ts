@@ -465,6 +465,18 @@ describe('a master with two replicas', () => {
     expect(master.wait(200).request).toMatchObject(SOLO);
   });
 
+  it.each([
+    [1000, [B]],
+    [6000, []],
+  ])('that has dropped one %i ms before it lost the other, still has %j later', (ms, inSync) => {
+    const master = start();
+    master.third = null;
+    master.wait(667).confirm().wait(ms).replica = null;
+    for (let waited = 0; waited < 10_000; waited += 100)
+      if (master.wait(100).request !== null) master.confirm();
+    expect(master.state.assignment.sync.inSync).toEqual(inSync);
+  });
+
   it('does not drop the first of two replicas that it loses in quick succession', () => {
     const master = start();
     master.third = null;
