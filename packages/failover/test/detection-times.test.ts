@@ -69,7 +69,7 @@ describe('the circuit breaker', () => {
 
   test('opens only when the silence of all proxies has lasted for the failure timeout', () => {
     const { world, getZone } = createZones('ab', 'ab');
-    const proxies = [...getZone('a'), ...getZone('b')].map((address) => world.proxy(address));
+    const proxies = [...getZone('a'), ...getZone('b')].map((each) => world.proxy(each));
     for (const proxy of proxies) proxy.mode = 'frozen';
     world.run(3000);
     expect(world.notices('circuit-breaker-opened')).toEqual([]);
