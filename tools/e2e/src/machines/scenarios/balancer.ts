@@ -56,7 +56,9 @@ export async function writeThroughBalancer(site: Site): Promise<void> {
   }
 
   let isDone = false;
-  const change = first.run(`undermoon machine dns ${NAME},${SECOND_NAME} 2>&1 || test $? = 4`);
+  const change = first.run(
+    `undermoon machine dns ${NAME},${SECOND_NAME} 2>&1 && exit 1; test $? = 4`,
+  );
   const syncOthers = async (): Promise<boolean> => {
     for (const machine of [third, fourth]) await machine.run('systemctl start undermoon-sync');
     return isDone;

@@ -143,7 +143,7 @@ export async function rotateCredentials(site: Site): Promise<void> {
     await removed.powerOff();
     await successor.run('undermoon join');
     await expectNoPlaintext(site, site.machines, async () => {
-      const output = await site.first.run('undermoon machine rotate || test $? = 4');
+      const output = await site.first.run('undermoon machine rotate && exit 1; test $? = 4');
       const token = /umr1\.\S+/.exec(output)?.[0] ?? assert.fail(output);
       for (const machine of site.machines.slice(1)) {
         const { code, stderr } = await machine.attempt(`undermoon machine rotate - <<< ${token}`);
