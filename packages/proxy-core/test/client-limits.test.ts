@@ -5,14 +5,13 @@ import { encodeCommand } from '@undermoon/resp';
 import { RawClient } from '@undermoon/testkit';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
-import { ALL_SLOTS, startFixture } from './fixture.ts';
+import { ALL_SLOTS, ONE_CONNECTION, startFixture } from './fixture.ts';
 import { startStandalonePair } from './standalone-fixture.ts';
 import { useClient, useProxy, useRedis } from './upstream/helpers.ts';
 
 const MIB = 2 ** 20;
 const SOON = { timeout: 20_000, interval: 10 };
 const OUTPUT = 'client-output-buffer-limit';
-const SHARED = { backendConnNum: 1, backendConnNumLarge: 1 };
 
 async function useRaw({ address }: { readonly address: string }): Promise<RawClient> {
   const client = await RawClient.connect(address);
@@ -214,7 +213,7 @@ describe('in upstream mode', () => {
     await onServer('EVAL', `redis.call('SET', 'large', string.rep('xxxxxxxx', ${3 * MIB}))`, '0');
     const upstream = `redis://proxy:pw@${redis.address}`;
     const proxy = await useProxy({
-      ...SHARED,
+      ...ONE_CONNECTION,
       upstream,
       internalLimits: { backendResendBytesMax: 0 },
       protectedMode: false,

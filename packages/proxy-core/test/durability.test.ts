@@ -6,7 +6,7 @@ import { ManagedShard } from './lease/managed-shard.ts';
 import { begin, DEMOTED, LEASE, type Shard, SOLO, startShard } from './permits.ts';
 import { awaitRetry, formatReply, freeze, query, useReplicated } from './use-replicated.ts';
 import { PRODUCTION_DEFAULTS } from './program-proxy.ts';
-import { SHORTEST_HOLD } from './fixture.ts';
+import { ONE_CONNECTION, SHORTEST_HOLD } from './fixture.ts';
 
 const replicated = useReplicated({ ...PRODUCTION_DEFAULTS });
 
@@ -108,8 +108,6 @@ async function startStrict(options: ProxyServerOptions): Promise<Shard> {
 }
 
 describe('replicated_strict without a working replica', () => {
-  const ONE_CONNECTION = { backendConnNum: 1, backendConnNumLarge: 1 };
-
   test('serves reads while a write that was sent waits', async () => {
     const shard = await startStrict(ONE_CONNECTION);
     expect(await query(shard.client, 'INCR a')).toBe('1');

@@ -16,6 +16,9 @@ export const SHORT_HOLD = { failureTimeoutMs: 375 } as const;
 /** Commands wait 600 ms. A deadline can expire two ticks early, so a much shorter wait fails even a healthy server. */
 export const SHORTEST_HOLD = { failureTimeoutMs: 150 } as const;
 
+/** Clients share one connection to each server, whatever the load. */
+export const ONE_CONNECTION = { backendConnNum: 1, backendConnNumLarge: 1 } as const;
+
 /** A proxy with real Redis servers. `stop` shuts all of them down. */
 export interface Fixture {
   readonly redis: readonly RedisServer[];

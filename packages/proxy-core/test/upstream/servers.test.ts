@@ -4,7 +4,7 @@ import { systemClock } from '@undermoon/runtime/node';
 import { createTestTls, findOpenssl, freePort, RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { type Send, useClient, useProxy, useRedis } from './helpers.ts';
-import { SHORTEST_HOLD } from '../fixture.ts';
+import { ONE_CONNECTION, SHORTEST_HOLD } from '../fixture.ts';
 
 const matching = (pattern: RegExp): unknown => expect.stringMatching(pattern);
 
@@ -207,10 +207,9 @@ test("kills a restricted user's function through another proxy", async () => {
 test('names a server that is at maxclients, and counts it as unavailable like NOREPLICAS', async () => {
   const redis = await useRedis();
   const metricsAddress = `127.0.0.1:${await freePort()}`;
-  // After a slow reply, the proxy would open another shared connection, which the server would reject too.
-  const oneConnection = { backendConnNum: 1, backendConnNumLarge: 1 };
   const upstream = `redis://${redis.address}`;
-  const proxy = await useProxy({ upstream, metricsAddress, ...oneConnection });
+  // After a slow reply, the proxy would open another shared connection, which the server would reject too.
+  const proxy = await useProxy({ upstream, metricsAddress, ...ONE_CONNECTION });
   const [send, direct] = await Promise.all([useClient(proxy), useClient(redis)]);
   expect(await send('SET', 'key', '1')).toBe('OK');
   await direct('CONFIG', 'SET', 'maxclients', '1', 'min-replicas-to-write', '1');
