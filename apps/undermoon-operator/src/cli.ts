@@ -1,5 +1,4 @@
 #!/usr/bin/env node
-import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { setFlagsFromString } from 'node:v8';
 
@@ -9,7 +8,7 @@ import {
   type KubernetesConnection,
 } from '@undermoon/kubernetes-client';
 import { createOperator } from '@undermoon/operator-core';
-import { systemClock } from '@undermoon/runtime/node';
+import { readCertificates, systemClock } from '@undermoon/runtime/node';
 import type { SettingValues } from '@undermoon/settings';
 import { runProgram } from '@undermoon/settings/node';
 
@@ -47,7 +46,7 @@ function toKubernetesConnection(
   return {
     server,
     token: token === null ? null : () => token,
-    ca: file === '' ? null : readFileSync(file, 'utf8'),
+    ca: file === '' ? null : readCertificates(file),
   };
 }
 

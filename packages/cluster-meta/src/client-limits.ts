@@ -1,5 +1,5 @@
 // The values of the Redis parameters that limit clients. Parsers accept what Redis does, and fail with its messages.
-import { err, ok, type Outcome } from '@undermoon/runtime';
+import { err, ok, parseSize, type Outcome } from '@undermoon/runtime';
 
 /** The output buffer limit of one class of clients. A size of 0 means no limit. */
 export interface OutputLimit {
@@ -12,16 +12,6 @@ export interface OutputLimit {
 /** The classes that a value of `client-output-buffer-limit` names. */
 export type OutputLimits = Partial<Record<'normal' | 'replica' | 'pubsub', OutputLimit>>;
 
-const UNITS: Readonly<Record<string, number>> = {
-  '': 1,
-  b: 1,
-  k: 1e3,
-  kb: 2 ** 10,
-  m: 1e6,
-  mb: 2 ** 20,
-  g: 1e9,
-  gb: 2 ** 30,
-};
 const CLASSES = new Map<string, keyof OutputLimits>([
   ['normal', 'normal'],
   ['replica', 'replica'],
@@ -30,11 +20,9 @@ const CLASSES = new Map<string, keyof OutputLimits>([
 ]);
 const REQUEST_LIMIT_MIN = 2 ** 20;
 
-/** Parses a size such as `8mb` into bytes, or returns `null`. */
+/** Parses a size that Redis itself accepts, such as `8mb`, into bytes, or returns `null`. */
 export function parseMemorySize(text: string): number | null {
-  const [, digits, unit = ''] = /^(\d{1,20})(b|[kmg]b?)?$/.exec(text.toLowerCase()) ?? [];
-  if (digits === undefined) return null;
-  return Math.min(Number(digits) * (UNITS[unit] ?? 1), Number.MAX_SAFE_INTEGER);
+  return /^\d+(?:b|[kmg]b?)?$/i.test(text) ? parseSize(text) : null;
 }
 
 /** Parses `maxmemory-clients` into bytes. As in Redis, a percentage of `maxmemory` is a negative number. */

@@ -1,5 +1,5 @@
-import { readFileSync } from 'node:fs';
 import type { AdminOptions } from '@undermoon/admin';
+import { readCertificates, Secret } from '@undermoon/runtime/node';
 
 import type { CredentialFiles } from './credentials.ts';
 import type { ProgramSettings } from './local-process.ts';
@@ -35,7 +35,7 @@ export function readLogins(
     },
     clientOptions: {
       ...(password !== null && { password }),
-      ...(caFile !== undefined && { tls: { ca: readFileSync(caFile, 'utf8') } }),
+      ...(caFile !== undefined && { tls: { ca: readCertificates(caFile) } }),
     },
   };
 }
@@ -45,5 +45,5 @@ function readSecret(
   name: string,
   file: string | undefined,
 ): string | null {
-  return settings?.[name]?.toString() ?? (file === undefined ? null : readFileSync(file, 'utf8'));
+  return settings?.[name]?.toString() ?? (file === undefined ? null : new Secret({ file }).current);
 }

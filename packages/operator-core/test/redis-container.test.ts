@@ -126,13 +126,13 @@ test.skipIf(findOpenssl() === null || findProgram('redis-cli') === null)(
     await using oldAuthority = await createAuthority();
     await using newAuthority = await createAuthority();
     const port = await freePort();
-    await mount(oldAuthority, `${OLD_PASSWORD}\r\nnew\n`);
+    await mount(oldAuthority, `\uFEFF# note\r\n ${OLD_PASSWORD} \r\nnew\n`);
     startContainer(root, port);
 
     const replies = await until('Redis listens', () => logIn(port, oldAuthority, 'new'), TIMEOUT);
     expect(replies).toContain(`\r\n${OLD_PASSWORD}\r\n`);
     expect(await logIn(port, oldAuthority, OLD_PASSWORD)).toMatch(/^\+OK/);
-    expect(await logIn(port, oldAuthority, 'wrong')).toMatch(/^-WRONGPASS/);
+    expect(await logIn(port, oldAuthority, '# note')).toMatch(/^-WRONGPASS/);
     expect(statSync(getProxySocketPath(root)).mode & 0o777).toBe(0o600);
 
     await mount(newAuthority, 'new');

@@ -1,3 +1,4 @@
+import { parseRedisUrl } from '@undermoon/runtime';
 import type { ChangePosition } from './core/change.ts';
 import { invalidOption } from './core/errors.ts';
 import { isReplicationId } from './core/handshake.ts';
@@ -81,33 +82,18 @@ function isPosition({ id, offset, database }: ChangePosition): boolean {
 
 /** Errors never quote the URL, because it may contain a password. */
 function parseUrl(text: string, { tls }: ChangeFeedOptions): ReplicationStreamOptions {
-  const url = URL.canParse(text) ? new URL(text) : null;
-  if (
-    url === null ||
-    !/^rediss?:$/.test(url.protocol) ||
-    url.hostname === '' ||
-    url.search !== ''
-  ) {
-    throw invalidOption('invalid URL: expected redis[s]://[user:password@]host[:port]');
-  }
-  if (!/^\/?0?$/.test(url.pathname)) {
+  const url = parseRedisUrl(text);
+  if (!url.ok) throw invalidOption(`invalid URL: ${url.message}`);
+  const { usesTls, host, port, username, password, database, masterName } = url.value;
+  if (masterName !== null) throw invalidOption('list the master and its replicas, not a Sentinel');
+  if (database)
     throw invalidOption('a feed covers all databases: remove the database from the URL');
-  }
-  const isTls = url.protocol === 'rediss:';
-  if (tls !== undefined && !isTls) throw invalidOption('the tls option requires a rediss:// URL');
+  if (tls !== undefined && !usesTls) throw invalidOption('the tls option requires a rediss:// URL');
   return {
-    host: url.hostname.replace(/^\[|\]$/g, ''),
-    port: Number(url.port || 6379),
-    ...(isTls && { tls: tls ?? {} }),
-    ...(url.username !== '' && { username: decodeCredential(url.username) }),
-    ...(url.password !== '' && { password: decodeCredential(url.password) }),
+    host: host.replace(/^\[|\]$/g, ''),
+    port: port ?? 6379,
+    ...(usesTls && { tls: tls ?? {} }),
+    ...(username !== null && { username }),
+    ...(password !== null && { password }),
   };
-}
-
-function decodeCredential(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    throw invalidOption('invalid URL: write "%" in a user name or password as "%25"');
-  }
 }

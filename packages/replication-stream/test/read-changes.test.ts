@@ -216,7 +216,7 @@ it.skipIf(findOpenssl() === null)(
 );
 
 it.each([
-  ['http://a', {}, 'expected redis[s]://'],
+  ['http://a', {}, 'expected redis://'],
   ['redis://a/1', {}, 'all databases'],
   ['redis://a', { tls: {} }, 'requires a rediss:// URL'],
   ['redis://a', { form: 'now' }, 'did you mean "from"?'],

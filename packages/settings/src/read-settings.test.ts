@@ -174,13 +174,11 @@ describe('the file', () => {
   );
 
   it.each([
-    ['EISDIR', 'cannot read a.toml: it is a directory'],
-    ['EACCES', 'cannot read a.toml: permission denied'],
-    ['ERR_ENCODING_INVALID_ENCODED_DATA', 'cannot read a.toml: it is not UTF-8 text'],
-    ['EIO', 'cannot read a.toml: as told'],
-  ])('is reported with the reason if reading fails with %s', (code, expected) => {
+    ['a.toml, line 1: not UTF-8 text', /^a.toml, line 1: not UTF-8 text$/],
+    ['I/O error', /^cannot read a.toml: I\/O error$/],
+  ])('is named once if reading fails with %s', (message, expected) => {
     const readFile = (): string => {
-      throw Object.assign(new Error('as told'), { code });
+      throw new Error(message);
     };
     expect(() => readSettings(SAMPLE, { argv: ['a.toml'], env: {}, readFile })).toThrow(expected);
   });

@@ -43,7 +43,8 @@ function readWithOptionalExtension(
     } catch (error) {
       const code = getErrorCode(error);
       if (code === 'ENOENT') continue;
-      const text = `cannot read ${candidate}: ${describeReadError(code, error)}`;
+      const message = getErrorMessage(error);
+      const text = message.includes(candidate) ? message : `cannot read ${candidate}: ${message}`;
       throw new SettingsError({ code: 'FILE_UNREADABLE', text });
     }
   }
@@ -59,13 +60,6 @@ function readWithOptionalExtension(
     ? `unexpected argument ${shown}: no configuration file has this name. ${fix}; see --help`
     : `file not found: ${shown}`;
   throw new SettingsError({ code: 'FILE_NOT_FOUND', text });
-}
-
-function describeReadError(code: string, error: unknown): string {
-  if (code === 'EISDIR') return 'it is a directory';
-  if (code === 'EACCES') return 'permission denied';
-  if (code === 'ERR_ENCODING_INVALID_ENCODED_DATA') return 'it is not UTF-8 text';
-  return getErrorMessage(error);
 }
 
 // Keep only the first line of the parser's message. The rest quotes the file, which may contain a password.

@@ -1,4 +1,7 @@
-import { readFile, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
+
+import { getErrorMessage } from '@undermoon/runtime';
+import { readTextFile } from '@undermoon/runtime/node';
 
 import type { Command } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
@@ -6,6 +9,9 @@ import { printJson, printText } from '../output/print.ts';
 import { runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 import { requireConfirmation, YES_FLAG } from './confirm.ts';
+
+/** The most that a broker accepts. */
+const DUMP_BYTES_MAX = 256 * 2 ** 20;
 
 /** `undermoon metadata …`. */
 export const METADATA_COMMANDS: readonly Command[] = [
@@ -50,13 +56,18 @@ async function dump({ broker, invocation }: Call): Promise<void> {
   else printText(`metadata saved to ${file}`);
 }
 
+function readDump(file: string): unknown {
+  try {
+    return JSON.parse(readTextFile(file, DUMP_BYTES_MAX));
+  } catch (error) {
+    const where = error instanceof SyntaxError ? `${file} is not a metadata dump: ` : '';
+    throw new CommandError('FAILED', where + getErrorMessage(error));
+  }
+}
+
 async function restore({ broker, brokerUrl, invocation }: Call): Promise<void> {
   const [file = ''] = invocation.args;
-  const metadata: unknown = await readFile(file, 'utf8')
-    .then(JSON.parse)
-    .catch((error: Error) => {
-      throw new CommandError('FAILED', `cannot read the dump ${file}: ${error.message}`);
-    });
+  const metadata = readDump(file);
   await requireConfirmation(invocation, `Replace all metadata of the broker at ${brokerUrl}?`);
   await broker.restoreMetadata(metadata, { withTokens: invocation.has('tokens') });
   if (invocation.has('json')) printJson({ restored: file });

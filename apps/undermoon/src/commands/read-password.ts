@@ -1,18 +1,25 @@
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
-import { text } from 'node:stream/consumers';
+
+import { getErrorMessage, parseSecretLines, SECRETS_BYTES_MAX } from '@undermoon/runtime';
+import { readTextStream } from '@undermoon/runtime/node';
 
 import { usage } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
 
 /**
- * Reads passwords from stdin, one per line.
- * @throws CommandError USAGE if there is none
+ * Reads passwords or tokens from stdin, in the format of a secret file.
+ * @throws CommandError USAGE if there is none, or a line is invalid
  */
-export async function readPasswords(): Promise<string[]> {
-  const passwords = (await text(process.stdin)).split(/\r?\n/).filter((line) => line !== '');
-  if (passwords.length === 0) throw usage('--password-stdin: stdin contains no password');
-  return passwords;
+export async function readSecretsFromStdin(): Promise<string[]> {
+  try {
+    return parseSecretLines(
+      await readTextStream(process.stdin, 'stdin', SECRETS_BYTES_MAX),
+      'stdin',
+    );
+  } catch (error) {
+    throw usage(getErrorMessage(error));
+  }
 }
 
 /**

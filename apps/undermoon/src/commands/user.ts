@@ -12,7 +12,7 @@ import { formatTable } from '../output/status-table.ts';
 import { readClusterName, runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 import { requireConfirmation } from './confirm.ts';
-import { promptForPassword, readPasswords } from './read-password.ts';
+import { promptForPassword, readSecretsFromStdin } from './read-password.ts';
 
 const LIMIT_MAX = 999_999_999;
 const GENERATED_PASSWORD_BYTES = 32;
@@ -222,7 +222,7 @@ async function readNewPasswords(invocation: Invocation): Promise<string[]> {
   const [first, second] = PASSWORD_FLAGS.filter(({ name }) => invocation.has(name));
   if (first === undefined) return [];
   if (second !== undefined) throw usage(`--${first.name} and --${second.name} cannot be combined`);
-  if (first.name === 'password-stdin') return readPasswords();
+  if (first.name === 'password-stdin') return readSecretsFromStdin();
   if (first.name === 'prompt-password') return [await promptForPassword()];
   return [randomBytes(GENERATED_PASSWORD_BYTES).toString('hex')];
 }

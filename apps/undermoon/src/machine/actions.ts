@@ -1,16 +1,10 @@
 import path from 'node:path';
-import { text as readAll } from 'node:stream/consumers';
-import {
-  deriveRedisSettings,
-  formatRedisConfig,
-  parseMemorySize,
-  REDIS_WRAPPER,
-} from '@undermoon/cluster-meta';
+import { deriveRedisSettings, formatRedisConfig, REDIS_WRAPPER } from '@undermoon/cluster-meta';
 
 import * as machine from '@undermoon/machine';
 import { MachineError, PATHS, type MachineOptions } from '@undermoon/machine';
 import { runRebootStep } from '@undermoon/machine/internal';
-import { formatTime } from '@undermoon/runtime';
+import { formatTime, parseSize } from '@undermoon/runtime';
 import { EXIT_CODES } from '@undermoon/settings/cli';
 
 import type { Invocation } from '../command-line.ts';
@@ -19,6 +13,7 @@ import { requireConfirmation } from '../commands/confirm.ts';
 import { readSnapshotSource } from '../commands/snapshot-source.ts';
 import { CommandError } from '../errors.ts';
 import { formatWarning, printText, toPrintable } from '../output/print.ts';
+import { readSecretsFromStdin } from '../commands/read-password.ts';
 import { readDuration } from '../time-flags.ts';
 import { delegateUpgrade } from './delegate-upgrade.ts';
 import {
@@ -76,7 +71,7 @@ export const init: Action = async (invocation, options) => {
     dnsNames: invocation.text('dns-names')?.split(','),
     sharding: invocation.has('no-sharding') ? false : undefined,
     address: invocation.text('address') ?? undefined,
-    maxMemoryBytes: maxmemory === null ? undefined : (parseMemorySize(maxmemory) ?? NaN),
+    maxMemoryBytes: maxmemory === null ? undefined : (parseSize(maxmemory) ?? NaN),
   });
   if (options.dryRun === true) return '';
   const invitation = await machine.inviteMachine(options);
@@ -269,5 +264,5 @@ function readCount(invocation: Invocation, flag: string): number | undefined {
 }
 
 async function readToken({ args: [token] }: Invocation): Promise<string | undefined> {
-  return token === '-' ? (await readAll(process.stdin)).trim() : token;
+  return token === '-' ? (await readSecretsFromStdin())[0] : token;
 }

@@ -1,6 +1,8 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { parseEnv } from 'node:util';
+
+import { readTextFile } from '@undermoon/runtime/node';
 
 import type { Invocation } from '../command-line.ts';
 import { formatWarning } from '../output/print.ts';
@@ -14,7 +16,7 @@ export function readMachineDefaults(invocation: Invocation): Invocation['env'] {
   const broker = invocation.text('broker') ?? invocation.env['UNDERMOON_BROKER'] ?? '';
   // A command that is meant for the cluster of "undermoon up" must not reach production.
   if (broker === '' && existsSync('.undermoon/run.json')) return {};
-  const defaults: Invocation['env'] = { ...parseEnv(readFileSync(FILE, 'utf8')) };
+  const defaults: Invocation['env'] = { ...parseEnv(readTextFile(FILE)) };
   // The first proxy is this machine's.
   const [address] = defaults['UNDERMOON_STATUS_PROXIES']?.split(':') ?? [];
   if (

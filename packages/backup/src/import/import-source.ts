@@ -12,7 +12,7 @@ import {
   type NodeMeta,
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
-import { redactUrl } from '@undermoon/runtime';
+import { parseRedisUrl, redactUrl, type RedisUrl } from '@undermoon/runtime';
 import { hasSlot, normalizeRanges, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { getDatabaseSlot, toClientDatabase } from '@undermoon/slots/internal';
 
@@ -59,19 +59,27 @@ const FORMS =
  * @throws AdminError INVALID_ARGUMENT if it matches none of `FORMS`
  */
 export function parseImportSource(text: string, settings: SourceSettings = {}): ImportSource {
-  const url = URL.canParse(text) ? new URL(text) : null;
-  const isBroker = url?.protocol === 'http:' || url?.protocol === 'https:';
-  const create = isBroker ? createClusterSource : createServerSource;
-  const source = url === null ? null : create(url, settings);
-  if (source !== null) return source;
-  const hasDatabase = !isBroker && /^\/\d+$/.test(url?.pathname ?? '');
-  const advice = hasDatabase
-    ? '. Leave out the number: an import includes all databases, unless you select some with --db'
-    : '';
-  throw new AdminError(
-    'INVALID_ARGUMENT',
-    `source: expected ${FORMS}, got ${JSON.stringify(redactUrl(text))}${advice}`,
-  );
+  const invalid = (advice: string): AdminError =>
+    new AdminError(
+      'INVALID_ARGUMENT',
+      `source: expected ${FORMS}, got ${JSON.stringify(redactUrl(text))}${advice}`,
+    );
+  let source: ImportSource | null;
+  if (/^\s*https?:/i.test(text)) {
+    const url = URL.canParse(text) ? new URL(text) : null;
+    source = url?.search === '' ? createClusterSource(url, settings) : null;
+  } else {
+    const url = parseRedisUrl(text);
+    if (!url.ok) throw invalid(url.message.startsWith('expected') ? '' : `: ${url.message}`);
+    if (url.value.database) {
+      throw invalid(
+        `. Leave out the number: an import includes all databases, unless you select some, as with --db ${url.value.database}`,
+      );
+    }
+    source = createServerSource(url.value, settings);
+  }
+  if (source === null) throw invalid('');
+  return source;
 }
 
 /** Parses a list of source URLs, and combines them into one source. */
@@ -95,16 +103,14 @@ export function parseImportSources(
   return { name: sources.map(({ name }) => name).join(' or '), servers, users };
 }
 
-function createServerSource(url: URL, settings: SourceSettings): ImportSource | null {
-  const [scheme, sentinel] = /^(rediss?)(\+sentinel)?:$/.exec(url.protocol)?.slice(1) ?? [];
-  const address = parseNodeAddress(
-    `${url.hostname}:${url.port || (sentinel ? SENTINEL_PORT : PORT)}`,
-  );
-  const path = sentinel ? /^\/[^/]+$/ : /^\/?0?$/;
-  if (scheme === undefined || !path.test(url.pathname) || address === null) return null;
-  const tls = scheme === 'rediss' ? { servername: getServerName(url) } : null;
-  const entry = { address, credentials: readCredentials(url, settings), tls, slots: ALL_SLOTS };
-  const masterName = sentinel ? url.pathname.slice(1) : null;
+function createServerSource(url: RedisUrl, settings: SourceSettings): ImportSource | null {
+  const { host, masterName, username } = url;
+  const address = parseNodeAddress(`${host}:${url.port ?? (masterName ? SENTINEL_PORT : PORT)}`);
+  if (address === null) return null;
+  const tls = url.usesTls ? { servername: getServerName(host) } : null;
+  const password = url.password ?? settings.password;
+  const credentials = password ? { username, password } : null;
+  const entry = { address, credentials, tls, slots: ALL_SLOTS };
   const selected = settings.databases && Object.keys(settings.databases).map(Number);
   const servers = async (): Promise<readonly SourceServer[]> => {
     const server =
@@ -231,14 +237,13 @@ export function getSlotRanges({ address, slots }: NodeMeta): SlotRanges {
 }
 
 /** Returns the TLS server name to verify for all masters, or an empty string to verify their IP addresses. */
-function getServerName({ hostname }: URL): string {
+function getServerName(hostname: string): string {
   return isIP(hostname.replace(/^\[|\]$/g, '')) === 0 ? hostname : '';
 }
 
 function readCredentials(url: URL, settings: SourceSettings): Credentials | null {
-  const username = decodeLogin(url.username);
   const password = decodeLogin(url.password) || settings.password;
-  return password ? { username: username || null, password } : null;
+  return password ? { username: null, password } : null;
 }
 
 function decodeLogin(text: string): string {

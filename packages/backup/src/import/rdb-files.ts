@@ -1,4 +1,4 @@
-import { readdir, readFile, stat } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { AdminError } from '@undermoon/admin';
@@ -13,6 +13,7 @@ import {
 } from '@undermoon/migration/internal';
 import { listSlots, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { getErrorMessage, isInstance } from '@undermoon/runtime';
+import { readTextFile } from '@undermoon/runtime/node';
 
 import type { DatabaseMap } from './import-options.ts';
 import { LibraryVersions } from './preflight.ts';
@@ -113,7 +114,7 @@ async function listFiles(path: string): Promise<readonly string[]> {
   if (!(await stat(path)).isDirectory()) return [path];
   const names = await readdir(path);
   let files = names.filter((name) => name.endsWith('.rdb')).toSorted();
-  if (names.includes(MANIFEST)) files = parseManifest(await readFile(join(path, MANIFEST), 'utf8'));
+  if (names.includes(MANIFEST)) files = parseManifest(readTextFile(join(path, MANIFEST)));
   else if (files.some((name) => BACKUP_FILE.test(name)))
     throw new Error(
       `it has no ${MANIFEST}, so the backup may be incomplete. To import it anyway, pass its files`,

@@ -440,7 +440,7 @@ function getTlsOptions(resource: Undermoon, secrets: SecretValues): TlsOptions |
   const { tls } = resource.spec;
   if (tls === undefined) return {};
   const ca = secrets.get(tls.secretName)?.get('ca.crt');
-  if (ca === undefined) return null;
+  if (typeof ca !== 'string') return null;
   return { ca, serverName: serviceHost(resource, getObjectNames(resource).broker) };
 }
 

@@ -1,7 +1,7 @@
-import { readFileSync } from 'node:fs';
 import { parseAclFile } from '@undermoon/acl/internal';
 import type { ClusterUser } from '@undermoon/cluster-meta';
 import { getErrorMessage, type Logger } from '@undermoon/runtime';
+import { readTextFile } from '@undermoon/runtime/node';
 import { DEFAULT_USER } from '../auth/user-table.ts';
 import { ProxyError } from '../errors.ts';
 import { checkProtectedMode, type ProtectedModeOptions, type ProxySecrets } from './credentials.ts';
@@ -30,7 +30,7 @@ export function loadUsers(
 function readUsers(file: string, logger: Logger): ReadonlyMap<string, string> {
   let text: string;
   try {
-    text = readFileSync(file, 'utf8');
+    text = readTextFile(file);
   } catch (error) {
     throw invalid(getErrorMessage(error));
   }

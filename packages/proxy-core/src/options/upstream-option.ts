@@ -1,6 +1,6 @@
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import type { RedisCredentials } from '@undermoon/resp/node';
-import { findUnknownOption } from '@undermoon/runtime';
+import { findUnknownOption, parseRedisUrl } from '@undermoon/runtime';
 import { ProxyError } from '../errors.ts';
 
 /**
@@ -77,11 +77,8 @@ export type Upstream = {
 const LIST_KINDS = ['shards', 'cluster', 'sentinel'] as const;
 const FORMS =
   'expected a URL, [URL], { shards: [URL] }, { cluster: [URL] } or { sentinel: [URL], name }';
-const URL_FORM = 'expected redis://[[user]:password@]host[:port][/database], or rediss:// for TLS';
 /** Matches a comma before another URL. Any other comma belongs to a password. */
 const URL_SEPARATOR = /,(?=\s*(?:redis|valkey)s?:\/\/)/i;
-const SCHEME = /^(?:redis|valkey)s?:$/;
-const TLS_SCHEME = /^(?:redis|valkey)s:$/;
 const SERVER_PORT = 6379;
 const SENTINEL_PORT = 26_379;
 const URLS_MAX = 1024;
@@ -176,44 +173,33 @@ function parseUrls(list: readonly unknown[], defaultPort: number): Omit<Upstream
   return { seeds, usesTls, database };
 }
 
-/** Errors do not quote the text: in a malformed URL, any part may be the password. */
 function parseUrl(
   text: unknown,
   defaultPort: number,
   label: string,
 ): { seed: UpstreamSeed; usesTls: boolean; database: number } {
-  const url = typeof text === 'string' && URL.canParse(text) ? new URL(text) : null;
-  const address = url && parseNodeAddress(`${url.hostname}:${url.port || defaultPort}`);
-  const path = /^\/?(\d{0,9})$/.exec(url?.pathname ?? '');
-  if (!url || !address || !path || !SCHEME.test(url.protocol) || url.search || url.hash) {
+  const parsed = parseRedisUrl(typeof text === 'string' ? text : '');
+  if (!parsed.ok) throw invalid(`${label} is invalid: ${parsed.message}.`);
+  const { scheme, usesTls, host, port, username, password, database, masterName } = parsed.value;
+  if (masterName !== null) {
     throw invalid(
-      `${label} is invalid: ${URL_FORM}. Percent-encode special characters in the password.`,
+      `${label} names a master. Give the Sentinels as redis:// URLs, and the name in { sentinel, name } or upstream_sentinel_name.`,
     );
   }
-  const credentials = parseCredentials(url, label);
-  return {
-    seed: { address, credentials, url: `${url.protocol}//${address}` },
-    usesTls: TLS_SCHEME.test(url.protocol),
-    database: Number(path[1]),
-  };
-}
-
-function parseCredentials({ username, password }: URL, label: string): RedisCredentials | null {
-  if (username === '' && password === '') return null;
+  const address = parseNodeAddress(`${host}:${port ?? defaultPort}`);
+  if (address === null) throw invalid(`${label} is invalid: its host is no name or IP address.`);
   // Some clients read `redis://text@host` as a password, others as a user name.
-  if (password === '') {
+  if (username !== null && password === null) {
     throw invalid(
       `${label} has a user name but no password. Write :password@ or user:password@, or use backendUsername.`,
     );
   }
-  try {
-    return {
-      username: username === '' ? null : decodeURIComponent(username),
-      password: decodeURIComponent(password),
-    };
-  } catch {
-    throw invalid(`${label} has invalid percent-encoding in its login. Write % as %25.`);
-  }
+  const credentials = password === null ? null : { username, password };
+  return {
+    seed: { address, credentials, url: `${scheme}://${address}` },
+    usesTls,
+    database: database ?? 0,
+  };
 }
 
 function invalid(reason: string): ProxyError {

@@ -31,3 +31,5 @@ export type { Engine } from './engines.ts';
 export { Watchdog } from './watchdog.ts';
 export { listShellPath } from './shell-path.ts';
 export { isDeepEqual } from './deep-equal.ts';
+export { decodeText, readTextFile, readTextStream } from './text-file.ts';
+export { readCertificates } from './pem.ts';

@@ -1,6 +1,6 @@
-import { readFileSync } from 'node:fs';
 import type { Logger } from '../logger.ts';
 import { getErrorMessage } from '../error-details.ts';
+import { readTextFile } from './text-file.ts';
 
 const CHECK_INTERVAL_MS = 1000;
 
@@ -12,13 +12,20 @@ export class ReloadingFiles<T> {
   readonly #files: readonly string[];
   readonly #parse: (texts: readonly string[]) => T;
   readonly #logger: Logger;
+  readonly #bytesMax: number | undefined;
   #texts: readonly string[];
   #value: T;
   #checkedAt = performance.now();
   #lastError = '';
 
   /** Throws if a file cannot be read or `parse` throws. On a reload, such errors are logged and the old value stays. */
-  constructor(files: readonly string[], parse: (texts: readonly string[]) => T, logger: Logger) {
+  constructor(
+    files: readonly string[],
+    parse: (texts: readonly string[]) => T,
+    logger: Logger,
+    bytesMax?: number,
+  ) {
+    this.#bytesMax = bytesMax;
     this.#files = files;
     this.#parse = parse;
     this.#logger = logger;
@@ -32,7 +39,7 @@ export class ReloadingFiles<T> {
   }
 
   #read(): readonly string[] {
-    return this.#files.map((file) => readFileSync(file, 'utf8'));
+    return this.#files.map((file) => readTextFile(file, this.#bytesMax));
   }
 
   #reload(): void {

@@ -1,22 +1,23 @@
 import { Buffer } from 'node:buffer';
 import { type Logger, silentLogger } from '../logger.ts';
 import { rejectUnknownOptions } from '../nearest.ts';
-import { invalidOption } from './invalid-option.ts';
+import { invalidOption } from '../invalid-option.ts';
 import { ReloadingFiles } from './reloading-files.ts';
+import { parseSecretLines, SECRETS_BYTES_MAX } from '../secret-lines.ts';
 
 /** A password or token, or the path of a file that contains one per line. */
 export type SecretSource = string | { readonly file: string };
 
 /**
- * A password or token that can be rotated without a restart. The first line of its file is sent to others, and every
- * line is accepted from them. Changes to the file apply within a second. The value appears in neither JSON nor
+ * A password or token that can be rotated without a restart. The first one in its file is sent to others, and every
+ * one is accepted from them. Changes to the file apply within a second. The value appears in neither JSON nor
  * `util.inspect`.
  */
 export class Secret {
   readonly #lines: { readonly value: readonly string[] };
 
   /**
-   * Throws if the file is unreadable or empty. If that happens on a reload, it is logged and the secret is kept.
+   * Throws if the file is unreadable, empty or invalid. If that happens on a reload, it is logged and the secret is kept.
    * @param check Throws if a value is not acceptable, with the same consequences.
    */
   constructor(
@@ -34,8 +35,9 @@ export class Secret {
         ? { value: accept([source]) }
         : new ReloadingFiles(
             [source.file],
-            ([text = '']) => accept(parseLines(source.file, text)),
+            ([text = '']) => accept(parseSecretLines(text, source.file)),
             logger,
+            SECRETS_BYTES_MAX,
           );
   }
 
@@ -69,12 +71,6 @@ export function loadControlPassword(source: SecretSource, logger?: Logger): Secr
       `control_password must have at least ${CONTROL_PASSWORD_LENGTH_MIN} characters; generate one with "openssl rand -hex 24"`,
     );
   });
-}
-
-function parseLines(file: string, text: string): readonly string[] {
-  const lines = text.split(/\r?\n/).filter((line) => line.trim() !== '');
-  if (lines.length === 0) throw invalidOption(`${file} is empty; expected one secret per line`);
-  return lines;
 }
 
 /** The time depends only on the length of the secret, so a guess of many megabytes cannot block the event loop. */

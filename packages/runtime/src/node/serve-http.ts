@@ -3,7 +3,7 @@ import type { RequestListener } from 'node:http';
 import { isInstance } from '../realms.ts';
 import type { Logger } from '../logger.ts';
 import { createPublicServer } from './admission.ts';
-import { invalidOption } from './invalid-option.ts';
+import { invalidOption } from '../invalid-option.ts';
 import { toListenHost } from './listen-host.ts';
 
 // Longer than the usual scrape intervals, so that Prometheus keeps its connection.

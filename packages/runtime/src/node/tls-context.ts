@@ -1,12 +1,13 @@
 import type { Buffer } from 'node:buffer';
-import { X509Certificate } from 'node:crypto';
+import type { X509Certificate } from 'node:crypto';
 import { isIP, Socket } from 'node:net';
 import tls from 'node:tls';
 import { isInstance } from '../realms.ts';
 import { type Logger, silentLogger } from '../logger.ts';
 import { rejectUnknownOptions } from '../nearest.ts';
 import { type TlsMode, type TlsOptions, TLS_OPTION_NAMES } from '../tls-options.ts';
-import { invalidOption } from './invalid-option.ts';
+import { invalidOption } from '../invalid-option.ts';
+import { parsePem } from './pem.ts';
 import { ReloadingFiles } from './reloading-files.ts';
 
 /** The first byte of a TLS connection. No RESP or HTTP request starts with it. */
@@ -14,7 +15,6 @@ export const TLS_HANDSHAKE_BYTE = 0x16;
 
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 const MODES: readonly TlsMode[] = ['disabled', 'allow', 'prefer', 'require'];
-const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 const CLIENT_AUTH_OID = '1.3.6.1.5.5.7.3.2';
 
 interface Certificates {
@@ -152,18 +152,30 @@ export class TlsContext {
   }
 
   #createCertificates(texts: readonly (string | undefined)[]): Certificates {
-    const [cert, key, clientCert, clientKey, ca = this.#options.ca] = texts;
-    const expiries = [
-      ...listExpiries('tls_cert_file', cert),
-      ...listExpiries('tls_client_cert_file', clientCert),
-      ...listExpiries('tls_ca_file', ca),
-    ];
-    const material = { cert, key, ca, minVersion: 'TLSv1.2' } as const;
+    const options = this.#options;
+    const cert = loadPem('tls_cert_file', options.certFile, texts[0]);
+    const key = loadPem('tls_key_file', options.keyFile, texts[1]);
+    const clientCert = loadPem('tls_client_cert_file', options.clientCertFile, texts[2]);
+    const clientKey = loadPem('tls_client_key_file', options.clientKeyFile, texts[3]);
+    const ca = loadPem('tls_ca_file', options.caFile, texts[4] ?? options.ca);
+    const expiries = [cert, clientCert, ca]
+      .flatMap((pem) => pem?.certificates ?? [])
+      .map(({ validTo }) => Date.parse(validTo));
+    const material = {
+      cert: cert?.text,
+      key: key?.text,
+      ca: ca?.text,
+      minVersion: 'TLSv1.2',
+    } as const;
     const shared = createSecureContext('tls', material);
     const secureContext =
-      clientCert === undefined && !isServerOnly(cert)
+      clientCert === null && !isServerOnly(cert?.certificates[0])
         ? shared
-        : createSecureContext('tls_client', { ...material, cert: clientCert, key: clientKey });
+        : createSecureContext('tls_client', {
+            ...material,
+            cert: clientCert?.text,
+            key: clientKey?.text,
+          });
     const { authClients = 'no' } = this.#options;
     const requestCert = authClients !== 'no';
     const server = tls.createServer({
@@ -214,10 +226,9 @@ function validateOptions(options: TlsOptions): void {
 }
 
 /** A server rejects such a certificate from a client, even if it would accept a client without one. */
-function isServerOnly(cert: string | undefined): boolean {
+function isServerOnly(certificate: X509Certificate | undefined): boolean {
   // Despite its name and type, this lists the extended key usages, and is undefined if all are allowed.
-  const usages = cert === undefined ? undefined : new X509Certificate(cert).keyUsage;
-  return usages?.includes(CLIENT_AUTH_OID) === false;
+  return certificate?.keyUsage?.includes(CLIENT_AUTH_OID) === false;
 }
 
 function createSecureContext(prefix: string, options: tls.SecureContextOptions): tls.SecureContext {
@@ -229,11 +240,20 @@ function createSecureContext(prefix: string, options: tls.SecureContextOptions):
   }
 }
 
-function listExpiries(setting: string, text: string | undefined): readonly number[] {
-  if (text === undefined) return [];
-  const certificates = text.match(PEM_CERTIFICATE);
-  if (certificates === null) throw invalidOption(`${setting} contains no PEM certificate`);
-  return certificates.map((pem) => Date.parse(new X509Certificate(pem).validTo));
+function loadPem(
+  setting: string,
+  file: string | undefined,
+  text: string | undefined,
+): { readonly text: string; readonly certificates: readonly X509Certificate[] } | null {
+  if (text === undefined) return null;
+  const blocks = parsePem(text, file ?? setting);
+  const certificates = blocks.flatMap((block) => block.certificate ?? []);
+  const isKey = setting.endsWith('_key_file');
+  if (isKey ? blocks.length === certificates.length : certificates.length === 0) {
+    const where = file === undefined ? '' : `: ${file}`;
+    throw invalidOption(`${setting} contains no PEM ${isKey ? 'key' : 'certificate'}${where}`);
+  }
+  return { text: blocks.map((block) => block.text).join(''), certificates };
 }
 
 /** As in Redis, an optional certificate may be missing, but not invalid. */

@@ -1,3 +1,3 @@
-export { readTextFile } from './read-text-file.ts';
+export { readTextFile } from '@undermoon/runtime/node';
 export { runProgram } from './run-program.ts';
 export { runServer, type RunnableServer } from './run-server.ts';

@@ -2,6 +2,7 @@ import { hostname } from 'node:os';
 import { fileURLToPath } from 'node:url';
 
 import { isInstance, type Logger, unreachable } from '@undermoon/runtime';
+import { readTextFile } from '@undermoon/runtime/node';
 import { cac } from 'cac';
 import { destination, pino, stdTimeFunctions } from 'pino';
 
@@ -17,9 +18,10 @@ import { buildFullHelp, buildShortHelp } from '../help.ts';
 import { printConfig } from '../print-config.ts';
 import { readSettings, type Settings } from '../read-settings.ts';
 import { locatePrograms } from './locate-programs.ts';
-import { readTextFile } from './read-text-file.ts';
 import { type RunnableServer, runServer } from './run-server.ts';
 import { startWatchdog } from './watchdog.ts';
+
+const CONFIG_BYTES_MAX = 2 ** 20;
 
 /** A server that is ready to listen. */
 export interface StartedServer {
@@ -62,7 +64,8 @@ async function main<D extends SettingDefinitions>(parts: ProgramParts<D>): Promi
   let settings: Settings<D>;
   try {
     const { argv, env } = process;
-    settings = readSettings(program, { argv: argv.slice(2), env, readFile: readTextFile });
+    const readFile = (path: string): string => readTextFile(path, CONFIG_BYTES_MAX);
+    settings = readSettings(program, { argv: argv.slice(2), env, readFile });
   } catch (error) {
     if (!(error instanceof SettingsError)) throw error;
     printError(error.message);

@@ -11,7 +11,13 @@ import type { ArchiveSpec, BackupSpec, RestoreSpec, Undermoon } from '../resourc
 import { getLayout, getSetSizes, listStoragePods } from '../shape.ts';
 import { buildContainerDefaults, buildPodDefaults, buildPodMetadata } from './containers.ts';
 import { brokerAddresses, FAST_EVICTION_TOLERATIONS } from './control.ts';
-import { buildSecretVolume, buildTlsVariables, getSecretPath, mountSecrets } from './secrets.ts';
+import {
+  buildSecretVolume,
+  buildTlsVariables,
+  buildSecretReader,
+  getSecretPath,
+  mountSecrets,
+} from './secrets.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -138,7 +144,7 @@ function buildFlushContainer(resource: Undermoon): Json {
   const { clusterName, tls } = resource.spec;
   const flags = tls === undefined ? '' : ` --tls --cacert ${getSecretPath('ca.crt')}`;
   const script = String.raw`cli=$(command -v valkey-cli || command -v redis-cli)
-export REDISCLI_AUTH="$(tr -d '\r' <${getSecretPath('redis-password')} | grep -m 1 .)"
+export REDISCLI_AUTH="$(${buildSecretReader(getSecretPath('redis-password'))} | grep -m 1 .)"
 for host; do for port in ${getLayout(resource).redisPorts.join(' ')}; do
   # A proxy names its connection only once it has accepted the server's keys as those of this cluster.
   "$cli" -h "$host" -p $port${flags} CLIENT LIST </dev/null | grep -qF ' name=undermoon-shard/${clusterName}/' || continue

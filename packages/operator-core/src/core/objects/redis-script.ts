@@ -1,5 +1,5 @@
 import { REDIS_WRAPPER } from '@undermoon/cluster-meta';
-import { getSecretPath } from './secrets.ts';
+import { buildSecretReader, getSecretPath } from './secrets.ts';
 
 /** Directory of the Redis servers' Unix sockets and configuration, in memory. Only the pod's own user may open them. */
 export const SOCKET_DIRECTORY = '/run/undermoon';
@@ -39,10 +39,10 @@ cli=$(command -v valkey-cli || command -v redis-cli)
 export REDISCLI_AUTH="$(od -An -N24 -tx1 /dev/urandom | tr -d ' \n')"
 checksum() { cat ${files.slice(0, hasTls ? files.length : 1).join(' ')} | cksum; }
 read_passwords() {
-  lines=$(tr -d '\r' <${getSecretPath('redis-password')} | sed -e '/^$/d' -e 's/[\\"]/\\&/g')
+  lines=$(${buildSecretReader(getSecretPath('redis-password'))} | sed 's/[\\"]/\\&/g') || true
   first=$(printf '%s\n' "$lines" | sed -n 1p)
   rules=$(printf '%s\n' "$lines" | sed 's/.*/">&"/' | tr '\n' ' ')
-  [ -n "$first" ] || { echo 'redis-password is empty' >&2; return 1; }
+  [ -n "$first" ] || { echo 'redis-password is empty or not UTF-8 text' >&2; return 1; }
 }
 loaded=$(checksum)
 read_passwords

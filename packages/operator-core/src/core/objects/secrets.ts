@@ -1,4 +1,5 @@
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
+import { getErrorMessage, parseSecretLines } from '@undermoon/runtime';
 import { buildObject, getObjectNames, retainedMeta } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 
@@ -16,8 +17,8 @@ export interface SecretKey {
   readonly key: string;
 }
 
-/** The decoded values of the Secrets that exist, by Secret name and key. */
-export type SecretValues = ReadonlyMap<string, ReadonlyMap<string, string>>;
+/** The decoded values of the Secrets that exist, by Secret name and key. One that is not text is an error. */
+export type SecretValues = ReadonlyMap<string, ReadonlyMap<string, string | Error>>;
 
 const VOLUME = 'secrets';
 const DIRECTORY = '/etc/undermoon/secrets';
@@ -56,17 +57,50 @@ export function listSecretNames(resource: Undermoon): readonly string[] {
   return [...new Set([...names, ...keys])];
 }
 
-/** Returns the non-empty lines of a value. During a rotation there are several, and the first is the one to send. */
-export function readSecretLines(secrets: SecretValues, { name, key }: SecretKey): string[] {
-  return (secrets.get(name)?.get(key) ?? '').split(/\r?\n/).filter((line) => line !== '');
+/** Names a value in errors. */
+export function formatSecretKey({ name, key }: SecretKey): string {
+  return `the key ${key} of the Secret ${name}`;
 }
 
-/** Explains why a value is unusable, or returns `null` if it exists. */
+/** Returns the secrets in a value, or none if it is unusable. During a rotation there are several, and the first is the one to send. */
+export function readSecretLines(secrets: SecretValues, location: SecretKey): string[] {
+  const lines = parseValue(secrets, location);
+  return typeof lines === 'string' ? [] : lines;
+}
+
+/** Explains why a value is unusable, or returns `null`. */
 export function findKeyProblem(secrets: SecretValues, location: SecretKey): string | null {
+  const lines = parseValue(secrets, location);
+  return typeof lines === 'string' ? lines : null;
+}
+
+function parseValue(secrets: SecretValues, location: SecretKey): string[] | string {
   const { name, key } = location;
   if (!secrets.has(name)) return `the Secret ${name} is missing`;
-  if (readSecretLines(secrets, location).length > 0) return null;
-  return `the Secret ${name} has no value for the key ${key}`;
+  const value = secrets.get(name)?.get(key) ?? '';
+  if (typeof value !== 'string') return value.message;
+  if (value.trim() === '') return `the Secret ${name} has no value for the key ${key}`;
+  if (TLS_KEYS.some((each) => each === key)) return [value];
+  try {
+    return parseSecretLines(value, formatSecretKey(location));
+  } catch (error) {
+    return getErrorMessage(error);
+  }
+}
+
+/**
+ * Builds a shell command that prints the secrets in a file as `parseSecretLines` finds them, for containers without
+ * Node.js. It prints none if the file has a zero byte.
+ */
+export function buildSecretReader(file: string): string {
+  const rules = [
+    String.raw`"s/^$(printf '\357\273\277')//"`,
+    "'s/^[[:space:]]+|[[:space:]]+$//g'",
+    String.raw`'/^$|^(#+|;+|\/\/)([[:space:]]|$)/d'`,
+    String.raw`'s/^\\#/#/'`,
+  ];
+  const isText = String.raw`[ $(tr -cd '\000' <${file} | wc -c) = 0 ]`;
+  return String.raw`${isText} && tr '\r' '\n' <${file} | LC_ALL=C sed -E -e ${rules.join(' -e ')}`;
 }
 
 /** Explains why pods cannot mount their credentials and certificates, or returns `null` if they can. */
