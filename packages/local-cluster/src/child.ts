@@ -36,6 +36,8 @@ const LOG_TAIL_CHARS = 4000;
 const READY_CHARS_MAX = 10_000;
 /** What a server without TLS logs when it is given `tls-port`: up to Redis 7.0, and from 7.2. */
 const NO_TLS_SUPPORT = /'tls-port .*\s+Bad directive|Failed finding TLS support/;
+/** What a server logs when its files have data of a module that it has not loaded. */
+const MISSING_MODULE = /(?=.*append only file).*unknown command|no matching module/i;
 
 /** A spawned process. It has its own process group, so that Ctrl-C reaches only the parent. */
 export class Child {
@@ -96,9 +98,12 @@ export class Child {
       );
     }
     const text = tail === '' ? 'its log is empty' : `last log lines:\n${tail}`;
+    const advice = MISSING_MODULE.test(tail)
+      ? '\nIts data is intact, but needs the server and the modules that wrote it. Pass the same options.engine and options.modules as before'
+      : '';
     return new LocalClusterError(
       'CHILD_FAILED',
-      `${name} (${address}) ${how}; ${text}\nfull log: ${logFile}`,
+      `${name} (${address}) ${how}; ${text}\nfull log: ${logFile}${advice}`,
     );
   }
 }

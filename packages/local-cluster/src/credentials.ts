@@ -1,5 +1,5 @@
-import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { randomBytes, X509Certificate } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 
 import { createAuthority, issueCertificate } from '@undermoon/machine/certificates';
@@ -8,6 +8,7 @@ import type { ClusterSettings } from './options.ts';
 
 /** Relative to a server's data directory, because the path of a socket is limited to about 100 bytes. */
 const SOCKET_FILE = 'redis.sock';
+const RENEWAL_MS = 30 * 86_400_000;
 
 /** Absolute paths of a cluster's generated credentials. Only the current user can read the files. */
 export interface CredentialFiles {
@@ -28,10 +29,19 @@ export interface CredentialFiles {
   } | null;
 }
 
-/** Generates credentials and, with `hasTls`, a CA and a certificate for `host`. Existing files are kept. */
+interface CredentialOptions {
+  readonly host: string;
+  readonly hasTls: boolean;
+  readonly onWarning: (text: string) => void;
+}
+
+/**
+ * Generates credentials and, with `hasTls`, a CA and a certificate for `host`. Existing files are kept, except for a
+ * certificate that is about to expire. Its CA is replaced too, because the CA's key is never stored.
+ */
 export async function generateCredentials(
   directory: string,
-  { host, hasTls }: { readonly host: string; readonly hasTls: boolean },
+  { host, hasTls, onWarning }: CredentialOptions,
 ): Promise<CredentialFiles> {
   mkdirSync(directory, { mode: 0o700, recursive: true });
   const write = (name: string, text: string): string => {
@@ -40,14 +50,27 @@ export async function generateCredentials(
     return file;
   };
   const writeCertificates = async (): Promise<CredentialFiles['tls']> => {
+    const files = {
+      caFile: path.join(directory, 'ca.crt'),
+      keyFile: path.join(directory, 'tls.key'),
+      certFile: path.join(directory, 'tls.crt'),
+    };
+    if (Object.values(files).every((file) => existsSync(file))) {
+      const { validTo } = new X509Certificate(readFileSync(files.certFile));
+      if (Date.parse(validTo) - Date.now() > RENEWAL_MS) return files;
+      onWarning(
+        `renewing the certificate, which ends on ${validTo}; clients need the new ${files.caFile}`,
+      );
+    }
+    // The certificate is removed first and written last, so that an interrupted renewal is repeated.
+    for (const file of Object.values(files).toReversed()) rmSync(file, { force: true });
     const authority = await createAuthority('undermoon local CA');
     const hosts = [host, 'localhost'];
     const { cert, key } = await issueCertificate(authority, { commonName: 'undermoon', hosts });
-    return {
-      caFile: write('ca.crt', authority.cert),
-      certFile: write('tls.crt', cert),
-      keyFile: write('tls.key', key),
-    };
+    write('ca.crt', authority.cert);
+    write('tls.key', key);
+    write('tls.crt', cert);
+    return files;
   };
   const redisPassword = generateSecret();
   return {

@@ -1,92 +1,94 @@
-// What `keepData` stores in the directory, next to the broker's metadata and the servers' append-only files.
-import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+// The file with which `keepData` resumes a cluster, next to the broker's metadata and the servers' append-only files.
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { withProbe } from '@undermoon/admin/internal';
-import type { NodeAccess } from '@undermoon/admin';
 import { isJsonObject } from '@undermoon/cluster-meta';
 import { tryParseJson } from '@undermoon/runtime';
 
-import type { ChildSpec } from './child.ts';
 import { LocalClusterError } from './errors.ts';
+import { isNewerFormat } from './file-format.ts';
 import { parseTopology, type LocalClusterOptions } from './options.ts';
 import type { ClusterPlan } from './plan.ts';
 
 /** Written once the cluster has been ready. A directory that has this file is never emptied. */
-export const KEPT_FILE = 'cluster.json';
+const KEPT_FILE = 'cluster.json';
+/** Versions the whole directory. Raise the number only for a change that an earlier release must not ignore. */
 const FORMAT = 'undermoon-cluster-1';
-const RUN_IDS_FILE = 'run-ids';
-/** The broker may not have heard of the latest processes, if their starts were interrupted. */
-const RUN_IDS_MAX = 10;
+const NEW_CLUSTER_ADVICE = 'For a new cluster, set options.directory to another directory';
 
-interface KeptCluster {
+/** The content of `KEPT_FILE`. Other releases may have added fields, which are written back. */
+export interface KeptCluster {
+  readonly format: string;
+  /** Never rewritten, because release 0.1 opens the directory only if it finds exactly the names that it wrote. */
   readonly options: Readonly<Record<string, unknown>>;
   /** Includes the hosts that were added later. */
   readonly plan: ClusterPlan;
 }
 
-/** Records the addresses of a cluster, and the options that created it. */
-export function keepPlan(directory: string, options: LocalClusterOptions, plan: ClusterPlan): void {
+/** Describes a new cluster by its addresses and the options that created it. */
+export function createKeptCluster(options: LocalClusterOptions, plan: ClusterPlan): KeptCluster {
+  return { format: FORMAT, options: selectFixedOptions(options), plan };
+}
+
+/** Replaces the file atomically. */
+export function writeKeptCluster(directory: string, kept: KeptCluster): void {
   const file = path.join(directory, KEPT_FILE);
-  const text = JSON.stringify({ format: FORMAT, options: selectFixedOptions(options), plan });
-  writeFileSync(`${file}.new`, text, { flush: true });
+  writeFileSync(`${file}.new`, JSON.stringify(kept), { flush: true });
   renameSync(`${file}.new`, file);
 }
 
 /**
- * Returns the plan of the cluster that a directory keeps, or `null` if it has none.
- * @throws LocalClusterError INVALID_OPTION if the options ask for another cluster, or DIRECTORY_UNUSABLE
+ * Returns the cluster that a directory keeps, or `null` if it has none.
+ * @throws LocalClusterError DIRECTORY_UNUSABLE if the file is damaged or has a newer format
  */
-export function readKeptPlan(directory: string, options: LocalClusterOptions): ClusterPlan | null {
+export function readKeptCluster(directory: string): KeptCluster | null {
   const file = path.join(directory, KEPT_FILE);
   if (!existsSync(file)) return null;
   const kept = tryParseJson(readFileSync(file, 'utf8'));
-  const restart = 'For an empty cluster, delete that directory or change options.directory';
-  if (!isKeptCluster(kept)) {
-    const message = `${file} is corrupt, or from another release. ${restart}`;
-    throw new LocalClusterError('DIRECTORY_UNUSABLE', message);
-  }
-  const given = selectFixedOptions(options);
-  const changes = Object.keys({ ...kept.options, ...given }).flatMap((name) => {
-    const value = kept.options[name];
-    if (value === given[name]) return [];
-    if ((value ?? false) === false) return `without options.${name}`;
+  if (isKeptCluster(kept)) return kept;
+  const problem = isNewerFormat(kept, FORMAT)
+    ? `${directory} has a cluster of a newer release of undermoon. Use that release to resume it`
+    : `${file} is damaged, or is not from undermoon. To resume its cluster, restore it from a copy`;
+  throw new LocalClusterError('DIRECTORY_UNUSABLE', `${problem}. ${NEW_CLUSTER_ADVICE}`);
+}
+
+/** @throws LocalClusterError INVALID_OPTION if the options ask for another cluster than the kept one */
+export function checkKeptOptions(
+  directory: string,
+  kept: KeptCluster,
+  options: LocalClusterOptions,
+): void {
+  // Only the names that this release knows are compared. One that the writer did not know was turned off.
+  const changes = Object.entries(selectFixedOptions(options)).flatMap(([name, given]) => {
+    const value = kept.options[name] ?? false;
+    if (value === (given ?? false)) return [];
+    if (value === false) return `without options.${name}`;
     return `with options.${name}${value === true ? '' : ` ${JSON.stringify(value)}`}`;
   });
-  if (changes.length === 0) return kept.plan;
-  const message = `${directory} has a cluster that was created ${changes.join(', ')}. Start it the same way to resume it; you can scale and configure it once it runs. ${restart}`;
+  if (changes.length === 0) return;
+  const message = `${directory} has a cluster that was created ${changes.join(', ')}. Start it the same way to resume it; you can scale and configure it once it runs. ${NEW_CLUSTER_ADVICE}`;
   throw new LocalClusterError('INVALID_OPTION', message);
 }
 
 function isKeptCluster(value: unknown): value is KeptCluster {
-  return isJsonObject(value) && value['format'] === FORMAT;
-}
-
-/** Selects the options that only take effect when a cluster is created. */
-function selectFixedOptions(options: LocalClusterOptions): KeptCluster['options'] {
-  const { shape, memberCount: _, ...topology } = parseTopology(options);
-  const { keepData, durability, serversPerProxy, secure = false } = options;
-  // The message names an option by its key, and takes true for "given".
-  const sharding = { 'sharding: false': options.sharding === false };
-  return { keepData, ...shape, ...topology, serversPerProxy, durability, secure, ...sharding };
-}
-
-/** Notes the run ID of a Redis server in its data directory, for `formatCleanRunArgs`. */
-export async function recordRunId({ address, cwd }: ChildSpec, access: NodeAccess): Promise<void> {
-  const info = await withProbe(address, access, (probe) => probe.queryFields('INFO', 'server'));
-  const ids = new Set([info?.get('run_id'), ...readRunIds(cwd)]);
-  writeFileSync(path.join(cwd, RUN_IDS_FILE), [...ids].slice(0, RUN_IDS_MAX).join('\n'));
+  if (!isJsonObject(value) || value['format'] !== FORMAT) return false;
+  const { options, plan } = value;
+  return (
+    isJsonObject(options) &&
+    isJsonObject(plan) &&
+    isJsonObject(plan['broker']) &&
+    ['coordinators', 'proxies', 'fixedPorts'].every((name) => Array.isArray(plan[name]))
+  );
 }
 
 /**
- * Returns the arguments that tell a proxy that its server has all data of the earlier processes, as `REDIS_WRAPPER`
- * does. With `appendfsync always`, that holds however they ended.
+ * Selects the options that only take effect when a cluster is created. A new one must be `undefined` unless it is
+ * turned on, so that it is not written, and releases that lack it still open the directory.
  */
-export function formatCleanRunArgs(directory: string): string[] {
-  if (!readdirSync(directory).some((name) => name.startsWith('appendonly'))) return [];
-  return readRunIds(directory).flatMap((id) => ['--user', `undermoon-clean-${id}`, 'off']);
-}
-
-function readRunIds(directory: string): string[] {
-  const file = path.join(directory, RUN_IDS_FILE);
-  return existsSync(file) ? (readFileSync(file, 'utf8').match(/\w{40}/g) ?? []) : [];
+function selectFixedOptions(options: LocalClusterOptions): KeptCluster['options'] {
+  const { shape, memberCount: _, ...topology } = parseTopology(options);
+  const { keepData, durability, serversPerProxy, secure = false } = options;
+  const size = { shards: undefined, replicas: undefined, nodes: undefined, ...shape };
+  // The message names an option by its key, and takes true for "given".
+  const sharding = { 'sharding: false': options.sharding === false || undefined };
+  return { keepData, ...size, ...topology, serversPerProxy, durability, secure, ...sharding };
 }

@@ -1,12 +1,11 @@
 import { rmSync } from 'node:fs';
 import type { NodeAccess } from '@undermoon/admin';
-import { withProbe } from '@undermoon/admin/internal';
 
 import { getAddressPort } from '@undermoon/cluster-meta';
 
 import { readLogFile, type Child, type ProcessExit, type ProcessKind } from './child.ts';
+import type { Deadline } from './deadline.ts';
 import { LocalClusterError } from './errors.ts';
-import { recordRunId } from './kept-cluster.ts';
 import type {
   LocalProcess,
   LocalProxy,
@@ -17,6 +16,8 @@ import { rejectUnknownOptions } from './options.ts';
 import type { PlannedProxy } from './plan.ts';
 import type { BuildSpec } from './process-specs.ts';
 import { waitUntilReady } from './readiness.ts';
+import { recordRunId } from './run-ids.ts';
+import { waitForServer } from './server-start.ts';
 import type { Supervisor } from './supervisor.ts';
 
 /** State shared by all processes of a cluster. */
@@ -25,8 +26,8 @@ export interface ProcessContext {
   /** For connections to the Redis servers. */
   readonly access: NodeAccess;
   readonly keepData: boolean;
-  /** Time limit for one process to accept connections. */
-  readonly timeoutMs: number;
+  /** A fixed limit for one process to accept connections. */
+  readonly timeoutMs: number | undefined;
   readonly onExit: (process: LocalProcess, child: Child, exit: ProcessExit) => void;
 }
 
@@ -110,22 +111,25 @@ export class ManagedProcess implements LocalProcess {
     await this.start(options);
   }
 
-  async waitUntilListening(): Promise<void> {
+  async waitUntilListening(
+    deadline: Deadline = this.#context.supervisor.createDeadline(this.#context),
+  ): Promise<void> {
     const child = this.#child;
-    const { supervisor, access, keepData, timeoutMs } = this.#context;
-    const { name, address, printsReady } = child.spec;
-    await withProbe(address, { credentials: null, tls: access.tls }, (probe) =>
-      waitUntilReady({
-        deadline: { at: Date.now() + timeoutMs, limitMs: timeoutMs, signal: supervisor.signal },
+    const { access, keepData } = this.#context;
+    const { name, address, printsReady, cwd } = child.spec;
+    if (printsReady) {
+      await waitUntilReady({
+        deadline,
         check: async () => {
           if (child.exit !== null) throw child.createExitError();
-          if (printsReady) return child.isReady ? [] : [`${name} (${address}) is not ready`];
-          const isUp = (await probe.queryText('PING')) === 'PONG' || probe.requiresAuth;
-          return isUp ? [] : [`${name} (${address}) does not reply to PING`];
+          return child.isReady ? [] : [`${name} (${address}) is not ready`];
         },
-      }),
-    );
-    if (keepData && this.kind === 'redis') await recordRunId(child.spec, access);
+      });
+    } else {
+      const runId = await waitForServer(child, access, deadline);
+      if (keepData && runId !== null) recordRunId(cwd, runId);
+    }
+    deadline.noteProgress(`${name} listens`);
   }
 
   #spawn(overrides: ProgramSettings): Child {

@@ -1,4 +1,6 @@
+import { statSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
+import { resolve } from 'node:path';
 import { PROXY_SERVERS_MAX } from '@undermoon/broker-api/internal';
 
 import {
@@ -75,6 +77,11 @@ export interface LocalClusterOptions {
   /** Settings of the programs and of Redis. */
   readonly settings?: ClusterSettings | undefined;
   /**
+   * Modules that every Redis server loads, including those of hosts that are added later. Each is the path of its file,
+   * or an array of the path and the module's arguments. Default: none.
+   */
+  readonly modules?: readonly (string | readonly string[])[] | undefined;
+  /**
    * Directory for data and logs. Without `keepData`, it is emptied at the start. It is kept afterwards.
    * Default: a temporary directory, which `stop()` removes.
    */
@@ -90,7 +97,10 @@ export interface LocalClusterOptions {
   readonly env?: Readonly<Record<string, string | undefined>> | undefined;
   /** Writes, reads and deletes 1,000 keys through a cluster client before resolving. Default: false. */
   readonly smokeTest?: boolean | undefined;
-  /** Time limit for the start. Default: 60,000. */
+  /**
+   * Time limit for the start. Default: none. The start then fails after a minute without progress, not counting the
+   * time for which a busy Linux machine gave its processes no CPU.
+   */
   readonly timeoutMs?: number | undefined;
   /** Aborts the start and stops what was started. It has no effect on a running cluster. */
   readonly signal?: AbortSignal | undefined;
@@ -98,7 +108,7 @@ export interface LocalClusterOptions {
   readonly forceSignal?: AbortSignal | undefined;
   /** Called when a step of the start begins. */
   readonly onProgress?: ((message: string) => void) | undefined;
-  /** Called when `directory` has leftovers of a run that was killed, or a resumed cluster is not healthy. */
+  /** Called when `directory` has leftovers of a run that was killed, its certificate was renewed, or a resumed cluster is not healthy. */
   readonly onWarning?: ((message: string) => void) | undefined;
   /** Called when a process exits after the start and before `stop()`, for whatever reason. */
   readonly onExit?: ((process: LocalProcess, exit: ProcessExit) => void) | undefined;
@@ -129,6 +139,20 @@ export function resolveSettings(options: LocalClusterOptions): ClusterSettings {
     broker: { replacement_delay_ms: 0, ...settings.broker },
     coordinator: { ...TEST_COORDINATOR_SETTINGS, ...settings.coordinator },
   };
+}
+
+/**
+ * Returns the absolute path and the arguments of each module. The servers run in other directories than the caller.
+ * @throws LocalClusterError INVALID_OPTION
+ */
+export function resolveModules({ modules = [] }: LocalClusterOptions): string[][] {
+  if (typeof modules === 'string') throw invalid('modules', 'an array', modules);
+  return modules.map((module) => {
+    const [file = '', ...args] = [module].flat();
+    if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
+      throw invalid('modules', 'the path of an existing file', file);
+    return [resolve(file), ...args];
+  });
 }
 
 /** The validated options that determine which processes run, and on which ports. */
@@ -167,6 +191,7 @@ const OPTION_NAMES: Readonly<Record<keyof LocalClusterOptions, true>> = {
   readyPorts: true,
   metricsPorts: true,
   settings: true,
+  modules: true,
   directory: true,
   keepData: true,
   engine: true,

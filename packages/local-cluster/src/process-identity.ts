@@ -10,6 +10,12 @@ export function getProcessStartTime(pid: number): string | null {
   return process.platform === 'linux' ? readStartTimeFromProc(pid) : readStartTimeFromPs(pid);
 }
 
+/** Returns the total time that a process has been ready to run but had no CPU, or 0 if the system does not tell. */
+export function readCpuWaitMs(pid: number): number {
+  const [, waitNs = 0] = readProc(`/proc/${pid}/schedstat`)?.split(' ') ?? [];
+  return Number(waitNs) / 1e6;
+}
+
 function readStartTimeFromProc(pid: number): string | null {
   const stat = readProc(`/proc/${pid}/stat`);
   if (stat === null) return null;

@@ -11,12 +11,12 @@ import {
 import type { ChildSpec, ProcessKind } from './child.ts';
 import { toRedisPortSettings, toSecuritySettings, type CredentialFiles } from './credentials.ts';
 import type { Engine } from './engine.ts';
-import { formatCleanRunArgs } from './kept-cluster.ts';
 import type { ProgramSettings } from './local-process.ts';
 import type { ClusterSettings } from './options.ts';
 import type { ClusterPlan, PlannedProcess, PlannedProxy } from './plan.ts';
 import { resolveProgram } from './programs.ts';
 import type { RunDirectory } from './run-directory.ts';
+import { formatCleanRunArgs } from './run-ids.ts';
 
 /** Builds the command line of one process. `overrides` take precedence over all other settings. */
 export type BuildSpec = (overrides: ProgramSettings) => ChildSpec;
@@ -35,6 +35,8 @@ export interface SpecContext {
   readonly directory: RunDirectory;
   readonly engine: Engine;
   readonly settings: ClusterSettings;
+  /** The path and the arguments of each module that the Redis servers load. */
+  readonly modules: readonly (readonly string[])[];
   readonly credentialFiles: CredentialFiles | null;
   readonly env: Readonly<Record<string, string | undefined>>;
 }
@@ -132,7 +134,7 @@ function formatSettings(settings: ProgramSettings): {
 }
 
 function formatRedisArgs(
-  { plan, settings, credentialFiles, engine }: SpecContext,
+  { plan, settings, modules, credentialFiles, engine }: SpecContext,
   { address }: PlannedProcess,
   dir: string,
   overrides: ProgramSettings,
@@ -145,6 +147,7 @@ function formatRedisArgs(
   const derived = deriveRedisSettings({ isPersistent: false, maxMemoryBytes, release });
   // The last flag wins, and an output limit for another class of clients leaves that for replicas in place.
   const flags = [...formatRedisFlags(derived), ...formatRedisFlags({ ...own, ...given })];
+  flags.push(...modules.flatMap((args) => ['--loadmodule', ...args]));
   if (given['appendfsync'] === 'always') flags.push(...formatCleanRunArgs(dir));
   return credentialFiles === null ? flags : [credentialFiles.redisConfig, ...flags];
 }

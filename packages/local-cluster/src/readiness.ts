@@ -1,5 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
+import { BrokerClientError } from '@undermoon/broker-api/client';
+
+import type { Deadline } from './deadline.ts';
 import { LocalClusterError } from './errors.ts';
 
 /** Options of `waitUntilReady`. */
@@ -8,15 +11,6 @@ export interface PollOptions {
   readonly check: () => Promise<readonly string[]>;
   readonly deadline: Deadline;
   readonly intervalMs?: number;
-}
-
-/** When to stop waiting. */
-export interface Deadline {
-  /** A `Date.now()` timestamp. */
-  readonly at: number;
-  /** The length of the wait, for the error message. */
-  readonly limitMs: number;
-  readonly signal: AbortSignal;
 }
 
 const INTERVAL_MS = 40;
@@ -31,16 +25,30 @@ export async function waitUntilReady({ check, deadline, intervalMs }: PollOption
     if (deadline.signal.aborted) throw new LocalClusterError('INTERRUPTED', 'interrupted');
     const problems = await check();
     if (problems.length === 0) return;
-    if (Date.now() >= deadline.at) throw notReady(problems, deadline.limitMs);
+    if (deadline.isExpired()) throw notReady(problems, deadline);
     await delay(intervalMs ?? INTERVAL_MS);
   }
 }
 
-function notReady(problems: readonly string[], limitMs: number): LocalClusterError {
+/** Returns a timeout as a problem to wait out: the broker shares its CPU and disk with all the servers that are starting. */
+export async function tryBroker(
+  problem: string,
+  request: () => Promise<unknown>,
+): Promise<string[]> {
+  try {
+    await request();
+    return [];
+  } catch (error) {
+    if (!(error instanceof BrokerClientError && error.code === 'BROKER_TIMEOUT')) throw error;
+    return [`${problem}: ${error.message}`];
+  }
+}
+
+function notReady(problems: readonly string[], deadline: Deadline): LocalClusterError {
   const shown = problems.slice(0, PROBLEMS_SHOWN_MAX).map((text) => `  ${text}`);
   if (problems.length > shown.length) shown.push(`  and ${problems.length - shown.length} more`);
   return new LocalClusterError(
     'NOT_READY',
-    `not ready after ${Math.round(limitMs / 1000)} s:\n${shown.join('\n')}`,
+    `not ready ${deadline.describe()}:\n${shown.join('\n')}`,
   );
 }

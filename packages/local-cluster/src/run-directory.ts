@@ -6,7 +6,7 @@ import { getErrorCode } from '@undermoon/runtime';
 
 import { killProcessGroup } from './child.ts';
 import { LocalClusterError } from './errors.ts';
-import { KEPT_FILE } from './kept-cluster.ts';
+import { readKeptCluster, type KeptCluster } from './kept-cluster.ts';
 import { getProcessStartTime } from './process-identity.ts';
 import {
   createRunFile,
@@ -39,11 +39,14 @@ const GONE_POLL_MS = 10;
 /** The directory of a running cluster: data, logs, and the run file that lists its processes. */
 export class RunDirectory {
   readonly path: string;
+  /** The cluster that an earlier run has kept here. */
+  readonly kept: KeptCluster | null;
   readonly #processes = new Map<number, RecordedProcess>();
   #self: Omit<RunRecord, 'processes'> | null = null;
 
-  constructor(directory: string) {
+  constructor(directory: string, kept: KeptCluster | null) {
     this.path = directory;
+    this.kept = kept;
   }
 
   get logs(): string {
@@ -136,17 +139,18 @@ export async function claimRunDirectory({
       `options.directory: ${directory} belongs to another user, who could replace the credentials; use your own directory`,
     );
   }
-  const isKept = names.includes(KEPT_FILE);
+  // First, because nothing may change in the directory of a newer release.
+  const kept = readKeptCluster(directory);
   // Other files are safe in a directory that is not emptied.
-  const checked = isKept ? names.filter((name) => OWN_ENTRY.test(name)) : names;
-  if (checked.length > 0) checkOwnership(directory, checked);
+  if (kept === null && names.length > 0) checkOwnership(directory, names);
   await cleanUpPreviousRun(directory, onWarning);
-  for (const name of isKept ? ['run.json'] : names) {
+  for (const name of kept === null ? names : ['run.json']) {
     rmSync(path.join(directory, name), { recursive: true, force: true });
   }
-  writeFileSync(path.join(directory, MARKER_FILE), MARKER_TEXT);
+  if (kept === null || !names.includes(MARKER_FILE))
+    writeFileSync(path.join(directory, MARKER_FILE), MARKER_TEXT);
   makeFolders(path.join(directory, 'logs'), DIRECTORY_MODE);
-  return new RunDirectory(directory);
+  return new RunDirectory(directory, kept);
 }
 
 // Never empty a directory that contains files we did not create.
@@ -169,6 +173,13 @@ async function cleanUpPreviousRun(
 ): Promise<void> {
   const record = readRunFile(directory);
   if (record === 'none') return;
+  if (record === 'newer') {
+    throw new LocalClusterError(
+      'DIRECTORY_IN_USE',
+      `a newer release of undermoon is running in ${directory}, or was killed there. ` +
+        'Use that release, or set options.directory to another directory',
+    );
+  }
   if (record === 'damaged') {
     onWarning(
       `${getRunFilePath(directory)} is corrupt; cannot clean up processes of an earlier run`,

@@ -13,6 +13,8 @@ import path from 'node:path';
 import { getErrorCode, tryParseJson } from '@undermoon/runtime';
 import { isJsonObject } from '@undermoon/cluster-meta';
 
+import { isNewerFormat } from './file-format.ts';
+
 /** A process in the run file. `start` distinguishes it from a later process with the same ID. */
 export interface RecordedProcess {
   readonly name: string;
@@ -66,9 +68,10 @@ function writeTempFile(directory: string, record: RunRecord): string {
 
 /**
  * Reads the run file in a cluster's `directory`.
- * @returns `none` if there is no such file, or `damaged` if it cannot be parsed or belongs to another user.
+ * @returns `none` if there is no such file, `newer` if its format is, or `damaged` if it cannot be parsed or belongs to
+ * another user.
  */
-export function readRunFile(directory: string): RunRecord | 'none' | 'damaged' {
+export function readRunFile(directory: string): RunRecord | 'none' | 'newer' | 'damaged' {
   let fd: number;
   try {
     fd = openSync(getRunFilePath(directory), 'r');
@@ -81,7 +84,8 @@ export function readRunFile(directory: string): RunRecord | 'none' | 'damaged' {
   try {
     // The file says which processes to kill, and where the CLI sends its token.
     if (isOwnedByOtherUser(fstatSync(fd))) return 'damaged';
-    return parseRunRecord(readFileSync(fd, 'utf8')) ?? 'damaged';
+    const value = tryParseJson(readFileSync(fd, 'utf8'));
+    return isNewerFormat(value, FORMAT) ? 'newer' : (parseRunRecord(value) ?? 'damaged');
   } finally {
     closeSync(fd);
   }
@@ -92,8 +96,7 @@ export function isOwnedByOtherUser({ uid }: Stats): boolean {
   return uid !== 0 && uid !== process.getuid?.();
 }
 
-function parseRunRecord(text: string): RunRecord | null {
-  const value = tryParseJson(text);
+function parseRunRecord(value: unknown): RunRecord | null {
   if (!isJsonObject(value) || value['format'] !== FORMAT) return null;
   const { self, broker, cluster, processes } = value;
   if (typeof broker !== 'string' || typeof cluster !== 'string') return null;

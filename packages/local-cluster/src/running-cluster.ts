@@ -22,6 +22,7 @@ import { stringKeySlot } from '@undermoon/slots';
 
 import { readLogTail } from './child.ts';
 import type { CredentialFiles } from './credentials.ts';
+import type { Deadline } from './deadline.ts';
 import type { Engine } from './engine.ts';
 import { LocalClusterError } from './errors.ts';
 import { findFailoverProblems, findWitness, hasFreeServer, listReplicas } from './host-failure.ts';
@@ -29,7 +30,8 @@ import type { ClusterSeed, HostSelector, LocalCluster, WaitOptions } from './loc
 import type { LocalProcess, LocalProxy } from './local-process.ts';
 import type { ClientOptions } from './logins.ts';
 import { rejectUnknownOptions } from './options.ts';
-import { waitUntilReady, type Deadline } from './readiness.ts';
+import { createProgressTracker } from './progress.ts';
+import { tryBroker, waitUntilReady } from './readiness.ts';
 import { countHosts, resolveTarget, type ScaleTarget } from './shape.ts';
 
 /** What the launcher provides to a `RunningCluster`. */
@@ -48,16 +50,16 @@ export interface ClusterResources extends Pick<
 > {
   readonly name: ClusterName;
   readonly serversPerProxy: number;
-  /** Aborted when the processes are being stopped. */
-  readonly stopSignal: AbortSignal;
+  /** Starts a wait, which is aborted when the processes are being stopped. */
+  readonly createDeadline: (options: WaitOptions) => Deadline;
   /** Starts more proxies with their Redis servers, and appends them to `proxies`. */
   readonly startHosts: (count: number) => Promise<readonly LocalProxy[]>;
   /** Stops the processes and frees the directory and the ports. */
   readonly release: () => Promise<void>;
 }
 
-/** Default time limit for starting a cluster, and for each method that waits. */
-export const DEFAULT_TIMEOUT_MS = 60_000;
+/** Default time limit of each method that takes `WaitOptions`. */
+const DEFAULT_TIMEOUT_MS = 60_000;
 /** Most checks query every process, and take CPU time from those that they wait for. */
 const POLL_INTERVAL_MS = 100;
 /** A poll queries every proxy and server. In a large cluster, it must leave CPU time for the change that it waits for. */
@@ -144,7 +146,7 @@ export class RunningCluster implements LocalCluster {
   }
 
   async waitUntilHealthy(options?: WaitOptions): Promise<void> {
-    await this.#waitUntilHealthy(this.#createDeadline(options));
+    await this.waitForHealth(this.#createDeadline(options));
   }
 
   async killHost(host?: HostSelector, options?: WaitOptions): Promise<LocalProxy> {
@@ -172,10 +174,10 @@ export class RunningCluster implements LocalCluster {
     });
     // The cluster was deleted, or never created.
     if (this.#members.length === 0) return;
-    await this.#waitUntilHealthy(deadline);
+    await this.waitForHealth(deadline);
     // The broker rejects this until it has seen that the replicas have caught up.
     await this.#poll(deadline, () => this.brokerClient.balanceCluster(this.name).then(() => []));
-    await this.#waitUntilHealthy(deadline);
+    await this.waitForHealth(deadline);
   }
 
   async addHost(cluster?: string): Promise<LocalProxy> {
@@ -194,7 +196,7 @@ export class RunningCluster implements LocalCluster {
     // Killed members are replaced first, so they count as missing.
     const needed = countHosts(shape, this.#resources.serversPerProxy);
     await this.#addHosts(Math.max(needed, (await this.getMembers()).length) - usable.length);
-    await this.#waitUntilHealthy(deadline);
+    await this.waitForHealth(deadline);
     // The count is a lower bound, because the broker does not move every server that is in the way.
     await addMissingHosts(
       needed,
@@ -202,18 +204,47 @@ export class RunningCluster implements LocalCluster {
       () => this.addHost(),
     );
     await this.#migrate(shape, deadline);
-    await this.#waitUntilHealthy(deadline);
+    await this.waitForHealth(deadline);
   }
 
   /** Registers proxies with the broker, in order. This also clears their failure marks. */
   async register(
     proxies: readonly LocalProxy[],
-    options?: WaitOptions,
+    deadline: Deadline,
     owner?: string,
   ): Promise<void> {
-    const deadline = this.#createDeadline(options);
-    for (const proxy of proxies)
+    for (const proxy of proxies) {
       await waitUntilReady({ deadline, check: () => this.#tryRegister(proxy, owner) });
+      deadline.noteProgress(`${proxy.name} is registered`);
+    }
+  }
+
+  /** Repeats a request for as long as the broker is too slow for it. */
+  async retryTimeouts<T>(
+    request: () => Promise<T>,
+    deadline: Deadline = this.#resources.createDeadline({}),
+  ): Promise<T> {
+    let result: { readonly value: T } | undefined;
+    const check = (): Promise<string[]> =>
+      tryBroker('the broker does not respond', async () => (result = { value: await request() }));
+    await waitUntilReady({ deadline, check });
+    return requireDefined(result).value;
+  }
+
+  /** Like `waitUntilHealthy`, as part of a longer wait. */
+  waitForHealth(deadline: Deadline): Promise<void> {
+    const track = createProgressTracker(deadline);
+    return this.#poll(deadline, async () => {
+      // Proxies cache a failed probe, so probing before the rest is ready would prolong the wait.
+      for (const skipProbes of [true, false]) {
+        const view = await this.#monitor.next({ skipProbes });
+        track(view);
+        // The errors of clients are often what a test is about.
+        const blocker = findBlocker(view, this.name, { codes: ['ERROR_RATE_HIGH'] });
+        if (blocker !== null) return [blocker];
+      }
+      return [];
+    });
   }
 
   formatLogTails(): string {
@@ -304,10 +335,9 @@ export class RunningCluster implements LocalCluster {
     return offset === undefined ? null : Number(offset);
   }
 
-  /** Returns a timeout as a problem to wait out: the broker shares its CPU and disk with all the servers that are starting. */
-  async #tryRegister(proxy: LocalProxy, owner: string = this.name): Promise<string[]> {
+  #tryRegister(proxy: LocalProxy, owner: string = this.name): Promise<string[]> {
     const { address, replicaAddress, metricsAddress, host, redis } = proxy;
-    try {
+    return tryBroker(`proxy ${address} is not registered`, async () => {
       // If the cluster does not exist, the hosts are for those that the user creates.
       const cluster = (await this.brokerClient.clusterNames()).find((name) => name === owner);
       await registerProxy({
@@ -321,21 +351,17 @@ export class RunningCluster implements LocalCluster {
         // All of them run on this machine, and are checked once they serve.
         skipCheck: true,
       });
-      return [];
-    } catch (error) {
-      if (!(error instanceof BrokerClientError && error.code === 'BROKER_TIMEOUT')) throw error;
-      return [`proxy ${address} is not registered: ${error.message}`];
-    }
+    });
   }
 
   async #addHosts(count: number, owner?: string): Promise<readonly LocalProxy[]> {
     const hosts = await this.#resources.startHosts(count);
-    await this.register(hosts, {}, owner);
+    await this.register(hosts, this.#resources.createDeadline({}), owner);
     return hosts;
   }
 
   async #migrate(shape: ScaleTarget, deadline: Deadline): Promise<void> {
-    const timeout = AbortSignal.timeout(Math.max(0, deadline.at - Date.now()));
+    const timeout = AbortSignal.timeout(deadline.remainingMs);
     const signal = AbortSignal.any([deadline.signal, timeout]);
     await waitUntilReady({
       deadline,
@@ -349,19 +375,6 @@ export class RunningCluster implements LocalCluster {
           throw new LocalClusterError('BROKER', error.message, { cause: error });
         }
       },
-    });
-  }
-
-  #waitUntilHealthy(deadline: Deadline): Promise<void> {
-    return this.#poll(deadline, async () => {
-      // Proxies cache a failed probe, so probing before the rest is ready would prolong the wait.
-      for (const skipProbes of [true, false]) {
-        const view = await this.#monitor.next({ skipProbes });
-        // The errors of clients are often what a test is about.
-        const blocker = findBlocker(view, this.name, { codes: ['ERROR_RATE_HIGH'] });
-        if (blocker !== null) return [blocker];
-      }
-      return [];
     });
   }
 
@@ -388,14 +401,11 @@ export class RunningCluster implements LocalCluster {
 
   #createDeadline(options: WaitOptions = {}): Deadline {
     rejectUnknownOptions(options, { timeoutMs: true, signal: true });
-    const { stopSignal } = this.#resources;
-    const { timeoutMs = DEFAULT_TIMEOUT_MS, signal = stopSignal } = options;
-    if (stopSignal.aborted) throw new LocalClusterError('INTERRUPTED', 'the cluster was stopped');
-    return {
-      at: Date.now() + timeoutMs,
-      limitMs: timeoutMs,
-      signal: AbortSignal.any([signal, stopSignal]),
-    };
+    const { timeoutMs = DEFAULT_TIMEOUT_MS, signal } = options;
+    const deadline = this.#resources.createDeadline({ timeoutMs, signal });
+    if (deadline.signal.aborted && !signal?.aborted)
+      throw new LocalClusterError('INTERRUPTED', 'the cluster was stopped');
+    return deadline;
   }
 
   async #fetchNodes(): Promise<readonly NodeMeta[]> {

@@ -4,16 +4,23 @@ import path from 'node:path';
 
 import { AdminError, createClusterAccess } from '@undermoon/admin';
 import { BrokerClientError } from '@undermoon/broker-api/client';
+import { getErrorCode } from '@undermoon/runtime';
 import { isLoopbackHost } from '@undermoon/runtime/node';
 
 import { generateCredentials } from './credentials.ts';
+import type { Deadline } from './deadline.ts';
 import { findEngine } from './engine.ts';
 import { LocalClusterError } from './errors.ts';
-import { keepPlan, readKeptPlan } from './kept-cluster.ts';
-import type { LocalCluster, WaitOptions } from './local-cluster.ts';
+import { checkKeptOptions, createKeptCluster, writeKeptCluster } from './kept-cluster.ts';
+import type { LocalCluster } from './local-cluster.ts';
 import { readLogins } from './logins.ts';
 import { ManagedProcess, ManagedProxy, type ProcessContext } from './managed-process.ts';
-import { parseTopology, resolveSettings, type LocalClusterOptions } from './options.ts';
+import {
+  parseTopology,
+  resolveModules,
+  resolveSettings,
+  type LocalClusterOptions,
+} from './options.ts';
 import {
   planCluster,
   planProxy,
@@ -24,7 +31,7 @@ import {
 import { checkFreePorts, PortReservations } from './ports.ts';
 import { createSpecFactory, type SpecFactory, type SpecContext } from './process-specs.ts';
 import { claimRunDirectory, type RunDirectory } from './run-directory.ts';
-import { DEFAULT_TIMEOUT_MS, RunningCluster } from './running-cluster.ts';
+import { RunningCluster } from './running-cluster.ts';
 import { runSmokeTest, SMOKE_TEST_KEY_COUNT } from './smoke-test.ts';
 import { Supervisor } from './supervisor.ts';
 
@@ -37,6 +44,13 @@ import { Supervisor } from './supervisor.ts';
  * installed. Nothing is left running.
  */
 export async function startCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
+  return (await launchCluster(options)).cluster;
+}
+
+/** Like `startCluster`, but also tells whether a resumed cluster has become healthy. */
+export async function launchCluster(
+  options: LocalClusterOptions,
+): Promise<{ readonly cluster: RunningCluster; readonly isHealthy: boolean }> {
   const cleanups: Cleanup[] = [];
   const release = async (): Promise<void> => {
     for (const cleanup of cleanups.splice(0).toReversed()) await cleanup();
@@ -54,7 +68,7 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
       supervisor,
       access: createClusterAccess(logins.adminOptions).servers,
       keepData: options.keepData ?? false,
-      timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
+      timeoutMs: options.timeoutMs,
       onExit: (process, child, exit) =>
         isReady ? options.onExit?.(process, exit) : failure.abort(child.createExitError()),
     };
@@ -64,13 +78,13 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
     const proxies = plan.proxies.map((planned) => spawnHost(planned, specs, context));
     const coordinators: ManagedProcess[] = [];
     const signals = [failure.signal, supervisor.signal, options.signal];
-    const deadline = Date.now() + context.timeoutMs;
+    const deadline = supervisor.createDeadline(context);
     // A broker that already knows the hosts would report them as down while they start.
-    if (prepared.isResumed) await raceSignals(signals, waitUntilListening(proxies));
+    if (prepared.isResumed) await raceSignals(signals, waitUntilListening(proxies, deadline));
     const broker = new ManagedProcess(context, specs.broker());
     await raceSignals(
       signals,
-      Promise.all([broker.waitUntilListening(), waitUntilListening(proxies)]),
+      Promise.all([broker.waitUntilListening(deadline), waitUntilListening(proxies, deadline)]),
     );
 
     for (const planned of plan.coordinators) {
@@ -88,17 +102,17 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
       coordinators,
       proxies,
       serversPerProxy: plan.serversPerProxy,
-      stopSignal: supervisor.signal,
+      createDeadline: (wait) => supervisor.createDeadline(wait),
       startHosts: (hostCount) => startHosts(hostCount, proxies, prepared, context),
       release,
     });
     const ready = prepared.isResumed
       ? resumeCluster(cluster, coordinators, options, deadline)
-      : formCluster(cluster, plan, coordinators, options, deadline);
-    await raceSignals(signals, ready);
-    if (options.keepData) keepPlan(directory.path, options, plan);
+      : formCluster(cluster, plan, coordinators, options, deadline).then(() => true);
+    const isHealthy = await raceSignals(signals, ready);
+    prepared.keep();
     isReady = true;
-    return cluster;
+    return { cluster, isHealthy };
   } catch (error) {
     // The logs are about to be deleted with the temporary directory.
     if (error instanceof LocalClusterError && error.code === 'NOT_READY') {
@@ -112,11 +126,13 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
 
 type Cleanup = () => void | Promise<void>;
 
-interface Prepared extends Omit<SpecContext, 'settings' | 'env'> {
+interface Prepared extends Omit<SpecContext, 'settings' | 'modules' | 'env'> {
   /** The directory has the cluster of an earlier run. */
   readonly isResumed: boolean;
   readonly specs: SpecFactory;
   readonly brokerUrl: string;
+  /** Records the plan, with `keepData`. */
+  readonly keep: () => void;
   /** Plans a further host on free ports. */
   readonly planHost: (index: number) => Promise<PlannedProxy>;
 }
@@ -127,6 +143,7 @@ async function prepare(options: LocalClusterOptions, cleanups: Cleanup[]): Promi
   const { env = process.env, onWarning = () => undefined } = options;
   const topology = parseTopology(options);
   const settings = resolveSettings(options);
+  const modules = resolveModules(options);
   const { host } = topology;
   const hasTls = options.secure ?? false;
   const ports = new PortReservations(host);
@@ -138,28 +155,40 @@ async function prepare(options: LocalClusterOptions, cleanups: Cleanup[]): Promi
     cleanups.push(() => rmSync(root, { recursive: true, force: true }));
   }
   const directory = await claimRunDirectory({ directory: root, onWarning });
-  const keptPlan = readKeptPlan(root, options);
-  const plan = keptPlan ?? newPlan;
+  if (directory.kept !== null) checkKeptOptions(root, directory.kept, options);
+  const kept = directory.kept ?? createKeptCluster(options, newPlan);
+  const { plan } = kept;
   await checkFreePorts(host, plan.fixedPorts);
   const brokerUrl = `${hasTls ? 'https' : 'http'}://${plan.broker.address}`;
   directory.begin({ broker: brokerUrl, cluster: plan.cluster });
   cleanups.push(() => directory.release());
   const credentialFiles =
     hasTls || !isLoopbackHost(host)
-      ? await generateCredentials(directory.credentials, { host, hasTls })
+      ? await generateCredentials(directory.credentials, { host, hasTls, onWarning })
       : null;
   if (options.signal?.aborted || options.forceSignal?.aborted) throw createAbortError();
-  const specs = createSpecFactory({ plan, directory, engine, settings, credentialFiles, env });
+  const specs = createSpecFactory({
+    plan,
+    directory,
+    engine,
+    settings,
+    modules,
+    credentialFiles,
+    env,
+  });
   const fixed = new Set(plan.fixedPorts.map(({ port }) => port));
   const proxies = [...plan.proxies];
+  const keep = (): void => {
+    if (options.keepData) writeKeptCluster(root, { ...kept, plan: { ...plan, proxies } });
+  };
   const planHost: Prepared['planHost'] = async (index) => {
     const proxy = await planProxy(topology, index, () => ports.reserve(fixed));
     proxies.push(proxy);
-    if (options.keepData) keepPlan(root, options, { ...plan, proxies });
+    keep();
     return proxy;
   };
-  const isResumed = keptPlan !== null;
-  return { isResumed, plan, directory, engine, specs, brokerUrl, credentialFiles, planHost };
+  const isResumed = directory.kept !== null;
+  return { isResumed, plan, directory, engine, specs, brokerUrl, credentialFiles, keep, planHost };
 }
 
 function supervise(
@@ -204,13 +233,16 @@ async function startHosts(
     proxies.push(spawnHost(await planHost(proxies.length), specs, context));
   }
   const started = proxies.slice(first);
-  await waitUntilListening(started);
+  await waitUntilListening(started, context.supervisor.createDeadline(context));
   return started;
 }
 
-async function waitUntilListening(proxies: readonly ManagedProxy[]): Promise<void> {
+async function waitUntilListening(
+  proxies: readonly ManagedProxy[],
+  deadline: Deadline,
+): Promise<void> {
   const processes = proxies.flatMap((proxy) => [proxy, ...proxy.redis]);
-  await Promise.all(processes.map((process) => process.waitUntilListening()));
+  await Promise.all(processes.map((process) => process.waitUntilListening(deadline)));
 }
 
 async function formCluster(
@@ -218,61 +250,61 @@ async function formCluster(
   plan: ClusterPlan,
   coordinators: readonly ManagedProcess[],
   { onProgress, smokeTest = false, ...options }: LocalClusterOptions,
-  deadline: number,
+  deadline: Deadline,
 ): Promise<void> {
   onProgress?.('registering the proxies and creating the cluster');
   await register(cluster, plan, options, deadline);
-  await Promise.all(coordinators.map((each) => each.waitUntilListening()));
+  await Promise.all(coordinators.map((each) => each.waitUntilListening(deadline)));
   if (plan.memberCount === 0) return;
   onProgress?.('waiting until every slot is served and every replica is in sync');
-  await cluster.waitUntilHealthy(toWaitOptions(deadline));
+  await cluster.waitForHealth(deadline);
   if (!smokeTest) return;
   onProgress?.(`writing and reading ${SMOKE_TEST_KEY_COUNT} keys`);
-  await runSmokeTest(cluster);
+  await runSmokeTest(cluster, deadline);
 }
 
-/** An unhealthy cluster only causes a warning, because it must be running to be repaired. */
+/** Returns whether it is healthy. An unhealthy cluster only causes a warning, because it must be running to be repaired. */
 async function resumeCluster(
   cluster: RunningCluster,
   coordinators: readonly ManagedProcess[],
   { onProgress, onWarning }: LocalClusterOptions,
-  deadline: number,
-): Promise<void> {
+  deadline: Deadline,
+): Promise<boolean> {
   onProgress?.(`resuming the cluster in ${cluster.directory}`);
-  await Promise.all(coordinators.map((each) => each.waitUntilListening()));
-  if ((await cluster.getMembers()).length === 0)
-    return onWarning?.(
-      `cluster ${cluster.name} does not exist; "undermoon cluster create" creates it`,
-    );
-  await cluster.waitUntilHealthy(toWaitOptions(deadline)).catch((error: unknown) => {
+  await Promise.all(coordinators.map((each) => each.waitUntilListening(deadline)));
+  if ((await cluster.retryTimeouts(() => cluster.getMembers(), deadline)).length === 0) {
+    onWarning?.(`cluster ${cluster.name} does not exist; "undermoon cluster create" creates it`);
+    return false;
+  }
+  try {
+    await cluster.waitForHealth(deadline);
+    return true;
+  } catch (error) {
     if (!(error instanceof LocalClusterError && error.code === 'NOT_READY')) throw error;
     onWarning?.(`cluster ${cluster.name} is running, but ${error.message}`);
-  });
-}
-
-function toWaitOptions(deadline: number): WaitOptions {
-  return { timeoutMs: Math.max(0, deadline - Date.now()) };
+    return false;
+  }
 }
 
 async function register(
   cluster: RunningCluster,
   plan: ClusterPlan,
   { durability, sharding }: LocalClusterOptions,
-  deadline: number,
+  deadline: Deadline,
 ): Promise<void> {
   try {
     // The spares come afterwards, so that the broker builds the cluster from the first proxies.
-    await cluster.register(cluster.proxies.slice(0, plan.memberCount), toWaitOptions(deadline));
+    await cluster.register(cluster.proxies.slice(0, plan.memberCount), deadline);
     const size = 'nodes' in plan.shape ? { nodeNumber: plan.shape.nodes } : plan.shape;
     const { recreateLostShards } = plan;
-    if (plan.memberCount > 0)
-      await cluster.brokerClient.createCluster(plan.cluster, {
-        ...size,
-        durability,
-        sharding,
-        recreateLostShards,
+    const request = { ...size, durability, sharding, recreateLostShards };
+    const create = (): Promise<unknown> =>
+      cluster.brokerClient.createCluster(plan.cluster, request).catch((error: unknown) => {
+        // A request that has timed out may still have taken effect.
+        if (getErrorCode(error) !== 'ALREADY_EXISTED') throw error;
       });
-    await cluster.register(cluster.proxies.slice(plan.memberCount), toWaitOptions(deadline));
+    if (plan.memberCount > 0) await cluster.retryTimeouts(create, deadline);
+    await cluster.register(cluster.proxies.slice(plan.memberCount), deadline);
   } catch (error) {
     if (!(error instanceof BrokerClientError || error instanceof AdminError)) throw error;
     const message = `the broker did not create the cluster: ${error.message}`;
@@ -281,10 +313,10 @@ async function register(
 }
 
 /** Waits for `work`, but rejects as soon as one of the signals is aborted. */
-function raceSignals(
+function raceSignals<T>(
   signals: readonly (AbortSignal | undefined)[],
-  work: Promise<unknown>,
-): Promise<unknown> {
+  work: Promise<T>,
+): Promise<T> {
   const signal = AbortSignal.any(signals.filter((each) => each !== undefined));
   return new Promise((resolve, reject) => {
     const abort = (): void =>

@@ -1,7 +1,10 @@
 import { Watchdog } from '@undermoon/runtime/node';
 
 import { Child, type ChildSpec, type ProcessExit } from './child.ts';
+import { Deadline } from './deadline.ts';
 import { LocalClusterError } from './errors.ts';
+import type { WaitOptions } from './local-cluster.ts';
+import { readCpuWaitMs } from './process-identity.ts';
 import type { RunDirectory } from './run-directory.ts';
 
 const GRACE_PERIOD_MS = 4000;
@@ -25,6 +28,16 @@ export class Supervisor {
   /** Aborted as soon as `stop` or `killAll` is called. */
   get signal(): AbortSignal {
     return this.#stopping.signal;
+  }
+
+  /** Starts a wait for the processes, which also ends when they are stopped. */
+  createDeadline({ timeoutMs, signal = this.signal }: WaitOptions): Deadline {
+    return new Deadline({
+      timeoutMs,
+      signal: AbortSignal.any([signal, this.signal]),
+      readCpuWaitsMs: () =>
+        new Map([process, ...this.#children].map(({ pid }) => [pid, readCpuWaitMs(pid)])),
+    });
   }
 
   /** Spawns a process. `onExit` is called if it exits before the supervisor is stopped. */

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
@@ -26,14 +26,21 @@ it('resumes after SIGKILL with its keys, settings and added hosts, and rejects o
   kill.abort();
   await first.stop();
   writeFileSync(path.join(directory, '.DS_Store'), '');
+  // As if a later release had added a field to each object.
+  const file = path.join(directory, 'cluster.json');
+  const kept = readFileSync(file, 'utf8').replaceAll('{', '{"later":1,');
+  writeFileSync(file, kept);
 
   await expect(startCluster({ ...options, shards: 2 })).rejects.toThrow('with options.shards 1.');
   await expect(startCluster({ ...options, sharding: false })).rejects.toThrow(
     'without options.sharding: false.',
   );
-  await expect(startCluster({ ...options, keepData: false })).rejects.toThrow('options.keepData');
+  await expect(startCluster({ ...options, keepData: false })).rejects.toThrow(
+    /with options.keepData\..* set options.directory to another directory$/,
+  );
 
   await using second = await startCluster({ ...options, onWarning: expect.unreachable });
+  expect(readFileSync(file, 'utf8')).toBe(kept);
   expect(second.seeds.map(({ port }) => port)).toEqual(first.proxies.map(({ port }) => port));
   expect(await call('GET', 'key')).toBe('value');
   expect(await call('CONFIG', 'GET', 'hz')).toEqual(['hz', '20']);

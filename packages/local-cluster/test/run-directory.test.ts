@@ -126,18 +126,26 @@ it('never kills an unrelated process with a reused ID', async () => {
 });
 
 it('warns about a corrupt run file and continues', async () => {
-  for (const text of [
-    '',
-    '{',
-    '[]',
-    '{"format":"undermoon-run-1"}',
-    '{"format":"undermoon-run-2"}',
-  ]) {
+  for (const text of ['', '{', '[]', '{"format":"undermoon-run-1"}', '{"format":"other-2"}']) {
     await claim();
     writeFileSync(getRunFilePath(directory), text);
     await claim();
     expect(notes.splice(0)).toEqual([expect.stringContaining('run.json is corrupt')]);
   }
+});
+
+it.each([
+  ['run.json', '{"format":"undermoon-run-2"}', /newer release .* Use that release/],
+  ['cluster.json', '{"format":"undermoon-cluster-10"}', /newer release .* Use that release/],
+  ['cluster.json', '{"format":"undermoon-cluster-1","plan":{}}', /is damaged/],
+])('changes nothing in a directory whose %s is %s', async (name, text, message) => {
+  const folder = await claim();
+  folder.createDataDirectory('redis-8001');
+  writeFileSync(path.join(directory, name), text);
+  const names = readdirSync(directory);
+  await expect(claim()).rejects.toThrow(message);
+  await expect(claim()).rejects.not.toThrow(/delete|remove/i);
+  expect(readdirSync(directory)).toEqual(names);
 });
 
 it('empties a directory that it created', async () => {

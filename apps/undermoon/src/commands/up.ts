@@ -12,6 +12,7 @@ import {
 } from '../command-line.ts';
 import { hasColor, printText } from '../output/print.ts';
 import type { UpRequest } from '../up/run-up.ts';
+import { parseServerArguments } from '../up/server-arguments.ts';
 import {
   DURABILITY_FLAG,
   NO_SHARDING_FLAG,
@@ -41,7 +42,10 @@ const PORT_MAX = 65_535;
 const UP_COMMAND: Command = {
   name: 'up',
   args: [],
+  rest: 'settings',
   summary: 'Run a local cluster with real Redis servers until you press Ctrl-C.',
+  details:
+    'Settings after "--" go to every Redis server, in the syntax of redis-server. That is how you load modules.',
   flags: [
     { name: 'shards', value: 'number', doc: `Number of shards (default: ${DEFAULTS.shards})` },
     { name: 'replicas', value: 'number', doc: 'Replicas per shard: 0, 1 or 2 (default: 1)' },
@@ -118,6 +122,7 @@ const UP_COMMAND: Command = {
     'undermoon up --keep',
     'undermoon up --secure',
     'undermoon up --tour',
+    'undermoon up -- --loadmodule ./libjson.so --maxmemory 100mb',
     'undermoon up --json --port 21001 --broker-port 21999 --dir /tmp/demo',
   ],
   run: async (invocation) => {
@@ -209,13 +214,18 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
     max: SPARE_MAX,
     otherwise: isTour ? TOUR_SPARE : DEFAULTS.spare,
   });
+  const { settings: redis, modules } = parseServerArguments(
+    invocation.args,
+    invocation.has('keep'),
+  );
   const options = {
     name: invocation.text('cluster') ?? undefined,
     ...(nodes === undefined ? { shards, replicas, sharding } : { nodes }),
     durability: readDurability(invocation),
     recreateLostShards: readRecreateFlag(invocation, replicas),
     spareProxies: hostsPerSpare * spares,
-    settings: readSettings(invocation, isTour),
+    settings: { ...readSettings(invocation, isTour), redis },
+    modules,
     host: invocation.text('host') ?? undefined,
     secure: invocation.has('secure'),
     port: port('port', DEFAULTS.port),

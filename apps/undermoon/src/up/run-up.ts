@@ -3,13 +3,12 @@ import type { Server } from 'node:net';
 import { watchCluster } from '@undermoon/admin';
 import {
   LocalClusterError,
-  startCluster,
   type LocalCluster,
   type LocalClusterOptions,
   type LocalProcess,
   type ProcessExit,
 } from '@undermoon/local-cluster';
-import { runTour, type WorkloadReport } from '@undermoon/local-cluster/internal';
+import { launchCluster, runTour, type WorkloadReport } from '@undermoon/local-cluster/internal';
 
 import { CommandError } from '../errors.ts';
 import { withStopSignals } from '../stop-signals.ts';
@@ -47,6 +46,7 @@ const FLAGS: Readonly<Record<string, string>> = {
   sharding: '--no-sharding',
   recreateLostShards: '--recreate-lost-shards',
   engine: '--engine',
+  modules: '--loadmodule',
 };
 
 /** Runs a local cluster until a signal or the end of the tour, and returns the exit code. */
@@ -61,7 +61,7 @@ export async function runUp(request: UpRequest, reporter: Reporter): Promise<num
     let cluster: LocalCluster | undefined;
     let launcher: Server | undefined;
     try {
-      cluster = await startCluster({
+      const launched = await launchCluster({
         ...options,
         preset: 'production',
         metricsPorts: true,
@@ -72,16 +72,19 @@ export async function runUp(request: UpRequest, reporter: Reporter): Promise<num
         onWarning: reporter.note,
         onExit: (process, exit) => cluster && reporter.event(toExitEvent(cluster, process, exit)),
       });
+      const { cluster: running, isHealthy } = launched;
+      cluster = running;
       launcher = await serveLauncher(cluster, reporter.note);
       await backup?.start(cluster, reporter, signal);
       if (signal.aborted) return 0;
-      const members = (await cluster.getMembers()).map(({ address }) => address);
+      const [proxies, size] = await running.retryTimeouts(() =>
+        Promise.all([running.getMembers(), fetchShape(running)]),
+      );
+      const members = proxies.map(({ address }) => address);
       const files = cluster.credentialFiles;
       const connect = files === null ? null : prepareConnectInfo(cluster, files, self);
       const elapsedMs = Date.now() - startedAt;
-      const keepsData = options.keepData ?? false;
-      const isHealthy = !keepsData || (await checkHealth(cluster));
-      const shape = { ...(await fetchShape(cluster)), keepsData, isHealthy };
+      const shape = { ...size, keepsData: options.keepData ?? false, isHealthy };
       const info = createReadyInfo(cluster, shape, connect, backup?.info ?? null, elapsedMs);
       reporter.ready(info, members);
       const report = await watch(cluster, isTour, reporter, signal);
@@ -155,12 +158,4 @@ function toExitEvent(cluster: LocalCluster, process: LocalProcess, exit: Process
       return { event: 'redis-exited', ...fields, proxy: owner?.address ?? '' };
     }
   }
-}
-
-/** `startCluster` also returns a resumed cluster that is not healthy. It has waited already, so this wait is short. */
-function checkHealth(cluster: LocalCluster): Promise<boolean> {
-  return cluster.waitUntilHealthy({ timeoutMs: 3000 }).then(
-    () => true,
-    () => false,
-  );
 }
