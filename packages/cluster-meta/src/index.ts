@@ -53,6 +53,9 @@ export {
   deriveSyncSettings,
   recommendSyncSettings,
   resolveRedisSettings,
+  BACKLOG_SETTING,
+  chooseBacklog,
+  type StoredRedisSettings,
 } from './sync-settings.ts';
 export { EPOCH_ZERO, nextEpoch, parseEpoch } from './epoch.ts';
 export type { Epoch } from './epoch.ts';

@@ -5,7 +5,9 @@ import type { ClusterConfig } from './cluster-config.ts';
 import { findLockReason, OUTPUT_LIMIT_SETTING, type RedisSettings } from './redis-settings.ts';
 
 const MB = 2 ** 20;
-const BACKLOG_SETTING = 'repl-backlog-size';
+export const BACKLOG_SETTING = 'repl-backlog-size';
+/** Those of Redis and of Valkey. */
+const DEFAULT_BACKLOGS = ['1mb', '10mb'];
 
 /** The releases of Redis that introduced the newer parameters. A server does not start with one that it lacks. */
 const FIRST_RELEASES: Readonly<Record<string, number>> = {
@@ -47,11 +49,35 @@ export function deriveSyncSettings(
   );
 }
 
+/** The part of a cluster's settings that concerns its servers. */
+export type StoredRedisSettings = Pick<ClusterConfig, 'redis' | 'redisLocked'>;
+
 /** Returns the settings that proxies apply. A stored `maxmemory` implies the backlog, unless that is stored or locked itself. */
-export function resolveRedisSettings({ redis = {}, redisLocked }: ClusterConfig): RedisSettings {
+export function resolveRedisSettings({
+  redis = {},
+  redisLocked,
+}: StoredRedisSettings): RedisSettings {
   const bytes = parseMemorySize(redis['maxmemory'] ?? '');
   if (bytes === null || findLockReason(redisLocked, BACKLOG_SETTING) !== null) return redis;
   return { [BACKLOG_SETTING]: deriveSyncSettings(bytes)[BACKLOG_SETTING] ?? '', ...redis };
+}
+
+/**
+ * Chooses the backlog of a server for which the cluster stores none. A larger one that an administrator has chosen stays.
+ * @param derived The backlog that follows from the stored `maxmemory`.
+ * @param server Its `current` backlog, the `initialMaxMemory` with which it was first seen, and the backlog `lastSent` to it.
+ */
+export function chooseBacklog(
+  derived: string,
+  server: Readonly<Record<'current' | 'initialMaxMemory' | 'lastSent', string>>,
+): string {
+  const toBytes = (text = ''): number => parseMemorySize(text) ?? 0;
+  const initial = deriveSyncSettings(toBytes(server.initialMaxMemory))[BACKLOG_SETTING];
+  const current = toBytes(server.current);
+  const isOwn = [...DEFAULT_BACKLOGS, initial, server.lastSent].every(
+    (each) => toBytes(each) !== current,
+  );
+  return isOwn && current > toBytes(derived) ? server.current : derived;
 }
 
 /**

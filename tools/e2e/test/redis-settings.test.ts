@@ -70,6 +70,12 @@ it('the backlog follows maxmemory, unless it is stored or locked', async () => {
   await brokerClient.changeClusterConfig(cluster, { redis_locked: '' });
   await expectBacklog({ maxmemory: '0' }, 32);
   await expectBacklog({ maxmemory: '50mb' }, 4);
+  // A server's own, larger value stays until one is stored.
+  for (const address of await listServers())
+    await send(address, 'CONFIG SET repl-backlog-size 24mb');
+  await expectBacklog({ maxmemory: '80mb' }, 24);
+  await expectBacklog({ 'repl-backlog-size': '5mb' }, 5);
+  await expectBacklog({ maxmemory: '50mb', 'repl-backlog-size': null }, 4);
   // The servers keep both values.
   await expectBacklog({ maxmemory: null }, 4);
   const listSettingProblems = async () =>

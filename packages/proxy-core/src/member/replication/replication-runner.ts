@@ -7,7 +7,7 @@ import {
   type Epoch,
   type Heartbeat,
   type NodeAddress,
-  type RedisSettings,
+  type StoredRedisSettings,
   type ReplEntry,
   type ServerHealth,
   type SyncRequest,
@@ -91,7 +91,7 @@ export class ReplicationRunner {
   #maxLossMs = 0;
   #witnessLeaseMs = 0;
   /** The cluster's Redis settings, kept for workers that are created later. */
-  #redisSettings: RedisSettings = {};
+  #redisSettings: StoredRedisSettings = {};
   /** The last cluster whose settings were applied. */
   #settingsOwner: string | null = null;
   #isRunning = false;
@@ -171,7 +171,7 @@ export class ReplicationRunner {
   }
 
   /** Sets the cluster's Redis settings, and starts to apply those that have changed. */
-  setRedisSettings(cluster: string | null, settings: RedisSettings): void {
+  setRedisSettings(cluster: string | null, settings: StoredRedisSettings): void {
     this.#redisSettings = settings;
     // A free server keeps its settings, because it may have the only copy of its keys, and may rejoin.
     const isOtherCluster = cluster !== null && cluster !== (this.#settingsOwner ?? cluster);

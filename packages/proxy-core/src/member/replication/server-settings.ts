@@ -1,10 +1,14 @@
 import {
+  BACKLOG_SETTING,
+  chooseBacklog,
   findRedisSettingName,
   findRedisSettingScope,
   findServerValue,
   OUTPUT_LIMIT_SETTING,
   type RedisSettingProblem,
   type RedisSettings,
+  resolveRedisSettings,
+  type StoredRedisSettings,
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
@@ -45,6 +49,10 @@ export class ServerSettings {
   readonly #checkChangeable: () => Promise<boolean>;
   /** The stored settings, which are those in the broker's metadata, as far as they apply to servers. */
   #desired: RedisSettings = {};
+  /** True if the desired backlog only follows from `maxmemory`. */
+  #isBacklogDerived = false;
+  /** The last backlog that the server got from the cluster's settings, which tells it from one of its own. */
+  #sentBacklog = '';
   /** The last attempt for each setting, by name. A desired setting without one is due. */
   readonly #attempts = new Map<string, Attempt>();
   /** The parameters that a cluster can change, as they were when this proxy first saw the process. */
@@ -85,7 +93,12 @@ export class ServerSettings {
   }
 
   /** Replaces the stored settings. A removed one keeps its value on the server. */
-  setDesired(settings: RedisSettings): void {
+  setDesired(config: StoredRedisSettings): void {
+    const settings = resolveRedisSettings(config);
+    const isBacklogDerived = config.redis?.[BACKLOG_SETTING] === undefined;
+    // A stored backlog applies even if it equals the derived one, which the server may have been spared.
+    if (isBacklogDerived !== this.#isBacklogDerived) this.forget([BACKLOG_SETTING]);
+    this.#isBacklogDerived = isBacklogDerived;
     this.#desired = Object.fromEntries(
       Object.entries(settings).flatMap(([name, stored]) => {
         // The proxies enforce the rest, including all classes of the output buffer limit except `replica`.
@@ -151,6 +164,7 @@ export class ServerSettings {
   /** Called for a new server process, whose own values are those of its configuration file. */
   onRestart(): void {
     this.#originals = null;
+    this.#sentBacklog = '';
   }
 
   /** Reads the current values, in order to detect drift. */
@@ -223,8 +237,16 @@ export class ServerSettings {
   /** Sends settings, and records an `Attempt` for each. Resolves to false if the server did not reply. */
   async #send(settings: readonly Setting[]): Promise<boolean> {
     await this.#saveOriginals();
+    const sent = new Map(settings);
+    const backlog = sent.get(BACKLOG_SETTING);
+    if (backlog !== undefined) {
+      const chosen = await this.#chooseBacklog(backlog);
+      if (chosen === null) return false;
+      sent.set(BACKLOG_SETTING, chosen);
+      if (chosen === backlog) this.#sentBacklog = backlog;
+    }
     // One atomic command, so that a new `maxmemory` never meets the old eviction policy.
-    const reply = await this.#client.request(['CONFIG', 'SET', ...settings.flat()]);
+    const reply = await this.#client.request(['CONFIG', 'SET', ...[...sent].flat()]);
     this.sentCount++;
     const error = isRejected(reply) ? reply.message : null;
     if (!reply.ok && error === null) return false;
@@ -246,6 +268,18 @@ export class ServerSettings {
       this.#attempts.set(name, { value, at, error, expected, actual: expected });
     }
     return true;
+  }
+
+  /** Resolves to `null` if the server did not reply. */
+  async #chooseBacklog(desired: string): Promise<string | null> {
+    if (!this.#isBacklogDerived) return desired;
+    const values = await this.#readAll();
+    if (!values.ok) return null;
+    return chooseBacklog(desired, {
+      current: values.value.get(BACKLOG_SETTING) ?? '',
+      initialMaxMemory: this.#originals?.get('maxmemory') ?? '',
+      lastSent: this.#sentBacklog,
+    });
   }
 
   async #saveOriginals(): Promise<void> {
