@@ -3,6 +3,7 @@ export { confirmResult } from './actions/confirm-result.ts';
 export { addMissingHosts } from './actions/missing-hosts.ts';
 export { areReplicasInSync } from './actions/role-actions.ts';
 export { throwIfAborted, unlessAborted } from './abort.ts';
+export { listOlderBrokers } from './broker-releases.ts';
 export { formatClientCode } from './clusters/client-code.ts';
 export { DURABILITIES } from './clusters/create-cluster.ts';
 export {

@@ -27,6 +27,7 @@ type Routes = readonly BrokerRouteName[];
 const PUBLIC: Routes = ['health', 'ready', 'openApi', 'clock'];
 const READ_FILTERED: Routes = [
   'version',
+  'release',
   'brokers',
   'members',
   'certificate',

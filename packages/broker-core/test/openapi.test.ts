@@ -129,6 +129,7 @@ const CALLS: readonly Call[] = [
   ['checkLinks', 200, {}, { targets: [], sources: [] }],
   ['forgetMember', 200, {}, { name: 'c1' }],
   ['certificate', 200],
+  ['release', 200],
   ['proxyStatus', 200, { address: '10.0.0.1:6001' }],
   ['proxyStatus', 404, { address: '10.9.9.9:6001' }],
   ['proxyKeys', 404, { address: '10.9.9.9:6001' }, { command: ['UMCTL', 'KEYSTATS'] }],

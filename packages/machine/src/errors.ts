@@ -8,6 +8,8 @@ export type MachineErrorCode =
   | 'TOKEN'
   /** The request conflicts with the state of the machine or the cluster. The message says how. */
   | 'REFUSED'
+  /** The operation has done what it can. The message says what has to happen on other machines before it is repeated. */
+  | 'UNFINISHED'
   /** A step failed or timed out. The operation can be repeated. */
   | 'FAILED';
 

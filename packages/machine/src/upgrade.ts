@@ -1,7 +1,6 @@
-import { findBlocker, getStatus, listProxies, upgradeCluster } from '@undermoon/admin';
-import { MAINTENANCE_EXEMPTIONS } from '@undermoon/admin/internal';
+import { getStatus, listProxies, upgradeCluster } from '@undermoon/admin';
 
-import { ClusterLock } from './cluster-lock.ts';
+import { upgradeBrokersFirst } from './brokers-first.ts';
 import type { ConfirmOptions } from './control-plane.ts';
 import { endOwnDrain, RESTART_OWNER } from './drain.ts';
 import { refuse } from './errors.ts';
@@ -11,6 +10,7 @@ import { CONTROL_SERVICES, listDataUnits } from './layout.ts';
 import { openMachine, runOnHost, type Machine } from './machine.ts';
 import { deleteReleases, installRelease, linkCommand } from './release.ts';
 import { requirePrograms, type ProgramOptions } from './requirements.ts';
+import { withRestartLock } from './restart-lock.ts';
 import type { MachineState, Programs } from './state.ts';
 
 /** Options of `upgradeMachine`. It asks for confirmation only if the restart interrupts shards that have no replica. */
@@ -19,8 +19,9 @@ export interface UpgradeOptions extends ProgramOptions, ConfirmOptions {}
 /**
  * Restarts every service of this machine with a release of undermoon and the installed Redis and etcd, while the
  * cluster keeps serving. It can be started on all machines at once: they take turns, and wait if one fails. To roll
- * back, run it with the previous release. An operator's drain stays.
- * @throws MachineError REQUIREMENTS, or FAILED, which may leave the proxy drained until the next attempt or boot
+ * back, run it with the previous release. An operator's drain stays. For a later minor release, it restarts only the
+ * broker until those of all machines are upgraded.
+ * @throws MachineError REQUIREMENTS, UNFINISHED if another machine's broker has to be upgraded first, or FAILED, which may leave the proxy drained until the next attempt or boot
  */
 export function upgradeMachine(options: UpgradeOptions = {}): Promise<void> {
   return runOnHost(options, ['release', 'engine', 'etcd', 'confirm'], async (host) => {
@@ -32,6 +33,7 @@ export function upgradeMachine(options: UpgradeOptions = {}): Promise<void> {
     const { programs, release } = await requirePrograms(host, { ...options, engine, etcd });
     await confirmOutage(machine, options);
     await installRelease(host, release);
+    await upgradeBrokersFirst(machine, programs);
     // Stored with the new release, so that a repeated command still knows it.
     const previousRelease =
       previous.release === programs.release ? previous.previousRelease : previous.release;
@@ -68,14 +70,8 @@ export async function restartMachine(
 ): Promise<void> {
   const { host } = machine;
   if (scope === 'control' && machine.state.etcdPeers === undefined) return;
-  const lock = new ClusterLock(machine, 'restart', 'restarting', () => findRestartBlocker(machine));
-  try {
-    await host.retry(
-      'wait until the cluster can spare this machine',
-      () => lock.acquire(),
-      // A rotation gives up sooner and is restarted, because a repair may need this machine's lock.
-      programs === undefined ? undefined : LONG_WAIT_MS,
-    );
+  // A rotation gives up sooner and is restarted, because a repair may need this machine's lock.
+  await withRestartLock(machine, programs && LONG_WAIT_MS, async (lock) => {
     await machine.configure({ ...programs, isRestarting: true });
     if (programs !== undefined) await linkCommand(host, programs.release);
     const { address, controlMachines, backup } = machine.state;
@@ -93,9 +89,7 @@ export async function restartMachine(
       if (backup !== undefined) await host.systemctl('try-restart', 'undermoon-backup');
     }
     await machine.save({ isRestarting: undefined });
-  } finally {
-    await lock.release();
-  }
+  });
 }
 
 async function restartProxy(machine: Machine): Promise<void> {
@@ -119,32 +113,4 @@ async function restartProxy(machine: Machine): Promise<void> {
       if (step === 'sync') host.report({ type: 'step', text: 'wait until the cluster is in sync' });
     },
   });
-}
-
-/** A machine whose restart has failed stays drained or has a dead service, which stops the others here. */
-async function findRestartBlocker(machine: Machine): Promise<string | null> {
-  const { address, bundle, controlMachines, isRestarting } = machine.state;
-  const status = await getStatus(machine.admin);
-  const { snapshot, clusters } = status;
-  const drained = snapshot.proxies.find(
-    (each) => each.isDrained && each.address !== machine.proxyAddress,
-  );
-  if (drained?.drainedUntil !== undefined) return `${drained.host} is rebooting`;
-  if (drained !== undefined) {
-    return `proxy ${drained.address} is drained. Finish the command that drained it, or run "undermoon proxy undrain ${drained.address}"`;
-  }
-  if (clusters.some(({ migrations }) => migrations.length > 0))
-    return 'a slot migration is running';
-  if (isRestarting !== true) {
-    const [problem] = snapshot.clusters.flatMap(
-      (name) => findBlocker(status, name, MAINTENANCE_EXEMPTIONS) ?? [],
-    );
-    if (problem !== undefined) return problem;
-    for (const name of snapshot.clusters) {
-      const cluster = await readCluster(machine.admin, bundle, snapshot, name);
-      if (cluster !== null && cluster.status.phase !== 'complete')
-        return `cluster ${name} is being scaled`;
-    }
-  }
-  return machine.checkControl(controlMachines.filter((each) => each !== address));
 }

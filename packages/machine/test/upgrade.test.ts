@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 
 import { rotateMachine, upgradeMachine } from '../src/index.ts';
+import type { FakeMachine } from './fake/machine.ts';
 import { createCluster, createFirstMachine } from './fake/site.ts';
 import { CPU_BOUND, expectRotated, interruptUpgrade, rotate } from './scenarios.ts';
 
@@ -79,4 +80,42 @@ it('holds back the other machines after one has failed halfway, and notices a lo
   await site.run(spare, upgradeMachine);
   await site.finish(suspended);
   expect(suspended.events).toContainEqual({ type: 'step', text: 'take the restart lock again' });
+});
+
+const listVersions = (machines: readonly FakeMachine[], service: string): string[] =>
+  machines.map(({ services }) => /\d\.\d\.\d/.exec(services.get(service)!.unit)![0]);
+
+async function prepareMinorUpgrade(): Promise<Awaited<ReturnType<typeof createCluster>>> {
+  const [site, ...machines] = await createCluster();
+  site.cluster.earlierVersion = '1.0.0';
+  for (const machine of machines) machine.version = '1.1.0';
+  return [site, ...machines];
+}
+
+it('upgrades only the broker while other machines have an older one', CPU_BOUND, async () => {
+  const [site, first, second, third] = await prepareMinorUpgrade();
+  const machines = [first, second, third];
+  for (const machine of [first, second]) {
+    await expect(site.run(machine, upgradeMachine)).rejects.toMatchObject({
+      code: 'UNFINISHED',
+      message: expect.stringContaining('10.0.0.3, and then repeat it here') as unknown,
+    });
+  }
+  expect(site.changes.join()).not.toContain('drain');
+  // A crash upgrades nothing else.
+  first.crash('proxy');
+  first.start('proxy');
+  expect(listVersions(machines, 'broker')).toEqual(['1.1.0', '1.1.0', '1.0.0']);
+  expect(listVersions(machines, 'proxy')).toEqual(['1.0.0', '1.0.0', '1.0.0']);
+  for (const machine of [third, first, second]) await site.run(machine, upgradeMachine);
+  expect(listVersions(machines, 'proxy')).toEqual(['1.1.0', '1.1.0', '1.1.0']);
+});
+
+it('upgrades every broker before the first drain if it starts everywhere', CPU_BOUND, async () => {
+  const [site, ...machines] = await prepareMinorUpgrade();
+  const commands = machines.map((machine) => site.start(machine, upgradeMachine));
+  await site.scheduler.runUntil(() => site.changes.join().includes('drain'));
+  expect(listVersions(machines, 'broker')).toEqual(['1.1.0', '1.1.0', '1.1.0']);
+  for (const command of commands) await site.finish(command);
+  expect(listVersions(machines, 'proxy')).toEqual(['1.1.0', '1.1.0', '1.1.0']);
 });

@@ -47,6 +47,10 @@ export async function runAction(action: Action, invocation: Invocation): Promise
     return 0;
   } catch (error) {
     if (!(error instanceof MachineError)) throw error;
+    if (error.code === 'UNFINISHED') {
+      printText(error.message);
+      return EXIT_CODES.partial;
+    }
     throw new CommandError(error.code === 'INVALID_OPTION' ? 'USAGE' : 'FAILED', error.message);
   }
 }

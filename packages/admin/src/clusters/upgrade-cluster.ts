@@ -4,6 +4,7 @@ import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
 
 import { sleep, throwIfAborted, unlessAborted } from '../abort.ts';
+import { listOlderBrokers } from '../broker-releases.ts';
 import {
   checkPositiveInteger,
   invalidArgument,
@@ -90,8 +91,8 @@ const RETRYABLE_CODES: ReadonlySet<string> = new Set([
  * are in sync, and gives it masters again. Spares come last. It stops at the first failure, which
  * may leave that proxy drained. The next run restarts a drained proxy even if it is down.
  * @returns The addresses of the restarted proxies.
- * @throws AdminError REFUSED if the cluster or a proxy is unknown or a password is missing, INSUFFICIENT_SERVERS
- * before any restart if one would cause downtime, TIMEOUT or INTERRUPTED, or the error of `restart`
+ * @throws AdminError REFUSED if the cluster or a proxy is unknown or a password is missing, or if a broker runs an earlier
+ * release than this library, INSUFFICIENT_SERVERS before any restart if one would cause downtime, TIMEOUT or INTERRUPTED, or the error of `restart`
  */
 export function upgradeCluster(options: UpgradeOptions): Promise<readonly string[]> {
   const own = [
@@ -114,6 +115,7 @@ export function upgradeCluster(options: UpgradeOptions): Promise<readonly string
       const first = { ...upgrade, timeoutMs: Math.min(timeoutMs, FIRST_CONTACT_MS) };
       const { snapshot } = await poll(first, null, () => monitor.next({ skipProbes: true }));
       const proxies = selectProxies(snapshot, cluster, options);
+      await requireUpgradedBrokers(upgrade);
       const undrainable = await findUndrainable(upgrade, snapshot, proxies);
       if (undrainable.length > 0 && options.allowDowntime !== true)
         throw createDowntimeError(undrainable, cluster);
@@ -138,6 +140,19 @@ export function upgradeCluster(options: UpgradeOptions): Promise<readonly string
       return restarted;
     });
   });
+}
+
+async function requireUpgradedBrokers(upgrade: Upgrade): Promise<void> {
+  const { broker } = upgrade;
+  const running = await poll(upgrade, null, () => broker.runningBrokers());
+  const addresses = new Set([...broker.brokers, ...(running ?? []).map(({ address }) => address)]);
+  const older = await listOlderBrokers(broker, [...addresses]);
+  if (older.length === 0) return;
+  throw new AdminError(
+    'REFUSED',
+    `nothing was restarted, because the broker at ${older.join(' and ')} runs an earlier release than this program. ` +
+      'Upgrade every broker first. To roll back, use the command of the earlier release',
+  );
 }
 
 /** Drained members come first, because the cluster may not be healthy until they have been restarted. */

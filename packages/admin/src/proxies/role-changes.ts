@@ -3,7 +3,7 @@ import {
   type BrokerClient,
   type StopBlocker,
 } from '@undermoon/broker-api/client';
-import { isRetryable, pollBroker } from '@undermoon/broker-api/internal';
+import { isRetryable, isRouteMissing, pollBroker } from '@undermoon/broker-api/internal';
 import { getSyncState, type NodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
 
 import { isDeepEqual } from '@undermoon/runtime/node';
@@ -83,6 +83,7 @@ export function drainProxy(options: DrainOptions): Promise<void> {
     const address = toAddress(options.address);
     checkNonNegative('waitMs', options.waitMs);
     const deadline = performance.now() + (options.waitMs ?? 0);
+    await requireDrainRoutes(broker, address);
     let hasMoved = false;
     let isStored = false;
     for (; ; await sleep(RETRY_INTERVAL_MS, signal)) {
@@ -109,6 +110,15 @@ export function drainProxy(options: DrainOptions): Promise<void> {
           rethrowRejection(error, isStored);
       }
     }
+  });
+}
+
+/** Fails before the drain if the leading broker could not say when it has finished. The drain reports other errors. */
+async function requireDrainRoutes(broker: BrokerClient, address: NodeAddress): Promise<void> {
+  await broker.call('stopBlocker', { params: { address } }).catch((error: unknown) => {
+    if (!(error instanceof BrokerClientError && isRouteMissing(error.code))) return;
+    const message = `cannot drain ${address}: a broker runs an earlier release than this program. Upgrade every broker first`;
+    throw new AdminError('REFUSED', message, { cause: error });
   });
 }
 

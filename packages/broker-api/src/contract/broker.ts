@@ -100,6 +100,14 @@ export const OPERATION_ROUTES = defineRoutes('broker', {
     summary: 'Returns the undermoon version whose HTTP API the broker implements.',
     textType: 'text/plain',
   },
+  release: {
+    method: 'GET',
+    path: '/api/v3/release',
+    role: 'read',
+    scope: 'filtered',
+    summary: 'Returns the release that this broker runs, such as 0.2.0.',
+    response: wireObject({ version: z.string() }),
+  },
   brokers: {
     method: 'GET',
     path: '/api/v3/brokers',

@@ -2,6 +2,7 @@ import { metaStoreToJson, type RunningBroker } from '@undermoon/broker-api';
 import { parseBrokerAddress, redactMetaStore } from '@undermoon/broker-api/internal';
 import { formatMetrics, isInstance, METRICS_CONTENT_TYPE, ok } from '@undermoon/runtime';
 import { PROCESS_METRICS } from '@undermoon/runtime/node';
+import manifest from '../../package.json' with { type: 'json' };
 import { getUsers } from '../core/operations/user-ops.ts';
 import type { StoreError } from '../core/state/command.ts';
 import { compareText } from '../core/state/model.ts';
@@ -27,6 +28,7 @@ export const BROKER_HANDLERS: RouteHandlers<'broker'> = {
   health: () => ok({ status: 'ok' }),
   ready: readiness,
   version: () => ok(API_COMPATIBILITY_VERSION),
+  release: () => ok({ version: manifest.version }),
   brokers: async (context) => ok({ brokers: await listBrokers(context) }),
   openApi: ({ getApiDocument }) => ok(getApiDocument()),
   audit: ({ audit }, { query }) => ok({ entries: audit.list(query) }),

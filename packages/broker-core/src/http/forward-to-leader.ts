@@ -247,6 +247,7 @@ const NOT_APPLIED: ReadonlySet<string> = new Set(['RETRY', 'NOT_RUNNING']);
 // The config route is local, because each broker has its own list of standby brokers.
 const LOCAL_PATHS: ReadonlySet<string> = new Set([
   BROKER_ROUTES.version.path,
+  BROKER_ROUTES.release.path,
   BROKER_ROUTES.config.path,
   BROKER_ROUTES.health.path,
   BROKER_ROUTES.certificate.path,

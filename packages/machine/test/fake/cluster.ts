@@ -34,6 +34,8 @@ const RECONCILE_MS_MAX = 1000;
 export class FakeCluster {
   readonly broker: Broker;
   readonly dispatcher: Agent;
+  /** The brokers of this version pass for an earlier release than the library's. */
+  earlierVersion: string | null = null;
   /** The number of keys in the Redis servers of a machine. Default: 0. */
   readonly keyCounts = new Map<string, number>();
   /** The connections that a firewall drops, as `source host:port`. */
@@ -246,6 +248,8 @@ export class FakeCluster {
     const host = getAddressHost(headers.host!);
     const service = this.#machines.get(host)?.services.get('broker');
     if (!service || !this.#etcd.isAvailable(host)) return void request.socket.destroy();
+    if (url === '/api/v3/release' && service.unit.includes(`/${this.earlierVersion}-`))
+      return void response.writeHead(404).end();
     if (service.trusts.brokerToken!.accepts.includes(headers.authorization?.slice(7) ?? ''))
       headers.authorization = `Bearer ${TOKEN}`;
     await this.advance();

@@ -1,0 +1,44 @@
+// A program may call any route of its own release, and any broker may lead. So brokers are upgraded first.
+import {
+  BrokerClientError,
+  createBrokerClient,
+  type BrokerClient,
+} from '@undermoon/broker-api/client';
+import { isRouteMissing } from '@undermoon/broker-api/internal';
+import { findBrokerAccess } from '@undermoon/broker-api/internal/http';
+
+import manifest from '../package.json' with { type: 'json' };
+
+const TIMEOUT_MS = 2000;
+
+/** Checks whether a version belongs to an earlier minor release than another. Patch releases share their protocols. */
+function isEarlierRelease(version: string, other: string): boolean {
+  const toMinor = (text: string): string => text.split('.', 2).join('.');
+  return toMinor(version).localeCompare(toMinor(other), 'en', { numeric: true }) < 0;
+}
+
+async function isOlderBroker(broker: BrokerClient): Promise<boolean> {
+  try {
+    const { version } = await broker.call('release');
+    return isEarlierRelease(version, manifest.version);
+  } catch (error) {
+    if (!(error instanceof BrokerClientError)) throw error;
+    return isRouteMissing(error.code);
+  }
+}
+
+/** Lists the brokers that run an earlier release than this program, among those that respond at `addresses`. */
+export async function listOlderBrokers(
+  broker: BrokerClient,
+  addresses: readonly string[],
+): Promise<string[]> {
+  const access = findBrokerAccess(broker);
+  // A client without addresses calls a broker in this process.
+  if (access === null) return [];
+  const checks = addresses.map(async (address) => {
+    const client = createBrokerClient({ ...access, brokers: [address], timeoutMs: TIMEOUT_MS });
+    const isOlder = await isOlderBroker(client).finally(() => client.close());
+    return isOlder ? [address] : [];
+  });
+  return (await Promise.all(checks)).flat();
+}
