@@ -144,6 +144,7 @@ export function createState(more: Partial<ObservedState>): ObservedState {
     isUpdated: true,
     isSettled: true,
     revision: 'new',
+    image: SPEC.image,
     maxMemory: name === 'um-broker' ? null : SPEC.maxMemory,
   });
   return {
@@ -157,6 +158,7 @@ export function createState(more: Partial<ObservedState>): ObservedState {
     secretProblem: null,
     creationFailure: null,
     memory: null,
+    imageSupport: 'supported',
     problems: [],
     store: createStore({ chunks: 1, known: TWO }),
     ...more,

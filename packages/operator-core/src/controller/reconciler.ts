@@ -42,6 +42,7 @@ import {
   findCreationFailure,
   isMissingPods,
 } from '../core/plan/creation-failure.ts';
+import { holdTemplates } from '../core/plan/image-support.ts';
 import { findLayoutChange } from '../core/plan/layout-change.ts';
 import { listControlMembers } from '../core/plan/locations.ts';
 import { listMembers } from '../core/plan/members.ts';
@@ -53,6 +54,7 @@ import { checkVolumes, planVolumes } from '../core/plan/volumes.ts';
 import type { Undermoon } from '../core/resource.ts';
 import { getLayout } from '../core/shape.ts';
 import { FailoverEvents } from './events.ts';
+import { ImageCheck } from './image-check.ts';
 import { LocationSync } from './location-sync.ts';
 import {
   applyClaims,
@@ -91,6 +93,7 @@ export class Reconciler {
   readonly #logger: Logger;
   readonly #locations = new LocationSync();
   readonly #failovers = new FailoverEvents();
+  readonly #imageCheck = new ImageCheck();
   #broker: { readonly settings: string; readonly client: BrokerClient } | null = null;
 
   constructor(kubernetes: KubernetesClient, logger: Logger) {
@@ -131,10 +134,13 @@ export class Reconciler {
     const credentials = await this.#generateCredentials(state, secrets);
     const plan = planVolumes(resource, desired, owned.all);
     const volumes = checkVolumes(resource, owned.all, await applyClaims(this.#kubernetes, plan));
+    const objects = holdTemplates(resource, state.imageSupport, plan.objects, (each) =>
+      owned.find(each),
+    );
     // Once storage pods exist, credentials are no longer generated, so create nothing without them.
     const { changed, rejection } =
       credentials.rejection === null
-        ? await applyDesired(this.#kubernetes, plan.objects, owned)
+        ? await applyDesired(this.#kubernetes, objects, owned)
         : { changed: [], rejection: credentials.rejection };
     await removeSurplus(this.#kubernetes, resource, desired, owned);
     if (changed.length > 0) this.#logger.info({ objects: changed }, 'applied Kubernetes objects');
@@ -188,12 +194,18 @@ export class Reconciler {
     const workloads = [...owned.of(KINDS.statefulSet), ...owned.of(KINDS.deployment)].filter(
       isEssential,
     );
+    const sets = workloads.map(parseWorkload);
     const state: ObservedState = {
       resource,
       now,
       store,
       pods,
-      sets: workloads.map(parseWorkload),
+      sets,
+      imageSupport: await this.#imageCheck.run(this.#broker?.client ?? null, {
+        resource,
+        sets,
+        pods,
+      }),
       creationFailure: await this.#fetchCreationFailure(resource, workloads, pods),
       claims: owned.of(KINDS.persistentVolumeClaim).map(parseClaim),
       nodes: await this.#fetchNodeReadiness(

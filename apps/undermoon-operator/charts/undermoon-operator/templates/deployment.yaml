@@ -11,7 +11,7 @@ spec:
     matchLabels: {{- include "operator.labels" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- merge (include "operator.labels" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      labels: {{- merge (include "operator.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -21,7 +21,9 @@ spec:
       {{- end }}
       serviceAccountName: {{ $name }}
       terminationGracePeriodSeconds: 10
-      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      {{- /* With --reuse-values, the values are those of the installed chart, which may lack newer keys. */}}
+      {{- $restricted := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
+      securityContext: {{- .Values.podSecurityContext | default $restricted | toYaml | nindent 8 }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}

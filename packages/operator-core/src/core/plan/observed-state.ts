@@ -4,6 +4,9 @@ import * as z from 'zod';
 import { readMaxMemory } from '../objects/storage.ts';
 import type { Undermoon } from '../resource.ts';
 
+/** Whether `spec.image` can run this operator's pod templates. It is `unknown` until a broker of that image has responded. */
+export type ImageSupport = 'supported' | 'too-old' | 'unknown';
+
 /** The observed state of a pod. */
 export interface ObservedPod {
   readonly name: string;
@@ -44,6 +47,8 @@ export interface ObservedWorkload {
   readonly isSettled: boolean;
   /** Revision of the current template, or `null` until the controller has observed it. */
   readonly revision: string | null;
+  /** The image of the template's first container. */
+  readonly image: string | undefined;
   /** `maxMemory` of the spec that the template was built from, in MB, or `null` if the pods run no Redis. */
   readonly maxMemory: number | null;
 }
@@ -81,6 +86,7 @@ export interface ObservedState {
   readonly creationFailure: string | null;
   /** Broker metadata, fetched before the pods were listed, or `null` if no broker responded. */
   readonly store: MetaStore | null;
+  readonly imageSupport: ImageSupport;
   /** What the broker's monitor reports, as in `undermoon status`. Empty if unknown. */
   readonly problems: readonly Pick<ReportedProblem, 'code' | 'subject' | 'message'>[];
   /** Memory usage of the masters, or `null` if unknown. Fetched only while the cluster is shrinking. */
@@ -231,6 +237,9 @@ const setSchema = z.object({
   spec: z.object({
     replicas: z.number().default(1),
     updateStrategy: z.object({ type: z.string().optional() }).optional(),
+    template: z
+      .object({ spec: z.object({ containers: z.array(z.object({ image: z.string() })) }) })
+      .optional(),
   }),
   status: z
     .object({
@@ -261,6 +270,7 @@ export function parseWorkload(object: KubernetesObject): ObservedWorkload {
     isUpdated: isObserved && !isReplacing,
     isSettled: isObserved && counts.every((count) => count === spec.replicas),
     revision: isObserved ? (status.updateRevision ?? null) : null,
+    image: spec.template?.spec.containers[0]?.image,
     maxMemory: readMaxMemory(object),
   };
 }

@@ -309,6 +309,13 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
   }
   if (!hasRedisSettings(state))
     return { phase: 'Upgrading', message: `updating Redis settings${errorSuffix}` };
+  const { image } = resource.spec;
+  if (state.imageSupport === 'unknown')
+    return { phase: 'Upgrading', message: `waiting for the brokers to run ${image}${errorSuffix}` };
+  if (state.imageSupport === 'too-old') {
+    const message = `${image} is too old for this operator, so pods keep their templates; set spec.image to undermoon 0.1 or later, or remove it`;
+    return { phase: 'ImageTooOld', message };
+  }
   if (tooSmall !== null) return { phase: 'TooSmall', message: tooSmall };
   const outage = findOutage(state);
   if (outage !== undefined) return { phase: 'Degraded', message: outage };

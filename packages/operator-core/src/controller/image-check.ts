@@ -1,0 +1,36 @@
+import { type BrokerClient, BrokerClientError } from '@undermoon/broker-api/client';
+import { isRouteMissing } from '@undermoon/broker-api/internal';
+import { haveBrokersImage } from '../core/plan/image-support.ts';
+import type { ImageSupport, ObservedState } from '../core/plan/observed-state.ts';
+
+/** Finds out whether a cluster's image fits the pod templates, and remembers that while its brokers are down. */
+export class ImageCheck {
+  #image = '';
+  #support: ImageSupport = 'unknown';
+
+  async run(
+    broker: BrokerClient | null,
+    state: Pick<ObservedState, 'resource' | 'sets' | 'pods'>,
+  ): Promise<ImageSupport> {
+    const { image } = state.resource.spec;
+    if (image !== this.#image) [this.#image, this.#support] = [image, 'unknown'];
+    if (this.#support !== 'supported' && broker !== null && haveBrokersImage(state))
+      this.#support = (await queryBroker(broker)) ?? this.#support;
+    return this.#support;
+  }
+}
+
+/**
+ * The templates need 0.1, which is the first release with this route. Once they need a later one, ask for the route
+ * `release` instead. Returns `null` if no broker responds.
+ */
+async function queryBroker(broker: BrokerClient): Promise<ImageSupport | null> {
+  try {
+    await broker.call('stopBlocker', { params: { address: 'none:1' } });
+    return 'supported';
+  } catch (error) {
+    if (!(error instanceof BrokerClientError)) throw error;
+    if (isRouteMissing(error.code)) return 'too-old';
+    return error.code === 'PROXY_NOT_FOUND' ? 'supported' : null;
+  }
+}
