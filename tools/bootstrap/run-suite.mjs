@@ -44,6 +44,7 @@ const SUITES = {
     faults: { summary: 'faults of one broker or proxy', file: 'fault-test.ts' },
     maintenance: { summary: 'stock clients during planned maintenance' },
     upgrade: { summary: 'the upgrade from undermoon 0.6.2, and its rollback' },
+    'previous-release': { summary: 'the previous release next to this one' },
     console: {
       summary: 'the web console in Chromium',
       install: (setting) => installMissingPackages(setting, ['chromium', 'fonts-inter']),
@@ -112,7 +113,7 @@ const suite = suites.get(name);
 const isHelp = [name, ...args].some((arg) => arg === '--help' || arg === '-h');
 
 if (suite === undefined) {
-  const list = [...suites].map(([key, { summary }]) => `  ${key.padEnd(17)}${summary}`);
+  const list = [...suites].map(([key, { summary }]) => `  ${key.padEnd(18)}${summary}`);
   const usage = [`usage: pnpm ${tool} <name> [--help]`, '', ...list].join('\n');
   console[isHelp ? 'info' : 'error'](usage);
   process.exitCode = isHelp ? 0 : 2;

@@ -353,6 +353,17 @@ export const TIERS = {
   long: {
     tests: { inputs: allExcept(), steps: [vitestStep('long', 'long tests')] },
     drill: { inputs: allExcept(), steps: [vitestStep('drill', 'drills', '--no-file-parallelism')] },
+    'previous-release': {
+      inputs: allExcept('**/*.md'),
+      steps: [
+        { title: 'rolling upgrade and examples', args: ['run', 'e2e', 'previous-release'] },
+        { title: 'machines', args: ['run', 'e2e', 'machines', '--only', 'previous-release'] },
+        {
+          title: 'operator and charts',
+          args: ['run', 'e2e', 'kubernetes', '--layout', 'shards', 'the previous release'],
+        },
+      ],
+    },
     ...toTargets(LONG_SUITES, allExcept('**/*.md', '**/*.test.ts')),
   },
   release: toTargets(RELEASE_SUITES, allExcept()),

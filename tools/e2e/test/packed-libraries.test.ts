@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { execFile } from 'node:child_process';
 import { cp, readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
@@ -13,7 +14,7 @@ import {
   startRedis,
 } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { EXAMPLES, folders, names, PACKAGES } from './published-packages.ts';
+import { DOCUMENTED, EXAMPLES, folders, names } from './published-packages.ts';
 
 const run = promisify(execFile);
 let installed: InstalledFolder;
@@ -29,7 +30,12 @@ afterAll(() => installed[Symbol.asyncDispose]());
 it('examples of all READMEs compile and run with the packed libraries', async () => {
   const { directory } = installed;
   const examples = (
-    await Promise.all(names.map((name) => readExamples(path.join(PACKAGES, name))))
+    await Promise.all(
+      names
+        .map((name) => path.join(DOCUMENTED, 'packages', name))
+        .filter((each) => existsSync(each))
+        .map(readExamples),
+    )
   ).flat();
   await compileExamples(directory, examples);
   // The example of @undermoon/admin scales a running cluster. The tests of @undermoon/local-cluster run it.

@@ -3,8 +3,10 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
-export const PACKAGES: string = path.join(ROOT, 'packages');
-export const EXAMPLES: string = path.join(ROOT, 'docs/examples');
+const PACKAGES: string = path.join(ROOT, 'packages');
+/** The checkout whose examples are tested. `pnpm e2e previous-release` sets it to that release's. */
+export const DOCUMENTED: string = process.env['UNDERMOON_EXAMPLES_FROM'] ?? ROOT;
+export const EXAMPLES: string = path.join(DOCUMENTED, 'docs/examples');
 
 interface Manifest {
   readonly name: string;

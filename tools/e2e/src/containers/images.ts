@@ -6,6 +6,7 @@ import path from 'node:path';
 import { VALKEY_IMAGE, VALKEY_VERSION } from '@undermoon/cluster-meta';
 import { fetchNode } from '@undermoon/release/archives/node-runtime';
 import { buildImage } from '@undermoon/release/image/build-image';
+import { readVersion, runIn } from '../previous-release/checkout.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../../../..');
 export const TOOLS: string = path.join(ROOT, '.tools');
@@ -26,7 +27,7 @@ WORKDIR /data
 VOLUME /data`;
 
 /** Builds the undermoon image, writes `IMAGE_ARCHIVE` and returns the image's name. Prints which base images are stand-ins. */
-export function saveImages(): string {
+export function saveImages(previous?: string): string {
   configurePodman();
   const node = readDefault('Dockerfile', /NODE_IMAGE=(\S+)/);
   const etcd = readDefault('compose.yaml', /ETCD_IMAGE:-([^}]+)/);
@@ -37,6 +38,13 @@ export function saveImages(): string {
   podman('tag', image, NEXT_IMAGE);
   if (!exists(PAUSE_IMAGE)) build(PAUSE_IMAGE, `FROM ${node}\nENTRYPOINT ["sleep", "infinity"]`);
   const names = [image, image.replace(/\.\d+$/, ''), NEXT_IMAGE, PAUSE_IMAGE, VALKEY_IMAGE, etcd];
+  if (previous !== undefined) {
+    // Its `npm run image` would prefer Docker.
+    const script =
+      "(await import('./tools/release/src/image/build-image.ts')).buildImage('podman')";
+    runIn(previous, 'node', ...process.execArgv, '--input-type=module', '--eval', script);
+    names.push(`localhost/undermoon:${readVersion(previous)}`);
+  }
   rmSync(IMAGE_ARCHIVE, { force: true });
   podman('save', '--quiet', '--multi-image-archive', '--output', IMAGE_ARCHIVE, ...names);
   return image;

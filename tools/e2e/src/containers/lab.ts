@@ -23,9 +23,12 @@ export function findContainerBlocker(): string | null {
   return missing.length === 0 ? null : `these programs are missing: ${missing.join(', ')}`;
 }
 
-/** Builds the images, runs this program again inside a lab, and returns its exit code. */
-export async function rerunInLab(): Promise<number> {
-  const env = { ...process.env, UNDERMOON_IMAGE: saveImages() };
+/**
+ * Builds the images, runs this program again inside a lab, and returns its exit code.
+ * @param previous The checkout of another release, whose image the lab needs too.
+ */
+export async function rerunInLab(previous?: string): Promise<number> {
+  const env = { ...process.env, UNDERMOON_IMAGE: saveImages(previous) };
   const args = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
   const child = spawn(path.join(import.meta.dirname, 'lab.sh'), args, { env, stdio: 'inherit' });
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => child.kill());

@@ -4,6 +4,7 @@
 import { parseArgs } from 'node:util';
 import { parseToolArguments, exitWithUsage, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
 import { findContainerBlocker, LAB_DIRECTORY, rerunInLab } from '../containers/lab.ts';
+import { buildPreviousRelease } from '../previous-release/checkout.ts';
 import { installExternalClients } from './external-clients.ts';
 import { startRealKubernetes } from './real/real-kubernetes.ts';
 import { LAYOUTS } from './scenario.ts';
@@ -11,6 +12,7 @@ import { BACKUP } from './scenarios/backup.ts';
 import { INSTALLED } from './scenarios/charts.ts';
 import { OBJECTS } from './scenarios/objects.ts';
 import { PLANNED } from './scenarios/planned.ts';
+import { PREVIOUS_RELEASE } from './scenarios/previous-release.ts';
 import { REPLICAS } from './scenarios/replicas.ts';
 import { SECURITY } from './scenarios/security.ts';
 import { UNPLANNED } from './scenarios/unplanned.ts';
@@ -39,6 +41,7 @@ const all = [
   ...SECURITY,
   ...BACKUP,
   ...INSTALLED,
+  PREVIOUS_RELEASE,
   ...VOLUMES,
   ...PLANNED,
   ...UNPLANNED,
@@ -71,7 +74,7 @@ async function main(): Promise<number> {
   const blocker = findContainerBlocker();
   if (blocker === null) {
     installExternalClients();
-    return rerunInLab();
+    return rerunInLab(scenarios.includes(PREVIOUS_RELEASE) ? buildPreviousRelease() : undefined);
   }
   console.info(`skipped: KUBECONFIG_TEST is not set, and no cluster can be started: ${blocker}`);
   return SKIPPED_EXIT_CODE;

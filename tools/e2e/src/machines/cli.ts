@@ -3,6 +3,7 @@ import { parseArgs } from 'node:util';
 import { exitWithUsage, parseToolArguments, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
 import { continueInLab, findLabBlocker, initLab, isInLab } from '../chaos/enter-lab.ts';
 import { findCaptureBlocker } from '../packet-capture.ts';
+import { buildPreviousRelease } from '../previous-release/checkout.ts';
 import { runScenarios, SCENARIO_NAMES } from './suite.ts';
 import { createWorkspace, findWorkspaceBlocker, type Workspace } from './workspace.ts';
 
@@ -30,7 +31,8 @@ if (isInLab()) {
 }
 const blocker = findCaptureBlocker() ?? findLabBlocker() ?? findWorkspaceBlocker();
 if (blocker === null) {
-  process.env[WORKSPACE_VARIABLE] = JSON.stringify(createWorkspace(values));
+  const previous = names.includes('previous-release') ? buildPreviousRelease() : undefined;
+  process.env[WORKSPACE_VARIABLE] = JSON.stringify(createWorkspace({ ...values, previous }));
   continueInLab();
 } else {
   console.info(`skipped: ${blocker}`);

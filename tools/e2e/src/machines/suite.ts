@@ -21,6 +21,7 @@ import {
   checkDryRuns,
   inspectCluster,
 } from './scenarios/operations.ts';
+import { upgradeFromPreviousRelease } from './scenarios/previous-release.ts';
 import { exceedGracePeriod, rebootAll, rebootInTurn } from './scenarios/reboots.ts';
 import { joinConcurrently, killJoins, runThreeCommands } from './scenarios/setup.ts';
 import { loseTwoOfFive, runWithoutReplicas } from './scenarios/shapes.ts';
@@ -61,6 +62,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   removal: { run: removeOneOfTwo, startsEmpty: true },
   'no-replicas': { run: runWithoutReplicas, startsEmpty: true },
   'two-replicas': { run: loseTwoOfFive, startsEmpty: true },
+  'previous-release': { run: upgradeFromPreviousRelease, startsEmpty: true },
   'killed-joins': { run: killJoins, startsEmpty: true },
   scale: { run: addFourthMachine },
   'killed-upgrade': { run: killUpgrade },

@@ -11,6 +11,7 @@ import {
 import { machine, tmpdir } from 'node:os';
 import path from 'node:path';
 import { findProgram, findRedisPy } from '@undermoon/testkit';
+import { runIn } from '../previous-release/checkout.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../../../..');
 const DEBIAN = path.join(ROOT, '.tools/debian');
@@ -20,6 +21,8 @@ const CGROUP_MOUNTS = ['/sys/fs/cgroup', '/sys/fs/cgroup/unified'];
 
 /** Where the machines have the release archive. */
 export const RELEASE_ARCHIVE: string = `/root/undermoon-current-linux-${process.arch}.tar.gz`;
+/** Where they have the archive of the previous release, if a scenario needs it. */
+export const PREVIOUS_ARCHIVE: string = `/root/undermoon-previous-linux-${process.arch}.tar.gz`;
 /** An unpacked copy, which saves each machine that step. Its command is last in `PATH`, as /usr/bin/undermoon. */
 export const UNPACKED_RELEASE = '/srv/release';
 /** Where the machines have a newer Redis than Debian's. */
@@ -40,6 +43,8 @@ interface WorkspaceOptions {
   readonly etcd?: string | undefined;
   /** A release archive. Default: runs `npm run archives`. */
   readonly archive?: string | undefined;
+  /** The checkout of the previous release. */
+  readonly previous?: string | undefined;
 }
 
 /** Returns the reason why machines cannot be booted, or `null`. */
@@ -59,7 +64,11 @@ export function findHaproxy(): { file: string; env: NodeJS.ProcessEnv } {
 }
 
 /** Puts the archive in a layer above Debian, which has no Node.js. Everything is deleted when this process exits. */
-export function createWorkspace({ etcd, archive = packArchive() }: WorkspaceOptions): Workspace {
+export function createWorkspace({
+  etcd,
+  archive = packArchive(ROOT),
+  previous,
+}: WorkspaceOptions): Workspace {
   const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-machines-'));
   const cgroup = `${findOwnCgroup()}/${path.basename(directory)}`;
   process.on('exit', () => {
@@ -70,6 +79,7 @@ export function createWorkspace({ etcd, archive = packArchive() }: WorkspaceOpti
   const unpacked = path.join(layer, UNPACKED_RELEASE);
   for (const each of [unpacked, path.join(layer, 'usr/bin')]) mkdirSync(each, { recursive: true });
   cpSync(archive, path.join(layer, RELEASE_ARCHIVE), { dereference: true });
+  if (previous !== undefined) cpSync(packArchive(previous), path.join(layer, PREVIOUS_ARCHIVE));
   execFileSync('tar', ['-xf', archive, '-C', unpacked, '--strip-components=1']);
   symlinkSync(`${UNPACKED_RELEASE}/bin/undermoon`, path.join(layer, 'usr/bin/undermoon'));
   cpSync(REDIS8, path.join(layer, 'opt/redis8'), { recursive: true, verbatimSymlinks: true });
@@ -77,9 +87,9 @@ export function createWorkspace({ etcd, archive = packArchive() }: WorkspaceOpti
   return { directory, cgroup, layers: [layer, DEBIAN] };
 }
 
-function packArchive(): string {
+function packArchive(root: string): string {
   const args = ['run', '--silent', 'archives', '--', '--arch', process.arch];
-  return path.join(ROOT, execFileSync('npm', args, { cwd: ROOT, encoding: 'utf8' }).trim());
+  return path.join(root, runIn(root, 'npm', ...args).trim());
 }
 
 function findOwnCgroup(): string | null {

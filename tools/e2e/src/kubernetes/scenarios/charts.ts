@@ -1,13 +1,11 @@
 // Follows docs/guides/kubernetes.md with Helm, kubectl and the charts' defaults.
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import type { BrokerClient } from '@undermoon/broker-api/client';
-import { findHelm, until } from '@undermoon/testkit';
+import { until } from '@undermoon/testkit';
 import { Applications } from '../applications.ts';
 import { type Pod, TestedCluster } from '../cluster.ts';
 import { CLUSTER_ADDRESS } from '../external-clients.ts';
+import { Helm } from '../helm.ts';
 import type { Scenario, Scene } from '../scenario.ts';
 import { createArchiveClaim, createKey, FIRST, untilArchived } from './backup.ts';
 
@@ -16,9 +14,6 @@ const EXTERNAL = `cluster.externalAccess.type=NodePort,cluster.externalAccess.cl
 /** As on OpenShift: a user without a passwd entry, in the group 0. */
 const USER = 'podSecurityContext.runAsUser=1000660000';
 const DEMO = `cluster.tls.secretName=demo-tls,cluster.${USER}`;
-const CHARTS = fileURLToPath(
-  new URL('../../../../../apps/undermoon-operator/charts/', import.meta.url),
-);
 
 /** Installation with Helm. */
 export const INSTALLED: readonly Scenario[] = [
@@ -31,7 +26,7 @@ export const INSTALLED: readonly Scenario[] = [
       try {
         return await guide.follow();
       } catch (error) {
-        console.error(await guide.kubectl('get undermoon,pods --output wide'));
+        console.error(await guide.helm.kubectl('get undermoon,pods --output wide'));
         throw error;
       } finally {
         await scene.removeNamespace(guide.namespace);
@@ -42,6 +37,7 @@ export const INSTALLED: readonly Scenario[] = [
 
 class Guide {
   readonly namespace: string;
+  readonly helm: Helm;
   readonly #target: Scene['target'];
   readonly #cluster: TestedCluster;
   /** Findings after which the remaining steps can still run. */
@@ -50,6 +46,7 @@ class Guide {
 
   constructor({ target, namespace }: Scene) {
     this.namespace = `${namespace}-charts`;
+    this.helm = new Helm(target, this.namespace);
     this.#target = target;
     this.#cluster = new TestedCluster(target, this.namespace, 'demo', {});
   }
@@ -58,15 +55,15 @@ class Guide {
     const cluster = this.#cluster;
     const ca = await cluster.issueCertificate('demo-tls');
     await this.#step('install', async () => {
-      await this.#install('operator', `watchNamespaces={${this.namespace}},${USER}`);
-      await this.#install('demo', `${DEMO},${EXTERNAL}`);
+      await this.helm.install('operator', `watchNamespaces={${this.namespace}},${USER}`);
+      await this.helm.install('demo', `${DEMO},${EXTERNAL}`);
       await cluster.untilReady(STEP_MS);
     });
     const password = await cluster.readCredential('password');
     await using load = new Applications(cluster, password, ca);
     await load.external.start(this.#target.kubernetes, password, ca);
     this.#load = load;
-    await this.#step('helm test', () => this.#helm('test demo'));
+    await this.#step('helm test', () => this.helm.run('test demo'));
     await this.#deletePods();
     await this.#upgrade();
     await this.#scale();
@@ -75,19 +72,19 @@ class Guide {
     await this.#backUp(ca);
     await this.#reinstall(ca);
     await load.verify(cluster, ca);
-    await this.#helm('uninstall demo --wait');
+    await this.helm.run('uninstall demo --wait');
 
     const copy = new TestedCluster(this.#target, this.namespace, 'copy', {});
     await this.#step('restore into two chunks', async () => {
-      await this.#install(
+      await this.helm.install(
         'copy',
         `cluster.chunkNumber=2,cluster.${USER},${formatArchive('restore')}`,
       );
       await copy.untilReady(STEP_MS);
     });
     const count = await load.verify(copy);
-    await this.#helm('uninstall copy --wait');
-    await this.#helm('uninstall operator');
+    await this.helm.run('uninstall copy --wait');
+    await this.helm.run('uninstall operator');
     assert.deepEqual(this.#problems, []);
     return `${count} writes acknowledged, none lost`;
   }
@@ -97,7 +94,7 @@ class Guide {
     for (const names of ['demo-a-0 demo-b-1', 'demo-b-0 demo-a-1', 'demo-a-0 demo-b-1']) {
       await this.#restartStep(`delete ${names}`, async () => {
         const pods = await Promise.all(names.split(' ').map((name) => this.#cluster.pod(name)));
-        await this.kubectl(`delete pod ${names}`);
+        await this.helm.kubectl(`delete pod ${names}`);
         for (const pod of pods) await this.#cluster.untilReplaced(pod, STEP_MS);
       });
     }
@@ -107,7 +104,10 @@ class Guide {
     const cluster = this.#cluster;
     await this.#restartStep('helm upgrade to another image', async () => {
       const pods = await cluster.pods('storage');
-      await this.#install('operator', `image.tag=${this.#target.otherImage?.split(':').at(-1)}`);
+      await this.helm.install(
+        'operator',
+        `image.tag=${this.#target.otherImage?.split(':').at(-1)}`,
+      );
       for (const pod of pods) await cluster.untilReplaced(pod, STEP_MS);
     });
   }
@@ -117,7 +117,7 @@ class Guide {
       await this.#step(
         `scale to ${count} shards`,
         async () => {
-          await this.kubectl(`scale undermoon/demo --replicas=${count}`);
+          await this.helm.kubectl(`scale undermoon/demo --replicas=${count}`);
           await this.#cluster.untilStatus(
             'the cluster has its new size',
             STEP_MS,
@@ -132,8 +132,8 @@ class Guide {
   async #drainNode(): Promise<void> {
     await this.#restartStep('drain a node', async () => {
       const pod = await this.#cluster.pod('demo-a-0');
-      await this.kubectl(`drain ${pod.node} --delete-emptydir-data --timeout=5m`);
-      await this.kubectl(`uncordon ${pod.node}`);
+      await this.helm.kubectl(`drain ${pod.node} --delete-emptydir-data --timeout=5m`);
+      await this.helm.kubectl(`uncordon ${pod.node}`);
       await this.#cluster.untilReplaced(pod, STEP_MS);
     });
   }
@@ -177,18 +177,18 @@ class Guide {
 
   /** Returns a pod with a master on the node of the leading operator. If there is none, it makes another operator lead. */
   async #findMasterAtLeader(broker: BrokerClient): Promise<Pod | false> {
-    const holder = await this.kubectl(
+    const holder = await this.helm.kubectl(
       'get lease undermoon-operator -o jsonpath={.spec.holderIdentity}',
     );
     const leader = holder.replace(/-\d+$/, '');
-    const node = await this.kubectl(`get pod ${leader} -o jsonpath={.spec.nodeName}`);
+    const node = await this.helm.kubectl(`get pod ${leader} -o jsonpath={.spec.nodeName}`);
     const servers = (await broker.cluster('demo'))?.nodes ?? [];
     const hasMaster = ({ name }: Pod): boolean =>
       servers.some(({ role, address }) => role === 'master' && address.startsWith(`${name}.`));
     const found = (await this.#cluster.pods('storage')).find(
       (pod) => pod.node === node && hasMaster(pod),
     );
-    if (found === undefined) await this.kubectl(`delete pod ${leader}`);
+    if (found === undefined) await this.helm.kubectl(`delete pod ${leader}`);
     return found ?? false;
   }
 
@@ -197,7 +197,7 @@ class Guide {
     await this.#step('start a backup', async () => {
       await createArchiveClaim(this.#target, this.namespace);
       await createKey(this.#cluster, FIRST.keySecret);
-      await this.#install('demo', formatArchive('backup'));
+      await this.helm.install('demo', formatArchive('backup'));
       await untilArchived(broker, FIRST.location);
     });
     await this.#load?.[Symbol.asyncDispose]();
@@ -208,8 +208,8 @@ class Guide {
   async #reinstall(ca: string): Promise<void> {
     const since = Date.now();
     await this.#step('reinstall', async () => {
-      await this.#helm('uninstall demo --wait');
-      await this.#install('demo', `${DEMO},cluster.deletionPolicy=Delete`);
+      await this.helm.run('uninstall demo --wait');
+      await this.helm.install('demo', `${DEMO},cluster.deletionPolicy=Delete`);
       await this.#cluster.untilReady(STEP_MS);
     });
     await using broker = await this.#cluster.connectToBroker(ca);
@@ -229,7 +229,7 @@ class Guide {
       },
       { stopsProxies: true },
     );
-    const log = await this.kubectl(
+    const log = await this.helm.kubectl(
       `logs -l app.kubernetes.io/component=storage -c redis-1 --prefix --tail=-1 --since-time=${since}`,
     );
     if (!log.includes('Successful partial')) this.#report([`${title}: no partial sync`]);
@@ -253,25 +253,6 @@ class Guide {
   #report(problems: readonly string[]): void {
     for (const problem of problems) console.info(`    ${problem}`);
     this.#problems.push(...problems);
-  }
-
-  #install(release: string, values: string): Promise<string> {
-    const chart = `undermoon-${release === 'operator' ? 'operator' : 'cluster'}`;
-    return this.#helm(`upgrade --install --reuse-values ${release} ./${chart} --set ${values}`);
-  }
-
-  #helm(line: string): Promise<string> {
-    return this.#run(findHelm() ?? 'helm', line);
-  }
-
-  kubectl(line: string): Promise<string> {
-    return this.#run('kubectl', line);
-  }
-
-  async #run(program: string, line: string): Promise<string> {
-    const flags = ['--kubeconfig', this.#target.kubeconfig ?? '', '--namespace', this.namespace];
-    const args = [...flags, ...line.split(' ')];
-    return (await promisify(execFile)(program, args, { cwd: CHARTS })).stdout;
   }
 }
 

@@ -5,7 +5,7 @@ import type { Machine } from '../machine.ts';
 import type { Site } from '../site.ts';
 import { NEWER_ENGINE, RELEASE_ARCHIVE, UNPACKED_RELEASE } from '../workspace.ts';
 
-const UPGRADE = 'undermoon machine upgrade';
+export const UPGRADE = 'undermoon machine upgrade';
 const NEXT_ARCHIVE = '/root/next.tar.gz';
 
 /** Upgrades one machine at a time, and rolls back on all of them at once. */
@@ -61,7 +61,7 @@ async function distributeNextVersion({ first, machines }: Site): Promise<string>
   return next;
 }
 
-async function readVersion(machine: Machine): Promise<string> {
+export async function readVersion(machine: Machine): Promise<string> {
   return (await machine.run('undermoon --version')).trim().replace('undermoon/', '');
 }
 
@@ -70,7 +70,7 @@ function incrementVersion(version: string): string {
 }
 
 /** Checks the running processes, not the units. */
-async function expectVersion(site: Site, version: string): Promise<void> {
+export async function expectVersion(site: Site, version: string): Promise<void> {
   for (const proxy of (await site.getStatus()).proxies) assert.equal(proxy.version, version);
   for (const machine of site.machines) {
     assert.equal(await readVersion(machine), version);
