@@ -1,4 +1,4 @@
-// Sources are not published, so packed manifests lose the export condition that points to them (decision 1).
+// Sources are not published, so packed manifests lose the export condition that points to them.
 const SOURCE_CONDITION = '@undermoon/source';
 
 function beforePacking(manifest) {

@@ -112,7 +112,7 @@ catalogs:
       specifier: 4.6.7
       version: 4.6.7
 
-pnpmfileChecksum: sha256-iYli2rwxfLnL9tIvq3sIumFcz5E8XLYFVel6STkZ1Ag=
+pnpmfileChecksum: sha256-nq6iSejg55HanAsJD14gDS+aXTq+BX/97nlfIpQ2kjg=
 
 importers:
 

@@ -113,7 +113,7 @@ function escapePlaceholders(md: MarkdownRenderer): void {
 export default defineConfig({
   title: 'undermoon',
   description: 'Redis Cluster on standalone Redis or Valkey servers',
-  srcExclude: ['README.md', 'decisions/0000-template.md'],
+  srcExclude: ['README.md'],
   head: [['style', {}, STYLE]],
   markdown: {
     // GitHub's anchors, so that a link to a heading works in both places.
@@ -159,7 +159,7 @@ export default defineConfig({
           searchOptions: {
             // Pages that explain a task come before tables that only mention its words. The browser gets this function as text.
             boostDocument: (id: string) =>
-              /^\/(api|cli|decisions|packages|reference)\//.test(id) ? 0.25 : 1,
+              /^\/(api|cli|design|packages|reference)\//.test(id) ? 0.25 : 1,
           },
         },
       },

@@ -47,7 +47,7 @@ describe('findBase', () => {
 
   it('keeps the pinned commit when code and published results change', () => {
     commit(SOURCE, 'second');
-    commit('docs/internals/benchmarks.md', 'new');
+    commit('docs/measurements.md', 'new');
     expect(findBase(repository, '')).toEqual({ kind: 'commit', ref, hasChanges: true });
   });
 

@@ -1,4 +1,4 @@
-// Pub/Sub during proxy failures (decision 18): message loss for clients that stay connected and for clients that
+// Pub/Sub during proxy failures: message loss for clients that stay connected and for clients that
 // resubscribe.
 import { once } from 'node:events';
 import { keySlot, RawClient, slotTags, until, within } from '@undermoon/testkit';

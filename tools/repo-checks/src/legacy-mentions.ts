@@ -1,7 +1,7 @@
 import { problem, type Problem } from './problem.ts';
 
 const USER_PAGE =
-  /^(?:README|SECURITY|(?:packages|apps)\/[^/]+\/README|docs\/(?!reference\/|decisions\/|internals\/|guides\/upgrade-from-0\.6).*)\.md$/;
+  /^(?:README|SECURITY|(?:packages|apps)\/[^/]+\/README|docs\/(?!reference\/|design\/|measurements|guides\/upgrade-from-0\.6).*)\.md$/;
 
 /** A number with a unit, such as "0.6 seconds", is not the version. */
 const VERSION = /(?<![\d.])0\.6(?!\d|%| (?:to \d|m?s\b|µs|seconds|[KMG]i?B))/;

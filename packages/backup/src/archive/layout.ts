@@ -1,4 +1,4 @@
-// The objects of an archive. See docs/decisions/0037-continuous-backup.md.
+// The objects of an archive. See docs/design/migration-and-backup.md#backup.
 //
 //   archive.json                                   Manifest, in plain text; also the first line of every other object
 //   timelines/<timeline>                           Timeline, stored after its snapshot and before its log

@@ -1,4 +1,4 @@
-// What a proxy tells Sentinel clients. See docs/decisions/0044-sentinel.md.
+// What a proxy tells Sentinel clients. See docs/design/proxy.md#sentinel.
 import { hash } from 'node:crypto';
 import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 

@@ -1,4 +1,4 @@
-// The UMCTL subcommands of slot migration. See docs/decisions/0028-slot-migration.md.
+// The UMCTL subcommands of slot migration. See docs/design/migration-and-backup.md#slot-migration.
 import type { Buffer } from 'node:buffer';
 import {
   encodeMigrationTask,

@@ -1,4 +1,4 @@
-// Which proxy the Sentinels name for each group of clients. See docs/decisions/0044-sentinel.md.
+// Which proxy the Sentinels name for each group of clients. See docs/design/proxy.md#sentinel.
 //
 // Invariant: a group moves only when its proxy has no slots and is not on standby, or when the cluster is scaled. Only
 // metadata changes an assignment, so proxies that disagree about each other's health cannot move a group back and

@@ -1,4 +1,4 @@
-// Decides which proxies a Sentinel may name. See docs/decisions/0044-sentinel.md.
+// Decides which proxies a Sentinel may name. See docs/design/proxy.md#sentinel.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { SentinelView } from '../control/sentinel-view.ts';
 import { type Assignment, reassignGroups } from './sentinel-assignment.ts';

@@ -73,7 +73,7 @@ export interface HandleReceiver {
 
 /**
  * Opens a channel that transfers connections between threads by passing file descriptors over a pair of Unix
- * sockets, as `child_process` does. See docs/decisions/0009.
+ * sockets, as `child_process` does. See docs/design/proxy.md#threads.
  * @returns `null` if the runtime does not support it, or no directory is writable.
  */
 export async function openHandleChannel(): Promise<HandleSender | null> {

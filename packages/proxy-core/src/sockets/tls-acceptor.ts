@@ -43,7 +43,7 @@ interface Shared {
   readonly log: ThrottledLog;
 }
 
-/** Applies `tls_mode` to the new connections of one event loop. See docs/decisions/0031. */
+/** Applies `tls_mode` to the new connections of one event loop. See docs/design/proxy.md#sockets. */
 export class TlsAcceptor {
   readonly #shared: Shared;
 

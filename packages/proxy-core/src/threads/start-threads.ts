@@ -41,7 +41,7 @@ export async function startThreads(
   const oldestCommands = allocateOldestCommands(loopCount);
   const shared = { counters, signalWord, permits, keyMarks, oldestCommands };
   if (loopCount === 1) return { threads: [], ...shared };
-  // Otherwise a terminating thread could close a file descriptor that it does not own. See docs/decisions/0009.
+  // Otherwise a terminating thread could close a file descriptor that it does not own. See docs/design/proxy.md#threads.
   if (transports.kind !== 'raw-handle' || !isMainThread) {
     logger.warn(
       { sockets: transports.kind, isMainThread },

@@ -33,7 +33,7 @@ interface Candidate extends SentinelMaster {
  * Sentinel promotes a replica without stopping the old master, which acknowledges writes until it is reconfigured,
  * seconds later, and then discards them. So commands are held from the announcement of a failover, which precedes the
  * promotion, until the new master is known. A stalled master may reply to earlier commands after the promotion, so it
- * is also fenced. See docs/decisions/0033-upstream-mode.md.
+ * is also fenced. See docs/design/proxy.md#upstream-mode.
  */
 export class SentinelSource implements TopologySource {
   readonly #context: SourceContext;

@@ -1,4 +1,4 @@
-// The adapter between the tables of commands and cac. See docs/decisions/0002-settings-package.md.
+// The adapter between the tables of commands and cac. See docs/design/control-plane.md#packages-and-settings.
 import { cac, type Command } from 'cac';
 
 import type { SettingsErrorCode } from '../errors.ts';

@@ -1,5 +1,5 @@
 // An abstract model of a `replicated` master that restarts from its AOF while its replica is unreachable
-// (docs/decisions/0025-restarted-masters.md). A server's data is the number of writes that it has, which is also its
+// (docs/design/failover.md#restarted-masters). A server's data is the number of writes that it has, which is also its
 // commit marker. A restart keeps any prefix of the writes, and an out-of-sync replica may keep replicating.
 import { findPath } from './find-path.ts';
 

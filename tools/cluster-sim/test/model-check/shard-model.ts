@@ -1,4 +1,4 @@
-// An abstract model of the failover protocol (docs/decisions/0041-replica-sets.md), small enough to check exhaustively:
+// An abstract model of the failover protocol (docs/design/failover.md#rules), small enough to check exhaustively:
 // one shard on the servers A, B and C, with a replicated durability.
 //
 // Timeouts fire at any time. Requests and metadata may be lost or delayed, proxies restart, one Redis server at a time

@@ -1,6 +1,6 @@
 // Paces full syncs. A replica needs new credentials from its master's proxy for every connection, so every sync passes
 // through that request, whatever has caused it. Pacing only delays the reply, and safety does not depend on it.
-// See docs/decisions/0046-paced-full-syncs.md.
+// See docs/design/failover.md#paced-full-syncs.
 //
 // A turn is the permission to run one full sync. The replica's proxy takes a turn in its `incoming` queue
 // (`beginRequest`), and the master's proxy one in its `outgoing` queue (`admit`). If either has none to give, the

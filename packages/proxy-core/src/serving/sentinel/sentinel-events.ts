@@ -1,4 +1,4 @@
-// Which events a subscriber gets. See docs/decisions/0044-sentinel.md.
+// Which events a subscriber gets. See docs/design/proxy.md#sentinel.
 //
 // Events such as `+switch-master` are derived by comparing views: snapshots of the proxies that can be named as master
 // or replica. A suspect is a proxy that gets no new clients, but keeps those that it has.
