@@ -476,6 +476,9 @@ importers:
       aws4fetch:
         specifier: 'catalog:'
         version: 1.0.20
+      undici:
+        specifier: 'catalog:'
+        version: 7.30.2
     devDependencies:
       '@undermoon/testkit':
         specifier: workspace:*

@@ -1,10 +1,16 @@
 // Responses that a healthy S3 server does not give. See s3-store.long.test.ts for a real one.
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { createTestTls, findOpenssl } from '@undermoon/testkit';
+import type { Clock } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createS3Store, type S3StoreOptions } from '../src/index.ts';
 import { openStore } from '../src/store/open-store.ts';
+import { outlastOutages } from '../src/store/outlast-outages.ts';
 
 type Step = (response: ServerResponse) => void;
 
@@ -112,7 +118,67 @@ it('reads the standard AWS variables', async () => {
 
 it('explains how to provide credentials', async () => {
   vi.stubEnv('AWS_ACCESS_KEY_ID', '');
+  vi.stubEnv('AWS_EC2_METADATA_DISABLED', 'true');
   await expect(openStore('s3://b').get('a')).rejects.toThrow(
     /no AWS credentials.*Set AWS_ACCESS_KEY_ID/,
   );
+});
+
+/** A clock that jumps to the end of each delay. */
+function createFastClock(): Clock {
+  let nowMs = 0;
+  const after: Clock['after'] = (delayMs, callback) => {
+    nowMs += delayMs;
+    return systemClock.after(0, callback);
+  };
+  return { now: () => systemClock.now(), monotonicMs: () => nowMs, after };
+}
+
+const busy = (count: number): Step[] =>
+  Array.from({ length: count }, () => reply(503, '<Code>SlowDown</Code>', { 'retry-after': 60 }));
+
+it('outlasts an outage of four minutes with one warning, and obeys Retry-After', async () => {
+  const { store } = await serve([...busy(4), reply(200, 'data')]);
+  const [clock, warn] = [createFastClock(), vi.fn<(text: string) => void>()];
+  expect(String(await outlastOutages(store, warn, clock).get('a'))).toBe('data');
+  expect(clock.monotonicMs()).toBe(240_000);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('HTTP 503 SlowDown; retrying')]]);
+});
+
+it('gives up after five minutes in total, and at once if a retry cannot help', async () => {
+  const { store } = await serve([...busy(7), reply(403), reply(507)]);
+  const clock = createFastClock();
+  const patient = outlastOutages(store, undefined, clock);
+  for (const reason of [/503.*retried for/, /503/, /403/, /507/])
+    await expect(patient.put('a', Buffer.from('data'))).rejects.toThrow(reason);
+  expect(clock.monotonicMs()).toBe(300_000);
+});
+
+it('can be interrupted during an outage', async () => {
+  const { store } = await serve(busy(1));
+  const stop = new AbortController();
+  const reading = outlastOutages(store, () => stop.abort()).get('a', stop.signal);
+  await expect(reading).rejects.toMatchObject({ code: 'INTERRUPTED' });
+});
+
+it('trusts the authorities in AWS_CA_BUNDLE, and no others', async (context) => {
+  if (findOpenssl() === null) context.skip('there is no openssl');
+  await using tls = await createTestTls();
+  await using other = await createTestTls();
+  const [cert, key] = [readFileSync(tls.options.certFile), readFileSync(tls.options.keyFile)];
+  const server = createTlsServer({ cert, key }, (request, response) => request.pipe(response));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  const endpoint = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const put = async (bundle: string): Promise<void> => {
+    vi.stubEnv('AWS_CA_BUNDLE', bundle);
+    const credentials = { accessKeyId: 'id', secretAccessKey: 'secret' };
+    const store = outlastOutages(createS3Store({ bucket: 'b', endpoint, credentials }));
+    await store.put('a', Buffer.from('data'));
+  };
+  await put(tls.caFile);
+  for (const bundle of ['', other.caFile])
+    await expect(put(bundle)).rejects.toThrow(/certificate.*set AWS_CA_BUNDLE.*authority\.$/);
+  for (const bundle of [`${tls.caFile}.missing`, tls.options.keyFile])
+    await expect(put(bundle)).rejects.toThrow(`Cannot use AWS_CA_BUNDLE=${bundle}`);
 });

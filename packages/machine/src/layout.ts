@@ -16,6 +16,7 @@ export const PATHS = {
   cli: '/etc/undermoon/cli.conf',
   redisWrapper: '/etc/undermoon/redis-wrapper.sh',
   backupKey: '/etc/undermoon/backup.key',
+  backupCa: '/etc/undermoon/backup-ca.crt',
   ca: '/etc/undermoon/ca.crt',
   certificate: '/etc/undermoon/credentials/machine.pem',
   password: '/etc/undermoon/credentials/password',

@@ -1,9 +1,11 @@
-import { dirname } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { getStatus } from '@undermoon/admin';
 import { isUnresponsive } from '@undermoon/admin/internal';
+import { readTextFile } from '@undermoon/runtime/node';
 
 import { MachineError, refuse } from './errors.ts';
-import { LONG_WAIT_MS, succeeds, type MachineOptions } from './host.ts';
+import { LONG_WAIT_MS, succeeds, type Host, type MachineOptions } from './host.ts';
+import { PATHS } from './layout.ts';
 import { openMachine, runOnHost, type Machine } from './machine.ts';
 import { getCommand } from './release.ts';
 import type { BackupService } from './state.ts';
@@ -64,7 +66,8 @@ export function installBackupService(options: BackupServiceOptions): Promise<voi
     await host.step(`create the archive ${location}`, () =>
       host.system.run(node, [script, 'backup', 'init', bundle.cluster, location, ...flags], kept),
     );
-    await machine.configure({ backup: { location, keep, snapshotFrom, env: kept } });
+    const stored = { ...kept, ...(await copyCaBundle(host, kept['AWS_CA_BUNDLE'])) };
+    await machine.configure({ backup: { location, keep, snapshotFrom, env: stored } });
     await host.systemctl('enable', 'undermoon-backup');
     await host.systemctl('restart', 'undermoon-backup');
     await host.unlock();
@@ -77,6 +80,16 @@ export function installBackupService(options: BackupServiceOptions): Promise<voi
     };
     await host.retry('wait for a restorable point', findProblem, LONG_WAIT_MS);
   });
+}
+
+/** The service's sandbox hides home and temporary directories. Returns the variable that names the copy. */
+async function copyCaBundle(host: Host, file: string | undefined): Promise<BackupService['env']> {
+  if (!file) return {};
+  const source = resolve(file);
+  if (!host.exists(source)) refuse(`AWS_CA_BUNDLE names ${source}, which does not exist`);
+  const text = readTextFile(host.locate(source));
+  await host.write('the certificate authorities of S3', [{ path: PATHS.backupCa, text }]);
+  return { AWS_CA_BUNDLE: PATHS.backupCa };
 }
 
 async function checkBackup({ host, admin, state }: Machine, location: string): Promise<void> {

@@ -44,7 +44,7 @@ export interface BackupService {
   readonly keep?: string | undefined;
   /** The value of `--snapshot-from`. Default: `auto`. */
   readonly snapshotFrom?: 'auto' | 'master' | 'replica' | undefined;
-  /** The `AWS_*` variables for S3. */
+  /** The `AWS_*` variables for S3. The file that `AWS_CA_BUNDLE` names is copied. */
   readonly env?: Readonly<Record<string, string>> | undefined;
 }
 

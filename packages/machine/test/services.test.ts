@@ -1,3 +1,4 @@
+import { writeFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 
 import { installBackupService, PATHS, syncMachine, upgradeMachine } from '../src/index.ts';
@@ -20,7 +21,9 @@ it('installs and upgrades a backup service, and renews certificates', async () =
     return client.reportBackup('demo', { ...fixed, mode: 'continuous', newestTime });
   };
   await report(1);
-  const installing = install({ location, env: { AWS_REGION: 'north' } });
+  writeFileSync(`${first.root}/s3.pem`, 'authority');
+  const env = { AWS_REGION: 'north', AWS_CA_BUNDLE: '/s3.pem' };
+  const installing = install({ location, env });
   await site.scheduler.runFor(3000);
   expect([installing.result, first.isLocked]).toEqual([null, false]);
   await report(Date.now());
@@ -28,6 +31,8 @@ it('installs and upgrades a backup service, and renews certificates', async () =
 
   await site.finish(install({ location, keep: '7d', snapshotFrom: 'master' }));
   expect(first.files.get(PATHS.cli)).toContain("AWS_REGION='north'");
+  expect(first.files.get(PATHS.cli)).toContain(`AWS_CA_BUNDLE='${PATHS.backupCa}'`);
+  expect(first.files.get(PATHS.backupCa)).toBe('authority');
   first.version = '1.1.0';
   first.isLocked = true;
   const upgrading = site.start(first, upgradeMachine);

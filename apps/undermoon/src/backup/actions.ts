@@ -39,6 +39,7 @@ interface Archive {
   readonly location: string;
   readonly key: { readonly file: string };
   readonly signal: AbortSignal;
+  readonly onWarning: (message: string) => void;
 }
 
 /** Resolves with the exit code, which defaults to 0. */
@@ -146,7 +147,7 @@ export function log(invocation: Invocation): Promise<number> {
     if (newest === undefined) return output.explain(NO_BACKUPS);
     const closed = new AbortController();
     process.stdout.once('error', () => closed.abort());
-    const { onProgress, onWarning } = output;
+    const { onProgress } = output;
     const summary = new backup.WriteSummary();
     const advise = (): void =>
       output.explain(
@@ -155,7 +156,7 @@ export function log(invocation: Invocation): Promise<number> {
         ),
       );
     try {
-      for await (const entry of backup.searchLog({ ...archive, ...query, onProgress, onWarning })) {
+      for await (const entry of backup.searchLog({ ...archive, ...query, onProgress })) {
         if (closed.signal.aborted) return;
         if (summary.seconds.size === 0) output.explain(LOG_HEADER);
         summary.add(entry);
@@ -194,7 +195,7 @@ export async function restore(invocation: Invocation): Promise<number> {
   return runWithBroker(invocation, ({ admin }) =>
     runWithArchive(invocation, async (archive, output) => {
       const { onProgress, onWarning } = output;
-      const all = { ...admin, ...archive, ...options, onProgress, onWarning };
+      const all = { ...admin, ...archive, ...options, onProgress };
       const title = `restore into cluster ${cluster}`;
       if (isDryRun) return showDryRun(output, title, { cluster }, await backup.planRestore(all));
       const onPlan = async (plan: backup.RestorePlan): Promise<void> => {
@@ -233,8 +234,7 @@ export function exportFile(invocation: Invocation): Promise<number> {
     force: invocation.has('force'),
   };
   return runWithArchive(invocation, async (archive, output) => {
-    const { onProgress, onWarning } = output;
-    const all = { ...archive, ...options, onProgress, onWarning };
+    const all = { ...archive, ...options, onProgress: output.onProgress };
     const title = `export to ${file}`;
     if (invocation.has('dry-run'))
       return showDryRun(output, title, { file }, await backup.planExport(all));
@@ -363,7 +363,8 @@ async function runWithArchive(invocation: Invocation, task: Task<Archive>): Prom
   const output = new BackupOutput(invocation.has('json'));
   const exitCode = await withStopSignals(({ signal, forceSignal }) => {
     forceSignal.addEventListener('abort', () => process.exit(1));
-    const running = task({ location: invocation.args[0] ?? '', key: { file }, signal }, output);
+    const [location = ''] = invocation.args;
+    const running = task({ location, key: { file }, signal, onWarning: output.onWarning }, output);
     return running.catch(explainBackupError).finally(() => output.clearProgress());
   });
   return exitCode ?? 0;

@@ -76,7 +76,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     summary: 'Create an encrypted backup archive for a cluster.',
     details:
       'The location is an empty directory or s3://bucket/prefix. A missing key file is generated.\n' +
-      'For S3, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and AWS_REGION or AWS_ENDPOINT_URL.',
+      'For S3, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and AWS_REGION or AWS_ENDPOINT_URL. For a private CA, set AWS_CA_BUNDLE.',
     flags: [KEY_FLAG, SWITCH_FLAG, ...BROKER_FLAGS],
     examples: ['undermoon backup init demo s3://backups/demo --key-file backup.key'],
     run: runLazily('init'),

@@ -7,6 +7,7 @@ import type { Secret, SecretSource } from '@undermoon/runtime/node';
 import { BackupError, ObjectError } from '../errors.ts';
 import type { ObjectStore } from '../store/object-store.ts';
 import { openStore } from '../store/open-store.ts';
+import { outlastOutages } from '../store/outlast-outages.ts';
 import { decrypt, encrypt, loadKeys } from './encryption.ts';
 import {
   FORMAT,
@@ -40,6 +41,8 @@ export interface ArchiveOptions {
   readonly key: SecretSource;
   /** Aborts the operation with the code `INTERRUPTED`. */
   readonly signal?: AbortSignal | undefined;
+  /** Called with each warning, as when S3 is unavailable. Its requests are then retried for five minutes. */
+  readonly onWarning?: ((message: string) => void) | undefined;
 }
 
 /** Everything that leads to one offset of a timeline. */
@@ -66,9 +69,15 @@ export async function openArchive<Options extends ArchiveOptions>(
   options: Options,
   ownOptions: readonly (keyof Options & string)[] = [],
 ): Promise<Archive> {
-  const unknown = findUnknownOption(options, ['location', 'key', 'signal', ...ownOptions]);
+  const unknown = findUnknownOption(options, [
+    'location',
+    'key',
+    'signal',
+    'onWarning',
+    ...ownOptions,
+  ]);
   if (unknown !== null) throw new BackupError('INVALID_OPTION', unknown);
-  const store = openStore(options.location);
+  const store = outlastOutages(openStore(options.location), options.onWarning);
   const manifest = await readManifest(store, options.signal);
   if (manifest !== null) return new Archive(store, manifest, loadKeys(options.key), options.signal);
   if ((await store.list('config/', options.signal)).some(isObjectName)) {

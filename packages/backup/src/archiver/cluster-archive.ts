@@ -13,6 +13,7 @@ import { loadKeys } from '../archive/encryption.ts';
 import { createName, FORMAT, formatManifest, MANIFEST_NAME } from '../archive/layout.ts';
 import { BackupError } from '../errors.ts';
 import { openStore } from '../store/open-store.ts';
+import { outlastOutages } from '../store/outlast-outages.ts';
 import { readReplicationIds } from './servers.ts';
 
 /** Options of `initBackup`. */
@@ -36,30 +37,35 @@ export interface InitBackupResult {
  * identify an existing archive cannot be queried; WRONG_ARCHIVE, WRONG_KEY or STORE
  */
 export function initBackup(options: InitBackupOptions): Promise<InitBackupResult> {
-  return runOperation(options, ['cluster', 'location', 'key', 'force'], async (context) => {
-    const { broker, access, signal } = context;
-    const store = openStore(options.location);
-    const cluster = await getCluster(broker, options.cluster);
-    const existing = await readManifest(store, signal);
-    const manifest = existing ?? { format: FORMAT, id: randomUUID(), cluster: cluster.name };
-    const { backupArchiveId = manifest.id } = cluster.config;
-    if (backupArchiveId !== manifest.id && options.force !== true) {
-      throw new BackupError(
-        'REFUSED',
-        `cluster ${cluster.name} already has another backup archive. To back up to ${store.location} instead, use options.force`,
-      );
-    }
-    const isKeyNew = existing === null && (await createKeyFile(options.key));
-    const archive = new Archive(store, manifest, loadKeys(options.key), signal);
-    await (existing === null ? createArchive(archive) : archive.checkKey());
-    if (cluster.config.backupArchiveId !== manifest.id) {
-      if (!(await isArchiveOf(archive, cluster, access.servers))) checkArchiveId(archive, cluster);
-      // No mark refers to this object. It lets `checkKey` reject another key before the first backup.
-      await archive.write(`config/${createName(0)}`, { settings: {}, users: [] });
-      await broker.changeClusterConfig(cluster.name, { backup_archive_id: manifest.id });
-    }
-    return { archiveId: manifest.id, location: store.location, isKeyNew };
-  });
+  return runOperation(
+    options,
+    ['cluster', 'location', 'key', 'force', 'onWarning'],
+    async (context) => {
+      const { broker, access, signal } = context;
+      const store = outlastOutages(openStore(options.location), options.onWarning);
+      const cluster = await getCluster(broker, options.cluster);
+      const existing = await readManifest(store, signal);
+      const manifest = existing ?? { format: FORMAT, id: randomUUID(), cluster: cluster.name };
+      const { backupArchiveId = manifest.id } = cluster.config;
+      if (backupArchiveId !== manifest.id && options.force !== true) {
+        throw new BackupError(
+          'REFUSED',
+          `cluster ${cluster.name} already has another backup archive. To back up to ${store.location} instead, use options.force`,
+        );
+      }
+      const isKeyNew = existing === null && (await createKeyFile(options.key));
+      const archive = new Archive(store, manifest, loadKeys(options.key), signal);
+      await (existing === null ? createArchive(archive) : archive.checkKey());
+      if (cluster.config.backupArchiveId !== manifest.id) {
+        if (!(await isArchiveOf(archive, cluster, access.servers)))
+          checkArchiveId(archive, cluster);
+        // No mark refers to this object. It lets `checkKey` reject another key before the first backup.
+        await archive.write(`config/${createName(0)}`, { settings: {}, users: [] });
+        await broker.changeClusterConfig(cluster.name, { backup_archive_id: manifest.id });
+      }
+      return { archiveId: manifest.id, location: store.location, isKeyNew };
+    },
+  );
 }
 
 /**

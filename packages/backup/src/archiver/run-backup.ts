@@ -9,6 +9,7 @@ import { systemClock } from '@undermoon/runtime/node';
 import { openArchive, type ArchiveOptions } from '../archive/archive.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
+import { openStore } from '../store/open-store.ts';
 import { Archiver } from './archiver.ts';
 import type { SnapshotSource } from './decisions.ts';
 import { uploadRest, waitBriefly, waitUntil } from './shutdown.ts';
@@ -190,7 +191,8 @@ function withArchiver<
   ownOptions: readonly (keyof Options & string)[],
   run: (archiver: Archiver, stopping: AbortSignal, stop: () => void) => Promise<T>,
 ): Promise<T> {
-  const { cluster, location, key, logger = silentLogger } = options;
+  const { cluster, key, logger = silentLogger } = options;
+  const { onWarning = (message: string): void => logger.warn({}, message) } = options;
   const { keepMs = Infinity, snapshotIntervalMs = 24 * HOUR_MS } = options;
   checkDuration('keepMs', keepMs);
   checkDuration('snapshotIntervalMs', snapshotIntervalMs);
@@ -207,6 +209,7 @@ function withArchiver<
     'snapshotFrom',
     'logger',
     'onProgress',
+    'onWarning',
   ] as const;
   return runOperation(options, [...common, ...ownOptions], async (context) => {
     const [stopping, stopped] = [new AbortController(), new AbortController()];
@@ -222,7 +225,10 @@ function withArchiver<
     context.signal.addEventListener('abort', stop, { signal: stopped.signal });
     let archiver: Archiver | undefined;
     try {
-      const archive = await openArchive({ location, key, signal: stopped.signal });
+      const store = openStore(options.location);
+      const opened = await openArchive({ location: store, key, signal: stopped.signal, onWarning });
+      // The continuous archiver retries without a limit, and must see each failure to report it.
+      const archive = mode === 'continuous' ? opened.withStore(store, stopped.signal) : opened;
       archiver = new Archiver({
         ...context,
         mode,

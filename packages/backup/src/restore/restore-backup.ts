@@ -109,7 +109,7 @@ function withPlan<T>(
     const { location, key, cluster, credentials, tls, backendTls, onConflict } = options;
     const warn = (message: string): void => options.onWarning?.(message);
     const target = { broker, cluster, credentials, tls, backendTls, signal };
-    const archive = await openArchive({ location, key, signal });
+    const archive = await openArchive({ location, key, signal, onWarning: warn });
     const selection = await selectData(archive, options);
     const archived = await archive.readConfig(selection.config);
     const importing = { ...target, onConflict, force: options.force };

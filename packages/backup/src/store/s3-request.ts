@@ -1,14 +1,16 @@
 import { Buffer } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import { getErrorCode, getErrorMessage, isInstance } from '@undermoon/runtime';
+import { explainTlsError, getErrorCode, getErrorMessage, isInstance } from '@undermoon/runtime';
 import { AwsV4Signer } from 'aws4fetch';
 import type { S3Credentials } from './s3-credentials.ts';
+import type { Fetch, HttpResponse } from './s3-fetch.ts';
 
 export interface S3Connection {
   readonly region: string;
   readonly timeoutMs: number;
   readonly getCredentials: () => Promise<S3Credentials>;
+  readonly fetch: Fetch;
 }
 
 interface S3Request {
@@ -19,6 +21,10 @@ interface S3Request {
 }
 
 const RETRY_DELAYS_MS = [200, 800];
+/** Not implemented, an unsupported HTTP version, and a full disk. */
+const PERMANENT_SERVER_STATUSES = [501, 505, 507];
+/** The codes that the AWS SDKs retry whatever the status, and S3's own for a conflicting request in flight. */
+const TRANSIENT_CODE = /^(?:RequestTimeout|SlowDown|Throttl|RequestLimitExceeded|OperationAborted)/;
 const XML_ENTITIES: Readonly<Record<string, string>> = {
   amp: '&',
   lt: '<',
@@ -31,6 +37,9 @@ const XML_ENTITIES: Readonly<Record<string, string>> = {
 export class S3Error extends Error {
   code = '';
   isTransient = true;
+  hasResponse = true;
+  /** The delay that the store has requested. */
+  retryAfterMs = 0;
   fix = 'Check AWS_ENDPOINT_URL, AWS_REGION and that the service is available.';
 }
 
@@ -43,13 +52,15 @@ export async function sendRequest(connection: S3Connection, request: S3Request):
     } catch (error) {
       const delayMs = RETRY_DELAYS_MS[attempt];
       if (!(error instanceof S3Error && error.isTransient) || delayMs === undefined) throw error;
+      // A longer wait is the caller's decision.
+      if (error.retryAfterMs > delayMs) throw error;
       await delay(delayMs, null, { signal: request.signal });
     }
   }
 }
 
 async function sendOnce(
-  { region, getCredentials }: S3Connection,
+  { region, getCredentials, fetch }: S3Connection,
   { method, url, body, signal }: S3Request,
   timeoutMs: number,
 ): Promise<Buffer> {
@@ -64,7 +75,7 @@ async function sendOnce(
   const timer = setTimeout(abort, timeoutMs);
   signal?.addEventListener('abort', abort);
   try {
-    const init = { method, headers: signed.headers, body: body ?? null, signal: stop.signal };
+    const init = { method, headers: [...signed.headers], body: body ?? null, signal: stop.signal };
     const response = await fetch(url, { ...init, redirect: 'manual' });
     const bytes = Buffer.from(await response.arrayBuffer());
     if (!response.ok) throw parseError(response, bytes.toString(), region);
@@ -73,15 +84,25 @@ async function sendOnce(
     if (error instanceof S3Error) throw error;
     const cause = isInstance(error, Error) ? (error.cause ?? error) : error;
     const reason = getErrorMessage(cause) || getErrorCode(cause);
-    throw new S3Error(`the request to ${signed.url.origin} failed (${reason})`, { cause });
+    throw createConnectionError(signed.url.origin, reason, cause);
   } finally {
     clearTimeout(timer);
     signal?.removeEventListener('abort', abort);
   }
 }
 
+function createConnectionError(origin: string, reason: string, cause: unknown): S3Error {
+  const error = new S3Error(`the request to ${origin} failed (${reason})`, { cause });
+  error.hasResponse = false;
+  error.isTransient = explainTlsError(reason) === null;
+  if (!error.isTransient && reason.includes('certificate'))
+    error.fix =
+      "Check the service's certificate. If a private authority has signed it, set AWS_CA_BUNDLE to a PEM file with that authority.";
+  return error;
+}
+
 function parseError(
-  { status, statusText, headers }: Response,
+  { status, statusText, headers }: HttpResponse,
   xml: string,
   region: string,
 ): S3Error {
@@ -89,7 +110,11 @@ function parseError(
   const summary = `HTTP ${status} ${code || statusText}`;
   const error = new S3Error([summary, ...readElements(xml, 'Message')].join(': '));
   error.code = code;
-  error.isTransient = status >= 500 || [408, 429].includes(status) || code === 'RequestTimeout';
+  error.isTransient =
+    (status >= 500 && !PERMANENT_SERVER_STATUSES.includes(status)) ||
+    [408, 429].includes(status) ||
+    TRANSIENT_CODE.test(code);
+  error.retryAfterMs = 1000 * Number(headers.get('retry-after')) || 0;
   const bucketRegion = headers.get('x-amz-bucket-region') ?? readElements(xml, 'Region')[0];
   if (bucketRegion && bucketRegion !== region) error.fix = `Set AWS_REGION=${bucketRegion}.`;
   else if (code === 'NoSuchBucket') error.fix = 'Create the bucket, or correct its name.';

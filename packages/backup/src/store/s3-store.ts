@@ -3,6 +3,7 @@ import { BackupError } from '../errors.ts';
 import { explainFailures } from './explain-failures.ts';
 import type { ObjectStore } from './object-store.ts';
 import { createDefaultProvider, type S3Credentials } from './s3-credentials.ts';
+import { createTrustingFetch, type Fetch } from './s3-fetch.ts';
 import { readElements, S3Error, sendRequest, type S3Connection } from './s3-request.ts';
 
 /** Options of {@link createS3Store}. */
@@ -23,11 +24,21 @@ export interface S3StoreOptions {
    * `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN`, or else `@aws-sdk/credential-provider-node` if it is installed.
    */
   readonly credentials?: S3Credentials | (() => Promise<S3Credentials>);
+  /** A PEM file with the certificate authorities to trust instead of the usual ones. Default: `AWS_CA_BUNDLE`. */
+  readonly caFile?: string;
   /** The time limit of a request. It doubles for each of the two retries. Default: 30,000. */
   readonly timeoutMs?: number;
 }
 
-const OPTION_NAMES = ['bucket', 'prefix', 'endpoint', 'region', 'credentials', 'timeoutMs'];
+const OPTION_NAMES = [
+  'bucket',
+  'prefix',
+  'endpoint',
+  'region',
+  'credentials',
+  'caFile',
+  'timeoutMs',
+];
 
 /**
  * Creates a store in an S3 bucket. Pass it as `location` when the settings do not come from the environment.
@@ -46,7 +57,12 @@ export function createS3Store(options: S3StoreOptions): ObjectStore {
   requireValid(timeoutMs > 0 && timeoutMs <= 86_400_000, 'timeoutMs', '1 ms to 24 hours');
   requireValid(!folders.includes('.') && !folders.includes('..'), 'prefix', 'no "." or ".."');
   const getCredentials = typeof credentials === 'function' ? credentials : async () => credentials;
-  const connection = { region, timeoutMs, getCredentials };
+  const caFile = options.caFile || env['AWS_CA_BUNDLE'];
+  const send: Fetch =
+    caFile && !endpoint?.startsWith('http:')
+      ? createTrustingFetch(caFile, options.caFile ? 'caFile' : 'AWS_CA_BUNDLE', timeoutMs)
+      : (url, request) => fetch(url, request);
+  const connection = { region, timeoutMs, getCredentials, fetch: send };
   const bucketUrl = buildBucketUrl(options.bucket, region, endpoint);
   const prefix = [...folders, ''].join('/');
   const toUrl = (name: string): string =>
@@ -98,7 +114,10 @@ async function listKeys(
     const isLast = readElements(xml, 'IsTruncated')[0] === 'false';
     const [token = ''] = readElements(xml, 'NextContinuationToken');
     if (!xml.includes('</ListBucketResult>') || (!isLast && token === '')) {
-      throw new S3Error('the response is not a complete S3 listing');
+      const error = new S3Error('the response is not a complete S3 listing');
+      // An endpoint that is not S3 at all will never send one.
+      error.isTransient = xml.includes('<ListBucketResult');
+      throw error;
     }
     // Web consoles represent a folder as an empty object whose key ends with a slash.
     keys.push(...readElements(xml, 'Key').filter((key) => !key.endsWith('/')));

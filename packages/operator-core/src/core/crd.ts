@@ -301,6 +301,7 @@ const archiveSchema = (description: string, properties: Schema): Schema => ({
     credentialsSecret: stringField('Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.'),
     serviceAccountName: stringField('Service account with an IAM role for the bucket.'),
     endpoint: stringField('URL of an S3-compatible service. If unset, AWS is used.'),
+    caSecret: nameField('Name of a Secret whose "ca.crt" holds the CA of that service.'),
     region: stringField('Region of the bucket.'),
     ...properties,
   },

@@ -73,6 +73,8 @@ const archiveSchema = z.object({
   serviceAccountName: z.string().optional(),
   /** URL of an S3-compatible service. */
   endpoint: z.string().optional(),
+  /** Name of a Secret whose `ca.crt` holds the certificate authorities of that service. */
+  caSecret: z.string().optional(),
   region: z.string().optional(),
 });
 

@@ -305,6 +305,11 @@
                         "type": "string",
                         "description": "URL of an S3-compatible service. If unset, AWS is used."
                       },
+                      "caSecret": {
+                        "type": "string",
+                        "description": "Name of a Secret whose \"ca.crt\" holds the CA of that service.",
+                        "minLength": 1
+                      },
                       "region": {
                         "type": "string",
                         "description": "Region of the bucket."
@@ -365,6 +370,11 @@
                       "endpoint": {
                         "type": "string",
                         "description": "URL of an S3-compatible service. If unset, AWS is used."
+                      },
+                      "caSecret": {
+                        "type": "string",
+                        "description": "Name of a Secret whose \"ca.crt\" holds the CA of that service.",
+                        "minLength": 1
                       },
                       "region": {
                         "type": "string",

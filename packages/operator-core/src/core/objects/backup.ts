@@ -23,6 +23,7 @@ type Json = Readonly<Record<string, unknown>>;
 
 const ADMIN_VOLUME = 'admin-secrets';
 const KEY_MOUNT = { name: 'key', mountPath: '/etc/undermoon/backup', readOnly: true };
+const CA_MOUNT = { name: 's3-ca', mountPath: '/etc/undermoon/s3', readOnly: true };
 const ARCHIVE_MOUNT = { name: 'archive', mountPath: '/archive' };
 /** Shared by the containers of a pod: for the archiver's token, or for the files of a restore. */
 const SHARED_MOUNT = { name: 'shared', mountPath: '/shared' };
@@ -170,7 +171,7 @@ const getLocation = ({ location, claimName }: ArchiveSpec): string =>
 
 function buildCliContainer(
   resource: Undermoon,
-  { claimName, credentialsSecret, endpoint, region }: ArchiveSpec,
+  { caSecret, claimName, credentialsSecret, endpoint, region }: ArchiveSpec,
   name: 'init' | 'archiver' | 'restore',
 ): Json {
   const isAdmin = name !== 'archiver';
@@ -185,6 +186,7 @@ function buildCliContainer(
     UNDERMOON_BACKUP_KEY_FILE: `${KEY_MOUNT.mountPath}/key`,
     ...buildTlsVariables(resource),
     ...(endpoint !== undefined && { AWS_ENDPOINT_URL_S3: endpoint }),
+    ...(caSecret !== undefined && { AWS_CA_BUNDLE: `${CA_MOUNT.mountPath}/ca.crt` }),
     ...(region !== undefined && { AWS_REGION: region }),
   };
   const archiveMount = { ...ARCHIVE_MOUNT, ...(name === 'restore' && { readOnly: true }) };
@@ -198,6 +200,7 @@ function buildCliContainer(
       isAdmin ? mountSecrets(ADMIN_VOLUME) : mountSecrets(),
       KEY_MOUNT,
       SHARED_MOUNT,
+      ...(caSecret === undefined ? [] : [CA_MOUNT]),
       ...(claimName === undefined ? [] : [archiveMount]),
     ],
   };
@@ -205,11 +208,12 @@ function buildCliContainer(
 
 function buildTemplate(
   resource: Undermoon,
-  { keySecret, claimName, serviceAccountName = 'default' }: ArchiveSpec,
+  { keySecret, caSecret, claimName, serviceAccountName = 'default' }: ArchiveSpec,
   component: 'backup' | 'restore',
   fields: Json,
 ): Json {
   const key = { secret: { name: keySecret, items: [{ key: 'key', path: 'key' }] } };
+  const ca = { secretName: caSecret, items: [{ key: 'ca.crt', path: 'ca.crt' }] };
   const claim = { name: ARCHIVE_MOUNT.name, persistentVolumeClaim: { claimName } };
   const admin = ['broker-token', 'control-password', 'redis-password'] as const;
   return {
@@ -225,6 +229,7 @@ function buildTemplate(
         buildSecretVolume(resource, admin, ADMIN_VOLUME),
         { name: KEY_MOUNT.name, projected: { defaultMode: 0o440, sources: [key] } },
         { name: SHARED_MOUNT.name, emptyDir: component === 'backup' ? { medium: 'Memory' } : {} },
+        ...(caSecret === undefined ? [] : [{ name: CA_MOUNT.name, secret: ca }]),
         ...(claimName === undefined ? [] : [claim]),
       ],
       ...fields,

@@ -179,6 +179,23 @@ test('passes the source of snapshots to the archiver', () => {
   expect(JSON.stringify(objects['Deployment um-backup'])).toContain('"--snapshot-from","master"]');
 });
 
+test("gives the archiver's containers the certificate authority of S3", () => {
+  const { spec } = (
+    build({ backup: { ...ARCHIVE, caSecret: 'minio' } })['Deployment um-backup'] as {
+      template: { spec: Record<string, object[]> };
+    }
+  ).template;
+  expect(spec['volumes']).toContainEqual({
+    name: 's3-ca',
+    secret: { secretName: 'minio', items: [{ key: 'ca.crt', path: 'ca.crt' }] },
+  });
+  for (const name of ['initContainers', 'containers']) {
+    const text = JSON.stringify(spec[name]);
+    expect(text).toContain('{"name":"AWS_CA_BUNDLE","value":"/etc/undermoon/s3/ca.crt"}');
+    expect(text).toContain('{"name":"s3-ca","mountPath":"/etc/undermoon/s3"');
+  }
+});
+
 test('does not replace other pods when a backup is added', () => {
   expect(build({ backup: ARCHIVE })).toMatchObject(build({}));
 });

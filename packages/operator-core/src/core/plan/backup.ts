@@ -156,5 +156,8 @@ function findProblem(archive: ArchiveSpec, pods: Objects, secrets: SecretValues)
   const [newest = null] = pods
     .toSorted((a, b) => getTime(b).localeCompare(getTime(a)))
     .flatMap((pod) => findLastError(pod) ?? parsePod(pod, () => 0).problem ?? []);
-  return findKeyProblem(secrets, { name: archive.keySecret, key: 'key' }) ?? newest;
+  const { keySecret, caSecret } = archive;
+  const caProblem =
+    caSecret === undefined ? null : findKeyProblem(secrets, { name: caSecret, key: 'ca.crt' });
+  return findKeyProblem(secrets, { name: keySecret, key: 'key' }) ?? caProblem ?? newest;
 }
