@@ -30,10 +30,12 @@ const REQUIREMENTS: readonly FlagRequirement[] = [
   { commands: ['backup export', 'backup verify'], names: ['temp-dir'], ...excludeFlag('scratch') },
   {
     commands: ['import'],
-    names: ['speed', 'force'],
+    names: ['speed', 'force', 'on-extra', 'allow-clock-skew'],
     isMet: (line) => !line.has('verify') || line.has('cut-over'),
     otherwise: 'with --verify, which imports nothing without --cut-over',
   },
+  { commands: ['import'], names: ['allow-writable-replicas'], ...requireFlag('cut-over') },
+  { commands: ['import'], names: ['on-extra'], ...requireFlag('on-conflict') },
   {
     commands: ['import'],
     names: ['on-duplicate'],

@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 
 import { EmbeddedCluster } from '@undermoon/embedded-cluster';
+import { getReplyItems, getReplyText } from '@undermoon/resp';
 import {
   createAuthority,
   findOpenssl,
@@ -163,8 +164,8 @@ it('imports an old RDB file only if the servers accept all of its values', async
   });
   const expired = `\xfd\x01\x00\x00\x00${encodeEntry(0, 'expired', 'value')}`;
   expect(await run('backup', encodeEntry(250, 'aof-base', '1'), expired, zipmap)).toMatchObject({
-    code: 0,
-    stdout: 'cluster demo imported 1 keys (1 more had expired)\n',
+    code: 3,
+    stdout: 'cluster demo imported 1 keys (1 more had expired), but some data was left out\n',
     stderr: expect.stringContaining('.incr.aof files are not imported') as string,
   });
   const cluster = new Cluster([{ host: '127.0.0.1', port: sandbox.port }]);
@@ -210,7 +211,7 @@ it('reports evictions when importing into a smaller cache', async () => {
     await onAllMasters((node) => node.config('SET', 'maxmemory', '6mb'));
     await source.eval(FILL.replace("i, 'PX'", "string.rep('v', 20000), 'PX'"), 0);
     const { code, stdout } = await runImport(`redis://${server.address}`, '--cut-over');
-    expect(code).toBe(0);
+    expect(code).toBe(3);
     expect(stdout).toMatch(/has all writes, but evicted \d+ keys because it ran out of memory\. /);
     // A file does not say whether its server was a cache.
     await onAllMasters((node) => node.flushall());
@@ -245,7 +246,7 @@ it(
       await Promise.all(keys.map((key) => source.set(key, key)));
       const writing = writeUntilRejected(source);
       const url = `${old.broker}/demo`;
-      const { code, stderr } = await runCommand(['import', 'demo', url, '--cut-over'], {
+      const { code, stdout, stderr } = await runCommand(['import', 'demo', url, '--cut-over'], {
         UNDERMOON_BROKER: sandbox.broker,
       });
       expect([code, stderr]).toEqual([0, '']);
@@ -256,7 +257,20 @@ it(
       );
       expect(await Promise.all(keys.map((key) => target.get(key)))).toEqual(keys);
 
-      for (const { address } of proxies.flatMap(({ redis }) => redis)) {
+      const servers = proxies.flatMap(({ redis }) => redis);
+      for (const { address } of servers) {
+        await using server = await RawClient.connect(address);
+        const setting = await server.command('CONFIG', 'GET', 'min-replicas-to-write');
+        expect(getReplyItems(setting).map(getReplyText)).toContain('1000');
+      }
+      const undo = /"undermoon (.*)"\n$/.exec(stdout)![1]!.split(' ');
+      expect(await runCommand(undo)).toMatchObject({
+        code: 0,
+        stdout: `the source accepts writes again: reset ${servers.length} servers\n`,
+      });
+      await Promise.all(keys.map((key) => source.set(key, 'again')));
+
+      for (const { address } of servers) {
         const [host = '', port = ''] = address.split(':');
         const server = new Redis({ host, port: Number(port) });
         await server.config('SET', 'maxmemory', '100kb');

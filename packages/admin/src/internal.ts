@@ -21,6 +21,7 @@ export {
   runOperation,
   toAddress,
   toClusterName,
+  checkOptionNames,
 } from './context.ts';
 export type { Context } from './context.ts';
 export { collectBundle } from './doctor/bundle.ts';

@@ -51,12 +51,16 @@ export type {
   ConflictPolicy,
   DatabaseMap,
   DuplicatePolicy,
+  ExtraPolicy,
 } from './import/import-options.ts';
 export { importRdbFile } from './import/import-rdb-file.ts';
 export type { RdbImportOptions } from './import/import-rdb-file.ts';
 export type { ImportProgress } from './import/import-session.ts';
 export type { RdbImportReport } from './import/rdb-loader.ts';
 export type { MasterMemory } from './import/target-memory.ts';
+export type { FencedServer } from './import/source-writes.ts';
+export { undoCutOver } from './import/undo-cut-over.ts';
+export type { UndoCutOverOptions, UndoCutOverReport } from './import/undo-cut-over.ts';
 export { verifyImport } from './import/verify-import.ts';
 export type {
   KeyDifference,

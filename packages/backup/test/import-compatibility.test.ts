@@ -78,10 +78,10 @@ async function importAll(
   target: ImportTarget,
   whenReady?: () => Promise<unknown>,
 ): Promise<void> {
-  const session = await ImportSession.start(parseImportSource(url), target, async (servers) => {
-    await Promise.all(servers.map((server) => checkSource(server, true)));
-    return target;
-  });
+  const source = parseImportSource(url);
+  const servers = await source.servers();
+  await Promise.all(servers.map((server) => checkSource(server, true)));
+  const session = new ImportSession(source, servers, target);
   try {
     await session.ready();
     await whenReady?.();

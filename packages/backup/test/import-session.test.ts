@@ -10,11 +10,12 @@ import { SLOT_COUNT } from '@undermoon/slots';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
-import { ImportSession, type ImportTarget } from '../src/import/import-session.ts';
+import type { ImportTarget } from '../src/import/import-session.ts';
 import { parseImportSource, type ImportSource } from '../src/import/import-source.ts';
 import type { SourceServer } from '../src/import/source-server.ts';
 import { SourceWrites } from '../src/import/source-writes.ts';
 import { waitUntilReplicated } from '../src/import/target-replicas.ts';
+import { startSession } from './start-session.ts';
 
 const MOVED = /^slots of cluster demo changed owner during the import/;
 
@@ -25,7 +26,7 @@ it('aborts the cut-over if the target slots changed owner', async () => {
   const client = new Redis({ host: source.host, port: source.port });
   const nodes = [masterAt(first.address)];
   let now = nodes;
-  const session = await ImportSession.start(
+  const session = await startSession(
     parseImportSource(`redis://${source.address}`),
     parseTarget(nodes, () => Promise.resolve(now)),
   );
@@ -65,7 +66,7 @@ it('finishes only when every replica that could be promoted has the data', async
     if (++pollCount === 10) nodes = withInSync(replica.address);
     return Promise.resolve(nodes);
   });
-  const session = await ImportSession.start(parseImportSource(`redis://${source.address}`), target);
+  const session = await startSession(parseImportSource(`redis://${source.address}`), target);
   onTestFinished(() => session.stop());
   await session.ready();
   await expect(waitUntilReplicated(target, new AbortController().signal, 0)).rejects.toThrow(
@@ -88,7 +89,7 @@ it('aborts the cut-over if the source fails over during the last step', async ()
     const isRefusing = setting.type === 'array' && setting.items.map(getReplyText).includes('1000');
     return [isRefusing ? { ...master!, address: parseNodeAddress('10.0.0.2:6379')! } : master!];
   };
-  const session = await ImportSession.start(
+  const session = await startSession(
     { name: 'old', servers },
     parseTarget(nodes, () => Promise.resolve(nodes)),
   );
@@ -107,7 +108,7 @@ it('includes writes that arrive after CLIENT PAUSE expired', async () => {
   const [client, copy] = [source, target].map(({ host, port }) => new Redis({ host, port }));
   const nodes = [masterAt(target.address)];
   let whileAsked = (): Promise<unknown> => Promise.resolve();
-  const session = await ImportSession.start(
+  const session = await startSession(
     parseImportSource(`redis://${source.address}`),
     parseTarget(nodes, () => whileAsked().then(() => nodes)),
   );
@@ -144,7 +145,7 @@ it('reports a deferred value, and can finish after a timeout on it', async () =>
     }
   };
   const nodes = [masterAt(target.address)];
-  const session = await ImportSession.start(
+  const session = await startSession(
     parseImportSource(`redis://${source.address}`),
     parseTarget(nodes, () => Promise.resolve(nodes)),
   );
@@ -195,7 +196,7 @@ async function startCutOver(onRefusing: (relay: FaultRelay) => void) {
   const client = new Redis({ host: source.host, port: source.port });
   const nodes = [masterAt(target.address)];
   let isCalled = false;
-  const session = await ImportSession.start(
+  const session = await startSession(
     parseImportSource(`redis://${relay.address}`),
     parseTarget(nodes, async () => {
       const [, wanted] = await client.config('GET', 'min-replicas-to-write');
@@ -333,7 +334,7 @@ it('an import waits for a source that replies BUSY', async () => {
 
 async function importAll(source: ImportSource, targetAddress: string): Promise<void> {
   const nodes = [masterAt(targetAddress)];
-  const session = await ImportSession.start(
+  const session = await startSession(
     source,
     parseTarget(nodes, () => Promise.resolve(nodes)),
   );

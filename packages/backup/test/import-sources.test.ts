@@ -9,9 +9,10 @@ import { Redis } from 'ioredis';
 import { expect, it, onTestFinished } from 'vitest';
 
 import { DUPLICATE_ADVICE } from '../src/import/duplicates.ts';
-import { ImportSession, type ImportTarget } from '../src/import/import-session.ts';
+import type { ImportSession, ImportTarget } from '../src/import/import-session.ts';
 import { parseImportSources } from '../src/import/import-source.ts';
 import { compareKeys } from '../src/import/verify-import.ts';
+import { startSession } from './start-session.ts';
 
 type Server = Awaited<ReturnType<typeof start>>;
 
@@ -44,7 +45,7 @@ async function startImport(sources: readonly Server[], target: Server, onConflic
   for (const key of await target.client.keys('*'))
     owners.addExisting(0, key, onConflict === 'replace');
   const warnings: string[] = [];
-  const session = await ImportSession.start(parseImportSources(sources.map(({ url }) => url)), {
+  const session = await startSession(parseImportSources(sources.map(({ url }) => url)), {
     ...createTarget(target),
     owners,
     onWarning: (message) => warnings.push(message),
@@ -191,7 +192,7 @@ it('copies no internal key, however the source creates it', async () => {
     .exec();
   const databases = { 0: 0, 3: 0 };
   const servers = parseImportSources([source.url], { databases });
-  const session = await ImportSession.start(servers, { ...createTarget(target), databases });
+  const session = await startSession(servers, { ...createTarget(target), databases });
   onTestFinished(() => session.stop());
   await session.ready();
   const created = {
@@ -291,7 +292,7 @@ it('ends up with the value of the first source that has a key, whatever they wri
   }
   const source = parseImportSources(sources.map(({ url }) => url));
   const ranked = { ...createTarget(target), onDuplicate: 'first' } as const;
-  const session = await ImportSession.start(source, ranked);
+  const session = await startSession(source, ranked);
   onTestFinished(() => session.stop());
   const write = (round: number): Promise<unknown> =>
     Promise.all(

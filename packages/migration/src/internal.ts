@@ -1,6 +1,7 @@
 // For undermoon's own packages. These exports can change in any release.
 export {
   classifyInternalKey,
+  IMPORT_RECORDS_KEY,
   isInternalKey,
   UNFINISHED_IMPORTS_KEY,
 } from './import/cluster-keys.ts';
@@ -14,6 +15,7 @@ export {
   TRANSIENT_ERROR,
   UNAVAILABLE_ERROR,
 } from './protocol/error-replies.ts';
+export { FingerprintSet } from './import/fingerprints.ts';
 export { KeyTable } from './import/key-table.ts';
 export { createLeftOut } from './import/left-out.ts';
 export {

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 
 import type {
   CommonImportOptions,
+  ExtraPolicy,
   ImportEvent,
   ImportProgress,
   ImportReport,
@@ -19,9 +20,9 @@ import { formatAmount } from '../output/units.ts';
 import { withStopSignals } from '../stop-signals.ts';
 import { readClusterName, runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { readSecret } from './cluster-login.ts';
 import { startsWithLocation } from './only-cluster.ts';
 import { readBytesPerSecond } from './scale.ts';
+import { formatUndo, readSourceLogins, runUndoCutOver } from './undo-cut-over.ts';
 
 /** The command did all that it could, but the result lacks data. */
 export const INCOMPLETE_EXIT_CODE = 3;
@@ -40,7 +41,7 @@ export const IMPORT_COMMAND: Command = {
     '(redis+sentinel://host:port/name), an undermoon cluster (http[s]://broker:port/name), an RDB file or a backup directory.\n' +
     'Several sources are merged; keys that two of them have are named before anything is written. ' +
     'ACL users and cached Lua scripts are not imported. Do not scale either side during the import.\n' +
-    'Keys named undermoon:* are never copied. If one may have data, it is named and the exit code is 3.\n' +
+    'Data that is left out, such as keys named undermoon:*, is named and the exit code is 3.\n' +
     'For logins, set UNDERMOON_SOURCE_PASSWORD, UNDERMOON_SENTINEL_PASSWORD or UNDERMOON_SOURCE_TOKEN (broker). ' +
     'With rediss:// and a private CA, set NODE_EXTRA_CA_CERTS.\n' +
     'Writes are replicated until you press Ctrl-C. With --cut-over, the command exits once the cluster has all data. ' +
@@ -49,6 +50,10 @@ export const IMPORT_COMMAND: Command = {
     {
       name: 'cut-over',
       doc: "Once in sync, block the source's writes, copy the last ones, and exit",
+    },
+    {
+      name: 'undo-cut-over',
+      doc: 'Make the source and its replicas accept writes again, and import nothing',
     },
     {
       name: 'verify',
@@ -62,7 +67,7 @@ export const IMPORT_COMMAND: Command = {
     {
       name: 'on-conflict',
       value: 'policy',
-      doc: 'For keys that the cluster has: skip or replace them, or fail unless it is empty (default: fail)',
+      doc: 'For keys that the cluster has: "skip", "replace", or "fail" (default)',
     },
     {
       name: 'on-duplicate',
@@ -70,11 +75,27 @@ export const IMPORT_COMMAND: Command = {
       doc: 'For keys of several sources: take the "first", or "fail" (default)',
     },
     {
+      name: 'on-extra',
+      value: 'policy',
+      doc: 'For keys that an earlier import may have copied and the source lacks: "delete" or "keep" them',
+      isAdvanced: true,
+    },
+    {
       name: 'speed',
       value: 'MB/s',
       doc: 'Fixed transfer rate, even if it slows the source (default: adaptive)',
     },
     { name: 'force', doc: 'Import even if the cluster may run out of memory or evict keys' },
+    {
+      name: 'allow-clock-skew',
+      doc: 'Import keys that expire even if the clocks of both sides differ',
+      isAdvanced: true,
+    },
+    {
+      name: 'allow-writable-replicas',
+      doc: 'Cut over even if a replica of the source cannot be made to reject writes',
+      isAdvanced: true,
+    },
     ...BROKER_FLAGS,
   ],
   examples: [
@@ -85,6 +106,9 @@ export const IMPORT_COMMAND: Command = {
     'undermoon import demo dump.rdb --db 3:0 --on-conflict skip',
   ],
   run: (invocation) => {
+    if (invocation.has('undo-cut-over')) return runUndoCutOver(invocation);
+    if (invocation.text('on-extra') === 'delete' && startsWithLocation(invocation.args))
+      throw usage('--on-extra delete deletes keys, so name the cluster before the source');
     if (invocation.text('on-conflict') === 'replace' && startsWithLocation(invocation.args))
       throw usage('--on-conflict replace overwrites keys, so name the cluster before the source');
     return runWithBroker(invocation, runImport);
@@ -107,13 +131,7 @@ async function runImport(call: Call): Promise<number | void> {
     throw usage(
       'cannot import files and running servers together. Import the files first, then the servers with --on-conflict replace, or with --on-conflict skip to keep the values of the files',
     );
-  const options = {
-    ...common,
-    source,
-    sentinelPassword: readSecret(invocation, 'sentinel-password') ?? undefined,
-    sourcePassword: readSecret(invocation, 'source-password') ?? undefined,
-    sourceToken: readSecret(invocation, 'source-token') ?? undefined,
-  };
+  const options = { ...common, source, ...readSourceLogins(invocation) };
   const isVerifyOnly = invocation.has('verify') && !invocation.has('cut-over');
   return isVerifyOnly ? runVerify(call, options) : runLiveImport(call, options);
 }
@@ -149,12 +167,20 @@ function readDuplicatePolicy(invocation: Invocation): CommonImportOptions['onDup
   throw usage(`--on-duplicate: expected fail or first, got ${JSON.stringify(text)}`);
 }
 
+function readExtraPolicy(invocation: Invocation): ExtraPolicy | undefined {
+  const text = invocation.text('on-extra') ?? undefined;
+  if (text === undefined || text === 'delete' || text === 'keep') return text;
+  throw usage(`--on-extra: expected delete or keep, got ${JSON.stringify(text)}`);
+}
+
 async function runFileImport(
   { invocation }: Call,
   options: CommonImportOptions,
   path: readonly string[],
 ): Promise<number> {
-  const flag = ['cut-over', 'verify', 'speed'].find((name) => invocation.has(name));
+  const flag = ['cut-over', 'verify', 'speed', 'on-extra', 'allow-clock-skew'].find((name) =>
+    invocation.has(name),
+  );
   if (flag !== undefined)
     throw new CommandError('USAGE', `--${flag} needs a running source, not an RDB file`);
   const { cluster } = options;
@@ -195,7 +221,12 @@ const DIFFERENCES: Record<KeyDifference['reason'], string> = {
   function: 'is a function library that is missing or different in the cluster',
 };
 
-async function runVerify({ invocation }: Call, options: VerifyImportOptions): Promise<void> {
+/** @param undo After a cut-over, the sentence that says how to undo it. */
+async function runVerify(
+  { invocation }: Call,
+  options: VerifyImportOptions,
+  undo?: string,
+): Promise<void> {
   const { cluster } = options;
   const { verifyImport } = await import('@undermoon/backup');
   const report = await withStopSignals(({ signal }) => verifyImport({ ...options, signal }));
@@ -208,9 +239,10 @@ async function runVerify({ invocation }: Call, options: VerifyImportOptions): Pr
       printText(`db${database} ${JSON.stringify(key)} ${DIFFERENCES[reason]}`);
   }
   if (differenceCount === 0) return;
-  const advice = invocation.has('cut-over')
-    ? 'Do not switch clients. The source rejects writes until you run "CONFIG SET min-replicas-to-write 0"'
-    : '--verify alone imports nothing. If clients wrote to either side, stop them and verify again';
+  const advice =
+    undo !== undefined
+      ? `Do not switch clients. ${undo}`
+      : '--verify alone imports nothing. If clients wrote to either side, stop them and verify again';
   throw new CommandError(
     'FAILED',
     `cluster ${cluster} differs from the source in ${differenceCount} ${differenceCount === 1 ? 'key' : 'keys'}. ${advice}`,
@@ -224,16 +256,24 @@ async function runLiveImport(call: Call, options: VerifyImportOptions): Promise<
   const cutOver = invocation.has('cut-over');
   const screen = process.stdout.isTTY && !isJson ? new LiveScreen(process.stdout) : null;
   const print = (event: Milestone, report: ImportReport): void => {
-    const { evictedKeys, skippedKeys, transfers, leftOut } = report;
+    const { evictedKeys, skippedKeys, transfers, leftOut, fenced } = report;
     if (isJson)
-      printJson({ event, cluster, evicted: evictedKeys, skipped: skippedKeys, leftOut, transfers });
+      printJson({
+        event,
+        cluster,
+        evicted: evictedKeys,
+        skipped: skippedKeys,
+        leftOut,
+        fenced,
+        transfers,
+      });
     else {
       const deferred = transfers.reduce((sum, { deferredValues }) => sum + deferredValues, 0);
       printText(
         MESSAGES[event](
           cluster,
           describeEvictions(evictedKeys) + describeSkipped(skippedKeys) + describeLeftOut(leftOut),
-          deferred,
+          { deferred, undo: formatUndo(invocation, fenced) },
         ),
       );
     }
@@ -245,37 +285,43 @@ async function runLiveImport(call: Call, options: VerifyImportOptions): Promise<
     else if (isJson) printJson({ event: 'progress', transfers: event.transfers });
     else screen?.draw(formatTable(HEAD, event.transfers.map(formatRow)).split('\n'));
   };
-  const bytesPerSecond = readBytesPerSecond(invocation, 'speed');
+  const live = {
+    cutOver,
+    bytesPerSecond: readBytesPerSecond(invocation, 'speed'),
+    onExtra: readExtraPolicy(invocation),
+    allowClockSkew: invocation.has('allow-clock-skew'),
+    allowWritableReplicas: invocation.has('allow-writable-replicas'),
+  };
   const { importData } = await import('@undermoon/backup');
   const report = await withStopSignals((signals) =>
-    importData({ ...options, ...signals, cutOver, bytesPerSecond, onProgress }),
+    importData({ ...options, ...signals, ...live, onProgress }),
   );
   const exitCode = reportLeftOut(report.leftOut);
   if (invocation.has('verify')) {
     print('verifying', report);
-    await runVerify(call, options);
+    await runVerify(call, options, formatUndo(invocation, report.fenced));
   }
   print(cutOver ? 'cut-over' : 'stopped', report);
-  return exitCode;
+  return (report.evictedKeys ?? 0) > 0 ? INCOMPLETE_EXIT_CODE : exitCode;
 }
 
 type Milestone = 'in-sync' | 'stopping' | 'stopped' | 'verifying' | 'cut-over';
 
 const MESSAGES: Record<
   Milestone,
-  (cluster: string, exceptions: string, deferred: number) => string
+  (cluster: string, exceptions: string, details: { deferred: number; undo: string }) => string
 > = {
-  'in-sync': (cluster, exceptions, deferred) =>
+  'in-sync': (cluster, exceptions, { deferred }) =>
     deferred === 0
       ? `cluster ${cluster} is in sync: every key was copied${exceptions}; replicating writes from the source`
       : `cluster ${cluster} is in sync except for ${deferred} large ${deferred === 1 ? 'value' : 'values'} that can be copied only while writes pause${exceptions}; replicating writes from the source`,
   stopping: () => 'waiting for the last writes; press Ctrl-C again to exit immediately',
   stopped: (cluster, exceptions) =>
     `cluster ${cluster} has all writes so far${exceptions}; replication stopped`,
-  verifying: () =>
-    'comparing both sides; do not switch clients yet. The source rejects writes until you run "CONFIG SET min-replicas-to-write 0"',
-  'cut-over': (cluster, exceptions) =>
-    `cluster ${cluster} has all writes${exceptions}. Switch your clients now. The source rejects writes until you run "CONFIG SET min-replicas-to-write 0"`,
+  verifying: (_cluster, _exceptions, { undo }) =>
+    `comparing both sides; do not switch clients yet. ${undo}`,
+  'cut-over': (cluster, exceptions, { undo }) =>
+    `cluster ${cluster} has all writes${exceptions}. Switch your clients now. ${undo}`,
 };
 
 function describeEvictions(count: number | null): string {

@@ -28,10 +28,15 @@ export class ImportClient {
   readonly #client: RedisControlClient;
   readonly #access: NodeAccess;
   readonly #serverDatabase: number;
+  readonly #name: string | undefined;
   #opened: Promise<ControlResult<null>> | null = null;
 
-  /** @param serverDatabase The database in which all commands run. */
-  constructor(address: string, access: NodeAccess, serverDatabase: number) {
+  /**
+   * @param serverDatabase The database in which all commands run.
+   * @param name The name of the connection in CLIENT LIST.
+   */
+  constructor(address: string, access: NodeAccess, serverDatabase: number, name?: string) {
+    this.#name = name;
     this.#serverDatabase = serverDatabase;
     this.address = address;
     this.#access = access;
@@ -103,9 +108,11 @@ export class ImportClient {
 
   async #open(): Promise<ControlResult<null>> {
     const connected = await this.#client.connect();
-    if (!connected.ok || this.#serverDatabase === 0) return connected;
-    const select = ['SELECT', `${this.#serverDatabase}`] as const;
-    await this.#retry(select, async () => this.#checkReplied(await this.#client.request(select)));
+    if (!connected.ok) return connected;
+    const send = (...command: Command): Promise<unknown> =>
+      this.#retry(command, async () => this.#checkReplied(await this.#client.request(command)));
+    if (this.#name !== undefined) await send('CLIENT', 'SETNAME', this.#name);
+    if (this.#serverDatabase !== 0) await send('SELECT', `${this.#serverDatabase}`);
     return connected;
   }
 

@@ -2,25 +2,20 @@ import { AdminError } from '@undermoon/admin';
 import {
   checkNonNegative,
   countEvictedKeys,
-  countKeys,
-  hasMigrations,
+  invalidArgument,
   runOperation,
-  throwIfAborted,
-  toClusterName,
   unlessAborted,
   type Context,
 } from '@undermoon/admin/internal';
-import type { ClusterName, NodeMeta } from '@undermoon/cluster-meta';
-import { KeyOwners, type LeftOut } from '@undermoon/migration';
+import type { LeftOut } from '@undermoon/migration';
 import { sleep } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 
-import { findDuplicates } from './duplicates.ts';
-import type { ImportClient } from './import-client.ts';
 import {
   checkImportOptions,
   COMMON_IMPORT_OPTIONS,
   type CommonImportOptions,
+  type ExtraPolicy,
 } from './import-options.ts';
 import {
   ImportSession,
@@ -28,16 +23,13 @@ import {
   type ImportProgress,
   type ImportTarget,
 } from './import-session.ts';
-import { parseImportSource, parseImportSources, type ImportSource } from './import-source.ts';
-import { scanPages } from './key-digest.ts';
-import { estimateSources } from './key-memory.ts';
-import { describeLeftBehind } from './left-behind.ts';
-import { addOutcome, NOTHING_WRITTEN } from './outcome.ts';
-import { checkDatabases, checkLibraries, checkSource, checkTargets } from './preflight.ts';
-import { listDatabases, type SourceServer } from './source-server.ts';
-import { TargetClients } from './target-clients.ts';
-import { checkMemory, fetchMasters, MemoryGuard, type Master } from './target-memory.ts';
-import { checkMaySkip, listUnfinished, updateUnfinished } from './unfinished-imports.ts';
+import { parseImportSources, type ImportSource } from './import-source.ts';
+import { addOutcome, INTERRUPTED_COPY } from './outcome.ts';
+import { prepareImport, type PreparedImport } from './prepare-import.ts';
+import { retryWhileStalled } from './source-server.ts';
+import type { FencedServer } from './source-writes.ts';
+import { MemoryGuard, type Master } from './target-memory.ts';
+import { withLeasedTarget } from './writable-target.ts';
 
 /** The state of an import. */
 export interface ImportReport {
@@ -47,8 +39,10 @@ export interface ImportReport {
   readonly evictedKeys: number | null;
   /** Keys that were not imported because the cluster had them, with `onConflict: 'skip'`. */
   readonly skippedKeys: number;
-  /** The source's keys that were not imported, such as those with a reserved name. Empty until the import has ended. */
+  /** What was not imported, such as search indexes and keys with a reserved name. Empty until the import has ended. */
   readonly leftOut: readonly LeftOut[];
+  /** The masters and replicas of the source that reject writes. Empty until a cut-over has ended. */
+  readonly fenced: readonly FencedServer[];
 }
 
 /** Progress of `importData`. */
@@ -58,7 +52,8 @@ export type ImportEvent =
   /** `in-sync`: every key was copied or deferred, and writes are being replicated. `stopping`: the last writes are awaited. */
   | ({ readonly type: 'in-sync' | 'stopping' } & ImportReport)
   /**
-   * Before anything is written: the sources have duplicates, scripts or ACL users. Later: a source is being synced
+   * Before anything is written: the sources have duplicates, scripts or ACL users, or extra keys will be
+   * deleted. Later: a source is being synced
    * again, an unfinished move between shards was resolved, the rollback of a failed cut-over is slow or has succeeded
    * after all, or the end of the import could not be recorded.
    */
@@ -80,11 +75,20 @@ export interface ImportOptions extends CommonImportOptions {
   /** A token of the source's broker. The role `read` is enough. */
   readonly sourceToken?: string | undefined;
   /**
-   * Once in sync, makes the source reject writes, waits for the last ones, and resolves. A cut-over
+   * Once in sync, makes the source and its replicas reject writes, waits for the last ones, and resolves. A cut-over
    * that fails or is aborted is rolled back. Without this option, writes are replicated until
    * `signal` is aborted, and the call then resolves when the last of them has arrived.
    */
   readonly cutOver?: boolean | undefined;
+  /**
+   * For keys that an earlier import of the same source may have copied, and that the source lacks now. Default: with
+   * `onConflict: 'replace'`, those that the source is known to have deleted are deleted. Any others are an error.
+   */
+  readonly onExtra?: ExtraPolicy | undefined;
+  /** Imports keys that expire even if the clocks of both sides differ by over two seconds. Default: false. */
+  readonly allowClockSkew?: boolean | undefined;
+  /** Cuts over even if a replica of the source cannot be made to reject writes. Default: false. */
+  readonly allowWritableReplicas?: boolean | undefined;
   /** A fixed total rate. Default: as fast as possible without slowing the source's clients. */
   readonly bytesPerSecond?: number | undefined;
   /** Stops waiting for the last writes or for the rollback, after `signal` was aborted. */
@@ -97,10 +101,17 @@ const PROGRESS_INTERVAL_MS = 500;
 const MEMORY_INTERVAL_MS = 20;
 /** Large values that were modified continuously are only copied during the final catch-up. */
 const CATCH_UP_TIMEOUT_MS = 600_000;
-const INCOMPLETE = 'interrupted: not every key was copied';
 
 /** The options that do not apply to `verifyImport`. */
-const LIVE_OPTIONS = ['cutOver', 'bytesPerSecond', 'forceSignal', 'onProgress'] as const;
+const LIVE_OPTIONS = [
+  'cutOver',
+  'bytesPerSecond',
+  'forceSignal',
+  'onProgress',
+  'onExtra',
+  'allowClockSkew',
+  'allowWritableReplicas',
+] as const;
 type LiveOption = (typeof LIVE_OPTIONS)[number];
 
 /** The options that `resolveSource` reads. */
@@ -116,76 +127,73 @@ export const SOURCE_OPTIONS: readonly (keyof Omit<ImportOptions, LiveOption>)[] 
  * Copies running Redis servers or clusters into a cluster and replicates their writes. A source whose replication
  * stream is lost is synced again. Only keys that the same source has written are ever deleted, and keys that several
  * sources have follow `onDuplicate`. Internal keys are never copied: see `ImportReport.leftOut`.
- * @throws AdminError IMPORT, SOURCE_SLOW, BROKER or INTERRUPTED
+ * @throws AdminError IMPORT, also if another import or restore is running or the cluster is flushed meanwhile; SOURCE_SLOW, BROKER or INTERRUPTED
  */
 export function importData(options: ImportOptions): Promise<ImportReport> {
   return runOperation(options, [...SOURCE_OPTIONS, ...LIVE_OPTIONS], async (context) => {
-    const { signal } = context;
     const source = resolveSource(options, context);
-    const { onConflict = 'fail', onDuplicate, onProgress: emit = () => undefined } = options;
-    const onWarning = (message: string): void => emit({ type: 'warning', message });
-    const owners = new KeyOwners();
-    const names = [options.source].flat().map((url) => parseImportSource(url).name);
     checkNonNegative('bytesPerSecond', options.bytesPerSecond);
-    const target = await resolveWritableTarget(context, options);
-    const evictedBefore = await countEvictedKeys(target.nodes, target.access);
-    // An empty cluster has nothing to lose, and may be a smaller cache.
-    const masters = options.force === true ? [] : await fetchMasters(target);
-    const prepare = async (servers: readonly SourceServer[]): Promise<ImportTarget> => {
-      if (servers.some((server) => target.nodes.some(({ address }) => address === server.address)))
-        throw new AdminError('IMPORT', `cannot import cluster ${target.name} into itself`);
-      await Promise.all(servers.map((server) => checkSource(server, options.cutOver === true)));
-      await checkDatabases(target, context.access.proxies, listDatabases(servers));
-      await checkLibraries(servers, onConflict === 'replace' ? null : target);
-      if (masters.some(({ keyCount }) => keyCount > 0))
-        checkMemory(await estimateSources(servers, target, onConflict, signal));
-      const reportDuplicates = async (): Promise<void> =>
-        (await findDuplicates(servers, target, signal)).report(onDuplicate, onWarning);
-      await addOutcome(reportDuplicates(), NOTHING_WRITTEN);
-      for (const warning of await describeLeftBehind(source, servers, target, context))
-        onWarning(warning);
-      if (onConflict !== 'fail')
-        await addExistingKeys(target, owners, onConflict === 'replace', signal);
-      await updateUnfinished(target, 'SADD', names);
-      return { ...target, owners, onDuplicate, onWarning };
-    };
-    const session = await startSession(source, target, prepare, signal);
-    const createReport = async (): Promise<ImportReport> => {
-      const evicted = await countEvictedKeys(target.nodes, target.access);
-      const evictedKeys =
-        evicted === null || evictedBefore === null ? null : evicted - evictedBefore;
-      const { progress: transfers, leftOut } = session;
-      return { transfers, evictedKeys, skippedKeys: owners.skippedCount, leftOut };
-    };
-    const reportProgress = (): void => {
-      if (!signal.aborted) emit({ type: 'progress', transfers: session.progress });
-    };
-    const timer = setInterval(reportProgress, PROGRESS_INTERVAL_MS);
-    try {
-      session.setSpeed(options.bytesPerSecond ?? 0);
-      reportProgress();
-      const copying = unlessAborted(signal, INCOMPLETE, () => session.ready());
-      await unlessFull(target, masters, copying);
-      emit({ type: 'in-sync', ...(await createReport()) });
-      const { forceSignal = new AbortController().signal } = options;
-      if (options.cutOver === true) await session.cutOver({ signal, forceSignal, onWarning });
-      else {
-        await unlessFull(target, masters, session.follow(signal));
-        emit({ type: 'stopping', ...(await createReport()) });
-        const end = (): Promise<void> =>
-          unlessFull(target, masters, session.catchUp(CATCH_UP_TIMEOUT_MS));
-        await unlessAborted(forceSignal, 'interrupted: the last writes may be missing', end);
-      }
-      // The import is complete, and a cut-over is in effect, even if this fails.
-      await updateUnfinished(target, 'SREM', names).catch((error: unknown) =>
-        onWarning(`cannot record that the import has finished: ${String(error)}`),
-      );
-      return await createReport();
-    } finally {
-      clearInterval(timer);
-      await session.stop();
-    }
+    if (![undefined, 'delete', 'keep'].includes(options.onExtra))
+      throw invalidArgument('onExtra', 'delete or keep', options.onExtra);
+    const onWarning = (message: string): void => options.onProgress?.({ type: 'warning', message });
+    return withLeasedTarget(context, options, 'import', async (target) => {
+      const prepared = await unlessAborted(context.signal, INTERRUPTED_COPY, async () => {
+        const servers = await retryWhileStalled(() => source.servers());
+        return prepareImport(context, { ...options, source, servers, target, onWarning });
+      });
+      return runSession(source, prepared, { ...options, signal: context.signal }, onWarning);
+    });
   });
+}
+
+async function runSession(
+  source: ImportSource,
+  prepared: PreparedImport,
+  options: ImportOptions & { readonly signal: AbortSignal },
+  onWarning: (message: string) => void,
+): Promise<ImportReport> {
+  const { target, masters, evictedBefore } = prepared;
+  const { signal, allowWritableReplicas, onProgress: emit = () => undefined } = options;
+  const { forceSignal = new AbortController().signal } = options;
+  const session = new ImportSession(source, prepared.servers, target);
+  const createReport = async (leftOut: readonly LeftOut[] = []): Promise<ImportReport> => {
+    const evicted = await countEvictedKeys(target.nodes, target.access);
+    const evictedKeys = evicted === null || evictedBefore === null ? null : evicted - evictedBefore;
+    const { progress: transfers, fenced } = session;
+    return { transfers, evictedKeys, skippedKeys: target.owners.skippedCount, leftOut, fenced };
+  };
+  const reportProgress = (): void => {
+    if (!signal.aborted) emit({ type: 'progress', transfers: session.progress });
+  };
+  const timer = setInterval(reportProgress, PROGRESS_INTERVAL_MS);
+  let isComplete = false;
+  try {
+    session.setSpeed(options.bytesPerSecond ?? 0);
+    reportProgress();
+    const copying = unlessAborted(signal, INTERRUPTED_COPY, () => session.ready());
+    await unlessFull(target, masters, copying);
+    emit({ type: 'in-sync', ...(await createReport()) });
+    if (options.cutOver === true)
+      await session.cutOver({ signal, forceSignal, onWarning, allowWritableReplicas });
+    else {
+      await unlessFull(target, masters, session.follow(signal));
+      emit({ type: 'stopping', ...(await createReport()) });
+      const end = (): Promise<void> =>
+        unlessFull(target, masters, session.catchUp(CATCH_UP_TIMEOUT_MS));
+      await unlessAborted(forceSignal, 'interrupted: the last writes may be missing', end);
+    }
+    isComplete = true;
+    return await createReport([...prepared.leftOut, ...session.leftOut]);
+  } finally {
+    clearInterval(timer);
+    await session.stop();
+    // This changes no outcome: a complete import is complete, and a cut-over is in effect, even if it fails.
+    await unlessAborted(forceSignal, 'interrupted', () => prepared.recordEnd(isComplete)).catch(
+      (error: unknown) => {
+        if (isComplete) onWarning(`cannot record that the import has finished: ${String(error)}`);
+      },
+    );
+  }
 }
 
 /** Waits for `work`, but fails as soon as one of `masters` is full. The caller must then stop the transfers. */
@@ -212,88 +220,11 @@ async function unlessFull(
 }
 
 /** @throws AdminError INVALID_ARGUMENT */
-export function resolveSource(options: ImportOptions, { access }: Context): ImportSource {
+export function resolveSource(
+  options: Omit<ImportOptions, 'broker' | 'cluster'>,
+  { access }: Pick<Context, 'access'>,
+): ImportSource {
   const { sourcePassword: password, sourceToken: token, sentinelPassword, databases } = options;
   const urls = checkImportOptions(options, 'source', options.source);
   return parseImportSources(urls, { password, token, sentinelPassword, databases, access });
-}
-
-async function addExistingKeys(
-  target: ImportTarget,
-  owners: KeyOwners,
-  isReplaceable: boolean,
-  signal: AbortSignal,
-): Promise<void> {
-  const clients = new TargetClients(target);
-  const add = async (database: number, client: ImportClient): Promise<void> => {
-    for await (const keys of scanPages(client, 'SCAN')) {
-      throwIfAborted(signal);
-      for (const key of keys) owners.addExisting(database, key.toString('latin1'), isReplaceable);
-    }
-  };
-  try {
-    for (const database of await clients.listDatabases())
-      for (const client of clients.list(database)) await add(database, client);
-  } finally {
-    clients.close();
-  }
-}
-
-/** @throws AdminError IMPORT unless the cluster exists and has no migrations */
-export async function resolveTarget(context: Context, name: ClusterName): Promise<ImportTarget> {
-  const access = context.access.servers;
-  const masters = async (): Promise<readonly NodeMeta[]> => {
-    const cluster = await context.broker.cluster(name);
-    if (cluster === null) throw new AdminError('IMPORT', `cluster ${name} not found`);
-    return cluster.nodes.filter(({ role, slots }) => role === 'master' && slots.length > 0);
-  };
-  const nodes = await masters();
-  if (hasMigrations(nodes))
-    throw new AdminError('IMPORT', `cannot import into cluster ${name} during a slot migration`);
-  return { name, nodes, access, masters };
-}
-
-/** Like `resolveTarget`, but also checks the cluster's servers. With `onConflict: 'fail'`, they must be empty. */
-export async function resolveWritableTarget(
-  context: Context,
-  { cluster, databases, onConflict = 'fail' }: CommonImportOptions,
-): Promise<ImportTarget> {
-  const name = toClusterName(cluster);
-  const target = { ...(await resolveTarget(context, name)), databases };
-  await unlessAborted(context.signal, INCOMPLETE, () => checkTargets(target));
-  if (onConflict === 'skip') await checkMaySkip(target);
-  if (onConflict !== 'fail') return target;
-  const keys = await countKeys(target.nodes, target.access);
-  if (keys === 0) return target;
-  const isUnfinished = keys !== null && (await listUnfinished(target)).length > 0;
-  if (keys === 1 && isUnfinished) {
-    // That list is the only key, so the earlier import left nothing behind.
-    await updateUnfinished(target, 'UNLINK');
-    return target;
-  }
-  const policies = isUnfinished
-    ? 'An earlier import did not finish. To repeat it and overwrite existing keys, pass --on-conflict replace'
-    : 'To add only the missing keys, pass --on-conflict skip; it never updates a key, even one from an earlier import. To also overwrite existing keys, pass --on-conflict replace';
-  const reason =
-    keys === null
-      ? 'cannot verify this because a Redis server is unreachable'
-      : `it has ${keys} ${keys === 1 ? 'key' : 'keys'}. ${policies}. If none of its data is needed, run FLUSHALL on each of its proxies`;
-  throw new AdminError('IMPORT', `cluster ${name} must be empty: ${reason}`);
-}
-
-/** The signal aborts only the initial discovery of the source. Later checks must still run after it. */
-async function startSession(
-  source: ImportSource,
-  target: ImportTarget,
-  prepare: (servers: readonly SourceServer[]) => Promise<ImportTarget>,
-  signal: AbortSignal,
-): Promise<ImportSession> {
-  let isStarted = false;
-  const servers: ImportSource['servers'] = () =>
-    isStarted ? source.servers() : unlessAborted(signal, INCOMPLETE, () => source.servers());
-  const session = await ImportSession.start({ name: source.name, servers }, target, (found) =>
-    unlessAborted(signal, INCOMPLETE, () => prepare(found)),
-  );
-  isStarted = true;
-  return session;
 }

@@ -7,6 +7,9 @@ export type ConflictPolicy = 'fail' | 'skip' | 'replace';
 /** What an import does with a key that several of its sources have. */
 export type DuplicatePolicy = 'fail' | 'first';
 
+/** What an import does with a key that an earlier one may have copied, and that the source no longer has. */
+export type ExtraPolicy = 'delete' | 'keep';
+
 /** The options of every kind of import. */
 export interface CommonImportOptions extends ClusterOptions {
   /**
@@ -14,7 +17,7 @@ export interface CommonImportOptions extends ClusterOptions {
    * database that has keys, into the database with the same number.
    */
   readonly databases?: DatabaseMap | undefined;
-  /** `skip` keeps the cluster's value and `replace` overwrites it. Neither touches its other keys. Default: `fail`. */
+  /** `skip` keeps the cluster's value and `replace` overwrites it. Neither touches the cluster's own other keys. Default: `fail`. */
   readonly onConflict?: ConflictPolicy | undefined;
   /**
    * For keys that several sources have. `fail` names them before anything is written. `first` names them in a warning,
@@ -43,7 +46,7 @@ const POLICIES: readonly string[] = ['fail', 'skip', 'replace'];
  * @throws AdminError INVALID_ARGUMENT
  */
 export function checkImportOptions(
-  { databases = { 0: 0 }, onConflict = 'fail', onDuplicate = 'fail' }: CommonImportOptions,
+  { databases = { 0: 0 }, onConflict = 'fail', onDuplicate = 'fail' }: Partial<CommonImportOptions>,
   name: string,
   sources: string | readonly string[],
 ): readonly string[] {

@@ -1,7 +1,6 @@
 import { AdminError } from '@undermoon/admin';
 import { runOperation } from '@undermoon/admin/internal';
 
-import { resolveWritableTarget } from './import-data.ts';
 import {
   checkImportOptions,
   COMMON_IMPORT_OPTIONS,
@@ -13,6 +12,7 @@ import { checkFiles } from './rdb-files.ts';
 import type { RdbImportReport } from './rdb-loader.ts';
 import { fetchTargetClock } from './target-clock.ts';
 import { checkMemory } from './target-memory.ts';
+import { resolveWritableTarget } from './writable-target.ts';
 
 /** Options of `importRdbFile`. */
 export interface RdbImportOptions extends CommonImportOptions {
@@ -22,7 +22,7 @@ export interface RdbImportOptions extends CommonImportOptions {
    */
   readonly path: string | readonly string[];
   /**
-   * Called, before anything is written, if a file has or implies data that is not imported, and for each
+   * Called, before anything is written, if a file has cached scripts or copies of migrated keys, and for each
    * unfinished move between shards that is resolved.
    */
   readonly onWarning?: ((message: string) => void) | undefined;
@@ -46,7 +46,8 @@ const OPTIONS = [
  * cluster accepts each value and has the memory for all.
  * Internal keys are never copied: see `RdbImportReport.leftOut`. No key is ever deleted, so
  * a failed call can be repeated with `onConflict`.
- * @throws AdminError IMPORT, also if the cluster loses keys meanwhile; INVALID_ARGUMENT, BROKER or INTERRUPTED
+ * @throws AdminError IMPORT, also if another import or restore is running, if a directory has other data such as an
+ * append-only file, or if the cluster loses keys meanwhile; INVALID_ARGUMENT, BROKER or INTERRUPTED
  */
 export function importRdbFile(options: RdbImportOptions): Promise<RdbImportReport> {
   return runOperation(options, OPTIONS, async (context) => {
@@ -56,11 +57,12 @@ export function importRdbFile(options: RdbImportOptions): Promise<RdbImportRepor
     const files = await addOutcome(checking, NOTHING_WRITTEN);
     const plan = await planLoad(context, { ...options, files });
     if (options.force !== true) checkMemory(plan.masters);
-    const result = await plan.apply();
+    const result = await plan.apply('import');
     const losses = listLosses(result);
     if (losses.length > 0)
       throw new AdminError('IMPORT', `${losses.join('; ')}. ${describeRetry(options.onConflict)}`);
     const { keys, expiredKeys, skippedKeys, leftOut } = result;
-    return { keys, expiredKeys, skippedKeys, leftOut };
+    const unread = files.flatMap((file) => file.leftOut);
+    return { keys, expiredKeys, skippedKeys, leftOut: [...unread, ...leftOut] };
   });
 }

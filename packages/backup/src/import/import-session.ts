@@ -27,9 +27,11 @@ import { intersectRanges, type SlotRanges } from '@undermoon/slots';
 import { toServerDatabase } from '@undermoon/slots/internal';
 
 import { DUPLICATE_ADVICE } from './duplicates.ts';
+import { getHeirName } from './existing-keys.ts';
 import type { DuplicatePolicy } from './import-options.ts';
 import { getSlotRanges, type ImportSource } from './import-source.ts';
 import { fetchDumpFormat } from './import-client.ts';
+import { addOutcome } from './outcome.ts';
 import { resolveSourceMoves, toKeyBytes } from './source-moves.ts';
 import {
   listDatabases,
@@ -38,7 +40,9 @@ import {
   type SourceDatabase,
   type SourceServer,
 } from './source-server.ts';
-import { SourceWrites } from './source-writes.ts';
+import { findReplicasToFence } from './source-replicas.ts';
+import { SourceWrites, type FencedServer } from './source-writes.ts';
+import type { TargetLease } from './target-lease.ts';
 import { waitUntilReplicated } from './target-replicas.ts';
 import {
   getTargetDatabase,
@@ -54,6 +58,10 @@ export interface ImportTarget extends TargetServers {
   readonly owners?: KeyOwners;
   /** Default: `fail`. */
   readonly onDuplicate?: DuplicatePolicy | undefined;
+  /** Default: other writers are not excluded. */
+  readonly lease?: TargetLease;
+  /** Called once in sync and after the last write. Throws if the cluster may lack data. */
+  readonly verify?: () => Promise<void>;
   /** Called when a source is synced again, and for each unfinished move that is resolved. */
   readonly onWarning?: (message: string) => void;
   /**
@@ -86,6 +94,8 @@ export interface CutOverOptions {
   /** Stops waiting for the rollback. */
   readonly forceSignal: AbortSignal;
   readonly onWarning: (message: string) => void;
+  /** Only warns about a replica of the source that cannot be made to reject writes. Default: false. */
+  readonly allowWritableReplicas?: boolean | undefined;
 }
 
 interface Transfer {
@@ -99,7 +109,7 @@ interface Transfer {
 
 /** The advice after an import has failed partway. */
 export const INCOMPLETE_TARGET =
-  'The cluster may be incomplete, so do not switch clients. Once the cause is fixed, flush it if it had no data of its own and start again, or else run the command again with --on-conflict replace. That overwrites every key that the source has, and keeps those that it has deleted meanwhile.';
+  'The cluster may be incomplete, so do not switch clients. Once the cause is fixed, run the command again with --on-conflict replace. That overwrites every key that the source has, and deletes the imported keys that it has deleted meanwhile.';
 
 const POLL_INTERVAL_MS = 500;
 const RESYNC_POLL_MS = 50;
@@ -118,6 +128,8 @@ const DEFAULT_CUT_OVER_OPTIONS: CutOverOptions = {
 export class ImportSession {
   /** The keys of the source that were not imported. It is set by `catchUp` and `cutOver`. */
   leftOut: readonly LeftOut[] = [];
+  /** The masters and replicas of the source that reject writes. It is set by `cutOver`. */
+  fenced: readonly FencedServer[] = [];
   readonly #owners: KeyOwners;
   readonly #source: ImportSource;
   readonly #target: ImportTarget;
@@ -127,16 +139,15 @@ export class ImportSession {
   readonly #copying = new Set<SlotTransfer>();
   #bytesPerSecond = 0;
 
-  private constructor(
-    source: ImportSource,
-    servers: readonly SourceServer[],
-    target: ImportTarget,
-  ) {
+  /** Starts the transfers. */
+  constructor(source: ImportSource, servers: readonly SourceServer[], target: ImportTarget) {
     this.#source = source;
     this.#target = target;
     this.#servers = servers;
-    const taskId = `import-${randomBytes(4).toString('hex')}`;
-    const { owners = new KeyOwners(), onWarning } = target;
+    const { owners = new KeyOwners(), lease, onWarning } = target;
+    const taskId = lease?.taskId ?? `import-${randomBytes(4).toString('hex')}`;
+    const isAllowed = async (): Promise<boolean> =>
+      (await lease?.confirm().catch(() => false)) !== false;
     this.#owners = owners;
     const sources = listSourceDatabases(servers);
     this.#transfers = servers.flatMap((server) => {
@@ -149,6 +160,7 @@ export class ImportSession {
         const { database } = from;
         const to = getTargetDatabase(target, database);
         const owner = this.#createOwner(from);
+        owner.inherit(getHeirName(from, node.address));
         const copy = startSlotTransfer({
           source: { address, credentials, tls, runId },
           shared,
@@ -164,6 +176,7 @@ export class ImportSession {
           clock: systemClock,
           logger: silentLogger,
           owner,
+          isAllowed,
           onRestart: (reason) =>
             onWarning?.(`syncing ${owner.name} to ${node.address} again: ${reason}`),
           // Only the same process is synced again. One that restarted empty would get its only copy deleted.
@@ -179,20 +192,6 @@ export class ImportSession {
     const to = getTargetDatabase(this.#target, database);
     const isRanked = this.#target.onDuplicate === 'first';
     return new KeyOwner(this.#owners, name, { from, to }, isRanked ? rank : null);
-  }
-
-  /**
-   * Starts the transfers.
-   * @param prepare Checks the source servers before anything is written, and completes the target for them.
-   * @throws AdminError IMPORT or BROKER if the source cannot be imported
-   */
-  static async start(
-    source: ImportSource,
-    target: ImportTarget,
-    prepare?: (servers: readonly SourceServer[]) => Promise<ImportTarget>,
-  ): Promise<ImportSession> {
-    const servers = await retryWhileStalled(() => source.servers());
-    return new ImportSession(source, servers, (await prepare?.(servers)) ?? target);
   }
 
   /** Sets the combined rate of all transfers. 0 adapts the rate to the source's client load. */
@@ -226,7 +225,7 @@ export class ImportSession {
    * @throws AdminError IMPORT if a transfer fails
    */
   async ready(): Promise<void> {
-    await Promise.all(
+    const copying = Promise.all(
       this.#transfers.map(async (transfer) => {
         const outcome = await transfer.copy.ready;
         if (!outcome.ok) throw await this.#createTransferError(transfer, outcome.message);
@@ -234,14 +233,20 @@ export class ImportSession {
         this.setSpeed(this.#bytesPerSecond);
       }),
     );
+    await this.#whileLeased(copying);
     await this.#checkTopology().catch(ignoreTransientError);
+    await this.#verify();
   }
 
   /**
    * Replicates writes until the signal is aborted.
    * @throws AdminError IMPORT if a transfer fails or the topology of either side changes
    */
-  async follow(signal: AbortSignal): Promise<void> {
+  follow(signal: AbortSignal): Promise<void> {
+    return this.#whileLeased(this.#follow(signal));
+  }
+
+  async #follow(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       for (const transfer of this.#transfers) {
         if (transfer.copy.progress.phase !== 'ended') continue;
@@ -259,11 +264,24 @@ export class ImportSession {
    * @throws AdminError SOURCE_SLOW on timeout, or IMPORT if another server may have accepted writes
    */
   async catchUp(timeoutMs: number): Promise<void> {
-    await this.#finish(timeoutMs);
+    await this.#whileLeased(this.#finish(timeoutMs));
     // A check that fails does not prove that no other server took writes, so its error is not ignored here.
     await retryWhileStalled(() => this.#checkTopology());
     await this.#resolveMoves();
     await waitUntilReplicated(this.#target, NEVER);
+    await this.#verify();
+  }
+
+  /** Waits for `work`, but fails as soon as the lease is lost. The caller must then stop the transfers. */
+  async #whileLeased(work: Promise<unknown>): Promise<void> {
+    const lost = this.#target.lease?.lost.catch((error: unknown) => error);
+    const error = await Promise.race([work.then(() => null), ...(lost ? [lost] : [])]);
+    if (error !== null) await addOutcome(Promise.reject(error), INCOMPLETE_TARGET);
+  }
+
+  async #verify(): Promise<void> {
+    const { lease, verify } = this.#target;
+    await addOutcome(Promise.all([lease?.check(), verify?.()]), INCOMPLETE_TARGET);
   }
 
   /** Writes the result of the sources' unfinished moves. The transfers must have finished, and cannot be resumed. */
@@ -338,8 +356,8 @@ export class ImportSession {
   }
 
   /**
-   * Blocks writes on the source and waits for the last ones to arrive. Afterwards the source rejects writes, so
-   * none can be lost. Attempts that time out are retried.
+   * Blocks writes on the source and waits for the last ones to arrive. Afterwards the source and its replicas
+   * reject writes, so none can be lost. Attempts that time out are retried.
    * @throws AdminError if it fails or is aborted. The source then accepts writes again, or the message explains how
    * to re-enable them.
    */
@@ -356,22 +374,30 @@ export class ImportSession {
     // Do not block the source's clients while it is being synced again.
     while (!options.signal.aborted && this.#transfers.some(({ copy }) => isScanning(copy)))
       await wait(RESYNC_POLL_MS);
-    const writes = this.#servers.map((server) => new SourceWrites(server));
+    const onWritable = options.allowWritableReplicas === true ? options.onWarning : null;
+    const found = await findReplicasToFence(this.#servers, onWritable);
+    const masters = this.#servers.map((server) => new SourceWrites(server));
+    const replicas = found.map((server) => new SourceWrites(server));
+    const writes = [...masters, ...replicas];
     const catchUp = (): Promise<void> =>
       unlessAborted(options.signal, INTERRUPTED, async () => {
-        await this.#finish(FINISH_MS_MAX);
+        await this.#whileLeased(this.#finish(FINISH_MS_MAX));
         // After a source failover, the promoted replica accepts writes that no transfer replicates.
         await this.#checkTopology();
       });
     try {
-      for (const source of writes) await source.pause();
+      // A replica still applies the writes of its master.
+      for (const replica of replicas) await replica.reject();
+      for (const master of masters) await master.pause();
       await catchUp();
-      for (const source of writes) await source.reject();
+      for (const master of masters) await master.reject();
       // CLIENT PAUSE may have expired before writes were disabled, so catch up once more.
       for (const { copy } of this.#transfers) copy.resume();
       await catchUp();
       await this.#resolveMoves();
       await waitUntilReplicated(this.#target, options.signal);
+      await unlessAborted(options.signal, INTERRUPTED, () => this.#verify());
+      this.fenced = writes.map(({ fenced }) => fenced);
     } catch (error) {
       for (const { copy } of this.#transfers) copy.resume();
       await rollBack(writes, options, error);

@@ -89,7 +89,10 @@ export function parseImportSources(
 ): ImportSource {
   const sources = texts.map((text) => parseImportSource(text, settings));
   const servers = async (): Promise<readonly SourceServer[]> => {
-    const found = (await Promise.all(sources.map((source) => source.servers()))).flat();
+    const lists = sources.map(async (source) =>
+      (await source.servers()).map((server) => Object.assign(server, { source: source.name })),
+    );
+    const found = (await Promise.all(lists)).flat();
     const ids = found.map(({ runId, address }) => runId ?? address);
     const repeated = found.find((_, i) => ids.indexOf(ids[i] ?? '') !== i);
     if (repeated === undefined) return found;
@@ -218,7 +221,7 @@ async function fetchCluster(
 function getMasters(
   name: ClusterName,
   cluster: ClusterMeta | null,
-): readonly Pick<SourceServer, 'address' | 'slots'>[] {
+): readonly Pick<SourceServer, 'address' | 'slots' | 'replicas'>[] {
   const nodes = cluster?.nodes.filter(({ role, slots }) => role === 'master' && slots.length > 0);
   if (nodes === undefined || nodes.length === 0) {
     throw new AdminError('IMPORT', `cluster ${name} not found on the source broker`);
@@ -226,7 +229,11 @@ function getMasters(
   if (hasMigrations(nodes)) {
     throw new AdminError('IMPORT', `cannot import from cluster ${name} during a slot migration`);
   }
-  return nodes.map((node) => ({ address: node.address, slots: getSlotRanges(node) }));
+  return nodes.map((node) => ({
+    address: node.address,
+    slots: getSlotRanges(node),
+    replicas: node.peers.map((peer) => peer.nodeAddress),
+  }));
 }
 
 /** Returns the slots of a node as sorted ranges. */

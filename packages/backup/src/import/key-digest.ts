@@ -68,7 +68,8 @@ async function fetchText(client: DigestClient, ...command: Command): Promise<str
   return text;
 }
 
-async function fetchTimeMs(client: DigestClient): Promise<number> {
+/** Returns a server's time in Unix milliseconds. */
+export async function fetchTimeMs(client: DigestClient): Promise<number> {
   const [seconds, micros] = getItems(await client.call('TIME'));
   return Number(getBytes(seconds).toString()) * 1000 + Number(getBytes(micros).toString()) / 1000;
 }

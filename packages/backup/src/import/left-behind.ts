@@ -1,5 +1,6 @@
 // What the clients of a running source rely on besides its keys. An import copies none of it.
 import type { Context } from '@undermoon/admin/internal';
+import type { LeftOut } from '@undermoon/migration';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import { nameSome } from '@undermoon/runtime';
 
@@ -47,6 +48,31 @@ export async function describeLeftBehind(
   if (users.includes(null))
     warnings.push(`the source's ACL users are not imported, and cannot be listed. ${advice}`);
   return warnings;
+}
+
+/** Lists the search indexes of a source that a master lacks. Their definitions are not keys. */
+export async function findMissingIndexes(
+  servers: readonly SourceServer[],
+  { nodes, access }: ImportTarget,
+): Promise<LeftOut[]> {
+  const lists = servers.map((server) => withClient(server.address, server, fetchIndexes));
+  const names = new Set((await Promise.all(lists)).flat());
+  if (names.size === 0) return [];
+  const existing = await Promise.all(
+    nodes.map(({ address }) => withClient(address, access, fetchIndexes)),
+  );
+  return [...names]
+    .filter((name) => existing.some((list) => !list.includes(name)))
+    .map((name) => {
+      const message = `left out the search index ${JSON.stringify(name)}: create it in the cluster with FT.CREATE`;
+      return { database: null, key: null, command: null, message };
+    });
+}
+
+async function fetchIndexes(client: ImportClient): Promise<readonly string[]> {
+  if (!/^module:name=search,/m.test(await client.callText('INFO', 'modules'))) return [];
+  const reply = await client.tryCall('FT._LIST');
+  return reply.ok ? getReplyItems(reply.value).flatMap((item) => getReplyText(item) ?? []) : [];
 }
 
 /** Returns `null` if the server has ACLs, but does not list its users. */

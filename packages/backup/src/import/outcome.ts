@@ -3,6 +3,7 @@ import { AdminError } from '@undermoon/admin';
 import type { ConflictPolicy } from './import-options.ts';
 
 export const NOTHING_WRITTEN = 'Nothing was written.';
+export const INTERRUPTED_COPY = 'interrupted: not every key was copied';
 
 /** Appends to an error what it means for the cluster. */
 export async function addOutcome<T>(work: Promise<T>, outcome: string): Promise<T> {

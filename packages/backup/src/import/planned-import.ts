@@ -4,15 +4,14 @@ import { Buffer } from 'node:buffer';
 import { AdminError } from '@undermoon/admin';
 import type { Context } from '@undermoon/admin/internal';
 import type { ClientKey, LeftOut } from '@undermoon/migration';
-import { quoteKey } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
 import { groupBy } from '@undermoon/runtime';
 import { listSlots, SLOT_COUNT } from '@undermoon/slots';
 
 import { Duplicates } from './duplicates.ts';
-import { resolveWritableTarget } from './import-data.ts';
 import type { CommonImportOptions } from './import-options.ts';
 import { checkTargetOwners } from './import-session.ts';
+import { KeyList } from './key-list.ts';
 import { estimateEntry, fetchEncodings } from './key-memory.ts';
 import { addOutcome, describeRetry, NOTHING_WRITTEN } from './outcome.ts';
 import { checkDatabases, checkLibraries } from './preflight.ts';
@@ -27,6 +26,7 @@ import {
   type RoutedKey,
 } from './rdb-loader.ts';
 import { fetchTargetClock } from './target-clock.ts';
+import type { LeaseKind, TargetLease } from './target-lease.ts';
 import {
   fetchMasters,
   MemoryGuard,
@@ -35,6 +35,7 @@ import {
   type MasterMemory,
 } from './target-memory.ts';
 import { waitUntilReplicated } from './target-replicas.ts';
+import { resolveWritableTarget, withLeasedTarget } from './writable-target.ts';
 
 /** The memory that a server needs for the keys of a file, in bytes. */
 export interface MemoryEstimate {
@@ -69,8 +70,11 @@ export interface LoadPlan {
   /** The values that the cluster cannot read. */
   readonly rejected: readonly LeftOut[];
   readonly masters: readonly MasterMemory[];
-  /** Writes the keys, waits for the replicas, and checks that the masters have the keys. Check `masters` first. */
-  apply(): Promise<LoadResult>;
+  /**
+   * Takes the cluster's lease, writes the keys, waits for the replicas, and checks that the masters have the keys. Check
+   * `masters` first.
+   */
+  apply(kind: LeaseKind): Promise<LoadResult>;
 }
 
 export interface LoadResult extends RdbImportReport {
@@ -86,28 +90,8 @@ export interface LoadResult extends RdbImportReport {
 const CLOCK_LEAD_MAX_MS = 5000;
 /** Later RDB versions have the types of hashes whose fields expire. */
 const RDB_VERSION_WITHOUT_FIELD_EXPIRY = 11;
-const NAMED_MAX = 1000;
 /** A server needs no extra buffer to receive a value up to this size. */
 const SMALL_VALUE_BYTES = 32 * 1024;
-
-/** Counts keys, and keeps the names of the first. */
-export class KeyList {
-  count = 0;
-  readonly #keys: ClientKey[] = [];
-
-  add({ database, key }: ClientKey): void {
-    if (++this.count <= NAMED_MAX) this.#keys.push({ database, key });
-  }
-
-  format(limit: number = NAMED_MAX): string {
-    const lists = Array.from(
-      groupBy(this.#keys.slice(0, limit), ({ database }) => database),
-      ([database, keys]) =>
-        `${keys.map(({ key }) => quoteKey(key)).join(', ')} in database ${database}`,
-    );
-    return lists.join('; ') + (this.count > limit ? `, and ${this.count - limit} more` : '');
-  }
-}
 
 const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
 
@@ -131,12 +115,13 @@ export async function planLoad(context: Context, options: LoadOptions): Promise<
   };
   const plan = await addOutcome(preview(load, options), NOTHING_WRITTEN);
   const overwrittenKeys = onConflict === 'replace' ? plan.existing.count : 0;
-  const apply = async (): Promise<LoadResult> => {
-    // The cluster may have changed since the plan.
-    const current = await resolveWritableTarget(context, options);
-    const updated = { ...load, target: current, clock: await fetchTargetClock(current) };
-    return addOutcome(write(updated, overwrittenKeys, options), describeRetry(onConflict));
-  };
+  // The cluster may have changed since the plan.
+  const apply = (kind: LeaseKind): Promise<LoadResult> =>
+    withLeasedTarget(context, options, kind, async (current) => {
+      const updated = { ...load, target: current, clock: await fetchTargetClock(current) };
+      const writing = write(updated, current.lease, overwrittenKeys, options);
+      return addOutcome(writing, describeRetry(onConflict));
+    });
   return { ...plan, apply };
 }
 
@@ -210,9 +195,10 @@ async function runDry(
   return { bySlot: memory?.bySlot ?? bySlot, oversized };
 }
 
-/** Reads the files again only if the masters' key counts do not add up, as when clients write meanwhile. */
+/** Reads the files again only if the masters' key counts do not add up, as after a flush or clients' writes. */
 async function write(
   load: Load,
+  lease: TargetLease,
   overwrittenKeys: number,
   { force, onProgress }: LoadOptions,
 ): Promise<LoadResult> {
@@ -224,7 +210,7 @@ async function write(
     mode: 'write',
     onProgress,
     onUnwritten: (key) => unwritten.add(key),
-    onBatch: () => guard.check(),
+    onBatch: () => lease.confirm().then(() => guard.check()),
   });
   const report = await loader.run().finally(() => guard.close());
   await waitUntilReplicated(target, signal);
@@ -245,6 +231,7 @@ async function write(
     });
   }
   await checkTargetOwners(target);
+  await lease.check();
   return { ...report, evictedKeys, unwritten, missing };
 }
 

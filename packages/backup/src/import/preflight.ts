@@ -47,6 +47,8 @@ const TARGET_COMMANDS = [
   'PING',
   'CLIENT ID',
   'CLIENT SETNAME name',
+  'CLIENT LIST',
+  'RANDOMKEY',
   'SET $ value',
   'MSET $ value',
   'RESTORE $ 0 value',
@@ -90,6 +92,14 @@ export function checkSource(server: SourceServer, isCutOver: boolean): Promise<v
       `Cannot import from ${address}: it denies ${denied.join(', ')}. Allow these commands on all keys with ACL SETUSER${alternative}. Nothing was written.`,
     );
   });
+}
+
+/** @throws AdminError IMPORT unless the user may make a source's replica reject writes */
+export async function checkMayFence(replica: SourceServer): Promise<void> {
+  const denied = await withClient(replica.address, replica, (client) =>
+    findDenied(client, CUT_OVER_COMMANDS),
+  );
+  if (denied.length > 0) throw new AdminError('IMPORT', `it denies ${denied.join(', ')}`);
 }
 
 /**

@@ -1,9 +1,6 @@
-import { readdir, stat } from 'node:fs/promises';
-import { join } from 'node:path';
-
 import { AdminError } from '@undermoon/admin';
 import { throwIfAborted } from '@undermoon/admin/internal';
-import type { DumpedValue, InternalKey } from '@undermoon/migration';
+import type { DumpedValue, InternalKey, LeftOut } from '@undermoon/migration';
 import {
   classifyInternalKey,
   INTERNAL_KEYS_MAX,
@@ -13,10 +10,10 @@ import {
 } from '@undermoon/migration/internal';
 import { listSlots, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { getErrorMessage, isInstance } from '@undermoon/runtime';
-import { readTextFile } from '@undermoon/runtime/node';
 
 import type { DatabaseMap } from './import-options.ts';
 import { LibraryVersions } from './preflight.ts';
+import { isWholeAof, listRdbFiles } from './rdb-directory.ts';
 
 export type RdbKey = Extract<RdbFileItem, { entry: unknown }>;
 
@@ -41,6 +38,8 @@ export interface CheckedFile extends RdbSummary {
   readonly slots: ReadonlySet<number>;
   /** Its keys that are not client data. They are never imported. */
   readonly internalKeys: readonly InternalKey[];
+  /** The data outside of keys that it has or implies, and that is not imported. */
+  readonly leftOut: readonly LeftOut[];
   /** Checks whether a key is imported, unless it has expired. */
   includes(key: RdbKey): boolean;
 }
@@ -53,9 +52,6 @@ interface CheckOptions {
   readonly clockOffsetMs: number;
 }
 
-/** `redis-cli --cluster backup` writes this list of nodes after the last RDB file. */
-const MANIFEST = 'nodes.json';
-const BACKUP_FILE = /^redis-node-.*\.rdb$/;
 const OTHER_WAY = 'If a Redis server can load the file, import from that server instead.';
 
 /**
@@ -69,7 +65,7 @@ export async function checkFiles(
   const files: CheckedFile[] = [];
   const libraries = new LibraryVersions();
   for (const given of paths) {
-    const found = await listFiles(given).catch((cause: unknown) => {
+    const found = await listRdbFiles(given).catch((cause: unknown) => {
       throw wrapError(`Cannot read ${given}`, cause);
     });
     for (const path of found) {
@@ -106,30 +102,9 @@ export function trustFile(path: string, summary: RdbSummary): CheckedFile {
     leftovers: [],
     slots: new Set(),
     internalKeys: [],
+    leftOut: [],
     includes: () => true,
   };
-}
-
-async function listFiles(path: string): Promise<readonly string[]> {
-  if (!(await stat(path)).isDirectory()) return [path];
-  const names = await readdir(path);
-  let files = names.filter((name) => name.endsWith('.rdb')).toSorted();
-  if (names.includes(MANIFEST)) files = parseManifest(readTextFile(join(path, MANIFEST)));
-  else if (files.some((name) => BACKUP_FILE.test(name)))
-    throw new Error(
-      `it has no ${MANIFEST}, so the backup may be incomplete. To import it anyway, pass its files`,
-    );
-  if (files.length === 0) throw new Error('it has no .rdb files');
-  return files.map((name) => join(path, name));
-}
-
-/** Returns the file name of each master. */
-function parseManifest(text: string): string[] {
-  const nodes: unknown = JSON.parse(text);
-  if (!Array.isArray(nodes)) throw new Error(`${MANIFEST} is not a list of nodes`);
-  return nodes.flatMap(({ host, port, name, replicate }: Record<string, string | null>) =>
-    replicate ? [] : [`redis-node-${host}-${port}-${name}.rdb`],
-  );
 }
 
 async function checkFile(
@@ -143,9 +118,11 @@ async function checkFile(
   const includes = ({ database, slot }: RdbKey): boolean =>
     isLeftover[slot] === 0 && (selected === undefined || database in selected);
   const internal: { slot: number; key: InternalKey }[] = [];
+  const incomplete = new Map<string, string>();
   let [valueBytes, journalBytes] = [0, 0];
   await visitItems(path, signal, (item) => {
     if (item.type === 'warning') onWarning?.(`${path}: ${item.message}`);
+    if (item.type === 'incomplete') incomplete.set(item.cause, `${path}: ${item.message}`);
     if (item.type === 'leftovers') leftovers.push(item.slots);
     if (item.type === 'function') libraries.addCode(path, item.library);
     if (item.type === 'internal' && !hasExpired(item, clockOffsetMs)) {
@@ -170,7 +147,15 @@ async function checkFile(
   });
   for (const slot of leftovers.flatMap(listSlots)) isLeftover[slot] = 1;
   const internalKeys = internal.filter(({ slot }) => isLeftover[slot] === 0).map(({ key }) => key);
-  const contents = { databases, leftovers, slots, internalKeys, valueBytes };
+  if (incomplete.has('aof-base') && (await isWholeAof(path).catch(() => false)))
+    incomplete.delete('aof-base');
+  const leftOut = Array.from(incomplete.values(), (message) => ({
+    database: null,
+    key: null,
+    command: null,
+    message,
+  }));
+  const contents = { databases, leftOut, leftovers, slots, internalKeys, valueBytes };
   return { ...contents, path, includes, isPortable: false, isTrusted: false };
 }
 

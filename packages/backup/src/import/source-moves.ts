@@ -12,6 +12,7 @@ import { hasSlot } from '@undermoon/slots';
 import { latin1KeySlot } from '@undermoon/slots/internal';
 
 import { ImportClient } from './import-client.ts';
+import { fetchTimeMs } from './key-digest.ts';
 import type { SourceServer } from './source-server.ts';
 
 /** An internal key that a running source had. Its origin is the server's address. */
@@ -71,7 +72,11 @@ export function toKeyBytes(key: string): Buffer {
 
 /** Returns `null` if the key does not exist. */
 export async function fetchValue(client: ImportClient, key: Buffer): Promise<DumpedValue | null> {
-  const [ttl, dump] = await Promise.all([client.callText('PTTL', key), client.call('DUMP', key)]);
+  const [now, ttl, dump] = await Promise.all([
+    fetchTimeMs(client),
+    client.callText('PTTL', key),
+    client.call('DUMP', key),
+  ]);
   if (dump.type !== 'bulk') return null;
-  return { payload: dump.value, expiresAt: Number(ttl) < 0 ? -1 : Date.now() + Number(ttl) };
+  return { payload: dump.value, expiresAt: Number(ttl) < 0 ? -1 : Math.floor(now) + Number(ttl) };
 }

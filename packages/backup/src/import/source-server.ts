@@ -3,9 +3,10 @@ import type { ConnectionOptions } from 'node:tls';
 
 import { AdminError, type Credentials } from '@undermoon/admin';
 import { NodeProbe } from '@undermoon/admin/internal';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import { describeError, TRANSIENT_ERROR } from '@undermoon/migration/internal';
 import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
+import { isLoopbackHost } from '@undermoon/runtime/node';
 import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { toServerDatabase } from '@undermoon/slots/internal';
 
@@ -22,6 +23,12 @@ export interface SourceServer {
   readonly isShard?: boolean;
   /** Identifies the server process. It is missing if the server reports none. */
   readonly runId?: string | undefined;
+  /** Its replication ID, and that of its former master if it was promoted. */
+  readonly replicationIds?: readonly string[];
+  /** The `name` of the source that it belongs to. */
+  readonly source?: string;
+  /** Its replicas, if a broker lists them. */
+  readonly replicas?: readonly NodeAddress[];
 }
 
 /** Any reply but an error. */
@@ -85,6 +92,33 @@ export async function retryWhileStalled<T>(operation: () => Promise<T>): Promise
   }
 }
 
+/** The source is a replica. */
+export class SourceIsReplicaError extends AdminError {
+  /** Its master, with the same login. */
+  readonly master: SourceServer | null;
+  readonly replicationId: string | undefined;
+
+  constructor(replica: SourceServer, info: ReadonlyMap<string, string>) {
+    super('IMPORT', `the source ${replica.address} is a replica. Import from its master instead`);
+    const address = resolvePeerAddress(replica, info.get('master_host'), info.get('master_port'));
+    this.replicationId = info.get('master_replid');
+    this.master = address === null ? null : { ...replica, address };
+  }
+}
+
+/** Returns the address of a server that another one names by its own view of the network. */
+export function resolvePeerAddress(
+  { address }: SourceServer,
+  host = '',
+  port = '',
+): NodeAddress | null {
+  const ownHost = address.replace(/:\d+$/, '');
+  const isOnOwnHost = isLoopbackHost(host) && !isLoopbackHost(ownHost.replaceAll(/^\[|\]$/g, ''));
+  return parseNodeAddress(
+    `${isOnOwnHost ? ownHost : host.includes(':') ? `[${host}]` : host}:${port}`,
+  );
+}
+
 /**
  * Checks that a server can be imported.
  * @returns The server with its run ID and the databases that have keys, which always include database 0.
@@ -104,13 +138,12 @@ export async function checkSourceServer(server: SourceServer): Promise<SourceSer
     const message = `the source ${address} is a Sentinel. Use redis+sentinel://${address}/master-name`;
     throw new AdminError('IMPORT', message);
   }
-  if (/^role:slave/m.test(info)) {
-    const message = `the source ${address} is a replica. Import from its master instead`;
-    throw new AdminError('IMPORT', message);
-  }
+  if (/^role:slave/m.test(info)) throw new SourceIsReplicaError(server, parseInfo(info));
   const others = info.matchAll(/^db([1-9]\d*):keys=[1-9]/gm);
   const databases = [0, ...Array.from(others, ([, database]) => Number(database))];
-  return { ...server, databases, runId: parseInfo(info).get('run_id') };
+  const ids = info.matchAll(/^master_replid2?:(?!0{40})(\w+)/gm);
+  const replicationIds = Array.from(ids, ([, id = '']) => id);
+  return { ...server, databases, replicationIds, runId: parseInfo(info).get('run_id') };
 }
 
 /** One of the `databases` of a source server. */

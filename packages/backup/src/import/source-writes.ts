@@ -7,18 +7,21 @@ import { querySource, createProbe, type SourceReply, type SourceServer } from '.
 
 /** Maximum time that client writes are paused while the last writes are transferred. */
 const PAUSE_MS = 10_000;
+/** Redis rejects writes if it has fewer replicas than this setting, unless `MAX_LAG` is 0. */
+const MIN_REPLICAS = 'min-replicas-to-write';
+const MAX_LAG = 'min-replicas-max-lag';
 /**
- * Redis rejects writes if it has fewer than `min-replicas-to-write` replicas. `min-replicas-max-lag 0` disables
- * that check.
+ * A cut-over adds this to `MIN_REPLICAS`, and twice this if it has to change `MAX_LAG` from 0. So the server itself
+ * remembers its original settings. 0.1 always set 1000, which reads as an original value of 0.
  */
-const REJECT_WRITES_SETTINGS: readonly {
-  name: string;
-  value: string;
-  isNeededAt: (now: string) => boolean;
-}[] = [
-  { name: 'min-replicas-to-write', value: '1000', isNeededAt: () => true },
-  { name: 'min-replicas-max-lag', value: '10', isNeededAt: (now) => now === '0' },
-];
+const FENCE = 1000;
+
+/** A source server that rejects writes since a cut-over. */
+export interface FencedServer {
+  readonly address: string;
+  /** The commands that make it accept writes again. */
+  readonly undoCommands: readonly string[];
+}
 
 /** Blocks client writes on one source server during a cut-over: first pauses them, then rejects them. */
 export class SourceWrites {
@@ -28,6 +31,8 @@ export class SourceWrites {
   readonly #originalValues = new Map<string, string>();
   /** The client ID of the connection on which a CONFIG SET got no reply. */
   #pendingClientId: string | null = null;
+  #fencedValue = 0;
+  #isPaused = false;
 
   constructor(server: SourceServer) {
     this.#name = server.address;
@@ -39,6 +44,7 @@ export class SourceWrites {
    * @throws AdminError See `reject`.
    */
   async pause(): Promise<void> {
+    this.#isPaused = true;
     try {
       await this.#query('CLIENT', 'PAUSE', `${PAUSE_MS}`, 'WRITE');
     } catch (error) {
@@ -52,25 +58,26 @@ export class SourceWrites {
    * @throws AdminError IMPORT if it denies the change, or SOURCE_SLOW if it does not reply
    */
   async reject(): Promise<void> {
-    for (const { name, value, isNeededAt } of REJECT_WRITES_SETTINGS) {
-      const reply = await this.#query('CONFIG', 'GET', name);
-      const setting = reply.type === 'array' ? reply.items[1] : undefined;
-      if (setting === undefined) {
-        throw new AdminError(
-          'IMPORT',
-          `the source ${this.#name} does not support ${name}, which a cut-over requires`,
-        );
-      }
-      const now = getReplyText(setting) ?? '';
-      if (!isNeededAt(now) || this.#originalValues.has(name)) continue;
-      this.#originalValues.set(name, now);
-      try {
-        await this.#set(name, value);
-      } catch (error) {
-        if (isRejection(error)) this.#originalValues.delete(name);
-        throw error;
-      }
-    }
+    const [count, lag] = [await this.#get(MIN_REPLICAS), await this.#get(MAX_LAG)];
+    const fenced = count >= FENCE ? count : count + FENCE * (lag === 0 ? 2 : 1);
+    if (fenced !== count) await this.#change(MIN_REPLICAS, count, fenced);
+    if (lag === 0) await this.#change(MAX_LAG, lag, 10);
+    this.#fencedValue = fenced;
+  }
+
+  /** Its state after `reject`. */
+  get fenced(): FencedServer {
+    return { address: this.#name, undoCommands: formatCommands(decodeFence(this.#fencedValue)) };
+  }
+
+  /**
+   * Makes `allow` undo an earlier cut-over.
+   * @returns `false` if none is in effect.
+   */
+  async adoptRejection(): Promise<boolean> {
+    const originals = decodeFence(await this.#get(MIN_REPLICAS));
+    for (const [name, value] of originals) this.#originalValues.set(name, value);
+    return originals.size > 0;
   }
 
   /**
@@ -86,16 +93,32 @@ export class SourceWrites {
       if (isRestored) this.#originalValues.delete(name);
     }
     if (this.#originalValues.size === 0) return null;
-    const commands = [...this.#originalValues].map(
-      ([name, value]) => `"CONFIG SET ${name} ${value}"`,
-    );
+    const commands = formatCommands(this.#originalValues).map((command) => `"${command}"`);
     return `the source ${this.#name} may reject all writes until you run ${commands.join(' and ')}`;
   }
 
   /** Unpauses clients, whose pending writes are then executed or rejected, and disconnects. */
   async close(): Promise<void> {
-    await this.#probe.queryText('CLIENT', 'UNPAUSE');
+    if (this.#isPaused) await this.#probe.queryText('CLIENT', 'UNPAUSE');
     this.#probe.close();
+  }
+
+  async #get(name: string): Promise<number> {
+    const reply = await this.#query('CONFIG', 'GET', name);
+    const setting = reply.type === 'array' ? reply.items[1] : undefined;
+    if (setting !== undefined) return Number(getReplyText(setting));
+    const message = `the source ${this.#name} does not support ${name}, which a cut-over requires`;
+    throw new AdminError('IMPORT', message);
+  }
+
+  async #change(name: string, from: number, to: number): Promise<void> {
+    this.#originalValues.set(name, `${from}`);
+    try {
+      await this.#set(name, `${to}`);
+    } catch (error) {
+      if (isRejection(error)) this.#originalValues.delete(name);
+      throw error;
+    }
   }
 
   async #set(name: string, value: string): Promise<void> {
@@ -110,6 +133,17 @@ export class SourceWrites {
   #query(...args: readonly string[]): Promise<SourceReply> {
     return querySource(this.#name, this.#probe, ...args);
   }
+}
+
+/** Returns the original settings that a value of `MIN_REPLICAS` stands for, or none if no cut-over has set it. */
+function decodeFence(value: number): Map<string, string> {
+  if (value < FENCE || value >= 3 * FENCE) return new Map();
+  const originals = new Map([[MIN_REPLICAS, `${value % FENCE}`]]);
+  return value < 2 * FENCE ? originals : originals.set(MAX_LAG, '0');
+}
+
+function formatCommands(settings: ReadonlyMap<string, string>): string[] {
+  return Array.from(settings, ([name, value]) => `CONFIG SET ${name} ${value}`);
 }
 
 /** Checks whether `querySource` failed with a permanent error reply, so that the command was not executed. */

@@ -25,6 +25,8 @@ export interface TargetServers {
   readonly access: NodeAccess;
   /** Its database for each selected one of the source. Default: all are imported, and keep their numbers. */
   readonly databases?: DatabaseMap | undefined;
+  /** The name of the connections, by which their lease is enforced. */
+  readonly clientName?: string;
 }
 
 /** Returns the database of the cluster that a database of the source is imported into. */
@@ -54,8 +56,9 @@ export class TargetClients {
 
   /** Returns a client for each master of `listOwners`. */
   list(database: number): readonly ImportClient[] {
+    const { access, clientName } = this.#target;
     return (this.#clients[database] ??= listOwners(this.#target, database).map(
-      ({ address }) => new ImportClient(address, this.#target.access, toServerDatabase(database)),
+      ({ address }) => new ImportClient(address, access, toServerDatabase(database), clientName),
     ));
   }
 

@@ -11,7 +11,7 @@ import {
 import { keySlot, type SlotRanges } from '@undermoon/slots';
 
 import { ImportClient } from './import-client.ts';
-import { resolveSource, resolveTarget, SOURCE_OPTIONS, type ImportOptions } from './import-data.ts';
+import { resolveSource, SOURCE_OPTIONS, type ImportOptions } from './import-data.ts';
 import { checkTargetOwners, type ImportTarget } from './import-session.ts';
 import { digestKey, fetchLibraries, scanPages, type DigestFeatures } from './key-digest.ts';
 import { fetchValue, resolveSourceMoves, toKeyBytes, type FoundKey } from './source-moves.ts';
@@ -24,11 +24,18 @@ import {
 } from './source-server.ts';
 import { formatKey, getTargetDatabase, TargetClients } from './target-clients.ts';
 import { checkDatabases } from './preflight.ts';
+import { resolveTarget } from './writable-target.ts';
 
 /** Options of `verifyImport`. */
 export type VerifyImportOptions = Omit<
   ImportOptions,
-  'cutOver' | 'bytesPerSecond' | 'forceSignal' | 'onProgress'
+  | 'cutOver'
+  | 'bytesPerSecond'
+  | 'forceSignal'
+  | 'onProgress'
+  | 'onExtra'
+  | 'allowClockSkew'
+  | 'allowWritableReplicas'
 >;
 
 /** A key that is not the same on both sides. */

@@ -1,7 +1,7 @@
 import { DEFAULT_CLUSTER_CONFIG } from '@undermoon/cluster-meta';
 import { expect, it } from 'vitest';
 
-import { KeyList } from '../import/planned-import.ts';
+import { KeyList } from '../import/key-list.ts';
 import { findSettingChanges, findUserChanges } from './archived-config.ts';
 import { findDifferences, type RestorePlan } from './plan.ts';
 

@@ -7,12 +7,12 @@ import { formatTime } from '@undermoon/runtime';
 
 import { openArchive } from '../archive/archive.ts';
 import { BackupError } from '../errors.ts';
-import { resolveWritableTarget } from '../import/import-data.ts';
 import { checkImportOptions, type ConflictPolicy } from '../import/import-options.ts';
 import { addOutcome } from '../import/outcome.ts';
 import { planLoad, type LoadPlan } from '../import/planned-import.ts';
 import { trustFile } from '../import/rdb-files.ts';
 import { fetchTargetClock } from '../import/target-clock.ts';
+import { resolveWritableTarget } from '../import/writable-target.ts';
 import {
   checkRoles,
   findSettingChanges,
@@ -87,7 +87,7 @@ export function planRestore(options: Omit<RestoreOptions, 'onPlan'>): Promise<Re
  * move between shards was unfinished. The result is exactly the selected data only if its `leftOut` and
  * `differences` are empty. After a later failure, repeat the call with the same `at` and with `onConflict`.
  * @throws BackupError as `exportBackup` does, and REFUSED if the plan has blockers; AdminError IMPORT if the cluster is
- * not empty, is migrating slots, lacks a database or rejects a write, and AdminError INTERRUPTED
+ * not empty, is migrating slots, has another import or restore, lacks a database or rejects a write, and AdminError INTERRUPTED
  */
 export function restoreBackup(options: RestoreOptions): Promise<RestoreReport> {
   return withPlan(options, ['onPlan'], async (plan, apply) => {
@@ -169,7 +169,7 @@ async function applyPlan(
   const settingDifferences = await restoreSettings(target, plan.settings);
   const point = plan.before === null ? `at ${formatTime(plan.time)}` : `before ${plan.before}`;
   const advice = `To restore the same data, pass options.${point}`;
-  const imported = await addOutcome(preview.apply(), advice);
+  const imported = await addOutcome(preview.apply('restore'), advice);
   const userNames = plan.users.map(({ name }) => name);
   const changed = users.filter(({ name }) => userNames.includes(name));
   const userDifferences = await restoreUsers(target, changed);

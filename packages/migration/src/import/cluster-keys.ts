@@ -5,6 +5,9 @@ import { RECORD_KEY, WITNESS_PREFIX } from '../protocol/migration-record.ts';
 /** A set of the running sources whose import into the cluster has started but not finished. */
 export const UNFINISHED_IMPORTS_KEY = 'undermoon:imports';
 
+/** A hash in the bookkeeping database, with the keys that imports have written. */
+export const IMPORT_RECORDS_KEY = 'undermoon:imported';
+
 /** A key as clients see it. */
 export interface ClientKey {
   readonly database: number;
@@ -21,7 +24,9 @@ export type InternalKeyKind = 'bookkeeping' | 'journal' | 'moving' | 'other';
 /** By the database of the server. */
 const BOOKKEEPING_KEYS: Readonly<Record<number, RegExp>> = {
   0: new RegExp(`^(?:${WITNESS_PREFIX}|undermoon:(?:reading|import):|${UNFINISHED_IMPORTS_KEY}$)`),
-  [BOOKKEEPING_DATABASE]: new RegExp(`^(?:undermoon:(?:commit|owner|reset)|${RECORD_KEY})$`),
+  [BOOKKEEPING_DATABASE]: new RegExp(
+    `^(?:undermoon:(?:commit|owner|reset)|${RECORD_KEY}|${IMPORT_RECORDS_KEY})$`,
+  ),
 };
 
 /** Checks whether a key has the prefix that proxies reserve for themselves. */

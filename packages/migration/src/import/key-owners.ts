@@ -1,5 +1,7 @@
+import type { Buffer } from 'node:buffer';
 import { classifyInternalKey, isInternalKey } from './cluster-keys.ts';
 import { quoteKey } from '../protocol/error-replies.ts';
+import { FingerprintWriter } from './fingerprints.ts';
 import { KeyTable } from './key-table.ts';
 import { INTERNAL_KEYS_MAX } from './move-resolver.ts';
 
@@ -51,12 +53,38 @@ export class KeyOwners {
   /** The owner of each claim. An owner gets a new claim at each restart. @internal */
   readonly claims: (KeyOwner | null)[] = Array.from({ length: CHANGING_OWNER + 1 }, () => null);
 
+  /** The claim of the keys that each heir inherits. @internal */
+  readonly inheritances: Map<string, number> = new Map();
+
   /** By destination database. */
   readonly #tables: KeyTable[] = [];
 
   /** Registers a key that the destination already has, and whether a source's value may replace it. Call it first. */
   addExisting(database: number, key: string, isReplaceable: boolean): void {
     this.getTable(database).update(key, () => (isReplaceable ? REPLACEABLE : KEPT));
+  }
+
+  /**
+   * Like `addExisting`, for a key that an earlier import wrote. The owner that calls `inherit(heir)` replaces it, or
+   * deletes it if its source does not have it.
+   */
+  addInherited(database: number, key: string, heir: string): void {
+    const claim = this.inheritances.get(heir) ?? this.claims.push(null) - 1;
+    this.inheritances.set(heir, claim);
+    this.getTable(database).update(key, () => claim);
+  }
+
+  /** Returns 8-byte fingerprints of the keys that were written or inherited, in parts, by the name of their owner. */
+  listWritten(): Map<string, Buffer[]> {
+    const writers = new Map<string, FingerprintWriter>();
+    for (const owner of this.claims) if (owner) writers.set(owner.name, new FingerprintWriter());
+    const byClaim = this.claims.map((owner) => owner && writers.get(owner.name));
+    for (const table of Object.values(this.#tables)) {
+      table.visit((value, high, low) => {
+        if (value > 0) byClaim[value & ~SHARED]?.add(high, low);
+      });
+    }
+    return new Map(Array.from(writers, ([name, { parts }]) => [name, parts]));
   }
 
   /** @internal */
@@ -77,6 +105,8 @@ export class KeyOwner {
   conflict: string | null = null;
   /** True if it has found a key that another source has too, and neither takes precedence. */
   hasDuplicate = false;
+  /** True if it has keys of an earlier import. @internal */
+  hasInherited = false;
   /** The source, for messages. */
   readonly name: string;
   /** Keys that its transfer must copy again, as when another owner has given them up. @internal */
@@ -132,6 +162,14 @@ export class KeyOwner {
       this.yielded.size > HANDOVERS_MAX ||
       this.#owners.claims.some((other) => (other?.requested.size ?? 0) > limit)
     );
+  }
+
+  /** Takes over the keys of `KeyOwners.addInherited`. Call it before the transfer starts. */
+  inherit(heir: string): void {
+    const claim = this.#owners.inheritances.get(heir);
+    if (claim === undefined) return;
+    this.#owners.claims[claim] = this;
+    this.hasInherited = true;
   }
 
   /** Decides about a write to a key of the source, and claims the key if the caller is to send it. */

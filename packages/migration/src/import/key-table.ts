@@ -46,6 +46,16 @@ export class KeyTable {
     if (stored === 0 && ++shard.usedCount > (0.75 * cells.length) / CELL_WORDS) rehash(shard);
     return previous;
   }
+
+  /** Visits each key, with the first two words of its fingerprint. See fingerprints.ts. */
+  visit(onKey: (value: number, high: number, low: number) => void): void {
+    for (const { cells } of Object.values(this.#shards)) {
+      for (let at = 0; at < cells.length; at += CELL_WORDS) {
+        const value = cells[at + VALUE] ?? 0;
+        if (value !== 0 && value !== REMOVED) onKey(value, cells[at] ?? 0, cells[at + 1] ?? 0);
+      }
+    }
+  }
 }
 
 /** Returns the index of the cell that has the fingerprint at `words[from]`, or of the unused cell where it belongs. */

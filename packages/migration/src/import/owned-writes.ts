@@ -12,14 +12,14 @@ const QUEUED_KEYS_MAX = 20_000;
 
 /** Limits the writes of one transfer attempt to the keys that its `KeyOwner` admits. */
 export class OwnedWrites {
-  /** True until the keys that only an earlier attempt has written are deleted. */
+  /** True until the keys that only an earlier attempt or import has written are deleted. */
   hasStaleKeys: boolean;
   readonly #owner: KeyOwner;
   #isSweeping = false;
 
   constructor(owner: KeyOwner, isRestart: boolean) {
     this.#owner = owner;
-    this.hasStaleKeys = isRestart;
+    this.hasStaleKeys = isRestart || owner.hasInherited;
     if (isRestart) owner.restart();
   }
 

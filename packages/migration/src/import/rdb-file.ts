@@ -30,6 +30,12 @@ export type RdbFileItem =
   /** Slots whose keys in this file are copies left by a slot migration. Another server owned them. Follows those keys. */
   | { readonly type: 'leftovers'; readonly slots: SlotRanges }
   | { readonly type: 'function'; readonly library: Buffer }
+  /** The file has module data outside of values, or is the base of an append-only file. */
+  | {
+      readonly type: 'incomplete';
+      readonly cause: 'module-data' | 'aof-base';
+      readonly message: string;
+    }
   | { readonly type: 'warning'; readonly message: string };
 
 /** The RDB version of Redis 7.0, and the lowest possible `proto-max-bulk-len`. */
@@ -37,13 +43,13 @@ const PORTABLE = { rdbVersion: 10, bytes: 1024 * 1024 };
 const CHUNK_BYTES = 256 * 1024;
 
 const MODULE_DATA =
-  'the file has data that modules keep outside of values, such as search index definitions, which is not imported';
+  'the file has data that modules keep outside of values, such as search index definitions, which is not imported. Create them in the cluster';
 const UNKNOWN_ORIGIN =
   'the file has databases above 15. If it is from a server of an undermoon cluster, clients know each of them by the next lower number; map them with --db';
 const SCRIPTS =
   'the file has cached Lua scripts, which are not imported. If clients call EVALSHA without handling NOSCRIPT, load their scripts with SCRIPT LOAD on a proxy';
 const AOF_BASE =
-  'the file is the base of an append-only file; later writes in its .incr.aof files are not imported';
+  'the file is the base of an append-only file; later writes in its .incr.aof files are not imported. To get them, start a server on the append-only file, and import from it';
 
 /**
  * Reads the contents of an RDB file in batches; finish each before you request the next. It leaves out the proxies'
@@ -65,9 +71,10 @@ interface FileState {
 function* translateItems(items: Iterable<RdbItem>, file: FileState): Generator<RdbFileItem> {
   for (const item of items) {
     if (item.type === 'function') yield item;
-    if (item.type === 'module-data') yield { type: 'warning', message: MODULE_DATA };
+    if (item.type === 'module-data')
+      yield { type: 'incomplete', cause: item.type, message: MODULE_DATA };
     if (item.type === 'field' && item.name === 'aof-base' && item.value === '1')
-      yield { type: 'warning', message: AOF_BASE };
+      yield { type: 'incomplete', cause: item.name, message: AOF_BASE };
     if (item.type === 'field' && item.name === 'lua' && !file.hasScripts) {
       file.hasScripts = true;
       yield { type: 'warning', message: SCRIPTS };

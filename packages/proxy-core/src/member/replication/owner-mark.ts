@@ -6,7 +6,7 @@ import {
   parseClusterName,
   type ReplicationHistory,
 } from '@undermoon/cluster-meta';
-import { RECORD_KEY } from '@undermoon/migration/internal';
+import { IMPORT_RECORDS_KEY, RECORD_KEY } from '@undermoon/migration/internal';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import { BOOKKEEPING_DATABASE, parseKeyCounts } from '@undermoon/slots/internal';
@@ -19,7 +19,7 @@ import { requestInternal } from './server-queries.ts';
 export const OWNER_KEY = 'undermoon:owner';
 /** Its value is the cluster that the server is joining. See server-reset.ts. */
 export const RESET_KEY = 'undermoon:reset';
-const OWN_KEYS = [OWNER_KEY, RESET_KEY, COMMIT_KEY, RECORD_KEY];
+const OWN_KEYS = [OWNER_KEY, RESET_KEY, COMMIT_KEY, RECORD_KEY, IMPORT_RECORDS_KEY];
 /** Kvrocks accepts any index in SELECT. */
 const DATABASES_MAX = 1024;
 /** Slot transfers and backups replicate too, but report no port. */

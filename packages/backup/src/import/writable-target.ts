@@ -1,0 +1,101 @@
+// What every import and restore checks about its cluster before it writes.
+import { AdminError } from '@undermoon/admin';
+import {
+  countKeys,
+  hasMigrations,
+  toClusterName,
+  unlessAborted,
+  type Context,
+} from '@undermoon/admin/internal';
+import type { ClusterName, NodeMeta } from '@undermoon/cluster-meta';
+
+import type { CommonImportOptions } from './import-options.ts';
+import type { ImportTarget } from './import-session.ts';
+import { INTERRUPTED_COPY } from './outcome.ts';
+import { checkTargets } from './preflight.ts';
+import { checkNoLease, TargetLease, type LeaseKind } from './target-lease.ts';
+import { checkMaySkip, listUnfinished, updateUnfinished } from './unfinished-imports.ts';
+
+/** A cluster that no other import or restore writes to. */
+export interface LeasedTarget extends ImportTarget {
+  readonly lease: TargetLease;
+}
+
+/** @throws AdminError IMPORT unless the cluster exists and has no migrations */
+export async function resolveTarget(context: Context, name: ClusterName): Promise<ImportTarget> {
+  const access = context.access.servers;
+  const masters = async (): Promise<readonly NodeMeta[]> => {
+    const cluster = await context.broker.cluster(name);
+    if (cluster === null) throw new AdminError('IMPORT', `cluster ${name} not found`);
+    return cluster.nodes.filter(({ role, slots }) => role === 'master' && slots.length > 0);
+  };
+  const nodes = await masters();
+  if (hasMigrations(nodes))
+    throw new AdminError('IMPORT', `cannot import into cluster ${name} during a slot migration`);
+  return { name, nodes, access, masters };
+}
+
+/**
+ * Makes the checks of `withLeasedTarget`, for a plan.
+ * @throws AdminError IMPORT
+ */
+export async function resolveWritableTarget(
+  context: Context,
+  options: CommonImportOptions,
+): Promise<ImportTarget> {
+  const target = await resolveCheckedTarget(context, options);
+  await checkNoLease(target);
+  await checkConflicts(target, options);
+  return target;
+}
+
+/**
+ * Runs `work` with the lease on a cluster whose servers allow an import. With `onConflict: 'fail'`, they must be empty.
+ * @throws AdminError IMPORT
+ */
+export async function withLeasedTarget<T>(
+  context: Context,
+  options: CommonImportOptions,
+  kind: LeaseKind,
+  work: (target: LeasedTarget) => Promise<T>,
+): Promise<T> {
+  const target = await resolveCheckedTarget(context, options);
+  // This comes first, so that nobody is advised to flush a cluster that is being written to.
+  const lease = await TargetLease.acquire(target, kind);
+  try {
+    await checkConflicts(target, options);
+    return await work({ ...target, lease, clientName: lease.clientName });
+  } finally {
+    lease.release();
+  }
+}
+
+async function resolveCheckedTarget(
+  context: Context,
+  { cluster, databases }: CommonImportOptions,
+): Promise<ImportTarget> {
+  const target = { ...(await resolveTarget(context, toClusterName(cluster))), databases };
+  await unlessAborted(context.signal, INTERRUPTED_COPY, () => checkTargets(target));
+  return target;
+}
+
+async function checkConflicts(
+  target: ImportTarget,
+  { onConflict = 'fail' }: CommonImportOptions,
+): Promise<void> {
+  if (onConflict === 'skip') await checkMaySkip(target);
+  if (onConflict !== 'fail') return;
+  const keys = await countKeys(target.nodes, target.access);
+  if (keys === 0) return;
+  const isUnfinished = keys !== null && (await listUnfinished(target)).length > 0;
+  // If that list is the only key, the earlier import left nothing behind.
+  if (keys === 1 && isUnfinished) return updateUnfinished(target, 'UNLINK');
+  const policies = isUnfinished
+    ? 'An earlier import did not finish. To repeat it and overwrite existing keys, pass --on-conflict replace'
+    : 'To add only the missing keys, pass --on-conflict skip; it never updates a key, even one from an earlier import. To also overwrite existing keys, pass --on-conflict replace';
+  const reason =
+    keys === null
+      ? 'cannot verify this because a Redis server is unreachable'
+      : `it has ${keys} ${keys === 1 ? 'key' : 'keys'}. ${policies}. If none of its data is needed, run FLUSHALL on each of its proxies`;
+  throw new AdminError('IMPORT', `cluster ${target.name} must be empty: ${reason}`);
+}
