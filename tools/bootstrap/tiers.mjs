@@ -190,7 +190,7 @@ const LONG_SUITES = {
   },
   'broker-faults': {
     title: 'broker faults',
-    args: ['run', 'e2e', 'faults', 'broker'],
+    args: ['run', 'e2e', 'faults', 'broker', '--etcd-logins', 'simple,jwt'],
     size: ['--kills', '20', '--mutations', '1000', '--rounds', '6'],
   },
   'proxy-faults': {

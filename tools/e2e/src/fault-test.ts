@@ -13,8 +13,10 @@ import {
 } from '@undermoon/testkit';
 
 const USAGE =
-  'usage: pnpm e2e faults broker [--seed N] [--kills N] [--mutations N] [--rounds N] [--json]\n' +
+  'usage: pnpm e2e faults broker [--seed N] [--kills N] [--mutations N] [--rounds N] [--etcd-logins none,simple,jwt] [--json]\n' +
   '       pnpm e2e faults proxy [--seed N] [--minutes N] [--json]';
+
+const ETCD_LOGINS = ['none', 'simple', 'jwt'] as const;
 
 /** Time that one variant runs before the next one starts. */
 const ROUND_SECONDS_MIN = 5;
@@ -29,6 +31,7 @@ const { values, positionals } = parseToolArguments(USAGE, (args) =>
       kills: { type: 'string', default: '200' },
       mutations: { type: 'string', default: '10000' },
       rounds: { type: 'string', default: '24' },
+      'etcd-logins': { type: 'string', default: ETCD_LOGINS.join() },
       minutes: { type: 'string', default: '10' },
       json: { type: 'boolean', default: false },
     },
@@ -42,6 +45,13 @@ const kills = parseInteger('kills', values.kills);
 const mutations = parseInteger('mutations', values.mutations);
 const rounds = parseInteger('rounds', values.rounds);
 const minutes = numberArgument(USAGE, 'minutes', values.minutes, { isInteger: false, min: 0 });
+const etcdLogins = values['etcd-logins']
+  .split(',')
+  .map(
+    (name) =>
+      ETCD_LOGINS.find((each) => each === name) ??
+      exitWithUsage(USAGE, `--etcd-logins: unknown value "${name}"`),
+  );
 const [part = ''] = positionals;
 if (!['broker', 'proxy'].includes(part) || positionals.length > 1) {
   exitWithUsage(USAGE, 'expected "broker" or "proxy"');
@@ -60,10 +70,14 @@ async function testBroker(): Promise<void> {
   const disk = canMount() ? await runDiskFaults(seed) : 'skipped: mounting a tmpfs requires root';
   const shared: Record<string, unknown> = {};
   for (const storage of SHARED_STORAGES) {
-    shared[storage] =
-      storage === 'etcd' && findEtcd() === null
-        ? 'skipped: etcd not found in PATH or UNDERMOON_ETCD'
-        : await runSharedFaults({ storage, seed, rounds, note });
+    for (const logins of storage === 'etcd' ? etcdLogins : (['none'] as const)) {
+      const name = logins === 'none' ? storage : `${storage} with ${logins} tokens`;
+      note(name);
+      shared[name] =
+        storage === 'etcd' && findEtcd() === null
+          ? 'skipped: etcd not found in PATH or UNDERMOON_ETCD'
+          : await runSharedFaults({ storage, etcdLogins: logins, seed, rounds, note });
+    }
   }
   console.info(JSON.stringify({ seed, file, disk, ...shared }, null, values.json ? 0 : 2));
 }

@@ -23,6 +23,8 @@ export interface IssuedCertificate {
 }
 
 interface IssueOptions {
+  /** Default: `/CN=` and the name. */
+  readonly subject?: string;
   /** Subject alternative names in OpenSSL syntax. Default: `IP:127.0.0.1,DNS:localhost`. */
   readonly altNames?: string;
   /** Extended key usages. Default: `serverAuth,clientAuth`. */
@@ -65,7 +67,14 @@ export async function createAuthority(): Promise<TestAuthority> {
       at(`${name}.ext`),
       `subjectAltName=${altNames}\nextendedKeyUsage=${options.usages ?? 'serverAuth,clientAuth'}\n`,
     );
-    const subject = ['-keyout', keyFile, '-out', request, '-subj', `/CN=${name}`];
+    const subject = [
+      '-keyout',
+      keyFile,
+      '-out',
+      request,
+      '-subj',
+      options.subject ?? `/CN=${name}`,
+    ];
     await run(openssl, ['req', '-new', ...newKey, ...subject]);
     const signer = ['-CA', at('ca.pem'), '-CAkey', at('ca.key'), '-CAcreateserial'];
     const signed = ['-in', request, '-out', certFile, '-extfile', at(`${name}.ext`)];

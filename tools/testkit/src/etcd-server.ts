@@ -39,7 +39,11 @@ export interface EtcdTlsFiles {
 }
 
 /** Starts `size` members and waits until they are healthy. Throws if etcd is not installed. */
-export async function startEtcd(size = 1, tls: EtcdTlsFiles | null = null): Promise<EtcdCluster> {
+export async function startEtcd(
+  size = 1,
+  tls: EtcdTlsFiles | null = null,
+  moreFlags: Readonly<Record<string, string>> = {},
+): Promise<EtcdCluster> {
   const program = findEtcd();
   if (program === null) throw new Error('etcd not found: set UNDERMOON_ETCD to its path');
   const ports = await freePorts(3 * size);
@@ -53,7 +57,17 @@ export async function startEtcd(size = 1, tls: EtcdTlsFiles | null = null): Prom
       const relay = await startFaultRelay({ target: { port } });
       const directory = await mkdtemp(path.join(tmpdir(), 'undermoon-etcd-'));
       return new EtcdMember(
-        { program, name, port, healthPort, peerUrl: peerUrl(index), cluster, directory, tls },
+        {
+          program,
+          name,
+          port,
+          healthPort,
+          peerUrl: peerUrl(index),
+          cluster,
+          directory,
+          tls,
+          moreFlags,
+        },
         relay,
       );
     }),
@@ -77,6 +91,7 @@ interface EtcdMemberOptions {
   readonly cluster: string;
   readonly directory: string;
   readonly tls: EtcdTlsFiles | null;
+  readonly moreFlags: Readonly<Record<string, string>>;
 }
 
 /** One member of an etcd cluster. */
@@ -124,6 +139,7 @@ export class EtcdMember {
       'initial-cluster-state': added ? 'existing' : 'new',
       'listen-metrics-urls': healthUrl,
       ...buildTlsFlags(tls),
+      ...this.#options.moreFlags,
       'log-level': 'error',
     };
     const argv = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);

@@ -13,6 +13,7 @@ import { Ledger, type LedgerCounts } from './ledger.ts';
 import { fetchDump, Load } from './load.ts';
 import {
   startSharedStore,
+  type EtcdLogins,
   type Heal,
   type SharedStorageType,
   type SharedStore,
@@ -20,6 +21,8 @@ import {
 
 export interface SharedFaultOptions {
   readonly storage: SharedStorageType;
+  /** Default: `none`. */
+  readonly etcdLogins?: EtcdLogins;
   readonly seed: number;
   readonly rounds: number;
   readonly note: (line: string) => void;
@@ -53,7 +56,7 @@ interface BrokerPart {
  * the store. Throws if a change is lost or applied twice, if a read is stale, or if the brokers disagree.
  */
 export async function runSharedFaults(options: SharedFaultOptions): Promise<SharedFaultCounts> {
-  const store = await startSharedStore(options.storage);
+  const store = await startSharedStore(options.storage, options.etcdLogins ?? 'none');
   const drill = new SharedDrill(store, options);
   try {
     return await drill.run();

@@ -2,7 +2,9 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import {
   ContractStore,
+  type EtcdTokenKind,
   startEtcd,
+  startEtcdWithLogins,
   startKubernetesStub,
   StubApiError,
   type SeededRandom,
@@ -12,6 +14,9 @@ import { programFile } from '../programs.ts';
 /** The values of `storage_type` that several brokers can share. */
 export const SHARED_STORAGES = ['etcd', 'http', 'kubernetes'] as const;
 export type SharedStorageType = (typeof SHARED_STORAGES)[number];
+
+/** `none` is an etcd without users. */
+export type EtcdLogins = EtcdTokenKind | 'none';
 
 /** Ends a fault. */
 export type Heal = () => Promise<void> | void;
@@ -32,9 +37,15 @@ const MEMBERS = 3;
 /** Shorter than the default, because each fault of the leader lasts until it has been replaced. */
 const FAILURE_TIMEOUT_MS = 1500;
 const OUTAGE_MS = 1000;
+/** It is read from etcd directly, because the brokers' own view is under test. */
+const LEADER_RANGE = { key: btoa('/undermoon/leader') };
 
-export function startSharedStore(type: SharedStorageType): Promise<SharedStore> {
-  return { etcd: startEtcdStore, http: startHttpStore, kubernetes: startConfigMapStore }[type]();
+export function startSharedStore(
+  type: SharedStorageType,
+  logins: EtcdLogins,
+): Promise<SharedStore> {
+  if (type === 'etcd') return startEtcdStore(logins);
+  return type === 'http' ? startHttpStore() : startConfigMapStore();
 }
 
 function getBrokerCommand(address: string, ...flags: string[]): [string, ...string[]] {
@@ -87,8 +98,12 @@ async function failBriefly(
   return () => undefined;
 }
 
-async function startEtcdStore(): Promise<SharedStore> {
-  const etcd = await startEtcd(MEMBERS);
+async function startEtcdStore(logins: EtcdLogins): Promise<SharedStore> {
+  const users = logins === 'none' ? null : await startEtcdWithLogins(MEMBERS, logins);
+  const etcd = users ?? (await startEtcd(MEMBERS));
+  const loginFlags = Object.entries(users?.credentials ?? {}).map(
+    ([name, value]) => `--etcd-${name}=${value}`,
+  );
   const { members } = etcd;
   return {
     ports: members.map(({ relay }) => relay.port),
@@ -98,9 +113,19 @@ async function startEtcdStore(): Promise<SharedStore> {
         '--storage-type=etcd',
         `--etcd-endpoints=${relays.join(',')}`,
         '--etcd-timeout-ms=500',
+        ...loginFlags,
       ),
-    findLeader: () => leaderUrl(etcd.endpoints),
+    findLeader: async () =>
+      parseLeaderUrl(
+        await (users?.administer('kv/range', LEADER_RANGE) ?? readLeader(etcd.endpoints)),
+      ),
     faults: {
+      ...(users && {
+        'users added': async () => {
+          for (let count = 0; count < 5; count++) await users.addUser();
+          return () => users.addUser();
+        },
+      }),
       'member killed': async (random) => {
         const member = random.pick(members);
         await member.kill();
@@ -125,23 +150,23 @@ async function startEtcdStore(): Promise<SharedStore> {
   };
 }
 
-// Read from etcd directly, because the brokers' own view is under test.
-async function leaderUrl(endpoints: readonly string[]): Promise<string | null> {
+async function readLeader(endpoints: readonly string[]): Promise<unknown> {
   for (const endpoint of endpoints) {
     try {
       const response = await fetch(`${endpoint}/v3/kv/range`, {
         method: 'POST',
         signal: AbortSignal.timeout(1000),
-        body: JSON.stringify({ key: Buffer.from('/undermoon/leader').toString('base64') }),
+        body: JSON.stringify(LEADER_RANGE),
       });
-      const { kvs = [] } = (await response.json()) as { kvs?: { value: string }[] };
-      const [entry] = kvs;
-      if (entry === undefined) return null;
-      const value = JSON.parse(Buffer.from(entry.value, 'base64').toString()) as { url: string };
-      return value.url;
+      return await response.json();
     } catch {
       // Try the next member.
     }
   }
-  return null;
+  return {};
+}
+
+function parseLeaderUrl(range: unknown): string | null {
+  const [entry] = (range as { kvs?: { value: string }[] }).kvs ?? [];
+  return entry === undefined ? null : (JSON.parse(atob(entry.value)) as { url: string }).url;
 }

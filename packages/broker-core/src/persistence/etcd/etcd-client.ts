@@ -1,10 +1,18 @@
 import { parsePayload } from '@undermoon/broker-api';
 import { createConnector } from '@undermoon/broker-api/internal/http';
-import { type Clock, getErrorCode, isInstance, sleep, type TlsOptions } from '@undermoon/runtime';
+import { type Clock, sleep, type TlsOptions } from '@undermoon/runtime';
 import { systemClock, TlsContext } from '@undermoon/runtime/node';
-import { Agent, request } from 'undici';
+import { Agent, request, type Dispatcher } from 'undici';
 import * as z from 'zod';
 import { BrokerError, checkOptionNames } from '../../errors.ts';
+import {
+  describeFailure,
+  isErrorMessage,
+  NoGatewayError,
+  toResponseError,
+  TransientError,
+} from './etcd-errors.ts';
+import { EtcdLogin } from './etcd-login.ts';
 import {
   base64,
   endOfPrefix,
@@ -59,9 +67,9 @@ export class EtcdClient {
   readonly #agent: Agent;
   /** Closes each connection after one request. */
   readonly #singleUseAgent: Agent;
+  readonly #login: EtcdLogin | null;
   #current = 0;
   #isClosed = false;
-  #token: string | null = null;
 
   /** Throws if an option is unknown or a TLS file is invalid. Connects on the first request. */
   constructor(options: EtcdClientOptions) {
@@ -86,6 +94,22 @@ export class EtcdClient {
     };
     this.#agent = new Agent(limits);
     this.#singleUseAgent = new Agent({ ...limits, pipelining: 0 });
+    const { credentials = null } = options;
+    this.#login =
+      credentials &&
+      new EtcdLogin((endpoint) => {
+        const text = JSON.stringify({ name: credentials.username, password: credentials.password });
+        return this.#send(
+          endpoint,
+          { path: '/v3/auth/authenticate', text, token: '' },
+          tokenSchema,
+        );
+      });
+  }
+
+  /** True if it has credentials, unless etcd has replied that it needs none. */
+  get isLoggedIn(): boolean {
+    return this.#login?.isDisabled === false;
   }
 
   /** The current endpoint, which is tried first. */
@@ -176,16 +200,16 @@ export class EtcdClient {
   }
 
   /**
-   * Reads a key at one URL, which needs a quorum but no administrator rights. It neither logs in nor retries.
+   * Reads a key at one URL, which needs a quorum but no administrator rights. It does not retry, and sends no password to `url`.
    * @param reconnects Opens a new connection, which a member without file descriptors cannot accept.
    * @returns The ID of the member that served the read, or `null` if it failed.
    */
   async probe(url: string, key: string, reconnects = false): Promise<string | null> {
     const text = JSON.stringify({ key: base64(key), count_only: true });
     const agent = reconnects ? this.#singleUseAgent : this.#agent;
-    const status = await this.#send(url, '/v3/kv/range', text, statusSchema, agent).catch(
-      () => null,
-    );
+    const status = await this.#withToken(this.endpoint, (token) =>
+      this.#send(url, { path: '/v3/kv/range', text, token }, statusSchema, agent),
+    ).catch(() => null);
     return status?.memberId ?? null;
   }
 
@@ -211,7 +235,7 @@ export class EtcdClient {
 
   /**
    * Calls `onChange` once the watch is established and whenever a key under `prefix` may have changed. Resolves
-   * when etcd ends the watch, and rejects if the connection breaks or `signal` aborts.
+   * when etcd ends the stream, and rejects if it cancels the watch, the connection breaks or `signal` aborts.
    */
   async watch(prefix: string, onChange: () => void, signal: AbortSignal): Promise<void> {
     const range = { key: base64(prefix), range_end: base64(endOfPrefix(prefix)) };
@@ -221,18 +245,24 @@ export class EtcdClient {
       headersTimeout: this.#timeoutMs,
       bodyTimeout: 0,
     });
+    const { endpoint } = this;
+    const text = JSON.stringify({ create_request: range });
     try {
-      const { statusCode, body } = await request(`${this.endpoint}/v3/watch`, {
-        method: 'POST',
-        dispatcher: agent,
-        signal,
-        headers: this.#headers(),
-        body: JSON.stringify({ create_request: range }),
+      await this.#withToken(endpoint, async (token) => {
+        const message = { path: '/v3/watch', text, token };
+        const { statusCode, body } = await post(endpoint, message, agent, signal);
+        let rest = '';
+        for await (const chunk of body) {
+          const lines = `${rest}${chunk}`.split('\n');
+          rest = lines.pop() ?? '';
+          // etcd keeps the stream of a cancelled watch open.
+          const failure = lines.find((line) => statusCode !== 200 || isErrorMessage(line));
+          if (failure !== undefined) throw toResponseError(endpoint, statusCode, failure);
+          if (lines.length > 0) onChange();
+        }
+        if (statusCode !== 200 || isErrorMessage(rest))
+          throw toResponseError(endpoint, statusCode, rest);
       });
-      if (statusCode !== 200) {
-        throw new BrokerError('EXTERNAL', `etcd rejected the watch with status ${statusCode}`);
-      }
-      for await (const _data of body) onChange();
     } finally {
       await agent.destroy();
     }
@@ -248,6 +278,7 @@ export class EtcdClient {
     const { endpoints, clock = systemClock } = this.#options;
     const text = JSON.stringify(body);
     let failure: unknown;
+    const withoutGateway = new Set<string>();
     for (let attempt = 0; attempt < ROUNDS_MAX * endpoints.length; attempt++) {
       if (this.#isClosed) break;
       // Every endpoint fails during an etcd leader election, so pause between rounds.
@@ -256,11 +287,16 @@ export class EtcdClient {
       }
       const endpoint = this.endpoint;
       try {
-        return await this.#sendAuthenticated(endpoint, path, text, schema);
+        return await this.#withToken(endpoint, (token) =>
+          this.#send(endpoint, { path, text, token }, schema),
+        );
       } catch (error) {
-        if (error instanceof BrokerError && error.code === 'EXTERNAL') throw error;
+        const mayUseOther =
+          error instanceof NoGatewayError && withoutGateway.add(endpoint).size < endpoints.length;
+        if (error instanceof BrokerError && error.code === 'EXTERNAL' && !mayUseOther) throw error;
         // etcd's own explanation says more than another endpoint's refused connection.
-        if (!(failure instanceof TransientError)) failure = error;
+        if (!(failure instanceof TransientError || failure instanceof NoGatewayError))
+          failure = error;
         if (this.endpoint === endpoint) this.#current = (this.#current + 1) % endpoints.length;
       }
     }
@@ -269,85 +305,43 @@ export class EtcdClient {
     throw new BrokerError('EXTERNAL_TIMEOUT', message, { cause: failure });
   }
 
-  // Tokens expire after a few minutes. If etcd rejects one, authenticate again and retry once.
-  async #sendAuthenticated<T>(
-    endpoint: string,
-    path: string,
-    text: string,
-    schema: z.ZodType<T>,
-  ): Promise<T> {
-    const { credentials = null } = this.#options;
-    if (credentials === null) return this.#send(endpoint, path, text, schema);
-    this.#token ??= await this.#authenticate(endpoint, credentials);
-    try {
-      return await this.#send(endpoint, path, text, schema);
-    } catch (error) {
-      if (!(error instanceof InvalidTokenError)) throw error;
-      this.#token = await this.#authenticate(endpoint, credentials);
-      return this.#send(endpoint, path, text, schema);
-    }
-  }
-
-  #authenticate(endpoint: string, { username, password }: EtcdCredentials): Promise<string> {
-    this.#token = null;
-    const text = JSON.stringify({ name: username, password });
-    return this.#send(endpoint, '/v3/auth/authenticate', text, tokenSchema);
-  }
-
-  #headers(): Record<string, string> {
-    const headers = { 'content-type': 'application/json' };
-    return this.#token === null ? headers : { ...headers, authorization: this.#token };
+  #withToken<T>(endpoint: string, send: (token: string) => Promise<T>): Promise<T> {
+    return this.#login === null ? send('') : this.#login.run(endpoint, send);
   }
 
   async #send<T>(
     endpoint: string,
-    path: string,
-    text: string,
+    message: Message,
     schema: z.ZodType<T>,
     dispatcher = this.#agent,
   ): Promise<T> {
-    const response = await request(`${endpoint}${path}`, {
-      method: 'POST',
-      dispatcher,
-      signal: AbortSignal.timeout(this.#timeoutMs),
-      headers: this.#headers(),
-      body: text,
-    });
-    const responseText = await response.body.text();
-    if (response.statusCode !== 200) throw toResponseError(response.statusCode, responseText);
+    const signal = AbortSignal.timeout(this.#timeoutMs);
+    const { statusCode, body } = await post(endpoint, message, dispatcher, signal);
+    const responseText = await body.text();
+    if (statusCode !== 200 || isErrorMessage(responseText))
+      throw toResponseError(endpoint, statusCode, responseText);
     const parsed = parsePayload(schema, JSON.parse(responseText));
     if (parsed.ok) return parsed.value;
     throw new BrokerError('EXTERNAL', `unexpected response from etcd: ${parsed.message}`);
   }
 }
 
-// Transient errors (no leader, overload, timeout) that another endpoint or a later attempt may not have.
-const RETRIED_STATUS: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
-const WRONG_MEMBER = /etcdserver: (?:not leader|rpc not supported for learner)/;
-
-function describeFailure(failure: unknown, endpoint: string): string {
-  if (!isInstance(failure, Error)) return 'the client is closed';
-  // With TLS 1.3, a server rejects a client certificate by closing the connection after the handshake.
-  const isTlsClosed = getErrorCode(failure) === 'UND_ERR_SOCKET' && endpoint.startsWith('https:');
-  const hint = ' (etcd may require a trusted client certificate)';
-  return `${failure.message}${isTlsClosed ? hint : ''}`;
+interface Message {
+  readonly path: string;
+  readonly text: string;
+  /** Empty for none. */
+  readonly token: string;
 }
 
-/** etcd has reached its quota. It may still have applied the write that exceeded it. */
-export class EtcdFullError extends BrokerError {}
-
-class TransientError extends Error {}
-
-class InvalidTokenError extends BrokerError {}
-
-function toResponseError(status: number, responseText: string): Error {
-  const message = `etcd responded with ${status}: ${responseText.slice(0, 300)}`;
-  if (responseText.includes('database space exceeded')) {
-    const text =
-      'etcd is full (NOSPACE): compact and defragment it, then run "etcdctl alarm disarm"';
-    return new EtcdFullError('EXTERNAL', text);
-  }
-  if (status === 401) return new InvalidTokenError('EXTERNAL', message);
-  const isTransient = RETRIED_STATUS.has(status) || WRONG_MEMBER.test(responseText);
-  return isTransient ? new TransientError(message) : new BrokerError('EXTERNAL', message);
+function post(
+  endpoint: string,
+  { path, text, token }: Message,
+  dispatcher: Agent,
+  signal: AbortSignal,
+): Promise<Dispatcher.ResponseData> {
+  const headers = {
+    'content-type': 'application/json',
+    ...(token !== '' && { authorization: token }),
+  };
+  return request(`${endpoint}${path}`, { method: 'POST', dispatcher, signal, headers, body: text });
 }

@@ -6,15 +6,17 @@ import type { EtcdClient } from './etcd-client.ts';
 /** Keeps the members under their own key. They are advisory, so writes are not fenced and a damaged list is replaced. */
 export function createMemberStore(
   client: EtcdClient,
-  options: { prefix: string; endpoints: readonly string[]; isAuthenticated: boolean },
+  options: { prefix: string; endpoints: readonly string[]; hasCertificate: boolean },
   listBrokers: () => Promise<readonly string[]>,
 ): MemberStore {
-  const { prefix, endpoints, isAuthenticated } = options;
+  const { prefix, endpoints, hasCertificate } = options;
   const key = `${prefix}members`;
   const hasTls = endpoints.every((url) => url.startsWith('https:'));
   let saved = '';
   return {
-    security: { hasTls, isAuthenticated },
+    get security() {
+      return { hasTls, isAuthenticated: hasCertificate || client.isLoggedIn };
+    },
     async survey({ reconnects = false } = {}) {
       const [brokers, members] = await Promise.all([listBrokers(), client.listMembers()]);
       const voters = members.filter(({ isLearner }) => !isLearner);

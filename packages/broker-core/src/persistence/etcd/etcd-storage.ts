@@ -16,7 +16,8 @@ import {
   splitState,
   type Bucket,
 } from './etcd-buckets.ts';
-import { EtcdClient, EtcdFullError, type EtcdCredentials } from './etcd-client.ts';
+import { EtcdClient, type EtcdCredentials } from './etcd-client.ts';
+import { EtcdFullError } from './etcd-errors.ts';
 import { EtcdLeadership } from './etcd-leadership.ts';
 import { createMemberStore } from './etcd-members.ts';
 import {
@@ -102,8 +103,8 @@ class EtcdStorage implements SharedStorage {
       logger: options.logger,
       refresh: () => this.refresh(0),
     });
-    const isAuthenticated = credentials !== null || tls?.hasCertificate === true;
-    this.members = createMemberStore(this.#client, { ...options, isAuthenticated }, async () => {
+    const hasCertificate = tls?.hasCertificate === true;
+    this.members = createMemberStore(this.#client, { ...options, hasCertificate }, async () => {
       // This fails if etcd has lost data, in which case nothing may be written to it.
       await this.refresh(0);
       return this.listBrokers();
