@@ -76,7 +76,7 @@ stop() {
   # Redis refuses to exit while it writes its first AOF. One that is exiting no longer replies.
   while is_running; do
     sleep 0.1
-    if [[ $(call PING) == PONG ]]; then sleep 0.5; shut_down; fi
+    if [[ $(call PING) =~ ^(PONG|MASTERDOWN) ]]; then sleep 0.5; shut_down; fi
   done
   wait "$pid" || exit
   if [[ $run_id ]] && sync appendonlydir/* appendonlydir; then

@@ -14,6 +14,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import type { Durability } from '@undermoon/cluster-meta';
 import {
+  findValkey,
   jumpingClock,
   RawClient,
   type RedisServer,
@@ -121,6 +122,26 @@ function promote({ master, replica, proxy, replicaProxy, ...rest }: ManagedPair)
   return { ...rest, master: replica, replica: master, proxy: replicaProxy, replicaProxy: proxy };
 }
 
+test.skipIf(findValkey() === null)(
+  'syncs over two channels, also as a user that an earlier release has created',
+  { timeout: 60_000 },
+  async () => {
+    const args = ['--dual-channel-replication-enabled', 'yes'];
+    const pair = await startPair({ engine: findValkey()!, args });
+    await write(pair);
+    await using master = await direct(pair.master);
+    const user = /undermoon-\w+-[\d.:]+/.exec(
+      JSON.stringify(await query(master, 'ACL USERS')),
+    )?.[0];
+    pair.proxy.destroy();
+    expect(await query(master, `ACL SETUSER ${user} -sync`)).toBe('OK');
+    await startProxy({ address: pair.proxy.address });
+    await pair.replica.restart();
+    await expect.poll(() => size(pair.replica), POLL).toBe(KEYS);
+    expect(await query(master, 'INFO commandstats')).toMatch(/^cmdstat_sync:.*rejected_calls=0/m);
+  },
+);
+
 test('keeps the keys of a replica that has none in database 0', async () => {
   const pair = await startPair();
   await using master = await direct(pair.master);
@@ -201,6 +222,39 @@ describe(
 );
 
 describe('a restarted master', () => {
+  test.each([
+    ['serves if its AOF is complete', 0],
+    ['gives way if its AOF is behind', 300],
+  ])('whose replica refuses stale reads %s', { timeout: 60_000 }, async (_, lostBytes) => {
+    const args = [
+      '--appendonly',
+      'yes',
+      '--appendfsync',
+      'always',
+      '--replica-serve-stale-data',
+      'no',
+    ];
+    const pair = await startPair({ args }, 'replicated');
+    await write(pair);
+    pair.replicaProxy.destroy();
+    await pair.shard.waitFor('out-of-sync');
+    await pair.master.kill();
+    const file = getAofPath(pair.master);
+    truncateSync(file, statSync(file).size - lostBytes);
+    await startProxy({ address: pair.replicaProxy.address });
+    await expect
+      .poll(() => pair.shard.fetchStatus(pair.shard.replica), POLL)
+      .toMatchObject({ keyCount: KEYS, marker: { master: pair.master.address } });
+    await using replica = await direct(pair.replica);
+    expect(await query(replica, 'GET key:0')).toMatch(/^MASTERDOWN/);
+
+    await pair.master.restart();
+    await pair.shard.waitFor('in-sync');
+    expect(await isLost(pair)).toBe(lostBytes > 0);
+    await using client = await connectClient((lostBytes > 0 ? promote(pair) : pair).proxy);
+    await expect.poll(() => query(client, `GET key:${KEYS - 1}`), POLL).toBe('0');
+  });
+
   test(
     'that was solo has its replica marked in sync if that has more',
     { timeout: 60_000 },

@@ -6,6 +6,7 @@ import { findProblems } from '../status/judge/problems.ts';
 import { isDevelopmentSetup } from '../status/judge/redundancy.ts';
 import type { Snapshot } from '../status/snapshot.ts';
 import { CHECKS, collectEvidence, listFollowedClusters } from './checks.ts';
+import { addDeniedSyncs } from './denied-syncs.ts';
 import { withMonitor } from '../monitor/cluster-monitor.ts';
 import { getInstructions } from '../status/describe/installation.ts';
 
@@ -37,7 +38,8 @@ export interface Diagnosis {
 export function diagnose(options: AdminOptions): Promise<Diagnosis> {
   return runAbortable(options, [], (context) =>
     withMonitor(context, async (monitor) => {
-      const { snapshot } = await monitor.inspect();
+      const inspected = await monitor.inspect();
+      const snapshot = await addDeniedSyncs(inspected.snapshot, context.access.servers);
       if (listFollowedClusters(snapshot).length === 0) return runChecks(snapshot);
       await sleep(WRITE_SAMPLE_MS, context.signal);
       return runChecks(snapshot, (await monitor.next({ skipProbes: true })).snapshot);

@@ -65,6 +65,8 @@ export interface NodeStatus {
   readonly isIncoming?: true;
   /** Present for a replica that is in a full sync, or queued for one. */
   readonly fullSync?: FullSync;
+  /** Only in `diagnose`, for a replica whose master has just denied a command of replication. */
+  readonly deniedSync?: { readonly user: string; readonly command: string };
   /** Present for a lagging replica: the seconds of acknowledged writes that its promotion could lose. */
   readonly lagging?: { readonly maxLossSeconds: number };
   /** It is a master that is not served, because it has restarted and may have less data than its replica. */

@@ -67,7 +67,11 @@ export interface FixDetails {
   REPLICA_LAGGING: { master: string | null };
   REPLICA_OUT_OF_SYNC: { master: string | null; isMasterDown: boolean };
   /** `masterRelease` is present if the replica runs another one. */
-  FULL_SYNC_FAILING: { isDiskFull?: boolean; masterRelease?: string };
+  FULL_SYNC_FAILING: {
+    isDiskFull?: boolean;
+    masterRelease?: string;
+    denied?: { master: string; user: string };
+  };
   MEMORY_FULL: { shardCount: number };
   MEMORY_HIGH: { shardCount: number };
   DISK_WRITE_ERROR: { proxy: string; canSwitch: boolean };

@@ -188,7 +188,9 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     isMasterDown
       ? 'Do not restart the replica: it may have the only copy of the data'
       : `If this lasts, check its log${log('redis', subject)}, and that it can connect and log in to ${master}`,
-  FULL_SYNC_FAILING: ({ isDiskFull, masterRelease }) => {
+  FULL_SYNC_FAILING: ({ isDiskFull, masterRelease, denied }) => {
+    if (denied)
+      return `Run "ACL SETUSER ${denied.user} +psync +sync +replconf +ping" on ${denied.master}`;
     if (isDiskFull) return 'Free up disk space';
     if (masterRelease === undefined) return `Read ${SYNC_LOGS}`;
     return `Restart the replica with ${masterRelease}. If that does not help, read ${SYNC_LOGS}`;

@@ -1,14 +1,14 @@
 import { formatRelease, type ServerState } from '@undermoon/cluster-meta';
 
 import { createFinding, type Finding } from '../problem.ts';
-import type { ProxyStatus } from '../snapshot.ts';
+import type { NodeStatus, ProxyStatus } from '../snapshot.ts';
 import type { DetailsOf } from '../describe/fix-details.ts';
 
 /** Lists the replicas whose full syncs keep failing, each with the likely cause. */
 export function findSyncFailures(proxies: readonly ProxyStatus[]): Finding[] {
   const servers = proxies.flatMap(({ report }) => report?.servers ?? []);
   const nodes = proxies.flatMap((proxy) => proxy.nodes);
-  return servers.flatMap((master) => {
+  const failures = servers.flatMap((master) => {
     const { address, failedSyncCount } = master;
     if (failedSyncCount === undefined) return [];
     // The master's count covers all of its replicas that are out of sync.
@@ -27,6 +27,17 @@ export function findSyncFailures(proxies: readonly ProxyStatus[]): Finding[] {
       });
     });
   });
+  return [...nodes.flatMap(findDeniedSync), ...failures];
+}
+
+function findDeniedSync({ address, peers: [master], deniedSync }: NodeStatus): Finding[] {
+  if (deniedSync === undefined || master === undefined) return [];
+  const { user, command } = deniedSync;
+  const use = command === 'sync' ? ', which dual-channel replication needs,' : '';
+  const message = `Redis replica ${address} cannot sync: ${master} denies the command ${command.toUpperCase()}${use} to the user ${user}`;
+  return [
+    createFinding('FULL_SYNC_FAILING', 'warning', address, { message, denied: { master, user } }),
+  ];
 }
 
 // Redis states the cause only in its log, so it is inferred from what the servers report.

@@ -7,6 +7,7 @@ import { isRejected } from '../../sockets/is-rejected.ts';
 import { parseHistory, type ServerContents } from './history.ts';
 import type { NodeAssignment } from './replication.ts';
 import { countInternalKeys, requestInternal } from './server-queries.ts';
+import { requestEvenIfStale } from './stale-reads.ts';
 
 /** Not a transaction, since a server that is above `maxmemory` queues no commands. */
 const MARKER_COMMANDS = [['SELECT', `${BOOKKEEPING_DATABASE}`], READ_MARKER, ['SELECT', '0']];
@@ -61,9 +62,9 @@ export class ContentsReader {
   /** Reads the contents in one round trip. `keyCount` is `null` if any part that matters could not be read. */
   async #sample({ durability }: Assignment, withMarker: boolean): Promise<Sample> {
     const client = this.#client;
-    const [[selected, entries, back], size, infoReply] = await Promise.all([
-      withMarker ? Promise.all(MARKER_COMMANDS.map((command) => client.request(command))) : [],
-      client.request(['DBSIZE']),
+    const [[selected, entries, back], [size], infoReply] = await Promise.all([
+      withMarker ? requestEvenIfStale(client, MARKER_COMMANDS) : [],
+      requestEvenIfStale(client, [['DBSIZE']]),
       // The command statistics reveal writes to the vector sets of Redis 8. Older servers may accept only one section.
       client.request(this.#isRedis8 ? ['INFO', 'default', 'commandstats'] : ['INFO']),
     ]);

@@ -15,6 +15,7 @@ import { isRejected } from '../../sockets/is-rejected.ts';
 import { parseHistory } from './history.ts';
 import { findOtherClaim, type Registration } from './server-claim.ts';
 import { requestInternal } from './server-queries.ts';
+import { requestEvenIfStale } from './stale-reads.ts';
 
 export const OWNER_KEY = 'undermoon:owner';
 /** Its value is the cluster that the server is joining. See server-reset.ts. */
@@ -69,7 +70,7 @@ export async function readInventory(
   let mark: OwnerMark | null = null;
   if (runId === null) {
     // A server without a run ID is taken for Kvrocks, whose counts are only as recent as its last DBSIZE SCAN.
-    const page = await client.request(['SCAN', '0', 'COUNT', '1000']);
+    const [page] = await requestEvenIfStale(client, [['SCAN', '0', 'COUNT', '1000']]);
     if (!page.ok) return 'unknown';
     keyCount = getReplyItems(getReplyItems(page.value)[1]).length;
   } else if (info.has(`db${BOOKKEEPING_DATABASE}`)) {
@@ -101,15 +102,15 @@ export async function readInventory(
 async function countWithoutInfo(client: RedisControlClient): ReturnType<typeof readInventory> {
   let keyCount = 0;
   for (let database = 0; database < DATABASES_MAX; database++) {
-    const [selected, size] = await Promise.all([
-      client.request(['SELECT', `${database}`]),
-      client.request(['DBSIZE']),
-      client.request(['SELECT', '0']),
+    const [selected, size] = await requestEvenIfStale(client, [
+      ['SELECT', `${database}`],
+      ['DBSIZE'],
+      ['SELECT', '0'],
     ]);
     if (!size.ok) return size.message.startsWith('LOADING') ? 'loading' : 'unknown';
     if (!selected.ok) {
       if (!selected.message.startsWith('ERR DB index')) break;
-      const libraries = await client.request(['FUNCTION', 'LIST']);
+      const [libraries] = await requestEvenIfStale(client, [['FUNCTION', 'LIST']]);
       if (!isConclusive(libraries)) break;
       const libraryCount = libraries.ok ? getReplyItems(libraries.value).length : 0;
       return { runId: null, history: null, counts: [keyCount, libraryCount, 0], mark: null };

@@ -5,8 +5,8 @@ import type { RedisControlClient } from '@undermoon/resp/node';
 import { isRejected } from '../../sockets/is-rejected.ts';
 import type { ReplicationUser } from './partner-link.ts';
 
-/** The commands that a replica sends to its master. */
-const REPLICA_PERMISSIONS = ['+psync', '+replconf', '+ping'] as const;
+/** The commands that a replica sends to its master. Valkey's dual-channel replication gets the snapshot with SYNC. */
+const REPLICA_PERMISSIONS = ['+psync', '+sync', '+replconf', '+ping'] as const;
 
 /** A replica in the master's metadata. */
 export interface ReplicaAccess {

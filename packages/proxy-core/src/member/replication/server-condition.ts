@@ -1,6 +1,7 @@
 import type { ServerCondition } from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock } from '@undermoon/runtime';
+import { requestEvenIfStale } from './stale-reads.ts';
 
 /** Redis rejects PING with these errors exactly when it rejects the commands of clients with them. */
 const CONDITIONS = new Map<string, ServerCondition>([
@@ -39,7 +40,8 @@ export class ConditionWatch {
 
   /** Updates `condition` from the reply to a PING. Never rejects. */
   async refresh(): Promise<void> {
-    const reply = await this.#client.request(['PING']);
+    // MASTERDOWN would hide that a replica is loading or busy.
+    const [reply] = await requestEvenIfStale(this.#client, [['PING']]);
     const error = !reply.ok && reply.code === 'ERROR_REPLY' ? reply.message : '';
     const condition = CONDITIONS.get(error.split(' ', 1)[0] ?? '');
     if (condition !== this.#condition) this.#since = this.#clock.monotonicMs();

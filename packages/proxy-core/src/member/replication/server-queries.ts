@@ -7,6 +7,7 @@ import { buildMarkerCommand } from '../../protocol/commit-marker.ts';
 import { findInfoField } from '../../protocol/info-field.ts';
 import type { NodeAssignment } from './replication.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
+import { requestEvenIfStale } from './stale-reads.ts';
 
 export const TOO_FEW_DATABASES =
   'Redis server has fewer than 16 databases, so it cannot migrate slots, be backed up or store a commit marker; set "databases 17"';
@@ -52,10 +53,10 @@ export function requestInternal(
   client: RedisControlClient,
   command: readonly string[],
 ): Promise<[ControlResult, ControlResult, ControlResult]> {
-  return Promise.all([
-    client.request(['SELECT', `${BOOKKEEPING_DATABASE}`]),
-    client.request(command),
-    client.request(['SELECT', '0']),
+  return requestEvenIfStale(client, [
+    ['SELECT', `${BOOKKEEPING_DATABASE}`],
+    command,
+    ['SELECT', '0'],
   ]);
 }
 

@@ -42,17 +42,22 @@ export function parseSyncSample(info: string): SyncSample {
   };
 }
 
-/** Lists all replication clients of a master. Slot transfers and archivers have port 0. */
+/**
+ * Lists all replication clients of a master. Slot transfers and archivers have port 0. Valkey lists the two connections
+ * of a dual-channel sync separately, and the one for the snapshot stands for the replica only until the other exists.
+ */
 export function parseReplicas(info: string): ListedReplica[] {
-  return Array.from(
-    info.matchAll(/^slave\d+:ip=(.*?),port=(\d+)(?:,state=(\w+))?/gm),
-    ([, host = '', port, state = 'online']) => ({
+  const lines = [...info.matchAll(/^slave\d+:ip=(.*?),port=(\d+)(?:,state=(\w+))?.*/gm)];
+  // The connection for the snapshot may lack the announced host.
+  const mainPorts = lines.filter(([line]) => line.includes('type=main-channel')).map((m) => m[2]);
+  return lines
+    .filter(([line, , port]) => !line.includes('type=rdb-channel') || !mainPorts.includes(port))
+    .map(([, host = '', port, state = 'online']) => ({
       host,
       port: Number(port),
       offset: 0,
       isOnline: state === 'online',
-    }),
-  );
+    }));
 }
 
 function parseIncoming(read: (name: string) => number): FullSync {
