@@ -1,6 +1,6 @@
 import path from 'node:path';
 
-import { quoteForShell } from '@undermoon/runtime';
+import { parseQuantity, quoteForShell } from '@undermoon/runtime';
 import {
   COMMON_FLAGS,
   formatUsage,
@@ -214,11 +214,13 @@ export function readInteger(
 ): number {
   const text = invocation.text(flag);
   if (text === null) return bounds.otherwise;
-  const value = /^\d{1,9}$/.test(text) ? Number(text) : Number.NaN;
-  if (value >= bounds.min && value <= bounds.max) return value;
+  // With `seconds`, a duration such as `1m30s` is accepted too.
+  const unit = invocation.command.flags.find(({ name }) => name === flag)?.value ?? '';
+  const value = /^\d{1,9}$/.test(text) ? Number(text) : parseQuantity(text, unit);
+  if (value !== null && value >= bounds.min && value <= bounds.max) return value;
   const also = bounds.also === undefined ? '' : `, ${bounds.also}`;
   throw usage(
-    `--${flag}: expected an integer from ${bounds.min} to ${bounds.max}${also}, got ${JSON.stringify(text)}`,
+    `--${flag}: expected ${unit === 'seconds' ? 'whole seconds' : 'an integer'} from ${bounds.min} to ${bounds.max}${also}, got ${JSON.stringify(text)}`,
   );
 }
 

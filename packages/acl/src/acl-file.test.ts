@@ -6,7 +6,7 @@ test('reads what newer servers save, without granting more', () => {
     [
       '# A comment',
       'user a on nopass ~* &* alldbs +@all -cluster|migration (alldbs ~b +get +unknown)\r',
-      '',
+      '\uFEFF# Another file, appended',
       'user undermoon-mirror:0 on nopass +@all',
     ].join('\n'),
   );
@@ -24,6 +24,7 @@ test.each([
   'user b -object|unknown',
   'user a',
   'requirepass secret',
+  'user b on >secret\u00A0 +@all',
 ])('rejects "%s"', (line) => {
   const parsed = parseAclFile(`user a\n${line}`);
   expect(parsed.ok || parsed.message).toMatch(/^line 2: (?!.*secret)/);

@@ -16,12 +16,15 @@ export function parseAclFile(text: string): Outcome<AclFile, 'ERR'> {
   const users = new Map<string, string>();
   const warnings: string[] = [];
   for (const [index, line] of text.split('\n').entries()) {
-    const [keyword = '#', name, ...rules] = line.match(/[^\t\r ]+/g) ?? [];
+    const [keyword = '#', name, ...rules] = line.trimStart().match(/[^\t\r ]+/g) ?? [];
     if (keyword.startsWith('#')) continue;
     const where = `line ${index + 1}`;
     if (keyword !== 'user' || name === undefined)
       return err('ERR', `${where}: expected "user", a name and its rules`);
     if (users.has(name)) return err('ERR', `${where}: duplicate user '${name}'`);
+    // Redis would make it a part of the password, which then fails without a hint.
+    if (rules.some((rule) => /^>.*[\s\p{Cf}]/u.test(rule)))
+      return err('ERR', `${where}: a password contains an invisible character; type it again`);
     // A server also saves the users that a proxy has created on it.
     const nameError = validateUserName(name);
     if (nameError !== null) {

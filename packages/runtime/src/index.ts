@@ -38,7 +38,7 @@ export { requireDefined } from './require-defined.ts';
 export { nameSome } from './name-some.ts';
 export { redactUrl } from './redact-url.ts';
 export { isInstance, isPlainObject } from './realms.ts';
-export { parseDuration, parseSize, parseTime } from './parse-units.ts';
+export { parseDuration, parseQuantity, parseSize, parseTime } from './parse-units.ts';
 export type { TimeContext } from './parse-units.ts';
 export { parseRedisUrl } from './redis-url.ts';
 export type { RedisUrl } from './redis-url.ts';

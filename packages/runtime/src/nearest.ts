@@ -1,10 +1,15 @@
 import { distance } from 'fastest-levenshtein';
 
 /** Returns the candidate with the smallest edit distance to `word`, or `null` if none is close. */
-export function findNearest(word: string, candidates: Iterable<string>): string | null {
+export function findNearest(
+  word: string,
+  candidates: Iterable<string>,
+  stepsMax: number = Math.max(2, Math.floor(word.length / 3)),
+): string | null {
   let best: string | null = null;
-  let bestDistance = Math.max(2, Math.floor(word.length / 3)) + 1;
+  let bestDistance = stepsMax + 1;
   for (const candidate of candidates) {
+    if (Math.abs(word.length - candidate.length) >= bestDistance) continue;
     const steps = distance(word.toLowerCase(), candidate.toLowerCase());
     if (steps < bestDistance) {
       best = candidate;

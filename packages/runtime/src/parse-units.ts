@@ -42,6 +42,18 @@ export function parseDuration(text: string): number | null {
   return length > 0 && length === trimmed.length ? Number(totalMs.toFixed(3)) : null;
 }
 
+/**
+ * Parses a size or a duration into a whole number of `unit`, which is `bytes` or a unit of time such as `seconds`.
+ * Returns `null` if the text is neither, if it would have to be rounded, and for any other unit.
+ */
+export function parseQuantity(text: string, unit: string): number | null {
+  if (unit === 'bytes') return parseSize(text);
+  const [durationMs, unitMs] = [parseDuration(text), parseDuration(`1 ${unit}`)];
+  if (durationMs === null || unitMs === null) return null;
+  const count = Math.round(durationMs * 1000) / Math.round(unitMs * 1000);
+  return Number.isSafeInteger(count) ? count : null;
+}
+
 const TIME =
   /^(\d{4}-\d\d-\d\d)(?:(?:T|\s+)(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?)?\s*(\S.*)?$/i;
 const ZONE = /^(?:Z|UTC|GMT|(?:UTC|GMT)?([+-])(\d\d?)(?::?(\d\d))?(?: UTC)?)$/i;

@@ -1,4 +1,4 @@
-import { unreachable } from '@undermoon/runtime';
+import { parseQuantity, unreachable } from '@undermoon/runtime';
 
 import type {
   AddressSetting,
@@ -108,20 +108,20 @@ function coerceString(definition: StringSetting, raw: unknown): string | undefin
   return text === '' && definition.isEmptyAllowed === false ? undefined : text;
 }
 
-function coerceInt({ min, max }: IntSetting, raw: unknown): number | undefined {
-  const value = parseInteger(raw);
+function coerceInt({ min, max, unit = '' }: IntSetting, raw: unknown): number | undefined {
+  const value = parseInteger(raw, unit);
   if (value === undefined || !Number.isSafeInteger(value)) return undefined;
   if (min !== undefined && value < min) return undefined;
   return max !== undefined && value > max ? undefined : value;
 }
 
-function parseInteger(raw: unknown): number | undefined {
+function parseInteger(raw: unknown, unit: string): number | undefined {
   if (typeof raw === 'number') return Math.round(raw);
   if (typeof raw === 'boolean') return raw ? 1 : 0;
   if (typeof raw !== 'string') return undefined;
   if (/^\s*[+-]?\d{1,16}\s*$/.test(raw)) return Number(raw);
   const word = parseBoolean(raw);
-  return word === undefined ? undefined : Number(word);
+  return word === undefined ? (parseQuantity(raw, unit) ?? undefined) : Number(word);
 }
 
 function coerceBool(raw: unknown): boolean | undefined {

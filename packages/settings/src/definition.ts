@@ -28,6 +28,7 @@ export interface IntSetting extends SettingCommon {
   readonly default: number | null;
   readonly min?: number;
   readonly max?: number;
+  /** With `bytes` or a unit of time such as `seconds`, values such as `64 MiB` or `1h30m` are accepted too. */
   readonly unit?: string;
 }
 

@@ -125,7 +125,7 @@ describe('invalid values', () => {
   ])('rejects %s', (toml, expected) => {
     const error = refusal({ argv: ['a.toml'], files: { 'a.toml': toml } });
     const key = toml.slice(0, toml.indexOf(' '));
-    expect(error.message).toBe(`invalid field ${key} (a.toml): expected ${expected}`);
+    expect(error.message).toBe(`invalid field ${key} (a.toml, line 1): expected ${expected}`);
     expect(error.code).toBe('INVALID_VALUE');
   });
 
@@ -136,7 +136,7 @@ describe('invalid values', () => {
       files: { 'a.toml': 'address = 1' },
     });
     expect(error.problems.map(({ text }) => text.slice(0, text.indexOf(':')))).toEqual([
-      'invalid field address (a.toml)',
+      'invalid field address (a.toml, line 1)',
       'invalid field slow_log_len (--slow-log-len)',
       'invalid field redirect (undermoon_redirect)',
     ]);
@@ -146,6 +146,53 @@ describe('invalid values', () => {
     const error = refusal({ argv: [`--address=${'x'.repeat(1000)}`] });
     expect(error.message.length).toBeLessThan(150);
   });
+});
+
+describe('text that is not quoted', () => {
+  it.each(['3.10', '1_000', '0x1f', '+12', '1e3', '12#34', '1.0', 'inf'])('rejects %s', (text) => {
+    const error = refusal({ argv: ['a.toml'], files: { 'a.toml': `\n password = ${text}\n` } });
+    expect(error.message).toBe(
+      'invalid field password (a.toml, line 2): expected a string, but TOML reads it as a number; put it in quotes',
+    );
+  });
+
+  it.each(['password = hunter2', 'password = 007', 'password = “hunter2”', 'password hunter2'])(
+    'says how to write %s',
+    (toml) => {
+      const { message } = refusal({ argv: ['a.toml'], files: { 'a.toml': toml } });
+      expect(message).toMatch(/^a.toml, line 1, .*(straight "quotes"|key = "value")$/);
+      expect(message).not.toContain('hunter2');
+    },
+  );
+});
+
+describe('a password that would be ignored', () => {
+  it.each([
+    ['requirepass = "x"', 'line 1: "requirepass"'],
+    ['\nPassword = "x"', 'line 2: "Password"'],
+    ['pasword = "x"', 'line 1: "pasword"'],
+    ['[proxy]\nredirect = true\npassword = "x"', 'line 3: "proxy.password"'],
+    ['[[users]]\npassword = "x"', 'line 2: "users.password"'],
+    ['auth = { pass = "x" }', 'line 1: "auth.pass"'],
+  ])('is an error in %j', (toml, where) => {
+    const given = { argv: ['a.toml'], files: { 'a.toml': toml } };
+    expect(refusal(given).message).toContain(
+      `a.toml, ${where} is not a setting, so password would not be set`,
+    );
+    expect(read({ ...given, env: { UNDERMOON_PASSWORD: 'y' } }).warnings).toHaveLength(1);
+  });
+
+  it('is an error in a variable, unless that belongs to another program', () => {
+    expect(refusal({ env: { UNDERMOON_REQUIREPASS: 'x' } }).message).toContain(
+      'Write it as UNDERMOON_PASSWORD',
+    );
+    expect(read({ env: { UNDERMOON_ETCD_PASSWORD: 'x' } }).warnings).toHaveLength(1);
+  });
+});
+
+it('reads a duration in the unit of its setting', () => {
+  expect(read({ argv: ['--shutdown-timeout-ms=1m 1.5s'] }).values.shutdown_timeout_ms).toBe(61_500);
+  expect(refusal({ argv: ['--slow-log-len=1s'] }).code).toBe('INVALID_VALUE');
 });
 
 describe('the file', () => {

@@ -13,6 +13,7 @@ import { type Environment, readEnvironment, toVariableName } from './environment
 import { SettingsError, type SettingsProblem } from './errors.ts';
 import { toFlagName, parseCommandLine, type ProgramAction, type RunSwitches } from './flags.ts';
 import { suggestion } from '@undermoon/runtime';
+import { findMisplacedKeys } from './misplaced-keys.ts';
 import type { SettingValues } from './setting-values.ts';
 import { formatRawValue } from './show-value.ts';
 import { type ReadFile, readTomlFile, type TomlFile } from './toml-file.ts';
@@ -44,6 +45,8 @@ export interface Settings<D extends SettingDefinitions> {
 interface Candidate {
   readonly source: SettingSource;
   readonly raw: unknown;
+  /** For a value in the file: its position, and its first word as it is written there. */
+  readonly written?: { readonly where: string; readonly literal: string | undefined };
 }
 
 /**
@@ -85,11 +88,12 @@ export function readSettings<D extends SettingDefinitions>(
     values.set(key, chosen.value);
     sources.set(key, chosen.source);
   }
-  throwIfAny(problems);
+  const isSet = (key: string): boolean => sources.get(key)?.kind !== 'default';
+  const unknownVariables = variables.unknown;
+  throwIfAny([...problems, ...findMisplacedKeys({ definitions, file, unknownVariables, isSet })]);
   // Each value was coerced to the type of its definition above.
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion
   const read = Object.fromEntries(values) as SettingValues<D>;
-  const isSet = (key: string): boolean => sources.get(key)?.kind !== 'default';
   const effective = { ...read, ...program.deriveValues?.(read, isSet) };
   const { errors, warnings } = checkRequirements<SettingValues<D>>(
     [toIgnoredRequirement(definitions), ...(program.requirements ?? [])],
@@ -120,7 +124,8 @@ function readAlias(definition: SettingDefinition, env: Environment): readonly Ca
 
 function fromFile(key: string, file: TomlFile | null): readonly Candidate[] {
   if (file === null || !file.values.has(key)) return [];
-  return [{ source: { kind: 'file', name: file.path }, raw: file.values.get(key) }];
+  const written = { where: file.locate([key]), literal: file.findLiteral(key) };
+  return [{ source: { kind: 'file', name: file.path }, raw: file.values.get(key), written }];
 }
 
 function choose(
@@ -130,10 +135,19 @@ function choose(
   problems: SettingsProblem[],
 ): { readonly value: SettingValue; readonly source: SettingSource } {
   let chosen: { value: SettingValue; source: SettingSource } | null = null;
-  for (const { source, raw } of candidates) {
+  for (const { source, raw, written } of candidates) {
     const value = coerce(definition, raw);
-    if (value === undefined) {
-      const where = source.kind === 'default' ? '' : ` (${source.name})`;
+    const where = source.kind === 'default' ? '' : ` (${written?.where ?? source.name})`;
+    if (
+      written &&
+      typeof value === 'string' &&
+      typeof raw !== 'string' &&
+      value !== written.literal
+    ) {
+      // TOML reads 3.10, 1_000, 0x1f and 12#34 as other numbers than those digits.
+      const text = `invalid field ${key}${where}: expected a string, but TOML reads it as a number; put it in quotes`;
+      problems.push({ code: 'INVALID_VALUE', text });
+    } else if (value === undefined) {
       const { expected } = describeType(definition);
       const text = `invalid field ${key}${where}: expected ${expected}, got ${formatRawValue(definition, raw)}`;
       problems.push({ code: 'INVALID_VALUE', text });

@@ -11,6 +11,10 @@ export type ReadFile = (path: string) => string;
 export interface TomlFile {
   readonly path: string;
   readonly values: ReadonlyMap<string, unknown>;
+  /** Returns the file and, if it is found, the line of a key, given with the names of its tables. */
+  locate(path: readonly string[]): string;
+  /** Returns the text that follows the `=` of a top-level key, up to the next white space. */
+  findLiteral(key: string): string | undefined;
 }
 
 /**
@@ -24,12 +28,38 @@ export function readTomlFile(
 ): TomlFile {
   const found = readWithOptionalExtension(path, readFile, argument);
   const text = found.text.startsWith('\uFEFF') ? found.text.slice(1) : found.text;
+  const lines = text.split('\n');
+  let values: TomlFile['values'];
   try {
-    return { path: found.path, values: new Map(Object.entries(parse(text))) };
+    values = new Map(Object.entries(parse(text)));
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;
-    throw invalidToml(found.path, error);
+    throw invalidToml(found.path, error, lines[error.line - 1] ?? '');
   }
+  const entries = indexEntries(lines);
+  return {
+    path: found.path,
+    values,
+    locate(keys) {
+      const entry = entries.get(keys.join('.')) ?? entries.get(keys[0] ?? '');
+      return entry === undefined ? found.path : `${found.path}, line ${entry.line}`;
+    },
+    findLiteral: (key) => entries.get(key)?.literal,
+  };
+}
+
+/** Finds the first line of each dotted key in a valid file. The parser reports neither positions nor literals. */
+function indexEntries(lines: readonly string[]): Map<string, { line: number; literal: string }> {
+  const entries = new Map<string, { line: number; literal: string }>();
+  let table = '';
+  for (const [index, line] of lines.entries()) {
+    const [, header, key, literal = ''] =
+      /^(?:\[+([^[\]]+)\]|([^#=]+)=\s*(\S+))/.exec(line.trim()) ?? [];
+    if (header !== undefined) table = `${header}.`;
+    const name = `${table}${key}`.replaceAll(/["'\s]/g, '');
+    if (key !== undefined && !entries.has(name)) entries.set(name, { line: index + 1, literal });
+  }
+  return entries;
 }
 
 function readWithOptionalExtension(
@@ -63,9 +93,15 @@ function readWithOptionalExtension(
 }
 
 // Keep only the first line of the parser's message. The rest quotes the file, which may contain a password.
-function invalidToml(path: string, error: TomlError): SettingsError {
+function invalidToml(path: string, error: TomlError, line: string): SettingsError {
   const [firstLine = ''] = error.message.split('\n');
   const reason = firstLine.replace(/^Invalid TOML document: /, '');
-  const text = `${path}, line ${error.line}, column ${error.column}: not valid TOML: ${reason}`;
+  const text = `${path}, line ${error.line}, column ${error.column}: not valid TOML: ${reason}${advise(line)}`;
   return new SettingsError({ code: 'INVALID_TOML', text });
+}
+
+function advise(line: string): string {
+  if (/^[^=]*=\s*"[^"]*\\/.test(line)) return ". Put text that has a backslash in 'single quotes'";
+  if (/^[^=]*=\s*[^\s"'[{]/.test(line)) return '. Put text in straight "quotes"';
+  return /^\s*[\w-]+:?\s+[^\s=]/.test(line) ? '. Write each setting as key = "value"' : '';
 }

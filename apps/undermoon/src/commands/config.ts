@@ -1,6 +1,7 @@
 import { listSettings } from '@undermoon/admin';
 import { fetchCluster } from '@undermoon/admin/internal';
 import { findConfigField, findRedisSettingName } from '@undermoon/cluster-meta';
+import { parseDuration, parseSize } from '@undermoon/runtime';
 
 import { usage, type Command } from '../command-line.ts';
 import { printJson, printText } from '../output/print.ts';
@@ -57,7 +58,14 @@ function startsWithSetting([name = '']: readonly string[]): boolean {
 }
 
 function set(call: Call): Promise<number> {
-  const rest = call.invocation.args.slice(1);
+  const rest: string[] = [];
+  for (const arg of call.invocation.args.slice(1)) {
+    // The shell splits a value such as "64 MiB".
+    const joined = `${rest.at(-1)} ${arg}`;
+    const isUnit = rest.length % 2 === 0 && (parseSize(joined) ?? parseDuration(joined)) !== null;
+    if (isUnit) rest[rest.length - 1] = joined;
+    else rest.push(arg);
+  }
   if (rest.length % 2 !== 0) throw usage(`setting ${rest.at(-1)} requires a value`);
   const pairs = rest.flatMap((name, i) =>
     i % 2 === 0 ? [[name, rest[i + 1] ?? ''] as const] : [],

@@ -3,6 +3,7 @@ import { confirmResult } from '@undermoon/admin/internal';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { formatShape, REBALANCE_LIMITS } from '@undermoon/broker-api/internal';
 import type { ClusterName } from '@undermoon/cluster-meta';
+import { parseSize } from '@undermoon/runtime';
 
 import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
@@ -282,8 +283,13 @@ async function listMigrations(
 
 /** Converts a flag in MB/s to bytes per second. Returns 0 if the flag is absent. */
 export function readBytesPerSecond(invocation: Invocation, flag: string): number {
-  const range = { min: 0, max: MEGABYTES_MAX, otherwise: 0 };
-  return readInteger(invocation, flag, range) * BYTES_PER_MEGABYTE;
+  const text = invocation.text(flag) ?? '0';
+  // Here, as in the output, MB is 1,000,000 bytes.
+  const bytes = parseSize(text.replace(/\/s$/, '').replace(/(?<=\d)\s*(?:MB)?$/i, 'm'));
+  if (bytes !== null && bytes <= MEGABYTES_MAX * BYTES_PER_MEGABYTE) return bytes;
+  throw usage(
+    `--${flag}: expected MB/s from 0 to ${MEGABYTES_MAX}, or a rate such as "500 KiB/s", got ${JSON.stringify(text)}`,
+  );
 }
 
 // Also mentions nodes without slots, which a cancelled migration can leave behind.

@@ -30,6 +30,7 @@ import { getInstructions } from '../status/describe/installation.ts';
 import { addFixes, type Problem } from '../status/problem.ts';
 import { findSettingWarnings } from '../status/judge/setting-warnings.ts';
 import type { ProxyStatus } from '../status/snapshot.ts';
+import { convertUnits } from './setting-units.ts';
 import { waitForProxies } from './wait-for-proxies.ts';
 
 /** What a new cluster has, and what a setting is reset to. */
@@ -64,7 +65,8 @@ export interface SettingsPlan {
 /** Options of `changeSettings`. */
 export interface SettingsOptions extends ClusterOptions {
   /**
-   * Values as text, by the name of a cluster setting or a Redis parameter. `null` resets a cluster setting to its default,
+   * Values as text, by the name of a cluster setting or a Redis parameter. Sizes and durations may have units, as in
+   * `1.5 GiB` or `1m30s`. `null` resets a cluster setting to its default,
    * and removes a Redis setting, whose value the servers keep until they restart.
    */
   readonly settings: Readonly<Record<string, string | null>>;
@@ -228,7 +230,11 @@ function toFields(settings: ReadonlyMap<string, string | null>): [string, string
     const value = given === null ? getValue(DEFAULTS, name) : given;
     if (value === null) removed.push(name);
     else if (typeof value !== 'string') throw invalidArgument(name, 'a string or null', value);
-    else fields.push([findConfigField(name) ? name : REDIS_FIELD_PREFIX + name, value]);
+    else
+      fields.push([
+        findConfigField(name) ? name : REDIS_FIELD_PREFIX + name,
+        convertUnits(name, value),
+      ]);
   }
   return removed.length === 0 ? fields : [...fields, [REDIS_UNSET_FIELD, removed.join(' ')]];
 }

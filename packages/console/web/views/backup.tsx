@@ -1,5 +1,5 @@
-import { useSignal } from '@preact/signals';
-import { quoteForShell } from '@undermoon/runtime';
+import { useComputed, useSignal } from '@preact/signals';
+import { formatTime, parseTime, quoteForShell } from '@undermoon/runtime';
 
 import type { Backup } from '../../src/api-types.ts';
 import { usePoll } from '../api.ts';
@@ -28,7 +28,6 @@ const CONFLICT_OPTIONS = [
   ['skip', 'Keep'],
   ['replace', 'Replace'],
 ] as const;
-const UTC_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{3})?Z$/;
 
 export function BackupView({ cluster: { name } }: ClusterProps) {
   const details = usePoll('GET api/clusters/:name', { name });
@@ -64,10 +63,13 @@ function Restore({ cluster, backup }: { cluster: string; backup: Backup }) {
   const typed = useSignal('');
   const policy = useSignal<'skip' | 'replace'>('skip');
   const location = backup.location === null ? '<location>' : quoteForShell(backup.location);
-  const at = typed.value.trim();
-  const time = UTC_TIME.test(at) ? Date.parse(at) : NaN;
-  const isListed = at === '' || backup.periods.some(({ from, to }) => from <= time && time <= to);
-  const flags = `${at && ` --at ${at}`} --on-conflict ${policy.value} --dry-run`;
+  // A duration counts back from when it was typed.
+  const time = useComputed(() => parseTime(typed.value, { now: Date.now(), zone: 'utc' })).value;
+  const isListed =
+    time === null
+      ? typed.value.trim() === ''
+      : backup.periods.some(({ from, to }) => from <= time && time <= to);
+  const flags = `${time === null ? '' : ` --at ${formatTime(time)}`} --on-conflict ${policy.value} --dry-run`;
   return (
     <Card title="Restore">
       <div class="restore">
