@@ -108,7 +108,7 @@ export interface ProxyServer<Data = unknown>
   stats(): ProxyStats;
   /**
    * Returns this proxy's hot keys, slot heat, and traffic by user and by key prefix, from the samples of the last 10
-   * seconds on all threads. See docs/guides/hot-keys.md.
+   * seconds on all threads. See docs/operations/monitoring.md#hot-keys-and-slow-commands.
    * @throws ProxyError INVALID_OPTION, NOT_LISTENING, CLOSED or SCAN_FAILED.
    */
   keyStats(options?: KeyStatsOptions): Promise<KeyReport>;

@@ -13,7 +13,7 @@ const rules = readRules();
 it('every alert links to its runbook entry, and has a unit test in which it fires', () => {
   const entries = readPage('operations/runbook.md').split(/^### /m).slice(1);
   expect(entries.map((entry) => entry.split('\n')[0])).toEqual(rules.map(({ alert }) => alert));
-  for (const entry of entries) expect(entry).toMatch(/\*\*Impact[^]+\*\*Diagnosis[^]+\*\*Fix/);
+  for (const entry of entries) expect(entry).toMatch(/^\w+\n\n.+\n\n\*\*Fix:\*\* ./);
   const tests = readFileSync(RULE_TESTS_FILE, 'utf8');
   for (const { alert, annotations } of rules) {
     expect(annotations.runbook_url).toBe(`docs/operations/runbook.md#${alert.toLowerCase()}`);

@@ -31,17 +31,20 @@ function readProductSource(): string {
 }
 
 describe('docs/operations/troubleshooting.md', () => {
-  const headings = read('docs/operations/troubleshooting.md').match(/^### .*$/gm) ?? [];
+  const tables = read('docs/operations/troubleshooting.md').match(/^\| Message .*\n(?:\|.*\n)+/gm);
+  const messages = (tables ?? [])
+    .flatMap((table) => table.trimEnd().split('\n').slice(2))
+    .map((row) => row.split('|')[1]!.trim());
 
-  it('has one message in backticks as the heading of each entry', () => {
-    expect(headings).not.toEqual([]);
-    expect(headings.filter((heading) => !/^### `[^`]+`$/.test(heading))).toEqual([]);
+  it('has one message in backticks at the start of each row', () => {
+    expect(messages).not.toEqual([]);
+    expect(messages.filter((message) => !/^`[^`]+`$/.test(message))).toEqual([]);
   });
 
   it('quotes only messages that occur in the product source', () => {
     const source = readProductSource();
-    const fragments = headings
-      .flatMap((heading) => heading.slice('### `'.length, -1).split('…'))
+    const fragments = messages
+      .flatMap((message) => message.slice(1, -1).split('…'))
       .map((fragment) => fragment.trim());
     expect(fragments.filter((fragment) => !source.includes(fragment))).toEqual([]);
   });

@@ -94,7 +94,7 @@ const GROUPS = {
     SHARD_UNAVAILABLE: {
       severities: ['critical'],
       isSymptom: true,
-      text: '[Reads or writes fail](../operations/monitoring.md#reads-and-writes). It names the port, the error and any known cause.',
+      text: '[Reads or writes fail](../operations/monitoring.md#what-undermoon-checks-by-itself). It names the port, the error and any known cause.',
     },
     PROXY_UNREACHABLE: {
       severities: ['critical', 'warning'],
@@ -240,7 +240,7 @@ const GROUPS = {
       trafficEffect: 'commands were slow',
       allowsMaintenance: true,
       isSymptom: true,
-      text: 'Commands [wait for seconds](../operations/monitoring.md#waiting-clients) for a server or on a link between proxies.',
+      text: 'Commands [wait for seconds](../operations/monitoring.md#what-undermoon-checks-by-itself) for a server or on a link between proxies.',
     },
     SLOTS_UNASSIGNED: { severities: ['critical'], text: 'Some slots have no owner.' },
     ACCESS_DENIED: {
@@ -278,12 +278,12 @@ const GROUPS = {
       severities: ['critical', 'warning'],
       trafficEffect: 'many commands failed',
       allowsMaintenance: true,
-      text: 'Over 5% of the commands [fail](../operations/monitoring.md#errors-and-slow-commands). Critical from 25%.',
+      text: 'Over 5% of the commands [fail](../operations/monitoring.md#what-undermoon-checks-by-itself). Critical from 25%.',
     },
     LATENCY_HIGH: {
       severities: ['warning'],
       trafficEffect: 'commands were slow',
-      text: 'Over 5% of the commands [take longer than 100 ms](../operations/monitoring.md#errors-and-slow-commands).',
+      text: 'Over 5% of the commands [take longer than 100 ms](../operations/monitoring.md#what-undermoon-checks-by-itself).',
     },
     MEMORY_HIGH: {
       severities: ['warning'],
@@ -364,7 +364,7 @@ const GROUPS = {
     },
     LINK_DOWN: {
       severities: ['warning'],
-      text: 'A component [cannot connect](../operations/monitoring.md#links-and-clocks) to a running one that it needs now, or would after a failover.',
+      text: 'A component [cannot connect](../operations/monitoring.md#what-undermoon-checks-by-itself) to a running one that it needs now, or would after a failover.',
     },
     DISK_FULL: {
       severities: ['warning'],
