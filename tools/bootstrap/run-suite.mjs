@@ -45,6 +45,11 @@ const SUITES = {
     maintenance: { summary: 'stock clients during planned maintenance' },
     upgrade: { summary: 'the upgrade from undermoon 0.6.2, and its rollback' },
     'previous-release': { summary: 'the previous release next to this one' },
+    record: {
+      summary: 'fixtures of what a build stores',
+      file: 'previous-release/record.ts',
+      needsRedis: true,
+    },
     console: {
       summary: 'the web console in Chromium',
       install: (setting) => installMissingPackages(setting, ['chromium', 'fonts-inter']),

@@ -5,6 +5,7 @@ import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
 
+import { describeNewerData } from '@undermoon/cluster-meta';
 import { getErrorMessage } from '@undermoon/runtime';
 import { Secret, type SecretSource } from '@undermoon/runtime/node';
 
@@ -24,6 +25,10 @@ export function loadKeys(source: SecretSource): Secret {
   try {
     return new Secret(source, undefined, (key) => {
       if (/^[\da-f]{64}\s*$/i.test(key)) return;
+      // A bare key is format 1, and later formats start with their number.
+      const format = /^v(\d+):/.exec(key)?.[1];
+      if (format !== undefined)
+        throw new Error(`${describeNewerData('this key', `format ${format}`)}. Use that release`);
       throw new Error('expected 64 hexadecimal digits, as from "openssl rand -hex 32"');
     });
   } catch (cause) {

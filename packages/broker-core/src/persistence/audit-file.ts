@@ -10,7 +10,10 @@ import {
   readIfExists,
   syncDirectory,
 } from '@undermoon/runtime/node';
-import { BrokerError } from '../errors.ts';
+import { BrokerError, createTooNewError } from '../errors.ts';
+
+/** The first field of each line. A line without it has format 1. */
+const FORMAT = 1;
 
 export interface AuditFileOptions {
   readonly path: string;
@@ -44,7 +47,7 @@ export class AuditFile {
     return new AuditFile({ ...this.#options, path: this.#path + suffix });
   }
 
-  /** Opens the file and returns its most recent entries, oldest first. Rejects with AUDIT_UNREADABLE. */
+  /** Opens the file and returns its most recent entries, oldest first. Rejects with AUDIT_UNREADABLE or STORE_TOO_NEW. */
   async open(entriesMax: number): Promise<AuditEntry[]> {
     try {
       makeFolders(dirname(this.#path), DIRECTORY_MODE);
@@ -54,6 +57,7 @@ export class AuditFile {
       await this.#endTornLine();
       return entries;
     } catch (cause) {
+      if (cause instanceof BrokerError) throw cause;
       const message = `cannot open audit file ${this.#path}: ${getErrorCode(cause) || String(cause)}`;
       throw new BrokerError('AUDIT_UNREADABLE', message, { cause });
     }
@@ -61,7 +65,7 @@ export class AuditFile {
 
   /** Queues an entry. It is written with the next batch, once the write in progress has finished. */
   append(entry: AuditEntry): void {
-    const line = `${JSON.stringify(encodePayload(auditEntrySchema, entry))}\n`;
+    const line = `${JSON.stringify(Object.assign({ format: FORMAT }, encodePayload(auditEntrySchema, entry)))}\n`;
     if (this.#waitingBytes + line.length > this.#options.bufferBytesMax) {
       this.#droppedCount += 1;
       return;
@@ -170,6 +174,9 @@ function parseLastEntries(text: string, entriesMax: number): AuditEntry[] {
   const found: AuditEntry[] = [];
   for (const line of text.split('\n').toReversed()) {
     if (found.length >= entriesMax) break;
+    const format = Number(/^\{"format":(\d+)/.exec(line)?.[1] ?? FORMAT);
+    // Skipping such an entry would reuse its ID.
+    if (format > FORMAT) throw createTooNewError('the audit log', `format ${format}`);
     const entry = parsePayloadText(auditEntrySchema, line);
     // Skip invalid lines, such as one truncated by a crash.
     if (entry.ok) found.push(entry.value);

@@ -7,6 +7,14 @@ import { programFile } from '../programs.ts';
 import { proxyEpoch, queryNode } from '../query-node.ts';
 import { WAIT } from './mixed-cluster.ts';
 
+/** Without arguments, these get the same error as an unknown subcommand. */
+const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
+  EXISTS: ['key'],
+  PUBSUB: ['LINK'],
+  WAIT: ['0-0', '', '0', '', '0', 'WAIT', '0', '1'],
+  WRITABLE: ['key'],
+};
+
 export async function checkMessages(previous: string): Promise<string> {
   const table = path.join(previous, 'packages/proxy-core/src/auth/umctl-table.ts');
   const entries = readFileSync(table, 'utf8').matchAll(/^ {2}([A-Z]+): \{ permission/gm);
@@ -16,7 +24,7 @@ export async function checkMessages(previous: string): Promise<string> {
   await using _proxy = startProgram(programFile('undermoon-proxy'), ['--address', address]);
   await until('the proxy responds', () => proxyEpoch(address), WAIT);
   const isUnknown = async (name: string): Promise<boolean> => {
-    const reply = await queryNode(address, 'UMCTL', name);
+    const reply = await queryNode(address, 'UMCTL', name, ...(ARGUMENTS[name] ?? []));
     return reply.type === 'error' && reply.value === 'Invalid sub command';
   };
   assert.ok(await isUnknown('NOSUCH'));

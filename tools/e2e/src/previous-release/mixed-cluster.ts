@@ -14,7 +14,7 @@ import { brokerEpoch } from '../broker-http.ts';
 import { untilHealthy } from '../cluster-state.ts';
 import { proxyEpoch } from '../query-node.ts';
 
-export const WAIT = { timeoutMs: 90_000, intervalMs: 100 };
+export const WAIT = { timeoutMs: 60_000, intervalMs: 100 };
 
 /** A proxy and its Redis servers. */
 export interface Host {
@@ -37,25 +37,36 @@ export class MixedCluster implements AsyncDisposable {
     this.brokerUrl = `http://127.0.0.1:${brokerPort}`;
   }
 
+  /** Starts nothing yet. */
+  static async create(): Promise<MixedCluster> {
+    return new MixedCluster(await freePort());
+  }
+
   /** Starts three shards with one replica each, and leaves a free server on each host. */
   static async start(root: string): Promise<MixedCluster> {
-    const cluster = new MixedCluster(await freePort());
+    const cluster = await MixedCluster.create();
     await cluster.restartBroker(root);
     await cluster.restartCoordinators(root);
     for (const name of ['a', 'b', 'c']) {
-      const host = {
-        address: `127.0.0.1:${await freeClusterPort()}`,
-        standaloneAddress: `127.0.0.1:${await freePort()}`,
-        servers: await Promise.all([1, 2, 3].map(() => startRedis())),
-      };
-      cluster.hosts.push(host);
-      await cluster.#restartProxy(host, root);
+      const host = await cluster.addHost(root);
       const servers = host.servers.map(({ address }) => address).join();
       await cluster.run(root, 'proxy', 'add', host.address, '--redis', servers, '--host', name);
     }
     await cluster.run(root, 'cluster', 'create', 'demo', '--shards', '3', '--replicas', '1');
     await untilHealthy(cluster, WAIT.timeoutMs);
     return cluster;
+  }
+
+  /** Starts a proxy and three servers, and does not register them. */
+  async addHost(root: string): Promise<Host> {
+    const host = {
+      address: `127.0.0.1:${await freeClusterPort()}`,
+      standaloneAddress: `127.0.0.1:${await freePort()}`,
+      servers: await Promise.all([1, 2, 3].map(() => startRedis())),
+    };
+    this.hosts.push(host);
+    await this.#restartProxy(host, root);
+    return host;
   }
 
   async restartBroker(root: string): Promise<void> {
@@ -75,16 +86,14 @@ export class MixedCluster implements AsyncDisposable {
 
   /** Restarts a host's proxy and its servers, which come back without the writes since their last sync. */
   async restartHost(host: Host, root: string): Promise<void> {
-    await this.stop(`proxy ${host.address}`);
+    await this.#stop(`proxy ${host.address}`);
     await Promise.all(host.servers.map((server) => server.restart()));
     await this.#restartProxy(host, root);
   }
 
-  /** Stops `broker`, `coordinator <number>` or `proxy <address>`. */
-  async stop(name: string, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
-    const program = this.#running.get(name);
-    program?.kill(signal);
-    await program?.ended;
+  /** Kills the broker, the coordinators and the proxies. */
+  async killPrograms(): Promise<void> {
+    await Promise.all([...this.#running.values()].map((each) => each[Symbol.asyncDispose]()));
   }
 
   /** Returns the output of a checkout's `undermoon` command, and throws unless it succeeds. */
@@ -105,9 +114,15 @@ export class MixedCluster implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    const all = [...this.#running.values(), ...this.hosts.flatMap(({ servers }) => servers)];
-    await Promise.all(all.map((each) => each[Symbol.asyncDispose]()));
+    await this.killPrograms();
+    await Promise.all(this.hosts.flatMap(({ servers }) => servers.map((each) => each.stop())));
     rmSync(this.directory, { recursive: true, force: true });
+  }
+
+  async #stop(name: string): Promise<void> {
+    const program = this.#running.get(name);
+    program?.kill();
+    await program?.ended;
   }
 
   async #restartProxy({ address, standaloneAddress }: Host, root: string): Promise<void> {
@@ -117,7 +132,7 @@ export class MixedCluster implements AsyncDisposable {
   }
 
   async #restart(name: string, root: string, args: readonly string[]): Promise<void> {
-    await this.stop(name);
+    await this.#stop(name);
     const file = path.join(root, `apps/undermoon-${name.split(' ')[0]}/dist/cli.js`);
     const program = startProgram(file, args, { cwd: this.directory });
     this.#running.set(name, program);

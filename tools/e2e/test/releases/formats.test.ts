@@ -1,7 +1,5 @@
 // Every later release must read these fixtures. Unknown fields and values stand in for the next release.
-import { createHash } from 'node:crypto';
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 
 import { exportBackup } from '@undermoon/backup';
 import { createBroker, createJsonStorage, type BrokerOptions } from '@undermoon/broker-core';
@@ -25,7 +23,7 @@ import {
   startEtcd,
   UNKNOWN_FIELD,
 } from '@undermoon/testkit';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 
 import {
   ARCHIVE_KEY,
@@ -35,6 +33,7 @@ import {
   type EtcdRecords,
   type Messages,
 } from './record.ts';
+import { BUILDS, copyRecording, formatStoreFile } from './recordings.ts';
 
 const FOLDER = import.meta.dirname;
 const CURRENT = /"version": "(\d+\.\d+)/.exec(
@@ -76,27 +75,18 @@ function unwrap<T>(outcome: Outcome<T, string>): T {
   return outcome.value;
 }
 
-function formatStoreFile(body: string): string {
-  const checksum = createHash('sha256').update(body).digest('hex');
-  return `undermoon-store 1 sha256=${checksum} bytes=${Buffer.byteLength(body)} newer=1\n${body}`;
-}
-
-it('has fixtures of the current release', () => expect(RELEASES).toContain(CURRENT));
+it('has fixtures of the current release', () => {
+  expect(RELEASES).toContain(CURRENT);
+  expect(BUILDS).toContain(CURRENT);
+});
 
 describe.each(RELEASES)('the data of release %s', (release) => {
   const read = (name: string): string => readFileSync(`${FOLDER}/${release}/${name}`, 'utf8');
   const body = read('metadata').replace(/.*\n/, '');
   const messages = JSON.parse(read('messages.json')) as Messages;
 
-  function copyFixtures(): string {
-    const copy = mkdtempSync(`${tmpdir()}/release-`);
-    onTestFinished(() => rmSync(copy, { recursive: true }));
-    cpSync(`${FOLDER}/${release}`, copy, { recursive: true });
-    return copy;
-  }
-
   it('loads the metadata file, and keeps unknown fields when it saves it', async () => {
-    const path = `${copyFixtures()}/metadata`;
+    const path = `${copyRecording(release)}/metadata`;
     {
       await using broker = await startBroker({ kind: 'file', path });
       expect(await broker.client.clusterNames()).toEqual(['chunks', 'demo']);
@@ -129,7 +119,7 @@ describe.each(RELEASES)('the data of release %s', (release) => {
   });
 
   it.each(NEWER_VALUES)('changes no file when %s has become %s', async (from, to) => {
-    const copy = copyFixtures();
+    const copy = copyRecording(release);
     const newer = body.replace(from, to);
     writeFileSync(`${copy}/metadata`, formatStoreFile(newer));
     const names = readdirSync(copy);
@@ -212,7 +202,7 @@ describe.each(RELEASES)('the data of release %s', (release) => {
   );
 
   it('replays the archive, unless its format is newer', async () => {
-    const copy = copyFixtures();
+    const copy = copyRecording(release);
     const options = {
       location: `${copy}/archive`,
       key: ARCHIVE_KEY,
