@@ -44,7 +44,7 @@ const PROXY = {
     '^production',
     '{workspaceRoot}/*.{json,ts,yaml}',
     '{workspaceRoot}/tools/{bootstrap,codegen,repo-checks}/**/*',
-    '{workspaceRoot}/docs/reference/{configuration,metrics,round-trips}.md',
+    '{workspaceRoot}/docs/reference/{configuration,metrics,proxy-behavior}.md',
     '{workspaceRoot}/docs/guides/upstream.md',
   ],
 };

@@ -1,4 +1,4 @@
-// Checks the table in docs/reference/round-trips.md. The client is on the first of three hosts. "Local" keys are those of
+// Checks the table in docs/reference/proxy-behavior.md. The client is on the first of three hosts. "Local" keys are those of
 // that host's master.
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -116,7 +116,7 @@ const ROWS: Readonly<Record<string, readonly Operation[]>> = {
 
 /** Reads the documented number of round trips of each row. */
 function readBudgets(): ReadonlyMap<string, number> {
-  const page = readFileSync(new URL('../../../docs/reference/round-trips.md', import.meta.url));
+  const page = readFileSync(new URL('../../../docs/reference/proxy-behavior.md', import.meta.url));
   const rows = String(page).matchAll(/^\| (.+?) +\| (\d+) +\|$/gm);
   return new Map(Array.from(rows, ([, name = '', count]) => [name, Number(count)]));
 }

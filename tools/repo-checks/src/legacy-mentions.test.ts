@@ -7,7 +7,7 @@ it.each([
   ['packages/resp/README.md', 'Push a chunk,\nas in 0.6.', 1],
   ['README.md', 'Upgrade from 0.6', 0],
   ['README.md', 'Upgrade from 0.6\nChunks', 2],
-  ['docs/reference/chunks.md', 'Chunks', 0],
+  ['docs/guides/upgrade-from-0.6.md#chunks', 'Chunks', 0],
 ])('checks %s with %j', (path, source, count) => {
   expect(checkLegacyMentions(path, source)).toHaveLength(count);
 });

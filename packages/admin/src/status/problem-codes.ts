@@ -340,7 +340,7 @@ const GROUPS = {
     ETCD_MEMBER_DOWN: {
       severities: ['warning'],
       downComponent: 'etcd member',
-      text: 'An etcd member [is down](../operations/deployment.md#members-that-are-down) or cut off.',
+      text: 'An etcd member [is down](../operations/deployment.md#check-fault-tolerance) or cut off.',
     },
     BROKER_DOWN: {
       severities: ['warning'],
@@ -355,7 +355,7 @@ const GROUPS = {
     BROKERS_ON_ONE_HOST: {
       severities: ['warning'],
       check: 'placement',
-      text: 'All running brokers are on one host. See [redundancy warnings](../operations/deployment.md#redundancy-warnings).',
+      text: 'All running brokers are on one host. Start [more](../operations/broker-storage.md#high-availability-with-etcd).',
     },
     SHARD_IN_ONE_ZONE: {
       severities: ['warning'],

@@ -59,7 +59,7 @@ export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
   const isMirrored = database !== 0 || isUnsharded || user !== 'default';
   const notInTransaction = new Set([
     ...(user === 'tenant' ? TENANT_SCANS : all.admin),
-    // COPY with "DB 0" then names another database, which the proxy rejects in a transaction. See docs/reference/standalone-port.md.
+    // COPY with "DB 0" then names another database, which the proxy rejects in a transaction. See docs/guides/standalone-port.md.
     ...(database === 0 ? [] : ['copy']),
   ]);
   const list = { ...all, supported, ...(isMirrored && { notInTransaction }) };
