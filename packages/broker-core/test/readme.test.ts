@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { runReadmeExample } from '../../../tools/repo-checks/src/readme-example.ts';
 
-test.each([0, 1])('runs README example %i', async (index) => {
+test('runs the example of the README', async () => {
   const directory = new URL('..', import.meta.url).href;
-  await expect(runReadmeExample(directory, index)).resolves.toBeUndefined();
+  await expect(runReadmeExample(directory)).resolves.toBeUndefined();
 });

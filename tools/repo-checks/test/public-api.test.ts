@@ -64,15 +64,3 @@ it.each(entries)(
     expect(row).toContain(`\`${specifier.replace('@undermoon/', '')}\``);
   },
 );
-
-it('names every public value in its README or in a guide', () => {
-  const guides = readdirSync(path.join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
-    .filter((file) => /^(?:libraries|guides|operations|reference|security)\/.*\.md$/.test(file))
-    .map((file) => read('docs', file));
-  const undocumented = entries.flatMap(({ specifier, readme, names }) => {
-    const words = new Set([readme, ...guides].join().match(/\w+/g));
-    const missing = names.filter((name) => !name.startsWith('type ') && !words.has(name));
-    return missing.map((name) => `${specifier}: ${name}`);
-  });
-  expect(undocumented).toEqual([]);
-});

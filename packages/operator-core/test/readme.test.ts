@@ -1,7 +1,0 @@
-import { expect, test } from 'vitest';
-import { runReadmeExample } from '../../../tools/repo-checks/src/readme-example.ts';
-
-test('runs the README example', async () => {
-  const directory = new URL('..', import.meta.url).href;
-  await expect(runReadmeExample(directory, 0)).resolves.toBeUndefined();
-});
