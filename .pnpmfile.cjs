@@ -1,5 +1,14 @@
 // Sources are not published, so packed manifests lose the export condition that points to them.
 const SOURCE_CONDITION = '@undermoon/source';
+const OWN_PACKAGE = /^(?:@undermoon\/|undermoon(?:-|$))/;
+
+/** The root's manifest is written for npm, which installs it from a git URL. See tools/release/README.md. */
+function readPackage(manifest) {
+  if (manifest.name !== 'undermoon-repo') return manifest;
+  const names = Object.keys(manifest.devDependencies);
+  const devDependencies = Object.fromEntries(names.map((name) => [name, 'catalog:']));
+  return { ...manifest, dependencies: {}, devDependencies };
+}
 
 function beforePacking(manifest) {
   for (const [subpath, target] of Object.entries(manifest.exports ?? {})) {
@@ -7,7 +16,21 @@ function beforePacking(manifest) {
     delete target[SOURCE_CONDITION];
     if (Object.keys(target).length === 0) delete manifest.exports[subpath];
   }
+  const { UNDERMOON_TARBALL_FOLDER: folder, UNDERMOON_TARBALL_SERVER: server } = process.env;
+  if (folder) linkTarballs(manifest, folder, server);
   return manifest;
 }
 
-module.exports = { hooks: { beforePacking } };
+/** For `npm run tarballs`: the packages depend on each other's files, so that one can be installed without a registry. */
+function linkTarballs(manifest, folder, server) {
+  const { dependencies = {}, version } = manifest;
+  const locate = (name) =>
+    `file:${folder}/${name.replace('@', '').replace('/', '-')}-${version}.tgz`;
+  for (const name of Object.keys(dependencies))
+    if (OWN_PACKAGE.test(name)) dependencies[name] = locate(name);
+  // The packages that start a cluster also need its server.
+  if (server && 'undermoon-proxy' in dependencies)
+    manifest.optionalDependencies = { ...manifest.optionalDependencies, [server]: locate(server) };
+}
+
+module.exports = { hooks: { readPackage, beforePacking } };

@@ -6,12 +6,18 @@ settings:
 
 catalogs:
   default:
+    '@arethetypeswrong/cli':
+      specifier: 0.18.5
+      version: 0.18.5
     '@aws-sdk/credential-provider-node':
       specifier: 3.973.5
       version: 3.973.5
     '@bokuweb/zstd-wasm':
       specifier: 0.0.27
       version: 0.0.27
+    '@changesets/cli':
+      specifier: 2.31.1
+      version: 2.31.1
     '@fastify/swagger-ui':
       specifier: 5.2.6
       version: 5.2.6
@@ -30,6 +36,12 @@ catalogs:
     '@types/express':
       specifier: 5.0.3
       version: 5.0.3
+    '@types/node':
+      specifier: 20.19.43
+      version: 20.19.43
+    '@vitest/coverage-v8':
+      specifier: 4.1.12
+      version: 4.1.12
     ajv:
       specifier: 8.20.0
       version: 8.20.0
@@ -48,6 +60,9 @@ catalogs:
     cli-table3:
       specifier: 0.6.5
       version: 0.6.5
+    dependency-cruiser:
+      specifier: 17.4.3
+      version: 17.4.3
     esbuild:
       specifier: 0.28.2
       version: 0.28.2
@@ -66,12 +81,27 @@ catalogs:
     ioredis:
       specifier: 6.0.0
       version: 6.0.0
+    knip:
+      specifier: 6.44.2
+      version: 6.44.2
     light-my-request:
       specifier: 6.6.0
       version: 6.6.0
     nanotar:
       specifier: 0.3.0
       version: 0.3.0
+    nx:
+      specifier: 24.0.6
+      version: 24.0.6
+    oxfmt:
+      specifier: 0.79.0
+      version: 0.79.0
+    oxlint:
+      specifier: 1.94.0
+      version: 1.94.0
+    oxlint-tsgolint:
+      specifier: 7.0.2007
+      version: 7.0.2007
     pino:
       specifier: 10.4.0
       version: 10.4.0
@@ -84,6 +114,9 @@ catalogs:
     prom-client:
       specifier: 15.1.3
       version: 15.1.3
+    publint:
+      specifier: 0.3.25
+      version: 0.3.25
     redis:
       specifier: 6.3.1
       version: 6.3.1
@@ -93,18 +126,36 @@ catalogs:
     smol-toml:
       specifier: 1.9.1
       version: 1.9.1
+    tsup:
+      specifier: 9.0.0
+      version: 9.0.0
     tsx:
       specifier: 4.23.15
       version: 4.23.15
+    typedoc:
+      specifier: 0.28.20
+      version: 0.28.20
+    typedoc-plugin-markdown:
+      specifier: 4.14.1
+      version: 4.14.1
     typescript:
       specifier: npm:@typescript/typescript6@6.0.2
       version: 6.0.2
+    typescript-native:
+      specifier: npm:typescript@7.0.2
+      version: 7.0.2
     undici:
       specifier: 7.30.2
       version: 7.30.2
     uplot:
       specifier: 1.6.32
       version: 1.6.32
+    vitepress:
+      specifier: 1.6.4
+      version: 1.6.4
+    vitest:
+      specifier: 4.1.12
+      version: 4.1.12
     yaml:
       specifier: 2.9.1
       version: 2.9.1
@@ -112,71 +163,71 @@ catalogs:
       specifier: 4.6.7
       version: 4.6.7
 
-pnpmfileChecksum: sha256-nq6iSejg55HanAsJD14gDS+aXTq+BX/97nlfIpQ2kjg=
+pnpmfileChecksum: sha256-yqP/OPuiTJvtB0KxWb5sG3q8qj66yXNSc+hNzz4r55g=
 
 importers:
 
   .:
     devDependencies:
       '@arethetypeswrong/cli':
-        specifier: 0.18.5
+        specifier: 'catalog:'
         version: 0.18.5
       '@changesets/cli':
-        specifier: 2.31.1
+        specifier: 'catalog:'
         version: 2.31.1(@types/node@20.19.43)
       '@types/node':
-        specifier: 20.19.43
+        specifier: 'catalog:'
         version: 20.19.43
       '@vitest/coverage-v8':
-        specifier: 4.1.12
+        specifier: 'catalog:'
         version: 4.1.12(vitest@4.1.12)
       dependency-cruiser:
-        specifier: 17.4.3
+        specifier: 'catalog:'
         version: 17.4.3
       esbuild:
-        specifier: 0.28.2
+        specifier: 'catalog:'
         version: 0.28.2
       knip:
-        specifier: 6.44.2
+        specifier: 'catalog:'
         version: 6.44.2
       nx:
-        specifier: 24.0.6
+        specifier: 'catalog:'
         version: 24.0.6
       oxfmt:
-        specifier: 0.79.0
+        specifier: 'catalog:'
         version: 0.79.0
       oxlint:
-        specifier: 1.94.0
+        specifier: 'catalog:'
         version: 1.94.0(oxlint-tsgolint@7.0.2007)
       oxlint-tsgolint:
-        specifier: 7.0.2007
+        specifier: 'catalog:'
         version: 7.0.2007
       publint:
-        specifier: 0.3.25
+        specifier: 'catalog:'
         version: 0.3.25
       tsup:
-        specifier: 9.0.0
+        specifier: 'catalog:'
         version: 9.0.0(@typescript/typescript6@6.0.2)(jiti@2.7.0)(postcss@8.5.33)(tsx@4.23.15)(yaml@2.9.1)
       tsx:
         specifier: 'catalog:'
         version: 4.23.15
       typedoc:
-        specifier: 0.28.20
+        specifier: 'catalog:'
         version: 0.28.20(@typescript/typescript6@6.0.2)
       typedoc-plugin-markdown:
-        specifier: 4.14.1
+        specifier: 'catalog:'
         version: 4.14.1(typedoc@0.28.20(@typescript/typescript6@6.0.2))
       typescript:
         specifier: 'catalog:'
         version: '@typescript/typescript6@6.0.2'
       typescript-native:
-        specifier: npm:typescript@7.0.2
+        specifier: 'catalog:'
         version: typescript@7.0.2
       vitepress:
-        specifier: 1.6.4
+        specifier: 'catalog:'
         version: 1.6.4(@algolia/client-search@5.67.0)(@types/node@20.19.43)(@typescript/typescript6@6.0.2)(lightningcss@1.33.0)(postcss@8.5.33)(search-insights@2.17.3)
       vitest:
-        specifier: 4.1.12
+        specifier: 'catalog:'
         version: 4.1.12(@opentelemetry/api@1.10.0)(@types/node@20.19.43)(@vitest/coverage-v8@4.1.12)(vite@8.3.8(@types/node@20.19.43)(esbuild@0.28.2)(jiti@2.7.0)(tsx@4.23.15)(yaml@2.9.1))
 
   apps/undermoon:

@@ -5,7 +5,7 @@
 //
 // Uses only Node.js built-ins, because it runs before anything is installed.
 import { spawnSync } from 'node:child_process';
-import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installNetworkTools } from './apt.mjs';
@@ -191,21 +191,55 @@ function packArchives(env, args) {
   execSource(env, ['tools/release/src/archives/cli.ts', ...args]);
 }
 
-/** Packs the published packages, so that another project can install them. @param {NodeJS.ProcessEnv} env */
-function packTarballs(env) {
+/**
+ * Packs the published packages, so that another project can install them. Each refers to the files of the others.
+ * @param {string[]} args
+ */
+function packTarballs(args) {
+  if (args.some((arg) => arg !== '--absolute')) fail('usage: npm run tarballs [-- --absolute]');
+  const env = prepare();
   buildAll(env);
   const output = path.join(root, '.release/npm');
   rmSync(output, { recursive: true, force: true });
-  const filters = listPublicFilters();
-  runQuietly('pnpm', [...filters, 'pack', '--pack-destination', output], env, 'packing failed');
-  const valkey = path.join(
-    root,
-    `node_modules/@undermoon/valkey-${process.platform}-${process.arch}`,
-  );
-  if (existsSync(path.join(valkey, 'package.json')))
-    runQuietly('npm', ['pack', valkey, '--pack-destination', output], env, 'packing failed');
+  // Only npm resolves a relative path from the folder of the tarball.
+  const isAbsolute = args.length > 0;
+  env.UNDERMOON_TARBALL_FOLDER = isAbsolute ? output : '.';
+  const server = `@undermoon/valkey-${process.platform}-${process.arch}`;
+  const valkey = path.join(root, 'node_modules', server);
+  if (existsSync(path.join(valkey, 'package.json'))) env.UNDERMOON_TARBALL_SERVER = server;
   else note('the packages include no server: see docs/installation.md#the-bundled-server');
-  note(`in your project, run: npm install ${output}/*.tgz`);
+  const destination = ['--pack-destination', output];
+  runQuietly('pnpm', [...listPublicFilters(), 'pack', ...destination], env, 'packing failed');
+  if (env.UNDERMOON_TARBALL_SERVER)
+    runQuietly('npm', ['pack', valkey, ...destination], env, 'packing failed');
+  const install = isAbsolute ? 'pnpm add (or yarn add, or npm install)' : 'npm install';
+  note(`for a library, run in your project: ${install} ${output}/undermoon-proxy-core-*.tgz`);
+  note(`for the commands, run: npm install --global ${output}/*.tgz`);
+  if (!isAbsolute) note('for pnpm or Yarn, first run: npm run tarballs -- --absolute');
+}
+
+/** Completes an `npm install`: in a clone it installs with pnpm, and for a git URL it also builds what npm then packs. */
+async function finishNpmInstall() {
+  const { npm_package_resolved: source, npm_config_global, _PACOTE_NO_PREPARE_ } = process.env;
+  const isFromGit = source !== undefined && existsSync(source) && realpathSync(source) === root;
+  // npm would only link to a folder, and to its temporary clone in a global installation.
+  if (npm_config_global === 'true' || (source !== undefined && !isFromGit))
+    await import('./refuse-install.mjs');
+  // For a git URL, npm runs this script twice, and packs after the second run.
+  if (_PACOTE_NO_PREPARE_ !== undefined && !isFromGit) return;
+  // They describe npm's installation. Only those about the network also apply to this one.
+  for (const name of Object.keys(process.env))
+    if (/^npm_(?!config_.*(?:registry|proxy|ca(?:file)?$|ssl|userconfig))/i.test(name))
+      delete process.env[name];
+  // pnpm reads .npmrc, but not npm's variables.
+  const { npm_config_registry: registry } = process.env;
+  if (registry) process.env.pnpm_config_registry ??= registry;
+  // npm has only created links that lead nowhere.
+  rmSync(path.join(root, 'node_modules'), { recursive: true, force: true });
+  const env = prepare();
+  if (!isFromGit) return;
+  buildAll(env);
+  execSource(env, ['tools/release/src/git-package/cli.ts']);
 }
 
 /** @returns {NodeJS.ProcessEnv} */
@@ -268,7 +302,8 @@ else if (script === 'bench')
   execSource(prepare({ needsServer: true }), ['tools/bench/src/cli.ts', ...rest]);
 else if (script === 'image') image(prepare());
 else if (script === 'archives') packArchives(prepare(), rest);
-else if (script === 'tarballs') packTarballs(prepare());
+else if (script === 'tarballs') packTarballs(rest);
+else if (script === 'prepare') await finishNpmInstall();
 else if (script === 'test') await runTier('quick', rest);
 else if (script === 'test:full') await runTier('full', rest);
 else if (script === 'test:long') await runTier('long', rest);
@@ -276,5 +311,5 @@ else if (script === 'test:release') await runTier('release', rest);
 else if (script === 'coverage') await measureCoverage(rest);
 else
   fail(
-    'usage: node tools/bootstrap/run.mjs start|proxy|install|exec|exec-built|bench|test|test:full|test:long|test:release|coverage|image|archives|tarballs',
+    'usage: node tools/bootstrap/run.mjs start|proxy|install|exec|exec-built|bench|test|test:full|test:long|test:release|coverage|image|archives|tarballs|prepare',
   );

@@ -224,8 +224,13 @@ export function readInteger(
   );
 }
 
+/** Checks whether `npx undermoon` runs this program. If npx has fetched it from a URL, it would ask the registry instead. */
 function isRunByNpx(env: Invocation['env']): boolean {
-  return env['npm_command'] === 'exec';
+  return env['npm_command'] === 'exec' && !isInNpxCache();
+}
+
+function isInNpxCache(): boolean {
+  return process.argv[1]?.includes('/_npx/') === true;
 }
 
 /** Returns the prefix of suggested commands. With `npx` or `npm start`, `undermoon` is not in PATH. */
@@ -234,7 +239,7 @@ export function getOwnCommand({ env }: Invocation): string {
   const file = process.argv[1] ?? '';
   // The launcher of the release archive runs the script next to its Node.js.
   const isRelease = file.startsWith(path.join(path.dirname(process.execPath), 'node_modules'));
-  return isRelease || path.basename(file) === 'undermoon'
+  return isRelease || (path.basename(file) === 'undermoon' && !isInNpxCache())
     ? 'undermoon'
     : `node ${quoteForShell(file)}`;
 }

@@ -13,27 +13,33 @@ import { checkIntegrations } from './integrations.ts';
 import { checkLibrary, listExamplePackages } from './libraries.ts';
 import { startRegistry } from './registry.ts';
 import { Sandbox } from './sandbox.ts';
+import { checkGitInstall, checkTarballInstall } from './without-registry.ts';
 
 const USAGE = `usage: pnpm release rehearse [--only FOLDER,...] [--packed]
 
-Publishes the last build to a Verdaccio on loopback. Then installs each package with an
-empty cache, runs the command or the README's examples, and checks the installed size.
+Installs from a local git URL and from a tarball. Publishes the last build to a
+Verdaccio on loopback. Then installs each package with an empty cache, runs the
+command or the README's examples, and checks the installed size.
 
-  --only    The packages to try, such as undermoon-proxy,resp. Default: all.
+  --only    The packages to try, such as undermoon-proxy,resp, or git or tarball.
+            Default: all.
   --packed  Use the tarballs in .release/npm/ instead of packing them again.`;
 
 const { values } = parseToolArguments(USAGE, (args) =>
   parseArgs({ args, options: { only: { type: 'string' }, packed: { type: 'boolean' } } }),
 );
 
-await reportFailure('the rehearsal', () => rehearse(selectPackages(values.only)));
+const SOURCE_CHECKS = { git: checkGitInstall, tarball: checkTarballInstall };
+const only = values.only?.split(',');
+
+await reportFailure('the rehearsal', () => rehearse(selectPackages()));
 // Also stops the processes that a failed check has left.
 process.exit();
 
-function selectPackages(only: string | undefined): WorkspacePackage[] {
+function selectPackages(): WorkspacePackage[] {
   const all = new Map(listPublicPackages().map((pkg) => [path.basename(pkg.path), pkg]));
   const known = [...all.keys()];
-  return (only?.split(',') ?? known).map(
+  return (only?.filter((name) => !(name in SOURCE_CHECKS)) ?? known).map(
     (name) =>
       all.get(name) ?? exitWithUsage(USAGE, `--only: "${name}" is not one of ${known.join(', ')}`),
   );
@@ -45,13 +51,22 @@ async function rehearse(selected: readonly WorkspacePackage[]): Promise<void> {
   const names = selected.map(({ name }) => name);
   const hasIntegrations = names.includes('@undermoon/proxy-core');
   const packages = listPublicPackages(hasIntegrations ? undefined : [...names, ...others.flat()]);
-  if (!values.packed) packTarballs(packages);
+  if (!values.packed && packages.length > 0) packTarballs(packages);
 
   const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-release-'));
   // Lets another user reach a sandbox.
   chmodSync(directory, 0o711);
   onProcessExit(() => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
   await using registry = await startRegistry(directory);
+  for (const [source, check] of Object.entries(SOURCE_CHECKS)) {
+    if (only?.includes(source) === false) continue;
+    await reportFailure(`the installation from ${source}`, async () => {
+      await check(directory, () => new Sandbox(directory, registry.url));
+      console.info(`The installation from ${source} works.`);
+    });
+  }
+  if (packages.length === 0) return registry.checkUplinkRequests();
+
   const publisher = new Sandbox(directory, registry.url);
   // Unlike the environment, the flag also overrides a manifest's `publishConfig`.
   const npm: RunNpm = (args) => publisher.run('npm', [...args, '--registry', registry.url]);

@@ -17,16 +17,7 @@ interface RunningCluster extends RunningCommand {
 
 /** For each command, starts it with npx and checks that it works. */
 export const COMMAND_CHECKS: Readonly<Record<string, (sandbox: Sandbox) => Promise<void>>> = {
-  undermoon: async (sandbox) => {
-    await using cluster = await startCluster(sandbox);
-    const seeds = cluster.proxies.slice(0, 1).map(({ address }) => address);
-    const client = new ClusterClient({ seeds, timeoutMs: TIMEOUT_MS });
-    for (const key of ['a', 'b', 'c']) {
-      await client.command('SET', key, 'hello');
-      assert.deepEqual(await client.command('STRLEN', key), { type: 'integer', value: 5 });
-    }
-    await client.close();
-  },
+  undermoon: checkCluster,
   'undermoon-proxy': async (sandbox) => {
     await using redis = await startRedis();
     const address = `127.0.0.1:${await freePort()}`;
@@ -64,11 +55,26 @@ export const COMMAND_CHECKS: Readonly<Record<string, (sandbox: Sandbox) => Promi
   },
 };
 
-/** Runs `undermoon up` with its default shape, on free ports. */
-export async function startCluster(sandbox: Sandbox): Promise<RunningCluster> {
+/** Starts a cluster, and writes and reads keys. */
+export async function checkCluster(sandbox: Sandbox, source?: string): Promise<void> {
+  await using cluster = await startCluster(sandbox, source);
+  const seeds = cluster.proxies.slice(0, 1).map(({ address }) => address);
+  const client = new ClusterClient({ seeds, timeoutMs: TIMEOUT_MS });
+  for (const key of ['a', 'b', 'c']) {
+    await client.command('SET', key, 'hello');
+    assert.deepEqual(await client.command('STRLEN', key), { type: 'integer', value: 5 });
+  }
+  await client.close();
+}
+
+/** Runs `undermoon up` with its default shape, on free ports. `source` is the package's name or URL. */
+export async function startCluster(
+  sandbox: Sandbox,
+  source: string = 'undermoon',
+): Promise<RunningCluster> {
   const port = await freeClusterPort();
   const args = ['up', '--json', '--port', `${port}`, '--broker-port', `${port + 20}`];
-  const up = await sandbox.start('undermoon', args);
+  const up = await sandbox.start(source, args);
   return { ...(JSON.parse(up.firstLine) as RunningCluster), ...up };
 }
 

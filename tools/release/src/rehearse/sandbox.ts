@@ -13,7 +13,7 @@ import {
   within,
 } from '@undermoon/testkit';
 
-const TIMEOUT_MS = 300_000;
+const TIMEOUT_MS = 600_000;
 const NOBODY = { uid: 65_534, gid: 65_534 };
 
 /** A command that npx has started. Disposing of it is like pressing Ctrl-C. */
@@ -43,6 +43,7 @@ export class Sandbox {
       HOME: this.#home,
       UNDERMOON_ENGINE: findEngine().path,
       npm_config_registry: registryUrl,
+      pnpm_config_registry: registryUrl,
       // Hides the global settings, and the globally installed commands, which npx would prefer.
       npm_config_prefix: this.#home,
       npm_config_engine_strict: 'true',

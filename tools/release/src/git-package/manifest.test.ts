@@ -1,0 +1,37 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import path from 'node:path';
+import { expect, it } from 'vitest';
+import { ROOT } from '../workspace.ts';
+
+interface Manifest {
+  readonly name: string;
+  readonly private?: boolean;
+  readonly bin: Record<string, string>;
+  readonly scripts: Record<string, string>;
+  readonly dependencies: Record<string, string>;
+  readonly devDependencies: Record<string, string>;
+}
+
+const read = (...folder: string[]): Manifest =>
+  JSON.parse(readFileSync(path.join(ROOT, ...folder, 'package.json'), 'utf8')) as Manifest;
+const listPublic = (folder: string): Manifest[] =>
+  readdirSync(path.join(ROOT, folder))
+    .map((name) => read(folder, name))
+    .filter((manifest) => !manifest.private);
+
+it('provides every command and library to an installation from git', () => {
+  const { bin, dependencies } = read();
+  for (const { name } of listPublic('apps')) expect(bin).toHaveProperty(name);
+  const link = Object.keys(bin).find((name) => bin[name] === 'dist/node_modules');
+  const links = listPublic('packages').map(({ name }) => [name, `file:../.bin/${link}/${name}`]);
+  expect(dependencies).toEqual(Object.fromEntries(links));
+});
+
+it('lets npm fetch none of the development tools', () => {
+  expect(new Set(Object.values(read().devDependencies))).toEqual(new Set(['file:catalog']));
+});
+
+it('refuses to pack a package that is not built, as pnpm would for #path:', () => {
+  for (const { scripts } of [...listPublic('apps'), ...listPublic('packages')])
+    expect(scripts['prepack']).toContain('refuse-install.mjs');
+});
