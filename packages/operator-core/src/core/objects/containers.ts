@@ -9,7 +9,7 @@ type Variables = Readonly<Record<string, string | Json>>;
 
 /**
  * On a busy node, a container gets CPU time in proportion to its request. With too little, proxies miss lease renewals
- * and replicas lag. docs/reference/kubernetes.md has the measurements. Redis requests memory for its data on top.
+ * and replicas lag. docs/guides/kubernetes.md has the measurements. Redis requests memory for its data on top.
  */
 const DEFAULT_REQUESTS: Readonly<Record<ContainerType, { cpu: string; memoryMiB: number }>> = {
   proxy: { cpu: '150m', memoryMiB: 160 },
