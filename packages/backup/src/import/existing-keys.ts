@@ -6,6 +6,7 @@ import { AdminError } from '@undermoon/admin';
 import { throwIfAborted } from '@undermoon/admin/internal';
 import type { KeyOwners } from '@undermoon/migration';
 import { isInternalKey } from '@undermoon/migration/internal';
+import { getReplyText } from '@undermoon/resp';
 import { hasSlot } from '@undermoon/slots';
 import { latin1KeySlot } from '@undermoon/slots/internal';
 
@@ -36,7 +37,13 @@ interface ExistingKey {
   /** As latin1. */
   readonly key: string;
   readonly bytes: Buffer;
-  readonly master: ImportClient;
+  readonly fate: Fate;
+  /** The source databases whose transfers cover it, in the order of precedence. Empty if its fate is `keep`. */
+  readonly sources: readonly OpenSource[];
+}
+
+interface OpenSource extends SourceDatabase {
+  readonly client: ImportClient;
 }
 
 const NAMED_MAX = 10;
@@ -51,7 +58,7 @@ export class ExistingKeys {
   /** The extra keys that the import deletes. */
   readonly deleted: KeyList = new KeyList();
   readonly #options: ExistingKeysOptions;
-  readonly #sources: readonly (SourceDatabase & { readonly client: ImportClient })[];
+  readonly #sources: readonly OpenSource[];
   readonly #unknown = new KeyList();
   /** True if no transfer covers some of the deleted keys, as when a database of the source is now empty. */
   #needsSweep = false;
@@ -72,7 +79,7 @@ export class ExistingKeys {
    */
   async register(owners: KeyOwners): Promise<void> {
     try {
-      await this.#scan((key) => this.#register(owners, key));
+      await this.#scan((keys, master) => this.#registerPage(owners, keys, master));
     } finally {
       for (const { client } of this.#sources) client.close();
     }
@@ -86,36 +93,53 @@ export class ExistingKeys {
   /** Deletes the extra keys that no transfer inherits. */
   async sweep(): Promise<void> {
     if (!this.#needsSweep) return;
-    await this.#scan((key) =>
-      this.#decide(key) === 'delete' && this.#listSources(key).length === 0
-        ? key.master.call('UNLINK', key.bytes)
-        : undefined,
-    );
+    await this.#scan(async (keys, master) => {
+      const extra = keys.filter(({ fate, sources }) => fate === 'delete' && sources.length === 0);
+      if (extra.length > 0) await master.call('UNLINK', ...extra.map(({ bytes }) => bytes));
+    });
   }
 
-  /** Returns a promise only if it has to query the sources. */
-  #register(owners: KeyOwners, key: ExistingKey): Promise<void> | undefined {
-    const fate = this.#decide(key);
-    if (fate !== 'keep') return this.#registerImported(owners, key, fate);
-    owners.addExisting(key.database, key.key, this.#options.isReplacing);
-    return undefined;
+  async #registerPage(
+    owners: KeyOwners,
+    keys: readonly ExistingKey[],
+    master: ImportClient,
+  ): Promise<void> {
+    const holders = await this.#findHolders(keys);
+    const { isReplacing } = this.#options;
+    for (const existing of keys) {
+      const { database, key, fate, sources } = existing;
+      const holder = holders.get(existing);
+      if (fate === 'keep' || (holder !== undefined && !isReplacing)) {
+        owners.addExisting(database, key, isReplacing);
+        continue;
+      }
+      if (holder === undefined) (fate === 'delete' ? this.deleted : this.#unknown).add(existing);
+      // The source can still delete a key before its transfer reads it, so those that it has now are inherited too.
+      const heir = holder ?? sources[0];
+      if (heir === undefined) this.#needsSweep = true;
+      else owners.addInherited(database, key, getHeirName(heir, master.address));
+    }
   }
 
-  async #registerImported(owners: KeyOwners, existing: ExistingKey, fate: Fate): Promise<void> {
-    const { database, key, bytes, master } = existing;
-    const sources = this.#listSources(existing);
-    const types = await Promise.all(sources.map(({ client }) => client.callText('TYPE', bytes)));
-    const holder = sources.find((_, index) => types[index] !== 'none');
-    if (holder !== undefined && !this.#options.isReplacing)
-      return owners.addExisting(database, key, false);
-    if (holder === undefined) (fate === 'delete' ? this.deleted : this.#unknown).add(existing);
-    // The source can still delete a key before its transfer reads it, so those that it has now are inherited too.
-    const heir = holder ?? sources[0];
-    if (heir === undefined) this.#needsSweep = true;
-    else owners.addInherited(database, key, getHeirName(heir, master.address));
+  /** Returns the first source that has each key. */
+  async #findHolders(keys: readonly ExistingKey[]): Promise<Map<ExistingKey, OpenSource>> {
+    const holders = new Map<ExistingKey, OpenSource>();
+    for (const source of this.#sources) {
+      const open = keys.filter((key) => key.sources.includes(source) && !holders.has(key));
+      if (open.length === 0) continue;
+      const types = await source.client.callForKeys(
+        ['TYPE'],
+        open.map(({ bytes }) => bytes),
+      );
+      for (const [index, key] of open.entries()) {
+        const type = types[index];
+        if (type === undefined || getReplyText(type) !== 'none') holders.set(key, source);
+      }
+    }
+    return holders;
   }
 
-  #decide({ database, key }: ExistingKey): Fate {
+  #decide(database: number, key: string): Fate {
     const { earlier, isReplacing, onExtra } = this.#options;
     if (onExtra === 'keep' || isInternalKey(key)) return 'keep';
     const writers = earlier.filter(
@@ -126,29 +150,37 @@ export class ExistingKeys {
     return onExtra === 'delete' || (isCertain && isReplacing) ? 'delete' : 'unknown';
   }
 
-  /** Lists the source databases whose transfers cover a key, in the order of precedence. */
-  #listSources({ database, key }: ExistingKey): (SourceDatabase & { client: ImportClient })[] {
+  #describe(database: number, bytes: Buffer): ExistingKey {
+    const key = bytes.toString('latin1');
+    const fate = this.#decide(database, key);
+    if (fate === 'keep') return { database, key, bytes, fate, sources: [] };
     const slot = latin1KeySlot(key);
-    return this.#sources.filter(
+    const sources = this.#sources.filter(
       (source) =>
         getTargetDatabase(this.#options.target, source.database) === database &&
         hasSlot(source.slots, slot),
     );
+    return { database, key, bytes, fate, sources };
   }
 
-  async #scan(visit: (key: ExistingKey) => Promise<unknown> | undefined): Promise<void> {
+  async #scan(
+    onPage: (keys: readonly ExistingKey[], master: ImportClient) => Promise<void>,
+  ): Promise<void> {
     const clients = new TargetClients(this.#options.target);
     const scan = async (database: number, master: ImportClient): Promise<void> => {
+      // The next page is read while the sources are queried about this one.
+      let previous = Promise.resolve();
       for await (const page of scanPages(master, 'SCAN')) {
         throwIfAborted(this.#options.signal);
-        const visits = page
+        const keys = page
           // A master can have copies of another's keys, left by a slot migration.
           .filter((bytes) => clients.locate(database, bytes) === master)
-          .flatMap(
-            (bytes) => visit({ database, key: bytes.toString('latin1'), bytes, master }) ?? [],
-          );
-        await Promise.all(visits);
+          .map((bytes) => this.#describe(database, bytes));
+        await previous;
+        previous = onPage(keys, master);
+        previous.catch(() => undefined);
       }
+      await previous;
     };
     try {
       for (const database of await clients.listDatabases())

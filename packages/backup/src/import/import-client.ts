@@ -1,3 +1,4 @@
+import { Buffer } from 'node:buffer';
 import { setTimeout as wait } from 'node:timers/promises';
 
 import { AdminError, type NodeAccess } from '@undermoon/admin';
@@ -9,7 +10,7 @@ import {
   TRANSIENT_ERROR,
   type DumpFormat,
 } from '@undermoon/migration/internal';
-import { getReplyText } from '@undermoon/resp';
+import { encodeCommand, getReplyText } from '@undermoon/resp';
 import { RedisControlClient, type ControlResult } from '@undermoon/resp/node';
 
 import type { SourceReply } from './source-server.ts';
@@ -104,6 +105,23 @@ export class ImportClient {
       }
     }
     return results.map((result) => this.#checkReplied(result));
+  }
+
+  /**
+   * Sends a command once for each key, in one write. That is several times faster than `call`.
+   * @throws AdminError IMPORT as `call` does
+   */
+  async callForKeys(
+    command: readonly string[],
+    keys: readonly Uint8Array[],
+  ): Promise<SourceReply[]> {
+    const commands = keys.map((key) => encodeCommand([...command, key]));
+    let end = 0;
+    const ends = commands.map(({ length }) => (end += length));
+    return (await this.tryCallAll(Buffer.concat(commands), ends)).map((reply) => {
+      if (reply.ok) return reply.value;
+      throw new AdminError('IMPORT', describeError(command.join(' '), this.address, reply.message));
+    });
   }
 
   async #open(): Promise<ControlResult<null>> {

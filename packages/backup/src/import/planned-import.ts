@@ -1,10 +1,8 @@
 // The one way to load RDB files into a cluster: plan, let the caller check the plan, write, and verify.
 import { Buffer } from 'node:buffer';
 
-import { AdminError } from '@undermoon/admin';
 import type { Context } from '@undermoon/admin/internal';
 import type { ClientKey, LeftOut } from '@undermoon/migration';
-import { encodeCommand } from '@undermoon/resp';
 import { groupBy } from '@undermoon/runtime';
 import { listSlots, SLOT_COUNT } from '@undermoon/slots';
 
@@ -285,19 +283,11 @@ async function probeKeys(
   const onBatch = async (): Promise<void> => {
     const byClient = groupBy(batch.splice(0), ({ client }) => client);
     const sent = [...byClient].map(async ([client, keys]) => {
-      const commands = keys.map(({ key }) =>
-        encodeCommand([...command, Buffer.from(key, 'latin1')]),
-      );
-      let end = 0;
-      const ends = commands.map(({ length }) => (end += length));
-      const replies = await client.tryCallAll(Buffer.concat(commands), ends);
+      const names = keys.map(({ key }) => Buffer.from(key, 'latin1'));
+      const replies = await client.callForKeys(command, names);
       for (const [index, key] of keys.entries()) {
         const reply = replies[index];
-        if (reply?.ok !== true) {
-          const message = `${command.join(' ')} failed on ${client.address}: ${reply?.message}`;
-          throw new AdminError('IMPORT', message);
-        }
-        onReply(key, reply.value.type === 'integer' ? Number(reply.value.value) : 0);
+        onReply(key, reply?.type === 'integer' ? Number(reply.value) : 0);
       }
     });
     await Promise.all(sent);
