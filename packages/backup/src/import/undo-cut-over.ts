@@ -61,7 +61,8 @@ export async function undoCutOver(options: UndoCutOverOptions): Promise<UndoCutO
     }
   }
   if (failures.length > 0) throw new AdminError('IMPORT', failures.join('; '));
-  return { servers, unreachable: problems };
+  // A server that is not running has lost its settings anyway.
+  return { servers, unreachable: problems.filter((problem) => !problem.includes('ECONNREFUSED')) };
 }
 
 /** After a failover, the server of the cut-over may have become a replica. */
