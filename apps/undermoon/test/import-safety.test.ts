@@ -46,7 +46,7 @@ const runImport = (...args: string[]): Promise<CommandEnd> =>
 const listKeys = async (client: Redis): Promise<string[]> => (await client.keys('*')).toSorted();
 
 /** Imports until `whenInSync` has resolved, as with Ctrl-C. */
-function rehearse(
+async function rehearse(
   source: string,
   options: Partial<ImportOptions> = {},
   whenInSync: () => Promise<unknown> = () => Promise.resolve(),
@@ -57,7 +57,11 @@ function rehearse(
     if (type === 'in-sync') step = whenInSync().finally(() => stop.abort());
   };
   const admin = { broker: sandbox.broker, cluster: 'demo', signal: stop.signal };
-  return importData({ ...admin, source, onProgress, ...options }).finally(() => step);
+  try {
+    return await importData({ ...admin, source, onProgress, ...options });
+  } finally {
+    await step;
+  }
 }
 
 it('refuses other imports while one runs, and applies each write once', async () => {

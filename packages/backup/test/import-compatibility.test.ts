@@ -18,7 +18,8 @@ import { findEngine, findRedis7, findRedis8, findValkey, startRedis } from '@und
 import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
 
-import { ImportSession, type ImportTarget } from '../src/import/import-session.ts';
+import { ImportSession } from '../src/import/import-session.ts';
+import type { ImportTarget } from '../src/import/import-target.ts';
 import { parseImportSource } from '../src/import/import-source.ts';
 import { checkSource, checkTargets } from '../src/import/preflight.ts';
 import { compareKeys, type VerifyImportReport } from '../src/import/verify-import.ts';

@@ -10,7 +10,7 @@ import { SLOT_COUNT } from '@undermoon/slots';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
-import type { ImportTarget } from '../src/import/import-session.ts';
+import type { ImportTarget } from '../src/import/import-target.ts';
 import { parseImportSource, type ImportSource } from '../src/import/import-source.ts';
 import type { SourceServer } from '../src/import/source-server.ts';
 import { SourceWrites } from '../src/import/source-writes.ts';

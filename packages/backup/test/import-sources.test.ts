@@ -9,7 +9,8 @@ import { Redis } from 'ioredis';
 import { expect, it, onTestFinished } from 'vitest';
 
 import { DUPLICATE_ADVICE } from '../src/import/duplicates.ts';
-import type { ImportSession, ImportTarget } from '../src/import/import-session.ts';
+import type { ImportSession } from '../src/import/import-session.ts';
+import type { ImportTarget } from '../src/import/import-target.ts';
 import { parseImportSources } from '../src/import/import-source.ts';
 import { compareKeys } from '../src/import/verify-import.ts';
 import { startSession } from './start-session.ts';

@@ -1,4 +1,5 @@
-import { ImportSession, type ImportTarget } from '../src/import/import-session.ts';
+import { ImportSession } from '../src/import/import-session.ts';
+import type { ImportTarget } from '../src/import/import-target.ts';
 import type { ImportSource } from '../src/import/import-source.ts';
 import { retryWhileStalled } from '../src/import/source-server.ts';
 

@@ -1,4 +1,3 @@
-import { AdminError } from '@undermoon/admin';
 import {
   checkNonNegative,
   countEvictedKeys,
@@ -17,12 +16,8 @@ import {
   type CommonImportOptions,
   type ExtraPolicy,
 } from './import-options.ts';
-import {
-  ImportSession,
-  INCOMPLETE_TARGET,
-  type ImportProgress,
-  type ImportTarget,
-} from './import-session.ts';
+import { ImportSession, INCOMPLETE_TARGET, type ImportProgress } from './import-session.ts';
+import type { ImportTarget } from './import-target.ts';
 import { parseImportSources, type ImportSource } from './import-source.ts';
 import { addOutcome, INTERRUPTED_COPY } from './outcome.ts';
 import { prepareImport, type PreparedImport } from './prepare-import.ts';

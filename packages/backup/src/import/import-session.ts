@@ -5,12 +5,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { AdminError, type AdminErrorCode } from '@undermoon/admin';
 import { unlessAborted } from '@undermoon/admin/internal';
 import { BrokerClientError } from '@undermoon/broker-api/client';
-import {
-  type ClusterName,
-  estimateCopiedFraction,
-  type NodeAddress,
-  type NodeMeta,
-} from '@undermoon/cluster-meta';
+import { estimateCopiedFraction, type NodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
 import {
   KeyOwner,
   KeyOwners,
@@ -28,7 +23,7 @@ import { toServerDatabase } from '@undermoon/slots/internal';
 
 import { DUPLICATE_ADVICE } from './duplicates.ts';
 import { getHeirName } from './existing-keys.ts';
-import type { DuplicatePolicy } from './import-options.ts';
+import type { ImportTarget } from './import-target.ts';
 import { getSlotRanges, type ImportSource } from './import-source.ts';
 import { fetchDumpFormat } from './import-client.ts';
 import { addOutcome } from './outcome.ts';
@@ -42,34 +37,8 @@ import {
 } from './source-server.ts';
 import { findReplicasToFence } from './source-replicas.ts';
 import { SourceWrites, type FencedServer } from './source-writes.ts';
-import type { TargetLease } from './target-lease.ts';
 import { waitUntilReplicated } from './target-replicas.ts';
-import {
-  getTargetDatabase,
-  listOwners,
-  TargetClients,
-  type TargetServers,
-} from './target-clients.ts';
-
-/** The cluster to import into. */
-export interface ImportTarget extends TargetServers {
-  readonly name: ClusterName;
-  /** The keys that the cluster already has. Default: it is empty. */
-  readonly owners?: KeyOwners;
-  /** Default: `fail`. */
-  readonly onDuplicate?: DuplicatePolicy | undefined;
-  /** Default: other writers are not excluded. */
-  readonly lease?: TargetLease;
-  /** Called once in sync and after the last write. Throws if the cluster may lack data. */
-  readonly verify?: () => Promise<void>;
-  /** Called when a source is synced again, and for each unfinished move that is resolved. */
-  readonly onWarning?: (message: string) => void;
-  /**
-   * Fetches its current masters.
-   * @throws BrokerClientError if the broker cannot be queried
-   */
-  masters(): Promise<readonly NodeMeta[]>;
-}
+import { getTargetDatabase, listOwners, TargetClients } from './target-clients.ts';
 
 /** The progress of the transfer from one source server to one master. */
 export interface ImportProgress {
@@ -274,9 +243,8 @@ export class ImportSession {
 
   /** Waits for `work`, but fails as soon as the lease is lost. The caller must then stop the transfers. */
   async #whileLeased(work: Promise<unknown>): Promise<void> {
-    const lost = this.#target.lease?.lost.catch((error: unknown) => error);
-    const error = await Promise.race([work.then(() => null), ...(lost ? [lost] : [])]);
-    if (error !== null) await addOutcome(Promise.reject(error), INCOMPLETE_TARGET);
+    const { lease } = this.#target;
+    await Promise.race([work, ...(lease ? [addOutcome(lease.lost, INCOMPLETE_TARGET)] : [])]);
   }
 
   async #verify(): Promise<void> {

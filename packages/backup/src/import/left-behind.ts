@@ -5,7 +5,7 @@ import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import { nameSome } from '@undermoon/runtime';
 
 import { withClient, type ImportClient } from './import-client.ts';
-import type { ImportTarget } from './import-session.ts';
+import type { ImportTarget } from './import-target.ts';
 import type { ImportSource } from './import-source.ts';
 import type { SourceServer } from './source-server.ts';
 

@@ -6,7 +6,7 @@ import { UNAVAILABLE_ERROR } from '@undermoon/migration/internal';
 import { toServerDatabase } from '@undermoon/slots/internal';
 
 import { withClient, type ImportClient } from './import-client.ts';
-import type { ImportTarget } from './import-session.ts';
+import type { ImportTarget } from './import-target.ts';
 import { fetchLibraries } from './key-digest.ts';
 import { listDatabases, type SourceServer } from './source-server.ts';
 import { getTargetDatabase, listOwners } from './target-clients.ts';

@@ -5,7 +5,7 @@ import { KeyOwners, type LeftOut } from '@undermoon/migration';
 
 import { findDuplicates } from './duplicates.ts';
 import { ExistingKeys } from './existing-keys.ts';
-import type { ImportOptions } from './import-data.ts';
+import type { CommonImportOptions, ExtraPolicy } from './import-options.ts';
 import { ImportRecords } from './import-records.ts';
 import type { ImportSource } from './import-source.ts';
 import { estimateSources } from './key-memory.ts';
@@ -20,7 +20,11 @@ import { checkMemory, fetchMasters, type Master } from './target-memory.ts';
 import { listUnfinished, updateUnfinished } from './unfinished-imports.ts';
 import type { LeasedTarget } from './writable-target.ts';
 
-interface PrepareOptions extends Omit<ImportOptions, 'source'> {
+interface PrepareOptions extends CommonImportOptions {
+  readonly cutOver?: boolean | undefined;
+  readonly onExtra?: ExtraPolicy | undefined;
+  readonly allowClockSkew?: boolean | undefined;
+  readonly allowWritableReplicas?: boolean | undefined;
   readonly source: ImportSource;
   readonly servers: readonly SourceServer[];
   readonly target: LeasedTarget;

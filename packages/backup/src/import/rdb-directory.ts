@@ -79,8 +79,12 @@ async function hasData(path: string): Promise<boolean> {
   if (RDB_FILE.test(path) || COMPRESSED_FILE.test(path)) return true;
   const file = await open(path).catch(() => null);
   if (file === null) return false;
-  const { buffer } = await file.read(Buffer.alloc(RDB_HEADER_BYTES)).finally(() => file.close());
-  return RDB_HEADER.test(buffer.toString('latin1'));
+  try {
+    const { buffer } = await file.read(Buffer.alloc(RDB_HEADER_BYTES));
+    return RDB_HEADER.test(buffer.toString('latin1'));
+  } finally {
+    await file.close();
+  }
 }
 
 /** Returns the file name of each master. */

@@ -17,7 +17,7 @@ import { getDatabaseSlot, latin1KeySlot } from '@undermoon/slots/internal';
 import type { Duplicates, RankedSource } from './duplicates.ts';
 import { fetchDumpFormat, type ImportClient } from './import-client.ts';
 import type { ConflictPolicy } from './import-options.ts';
-import type { ImportTarget } from './import-session.ts';
+import type { ImportTarget } from './import-target.ts';
 import { getSlotRanges } from './import-source.ts';
 import type { Encodings } from './key-memory.ts';
 import {

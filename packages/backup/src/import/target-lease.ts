@@ -2,6 +2,7 @@
 // keeps active. Unlike a key, that outlasts a flush, and ends as soon as its process does. The holder of an idle lease,
 // which is suspended or cut off, is fenced by killing its connections: it never opens them again.
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { hostname } from 'node:os';
 import { setTimeout as wait } from 'node:timers/promises';
 
@@ -60,8 +61,8 @@ export class TargetLease {
     this.#cluster = cluster;
     this.#clients = clients;
     const { signal } = this.#ended;
-    this.lost = new Promise((_, reject) => {
-      signal.addEventListener('abort', () => reject(signal.reason));
+    this.lost = once(signal, 'abort').then((): never => {
+      throw signal.reason;
     });
     this.lost.catch(() => undefined);
     this.#keepAlive().catch(() => undefined);

@@ -6,7 +6,7 @@ import { AdminError } from '@undermoon/admin';
 import { UNFINISHED_IMPORTS_KEY as KEY } from '@undermoon/migration/internal';
 
 import type { ImportClient } from './import-client.ts';
-import type { ImportTarget } from './import-session.ts';
+import type { ImportTarget } from './import-target.ts';
 import { scanPages } from './key-digest.ts';
 import { TargetClients } from './target-clients.ts';
 

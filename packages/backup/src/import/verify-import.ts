@@ -12,7 +12,8 @@ import { keySlot, type SlotRanges } from '@undermoon/slots';
 
 import { ImportClient } from './import-client.ts';
 import { resolveSource, SOURCE_OPTIONS, type ImportOptions } from './import-data.ts';
-import { checkTargetOwners, type ImportTarget } from './import-session.ts';
+import { checkTargetOwners } from './import-session.ts';
+import type { ImportTarget } from './import-target.ts';
 import { digestKey, fetchLibraries, scanPages, type DigestFeatures } from './key-digest.ts';
 import { fetchValue, resolveSourceMoves, toKeyBytes, type FoundKey } from './source-moves.ts';
 import {

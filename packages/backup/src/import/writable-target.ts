@@ -10,7 +10,7 @@ import {
 import type { ClusterName, NodeMeta } from '@undermoon/cluster-meta';
 
 import type { CommonImportOptions } from './import-options.ts';
-import type { ImportTarget } from './import-session.ts';
+import type { ImportTarget } from './import-target.ts';
 import { INTERRUPTED_COPY } from './outcome.ts';
 import { checkTargets } from './preflight.ts';
 import { checkNoLease, TargetLease, type LeaseKind } from './target-lease.ts';
