@@ -7,7 +7,8 @@ export const UNIT_TESTS = '{src,web}/**/*.test.ts';
 const TIER_PATTERNS: Readonly<Record<string, readonly string[]>> = {
   unit: [UNIT_TESTS],
   smoke: ['test/**/*.smoke.test.ts'],
-  full: ['test/**/!(*.smoke|*.timed|*.long|*.drill|*.browser).test.ts'],
+  full: ['test/**/!(*.smoke|*.timed|*.long|*.drill|*.browser|docs|*-docs|readme).test.ts'],
+  docs: ['test/**/{docs,*-docs,readme}.test.ts'],
   timed: ['test/**/*.timed.test.ts'],
   // Randomized tests run again with a random seed and more iterations.
   long: ['test/**/*.long.test.ts', 'test/**/*fuzz.test.ts'],

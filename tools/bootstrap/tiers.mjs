@@ -15,7 +15,7 @@ import { readdirSync } from 'node:fs';
 /**
  * @typedef {object} Target
  * @property {Step[]} steps
- * @property {string[]} inputs The files that decide its result, as nx inputs.
+ * @property {(string | { runtime: string })[]} inputs The files that decide its result, as nx inputs.
  * @property {string} [project] The folder of the package to which `default` and `^production` in `inputs` refer.
  * @property {boolean} [isConcurrent] Whether its steps only read the workspace, and so can run at the same time.
  */
@@ -36,18 +36,35 @@ const allExcept = (...globs) => [
   ...globs.map((glob) => `!{workspaceRoot}/${glob}`),
 ];
 
-/** The proxy has most of the integration tests, and most changes do not affect it. */
-const PROXY = {
-  project: 'packages/proxy-core',
+/** Returns the input for pages that a target's tests follow. nx cannot add a file that a glob has excluded. @param {string} pages */
+const reading = (pages) => ({ runtime: `cat ${pages}` });
+
+/**
+ * Returns the inputs of tests that need only one package and its dependencies.
+ * @param {string} project @param {Target['inputs']} others
+ */
+const onlyPackage = (project, ...others) => ({
+  project,
   inputs: [
     'default',
     '^production',
+    '!{projectRoot}/README.md',
     '{workspaceRoot}/*.{json,ts,yaml}',
     '{workspaceRoot}/tools/{bootstrap,codegen,repo-checks}/**/*',
-    '{workspaceRoot}/docs/reference/{configuration,metrics,proxy-behavior}.md',
-    '{workspaceRoot}/docs/guides/upstream.md',
+    ...others,
   ],
-};
+});
+
+// These have most of the integration tests. The others share a target, and so their processes.
+const PROXY = onlyPackage('packages/proxy-core');
+const BROKER = onlyPackage('packages/broker-core');
+/** Also runs the tests of the two libraries that it builds on. */
+const BACKUP = onlyPackage(
+  'packages/backup',
+  '{workspaceRoot}/packages/{migration,replication-stream}/{src,test}/**/*',
+);
+const BACKUP_PACKAGES = [BACKUP.project, 'packages/migration', 'packages/replication-stream'];
+const BACKUP_FILTERS = BACKUP_PACKAGES.map((folder) => `${folder}/`);
 
 /** The only library whose tests start the commands. */
 const LOCAL_CLUSTER = 'packages/local-cluster';
@@ -68,7 +85,7 @@ const STATIC_CHECKS = [
 
 /** `npm run coverage`: the tests of CI, except those that assert a latency. @param {string[]} filters @returns {Step[]} */
 export const listCoverageSteps = (filters) => [
-  vitestStep('unit,smoke,full', 'tests', '--coverage', ...filters),
+  vitestStep('unit,smoke,full,docs', 'tests', '--coverage', ...filters),
   { title: 'coverage report', args: ['exec', 'node', 'tools/repo-checks/src/coverage-report.mjs'] },
 ];
 
@@ -306,39 +323,67 @@ export const TIERS = {
       ...PROXY,
       steps: [vitestStep('unit,smoke', 'unit and smoke tests of the proxy', `${PROXY.project}/`)],
     },
+    backup: {
+      ...BACKUP,
+      steps: [vitestStep('unit,smoke', 'unit and smoke tests of backup', ...BACKUP_FILTERS)],
+    },
     others: {
-      inputs: allExcept(),
+      inputs: allExcept('**/*.md'),
       steps: [
         vitestStep(
           'unit,smoke',
           'other unit and smoke tests',
-          ...listPackages(['packages', 'apps', 'tools'], PROXY.project),
+          ...listPackages(['packages', 'apps', 'tools'], PROXY.project, ...BACKUP_PACKAGES),
         ),
       ],
     },
   },
   full: {
     checks: { inputs: allExcept(), steps: STATIC_CHECKS, isConcurrent: true },
+    docs: { inputs: allExcept(), steps: [vitestStep('docs', 'tests of the documentation')] },
     proxy: {
       ...PROXY,
+      inputs: [
+        ...PROXY.inputs,
+        reading('docs/reference/proxy-behavior.md docs/guides/upstream.md'),
+      ],
       steps: [vitestStep('full', 'integration tests of the proxy', `${PROXY.project}/`)],
+    },
+    broker: {
+      ...BROKER,
+      steps: [vitestStep('full', 'integration tests of the broker', `${BROKER.project}/`)],
+    },
+    backup: {
+      ...BACKUP,
+      inputs: [...BACKUP.inputs, reading('docs/guides/import.md')],
+      steps: [vitestStep('full', 'integration tests of backup', ...BACKUP_FILTERS)],
     },
     libraries: {
       inputs: allExcept(
+        '**/*.md',
         'apps/**/*',
         'tools/{bench,cluster-sim,conformance,e2e,release}/**/*',
-        `${PROXY.project}/test/**/*`,
+        'packages/{proxy-core,broker-core,backup,migration,replication-stream}/test/**/*',
       ),
       steps: [
         vitestStep(
           'full',
           'integration tests of the other libraries',
-          ...listPackages(['packages'], PROXY.project, LOCAL_CLUSTER),
+          ...listPackages(
+            ['packages'],
+            PROXY.project,
+            BROKER.project,
+            ...BACKUP_PACKAGES,
+            LOCAL_CLUSTER,
+          ),
         ),
       ],
     },
     clusters: {
-      inputs: allExcept(),
+      inputs: [
+        ...allExcept('**/*.md'),
+        reading('README.md docs/operations/backup.md packages/*/README.md'),
+      ],
       steps: [
         vitestStep(
           'full',

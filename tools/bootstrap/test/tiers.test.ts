@@ -19,5 +19,5 @@ it('runs each test file of the gate in exactly one target', async () => {
   for (const { tier, args } of targets.flatMap(({ steps }) => steps))
     if (tier !== undefined)
       files.push(...(await listFiles(tier, args.slice(args.indexOf('run') + 1))));
-  expect(files.toSorted()).toEqual((await listFiles('unit,smoke,full,timed', [])).toSorted());
+  expect(files.toSorted()).toEqual((await listFiles('unit,smoke,full,docs,timed', [])).toSorted());
 });
