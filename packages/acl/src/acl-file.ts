@@ -19,12 +19,13 @@ export function parseAclFile(text: string): Outcome<AclFile, 'ERR'> {
     const [keyword = '#', name, ...rules] = line.trimStart().match(/[^\t\r ]+/g) ?? [];
     if (keyword.startsWith('#')) continue;
     const where = `line ${index + 1}`;
+    // Redis would make it a part of the word, and a password would then fail without a hint.
+    const words = [keyword, ...rules.filter((rule) => rule.startsWith('>'))];
+    if (words.some((word) => /[\s\p{Cf}]/u.test(word)))
+      return err('ERR', `${where}: contains an invisible character; type it again`);
     if (keyword !== 'user' || name === undefined)
       return err('ERR', `${where}: expected "user", a name and its rules`);
     if (users.has(name)) return err('ERR', `${where}: duplicate user '${name}'`);
-    // Redis would make it a part of the password, which then fails without a hint.
-    if (rules.some((rule) => /^>.*[\s\p{Cf}]/u.test(rule)))
-      return err('ERR', `${where}: a password contains an invisible character; type it again`);
     // A server also saves the users that a proxy has created on it.
     const nameError = validateUserName(name);
     if (nameError !== null) {
@@ -32,7 +33,18 @@ export function parseAclFile(text: string): Outcome<AclFile, 'ERR'> {
       continue;
     }
     const parsed = parseRules(rules, (rule) => warnings.push(`${where}: unknown rule '${rule}'`));
-    if (!parsed.ok) return err('ERR', `${where}: ${parsed.message}`);
+    if (!parsed.ok) {
+      const isInPassword = rules.some(
+        (rule, at) =>
+          rules[at - 1]?.startsWith('>') &&
+          !/^[-+~%&(#]/.test(rule) &&
+          parsed.message.includes(`'${rule}'`),
+      );
+      const reason = isInPassword
+        ? 'the word after a password is not a rule; a password cannot contain spaces'
+        : parsed.message;
+      return err('ERR', `${where}: ${reason}`);
+    }
     users.set(name, parsed.value);
   }
   return ok({ users, warnings });

@@ -101,6 +101,8 @@ function invalidToml(path: string, error: TomlError, line: string): SettingsErro
 }
 
 function advise(line: string): string {
+  if (/[^\S \t\r]|\p{Cf}/u.test(line))
+    return '. The line has an invisible character; type it again';
   if (/^[^=]*=\s*"[^"]*\\/.test(line)) return ". Put text that has a backslash in 'single quotes'";
   if (/^[^=]*=\s*[^\s"'[{]/.test(line)) return '. Put text in straight "quotes"';
   return /^\s*[\w-]+:?\s+[^\s=]/.test(line) ? '. Write each setting as key = "value"' : '';

@@ -50,30 +50,22 @@ describe.skipIf(findValkey() === null)('dual-channel replication', { timeout: 12
     const cluster = running();
     const { master, replica } = await listServers();
     await using onMaster = await RawClient.connect(master.address);
-    const names = getReplyItems(await onMaster.command('ACL', 'USERS')).map(getReplyText);
-    const user = names.find((name) => name?.endsWith(replica.address))!;
-    // The proxy of undermoon 0.1 never grants it, whereas this one does whenever it sets a password.
-    let isDenying = true;
-    const deny = async (): Promise<void> => {
-      // oxlint-disable-next-line no-unmodified-loop-condition
-      while (isDenying) await onMaster.command('ACL', 'SETUSER', user, '-sync');
-    };
-    const denying = deny();
+    await onMaster.command('ACL', 'SETUSER', 'admin', 'on', '>admin', '+@all');
+    await onMaster.command('AUTH', 'admin', 'admin');
+    // The proxy can then create no user for the replica, which uses its own login.
+    await onMaster.command('ACL', 'SETUSER', 'default', '-sync', '-acl|setuser');
     const findProblem = async () =>
       (await diagnose(cluster.adminOptions)).checks
         .flatMap(({ problems }) => problems)
         .find(({ code }) => code === 'FULL_SYNC_FAILING');
-    try {
-      await replica.restart();
-      expect(await until('doctor names the cause', findProblem, WAIT)).toMatchObject({
-        severity: 'warning',
-        message: `Redis replica ${replica.address} cannot sync: ${master.address} denies the command SYNC, which dual-channel replication needs, to the user ${user}`,
-        fix: `Run "ACL SETUSER ${user} +psync +sync +replconf +ping" on ${master.address}`,
-      });
-    } finally {
-      isDenying = false;
-      await denying;
-    }
+    await replica.restart();
+    const fix = 'ACL SETUSER default +psync +sync +replconf +ping';
+    expect(await until('doctor names the cause', findProblem, WAIT)).toMatchObject({
+      severity: 'warning',
+      message: `Redis replica ${replica.address} cannot sync: ${master.address} denies the command SYNC, which dual-channel replication needs, to the user default`,
+      fix: `Run "${fix}" on ${master.address}`,
+    });
+    await onMaster.command(...fix.split(' '));
     await cluster.waitUntilHealthy();
     expect(await findProblem()).toBeUndefined();
   });
