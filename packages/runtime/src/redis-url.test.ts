@@ -26,6 +26,6 @@ it.each([
   ['redis+sentinel://:secret@h', 'expected redis://'],
 ])('rejects %j, and shows none of its password', (text, message) => {
   const parsed = parseRedisUrl(text);
-  expect(parsed).toMatchObject({ ok: false, message: expect.stringContaining(message) });
+  expect(parsed).toMatchObject({ ok: false, message: expect.stringContaining(message) as string });
   expect(JSON.stringify(parsed) + redactUrl(text)).not.toContain('secret');
 });

@@ -28,7 +28,7 @@ const FORM =
  * `valkey` is the same as `redis`. As in redis-py and ioredis, the query may have `db`, `username` and `password`.
  * Errors do not quote the text: in a malformed URL, any part may be the password.
  */
-export function parseRedisUrl(text: string): UrlOutcome<RedisUrl> {
+export function parseRedisUrl(text: string): Outcome<RedisUrl, 'INVALID_URL'> {
   const url = URL.canParse(text) ? new URL(text) : null;
   const [, scheme, tls, sentinel] = SCHEME.exec(url?.protocol ?? '') ?? [];
   const path = (sentinel ? /^\/([^/@]+)\/?$/ : /^(?:\/(\d*)\/?)?$/).exec(url?.pathname ?? '');

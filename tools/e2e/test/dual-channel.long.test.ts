@@ -22,7 +22,7 @@ describe.skipIf(findValkey() === null)('dual-channel replication', { timeout: 12
   async function listServers() {
     const servers = running().proxies.flatMap((proxy) => proxy.redis);
     await using first = await RawClient.connect(servers[0]!.address);
-    const isMaster = getReplyText(getReplyItems(await first.command('ROLE'))[0]!) === 'master';
+    const isMaster = getReplyText(getReplyItems(await first.command('ROLE'))[0]) === 'master';
     const [master, replica] = isMaster ? servers : servers.toReversed();
     return { master: master!, replica: replica! };
   }
