@@ -5,6 +5,7 @@ import type { ClusterConfig } from './cluster-config.ts';
 import { findLockReason, OUTPUT_LIMIT_SETTING, type RedisSettings } from './redis-settings.ts';
 
 const MB = 2 ** 20;
+/** The Redis parameter that sizes the replication backlog. */
 export const BACKLOG_SETTING = 'repl-backlog-size';
 /** Those of Redis and of Valkey. */
 const DEFAULT_BACKLOGS = ['1mb', '10mb'];

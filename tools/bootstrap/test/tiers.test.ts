@@ -19,5 +19,10 @@ it('runs each test file of the gate in exactly one target', async () => {
   for (const { tier, args } of targets.flatMap(({ steps }) => steps))
     if (tier !== undefined)
       files.push(...(await listFiles(tier, args.slice(args.indexOf('run') + 1))));
-  expect(files.toSorted()).toEqual((await listFiles('unit,smoke,full,docs,timed', [])).toSorted());
+  const args = ['ls-files', '-co', '--exclude-standard', ':!docs', ':!*/.*', '*.test.ts'];
+  const { stdout } = await promisify(execFile)('git', args, { cwd });
+  const all = stdout.trim().split('\n');
+  expect(files.map((line) => line.replace(/^\[.*?\] /, '')).toSorted()).toEqual(
+    all.filter((file) => !/\.(?:long|drill|browser)\.test\.ts$/.test(file)).toSorted(),
+  );
 });
