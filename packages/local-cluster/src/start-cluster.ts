@@ -7,9 +7,9 @@ import { BrokerClientError } from '@undermoon/broker-api/client';
 import { getErrorCode } from '@undermoon/runtime';
 import { isLoopbackHost } from '@undermoon/runtime/node';
 
-import { generateCredentials } from './credentials.ts';
+import { type CredentialFiles, generateCredentials } from './credentials.ts';
 import type { Deadline } from './deadline.ts';
-import { findEngine } from './engine.ts';
+import { type Engine, findEngine } from './engine.ts';
 import { LocalClusterError } from './errors.ts';
 import { checkKeptOptions, createKeptCluster, writeKeptCluster } from './kept-cluster.ts';
 import type { LocalCluster } from './local-cluster.ts';
@@ -29,7 +29,7 @@ import {
   type PlannedProxy,
 } from './plan.ts';
 import { checkFreePorts, PortReservations } from './ports.ts';
-import { createSpecFactory, type SpecFactory, type SpecContext } from './process-specs.ts';
+import { createSpecFactory, type SpecFactory } from './process-specs.ts';
 import { claimRunDirectory, type RunDirectory } from './run-directory.ts';
 import { RunningCluster } from './running-cluster.ts';
 import { runSmokeTest, SMOKE_TEST_KEY_COUNT } from './smoke-test.ts';
@@ -126,7 +126,11 @@ export async function launchCluster(
 
 type Cleanup = () => void | Promise<void>;
 
-interface Prepared extends Omit<SpecContext, 'settings' | 'modules' | 'env'> {
+interface Prepared {
+  readonly plan: ClusterPlan;
+  readonly directory: RunDirectory;
+  readonly engine: Engine;
+  readonly credentialFiles: CredentialFiles | null;
   /** The directory has the cluster of an earlier run. */
   readonly isResumed: boolean;
   readonly specs: SpecFactory;

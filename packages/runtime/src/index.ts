@@ -7,7 +7,7 @@ export { findMatching } from './find-matching.ts';
 export { groupBy } from './group-by.ts';
 export { getErrorCode, getErrorMessage } from './error-details.ts';
 export { silentLogger } from './logger.ts';
-export type { LogFields, Logger, ReservedLogKey } from './logger.ts';
+export type { LogFields, Logger, LogOptions, ReservedLogKey } from './logger.ts';
 export { listSettings, OptionValidator } from './options.ts';
 export type {
   OptionCheck,

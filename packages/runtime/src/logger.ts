@@ -1,3 +1,5 @@
+import type { Clock } from './clock.ts';
+
 /** Keys that the commands write on every log line. A field of the same name would be a duplicate JSON key. */
 export type ReservedLogKey = 'level' | 'time' | 'pid' | 'hostname' | 'program' | 'msg';
 
@@ -38,4 +40,10 @@ export function findLoggerError(logger: unknown): string | null {
   return isValid
     ? null
     : 'logger: expected an object with debug, info, warn and error methods, such as console or pino(). Wrap any other logger in methods that take (fields, message)';
+}
+
+/** What a component needs to log its states, and how long they last. */
+export interface LogOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
 }

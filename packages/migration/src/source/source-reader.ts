@@ -11,12 +11,22 @@ import {
   type ReadPlan,
 } from './read-batch.ts';
 import { ReplyReader } from '../protocol/reply-reader.ts';
-import { LargeValues, type LargeValuesOptions } from '../large-values/large-values.ts';
+import type { ServerLink } from '../protocol/server-link.ts';
+import type { DestinationWriter } from '../destination/destination-writer.ts';
+import type { ValuePart } from '../large-values/large-value-copier.ts';
+import { LargeValues } from '../large-values/large-values.ts';
+import type { WriteSequencer } from '../ordering/write-sequencer.ts';
 import type { SharedScan } from './shared-scan.ts';
 import type { SourceInfo } from './source-info.ts';
 import { SourceTransactions } from './source-transactions.ts';
 
-export interface ReaderOptions extends SourceInfo, Omit<LargeValuesOptions, 'capabilities'> {
+export interface ReaderOptions extends SourceInfo {
+  readonly link: ServerLink;
+  readonly sequencer: WriteSequencer<BatchValues | ValuePart>;
+  /** Set if the destination may evict a value while it is being copied. */
+  readonly evicting: Pick<DestinationWriter, 'compare'> | null;
+  readonly onRejected: (reason: string) => void;
+  readonly onProgress: () => void;
   readonly scan: SharedScan;
   readonly isMoving: (slot: number) => boolean;
   readonly database: number;

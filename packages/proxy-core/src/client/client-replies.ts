@@ -2,7 +2,7 @@ import type { LostUnit } from '../backend/resend-rules.ts';
 import { type DueOutput, ReplyOrder } from './reply-order.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
-import { type Resender, resendLost } from '../forwarding/resend-lost.ts';
+import { type ResendingClient, resendLost } from '../forwarding/resend-lost.ts';
 import { recordRedirect } from '../forwarding/sticky-redirects.ts';
 import { checkForNoScript, hideMirror } from '../forwarding/script-errors.ts';
 import { ClientSending } from './client-sending.ts';
@@ -39,7 +39,7 @@ const PASSED_WINDOWS_MAX = 2;
  */
 export abstract class ClientReplies
   extends ClientSending
-  implements Resender, DueOutput, PushTarget, TurnFlush
+  implements ResendingClient, DueOutput, PushTarget, TurnFlush
 {
   /** The state of CLIENT TRACKING, or `null` if it is off. A tracking client has backend connections of its own. */
   tracking: ClientTracking | null = null;

@@ -6,7 +6,7 @@ import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 export const CLIENT_GROUPS = 256;
 
 /** The control plane's side of the Sentinel port. */
-export interface SentinelSource {
+export interface SentinelControl {
   /**
    * Calls back asynchronously, with the same object for as long as nothing changes.
    * @param names The master names that a client is looking up.

@@ -36,7 +36,7 @@ export interface ReroutedSink extends ReplySink {
 }
 
 /** A client whose commands can be resent. */
-export interface Resender extends ReplySink {
+export interface ResendingClient extends ReplySink {
   readonly underlying: Client;
   /** Returns the client's connection to a server. */
   connectionTo(
@@ -55,7 +55,7 @@ export interface Resender extends ReplySink {
  * @param failed Receives the parts that could not be resent, whose sinks the caller must notify.
  */
 export function resendLost(
-  resender: Resender,
+  resender: ResendingClient,
   source: BackendConnection,
   units: readonly LostUnit<ReplySink>[],
   failed: FailedReply<ReplySink>[],
@@ -79,7 +79,10 @@ export function resendLost(
 }
 
 /** Divides a part of a split command, whose slots may now be on different servers. Other commands stay as they are. */
-function splitAgain(resender: Resender, { sink, bytes }: LostUnit<ReplySink>): readonly Buffer[] {
+function splitAgain(
+  resender: ResendingClient,
+  { sink, bytes }: LostUnit<ReplySink>,
+): readonly Buffer[] {
   // True if the reply goes to the client, directly or through a sink that only passes it on.
   const isRelayed = sink === resender || sink.isReplaceable === true;
   const plan = isRelayed && resender.underlying.hasSplits ? splitBySlot(bytes) : null;
@@ -92,7 +95,7 @@ function splitAgain(resender: Resender, { sink, bytes }: LostUnit<ReplySink>): r
 
 /** Sends a unit to the current owner of its slots. Returns the connection that will reply, or else the error reply. */
 function resendUnit(
-  resender: Resender,
+  resender: ResendingClient,
   source: BackendConnection,
   unit: LostUnit<ReroutedSink>,
   router: Router,
@@ -136,7 +139,7 @@ function resendUnit(
  * `false` if they could not be sent.
  */
 function resendOver(
-  resender: Resender,
+  resender: ResendingClient,
   connection: BackendConnection,
   unit: LostUnit<ReplySink>,
 ): boolean {

@@ -12,8 +12,7 @@ import { formatRanges, parseRanges } from '@undermoon/slots';
 import { isDeepEqual } from '@undermoon/runtime/node';
 import { findLocalRanges } from '../routing/departures.ts';
 import { getPeerAddresses, type ReaderRoute, type RoutingTable } from '../routing/routing-table.ts';
-import { ProxyCalls } from '../sockets/proxy-calls.ts';
-import type { PeerAccess } from './slotless-peers.ts';
+import { type PeerAccess, ProxyCalls } from '../sockets/proxy-calls.ts';
 
 /**
  * Other proxies may get new metadata later than this one, so the interval starts short after a change, and then grows.

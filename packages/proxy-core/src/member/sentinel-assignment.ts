@@ -28,7 +28,7 @@ export interface Assignment {
 }
 
 /** The part of the metadata that an assignment depends on. */
-export interface Ownership {
+export interface MasterOwners {
   readonly epoch: number;
   readonly owners: ReadonlySet<NodeAddress>;
   /** The working members that have only replicas, such as one that has given its only master back. */
@@ -45,7 +45,7 @@ export const NO_ASSIGNMENT: Assignment = {
 };
 
 /** Applies metadata, unless the assignment already reflects it. */
-export function advanceAssignment(before: Assignment, next: Ownership): Assignment {
+export function advanceAssignment(before: Assignment, next: MasterOwners): Assignment {
   if (next.epoch <= before.epoch || next.owners.size === 0) return before;
   const isScaled = next.owners.size > before.ownersMax;
   // A proxy that has become a standby keeps its groups until the next rebalancing.

@@ -16,7 +16,7 @@ import {
 } from '../routing/routing-table.ts';
 import {
   listMasterNames,
-  type SentinelSource,
+  type SentinelControl,
   type SentinelView,
 } from '../control/sentinel-view.ts';
 import { isRejected } from '../sockets/is-rejected.ts';
@@ -77,7 +77,7 @@ interface Peer {
  * Probes (UMCTL SENTINEL) show which proxies work. They also gossip the assignment of client groups to proxies (see
  * sentinel-assignment.ts), so that all Sentinels give the same answer.
  */
-export class SentinelMonitor implements SentinelSource {
+export class SentinelMonitor implements SentinelControl {
   readonly #options: ProxyControlOptions;
   readonly #getState: () => LocalState;
   readonly #calls: ProxyCalls;

@@ -2,22 +2,14 @@
 // replicas, still has standalone clients, so it registers with the others to be included in PUBSUB and CLIENT LIST.
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText, type RespWriter } from '@undermoon/resp';
-import { getAlignedDelayMs, type CancelTimer, type Clock } from '@undermoon/runtime';
-import { ProxyCalls } from '../sockets/proxy-calls.ts';
+import { getAlignedDelayMs, type CancelTimer } from '@undermoon/runtime';
+import { type PeerAccess, ProxyCalls } from '../sockets/proxy-calls.ts';
 import { getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
 import { decodeArg, writeError } from '../control/command-args.ts';
-import type { Connector } from '../sockets/connector.ts';
 
 const RENEW_INTERVAL_MS = 2000;
 const LIFETIME_MS = 5000;
 const PEERS_MAX = 1024;
-
-/** What a component needs to poll other proxies. */
-export interface PeerAccess {
-  readonly clock: Clock;
-  readonly peers: Connector;
-  readonly announceAddress: NodeAddress;
-}
 
 interface SlotlessPeersOptions extends PeerAccess {
   readonly hasStandalonePort?: boolean;

@@ -7,7 +7,7 @@ import {
   hasFlag,
   isInCategory,
 } from '@undermoon/commands';
-import { type CancelTimer, type Clock, ThrottledLog } from '@undermoon/runtime';
+import { type CancelTimer, type Clock, ThrottledLog, type LogOptions } from '@undermoon/runtime';
 import type { DiscoveredCommand } from '../protocol/discovered-command.ts';
 import { errorReply } from '../protocol/replies.ts';
 import type { ClientInfo } from '../client-info.ts';
@@ -16,7 +16,6 @@ import type { CommandType } from './command.ts';
 import { InvalidResult, isThenable, ReplyError } from './hook-result.ts';
 import type { Plugin, PluginCommand } from './parse-plugin.ts';
 import type { Caller, SendRequest, ServerCalls } from './server-calls.ts';
-import type { LogOptions } from '../stats/lasting-warning.ts';
 
 const NOT_STARTED = errorReply('ERR call() is not available until the proxy has started');
 

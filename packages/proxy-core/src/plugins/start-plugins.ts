@@ -1,8 +1,8 @@
+import type { LogOptions } from '@undermoon/runtime';
 import { loadPlugins, type PluginSource } from './load-plugins.ts';
 import { PluginHost } from './plugin-host.ts';
 import { PluginLifecycle } from './plugin-lifecycle.ts';
 import { getFirstDatabase, type ServedDatabases } from '../protocol/served-databases.ts';
-import type { LogOptions } from '../stats/lasting-warning.ts';
 
 /** The plugins of one event loop. */
 export interface StartedPlugins {

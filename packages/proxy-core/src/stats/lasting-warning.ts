@@ -1,12 +1,7 @@
-import type { Clock, LogFields, Logger } from '@undermoon/runtime';
+import type { LogFields, LogOptions } from '@undermoon/runtime';
 
 /** A component that is starting or restarting, or a busy one, responds again within this time. */
 export const OUTAGE_GRACE_MS = 5000;
-
-export interface LogOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
-}
 
 /**
  * Logs a state that planned work passes through, but that is a fault if it lasts: once as information when it begins,

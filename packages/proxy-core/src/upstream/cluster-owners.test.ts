@@ -2,7 +2,7 @@ import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { encodeReply, type Reply, ValueDecoder } from '@undermoon/resp';
 import { expect, test } from 'vitest';
 import { applyView } from './cluster-owners.ts';
-import { type ClusterView, parseClusterView } from './cluster-view.ts';
+import { type UpstreamCluster, parseClusterView } from './cluster-view.ts';
 
 function toAddress(text: string): NodeAddress {
   const address = parseNodeAddress(text);
@@ -10,7 +10,7 @@ function toAddress(text: string): NodeAddress {
   return address;
 }
 
-function parse(nodes: string, slots: Reply = []): ClusterView {
+function parse(nodes: string, slots: Reply = []): UpstreamCluster {
   const decoder = new ValueDecoder();
   decoder.push(encodeReply(slots));
   const value = decoder.next();
@@ -19,7 +19,7 @@ function parse(nodes: string, slots: Reply = []): ClusterView {
 }
 
 /** Each node is written as "name flags epoch slots". */
-function createView(...nodes: readonly string[]): ClusterView {
+function createView(...nodes: readonly string[]): UpstreamCluster {
   const lines = nodes.map((node) => {
     const [name, flags, epoch, ...slots] = node.split(' ');
     return `${name} ${name}:1@2 ${flags} - 0 0 ${epoch} connected ${slots.join(' ')}`;

@@ -9,7 +9,7 @@ import {
   subtractRanges,
   unionRanges,
 } from '@undermoon/slots';
-import type { ClusterNode, ClusterView } from './cluster-view.ts';
+import type { ClusterNode, UpstreamCluster } from './cluster-view.ts';
 
 /** What each master says about itself. A master that did not reply is missing. */
 export type Claims = ReadonlyMap<NodeAddress, ClusterNode>;
@@ -17,7 +17,7 @@ export type Claims = ReadonlyMap<NodeAddress, ClusterNode>;
 /** Lists the masters that would gain or lose slots if `view` were right. */
 export function listContested(
   masters: readonly ClusterNode[],
-  view: ClusterView,
+  view: UpstreamCluster,
 ): readonly NodeAddress[] {
   const addresses = new Set([...masters, ...view].map(({ address }) => address));
   return [...addresses].filter(
@@ -31,7 +31,7 @@ export function listContested(
  */
 export function applyView(
   masters: readonly ClusterNode[],
-  view: ClusterView,
+  view: UpstreamCluster,
   claims: Claims,
 ): readonly ClusterNode[] {
   const viewEpoch = Math.max(0, ...view.map(({ epoch }) => epoch));

@@ -3,7 +3,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import { applyView, type Claims, hasSlots, listContested } from './cluster-owners.ts';
-import { type ClusterNode, type ClusterView, parseClusterView } from './cluster-view.ts';
+import { type ClusterNode, type UpstreamCluster, parseClusterView } from './cluster-view.ts';
 import { createUnavailableError, describeFailure, UpstreamClients } from './server-identity.ts';
 import {
   readsFromReplicas,
@@ -32,7 +32,7 @@ export class ClusterSource implements TopologySource {
   /** The masters and their slots as confirmed so far. See `cluster-owners.ts`. */
   #masters: readonly ClusterNode[] = [];
   /** The last view that was used. Its nodes take the place of seeds that have left the cluster. */
-  #view: ClusterView = [];
+  #view: UpstreamCluster = [];
   #onTopology: (topology: Topology) => void = () => undefined;
   /** The number of checks so far, which rotates the node that is asked first. */
   #turn = 0;
@@ -78,7 +78,7 @@ export class ClusterSource implements TopologySource {
     const knownIds = new Set([...this.#view, ...this.#masters].map(({ id }) => id));
     const problems: string[] = [];
     // A seed's view of an unknown cluster. It is used only if no node reports the known one.
-    let replacement: ClusterView | null = null;
+    let replacement: UpstreamCluster | null = null;
     for (const address of this.#listCandidates()) {
       const view = await this.#fetchView(address);
       const owners = typeof view === 'string' ? [] : view.filter(hasSlots);
@@ -109,7 +109,7 @@ export class ClusterSource implements TopologySource {
   }
 
   /** Queries the masters whose slots `view` would change, except those that it flags as failing. */
-  async #fetchClaims(view: ClusterView): Promise<Claims> {
+  async #fetchClaims(view: UpstreamCluster): Promise<Claims> {
     const claims = new Map<NodeAddress, ClusterNode>();
     const contested = this.#masters.length === 0 ? [] : listContested(this.#masters, view);
     const queries = contested.map(async (address) => {
@@ -124,7 +124,7 @@ export class ClusterSource implements TopologySource {
   }
 
   /** Returns a node's view, or why it could not be fetched. */
-  async #fetchView(address: NodeAddress): Promise<ClusterView | string> {
+  async #fetchView(address: NodeAddress): Promise<UpstreamCluster | string> {
     if (this.#poller.isStopped) return 'the proxy was closed';
     const client = this.#clients.get(address);
     const [nodes, slots] = await Promise.all([
@@ -141,7 +141,7 @@ export class ClusterSource implements TopologySource {
   }
 
   /** Stores the result of a check, and publishes the topology. */
-  #use(view: ClusterView, masters: readonly ClusterNode[]): void {
+  #use(view: UpstreamCluster, masters: readonly ClusterNode[]): void {
     if (this.#poller.isStopped) return;
     // Update `#replaced`: add the unreachable former owners, then keep only those that are now masters without slots.
     for (const { address } of this.#masters.filter(hasSlots)) {

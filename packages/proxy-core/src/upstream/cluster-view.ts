@@ -20,7 +20,7 @@ export interface ClusterNode {
 }
 
 /** The nodes that one node knows. */
-export type ClusterView = readonly ClusterNode[];
+export type UpstreamCluster = readonly ClusterNode[];
 
 /** A node's endpoint in CLUSTER SLOTS. An empty host means the host of the node that was queried. */
 interface Endpoint {
@@ -43,7 +43,7 @@ export function parseClusterView(
   nodes: string,
   slots: RespValue,
   queried: NodeAddress,
-): ClusterView {
+): UpstreamCluster {
   const endpoints = parseEndpoints(slots);
   const lines = nodes.split('\n').flatMap((line) => parseNodeLine(line) ?? []);
   // Nodes that CLUSTER SLOTS does not list are addressed in the same way as the others.

@@ -7,7 +7,7 @@ import type { TopicKind } from '../../session/subscriptions.ts';
 import { isServedDatabase, type ServedDatabases } from '../../protocol/served-databases.ts';
 
 /** The properties of a subscriber that determine which servers it receives messages from. */
-export interface Listener {
+export interface SubscriberScope {
   /** True on the standalone port, where the cluster appears as one Redis server. */
   readonly isStandalone: boolean;
   /** True for another proxy, which gets the messages of other servers from their own proxies. */
@@ -65,7 +65,7 @@ export function isServedKey(
  * Checks whether a subscription needs messages from every server in the cluster, rather than only the local ones.
  * As in Redis Cluster, keyspace notifications are node-local, except on the standalone port.
  */
-export function isClusterWide(kind: TopicKind, name: string, listener: Listener): boolean {
+export function isClusterWide(kind: TopicKind, name: string, listener: SubscriberScope): boolean {
   if (kind === 'shard' || listener.isPeerLink) return false;
   return listener.isStandalone || !isKeyspaceChannel(name);
 }

@@ -1,12 +1,11 @@
 import type { Epoch } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
-import { sleep } from '@undermoon/runtime';
+import { sleep, type LogOptions } from '@undermoon/runtime';
 import { type Departure, isRoutedAs } from '../../routing/departures.ts';
 import { withMovedSlots } from '../../routing/moved-slots.ts';
 import type { RoutingTable } from '../../routing/routing-table.ts';
 import type { Connector } from '../../sockets/connector.ts';
 import { ProxyCalls } from '../../sockets/proxy-calls.ts';
-import type { LogOptions } from '../../stats/lasting-warning.ts';
 
 export interface DepartingSlotsOptions extends LogOptions {
   readonly peers: Connector;

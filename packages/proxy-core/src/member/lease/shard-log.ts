@@ -1,6 +1,6 @@
 import { getReplicaState, type ServingMode } from '@undermoon/cluster-meta';
-import type { Logger } from '@undermoon/runtime';
-import { LastingWarning, OUTAGE_GRACE_MS, type LogOptions } from '../../stats/lasting-warning.ts';
+import type { Logger, LogOptions } from '@undermoon/runtime';
+import { LastingWarning, OUTAGE_GRACE_MS } from '../../stats/lasting-warning.ts';
 import { getServingMode, type ShardState } from './shard-state.ts';
 
 /** Longer than the restart of a drained host, or an ordinary full sync. */

@@ -1,9 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
-import { sleep, withDeadline } from '@undermoon/runtime';
+import { sleep, withDeadline, type LogOptions } from '@undermoon/runtime';
 import type { QueryLoops } from '../../event-loop/loop-request.ts';
 import type { MasterPosition } from './position.ts';
-import type { LogOptions } from '../../stats/lasting-warning.ts';
 
 export interface YieldedMastersOptions extends LogOptions {
   /** Sends a request to every event loop, and merges their responses. */

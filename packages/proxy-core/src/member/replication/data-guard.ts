@@ -9,6 +9,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
+import type { LogOptions } from '@undermoon/runtime';
 import type { MasterPosition } from '../lease/position.ts';
 import { parseReading } from '../lease/server-sample.ts';
 import type { ServerSample } from '../lease/shard-state.ts';
@@ -22,7 +23,6 @@ import {
   resolveOrigin,
 } from './key-origin.ts';
 import { getServerState, type NodeAssignment, type ObservedRole } from './replication.ts';
-import type { LogOptions } from '../../stats/lasting-warning.ts';
 import { type GuardedMaster, MasterGuard } from './master-guard.ts';
 import type { Ownership } from './ownership.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';

@@ -3,8 +3,8 @@
 import type { DirectChange } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
+import type { LogOptions } from '@undermoon/runtime';
 import { getHealth, getMaster, type NodeAssignment, type ObservedRole } from './replication.ts';
-import type { LogOptions } from '../../stats/lasting-warning.ts';
 
 /** The interval at which command statistics are read while nothing suggests a flush. */
 const SAMPLE_INTERVAL_MS = 10_000;

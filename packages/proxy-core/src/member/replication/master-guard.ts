@@ -12,7 +12,8 @@ import {
 } from '@undermoon/cluster-meta';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
-import { LastingWarning, OUTAGE_GRACE_MS, type LogOptions } from '../../stats/lasting-warning.ts';
+import type { LogOptions } from '@undermoon/runtime';
+import { LastingWarning, OUTAGE_GRACE_MS } from '../../stats/lasting-warning.ts';
 import { getMarkerUser, ReplicaUsers } from './replica-users.ts';
 import {
   chooseComparison,

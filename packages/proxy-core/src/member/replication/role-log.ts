@@ -1,6 +1,6 @@
 import type { ReplEntry } from '@undermoon/cluster-meta';
-import type { Logger } from '@undermoon/runtime';
-import { LastingWarning, OUTAGE_GRACE_MS, type LogOptions } from '../../stats/lasting-warning.ts';
+import type { Logger, LogOptions } from '@undermoon/runtime';
+import { LastingWarning, OUTAGE_GRACE_MS } from '../../stats/lasting-warning.ts';
 import type { ObservedRole, ReplicationHealth, RoleChange } from './replication.ts';
 
 /** How long a server may take to get into a new role, apart from its full sync. */

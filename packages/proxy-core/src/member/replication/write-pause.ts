@@ -9,11 +9,10 @@
 
 import type { Epoch } from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
-import type { CancelTimer } from '@undermoon/runtime';
+import type { CancelTimer, LogOptions } from '@undermoon/runtime';
 import { isRejected } from '../../sockets/is-rejected.ts';
 import type { MemberDeadlines } from '../../control/member-deadlines.ts';
 import { mutePings } from './replica-pings.ts';
-import type { LogOptions } from '../../stats/lasting-warning.ts';
 
 export interface WritePauseOptions extends LogOptions {
   readonly deadlines: MemberDeadlines;

@@ -11,7 +11,7 @@ import {
   UNBALANCED_QUOTES_TEXT,
 } from '@undermoon/resp';
 import type { CancelTimer } from '@undermoon/runtime';
-import type { SentinelSource, SentinelView } from '../../control/sentinel-view.ts';
+import type { SentinelControl, SentinelView } from '../../control/sentinel-view.ts';
 import { errorReply } from '../../protocol/replies.ts';
 import type { Transport, TransportHandler } from '../../sockets/transport.ts';
 import { findCommand } from './allowed-commands.ts';
@@ -23,7 +23,7 @@ const EMPTY: Buffer = Buffer.alloc(0);
 const scanner = new RequestScanner({ arrayLengthMax: 64, bulkBytesMax: COMMAND_BYTES_MAX });
 
 /** What a connection needs from its server. */
-export interface SentinelHost extends SentinelContext, SentinelSource {
+export interface SentinelHost extends SentinelContext, SentinelControl {
   /** Calls `step` when it is the connection's turn. */
   schedule(connection: SentinelConnection): void;
   forget(connection: SentinelConnection): void;
