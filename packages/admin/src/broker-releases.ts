@@ -37,8 +37,11 @@ export async function listOlderBrokers(
   if (access === null) return [];
   const checks = addresses.map(async (address) => {
     const client = createBrokerClient({ ...access, brokers: [address], timeoutMs: TIMEOUT_MS });
-    const isOlder = await isOlderBroker(client).finally(() => client.close());
-    return isOlder ? [address] : [];
+    try {
+      return (await isOlderBroker(client)) ? [address] : [];
+    } finally {
+      await client.close();
+    }
   });
   return (await Promise.all(checks)).flat();
 }

@@ -128,9 +128,10 @@ export const API_ROUTES: Readonly<Record<keyof ConsoleRoutes, ApiRoute>> = {
   },
   'GET api/clusters/:name': {
     ...ONE_CLUSTER,
-    handle: async ({ collector, views }, request) => {
+    handle: async ({ host, collector, views }, request) => {
       const [frame, current] = await collector.readCluster(request.params['name']);
-      return views.get(current, ['cluster'], () => buildClusterView(frame, current));
+      const isSharded = host.state().clusters.get(current.monitored.name)?.config.sharding ?? true;
+      return views.get(current, ['cluster'], () => buildClusterView(frame, current, isSharded));
     },
   },
   'GET api/clusters/:name/history': {

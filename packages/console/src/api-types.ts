@@ -284,6 +284,8 @@ export interface ClusterView extends ClusterAccess {
 /** What the archivers of a cluster have reported. */
 export interface Backup {
   readonly location: string | null;
+  /** The path of the key on the archiver's machine. */
+  readonly keyFile: string | null;
   /** The age of the newest restorable point. */
   readonly ageMs: number | null;
   /** The number of keys around its largest changes, oldest first. */

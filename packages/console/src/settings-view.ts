@@ -20,6 +20,13 @@ const COMMON: Readonly<Record<string, string>> = {
   maxclients: 'Maximum number of client connections. ',
 };
 
+/** Those of every supported server. The policies of a newer one can be typed under "Add Redis setting". */
+const EVICTION_POLICIES = [
+  'noeviction',
+  ...['lru', 'lfu', 'random'].map((name) => `allkeys-${name}`),
+  ...['lru', 'lfu', 'random', 'ttl'].map((name) => `volatile-${name}`),
+];
+
 type Reported = readonly { readonly address: string; readonly value: string }[];
 
 /** The Redis parameters whose values the proxies report, whether or not the cluster stores them. */
@@ -45,6 +52,7 @@ export function buildSettings(config: ClusterConfig, proxies: readonly ProxyStat
     settings: settings.map((setting) => ({
       ...setting,
       description: (COMMON[setting.name] ?? '') + setting.description,
+      choices: setting.name === 'maxmemory-policy' ? EVICTION_POLICIES : setting.choices,
       inForce: listInForce(setting, proxies),
     })),
     notices:

@@ -106,7 +106,11 @@ export function buildTopology(frame: Frame, scope: Scope): Api.Topology {
 }
 
 /** Describes the shards, problems and migrations of a cluster. */
-export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.ClusterView {
+export function buildClusterView(
+  frame: Frame,
+  cluster: ClusterFrame,
+  isSharded: boolean,
+): Api.ClusterView {
   const { name, shape, shards } = cluster.monitored;
   const desired = shape?.replicas ?? 0;
   const isChanging = judgeCluster(frame.problems, name).health === 'changing';
@@ -149,7 +153,7 @@ export function buildClusterView(frame: Frame, cluster: ClusterFrame): Api.Clust
       };
     }),
     migrations: cluster.migration?.migrations.slice(0, LIST_LENGTH_MAX) ?? [],
-    ...describeAccess(frame.snapshot.proxies, name),
+    ...describeAccess(frame.snapshot.proxies, name, isSharded),
     commands: cluster.monitored.commands,
     backup: findBackup(frame, name),
   };
@@ -161,6 +165,7 @@ function findBackup({ snapshot }: Frame, name: string): Api.Backup | null {
   const { ageMs, report, damage, sampleAgeMs, verificationAgeMs } = backup;
   return {
     location: report?.location ?? null,
+    keyFile: report?.keyFile ?? null,
     ageMs,
     keyCounts: report?.keyCounts ?? [],
     periods: report?.periods ?? [],

@@ -1,4 +1,4 @@
-import { useRef } from 'preact/hooks';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 
 import type { Overview, Session } from '../src/api-types.ts';
 import { ActionDialog } from './actions/action-dialog.tsx';
@@ -11,6 +11,7 @@ import { formatTimeOfDay, pluralize } from './lib/format.ts';
 import { linkTo, route } from './route.ts';
 import { BackupView } from './views/backup.tsx';
 import { ClusterPage } from './views/cluster-page.tsx';
+import { ConnectView } from './views/connect.tsx';
 import { KeysView, SlowLogView } from './views/keys.tsx';
 import { LoginView } from './views/login.tsx';
 import { MigrationsView } from './views/migrations.tsx';
@@ -25,6 +26,7 @@ const STALE_AFTER_MS = { base: 10_000, perProxy: 20 };
 
 const TITLES = {
   overview: 'Overview',
+  connect: 'Connect',
   topology: 'Topology',
   traffic: 'Traffic',
   keys: 'Keys',
@@ -35,6 +37,7 @@ const TITLES = {
   timeline: 'Timeline',
 };
 const CLUSTER_VIEWS = {
+  connect: ConnectView,
   traffic: TrafficView,
   keys: KeysView,
   slowlog: SlowLogView,
@@ -72,6 +75,7 @@ function Shell({ session }: { session: Session }) {
   const view = isViewName(route.value.view) ? route.value.view : 'overview';
   const staleness = describeStaleness(overview);
   const isStale = staleness !== null;
+  useLeaveDeletedCluster(view, overview.data);
 
   return (
     <SessionContext.Provider value={session}>
@@ -94,6 +98,18 @@ function Shell({ session }: { session: Session }) {
       <ActionDialog />
     </SessionContext.Provider>
   );
+}
+
+/** Drops a cluster from the URL when it is deleted. A link to one that never existed still says so. */
+function useLeaveDeletedCluster(view: ViewName, overview: Overview | null): void {
+  const known = useRef(new Set<string>());
+  const { cluster } = route.value;
+  useLayoutEffect(() => {
+    const names = overview?.clusters.map(({ name }) => name) ?? [];
+    if (cluster !== undefined && known.current.has(cluster) && !names.includes(cluster))
+      location.replace(linkTo(view));
+    known.current = new Set(names);
+  }, [overview]);
 }
 
 function describeStaleness({ data, error, isLate }: Polled<Overview>): string | null {

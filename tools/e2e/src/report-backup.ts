@@ -12,6 +12,7 @@ export async function reportBackup(
   await brokerClient.reportBackup(name, {
     archiveId: 'test',
     location: `s3://backups/${name}`,
+    keyFile: '/etc/undermoon/backup.key',
     mode: 'continuous',
     newestTime: now,
     maxAgeMs,

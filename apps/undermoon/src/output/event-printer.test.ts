@@ -14,7 +14,7 @@ const [CREATED, DOWN, FAILOVER, IN_SYNC] = [
 }) as [TimelineEvent, TimelineEvent, TimelineEvent, TimelineEvent];
 
 const INCIDENT =
-  '1970-01-01T00:00:01Z  critical  Incident, resolved after 1 s: Master h:2 on host h failed. Shard 1 of demo could not be read or written for at least 1 s. Failed over to g:2.';
+  '1970-01-01T00:00:01Z  critical  Incident, resolved after 1 s: Master h:2 on host h failed. Shard 1 of demo could not be read or written for at least 1 s. Failed over shard 1 to g:2.';
 
 function print(
   options: Partial<EventPrinterOptions>,

@@ -75,7 +75,8 @@ export async function planDrain(
       const undo = `To undo this, run "undermoon proxy undrain ${address}".`;
       try {
         await drainProxy({ ...admin, address, waitMs: remainingMs, onMove });
-        return { message: `Proxy ${address} is drained. ${undo}`, details: { drained: address } };
+        const message = `Proxy ${address} is drained. Its host may be stopped now. ${undo}`;
+        return { message, details: { drained: address } };
       } catch (error) {
         const store = await runOperation(admin, [], (each) => each.broker.topology()).catch(
           () => null,

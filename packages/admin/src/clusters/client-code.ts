@@ -1,4 +1,4 @@
-/** How a program reaches a cluster port. */
+/** How a program reaches a cluster. */
 interface ClientSetup {
   /** With several, a client can start while one proxy is down. */
   readonly seeds: readonly { readonly host: string; readonly port: number }[];
@@ -6,6 +6,8 @@ interface ClientSetup {
   readonly password: { readonly file: string } | { readonly variable: string } | null;
   /** `null` without TLS. */
   readonly caFile: string | null;
+  /** The seeds are standalone ports, of which a client takes the first. */
+  readonly isStandalone?: boolean;
 }
 
 /** Returns, for each client library, the lines of a program that leave a connected client in the variable `client`. */
@@ -23,10 +25,38 @@ export function formatClientCode(
     source && `const password = ${read};`,
     caFile && `const ca = readFileSync(${ca});`,
   ];
+  const pythonReads = [
+    source && !isFile ? 'import os' : null,
+    source && `password = ${isFile ? `open(${source}).read()` : `os.environ[${source}]`}`,
+  ];
+  const pythonLogin = `${source ? ', password=password' : ''}${caFile ? `, ssl=True, ssl_ca_certs=${ca}` : ''}`;
+  const listOptions = (tls: string): string[] => compact([source && 'password', caFile && tls]);
+  const [first] = seeds;
+  if (setup.isStandalone === true && first !== undefined) {
+    const address = `host: "${first.host}", port: ${first.port}`;
+    const socket = `socket: { ${address}${caFile ? ', tls: true, ca' : ''} }`;
+    return {
+      ioredis: compact([
+        `${imports}import { Redis } from "ioredis";`,
+        ...reads,
+        `const client = new Redis({ ${[address, ...listOptions('tls: { ca }')].join(', ')} });`,
+      ]),
+      'node-redis': compact([
+        `${imports}import { createClient } from "redis";`,
+        ...reads,
+        `const client = await createClient({ ${socket}${source ? ', password' : ''} }).connect();`,
+      ]),
+      'redis-py': compact([
+        'from redis import Redis',
+        ...pythonReads,
+        `client = Redis("${first.host}", ${first.port}${pythonLogin})`,
+      ]),
+    };
+  }
   const nodes = seeds.map(({ host, port }) => `{ host: "${host}", port: ${port} }`);
   const pythonNodes = seeds.map(({ host, port }) => `ClusterNode("${host}", ${port})`);
   const formatOptions = (tls: string): string | null =>
-    (source || caFile) && `{ ${compact([source && 'password', caFile && tls]).join(', ')} }`;
+    (source || caFile) && `{ ${listOptions(tls).join(', ')} }`;
   const options = formatOptions('tls: { ca }');
   const defaults = formatOptions('socket: { tls: true, ca }');
   return {
@@ -43,9 +73,8 @@ export function formatClientCode(
     ]),
     'redis-py': compact([
       'from redis.cluster import ClusterNode, RedisCluster',
-      source && !isFile ? 'import os' : null,
-      source && `password = ${isFile ? `open(${source}).read()` : `os.environ[${source}]`}`,
-      `client = RedisCluster(startup_nodes=[${pythonNodes.join(', ')}]${source ? ', password=password' : ''}${caFile ? `, ssl=True, ssl_ca_certs=${ca}` : ''})`,
+      ...pythonReads,
+      `client = RedisCluster(startup_nodes=[${pythonNodes.join(', ')}]${pythonLogin})`,
     ]),
   };
 }

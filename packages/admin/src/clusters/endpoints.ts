@@ -59,29 +59,37 @@ export interface ClusterAccess {
   readonly clientCode: Readonly<Record<string, readonly string[]>>;
 }
 
-/** Describes how applications connect to a cluster. */
-export function describeAccess(all: readonly ProxyStatus[], cluster: string): ClusterAccess {
+/** Describes how applications connect to a cluster. Without sharding, only the standalone port accepts any keys together. */
+export function describeAccess(
+  all: readonly ProxyStatus[],
+  cluster: string,
+  isSharded: boolean,
+): ClusterAccess {
   const { hasTls, hasPassword } = selectProxies(all, cluster);
   const prefix = `${hasTls ? 'rediss' : 'redis'}://${hasPassword ? 'default:PASSWORD@' : ''}`;
   const endpoints = listEndpoints(all, cluster).map((endpoint) => ({
     ...endpoint,
     url: endpoint.kind === 'sentinel' ? null : `${prefix}${endpoint.addresses[0]}`,
   }));
-  const seeds = endpoints.find(({ kind }) => kind === 'cluster')?.addresses.slice(0, 3) ?? [];
+  const isStandalone = !isSharded && endpoints.some(({ kind }) => kind === 'standalone');
+  const port = endpoints.find(({ kind }) => kind === (isStandalone ? 'standalone' : 'cluster'));
+  const seeds = port?.addresses.slice(0, 3) ?? [];
   if (seeds.length === 0) return { endpoints, clientCode: {} };
   const clientCode = formatClientCode({
     seeds: seeds.map((seed) => ({ host: getAddressHost(seed), port: getAddressPort(seed) })),
     password: hasPassword ? { variable: 'REDIS_PASSWORD' } : null,
     caFile: hasTls ? CA_FILE : null,
+    isStandalone,
   });
   return { endpoints, clientCode };
 }
 
-/** Selects a cluster's working proxies. If none replies, it selects those that the broker knows. */
+/** Selects a cluster's working proxies, preferably undrained ones. If none replies, it selects those that the broker knows. */
 function selectProxies(all: readonly ProxyStatus[], cluster: string) {
   const members = all.filter((proxy) => proxy.cluster === cluster);
   const working = members.filter(({ epoch, isFailed }) => epoch !== null && !isFailed);
-  const proxies = working.length > 0 ? working : members;
+  const staying = working.filter(({ isDrained }) => !isDrained);
+  const proxies = [staying, working].find(({ length }) => length > 0) ?? members;
   const { tlsMode, hasPassword } = proxies[0]?.report ?? {};
   return { proxies, hasPassword, hasTls: tlsMode === 'require' || tlsMode === 'prefer' };
 }

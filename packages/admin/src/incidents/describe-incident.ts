@@ -1,4 +1,5 @@
 // Tells the story of one group of facts. It says that something is back only if an event says so.
+import type { TimelineEvent } from '@undermoon/broker-api/client';
 import { formatDuration, nameSome } from '@undermoon/runtime';
 
 import { findEffect, isPlanned } from './effect.ts';
@@ -141,11 +142,11 @@ function describeSteps(facts: readonly Fact[]): string[] {
   const list = (
     kind: string,
     verb: string,
-    field: 'replica' | 'server' | 'replacement',
+    getTarget: (event: TimelineEvent) => string | undefined,
   ): string[] => {
     const events = facts.filter(({ name }) => name === kind).map(({ event }) => event);
     if (events.length === 0) return [];
-    const targets = nameSome(events.flatMap((event) => event[field] ?? []));
+    const targets = nameSome(events.flatMap((event) => getTarget(event) ?? []));
     const actor = events.find((event) => event.actor !== null)?.actor;
     const by = actor && !isPlanned(facts) ? ` (by ${actor})` : '';
     return [`${verb} ${targets || 'other servers'}${by}`];
@@ -161,14 +162,15 @@ function describeSteps(facts: readonly Fact[]): string[] {
     ...(last(/^failover(?:-(?:un)?blocked)?$/) === 'failover-blocked'
       ? ['the failover is blocked']
       : []),
-    ...list('failover', 'failed over to', 'replica'),
+    ...list('failover', 'failed over', describeFailover),
+    ...describeLostReplicas(facts),
     ...(last(/^proxy-evacuated$/) ? ["the proxy's masters switched over to replicas"] : []),
-    ...list('shard-recreated', 'recreated empty on', 'server'),
-    ...list('proxy-replaced', 'brought in the spare proxy', 'replacement'),
+    ...list('shard-recreated', 'recreated empty on', ({ server }) => server),
+    ...list('proxy-replaced', 'brought in the spare proxy', ({ replacement }) => replacement),
     ...list(
       'server-added',
       added > 1 ? 'started new replicas on' : 'started a new replica on',
-      'server',
+      ({ server }) => server,
     ),
     ...(last(/^(?:spare-missing|proxy-re|server-added)/) === 'spare-missing'
       ? ['no spare was available']
@@ -178,6 +180,23 @@ function describeSteps(facts: readonly Fact[]): string[] {
       return `${text.charAt(0).toLowerCase()}${text.slice(1)} (by ${event.actor})`;
     }),
   ];
+}
+
+/** An event that summarizes many failovers names no shard. */
+function describeFailover({ shard, replica }: TimelineEvent): string {
+  return `${shard === undefined ? '' : `shard ${shard} `}to ${replica ?? 'other servers'}`;
+}
+
+/** Names the shards that kept their master in a failure, but not all of their replicas. */
+function describeLostReplicas(facts: readonly Fact[]): string[] {
+  const listShards = (kind: string): number[] =>
+    facts.flatMap(({ name, shards }) => (name === kind ? shards : []));
+  const failedOver = new Set(listShards('failover'));
+  const shards = [...new Set(listShards('replica-out-of-sync'))].filter(
+    (id) => !failedOver.has(id),
+  );
+  if (shards.length === 0 || !facts.some(isFailure)) return [];
+  return [`${nameSome(shards.map((id) => `shard ${id}`))} lost a replica`];
 }
 
 function describeOutcome(

@@ -75,7 +75,7 @@ function tell(...parts: (TimelineEvent | TimelineEvent[])[]): string[] {
 }
 
 const DEAD_HOST =
-  'Host a failed (proxy a:1). Shard 1 of demo could not be read or written for 12 s. Failed over to ra:2; brought in the spare proxy sa:1';
+  'Host a failed (proxy a:1). Shard 1 of demo could not be read or written for 12 s. Failed over shard 1 to ra:2; brought in the spare proxy sa:1';
 
 it('folds everything that follows from a dead host into one incident, which ends with the effect', () => {
   const errors = {
@@ -100,6 +100,14 @@ it('folds everything that follows from a dead host into one incident, which ends
       events,
     },
   ]);
+});
+
+it('tells the shard that failed over from the one that lost its replica', () => {
+  const [summary] = tell(
+    killHost(0, 'a', 1),
+    at(12, 'replica-out-of-sync', { proxy: 'a:1', shard: 2 }),
+  );
+  expect(summary).toContain('Failed over shard 1 to ra:2; shard 2 lost a replica;');
 });
 
 it('blames both ends of a broken link only until its target is found to be down', () => {
@@ -251,10 +259,10 @@ it('tells memory that fills up and the outage that follows as one incident', () 
 it('infers an outage from a failover that no probe noticed, unless it was planned', () => {
   const failover = { proxy: 'a:1', shard: 1, master: 'a:2', replica: 'b:2', durability: 'async' };
   expect(tell(at(0, 'proxy-down', { proxy: 'a:1' }), at(2, 'failover', failover))).toEqual([
-    'resolved: Master a:2 on host a failed. Shard 1 of demo could not be read or written for at least 2 s; the last writes may have been lost (durability async). Failed over to b:2.',
+    'resolved: Master a:2 on host a failed. Shard 1 of demo could not be read or written for at least 2 s; the last writes may have been lost (durability async). Failed over shard 1 to b:2.',
   ]);
   expect(tell(at(2, 'failover', { ...failover, actor: 'token:al' }))).toEqual([
-    'resolved: Proxy a:1 on host a was failed over by token:al. No effect on clients. Failed over to b:2.',
+    'resolved: Proxy a:1 on host a was failed over by token:al. No effect on clients. Failed over shard 1 to b:2.',
   ]);
 });
 

@@ -24,7 +24,7 @@ export interface Incident {
   /** The cause, as in `Host h1 went down`. Like the other texts, it has no final period, and its wording may change. */
   readonly title: string;
   readonly effect: IncidentEffect;
-  /** What ended it and what remains, as in `failed over to h2:7001; the host is still down`. Empty if nothing has happened yet. */
+  /** What ended it and what remains, as in `failed over shard 1 to h2:7001; the host is still down`. Empty if nothing has happened yet. */
   readonly resolution: string;
   /** The title, the effect and the resolution, as sentences. */
   readonly summary: string;

@@ -33,6 +33,8 @@ interface ArchiverOptions extends Context {
   /** With `snapshot`, no earlier timeline is resumed, and a failure of the store is final. */
   readonly mode: BackupReport['mode'];
   readonly archive: Archive;
+  /** Reported, so that the console can print complete commands. */
+  readonly keyFile?: string | undefined;
   readonly cluster: string;
   readonly logger: Logger;
   readonly snapshotIntervalMs: number;
@@ -199,7 +201,7 @@ export class Archiver {
 
   /** Tells the broker what can be restored. */
   report(maxAgeMs: number, error: string | null = this.error): Promise<void> {
-    const { broker, cluster, archive, mode } = this.#options;
+    const { broker, cluster, archive, mode, keyFile } = this.#options;
     const { newest, stored, keySamples } = this.#index;
     // The broker takes the point's age from this, so that it depends on no time of day.
     const now = newest ? newest.lastTime + this.uploader.sequence.now() - newest.last : undefined;
@@ -208,6 +210,7 @@ export class Archiver {
       {
         archiveId: archive.manifest.id,
         location: archive.store.location,
+        keyFile,
         mode,
         newestTime: this.newestTime,
         maxAgeMs,

@@ -1,4 +1,5 @@
 import { once, setMaxListeners } from 'node:events';
+import path from 'node:path';
 import type { ClusterOptions } from '@undermoon/admin';
 
 import { runOperation } from '@undermoon/admin/internal';
@@ -233,6 +234,7 @@ function withArchiver<
         ...context,
         mode,
         archive,
+        keyFile: typeof key === 'string' ? undefined : path.resolve(key.file),
         cluster,
         logger,
         keepMs,

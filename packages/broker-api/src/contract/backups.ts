@@ -24,6 +24,8 @@ const backupReportSchema = wireObject({
   archiveId: textSchema,
   /** The archive's directory or URL. Every reader sees it, so it must not contain credentials. */
   location: textSchema,
+  /** The path of the key file on the archiver's machine, if it reads one. */
+  keyFile: textSchema.optional(),
   /** Whether the report is from `backup run` or from `backup snapshot`. */
   mode: z.enum(['continuous', 'snapshot']),
   /** The newest restorable point, or `null` if the archiver knows of none. */

@@ -111,7 +111,8 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
 
   reportBackup(context, { params: { name }, body: { sentAt, ...body } }) {
     const error = body.error && toOneLine(body.error);
-    const report = { ...body, location: sanitize(body.location), error };
+    const keyFile = body.keyFile === undefined ? {} : { keyFile: sanitize(body.keyFile) };
+    const report = { ...body, ...keyFile, location: sanitize(body.location), error };
     const receivedAt = context.options.clock.now();
     return mutate(context, { kind: 'report-backup', name, report, sentAt, receivedAt });
   },

@@ -1,4 +1,4 @@
-import { useSignal } from '@preact/signals';
+import { signal } from '@preact/signals';
 import { useContext } from 'preact/hooks';
 
 import type { Operation, Overview } from '../../src/api-types.ts';
@@ -17,6 +17,15 @@ const TONES = {
 /** How long an operation stays on screen after it has ended. */
 const LINGER_MS = { running: Infinity, succeeded: 10_000, failed: 600_000, cancelled: 10_000 };
 
+const DISMISSED_KEY = 'undermoon-dismissed';
+const DISMISSED_MAX = 50;
+const dismissed = signal(sessionStorage.getItem(DISMISSED_KEY)?.split(',') ?? []);
+
+function dismiss(key: string): void {
+  dismissed.value = [...dismissed.value, key].slice(-DISMISSED_MAX);
+  sessionStorage.setItem(DISMISSED_KEY, dismissed.value.join());
+}
+
 export function OperationBadge({ operation: { state } }: { operation: Operation }) {
   return <Badge tone={TONES[state]}>{capitalize(state)}</Badge>;
 }
@@ -25,7 +34,6 @@ export function OperationBadge({ operation: { state } }: { operation: Operation 
 export function OperationToasts({ overview }: { overview: Overview | null }) {
   const { operations = [], clusters = [] } = overview ?? {};
   const session = useContext(SessionContext);
-  const dismissed = useSignal<readonly string[]>([]);
   const toKey = ({ id, state }: Operation) => `${id} ${state}`;
   const visible = operations
     .filter(({ actor }) => actor === session?.actor)
@@ -44,11 +52,7 @@ export function OperationToasts({ overview }: { overview: Overview | null }) {
           <div class="row">
             <strong class="grow">{describeAction(operation.action)}</strong>
             <OperationBadge operation={operation} />
-            <IconButton
-              icon="close"
-              label="Dismiss"
-              onClick={() => (dismissed.value = [...dismissed.value, toKey(operation)])}
-            />
+            <IconButton icon="close" label="Dismiss" onClick={() => dismiss(toKey(operation))} />
           </div>
           <div class="muted" aria-live={operation.state === 'running' ? 'off' : 'polite'}>
             <Message text={operation.message} />

@@ -63,13 +63,14 @@ function Restore({ cluster, backup }: { cluster: string; backup: Backup }) {
   const typed = useSignal('');
   const policy = useSignal<'skip' | 'replace'>('skip');
   const location = backup.location === null ? '<location>' : quoteForShell(backup.location);
+  const key = `--key-file ${backup.keyFile === null ? '<file>' : quoteForShell(backup.keyFile)}`;
   // A duration counts back from when it was typed.
   const time = useComputed(() => parseTime(typed.value, { now: Date.now(), zone: 'utc' })).value;
   const isListed =
     time === null
       ? typed.value.trim() === ''
       : backup.periods.some(({ from, to }) => from <= time && time <= to);
-  const flags = `${time === null ? '' : ` --at ${formatTime(time)}`} --on-conflict ${policy.value} --dry-run`;
+  const flags = `${time === null ? '' : ` --at ${formatTime(time)}`} --on-conflict ${policy.value} ${key} --dry-run`;
   return (
     <Card title="Restore">
       <div class="restore">
@@ -106,7 +107,7 @@ function Restore({ cluster, backup }: { cluster: string; backup: Backup }) {
           machine that has the archive’s credentials and key. To undo particular writes instead,
           find them first:
         </p>
-        <Command text={`undermoon backup log ${location} --since 1h`} />
+        <Command text={`undermoon backup log ${location} ${key} --since 1h`} />
       </div>
       {backup.keyCounts.length > 0 && (
         <KeyCounts counts={backup.keyCounts} onPick={(picked) => (typed.value = picked)} />

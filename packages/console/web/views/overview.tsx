@@ -1,9 +1,8 @@
-import { useSignal } from '@preact/signals';
 import { formatBytes, formatDuration, nameSome } from '@undermoon/runtime';
 import type { ClusterSummary, Health, Overview, ProblemView } from '../../src/api-types.ts';
 import { ActionButton, ClusterActions, CreateButton } from '../actions/action-button.tsx';
 import { getServerTime, usePoll } from '../api.ts';
-import { Badge, Card, Command, Segmented, Stat } from '../components/basics.tsx';
+import { Badge, Card, Stat } from '../components/basics.tsx';
 import { Icon } from '../components/icon.tsx';
 import {
   HealthBadge,
@@ -84,7 +83,11 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
   const recent = entries.filter((entry) => !pinned.includes(entry)).slice(0, 5);
   return (
     <>
-      <Headline overview={overview} isStale={isStale} />
+      <Headline
+        overview={overview}
+        isStale={isStale}
+        hasIncident={entries.some(({ incident }) => incident?.state === 'ongoing')}
+      />
       <Notices messages={overview.notices} />
       {overview.problems.length > 0 && <Problems overview={overview} />}
       {cluster && (
@@ -130,7 +133,6 @@ export function OverviewView({ overview, isStale }: { overview: Overview; isStal
           <Loaded from={timeline}>{() => <EntryList entries={recent} isBrief />}</Loaded>
         </Card>
       </div>
-      {cluster && <Connect key={cluster.name} name={cluster.name} />}
     </>
   );
 }
@@ -150,43 +152,6 @@ function Migration({ name, migration }: ClusterSummary) {
   );
 }
 
-function Connect({ name }: { name: string }) {
-  const details = usePoll('GET api/clusters/:name', { name });
-  const library = useSignal('ioredis');
-  return (
-    <Card title="Connect" hint={name}>
-      <Loaded from={details}>
-        {({ endpoints, clientCode }) => (
-          <>
-            {endpoints.map(({ kind, purpose, addresses, url, command }) => (
-              <div key={kind} class="endpoint">
-                <div>
-                  <p>
-                    <strong>{capitalize(kind)} port</strong>{' '}
-                    <span title={addresses.join(' ')}>{nameSome(addresses)}</span>
-                  </p>
-                  <p class="muted">{purpose}</p>
-                </div>
-                {url !== null && <Command text={url} label="URL" />}
-                <Command text={command} />
-              </div>
-            ))}
-            <div class="endpoint client-code">
-              <Segmented
-                label="Client library"
-                options={Object.keys(clientCode)}
-                value={library.value}
-                onChange={(value) => (library.value = value)}
-              />
-              <Command text={clientCode[library.value]?.join('\n') ?? ''} label="code" />
-            </div>
-          </>
-        )}
-      </Loaded>
-    </Card>
-  );
-}
-
 function describeChange({ name, plannedShardCount, replicas }: ClusterSummary): string[] {
   if (plannedShardCount === null) return [];
   const shape = `${pluralize(plannedShardCount, 'shard')} and ${pluralize(replicas, 'replica')} per shard`;
@@ -198,7 +163,8 @@ export function getTone({ health, clusters }: Overview): Health | 'neutral' {
   return health === 'ok' && clusters.length === 0 ? 'neutral' : health;
 }
 
-function Headline({ overview, isStale }: { overview: Overview; isStale: boolean }) {
+function Headline(props: { overview: Overview; isStale: boolean; hasIncident: boolean }) {
+  const { overview, isStale, hasIncident } = props;
   const { problemCount, clusters, proxies, hostCount, time } = overview;
   const tone = isStale ? 'neutral' : getTone(overview);
   const problems = `${pluralize(problemCount, 'problem')} ${problemCount === 1 ? 'needs' : 'need'}`;
@@ -207,7 +173,8 @@ function Headline({ overview, isStale }: { overview: Overview; isStale: boolean 
     .slice(0, 2);
   const titles = {
     neutral: isStale ? 'Status unknown' : 'Nothing to monitor',
-    ok: 'Everything is all right',
+    // An incident ends some seconds after its last problem.
+    ok: hasIncident ? 'Recovering from an incident' : 'Everything is all right',
     warning: `${problems} attention`,
     critical: outages.length > 0 ? outages.join('. ') : `${problems} attention now`,
   };

@@ -13,6 +13,7 @@ const FROZEN_BROKER_DELAY_MS_MAX = 5000;
 const TIMEOUT = { timeoutMs: 60_000 };
 const VIEWS = [
   'Overview',
+  'Connect',
   'Topology',
   'Traffic',
   'Keys',
@@ -58,7 +59,8 @@ async function signIn({ cluster, view }: Testbed): Promise<void> {
   const bytes = await view.page.evaluate<number>(TRANSFERRED_BYTES);
   console.info(`the console loaded in ${Math.round(bytes / 1000)} kB`);
   assert.ok(bytes > 10_000 && bytes <= LOAD_BYTES_MAX);
-  const connect = view.page.getByRole('region', { name: 'Connect' });
+  await view.show('Connect');
+  const connect = view.page.getByRole('region', { name: 'Ports and code' });
   await connect.getByText('--tls --cacert ca.crt sentinel get-master-addr-by-name shop').waitFor();
   await connect.getByText(`rediss://default:PASSWORD@${cluster.host}:`).first().waitFor();
   await connect.getByText('{ password, tls: { ca } }').waitFor();
@@ -124,6 +126,12 @@ async function changeSettings({ cluster, view }: Testbed): Promise<void> {
   assert.ok(await dialog.getByRole('button', { name: 'Change', exact: true }).isDisabled());
   await dialog.getByRole('button', { name: 'Cancel' }).click();
 
+  await view.openAction('Change maxmemory-policy');
+  assert.equal(await dialog.getByRole('textbox').count(), 0);
+  await dialog.getByRole('button', { name: 'volatile-ttl' }).waitFor();
+  await view.assertAccessible();
+  await dialog.getByRole('button', { name: 'Cancel' }).click();
+
   await view.openAction('Reset durability');
   await view.confirm('Reset');
   await view.waitForSuccess('Reset durability');
@@ -142,7 +150,8 @@ async function showBackup({ cluster, view }: Testbed): Promise<void> {
   await view.page.getByLabel('Point in time').fill('2001-01-01T00:00:00Z');
   await view.page.getByText('Enter a time within a restorable period').waitFor();
   await view.page.getByLabel('Point in time').fill(time);
-  await view.page.getByText(`backup restore s3://backups/shop shop --at ${time}`).waitFor();
+  const flags = `--at ${time} --on-conflict skip --key-file /etc/undermoon/backup.key --dry-run`;
+  await view.page.getByText(`backup restore s3://backups/shop shop ${flags}`).waitFor();
   const beforeLoss = view.page.getByRole('row', { name: /120,450/ }).getByRole('button');
   await beforeLoss.click();
   await view.page.getByText(`shop --at ${await beforeLoss.innerText()}`).waitFor();
@@ -162,10 +171,11 @@ async function watchFailover({ cluster, traffic, view }: Testbed): Promise<void>
   );
   await view.page.getByRole('heading', { level: 1, name: 'attention' }).waitFor();
   const events = view.page.getByRole('region', { name: 'Incidents' });
-  await events.getByText(`Failed over to ${failover.replica}`).waitFor();
+  await events.getByText(`Failed over shard ${failover.shard} to ${failover.replica}`).waitFor();
   const delayMs = Date.now() - failover.time;
   console.info(`the page showed the failover ${delayMs} ms after the broker recorded it`);
   assert.ok(delayMs <= FAILOVER_DELAY_MS_MAX);
+  await events.getByText(new RegExp(`shard (?!${failover.shard} )\\d+ lost a replica`)).waitFor();
   const killed = await killing;
   await view.page
     .getByRole('region', { name: 'Problems' })
@@ -246,6 +256,9 @@ async function cancelScaleIn({ cluster, view }: Testbed): Promise<void> {
   await view.page.getByText('No slots are migrating').waitFor();
   const toast = view.page.locator('.toast', { hasText: 'Cancelled' });
   await toast.getByRole('button', { name: 'Dismiss' }).click();
+  await view.page.reload();
+  await view.page.getByText('No slots are migrating').waitFor();
+  assert.equal(await toast.count(), 0);
   await assertRecorded(cluster, 'migration-cancelled');
   assert.equal((await cluster.getMembers()).length, 4);
   await setSpeed(cluster, 0);
@@ -279,7 +292,14 @@ async function maintain({ cluster, view }: Testbed): Promise<void> {
   await cluster.waitUntilHealthy();
   await view.show('Topology');
   const proxy = (await findMasters())[0]?.proxyAddress ?? '';
-  await view.perform('Drain', proxy);
+  await view.openAction(`Drain ${proxy}`);
+  await view.confirm('Drain');
+  await view.page.getByText('Its host may be stopped now').waitFor();
+  await view.waitForSuccess(`Drain ${proxy}`);
+  await view.show('Connect');
+  await view.page.getByText('Cluster port').waitFor();
+  await view.page.locator(`[title*="${proxy}"]`).waitFor({ state: 'detached' });
+  await view.show('Topology');
   assert.ok((await findMasters()).every(({ proxyAddress }) => proxyAddress !== proxy));
   await assertRecorded(cluster, 'proxy-drained');
   await view.perform('Undrain', proxy);
@@ -331,7 +351,7 @@ async function restartBroker({ cluster, view }: Testbed): Promise<void> {
   await view.page.getByRole('row', { name: /^WRONGTYPE LPUSH/ }).waitFor();
   await view.show('Timeline');
   const incident = view.page.getByRole('listitem').filter({ hasText: failover.message }).first();
-  await incident.getByText(`Failed over to ${failover.replica}`).waitFor();
+  await incident.getByText(`Failed over shard ${failover.shard} to ${failover.replica}`).waitFor();
   await incident.getByText(/^\d+ events$/).click();
   await incident.getByText(failover.message).first().waitFor();
   await view.assertAccessible();
@@ -387,6 +407,7 @@ async function recreate({ cluster, view }: Testbed): Promise<void> {
 async function waitUntilAllRight(view: ConsolePage): Promise<void> {
   await view.show('Overview');
   await view.page.getByRole('heading', { name: 'Everything is all right' }).waitFor();
+  assert.equal(await view.page.getByText(/^Ongoing for/).count(), 0);
 }
 
 /** Asserts that the timeline attributes the latest event of this kind to the user who is signed in. */

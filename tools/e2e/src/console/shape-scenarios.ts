@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import type { LocalCluster } from '@undermoon/local-cluster';
 import type { ConsolePage } from './console-page.ts';
 
@@ -33,6 +35,14 @@ export const SHAPE_SCENARIOS: Record<string, (testbed: Testbed) => Promise<void>
     await checkShape(testbed, 5, 1);
   },
   'opens on the cluster that has a problem': showSecondCluster,
+  'shows another cluster once the selected one is deleted': async ({ cluster, view }) => {
+    const selection = view.page.getByRole('combobox', { name: 'Cluster' });
+    await selection.selectOption(cluster.name);
+    await view.perform('Delete cluster', cluster.name, cluster.name);
+    await view.show('Traffic');
+    await view.page.getByRole('button', { name: 'Scale sessions' }).waitFor();
+    assert.equal(await selection.inputValue(), 'sessions');
+  },
 };
 
 async function showSecondCluster({ cluster, view }: Testbed): Promise<void> {
@@ -77,10 +87,17 @@ async function showSecondCluster({ cluster, view }: Testbed): Promise<void> {
   assert.deepEqual(await links.allInnerTexts(), [name, cluster.name]);
   const titles = await page.getByRole('heading', { level: 2 }).allInnerTexts();
   assert.deepEqual(titles.slice(0, 2), ['Problems', 'Clusters']);
-  const connect = page.getByRole('region', { name: 'Connect' });
-  await connect.getByText(`redis://${survivor.address}`).waitFor();
-  await connect.getByText(`port: ${survivor.port} }]);`).waitFor();
   await view.assertAccessible();
+  await view.show('Connect');
+  await page.getByText(`redis://${survivor.address}`).waitFor();
+  // Without sharding, the code must accept keys of any slots.
+  const code = await page.getByText('new Redis(').innerText();
+  const script = `${code}\nconsole.log(await client.mset('a', 1, 'b', 2), await client.mget('a', 'b'));client.disconnect();`;
+  const args = ['--input-type=module', '--eval', script];
+  const { stdout } = await promisify(execFile)(process.execPath, args, {
+    cwd: import.meta.dirname,
+  });
+  assert.equal(stdout, "OK [ '1', '2' ]\n");
 
   await view.show('Topology');
   const first = page.locator('section').first();
