@@ -1,15 +1,11 @@
-import {
-  getErrorMessage,
-  isInstance,
-  rejectUnknownOptions,
-  tryParseJson,
-} from '@undermoon/runtime';
-import { Agent, request } from 'undici';
+import { getErrorMessage, isInstance, rejectUnknownOptions } from '@undermoon/runtime';
+import { Agent, request, type Dispatcher } from 'undici';
 import * as z from 'zod';
 import type { KubernetesConnection } from './connection.ts';
 import { KubernetesError } from './errors.ts';
 import type { Kind } from './kinds.ts';
 import { type KubernetesObject, objectSchema, type WatchEvent } from './objects.ts';
+import { sendWithRetries } from './retry-after.ts';
 
 const PAGE_SIZE = 500;
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
@@ -23,9 +19,6 @@ const listSchema = z.object({
     .nullable()
     .transform((items) => items ?? []),
 });
-
-/** Schema of the `Status` object in an error response. */
-const statusSchema = z.object({ reason: z.string().optional(), message: z.string().optional() });
 
 /** Schema of one line in a watch stream. */
 const watchLineSchema = z.object({ type: z.string(), object: z.unknown() });
@@ -83,12 +76,15 @@ export interface KubernetesClient extends AsyncDisposable {
   remove(kind: Kind, name: string, namespace?: string, options?: RemoveOptions): Promise<void>;
   /** Yields the changes after `resourceVersion`, then an `ended` event. Aborting the signal stops it without one. */
   watch(kind: Kind, options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>;
+  /** Returns a client on the same connections, whose requests also end when `signal` aborts. */
+  withSignal(signal: AbortSignal): KubernetesClient;
   /** Closes all connections. */
   close(): Promise<void>;
 }
 
 /**
- * Creates a client that connects on first use. `timeoutMs` applies to each request and defaults to 10,000.
+ * Creates a client that connects on first use. `timeoutMs` applies to each request, including the waits that the server asks for with
+ * `Retry-After`, and defaults to 10,000.
  * @throws RangeError with the code `INVALID_OPTION` for an unknown option.
  */
 export function createKubernetesClient(
@@ -100,7 +96,15 @@ export function createKubernetesClient(
     0
   >);
   rejectUnknownOptions(options, { timeoutMs: 0 });
-  return new Client(connection, options.timeoutMs ?? 10_000);
+  const { timeoutMs = 10_000 } = options;
+  const agent = new Agent({
+    connect: { timeout: timeoutMs, ...(connection.ca === null ? {} : { ca: connection.ca }) },
+    maxResponseSize: MAX_RESPONSE_BYTES,
+    // A watch can be idle for its entire duration.
+    bodyTimeout: 0,
+    headersTimeout: timeoutMs,
+  });
+  return new Client(connection, timeoutMs, agent, []);
 }
 
 interface Call {
@@ -114,17 +118,18 @@ class Client implements KubernetesClient {
   readonly #connection: KubernetesConnection;
   readonly #timeoutMs: number;
   readonly #agent: Agent;
+  readonly #signals: readonly AbortSignal[];
 
-  constructor(connection: KubernetesConnection, timeoutMs: number) {
+  constructor(
+    connection: KubernetesConnection,
+    timeoutMs: number,
+    agent: Agent,
+    signals: readonly AbortSignal[],
+  ) {
     this.#connection = connection;
     this.#timeoutMs = timeoutMs;
-    this.#agent = new Agent({
-      connect: { timeout: timeoutMs, ...(connection.ca === null ? {} : { ca: connection.ca }) },
-      maxResponseSize: MAX_RESPONSE_BYTES,
-      // A watch can be idle for its entire duration.
-      bodyTimeout: 0,
-      headersTimeout: timeoutMs,
-    });
+    this.#agent = agent;
+    this.#signals = signals;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -213,8 +218,9 @@ class Client implements KubernetesClient {
 
   async *watch(
     kind: Kind,
-    { resourceVersion, signal, ...options }: WatchOptions,
+    { resourceVersion, signal: stop, ...options }: WatchOptions,
   ): AsyncGenerator<WatchEvent, void, undefined> {
+    const signal = this.#signals.length === 0 ? stop : AbortSignal.any([stop, ...this.#signals]);
     const query = buildQuery(options);
     query.set('watch', 'true');
     query.set('allowWatchBookmarks', 'true');
@@ -223,9 +229,6 @@ class Client implements KubernetesClient {
     const path = `${buildPath(kind, options.namespace)}?${query.toString()}`;
     try {
       const response = await this.#request({ method: 'GET', path }, signal);
-      if (response.statusCode !== 200) {
-        throw parseErrorResponse(response.statusCode, await response.body.text());
-      }
       for await (const line of readLines(response.body)) {
         const event = parseWatchEvent(line);
         yield event;
@@ -238,22 +241,41 @@ class Client implements KubernetesClient {
     if (!signal.aborted) yield { type: 'ended', object: null };
   }
 
+  withSignal(signal: AbortSignal): KubernetesClient {
+    return new Client(this.#connection, this.#timeoutMs, this.#agent, [...this.#signals, signal]);
+  }
+
   close(): Promise<void> {
     return this.#agent.destroy();
   }
 
   async #send(call: Call): Promise<unknown> {
+    const [end, signals] = [
+      new AbortController(),
+      [AbortSignal.timeout(this.#timeoutMs), ...this.#signals],
+    ];
+    // AbortSignal.any would leave an entry for each request in a signal that lasts for weeks.
+    const abort = (): void => end.abort(signals.find(({ aborted }) => aborted)?.reason);
+    for (const signal of signals) signal.addEventListener('abort', abort);
+    if (signals.some(({ aborted }) => aborted)) abort();
     try {
-      const response = await this.#request(call, AbortSignal.timeout(this.#timeoutMs));
-      const text = await response.body.text();
-      if (response.statusCode >= 200 && response.statusCode <= 299) return JSON.parse(text);
-      throw parseErrorResponse(response.statusCode, text);
+      const response = await this.#request(call, end.signal);
+      return JSON.parse(await response.body.text());
     } catch (error) {
       throw toError(error);
+    } finally {
+      for (const signal of signals) signal.removeEventListener('abort', abort);
     }
   }
 
-  #request(call: Call, signal: AbortSignal): ReturnType<typeof request> {
+  /** Resolves with a successful response. */
+  #request(call: Call, signal: AbortSignal): Promise<Dispatcher.ResponseData> {
+    const isWrite = call.method !== 'GET';
+    return sendWithRetries(() => this.#requestOnce(call, signal), { isWrite, signal });
+  }
+
+  #requestOnce(call: Call, signal: AbortSignal): Promise<Dispatcher.ResponseData> {
+    signal.throwIfAborted();
     const { server, token } = this.#connection;
     return request(`${server}${call.path}`, {
       method: call.method,
@@ -316,16 +338,6 @@ function parseWatchEvent(line: string): WatchEvent {
 
 const toObject = (value: unknown): KubernetesObject => objectSchema.parse(value);
 
-function parseErrorResponse(status: number, text: string): KubernetesError {
-  const parsed = statusSchema.safeParse(tryParseJson(text));
-  const { reason, message } = parsed.success ? parsed.data : {};
-  return new KubernetesError(
-    status,
-    reason ?? `Status${status}`,
-    message ?? `the API server responded with status ${status}`,
-  );
-}
-
 function toError(error: unknown): KubernetesError {
   if (error instanceof KubernetesError) return error;
   const isTimeout = isInstance(error, Error) && /Timeout/.test(error.name);
@@ -333,6 +345,8 @@ function toError(error: unknown): KubernetesError {
     const message = 'request to the API server timed out';
     return new KubernetesError(0, 'Timeout', message, { cause: error });
   }
+  if (isInstance(error, Error) && error.name === 'AbortError')
+    return new KubernetesError(0, 'Aborted', 'request to the API server was aborted');
   const reason = getErrorMessage(error);
   const message = `cannot reach the API server: ${reason}`;
   return new KubernetesError(0, 'Unreachable', message, { cause: error });

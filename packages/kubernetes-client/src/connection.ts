@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { isIPv6 } from 'node:net';
 import { KubernetesError } from './errors.ts';
 
 const ACCOUNT_FOLDER = '/var/run/secrets/kubernetes.io/serviceaccount';
@@ -18,11 +19,18 @@ export interface KubernetesConnection {
 
 /** Returns the in-cluster connection of the pod's service account. Throws `KubernetesError` outside a pod. */
 export function loadInClusterConnection(): KubernetesConnection {
-  return {
-    server: 'https://kubernetes.default.svc',
-    token: () => readAccountFile('token').trim(),
-    ca: readAccountFile('ca.crt'),
-  };
+  const ca = readAccountFile('ca.crt');
+  // oxlint-disable-next-line node/no-process-env -- Kubernetes passes the address only this way
+  return { server: locateServer(process.env), token: () => readAccountFile('token').trim(), ca };
+}
+
+/** Returns the URL that Kubernetes gives to every container. Unlike a name, it works while the cluster's DNS is down. */
+export function locateServer(env: Readonly<Record<string, string | undefined>>): string {
+  const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port } = env;
+  if (host && port) return `https://${isIPv6(host) ? `[${host}]` : host}:${port}`;
+  const message =
+    'not running in a pod: KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT must be set';
+  throw new KubernetesError(0, 'Unreachable', message);
 }
 
 function readAccountFile(name: string): string {

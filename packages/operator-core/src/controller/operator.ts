@@ -148,7 +148,9 @@ class OperatorServer implements Operator {
       namespace: leaseNamespace,
       name: 'undermoon-operator',
     });
-    this.#running = leadership.run(this.#stopped.signal, (signal) => this.#lead(signal));
+    this.#running = leadership.run(this.#stopped.signal, (signal, kubernetes) =>
+      this.#lead(signal, kubernetes),
+    );
     return this;
   }
 
@@ -185,8 +187,8 @@ class OperatorServer implements Operator {
   }
 
   /** Updates the CRD. Helm installs a missing CRD but never upgrades it. */
-  async #updateCrd(): Promise<void> {
-    const { kubernetes, logger } = this.#options;
+  async #updateCrd(kubernetes: KubernetesClient): Promise<void> {
+    const { logger } = this.#options;
     const definition = buildCrd();
     try {
       // Apply as "helm", because Helm refuses to install over fields owned by another field manager.
@@ -200,14 +202,15 @@ class OperatorServer implements Operator {
     }
   }
 
-  async #lead(signal: AbortSignal): Promise<void> {
+  async #lead(signal: AbortSignal, kubernetes: KubernetesClient): Promise<void> {
     // Every cluster and every watch adds a listener.
     setMaxListeners(0, signal);
     this.#term = signal;
-    await this.#updateCrd();
+    await this.#updateCrd(kubernetes);
     const working = new Set<Promise<void>>();
     const options: WorkerOptions = {
       ...this.#options,
+      kubernetes,
       semaphore: new Semaphore(MAX_CONCURRENT_RECONCILES),
       onPass: (outcome, seconds) => {
         this.#reconciles[outcome]++;

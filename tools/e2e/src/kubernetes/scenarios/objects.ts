@@ -539,6 +539,7 @@ function endingAfterWrite(kubernetes: KubernetesClient, ended: AbortController):
     get: (kind, name, namespace) => kubernetes.get(kind, name, namespace),
     list: (kind, options) => kubernetes.list(kind, options),
     watch: (kind, options) => kubernetes.watch(kind, options),
+    withSignal: (signal) => endingAfterWrite(kubernetes.withSignal(signal), ended),
     close: () => kubernetes.close(),
     [Symbol.asyncDispose]: () => kubernetes.close(),
     create: (kind, object) => once(kind, () => kubernetes.create(kind, object)),
