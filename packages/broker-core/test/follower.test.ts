@@ -65,6 +65,13 @@ test('serves failures without a leader, and problems while the storage hangs', a
   expect((await ask('GET', routePath('problems'))).status).toBe(200);
 });
 
+test('reports a broker as down that the operator has recorded so, without any report', async () => {
+  const recorded = [{ kind: 'broker', name: 'broker-0', host: 'no node', isUp: false } as const];
+  const { client, time } = await startFollower({ kind: 'self' }, recorded);
+  time.ms += 60_000;
+  expect((await client.call('members')).controlPlane?.members).toEqual(recorded);
+});
+
 test('reports recorded pods that have failed as down, although the record stays', async () => {
   const recorded = (['broker', 'coordinator'] as const).flatMap((kind) =>
     [1, 10].map((n) => ({ kind, name: `${kind}-${n}`, host: `node-${n}`, isUp: true })),

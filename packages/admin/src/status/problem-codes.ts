@@ -345,7 +345,7 @@ const GROUPS = {
     BROKER_DOWN: {
       severities: ['warning'],
       downComponent: 'broker',
-      text: "A broker's etcd lease has ended.",
+      text: "A broker's etcd lease has ended, or its pod is not ready.",
     },
     COORDINATOR_DOWN: {
       severities: ['warning'],

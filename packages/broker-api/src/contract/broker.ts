@@ -36,7 +36,7 @@ export interface ControlMember extends z.output<typeof controlMemberSchema> {}
 /** Parses and encodes a list of members. */
 export const controlMembersSchema = listOf<ControlMember>(controlMemberSchema);
 
-/** The annotation of the metadata ConfigMap in which the operator lists the ready brokers and coordinators. */
+/** The annotation of the metadata ConfigMap in which the operator lists the brokers and coordinators. */
 export const MEMBERS_ANNOTATION = 'undermoon.io/members';
 
 /** How the broker connects to etcd. */
@@ -52,7 +52,7 @@ const etcdSecuritySchema: z.ZodType<EtcdSecurity> = wireObject({
 });
 
 const controlPlaneSchema = wireObject({
-  /** Empty with the HTTP storage. With Kubernetes, only the ready pods, whose `host` is their node. */
+  /** Empty with the HTTP storage. With Kubernetes, the pods that should run, whose `host` is their node. */
   members: controlMembersSchema,
   /** The fewest coordinators that can fail over a proxy. */
   failureQuorum: z.int(),

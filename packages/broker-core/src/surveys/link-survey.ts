@@ -147,7 +147,7 @@ export class LinkSurvey {
 
   /**
    * Checks the pods that the operator has recorded, because it may have failed with them. A coordinator must have sent a
-   * current report, and a broker must be reachable for one of those.
+   * current report, and a broker must be ready, and reachable for one of those.
    */
   checkRecorded(recorded: readonly ControlMember[]): readonly ControlMember[] {
     const since = this.#options.clock.monotonicMs() - REPORT_TTL_MS;
@@ -155,10 +155,12 @@ export class LinkSurvey {
     const reports = [...this.#reports.values()].flatMap(({ report, at }) =>
       at > since ? report : [],
     );
-    const isUp = ({ kind, name }: ControlMember): boolean => {
+    const isUp = ({ kind, name, isUp: isReady }: ControlMember): boolean => {
       if (kind === 'coordinator') return reports.some((report) => report.name === name);
       const isBroken = ({ address }: BrokenLink): boolean => address.startsWith(`${name}.`);
-      return reports.length === 0 || reports.some(({ links }) => !links.some(isBroken));
+      return (
+        isReady && (reports.length === 0 || reports.some(({ links }) => !links.some(isBroken)))
+      );
     };
     return recorded.map((member) => ({ ...member, isUp: isUp(member) }));
   }

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { createPod, createState, proxyAddress } from '../../../test/state-fixture.ts';
 import { listControlMembers, listMovedProxies } from './locations.ts';
+import type { ObservedPod } from './observed-state.ts';
 
 // The stored hosts are the names of the pods, as with the original operator.
 test('moves proxies to the nodes and zones of their pods', () => {
@@ -15,16 +16,32 @@ test('moves proxies to the nodes and zones of their pods', () => {
   expect(listMovedProxies(createState({ store: null }), new Map())).toEqual([]);
 });
 
-test('lists the ready brokers and coordinators with their nodes', () => {
-  const pods = [
-    createPod('um-a-0'),
-    createPod('um-coordinator-x', { component: 'coordinator', node: 'node2' }),
-    createPod('um-broker-0', { component: 'broker' }),
-    createPod('um-broker-1', { component: 'broker', isReady: false }),
-    createPod('um-broker-2', { component: 'broker', deletionDeadline: 1 }),
-  ];
-  expect(listControlMembers(createState({ pods }))).toEqual([
-    { kind: 'broker', name: 'um-broker-0', host: 'node1', isUp: true },
-    { kind: 'coordinator', name: 'um-coordinator-x', host: 'node2', isUp: true },
+test('counts the brokers and coordinators against the spec', () => {
+  const list = (pods: ObservedPod[]): string[] => {
+    const state = createState({ pods: [createPod('um-a-0'), ...pods] });
+    const spec = { ...state.resource.spec, brokers: 3, coordinators: 1 };
+    return listControlMembers({ ...state, resource: { ...state.resource, spec } }).map(
+      ({ name, host, isUp }) => `${name} on ${host} is ${isUp ? 'up' : 'down'}`,
+    );
+  };
+  expect(
+    list([
+      createPod('um-broker-0', { component: 'broker', deletionDeadline: 1 }),
+      createPod('um-broker-1', { component: 'broker', node: 'node2' }),
+      // Its replacement is ready, so nothing is missing.
+      createPod('um-coordinator-x', { component: 'coordinator', isReady: false }),
+      createPod('um-coordinator-y', { component: 'coordinator', node: 'node2' }),
+    ]),
+  ).toEqual([
+    'um-broker-1 on node2 is up',
+    'um-broker-0 on node1 is down',
+    'um-broker-2 on no node is down',
+    'um-coordinator-y on node2 is up',
   ]);
+  const pending = createPod('um-coordinator-z', {
+    component: 'coordinator',
+    isReady: false,
+    node: null,
+  });
+  expect(list([pending]).slice(3)).toEqual(['um-coordinator-z on no node is down']);
 });

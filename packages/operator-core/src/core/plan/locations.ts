@@ -2,8 +2,12 @@
 
 import type { ControlMember } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getObjectNames } from '../names.ts';
 import { listMembers } from './members.ts';
 import type { ObservedState } from './observed-state.ts';
+
+/** The host of a pod that is not scheduled, or does not exist. */
+const NO_NODE = 'no node';
 
 /** The failure domains of a proxy. */
 interface Location {
@@ -27,13 +31,22 @@ export function listMovedProxies(
   });
 }
 
-/** Lists the brokers and coordinators that are ready. The others are left out, since every rollout has some. */
-export function listControlMembers({ pods }: ObservedState): ControlMember[] {
-  return pods
-    .toSorted((a, b) => a.name.localeCompare(b.name))
-    .flatMap(({ component: kind, name, node, isReady, deletionDeadline }) => {
-      if (kind !== 'broker' && kind !== 'coordinator') return [];
-      const isUp = isReady && deletionDeadline === null;
-      return isUp && node !== null ? { kind, name, host: node, isUp } : [];
-    });
+/** Lists the brokers and coordinators that are ready, and as many that are down as the spec has more. */
+export function listControlMembers({ resource, pods }: ObservedState): ControlMember[] {
+  const names = getObjectNames(resource);
+  return (['broker', 'coordinator'] as const).flatMap((kind) => {
+    const desired = resource.spec[`${kind}s`];
+    const existing = pods
+      .filter(({ component }) => component === kind)
+      .toSorted((a, b) => a.name.localeCompare(b.name))
+      .map(({ name, node, isReady, deletionDeadline }) => {
+        return { kind, name, host: node ?? NO_NODE, isUp: isReady && deletionDeadline === null };
+      });
+    const absent = Array.from({ length: desired }, (_, index) => `${names[kind]}-${index}`)
+      .filter((name) => !existing.some((each) => each.name === name))
+      .map((name) => ({ kind, name, host: NO_NODE, isUp: false }));
+    const up = existing.filter(({ isUp }) => isUp);
+    const down = [...existing.filter(({ isUp }) => !isUp), ...absent];
+    return [...up, ...down.slice(0, Math.max(0, desired - up.length))];
+  });
 }

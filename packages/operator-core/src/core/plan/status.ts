@@ -180,8 +180,12 @@ function checkRedundancy(state: ObservedState): Finding {
 }
 
 /** The broker learns of a dead node within seconds, whereas Kubernetes calls its pods ready for most of a minute. */
-const isUp = ({ store }: ObservedState, { pod, address }: Member): boolean =>
+const isResponding = ({ store }: ObservedState, { pod, address }: Member): boolean =>
   pod.isReady && !store?.failures.has(address) && !store?.failedProxies.has(address);
+
+/** Kubernetes also calls a terminating pod ready. It serves until it has handed over its masters, but is about to go. */
+const isUp = (state: ObservedState, member: Member): boolean =>
+  isResponding(state, member) && member.pod.deletionDeadline === null;
 
 /** Says why clients cannot use a shard. Its pods can be up meanwhile, as during a long script. */
 const findOutage = ({ problems }: ObservedState): string | undefined =>
@@ -190,7 +194,7 @@ const findOutage = ({ problems }: ObservedState): string | undefined =>
 /** Checks whether all slots are served, for which every pod that hosts masters must be up. Without broker metadata, all pods must be. */
 function isServing(state: ObservedState): boolean {
   const shards = findCluster(state)?.shards ?? [];
-  const ready = listMembers(state).filter((member) => isUp(state, member));
+  const ready = listMembers(state).filter((member) => isResponding(state, member));
   if (state.store === null) {
     return (
       wasCreated(state) && ready.length >= Math.max(1, countPods(getRecordedShape(state.resource)))
@@ -242,7 +246,8 @@ function describeProblem(state: ObservedState, pod: ObservedPod): string {
 
 function describeUnready(state: ObservedState, member: Member | undefined): string {
   if (member === undefined) return 'a storage pod is not ready';
-  const { name, isReady, isWaitingForSidecar } = member.pod;
+  const { name, isReady, isWaitingForSidecar, deletionDeadline } = member.pod;
+  if (deletionDeadline !== null) return `${name} is terminating`;
   if (!isReady) return `${isWaitingForSidecar ? 'a sidecar of ' : ''}${name} is not ready`;
   return `${name} is ${isUp(state, member) ? 'not in sync' : 'reported as down'}`;
 }
@@ -304,6 +309,9 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
     const what = replaced === undefined ? 'objects' : `pods of ${replaced.name}`;
     return { phase: 'Upgrading', message: `updating ${what}${errorSuffix}` };
   }
+  // The pods that a scale-in has left are no failure.
+  if (unready !== undefined && unready.index >= countPods(getShape(resource)))
+    return { phase: 'Scaling', message: `${describeUnready(state, unready)}${errorSuffix}` };
   if (unready !== undefined || members.length < countPods(getShape(resource))) {
     return { phase: 'Degraded', message: `${describeUnready(state, unready)}${errorSuffix}` };
   }
