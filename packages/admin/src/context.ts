@@ -16,7 +16,7 @@ import {
   type ClusterName,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import { findUnknownOption, redactUrl, withDeadline } from '@undermoon/runtime';
+import { findUnknownOption, redactUrl, sleep, withDeadline } from '@undermoon/runtime';
 import { systemClock, type SecretSource } from '@undermoon/runtime/node';
 
 import { ABORTED, throwIfAborted, unlessAborted } from './abort.ts';
@@ -135,6 +135,8 @@ export function parseBrokerUrls(urls: string, label = 'broker'): string[] {
 export type BrokerLogin = Pick<BrokerClientOptions, 'token' | 'tls' | 'headers' | 'dispatcher'>;
 
 const BROKER_PROBE_TIMEOUT_MS = 1000;
+/** Each broker is probed this long after the one before it, unless one has responded. */
+const BROKER_HEAD_START_MS = 250;
 
 /**
  * Creates a client that starts with the first broker that responds. A change that times out is never sent again, so
@@ -163,24 +165,25 @@ async function findResponsiveBroker(
   brokers: readonly string[],
   login: BrokerLogin,
 ): Promise<number> {
-  for (const [index, broker] of brokers.entries()) {
-    const probe = createBrokerClient({
-      ...login,
-      brokers: [broker],
-      timeoutMs: BROKER_PROBE_TIMEOUT_MS,
+  const probes = brokers.map((broker) =>
+    createBrokerClient({ ...login, brokers: [broker], timeoutMs: BROKER_PROBE_TIMEOUT_MS }),
+  );
+  const found = new AbortController();
+  const replies = probes.map(async (probe, index) => {
+    await sleep(systemClock, index * BROKER_HEAD_START_MS, found.signal);
+    found.signal.throwIfAborted();
+    // Unlike the health check, this also needs the broker's storage.
+    await probe.epoch().catch((error: unknown) => {
+      if (!(error instanceof BrokerClientError) || isBrokerUnavailable(error)) throw error;
     });
-    try {
-      // Unlike the health check, this also needs the broker's storage.
-      await probe.epoch();
-      return index;
-    } catch (error) {
-      if (!(error instanceof BrokerClientError)) throw error;
-      if (!isBrokerUnavailable(error)) return index;
-    } finally {
-      await probe.close();
-    }
+    return index;
+  });
+  try {
+    return await Promise.any(replies).catch(() => 0);
+  } finally {
+    found.abort();
+    await Promise.all(probes.map((probe) => probe.close()));
   }
-  return 0;
 }
 
 /**

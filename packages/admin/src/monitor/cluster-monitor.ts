@@ -16,7 +16,7 @@ import {
   type Failures,
   type Layout,
 } from '../status/collect/metadata.ts';
-import { completeObservation, observeProxy } from '../status/collect/observe.ts';
+import { completeObservation, NO_REPLY, observeProxy } from '../status/collect/observe.ts';
 import {
   fetchBrokerView,
   probeMembers,
@@ -29,6 +29,8 @@ import {
   LOCAL_VANTAGE,
   RETRIES,
 } from '../status/judge/service-tracker.ts';
+import { isRunning } from '../status/judge/service.ts';
+import type { ProxyStatus } from '../status/snapshot.ts';
 import { MonitorState } from './monitor-state.ts';
 import type { MonitorView, ObservedView } from '../status/view.ts';
 import { getProblemKind } from '../status/problem-codes.ts';
@@ -241,19 +243,38 @@ export class ClusterMonitor {
       this.#layout = layout;
       state.setMetadata(layout, failures, 0);
       state.expireAll();
+      // Every request to a dead host waits for its timeout, so those that the broker suspects get them all at once.
+      const suspects = layout.proxies
+        .filter(({ address }) => failures.failed.has(address) || failures.reported.has(address))
+        .map((proxy) => ({ ...proxy, isFailed: failures.failed.has(proxy.address) }));
+      const early = new Map(
+        suspects.map((proxy) => [
+          proxy.address,
+          completeObservation(proxy, NO_REPLY, this.#access),
+        ]),
+      );
+      const probing = probeMembers(state.service, usesProbes ? suspects : [], this.#access.proxies);
       await this.#pollOutdated();
       if (this.#errors.length > 0) throw this.#errors[0];
       throwIfAborted(signal);
       const { proxies } = requireDefined(state.createSnapshot(Date.now(), false) ?? undefined);
+      const isCovered = (proxy: ProxyStatus): boolean =>
+        early.has(proxy.address) && !isRunning(proxy);
       const queries = proxies.map(async (proxy) => {
         const polled = state.getObservation(proxy.address);
-        const observation = await completeObservation(proxy, polled, this.#access);
+        const observation = await (isCovered(proxy)
+          ? requireDefined(early.get(proxy.address))
+          : completeObservation(proxy, polled, this.#access));
         state.amendPoll(proxy.address, { observation });
       });
-      await Promise.all([
-        ...queries,
-        probeMembers(state.service, usesProbes ? proxies : [], this.#access.proxies),
-      ]);
+      const probeOthers = (isLate: boolean): Promise<void> => {
+        const due = proxies.filter(
+          (proxy) => early.has(proxy.address) === isLate && !isCovered(proxy),
+        );
+        return probeMembers(state.service, usesProbes ? due : [], this.#access.proxies);
+      };
+      // A suspect that has replied has named more ports. Its first results must not replace those.
+      await Promise.all([...queries, probeOthers(false), probing.then(() => probeOthers(true))]);
       // A proxy is ahead of the broker only if no change has happened since the layout was read.
       if ((await broker.epoch()) === layout.epoch)
         return state.setMetadata(layout, failures, state.observedEpoch);

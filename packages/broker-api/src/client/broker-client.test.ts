@@ -1,7 +1,7 @@
 // Tests the client against misbehaving servers. The broker-core tests cover real brokers.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer, type Server } from 'node:net';
+import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { Agent } from 'undici';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
@@ -306,4 +306,19 @@ test('switches to the next broker when one cannot reach the shared storage', asy
   await expect(writing.removeProxy(ADDRESS)).rejects.toMatchObject({ code: 'EXTERNAL_TIMEOUT' });
   expect(await writing.epoch()).toBe(7);
   expect(healthy.requests.filter((line) => line.startsWith('DELETE'))).toEqual([]);
+});
+
+test('stops connecting to a silent host when the caller aborts or closes', async () => {
+  // To undici, a TLS handshake is part of connecting.
+  const server = createServer((socket) => socket.resume()).listen(0, '127.0.0.1');
+  servers.push(server);
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  const client = createClient([`https://127.0.0.1:${port}`], { timeoutMs: 600_000 });
+  const stop = new AbortController();
+  const watching = client.watch(null, { signal: stop.signal });
+  const [socket] = (await once(server, 'connection')) as [Socket];
+  stop.abort();
+  await expect(watching).rejects.toMatchObject({ code: 'BROKER_UNREACHABLE' });
+  await Promise.all([once(socket, 'close'), client.close()]);
 });

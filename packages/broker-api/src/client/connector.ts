@@ -1,3 +1,4 @@
+import { Socket } from 'node:net';
 import type { TlsContext } from '@undermoon/runtime/node';
 import { buildConnector } from 'undici';
 
@@ -10,5 +11,21 @@ export function createConnector(tls: TlsContext, timeoutMs: number): buildConnec
     // No session is resumed, because that would skip verification after the CA has changed.
     const connect = buildConnector({ ...options, timeout: timeoutMs, maxCachedSessions: 0 });
     return connect(servername === undefined ? target : { ...target, servername }, callback);
+  };
+}
+
+/** Wraps a connector, so that `sockets` has the sockets that are still connecting. */
+export function trackConnecting(
+  connect: buildConnector.connector,
+  sockets: Set<Socket>,
+): buildConnector.connector {
+  return (target, callback) => {
+    // It returns its socket, although its type does not say so.
+    const start: (...args: Parameters<typeof connect>) => unknown = connect;
+    const socket = start(target, (...result) => {
+      if (socket instanceof Socket) sockets.delete(socket);
+      callback(...result);
+    });
+    if (socket instanceof Socket) sockets.add(socket);
   };
 }

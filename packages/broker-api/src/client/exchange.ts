@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
 import { explainTlsError, getErrorCode, isInstance } from '@undermoon/runtime';
@@ -9,7 +10,7 @@ import { errorBodySchema } from '../payloads/error-body.ts';
 import { parsePayloadText } from '../payloads/parse-payload.ts';
 import { MASS_FAILURE_HEADER, REPORTER_HEADER, UNREACHABLE_HEADER } from '../routes.ts';
 import { toBrokerUrl } from './connection.ts';
-import { createConnector } from './connector.ts';
+import { createConnector, trackConnecting } from './connector.ts';
 import { BrokerClientError, type BrokerClientErrorCode } from './errors.ts';
 import type { BrokerHeaders, ResolvedClientOptions } from './options.ts';
 
@@ -45,6 +46,7 @@ export class BrokerExchange {
   readonly #dispatcher: Dispatcher;
   readonly #options: ResolvedClientOptions;
   readonly #inFlight = new Set<AbortController>();
+  readonly #connecting = new Set<Socket>();
   #isClosed = false;
 
   constructor(options: ResolvedClientOptions) {
@@ -52,7 +54,7 @@ export class BrokerExchange {
     this.#dispatcher =
       options.dispatcher ??
       new Agent({
-        connect: createConnector(options.tls, options.timeoutMs),
+        connect: trackConnecting(createConnector(options.tls, options.timeoutMs), this.#connecting),
         connections: options.connectionsMax,
         bodyTimeout: options.timeoutMs,
       });
@@ -92,7 +94,11 @@ export class BrokerExchange {
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const controller of this.#inFlight) controller.abort(new errors.ClientDestroyedError());
-    if (this.#options.dispatcher === null) await this.#dispatcher.destroy();
+    if (this.#options.dispatcher !== null) return;
+    const destroyed = this.#dispatcher.destroy();
+    // undici leaves them to their timeout, which would keep a command from exiting while a broker's host is down.
+    for (const socket of this.#connecting) socket.destroy(new errors.ClientDestroyedError());
+    await destroyed;
   }
 
   async #request(
@@ -115,10 +121,9 @@ export class BrokerExchange {
       body: exchange.body === undefined ? null : JSON.stringify(exchange.body),
     });
     // undici ignores the signal while it connects. The own agent has a connect timeout, whose error also proves that
-    // the request was not sent.
-    const { statusCode, headers, body } = await (dispatcher === null
-      ? pending
-      : unlessAborted(pending, signal));
+    // the request was not sent, so only the caller's signal ends that wait.
+    const end = dispatcher === null ? exchange.signal : signal;
+    const { statusCode, headers, body } = await (end ? unlessAborted(pending, end) : pending);
     const chunks: Buffer[] = [];
     let length = 0;
     for await (const chunk of body as AsyncIterable<Buffer>) {
@@ -166,8 +171,9 @@ export class BrokerExchange {
 function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- the caller chose the reason
-    signal.addEventListener('abort', () => reject(signal.reason));
-    promise.then(resolve, reject);
+    const abort = (): void => reject(signal.reason);
+    signal.addEventListener('abort', abort);
+    void promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
   });
 }
 

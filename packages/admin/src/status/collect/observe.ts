@@ -64,7 +64,13 @@ export function toObservation(report: ProxyReport): Observation {
 
 /** Finds out what a poll has left open: the servers that the proxy has no figures for, and whether a failed proxy is running. */
 export async function completeObservation(
-  { address, nodes, isFailed }: ProxyStatus,
+  {
+    address,
+    nodes,
+    isFailed,
+  }: Pick<ProxyStatus, 'address' | 'isFailed'> & {
+    readonly nodes: readonly Pick<NodeStatus, 'address' | 'fullSync'>[];
+  },
   observation: Observation,
   access: ClusterAccess,
 ): Promise<Observation> {

@@ -47,7 +47,7 @@ export async function probePorts(
 /** Probes the proxies that are in a cluster, a limited number at a time. */
 export async function probeMembers(
   tracker: ServiceTracker,
-  proxies: readonly ServiceMember[],
+  proxies: readonly (Parameters<typeof toProbeTarget>[0] & Pick<ServiceMember, 'cluster'>)[],
   access: NodeAccess,
 ): Promise<void> {
   const due = proxies.filter(({ cluster }) => cluster !== null).map(toProbeTarget);

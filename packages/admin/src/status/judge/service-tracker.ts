@@ -227,7 +227,7 @@ export function toProbeTarget({
   address: proxy,
   replicaAddress,
   report,
-}: ServiceMember): ProbeTarget {
+}: Pick<ServiceMember, 'address' | 'replicaAddress' | 'report'>): ProbeTarget {
   const isLoopback = (address: NodeAddress): boolean => LOOPBACK.test(getAddressHost(address));
   const addresses = [
     ['cluster', proxy],
