@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, it } from 'vitest';
 import { ROOT } from '../workspace.ts';
@@ -9,15 +9,17 @@ interface Manifest {
   readonly bin: Record<string, string>;
   readonly scripts: Record<string, string>;
   readonly dependencies: Record<string, string>;
+  readonly peerDependencies?: Record<string, string>;
   readonly devDependencies: Record<string, string>;
 }
 
 const read = (...folder: string[]): Manifest =>
   JSON.parse(readFileSync(path.join(ROOT, ...folder, 'package.json'), 'utf8')) as Manifest;
-const listPublic = (folder: string): Manifest[] =>
+const list = (folder: string): Manifest[] =>
   readdirSync(path.join(ROOT, folder))
-    .map((name) => read(folder, name))
-    .filter((manifest) => !manifest.private);
+    .filter((name) => existsSync(path.join(ROOT, folder, name, 'package.json')))
+    .map((name) => read(folder, name));
+const listPublic = (folder: string): Manifest[] => list(folder).filter((each) => !each.private);
 
 it('provides every command and library to an installation from git', () => {
   const { bin, dependencies } = read();
@@ -29,6 +31,22 @@ it('provides every command and library to an installation from git', () => {
 
 it('lets npm fetch none of the development tools', () => {
   expect(new Set(Object.values(read().devDependencies))).toEqual(new Set(['file:catalog']));
+});
+
+// knip cannot check this, because it does not know `file:catalog`.
+it('uses every entry of the catalog', () => {
+  const workspace = readFileSync(path.join(ROOT, 'pnpm-workspace.yaml'), 'utf8');
+  const catalog = /^catalog:\n(.*?)\n\n/ms.exec(workspace)![1]!;
+  const used = [read(), ...['apps', 'packages', 'tools'].flatMap(list)].flatMap((manifest) =>
+    Object.keys({
+      ...manifest.dependencies,
+      ...manifest.devDependencies,
+      ...manifest.peerDependencies,
+    }),
+  );
+  expect(
+    catalog.match(/(?<=^ {2}'?)[@\w][^':]*/gm)!.filter((name) => !used.includes(name)),
+  ).toEqual([]);
 });
 
 it('refuses to pack a package that is not built, as pnpm would for #path:', () => {
