@@ -65,7 +65,7 @@ async function rehearse(selected: readonly WorkspacePackage[]): Promise<void> {
       console.info(`The installation from ${source} works.`);
     });
   }
-  if (packages.length === 0) return registry.checkUplinkRequests();
+  if (packages.length === 0) return await registry.checkUplinkRequests();
 
   const publisher = new Sandbox(directory, registry.url);
   // Unlike the environment, the flag also overrides a manifest's `publishConfig`.
