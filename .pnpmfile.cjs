@@ -11,6 +11,8 @@ function readPackage(manifest) {
 }
 
 function beforePacking(manifest) {
+  // Nothing is bundled. It makes `pnpm add <git URL>#path:…` reach `prepack`, which says what to do, before it fails on `catalog:`.
+  delete manifest.bundleDependencies;
   for (const [subpath, target] of Object.entries(manifest.exports ?? {})) {
     if (typeof target === 'string') continue;
     delete target[SOURCE_CONDITION];

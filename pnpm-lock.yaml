@@ -163,7 +163,7 @@ catalogs:
       specifier: 4.6.7
       version: 4.6.7
 
-pnpmfileChecksum: sha256-yqP/OPuiTJvtB0KxWb5sG3q8qj66yXNSc+hNzz4r55g=
+pnpmfileChecksum: sha256-ouXX1FRDjgjbDCSLOIj1HvEyxzN8dfmtrMmNRsiyGj8=
 
 importers:
 

@@ -28,7 +28,7 @@ function copyOwnPackage(source: string, target: string): void {
     cpSync(path.join(source, name), path.join(target, name), { recursive: true });
   const text = readFileSync(path.join(source, 'package.json'), 'utf8');
   // npm reads the manifests of linked packages, and would look up their dependencies in the registry.
-  const omitted = /^(?:dependencies|devDependencies|scripts|@undermoon\/source)$/;
+  const omitted = /^(?:dependencies|(?:dev|bundle)Dependencies|scripts|@undermoon\/source)$/;
   const manifest: unknown = JSON.parse(text, (key, value: unknown) =>
     omitted.test(key) ? undefined : value,
   );

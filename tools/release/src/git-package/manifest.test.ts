@@ -50,6 +50,8 @@ it('uses every entry of the catalog', () => {
 });
 
 it('refuses to pack a package that is not built, as pnpm would for #path:', () => {
-  for (const { scripts } of [...listPublic('apps'), ...listPublic('packages')])
-    expect(scripts['prepack']).toContain('refuse-install.mjs');
+  for (const manifest of [...listPublic('apps'), ...listPublic('packages')]) {
+    expect(manifest.scripts['prepack']).toContain('refuse-install.mjs');
+    expect('bundleDependencies' in manifest).toBe('dependencies' in manifest);
+  }
 });
