@@ -224,7 +224,7 @@ export function readInteger(
   );
 }
 
-/** Checks whether `npx undermoon` runs this program. If npx has fetched it from a URL, it would ask the registry instead. */
+/** Checks whether npx finds this program by its name. It would look up one that it has fetched from a URL in the registry. */
 function isRunByNpx(env: Invocation['env']): boolean {
   return env['npm_command'] === 'exec' && !isInNpxCache();
 }

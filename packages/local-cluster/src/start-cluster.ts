@@ -114,14 +114,16 @@ export async function launchCluster(
     isReady = true;
     return { cluster, isHealthy };
   } catch (error) {
-    // The logs are about to be deleted with the temporary directory.
-    if (error instanceof LocalClusterError && error.code === 'NOT_READY') {
-      if (cluster && options.directory === undefined)
-        error.message += `\n${cluster.formatLogTails()}`;
-    }
+    if (cluster && options.directory === undefined) addLogTails(error, cluster);
     await (cluster?.stop() ?? release());
     throw error;
   }
+}
+
+/** The logs are about to be deleted with the temporary directory. */
+function addLogTails(error: unknown, cluster: RunningCluster): void {
+  if (error instanceof LocalClusterError && error.code === 'NOT_READY')
+    error.message += `\n${cluster.formatLogTails()}`;
 }
 
 type Cleanup = () => void | Promise<void>;

@@ -234,7 +234,9 @@ describe('ensureRedisServer', () => {
 it('starts every script of package.json with the bootstrap, so that "npm run" works in a fresh clone', () => {
   const manifest = readFileSync(new URL('../../../package.json', import.meta.url), 'utf8');
   const { scripts } = JSON.parse(manifest) as { scripts: Record<string, string> };
-  for (const script of Object.values(scripts))
+  // The package manager runs these two itself, when it installs or packs the repository.
+  const { prepare: _prepare, prepack: _prepack, ...own } = scripts;
+  for (const script of Object.values(own))
     expect(script).toMatch(/^(?:exec )?node tools\/bootstrap\/run\.mjs /);
 });
 

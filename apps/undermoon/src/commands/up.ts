@@ -42,10 +42,8 @@ const PORT_MAX = 65_535;
 const UP_COMMAND: Command = {
   name: 'up',
   args: [],
-  rest: 'settings',
+  rest: 'redis-settings',
   summary: 'Run a local cluster with real Redis servers until you press Ctrl-C.',
-  details:
-    'Settings after "--" go to every Redis server, in the syntax of redis-server. That is how you load modules.',
   flags: [
     { name: 'shards', value: 'number', doc: `Number of shards (default: ${DEFAULTS.shards})` },
     { name: 'replicas', value: 'number', doc: 'Replicas per shard: 0, 1 or 2 (default: 1)' },
@@ -120,7 +118,6 @@ const UP_COMMAND: Command = {
     'undermoon up',
     'undermoon up --shards 5 --replicas 2 --spare 0',
     'undermoon up --keep',
-    'undermoon up --secure',
     'undermoon up --tour',
     'undermoon up -- --loadmodule ./libjson.so --maxmemory 100mb',
     'undermoon up --json --port 21001 --broker-port 21999 --dir /tmp/demo',

@@ -1,6 +1,6 @@
-import { it } from 'vitest';
+import { expect, it } from 'vitest';
 
-import { expectResumed, listFixtures } from './kept-directory.ts';
+import { listFixtures, resume } from './kept-directory.ts';
 
 // The full tier resumes this one.
 const fixtures = listFixtures().filter((name) => name !== '0.1/secure.tar.gz');
@@ -8,5 +8,8 @@ const fixtures = listFixtures().filter((name) => name !== '0.1/secure.tar.gz');
 it.runIf(process.platform === 'linux').each(fixtures)(
   'resumes %s',
   { timeout: 120_000 },
-  expectResumed,
+  async (fixture) => {
+    const { before, after } = await resume(fixture);
+    expect(after).toEqual(before);
+  },
 );

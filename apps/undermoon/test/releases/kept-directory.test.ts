@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 
 import { expect, it } from 'vitest';
 
-import { expectResumed, listFixtures, recordFixtures } from './kept-directory.ts';
+import { listFixtures, recordFixtures, resume } from './kept-directory.ts';
 
 const { RECORD_RELEASE, RECORD_CLI, RECORD_FOLDER } = process.env;
 const manifest = readFileSync(`${import.meta.dirname}/../../package.json`, 'utf8');
@@ -18,5 +18,8 @@ it('has directories of the current release', { timeout: 300_000 }, async () => {
 it.runIf(process.platform === 'linux')(
   'resumes a scaled, secure cluster of release 0.1',
   { timeout: 120_000 },
-  () => expectResumed('0.1/secure.tar.gz'),
+  async () => {
+    const { before, after } = await resume('0.1/secure.tar.gz');
+    expect(after).toEqual(before);
+  },
 );

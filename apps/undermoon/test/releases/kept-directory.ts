@@ -1,4 +1,5 @@
 // Records directories of `undermoon up --keep` with a real build, and checks that this one resumes them whole.
+import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import {
   existsSync,
@@ -14,7 +15,7 @@ import path from 'node:path';
 
 import { findEngine, startProgram, type RunningProgram } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
-import { expect, onTestFinished } from 'vitest';
+import { onTestFinished } from 'vitest';
 
 import type { ReadyInfo } from '../../src/up/ready-info.ts';
 import { waitForReady } from '../running-up.ts';
@@ -68,8 +69,8 @@ export async function recordFixtures(folder: string, cli: string = CLI): Promise
   }
 }
 
-/** Resumes a fixture with the command that wrote it, and expects the same cluster. */
-export async function expectResumed(fixture: string): Promise<void> {
+/** Resumes a fixture with the command that wrote it. Returns what it was, and what it is now. */
+export async function resume(fixture: string): Promise<Record<'before' | 'after', unknown>> {
   const cwd = createFolder();
   const file = path.join(import.meta.dirname, fixture);
   execFileSync('tar', ['--no-same-owner', '-xzf', file], { cwd });
@@ -78,12 +79,19 @@ export async function expectResumed(fixture: string): Promise<void> {
   const kept = read('.undermoon/cluster.json');
 
   await using run = await KeptRun.start(CLI, cwd, args);
-  expect(run.info.isHealthy).toBe(true);
-  expect(await run.describeCluster()).toEqual(state);
-  expect(JSON.parse(await run.runCommand('status --json'))).toMatchObject({ dataLosses: [] });
-  // Its release must still open it after a rollback.
-  expect(read('.undermoon/cluster.json')).toEqual(kept);
+  const { problems } = JSON.parse(await run.runCommand('status --json')) as {
+    problems: { code: string }[];
+  };
+  const dataLosses = problems.filter(({ code }) => code.includes('DATA_LOSS'));
+  const after = {
+    state: await run.describeCluster(),
+    // Its release must still open it after a rollback.
+    kept: read('.undermoon/cluster.json'),
+    isHealthy: run.info.isHealthy,
+    dataLosses,
+  };
   await run.stop();
+  return { before: { state, kept, isHealthy: true, dataLosses: [] }, after };
 }
 
 function createFolder(): string {
@@ -117,7 +125,7 @@ class KeptRun {
     const variables = [...script.matchAll(/(UNDERMOON_\w+)='?([^'\n]+)/g)];
     const env = Object.fromEntries(variables.map(([, name, value]) => [name!, value!]));
     const end = await startProgram(this.#cli, command.split(' '), { cwd: this.cwd, env }).ended;
-    expect(end, command).toMatchObject({ code: 0 });
+    assert.equal(end.code, 0, `${command}: ${end.stderr}`);
     return end.stdout;
   }
 
@@ -162,7 +170,7 @@ class KeptRun {
 
   async stop(): Promise<void> {
     this.#up.kill('SIGINT');
-    expect(await this.#up.ended).toMatchObject({ code: 0 });
+    assert.equal((await this.#up.ended).code, 0);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -316,9 +316,9 @@ test('stops connecting to a silent host when the caller aborts or closes', async
   const { port } = server.address() as AddressInfo;
   const client = createClient([`https://127.0.0.1:${port}`], { timeoutMs: 600_000 });
   const stop = new AbortController();
-  const watching = client.watch(null, { signal: stop.signal });
+  const watching = client.watch(null, { signal: stop.signal }).catch((error: unknown) => error);
   const [socket] = (await once(server, 'connection')) as [Socket];
   stop.abort();
-  await expect(watching).rejects.toMatchObject({ code: 'BROKER_UNREACHABLE' });
+  expect(await watching).toMatchObject({ code: 'BROKER_UNREACHABLE' });
   await Promise.all([once(socket, 'close'), client.close()]);
 });

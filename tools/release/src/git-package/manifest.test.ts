@@ -10,6 +10,7 @@ interface Manifest {
   readonly scripts: Record<string, string>;
   readonly dependencies: Record<string, string>;
   readonly peerDependencies?: Record<string, string>;
+  readonly bundleDependencies?: readonly string[];
   readonly devDependencies: Record<string, string>;
 }
 
@@ -52,6 +53,7 @@ it('uses every entry of the catalog', () => {
 it('refuses to pack a package that is not built, as pnpm would for #path:', () => {
   for (const manifest of [...listPublic('apps'), ...listPublic('packages')]) {
     expect(manifest.scripts['prepack']).toContain('refuse-install.mjs');
-    expect('bundleDependencies' in manifest).toBe('dependencies' in manifest);
+    // See .pnpmfile.cjs.
+    expect(manifest.bundleDependencies ?? []).toEqual(Object.keys({ ...manifest.dependencies }));
   }
 });
