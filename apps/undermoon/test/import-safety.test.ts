@@ -114,6 +114,16 @@ it('offers the choice if the source may have lost the keys that it lacks', async
   expect(await listKeys(db0)).toEqual(['only']);
 });
 
+it('keeps a key that a client wrote after a flush, although an import once wrote that name', async () => {
+  const { client, url } = await startSource();
+  await client.set('name', 'imported');
+  await rehearse(url);
+  await db0.flushall();
+  await Promise.all([db0.set('name', 'own'), client.del('name')]);
+  await expect(rehearse(url, { onConflict: 'replace' })).rejects.toThrow('"name" in database 0');
+  expect(await db0.get('name')).toBe('own');
+});
+
 it('takes over from an import that was killed, and offers the choice', async () => {
   const { client, url } = await startSource();
   await client.mset('a', 1, 'b', 1);

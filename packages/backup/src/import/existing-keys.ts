@@ -84,9 +84,13 @@ export class ExistingKeys {
       for (const { client } of this.#sources) client.close();
     }
     if (this.#unknown.count === 0) return;
+    const alsoChosen =
+      this.deleted.count === 0
+        ? ''
+        : ` Your choice also applies to those that the source has certainly deleted: ${this.deleted.format(NAMED_MAX)}.`;
     throw new AdminError(
       'IMPORT',
-      `the cluster has keys that the source lacks, and that an earlier import may have copied: ${this.#unknown.format(NAMED_MAX)}. If the source has deleted them, add --on-extra delete. If they are the cluster's own, or the source has lost them, add --on-extra keep. ${NOTHING_WRITTEN}`,
+      `the cluster has keys that the source lacks, and that an earlier import may have copied: ${this.#unknown.format(NAMED_MAX)}. If the source has deleted them, add --on-extra delete. If they are the cluster's own, or the source has lost them, add --on-extra keep.${alsoChosen} ${NOTHING_WRITTEN}`,
     );
   }
 
@@ -146,7 +150,7 @@ export class ExistingKeys {
       ({ to, keys }) => (to ?? database) === database && keys?.has(key) !== false,
     );
     if (writers.length === 0) return 'keep';
-    const isCertain = writers.some(({ keys, isSameProcess }) => keys !== null && isSameProcess);
+    const isCertain = writers.some(({ keys, isConclusive }) => keys !== null && isConclusive);
     return onExtra === 'delete' || (isCertain && isReplacing) ? 'delete' : 'unknown';
   }
 

@@ -23,26 +23,27 @@ export class FlushWatch {
   async poll(): Promise<boolean> {
     const { client } = this;
     const key = await client.call('RANDOMKEY');
-    const before = await this.#countFlushes();
+    const before = await countFlushes(client);
     const [, executed] = await Promise.all([client.tryCall('MULTI'), client.tryCall('EXEC')]);
     const isUntouched = this.#isWatching && executed.ok && executed.value.type === 'array';
     this.#isWatching =
       key.type === 'bulk' &&
       (await client.tryCall('WATCH', key.value)).ok &&
       (await client.callText('EXISTS', key.value)) === '1';
-    const after = await this.#countFlushes();
+    const after = await countFlushes(client);
     const previous = this.#flushCount;
     this.#flushCount = after;
     if (previous === null) return false;
     // No key was being watched between the two counts.
     return hasFlushed(before, after) || (hasFlushed(previous, before) && !isUntouched);
   }
+}
 
-  async #countFlushes(): Promise<number> {
-    const stats = await this.client.callText('INFO', 'commandstats');
-    const calls = Array.from(stats.matchAll(/^cmdstat_flush(?:all|db):calls=(\d+)/gm));
-    return calls.reduce((sum, [, count]) => sum + Number(count), 0);
-  }
+/** Counts the flushes of all databases since the server has started. */
+export async function countFlushes(client: ImportClient): Promise<number> {
+  const stats = await client.callText('INFO', 'commandstats');
+  const calls = Array.from(stats.matchAll(/^cmdstat_flush(?:all|db):calls=(\d+)/gm));
+  return calls.reduce((sum, [, count]) => sum + Number(count), 0);
 }
 
 /** CONFIG RESETSTAT sets the count to 0. */

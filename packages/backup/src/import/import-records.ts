@@ -11,6 +11,7 @@ import { getReplyItems, getReplyText } from '@undermoon/resp';
 import { tryParseJson } from '@undermoon/runtime';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 
+import { countFlushes } from './flush-watch.ts';
 import { ImportClient } from './import-client.ts';
 import { listSourceDatabases, type SourceDatabase, type SourceServer } from './source-server.ts';
 import { getTargetDatabase, type TargetServers } from './target-clients.ts';
@@ -32,6 +33,8 @@ interface Header {
   readonly database: number;
   /** The database of the cluster. */
   readonly to: number;
+  /** The result of `stampFlushes` before the first write. */
+  readonly flushStamp: string;
   /** `null` if the keys are not recorded, as after a crash. */
   readonly partCount: number | null;
 }
@@ -40,8 +43,11 @@ interface Header {
 export interface EarlierImport {
   /** The database of the cluster, or `null` if any may have been written. */
   readonly to: number | null;
-  /** True if the source is still the same process. Otherwise, it may have lost keys that it never deleted. */
-  readonly isSameProcess: boolean;
+  /**
+   * False if the source is another process, which may have lost keys that it never deleted. Also false if the cluster
+   * may have been flushed, after which keys of the same names are its own.
+   */
+  readonly isConclusive: boolean;
   /** The keys that it wrote, or `null` if they are unknown. */
   readonly keys: FingerprintSet | null;
 }
@@ -52,6 +58,7 @@ export class ImportRecords {
   readonly #importId: string;
   /** The IDs of the records that this import makes obsolete. */
   readonly #superseded = new Set<string>();
+  #flushStamp = '';
 
   constructor(target: TargetServers, importId: string) {
     this.#target = target;
@@ -70,18 +77,20 @@ export class ImportRecords {
   ): Promise<EarlierImport[]> {
     return withMasters(this.#target, async (clients) => {
       const headers = [...(await readHeaders(clients))];
+      const flushStamp = await stampFlushes(clients);
       const earlier: EarlierImport[] = [];
       for (const [id, header] of headers) {
         if (!this.#isRepeated(header, servers)) continue;
         if (supersedes) this.#superseded.add(id);
-        const isSameProcess = servers.some(({ runId }) => runId === header.runId);
-        earlier.push({ to: header.to, isSameProcess, keys: await readKeys(clients, id, header) });
+        const isConclusive =
+          header.flushStamp === flushStamp && servers.some(({ runId }) => runId === header.runId);
+        earlier.push({ to: header.to, isConclusive, keys: await readKeys(clients, id, header) });
       }
       const unrecorded = unfinished.filter(
         (name) => !headers.some(([, one]) => one.source === name),
       );
       if (servers.some(({ source = '' }) => unrecorded.includes(source)))
-        earlier.push({ to: null, isSameProcess: false, keys: null });
+        earlier.push({ to: null, isConclusive: false, keys: null });
       return earlier;
     });
   }
@@ -92,6 +101,7 @@ export class ImportRecords {
    */
   begin(servers: readonly SourceServer[], isEmpty: boolean): Promise<void> {
     return withMasters(this.#target, async (clients) => {
+      this.#flushStamp = await stampFlushes(clients);
       if (isEmpty) await Promise.all(clients.map((client) => client.call('UNLINK', KEY)));
       for (const source of listSourceDatabases(servers))
         await this.#writeHeader(clients, source, null);
@@ -162,6 +172,7 @@ export class ImportRecords {
       replicationId: replicationIds?.[0] ?? null,
       database: from.database,
       to: getTargetDatabase(this.#target, from.database),
+      flushStamp: this.#flushStamp,
       partCount,
     };
     const written = clients.flatMap((client) => [
@@ -187,6 +198,15 @@ async function withMasters<T>(
   } finally {
     for (const client of clients) client.close();
   }
+}
+
+/** Returns a text that changes when a master is flushed or replaced. A client's flush spares the records themselves. */
+async function stampFlushes(clients: readonly ImportClient[]): Promise<string> {
+  const stamps = clients.map(async (client) => {
+    const runId = /^run_id:(\w+)/m.exec(await client.callText('INFO', 'server'))?.[1];
+    return `${runId}:${await countFlushes(client)}`;
+  });
+  return (await Promise.all(stamps)).toSorted().join(' ');
 }
 
 async function listFields(client: ImportClient): Promise<string[]> {
