@@ -25,6 +25,7 @@ test.each([
   'user a',
   'requirepass secret',
   'user b on >my secret +@all',
+  'user b on secret +@all',
   'user b on >secret\u00A0 +@all',
 ])('rejects "%s"', (line) => {
   const parsed = parseAclFile(`user a\n${line}`);

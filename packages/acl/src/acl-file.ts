@@ -33,21 +33,17 @@ export function parseAclFile(text: string): Outcome<AclFile, 'ERR'> {
       continue;
     }
     const parsed = parseRules(rules, (rule) => warnings.push(`${where}: unknown rule '${rule}'`));
-    if (!parsed.ok) {
-      const isInPassword = rules.some(
-        (rule, at) =>
-          rules[at - 1]?.startsWith('>') &&
-          !/^[-+~%&(#]/.test(rule) &&
-          parsed.message.includes(`'${rule}'`),
-      );
-      const reason = isInPassword
-        ? 'the word after a password is not a rule; a password cannot contain spaces'
-        : parsed.message;
-      return err('ERR', `${where}: ${reason}`);
-    }
+    if (!parsed.ok) return err('ERR', `${where}: ${hideBareWord(parsed.message, rules)}`);
     users.set(name, parsed.value);
   }
   return ok({ users, warnings });
+}
+
+/** A word that starts like no rule may be a password without its `>`, or the rest of one with a space. */
+function hideBareWord(message: string, rules: readonly string[]): string {
+  const at = rules.findIndex((rule) => !/^[-+~%&(#]/.test(rule) && message.includes(`'${rule}'`));
+  if (at < 0) return message;
+  return `word ${at + 3} is not a rule. A password starts with ">", and cannot contain spaces`;
 }
 
 function parseRules(

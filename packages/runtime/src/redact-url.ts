@@ -1,7 +1,8 @@
 /** Hides the credentials and the query of a URL, which may be malformed. */
 export function redactUrl(url: string): string {
   const [, scheme = '', rest = ''] = /^([\w+]+:\/\/)?(.*)$/s.exec(url) ?? [];
-  // After a "?", an "@" may end a login or be part of a password in the query.
-  if (/\?.*@/s.test(rest)) return `${scheme}(redacted)`;
-  return scheme + rest.replace(/^.*@/s, '(redacted)@').replace(/\?.*/s, '?(redacted)');
+  // A query or a .NET connection string may have a password, so an "@" after its start need not end a login.
+  if (/(?:\?|,\s*password\s*=).*@/is.test(rest)) return `${scheme}(redacted)`;
+  const shown = rest.replace(/^.*@/s, '(redacted)@');
+  return scheme + shown.replace(/(\?|,\s*password\s*=).*/is, '$1(redacted)');
 }

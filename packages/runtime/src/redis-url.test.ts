@@ -23,6 +23,8 @@ it.each([
   ['redis://user:12?secret=@h', 'a parameter is not supported'],
   ['redis://user:12/secret@h', 'Percent-encode'],
   ['redis://h?password=a@secret&x', 'a parameter is not supported'],
+  ['h:6379,password=secret,ssl=true', 'expected redis://'],
+  ['h:6379,Password=a@secret', 'expected redis://'],
   ['redis+sentinel://:secret@h', 'expected redis://'],
 ])('rejects %j, and shows none of its password', (text, message) => {
   const parsed = parseRedisUrl(text);

@@ -138,7 +138,9 @@ async function runImport(call: Call): Promise<number | void> {
 
 /** An address without a scheme, such as `host:6379`, is not taken for a missing file. */
 function isPath(source: string): boolean {
-  return !source.includes('://') && (!/:\d+$/.test(source) || existsSync(source));
+  return (
+    !source.includes('://') && (!/:\d+(?:,|$)|,\s*password\s*=/i.test(source) || existsSync(source))
+  );
 }
 
 function readDatabases(invocation: Invocation): CommonImportOptions['databases'] {

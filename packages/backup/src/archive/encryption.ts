@@ -29,7 +29,8 @@ export function loadKeys(source: SecretSource): Secret {
       const format = /^v(\d+):/.exec(key)?.[1];
       if (format !== undefined)
         throw new Error(`${describeNewerData('this key', `format ${format}`)}. Use that release`);
-      throw new Error('expected 64 hexadecimal digits, as from "openssl rand -hex 32"');
+      const where = typeof source === 'string' ? '' : ` on each line of ${source.file}`;
+      throw new Error(`expected 64 hexadecimal digits${where}, as from "openssl rand -hex 32"`);
     });
   } catch (cause) {
     const reason = source ? getErrorMessage(cause) : 'the option "key" is required';

@@ -70,7 +70,12 @@ export function parseImportSource(text: string, settings: SourceSettings = {}): 
     source = url?.search === '' ? createClusterSource(url, settings) : null;
   } else {
     const url = parseRedisUrl(text);
-    if (!url.ok) throw invalid(url.message.startsWith('expected') ? '' : `: ${url.message}`);
+    if (!url.ok) {
+      const formAdvice = text.includes('@')
+        ? '. Percent-encode special characters in the password'
+        : '';
+      throw invalid(url.message.startsWith('expected') ? formAdvice : `: ${url.message}`);
+    }
     if (url.value.database) {
       throw invalid(
         `. Leave out the number: an import includes all databases, unless you select some, as with --db ${url.value.database}`,
