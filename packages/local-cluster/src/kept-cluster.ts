@@ -1,5 +1,5 @@
 // The file with which `keepData` resumes a cluster, next to the broker's metadata and the servers' append-only files.
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { isJsonObject } from '@undermoon/cluster-meta';
 import { tryParseJson } from '@undermoon/runtime';
@@ -8,9 +8,12 @@ import { LocalClusterError } from './errors.ts';
 import { isNewerFormat } from './file-format.ts';
 import { parseTopology, type LocalClusterOptions } from './options.ts';
 import type { ClusterPlan } from './plan.ts';
+import { hasRunIds } from './run-ids.ts';
 
 /** Written once the cluster has been ready. A directory that has this file is never emptied. */
 const KEPT_FILE = 'cluster.json';
+/** The next content of `KEPT_FILE`. On its own, it marks a first start that never became ready. */
+const NEXT_FILE = `${KEPT_FILE}.new`;
 /** Versions the whole directory. Raise the number only for a change that an earlier release must not ignore. */
 const FORMAT = 'undermoon-cluster-1';
 const NEW_CLUSTER_ADVICE = 'For a new cluster, set options.directory to another directory';
@@ -29,20 +32,29 @@ export function createKeptCluster(options: LocalClusterOptions, plan: ClusterPla
   return { format: FORMAT, options: selectFixedOptions(options), plan };
 }
 
+/** Lets the next run empty the directory, unless `writeKeptCluster` follows. */
+export function markFirstStart(directory: string): void {
+  writeFileSync(path.join(directory, NEXT_FILE), '');
+}
+
 /** Replaces the file atomically. */
 export function writeKeptCluster(directory: string, kept: KeptCluster): void {
-  const file = path.join(directory, KEPT_FILE);
-  writeFileSync(`${file}.new`, JSON.stringify(kept), { flush: true });
-  renameSync(`${file}.new`, file);
+  const next = path.join(directory, NEXT_FILE);
+  writeFileSync(next, JSON.stringify(kept), { flush: true });
+  renameSync(next, path.join(directory, KEPT_FILE));
 }
 
 /**
  * Returns the cluster that a directory keeps, or `null` if it has none.
- * @throws LocalClusterError DIRECTORY_UNUSABLE if the file is damaged or has a newer format
+ * @throws LocalClusterError DIRECTORY_UNUSABLE if the file is lost or damaged, or has a newer format
  */
 export function readKeptCluster(directory: string): KeptCluster | null {
   const file = path.join(directory, KEPT_FILE);
-  if (!existsSync(file)) return null;
+  if (!existsSync(file)) {
+    if (!hasKeptServers(directory)) return null;
+    const message = `${directory} has the data of a kept cluster, but ${KEPT_FILE} is missing. To resume the cluster, restore that file from a copy. ${NEW_CLUSTER_ADVICE}`;
+    throw new LocalClusterError('DIRECTORY_UNUSABLE', message);
+  }
   const kept = tryParseJson(readFileSync(file, 'utf8'));
   if (isKeptCluster(kept)) return kept;
   const problem = isNewerFormat(kept, FORMAT)
@@ -67,6 +79,11 @@ export function checkKeptOptions(
   if (changes.length === 0) return;
   const message = `${directory} has a cluster that was created ${changes.join(', ')}. Start it the same way to resume it; you can scale and configure it once it runs. ${NEW_CLUSTER_ADVICE}`;
   throw new LocalClusterError('INVALID_OPTION', message);
+}
+
+function hasKeptServers(directory: string): boolean {
+  const names = readdirSync(directory);
+  return !names.includes(NEXT_FILE) && names.some((name) => hasRunIds(path.join(directory, name)));
 }
 
 function isKeptCluster(value: unknown): value is KeptCluster {

@@ -64,7 +64,13 @@ async function tryLock(port: number): Promise<Socket | null> {
  * Checks that every port is free.
  * @throws LocalClusterError PORT_TAKEN, listing each unavailable port and the option that changes it
  */
-export async function checkFreePorts(host: string, ports: readonly FixedPort[]): Promise<void> {
+export async function checkFreePorts(
+  host: string,
+  ports: readonly FixedPort[],
+  isKept: boolean = false,
+): Promise<void> {
+  const advise = ({ option }: FixedPort): string =>
+    isKept ? 'free it, because a kept cluster cannot change its ports' : `change it with ${option}`;
   const checks = await Promise.all(
     ports.map(async (entry) => ({ entry, reason: await findBindProblem(host, entry.port) })),
   );
@@ -72,10 +78,7 @@ export async function checkFreePorts(host: string, ports: readonly FixedPort[]):
   if (taken.length === 0) return;
   const lines = taken
     .slice(0, TAKEN_SHOWN_MAX)
-    .map(
-      ({ entry, reason }) =>
-        `port ${entry.port} (${entry.owner}) ${reason}; change it with ${entry.option}`,
-    );
+    .map(({ entry, reason }) => `port ${entry.port} (${entry.owner}) ${reason}; ${advise(entry)}`);
   if (taken.length > lines.length) lines.push(`and ${taken.length - lines.length} more`);
   throw new LocalClusterError('PORT_TAKEN', lines.join('\n'));
 }

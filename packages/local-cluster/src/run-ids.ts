@@ -21,6 +21,11 @@ export function formatCleanRunArgs(directory: string): string[] {
   return readRunIds(directory).flatMap((id) => ['--user', `undermoon-clean-${id}`, 'off']);
 }
 
+/** Checks whether a server has run in a directory with `keepData`. */
+export function hasRunIds(directory: string): boolean {
+  return existsSync(path.join(directory, RUN_IDS_FILE));
+}
+
 function readRunIds(directory: string): string[] {
   const file = path.join(directory, RUN_IDS_FILE);
   return existsSync(file) ? (readFileSync(file, 'utf8').match(/\w{40}/g) ?? []) : [];

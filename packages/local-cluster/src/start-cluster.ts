@@ -11,7 +11,12 @@ import { type CredentialFiles, generateCredentials } from './credentials.ts';
 import type { Deadline } from './deadline.ts';
 import { type Engine, findEngine } from './engine.ts';
 import { LocalClusterError } from './errors.ts';
-import { checkKeptOptions, createKeptCluster, writeKeptCluster } from './kept-cluster.ts';
+import {
+  checkKeptOptions,
+  createKeptCluster,
+  markFirstStart,
+  writeKeptCluster,
+} from './kept-cluster.ts';
 import type { LocalCluster } from './local-cluster.ts';
 import { readLogins } from './logins.ts';
 import { ManagedProcess, ManagedProxy, type ProcessContext } from './managed-process.ts';
@@ -162,9 +167,10 @@ async function prepare(options: LocalClusterOptions, cleanups: Cleanup[]): Promi
   }
   const directory = await claimRunDirectory({ directory: root, onWarning });
   if (directory.kept !== null) checkKeptOptions(root, directory.kept, options);
+  else if (options.keepData) markFirstStart(root);
   const kept = directory.kept ?? createKeptCluster(options, newPlan);
   const { plan } = kept;
-  await checkFreePorts(host, plan.fixedPorts);
+  await checkFreePorts(host, plan.fixedPorts, directory.kept !== null);
   const brokerUrl = `${hasTls ? 'https' : 'http'}://${plan.broker.address}`;
   directory.begin({ broker: brokerUrl, cluster: plan.cluster });
   cleanups.push(() => directory.release());

@@ -14,6 +14,8 @@ import path from 'node:path';
 
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 
+import { markFirstStart } from '../src/kept-cluster.ts';
+import { recordRunId } from '../src/run-ids.ts';
 import { getProcessStartTime } from '../src/process-identity.ts';
 import { createRunFile, readRunFile, getRunFilePath, type RunRecord } from '../src/run-file.ts';
 import { claimRunDirectory } from '../src/run-directory.ts';
@@ -146,6 +148,16 @@ it.each([
   await expect(claim()).rejects.toThrow(message);
   await expect(claim()).rejects.not.toThrow(/delete|remove/i);
   expect(readdirSync(directory)).toEqual(names);
+});
+
+it('keeps the data of a cluster that has lost its file, unless it never became ready', async () => {
+  const server = (await claim()).createDataDirectory('redis-8001');
+  recordRunId(server, 'a'.repeat(40));
+  await expect(claim()).rejects.toThrow('cluster.json is missing');
+  expect(readdirSync(server)).toHaveLength(1);
+  markFirstStart(directory);
+  await claim();
+  expect(readdirSync(directory).toSorted()).toEqual(['.gitignore', 'logs']);
 });
 
 it('empties a directory that it created', async () => {
