@@ -3,6 +3,7 @@ import {
   BrokerClientError,
   createBrokerClient,
   type BrokerClient,
+  type RunningBroker,
 } from '@undermoon/broker-api/client';
 import { isRouteMissing } from '@undermoon/broker-api/internal';
 import { findBrokerAccess } from '@undermoon/broker-api/internal/http';
@@ -44,4 +45,14 @@ export async function listOlderBrokers(
     }
   });
   return (await Promise.all(checks)).flat();
+}
+
+/** Calls `listOlderBrokers` for the brokers that the client knows, and those that their storage lists as `running`. */
+export function findOlderBrokers(
+  broker: BrokerClient,
+  running: readonly RunningBroker[] | null | undefined,
+): Promise<string[]> {
+  const known = new Set(broker.brokers.map((url) => url.replace(/^\w+:\/\//, '')));
+  const others = (running ?? []).flatMap(({ address }) => (known.has(address) ? [] : address));
+  return listOlderBrokers(broker, [...broker.brokers, ...others]);
 }

@@ -102,7 +102,7 @@ async function upgrade({ admin, invocation }: Call): Promise<void> {
       timeoutMs,
       onProgress,
     });
-    const note = 'This command does not cover brokers and coordinators. Restart them one by one.';
+    const note = 'This command does not cover coordinators. If any is older, restart it now.';
     print('done', null, `cluster ${cluster}: ${length} proxies restarted\n${note}`);
   } catch (error) {
     if (!(error instanceof AdminError || error instanceof CommandError)) throw error;

@@ -4,7 +4,7 @@ import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
 
 import { sleep, throwIfAborted, unlessAborted } from '../abort.ts';
-import { listOlderBrokers } from '../broker-releases.ts';
+import { findOlderBrokers } from '../broker-releases.ts';
 import {
   checkPositiveInteger,
   invalidArgument,
@@ -145,8 +145,7 @@ export function upgradeCluster(options: UpgradeOptions): Promise<readonly string
 async function requireUpgradedBrokers(upgrade: Upgrade): Promise<void> {
   const { broker } = upgrade;
   const running = await poll(upgrade, null, () => broker.runningBrokers());
-  const addresses = new Set([...broker.brokers, ...(running ?? []).map(({ address }) => address)]);
-  const older = await listOlderBrokers(broker, [...addresses]);
+  const older = await findOlderBrokers(broker, running);
   if (older.length === 0) return;
   throw new AdminError(
     'REFUSED',

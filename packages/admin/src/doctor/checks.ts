@@ -36,6 +36,8 @@ interface Evidence {
   readonly servers: readonly Server[];
   /** The same servers a few seconds later. Empty unless a cluster has a continuous backup. */
   readonly laterServers: readonly Server[];
+  /** The brokers that run an earlier release than this program. */
+  readonly olderBrokers: readonly string[];
 }
 
 interface Outcome {
@@ -70,7 +72,11 @@ export const CHECKS: readonly Check[] = [
 ];
 
 /** Extracts what the checks need from a snapshot. */
-export function collectEvidence(snapshot: Snapshot, later?: Snapshot): Evidence {
+export function collectEvidence(
+  snapshot: Snapshot,
+  later?: Snapshot,
+  olderBrokers: readonly string[] = [],
+): Evidence {
   const proxies = snapshot.proxies.flatMap(({ address, cluster, report, isFailed }) =>
     report === undefined || isFailed ? [] : [{ ...report, address, cluster }],
   );
@@ -85,7 +91,7 @@ export function collectEvidence(snapshot: Snapshot, later?: Snapshot): Evidence 
     ),
   );
   const laterServers = later === undefined ? [] : collectEvidence(later).servers;
-  return { snapshot, proxies, servers, laterServers };
+  return { snapshot, proxies, servers, laterServers, olderBrokers };
 }
 
 /** Creates one finding per cluster that has affected servers or proxies. */
@@ -125,10 +131,14 @@ function summarizeHealth({ snapshot: { clusters, proxies } }: Evidence): Outcome
   return { summary, findings: [] };
 }
 
-function checkVersions({ snapshot, servers }: Evidence): Outcome {
+function checkVersions({ snapshot, servers, olderBrokers }: Evidence): Outcome {
   const running = snapshot.proxies.filter(({ epoch, isFailed }) => epoch !== null && !isFailed);
   const versions = listDistinct(running.flatMap(({ version }) => version ?? []));
-  const findings: Finding[] = [];
+  const findings: Finding[] = olderBrokers.map((address) =>
+    createFinding('VERSIONS_DIFFER', 'warning', address, {
+      message: `the broker at ${address} runs an earlier release than this program. Upgrade brokers and coordinators before proxies`,
+    }),
+  );
   if (versions.length > 1) {
     findings.push(
       createFinding('VERSIONS_DIFFER', 'warning', running[0]?.address ?? '', {
@@ -160,7 +170,7 @@ function checkVersions({ snapshot, servers }: Evidence): Outcome {
     ),
   );
   const engines = listDistinct(servers.map(({ engine, version }) => `${engine} ${version}`));
-  const all = [...versions.map((version) => `undermoon ${version}`), ...engines];
+  const all = [...versions.map((version) => `proxies ${version}`), ...engines];
   return { summary: all.length === 0 ? null : all.join(', '), findings };
 }
 

@@ -39,6 +39,13 @@ it('passes every check of a sound installation', () => {
   expect(new Set(checks.map(({ status }) => status))).toEqual(new Set(['ok']));
 });
 
+it('reports a broker of an earlier release', () => {
+  const { checks } = runChecks(observeLayout(createLayout(2)), undefined, ['10.0.0.1:7799']);
+  expect(checks.find(({ name }) => name === 'versions')?.problems).toMatchObject([
+    { code: 'VERSIONS_DIFFER', subject: '10.0.0.1:7799' },
+  ]);
+});
+
 const DIFFER = 'configuration warning SHARD_SETTINGS_DIFFER';
 
 it.each<[ReportChange, string[]]>([

@@ -1,4 +1,5 @@
 import { sleep } from '../abort.ts';
+import { findOlderBrokers } from '../broker-releases.ts';
 import { runAbortable, type AdminOptions } from '../context.ts';
 import { getProblemKind, type CheckName, type Severity } from '../status/problem-codes.ts';
 import { addFixes, sortBySeverity, type Problem } from '../status/problem.ts';
@@ -40,17 +41,22 @@ export function diagnose(options: AdminOptions): Promise<Diagnosis> {
     withMonitor(context, async (monitor) => {
       const inspected = await monitor.inspect();
       const snapshot = await addDeniedSyncs(inspected.snapshot, context.access.servers);
-      if (listFollowedClusters(snapshot).length === 0) return runChecks(snapshot);
+      const older = await findOlderBrokers(context.broker, snapshot.deployment?.brokers);
+      if (listFollowedClusters(snapshot).length === 0) return runChecks(snapshot, undefined, older);
       await sleep(WRITE_SAMPLE_MS, context.signal);
-      return runChecks(snapshot, (await monitor.next({ skipProbes: true })).snapshot);
+      return runChecks(snapshot, (await monitor.next({ skipProbes: true })).snapshot, older);
     }),
   );
 }
 
 /** The pure part of `diagnose`. Write rates are measured between `snapshot` and `later`. */
-export function runChecks(snapshot: Snapshot, later?: Snapshot): Diagnosis {
+export function runChecks(
+  snapshot: Snapshot,
+  later?: Snapshot,
+  olderBrokers?: readonly string[],
+): Diagnosis {
   const isDevelopment = isDevelopmentSetup(snapshot);
-  const evidence = collectEvidence(snapshot, later);
+  const evidence = collectEvidence(snapshot, later, olderBrokers);
   const outcomes = CHECKS.map(({ name, run }) => ({ name, ...run(evidence) }));
   const all = sortBySeverity([
     ...findProblems(snapshot),
