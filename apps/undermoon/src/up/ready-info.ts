@@ -176,9 +176,14 @@ function formatNextSteps(info: ReadyInfo, seed: string, self: string): string[] 
       : [...formatConnectInfo(info.connect), 'Try:', `  . ${quoteForShell(info.connect.envFile)}`]),
     ...formatExperiments(info, seed, self),
     ...formatBackupHints(info, self),
-    ...(self === 'undermoon' ? [] : [ALIAS_HINT, `  alias undermoon=${quoteForShell(self)}`, '']),
+    ...(self === 'undermoon' ? [] : [ALIAS_HINT, formatAlias(self), '']),
     'Press Ctrl-C to stop.',
   ];
+}
+
+/** An alias also runs outside the project, where npx would fetch whatever has that name in the registry. */
+function formatAlias(self: string): string {
+  return `  alias undermoon=${quoteForShell(self.replace(/^npx /, 'npx --no-install '))}`;
 }
 
 // No command has a trailing comment, which zsh would take for arguments.
