@@ -205,6 +205,7 @@ it('keeps a source that fails over from accepting writes, until the printed undo
   const undo = ['import', master.url, '--undo-cut-over'];
   expect(await runCommand(undo, { UNDERMOON_SOURCE_PASSWORD: 'secret' })).toMatchObject({
     code: 0,
+    stderr: '',
   });
   expect(await replica.client.set('key', 2)).toBe('OK');
   for (const [{ client }, count, lag] of [

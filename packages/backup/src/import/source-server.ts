@@ -94,6 +94,7 @@ export async function retryWhileStalled<T>(operation: () => Promise<T>): Promise
 
 /** The source is a replica. */
 export class SourceIsReplicaError extends AdminError {
+  readonly address: NodeAddress;
   /** Its master, with the same login. */
   readonly master: SourceServer | null;
   readonly replicationId: string | undefined;
@@ -101,6 +102,7 @@ export class SourceIsReplicaError extends AdminError {
   constructor(replica: SourceServer, info: ReadonlyMap<string, string>) {
     super('IMPORT', `the source ${replica.address} is a replica. Import from its master instead`);
     const address = resolvePeerAddress(replica, info.get('master_host'), info.get('master_port'));
+    this.address = replica.address;
     this.replicationId = info.get('master_replid');
     this.master = address === null ? null : { ...replica, address };
   }

@@ -72,7 +72,11 @@ async function findMasters(source: ImportSource): Promise<readonly SourceServer[
   } catch (error) {
     if (!(error instanceof SourceIsReplicaError) || error.master === null) throw error;
     const master = await checkSourceServer(error.master);
-    if (master.replicationIds?.includes(error.replicationId ?? '') !== true) throw error;
-    return [master];
+    if (master.replicationIds?.includes(error.replicationId ?? '') === true) return [master];
+    // During a full sync, it lacks its master's ID. Without either proof, the address may lead to an unrelated server.
+    const { replicas } = await findReplicas([master]);
+    if (replicas.some(({ address }) => address === error.address)) return [master];
+    const message = `the source ${error.address} has become a replica, and is not in sync with ${master.address}. Undo the cut-over with the address of the current master`;
+    throw new AdminError('IMPORT', message);
   }
 }
