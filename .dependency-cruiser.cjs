@@ -11,9 +11,11 @@ const README_EXAMPLE = '^tools/repo-checks/src/readme-example\\.ts$';
 /** Returns the path pattern for a table entry such as "slots", "broker-api/client", "tools/testkit", "*". */
 function toSourcePattern(entry) {
   if (entry === '*') return '^packages/';
-  const [first, second] = entry.split('/');
-  if (first === 'tools') return `^tools/${second}/`;
-  return second === undefined ? `^packages/${first}/` : `^packages/${first}/src/${second}[/.]`;
+  const [first, ...rest] = entry.split('/');
+  if (first === 'tools') return `^tools/${rest[0]}/`;
+  // The entry point "internal/http" is the file internal-http.ts.
+  const file = rest.join('-');
+  return file === '' ? `^packages/${first}/` : `^packages/${first}/src/${file}[/.]`;
 }
 
 function createRule(folder, name, imports) {

@@ -268,12 +268,13 @@ describe('a custom dispatcher', () => {
 
 describe('options', () => {
   test.each<[Partial<BrokerClientOptions>, string]>([
-    ...['nonsense', 'a:0', 'a:70000', 'a/b:1', 'ftp://a:1', 'http://a/b?c', 'http://a/../b'].map(
+    ...['nonsense', 'a:0', 'a:70000', 'a/b:1', 'ftp://a:1', 'http://a/../b'].map(
       (broker): [Partial<BrokerClientOptions>, string] => [
         { brokers: [broker] },
         `brokers: expected host:port or http[s]://host[:port][/path], got "${broker}"`,
       ],
     ),
+    [{ brokers: ['http://a/b?c'] }, 'got "http://a/b?(redacted)"'],
     [{ brokers: ['https://me:secret@a'] }, 'got "https://(redacted)@a"'],
     [{ timeout: 1 } as object, 'unknown option "timeout", did you mean "timeoutMs"?'],
     [{ tls: { caFil: 'a' } } as object, 'unknown option "tls.caFil", did you mean "tls.caFile"?'],
