@@ -1,6 +1,9 @@
+import { X509Certificate } from 'node:crypto';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { rootCertificates } from 'node:tls';
-import { expect, it } from 'vitest';
-import { parsePem } from './pem.ts';
+import { expect, it, onTestFinished } from 'vitest';
+import { parsePem, readCertificates } from './pem.ts';
 
 const [FIRST = '', SECOND = ''] = rootCertificates;
 const BOTH = `${FIRST}\n${SECOND}\n`;
@@ -28,4 +31,11 @@ it.each([
   [FIRST.replaceAll('CERTIFICATE', 'ENCRYPTED PRIVATE KEY'), 'needs a passphrase'],
 ])('names what is wrong with a block (%#)', (text, message) => {
   expect(() => parsePem(text, 'ca.pem')).toThrow(message);
+});
+
+it('asks for PEM if a certificate is binary', () => {
+  const folder = mkdtempSync(`${tmpdir()}/undermoon-pem-`);
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  writeFileSync(`${folder}/ca.cer`, new X509Certificate(FIRST).raw);
+  expect(() => readCertificates(`${folder}/ca.cer`)).toThrow(/ca\.cer.*converted to PEM/);
 });

@@ -1,5 +1,5 @@
 import { X509Certificate } from 'node:crypto';
-import { getErrorMessage } from '../error-details.ts';
+import { getErrorCode, getErrorMessage } from '../error-details.ts';
 import { invalidLine, invalidOption } from '../invalid-option.ts';
 import { readTextFile } from './text-file.ts';
 
@@ -44,12 +44,22 @@ export function parsePem(text: string, name: string): PemBlock[] {
   return blocks;
 }
 
+/** Calls `readTextFile`, whose advice alone would not help with a binary certificate or key. */
+export function readPemFile(file: string): string {
+  try {
+    return readTextFile(file);
+  } catch (error) {
+    if (getErrorCode(error) !== 'INVALID_OPTION') throw error;
+    throw invalidOption(`${getErrorMessage(error)}. A DER or PFX file must be converted to PEM`);
+  }
+}
+
 /**
  * Reads the certificates of a PEM file, for the `ca` option of `tls.connect`.
  * @throws Error as `readTextFile` and `parsePem` do, or INVALID_OPTION if there is none
  */
 export function readCertificates(file: string): string {
-  const blocks = parsePem(readTextFile(file), file).filter((block) => block.certificate !== null);
+  const blocks = parsePem(readPemFile(file), file).filter((block) => block.certificate !== null);
   if (blocks.length === 0) throw invalidOption(`${file} contains no PEM certificate`);
   return blocks.map((block) => block.text).join('');
 }

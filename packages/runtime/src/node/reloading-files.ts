@@ -1,6 +1,5 @@
 import type { Logger } from '../logger.ts';
 import { getErrorMessage } from '../error-details.ts';
-import { readTextFile } from './text-file.ts';
 
 const CHECK_INTERVAL_MS = 1000;
 
@@ -12,7 +11,7 @@ export class ReloadingFiles<T> {
   readonly #files: readonly string[];
   readonly #parse: (texts: readonly string[]) => T;
   readonly #logger: Logger;
-  readonly #bytesMax: number | undefined;
+  readonly #readFile: (file: string) => string;
   #texts: readonly string[];
   #value: T;
   #checkedAt = performance.now();
@@ -23,9 +22,9 @@ export class ReloadingFiles<T> {
     files: readonly string[],
     parse: (texts: readonly string[]) => T,
     logger: Logger,
-    bytesMax?: number,
+    readFile: (file: string) => string,
   ) {
-    this.#bytesMax = bytesMax;
+    this.#readFile = readFile;
     this.#files = files;
     this.#parse = parse;
     this.#logger = logger;
@@ -39,7 +38,7 @@ export class ReloadingFiles<T> {
   }
 
   #read(): readonly string[] {
-    return this.#files.map((file) => readTextFile(file, this.#bytesMax));
+    return this.#files.map((file) => this.#readFile(file));
   }
 
   #reload(): void {

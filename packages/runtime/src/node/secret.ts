@@ -3,6 +3,7 @@ import { type Logger, silentLogger } from '../logger.ts';
 import { rejectUnknownOptions } from '../nearest.ts';
 import { invalidOption } from '../invalid-option.ts';
 import { ReloadingFiles } from './reloading-files.ts';
+import { readTextFile } from './text-file.ts';
 import { parseSecretLines, SECRETS_BYTES_MAX } from '../secret-lines.ts';
 
 /** A password or token, or the path of a file that contains one per line. */
@@ -37,7 +38,7 @@ export class Secret {
             [source.file],
             ([text = '']) => accept(parseSecretLines(text, source.file)),
             logger,
-            SECRETS_BYTES_MAX,
+            (file) => readTextFile(file, SECRETS_BYTES_MAX),
           );
   }
 

@@ -7,7 +7,7 @@ import { type Logger, silentLogger } from '../logger.ts';
 import { rejectUnknownOptions } from '../nearest.ts';
 import { type TlsMode, type TlsOptions, TLS_OPTION_NAMES } from '../tls-options.ts';
 import { invalidOption } from '../invalid-option.ts';
-import { parsePem } from './pem.ts';
+import { parsePem, readPemFile } from './pem.ts';
 import { ReloadingFiles } from './reloading-files.ts';
 
 /** The first byte of a TLS connection. No RESP or HTTP request starts with it. */
@@ -146,7 +146,7 @@ export class TlsContext {
       const files = paths.filter((file) => file !== undefined);
       const parse = (texts: readonly string[]): Certificates =>
         this.#createCertificates(paths.map((file) => file && texts[files.indexOf(file)]));
-      this.#certificates = new ReloadingFiles(files, parse, this.#logger);
+      this.#certificates = new ReloadingFiles(files, parse, this.#logger, readPemFile);
     }
     return this.#certificates.value;
   }
