@@ -88,6 +88,9 @@ test('only the assigned master gets a lease, in its term and for no longer than 
   await using client = await RawClient.connect(shard.replica.proxy);
   const [master, replica, other] = [shard.master.server, shard.replica.server, servers[2]!.address];
   const request = (args: string): Promise<string> => query(client, `UMCTL LEASE ${args}`);
+  // Until the replica has the record that names it as in sync, it words a denial as RESYNC.
+  const fetchEpoch = async () => (await shard.fetchHeartbeat(shard.replica))?.leaseEpoch;
+  await expect.poll(fetchEpoch, POLL).toBe(shard.epoch);
   expect(await request(`${master} ${replica} 5000 0`)).toMatch(
     /^\[\[1000 [0-9a-f]{40} [0-9a-f]{40} \d+\]\]$/,
   );
