@@ -100,7 +100,7 @@ While no server can reply to the first query, for example because a script block
 - If the servers differ, a command is routed as long as one of them knows it. The server that owns the keys may still reject it.
 - The cache is cleared when a backend connection is lost. An unknown name is looked up again after 10 seconds.
 - With Redis 7 or later, \`COMMAND\` and its subcommands \`COUNT\`, \`INFO\` and \`LIST\` include the servers' commands.
-- With [compression](../guides/compression.md), module commands see the compressed bytes.`;
+- With [compression](proxy-behavior.md#compression), module commands see the compressed bytes.`;
 }
 
 /** Only names the commands that behave as Redis documents them, and gives each reason for a rejection once. */
