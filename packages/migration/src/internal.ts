@@ -24,6 +24,12 @@ export {
   RECORD_KEY,
   WITNESS_PREFIX,
 } from './protocol/migration-record.ts';
+export {
+  decideTransaction,
+  formatTransactionKey,
+  TRANSACTION_PREFIX,
+} from './protocol/transaction-record.ts';
+export type { TransactionInfo, TransactionState } from './protocol/transaction-record.ts';
 export type { MigrationRecord, RecordEntry } from './protocol/migration-record.ts';
 export { hasSameElements, INTERNAL_KEYS_MAX, JOURNAL_BYTES_MAX } from './import/move-resolver.ts';
 export { buildRestorePayload, isPortableValue, readRdbFile } from './import/rdb-file.ts';
