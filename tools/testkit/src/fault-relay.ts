@@ -144,7 +144,8 @@ export class FaultRelay {
 
   /** Resets one side of a connection. */
   reset(socket: Socket): void {
-    if (this.#options.socketPath === undefined) socket.resetAndDestroy();
+    // A reset fails while a FIN is being sent. Node.js then never closes the handle, and spins at exit.
+    if (this.#options.socketPath === undefined && !isEnding(socket)) socket.resetAndDestroy();
     else socket.destroy();
   }
 
@@ -171,6 +172,10 @@ export class FaultRelay {
     client.on('close', forget);
     target.on('close', forget);
   }
+}
+
+function isEnding({ writableEnded, writableFinished }: Socket): boolean {
+  return writableEnded && !writableFinished;
 }
 
 interface QueuedChunk {

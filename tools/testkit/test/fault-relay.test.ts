@@ -1,3 +1,6 @@
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { setImmediate } from 'node:timers/promises';
 import { getReplyText } from '@undermoon/resp';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startFaultRelay } from '../src/fault-relay.ts';
@@ -28,6 +31,20 @@ describe('FaultRelay', () => {
     await using client = await RawClient.connect(relay.address);
     expect(getReplyText(await client.command('QUIT'))).toBe('OK');
     await client.closed;
+    await expect.poll(() => relay.connectionCount).toBe(0);
+  });
+
+  it('closes a connection whose end it is just forwarding', async () => {
+    await using relay = await startFaultRelay({ target: redis });
+    relay.freeze();
+    const socket = connect(relay.port, relay.host).on('error', () => undefined);
+    socket.resume().end();
+    await once(socket, 'finish');
+    await expect.poll(() => relay.connectionCount).toBe(1);
+    await setImmediate();
+    relay.thaw();
+    await new Promise((resolve) => process.nextTick(resolve));
+    relay.cut();
     await expect.poll(() => relay.connectionCount).toBe(0);
   });
 
