@@ -15,7 +15,7 @@ import type { RouteContract } from './contract/route.ts';
 import { TIMELINE_ROUTES } from './contract/timeline.ts';
 import { TOKEN_ROUTES } from './contract/tokens.ts';
 import { USER_ROUTES } from './contract/users.ts';
-import { parsePayload } from './payloads/parse-payload.ts';
+import { parsePayload, parseRequestBody } from './payloads/parse-payload.ts';
 
 /** The path prefix of the versioned API routes. */
 export const API_PREFIX = '/api/v3';
@@ -127,7 +127,7 @@ export function parseRequest<N extends BrokerRouteName>(
       ...(BROKER_STATUS[code] === 400 && { field }),
     };
   }
-  const body = route.body && parsePayload(route.body, request.body);
+  const body = route.body && parseRequestBody(route.body, request.body);
   if (body?.ok === false) return { ...body, code: route.fieldCodes?.[body.field] ?? body.code };
   const query = route.query && parsePayload(route.query, request.query);
   if (query?.ok === false) return { ...query, code: 'INVALID_QUERY' };

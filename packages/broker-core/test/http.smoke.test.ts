@@ -497,6 +497,16 @@ describe('malformed bodies', () => {
     ]);
   });
 
+  test.each([
+    ['more than 16384 entries', Array.from({ length: 16_385 }, () => 1)],
+    ['nested more than 32 levels', JSON.parse('['.repeat(32) + ']'.repeat(32)) as unknown],
+    ['vacate[0]', Array.from({ length: 16_384 }, () => '\\",[[')],
+  ])('an oversized list: %s', async (message, vacate) => {
+    const { ask } = sharedBroker();
+    const answer = await ask('PUT', '/api/v3/clusters/shape/demo', JSON.stringify({ vacate }));
+    expect([answer.status, answer.text]).toEqual([400, expect.stringContaining(message)]);
+  });
+
   test('a body over the size limit', async () => {
     const { ask, broker } = await startBroker({ bodyBytesMax: 1000, dumpBytesMax: 3000 });
     const before = broker.state();

@@ -16,7 +16,16 @@ export type PayloadOutcome<T> = { readonly ok: true; readonly value: T } | Paylo
 
 /** Validates a decoded JSON value against a schema. Never throws, and ignores unknown fields. */
 export function parsePayload<T>(schema: z.ZodType<T>, value: unknown): PayloadOutcome<T> {
-  const result = schema.safeParse(value, { reportInput: true });
+  return toOutcome(schema.safeParse(value, { reportInput: true }));
+}
+
+/** Like `parsePayload`, but stops at the first invalid value, because each costs a kilobyte to describe. */
+export function parseRequestBody<T>(schema: z.ZodType<T>, value: unknown): PayloadOutcome<T> {
+  const context = { reportInput: true, abortEarly: true };
+  return toOutcome(schema.safeParse(value, context));
+}
+
+function toOutcome<T>(result: z.ZodSafeParseResult<T>): PayloadOutcome<T> {
   if (result.success) return { ok: true, value: result.data };
   // Newer data can be invalid in other ways too, which this one explains.
   const unknown = result.error.issues.find(isUnknownValue);
