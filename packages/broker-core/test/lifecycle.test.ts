@@ -52,7 +52,7 @@ describe('options', () => {
   test('default to the configuration that proxies assume', async () => {
     const { client } = await startBroker();
     await addProxies(client, 2);
-    await client.createCluster(DEMO, { nodeNumber: 4 });
+    await client.createCluster(DEMO, { nodeNumber: 4, durability: 'async' });
     expect((await client.cluster(DEMO))?.config).toEqual(DEFAULT_CLUSTER_CONFIG);
   });
 
@@ -71,7 +71,7 @@ describe('options', () => {
       migration: { maxMigrationTime: 1, maxBlockingTime: 2, scanInterval: 3, scanCount: 4 },
       splitCommands: false,
       sharding: true,
-      durability: 'async',
+      durability: 'replicated',
       failoverMaxLoss: 30,
       migrationBytesPerSecond: 0,
       migrationFixedBytesPerSecond: 0,

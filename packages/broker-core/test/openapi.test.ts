@@ -331,6 +331,7 @@ const ROUTE_NAMES = Object.keys(BROKER_ROUTES).toSorted() as BrokerRouteName[];
 function formatResponse(route: BrokerRouteName, { status, headers, text }: TestResponse): string {
   const body = (route === 'metrics' || route === 'openApi' ? '…' : text)
     .replace(/"(token|hash|stream|user_agent)":"[^"]+"/g, '"$1":"…"')
+    .replace(/"(id|cluster_id)":"[\da-f-]{36}"/g, '"$1":"…"')
     .replace(/"request_id":"[^"]+"(?=,"remote_address")/g, '"request_id":"…"')
     .replace(/127\.0\.0\.1:\d+/g, '127.0.0.1:…');
   const caching = headers.has('etag') ? 'etag' : headers.get('cache-control');

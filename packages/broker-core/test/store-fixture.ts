@@ -287,11 +287,11 @@ export class CheckedStore {
   }
 }
 
-/** Creates a store with proxies 1…n, each on its own host, and a cluster `demo` of `nodeNumber` nodes. */
+/** Creates a store with proxies 1…n, each on its own host, and an async cluster `demo` of `nodeNumber` nodes. */
 export function storeWithCluster(proxyCount: number, nodeNumber: number): CheckedStore {
   const store = new CheckedStore();
   for (let n = 1; n <= proxyCount; n++) store.must(addProxyCommand(n));
-  store.must({ kind: 'create-cluster', name: DEMO, nodeNumber });
+  store.must({ kind: 'create-cluster', name: DEMO, nodeNumber, durability: 'async' });
   return store;
 }
 

@@ -51,7 +51,7 @@ async function startSyncedCluster(
 ): Promise<RunningBroker> {
   const running = await startBroker({ logger });
   await addProxies(running.client, size.proxies);
-  await running.client.createCluster(DEMO, { nodeNumber: size.nodes });
+  await running.client.createCluster(DEMO, { nodeNumber: size.nodes, durability: 'async' });
   await syncShards(running, 'mark-in-sync');
   return running;
 }

@@ -40,7 +40,7 @@ export interface LocalClusterOptions {
    * servers, a multiple of 4.
    */
   readonly nodes?: number | undefined;
-  /** When a write is acknowledged. Default: `replicated`, or `async` with `nodes`. */
+  /** When a write is acknowledged. Default: `replicated`. */
   readonly durability?: Durability | undefined;
   /** The setting `sharding`. With false, which needs `shards: 1`, database 0 behaves as on a single server. Default: true. */
   readonly sharding?: boolean | undefined;

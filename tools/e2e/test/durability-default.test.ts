@@ -22,14 +22,14 @@ async function startSite(args: readonly string[] = []) {
   return broker;
 }
 
-test('only a request by node count is async by default, and a reset gives replicated', async () => {
+test('a cluster is replicated by default, and a reset gives replicated', async () => {
   const { client } = await startSite();
   const fetchDurability = async () => (await client.cluster('demo'))?.config.durability;
   for (const [options, durability] of [
     [{ shards: 1 }, 'replicated'],
     [{ shards: 1, replicas: 0 }, 'replicated'],
     [{ shards: 1, durability: 'async' }, 'async'],
-    [{ nodeNumber: 4, durability: 'replicated' }, 'replicated'],
+    [{ nodeNumber: 4 }, 'replicated'],
   ] as const) {
     await client.createCluster('demo', options);
     expect(await fetchDurability()).toBe(durability);
@@ -40,7 +40,7 @@ test('only a request by node count is async by default, and a reset gives replic
   // @ts-expect-error -- JavaScript allows a third argument.
   await expect(client.createCluster('demo', { shards: 1 }, {})).rejects.toThrow('one options');
 
-  await client.createCluster('demo', { nodeNumber: 4 });
+  await client.createCluster('demo', { nodeNumber: 4, durability: 'async' });
   await client.changeShape('demo', { layout: 'shards' });
   expect(await fetchDurability()).toBe('async');
   const { config } = (await client.cluster('demo'))!;
@@ -60,6 +60,11 @@ test.each([
   const preview = client.previewChange({ kind: 'createCluster', name: 'demo', shards: 1 });
   await expect(preview).rejects.toMatchObject(error);
   await expect(client.createCluster('demo', { shards: 1 })).rejects.toMatchObject(error);
+
+  // Only a request that may come from the tools of undermoon 0.6 falls back.
+  await client.createCluster('demo', { nodeNumber: 4 });
+  expect((await client.cluster('demo'))?.config.durability).toBe('async');
+  await client.deleteCluster('demo');
 
   await client.createCluster('demo', { shards: 1, replicas: 0 });
   await expect(client.changeShape('demo', { replicas: 1 })).rejects.toMatchObject(error);

@@ -10,7 +10,7 @@ const LIMITS = { shards: 16_384, nodes: 100_000 };
 export const NODES_FLAG: Flag = {
   name: 'nodes',
   value: 'number',
-  doc: 'Create chunks, as undermoon 0.6 did, with this many Redis servers, a multiple of 4. The default durability is then async',
+  doc: 'Create chunks, as undermoon 0.6 did, with this many Redis servers, a multiple of 4',
   isAdvanced: true,
 };
 

@@ -28,7 +28,7 @@ const OPTION_NAMES = [
 export interface CreateClusterOptions extends ClusterOptions, ShapeOptions {
   /** Instead of `shards` and `replicas`: creates chunks, as undermoon 0.6 did, with this many Redis servers, a multiple of 4. */
   readonly nodes?: number | undefined;
-  /** One of `DURABILITIES`. Default: `replicated`, or `async` with `nodes`. */
+  /** One of `DURABILITIES`. Default: `replicated`, or with `nodes`, `async` if a proxy or server supports nothing else. */
   readonly durability?: string | undefined;
   /** The setting `sharding`. With false, which needs one shard, database 0 behaves as on a single server. Default: true. */
   readonly sharding?: boolean | undefined;

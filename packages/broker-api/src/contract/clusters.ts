@@ -135,7 +135,7 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
         /** Creates a cluster of chunks, as in undermoon 0.6.2. It excludes `shards` and `replicas`. */
         nodeNumber: countSchema.optional(),
         ...SHAPE_FIELDS,
-        /** Default, also for `null`: `replicated` with `shards`, and `async` with `node_number`. */
+        /** Default, also for `null`: `replicated`. With `node_number`, it is `async` if a proxy or server supports nothing else. */
         durability: omitNull(z.enum(DURABILITIES).nullable()),
         sharding: z.boolean().optional(),
         recreateLostShards: z.boolean().optional(),

@@ -45,7 +45,7 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
     );
   },
 
-  createCluster(context, { params: { name }, query, body }) {
+  async createCluster(context, { params: { name }, query, body }) {
     const { nodeNumber, shards, replicas, durability, sharding, recreateLostShards } = body;
     if (nodeNumber !== undefined && (shards ?? replicas) !== undefined) {
       const message = 'node_number: cannot be combined with shards or replicas';
@@ -54,19 +54,27 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
     const size =
       shards === undefined
         ? nodeNumber !== undefined && { nodeNumber }
-        : { shards, replicas: replicas ?? CLUSTER_DEFAULTS.replicas, id: randomUUID() };
+        : { shards, replicas: replicas ?? CLUSTER_DEFAULTS.replicas };
     if (size === false) {
       const message = 'node_number: required, unless shards is given';
       return { ok: false, code: 'INVALID_BODY', message, field: 'node_number' };
     }
-    const command = {
+    const requested = {
       kind: 'create-cluster',
       name,
+      id: randomUUID(),
       durability,
       sharding,
       recreateLostShards,
       ...size,
     } as const;
+    // The tools of undermoon 0.6.2 create clusters by node count, and cannot ask for the only mode that its proxies have.
+    const mayFallBack = nodeNumber !== undefined && durability === null;
+    const refusal = mayFallBack ? await context.runner.check(requested) : null;
+    const command =
+      refusal?.code === 'DURABILITY_UNSUPPORTED'
+        ? { ...requested, durability: 'async' as const }
+        : requested;
     return query.isDryRun ? preview(context, name, [command]) : mutate(context, command);
   },
 

@@ -264,7 +264,8 @@ export class BrokerModel {
   }
 
   create(name: ClusterName, shape: Shape): void {
-    const size = 'chunks' in shape ? { nodeNumber: 4 * shape.chunks } : shape;
+    const size =
+      'chunks' in shape ? ({ nodeNumber: 4 * shape.chunks, durability: 'async' } as const) : shape;
     const outcome = this.run({ kind: 'create-cluster', name, ...size });
     if (!outcome.ok) throw new Error(`cannot create ${JSON.stringify(shape)}: ${outcome.message}`);
     if (!('chunks' in shape)) this.desiredShapes.set(name, shape);

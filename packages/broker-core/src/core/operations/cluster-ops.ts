@@ -53,12 +53,11 @@ export function createCluster(
   const defaults = context.defaultClusterConfig;
   const config = {
     ...defaults,
-    // A request by node count may come from the tools of undermoon 0.6.2, and be for its proxies.
-    durability: durability ?? ('shards' in command ? CLUSTER_DEFAULTS.durability : 'async'),
+    durability: durability ?? CLUSTER_DEFAULTS.durability,
     sharding: command.sharding ?? defaults.sharding,
     recreateLostShards: command.recreateLostShards ?? defaults.recreateLostShards,
   };
-  const empty = { ...createEmptyCluster(name, config), ...('id' in command && { id: command.id }) };
+  const empty = { ...createEmptyCluster(name, config), ...(command.id && { id: command.id }) };
   let cluster: StoredCluster | StoreError;
   if ('shards' in command) cluster = addShards(state, empty, command, context);
   else {

@@ -60,7 +60,8 @@ export interface StoreCommands {
     durability?: Durability | null | undefined;
     sharding?: boolean | undefined;
     recreateLostShards?: boolean | null | undefined;
-  } & ({ nodeNumber: number } | { shards: number; replicas: number; id?: string });
+    id?: string;
+  } & ({ nodeNumber: number } | { shards: number; replicas: number });
   /** See `ShapeRequest`. */
   'change-shape': {
     name: ClusterName;
