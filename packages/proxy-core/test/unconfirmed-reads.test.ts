@@ -295,3 +295,42 @@ describe('after a failure', () => {
     expect(await read.done).toBe('1');
   });
 });
+
+test("a script's BUSY error waits for the replica, and so does a read of its key", async () => {
+  const shard = await startShard(replicated, 'replicated');
+  const script = `redis.call('SET', KEYS[1], 'new') return redis.error_reply('BUSY Redis is busy running')`;
+  const [writer, reader] = [await shard.connect(), await shard.connect()];
+  await writer.command('EVAL', script, '1', '{a}warm');
+  const thaw = freeze(shard.replica);
+  const replies: string[] = [];
+  const write = writer
+    .command('EVAL', script, '1', 'a')
+    .then((reply) => replies.push(formatReply(reply)));
+  await expect.poll(() => query(shard.direct, 'GET a')).toBe('new');
+  const read = begin(reader, 'GET a');
+  await awaitRetry(shard);
+  expect([...replies, ...read.replies]).toEqual([]);
+  thaw();
+  await write;
+  expect([...replies, await read.done]).toEqual(['BUSY Redis is busy running', 'new']);
+});
+
+test('reads use the connection of the writes while the server is at maxclients', async () => {
+  const { client, direct } = await startShard(replicated, 'replicated');
+  await query(client, 'SET a 1');
+  await query(direct, 'CONFIG SET maxclients 1');
+  try {
+    const list = await query(direct, 'CLIENT LIST');
+    const ids = [...list.matchAll(/^id=(\d+) .* cmd=get /gm)].map(([, id]) => id);
+    expect(ids).not.toEqual([]);
+    for (const id of ids) await query(direct, `CLIENT KILL ID ${id}`);
+    for (const value of ['2', '3']) {
+      await query(client, `SET a ${value}`);
+      const reads = begin(client, 'GET a', 'GET first', 'GET a');
+      await reads.done;
+      expect(reads.replies).toEqual([value, '1', value]);
+    }
+  } finally {
+    await query(direct, 'CONFIG SET maxclients 10000');
+  }
+});

@@ -322,10 +322,20 @@ export class BackendGroup {
         // If the server hides its limits, assume that one of them closed the connection, and isolate clients.
         if (connection.sentCount > 0) this.#shared.serverLimits?.onLoss(this.#loop.nowMs);
       };
+      if (lanes.queue % 2 === 1)
+        connection.findOpenNeighbor = () => this.#findOpen(lanes, protocol);
       connections[index] = connection;
       if (lanes !== this.#default) this.#countOnDemand(1);
     }
     return connection;
+  }
+
+  // Cold path: only while the server is at `maxclients`.
+  /** Returns an open connection of these lanes for reads, or else one of the same shard's lanes for writes. */
+  #findOpen(reads: Lanes, protocol: 2 | 3): BackendConnection | null {
+    const writes = this.#useLanes(reads.binding, reads.queue - 1);
+    const open = [...reads.list(), ...writes.list()].filter(({ state }) => state === 'ready');
+    return open.find(({ options }) => options.protocol === protocol) ?? null;
   }
 }
 

@@ -92,6 +92,8 @@ export function containsWrite(
 export class CommandKeys {
   /** The number of the last command that needs a replica's acknowledgement. */
   lastWrite = 0;
+  /** The number of the last script or unknown command. These can return any error, even after they have written. */
+  lastScript = 0;
   /** For the statistics: the number of writes since the owner last reset it. */
   writeCount = 0;
   readonly #marks: KeyMarks;
@@ -181,7 +183,7 @@ export class CommandKeys {
       if (key < 0) marks.push(~key);
     }
     this.#first = this.#unmarked = this.#end;
-    this.lastWrite = this.#lastWriteAtMulti = this.writeCount = 0;
+    this.lastWrite = this.lastScript = this.#lastWriteAtMulti = this.writeCount = 0;
     return marks;
   }
 
@@ -191,6 +193,7 @@ export class CommandKeys {
     const id = resolveCommand(bytes, scanner);
     const access = getAccess(id, bytes, scanner, this.#sources.discovered);
     this.#countAccess(access);
+    if (id < 0 || isScript(id)) this.lastScript = this.#commandCount;
     if (access === NONE) this.#trackTransaction(id);
     else if (access !== ACKED) this.#addKeys(id, bytes, access === WRITE);
     return next < 0 ? end : next;

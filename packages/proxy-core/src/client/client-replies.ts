@@ -55,6 +55,8 @@ export abstract class ClientReplies
   #deferred = 0;
   /** Index of the shared backend connection in use. It does not change while replies are pending. */
   #connectionIndex = 0;
+  /** Replaces a connection that the server has rejected. Like the index, it is kept while replies are pending. */
+  #detour: Detour | null = null;
   /** The connection that owes all pending replies. Meaningful only while some are pending and `#order` is `null`. */
   #source: BackendConnection | null = null;
   /** Set while the pending replies have several sources. Cleared when the last one has arrived. */
@@ -137,8 +139,11 @@ export abstract class ClientReplies
     const { protocol, binding, usesReadQueue } = this.session;
     // Each shard of another proxy has its own connections, and so do reads in the replicated modes.
     const queue = group.getQueue(slot, usesReadQueue);
-    if (this.#pendingReplies === 0) this.#connectionIndex = this.#chooseIndex(group, queue);
-    return group.connection(protocol, this.#connectionIndex, binding, queue);
+    const isIdle = this.#pendingReplies === 0;
+    if (isIdle) this.#connectionIndex = this.#chooseIndex(group, queue);
+    const connection = group.connection(protocol, this.#connectionIndex, binding, queue);
+    if (isIdle) this.#detour = connection.hasFailedToConnect ? findDetour(connection) : null;
+    return this.#detour?.from === connection ? this.#detour.to : connection;
   }
 
   /** Chooses the shared connection for the next batch: the session's usual one, unless that would delay the client. */
@@ -544,4 +549,15 @@ export abstract class ClientReplies
     this.#order = order;
     return order;
   }
+}
+
+interface Detour {
+  readonly from: BackendConnection;
+  readonly to: BackendConnection;
+}
+
+// Cold path: only while a server rejects connections.
+function findDetour(from: BackendConnection): Detour | null {
+  const to = from.substitute;
+  return to === null ? null : { from, to };
 }

@@ -115,9 +115,12 @@ function resendUnit(
   const mayUseReplica = owner.has(source) || source.state === 'connecting';
   const group = (mayUseReplica ? findReadReplica(resender.underlying, owner) : null) ?? owner;
   const { protocol, kind } = source.options;
-  // If the server is still the same, the unit waits for `source` to reconnect.
+  // If the server is still the same, the unit waits for `source` to reconnect, unless that has a substitute. Later
+  // reads must then not overtake it.
+  const { substitute } = source;
+  if (substitute !== null) resender.owner?.holdInput?.();
   const connection = group.has(source)
-    ? source
+    ? (substitute ?? source)
     : resender.connectionTo(group, group.pickSlot(route.slots), protocol, source.binding);
   // Another proxy expects uncompressed values, whereas a server expects compressed ones.
   const isOtherForm =
