@@ -57,7 +57,6 @@ const SUBCOMMANDS = {
   PUBSUB: { permission: 'PEER', runsOn: 'loop' },
   REDIRECT: { permission: 'PEER', runsOn: 'loop' },
   SCRIPT: { permission: 'PEER', runsOn: 'loop' },
-  SLOTMAPAGE: { permission: 'PEER', runsOn: 'loop' },
   TRANSACTION: { permission: 'PEER', runsOn: 'loop' },
   WAIT: { permission: 'PEER', runsOn: 'loop' },
   WRITABLE: { permission: 'PEER', runsOn: 'loop' },

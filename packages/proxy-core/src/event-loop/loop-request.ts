@@ -69,8 +69,6 @@ const KINDS = {
   'functions-changed': ignore as Action,
   /** Checks whether an FCALL has been converted to a script, in which case a running script may be a function. */
   'functions-converted': some as Query<boolean>,
-  /** Returns the milliseconds since a client of this origin refreshed its slot map, or `Infinity`. */
-  'slot-map-age': ((ages) => Math.min(...ages)) as Query<number, { origin: string }>,
   /** SLOWLOG GET: returns the newest entries of each event loop. */
   'slow-log': concat as ListQuery<SlowCommand, { count: number }>,
   /** Finds the clients of this proxy that sent these slow commands. A server's log names only the proxy. */

@@ -12,6 +12,8 @@ interface Segment {
   /** A local server or another proxy. */
   readonly owner: NodeAddress | null;
   readonly isLocal: boolean;
+  /** True if a local server has ever been its master. */
+  readonly wasLocal: boolean;
   /** The last known process of a local master, by which a restart is noticed, or `null` if it is unknown. */
   readonly runId: string | null;
   /** When the master last changed in a way that can lose writes, or `-Infinity` if it never has. */
@@ -34,6 +36,7 @@ export interface MasterChange {
 const NO_MASTER = {
   owner: null,
   isLocal: false,
+  wasLocal: false,
   runId: null,
   changedMs: -Infinity,
   changedHereMs: -Infinity,
@@ -49,6 +52,8 @@ const NO_HISTORY: readonly Segment[] = [{ start: 0, end: SLOT_COUNT, ...NO_MASTE
 export class MasterChanges {
   /** The other proxies with slots, each with the time since which it has had any, or `-Infinity` if always. */
   arrivals: ReadonlyMap<NodeAddress, number> = new Map();
+  /** The owners of the slots that have ever been local. */
+  successors: ReadonlySet<NodeAddress | null> = new Set();
   /** The table that `#segments` reflects. */
   #table = EMPTY_TABLE;
   /** Ordered by slot. Together they cover every slot exactly once. */
@@ -78,6 +83,7 @@ export class MasterChanges {
     const arrival = table.clusterName === this.#table.clusterName ? nowMs : -Infinity;
     const proxies = segments.flatMap(({ owner, isLocal }) => (isLocal ? [] : (owner ?? [])));
     this.arrivals = new Map(proxies.map((each) => [each, this.arrivals.get(each) ?? arrival]));
+    this.successors = new Set(segments.filter((each) => each.wasLocal).map(({ owner }) => owner));
     this.#segments = segments;
     this.#table = table;
   }
@@ -103,7 +109,7 @@ export class MasterChanges {
     const isSame = owner === before.owner;
     // While the table names no process for this master, keep the last run ID, to compare it with the next.
     const runId = table.runs.get(owner) ?? (isSame ? before.runId : null);
-    const after = { ...before, owner, isLocal, runId };
+    const after = { ...before, owner, isLocal, wasLocal: before.wasLocal || isLocal, runId };
     // A proxy that has just started cannot vouch for its own servers. Other proxies know the history of theirs.
     if (before.owner === null && !isLocal) return after;
     // No write is lost if the same master has not restarted, or if the slots have reached a new one by migration.
@@ -119,7 +125,7 @@ export class MasterChanges {
 }
 
 function isAlike(one: Segment, other: Segment): boolean {
-  const owners = ['owner', 'runId', 'formerOwner'] as const;
+  const owners = ['owner', 'runId', 'formerOwner', 'wasLocal'] as const;
   const times = ['changedMs', 'changedHereMs', 'formerChangedMs'] as const;
   return [...owners, ...times].every((field) => one[field] === other[field]);
 }

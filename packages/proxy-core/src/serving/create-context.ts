@@ -104,7 +104,6 @@ export function createInitialContext(
     discovered: new DiscoveredCommands(options, parts.logger, customCommands),
     plugins,
     masterChanges: new MasterChanges(),
-    slotMapReads: new Map(),
     readerGroups: [],
     slotScans: { count: 0 },
     table: EMPTY_TABLE,

@@ -14,7 +14,6 @@ import type { LoopClients } from '../commands/local/client-directory.ts';
 import { encodeInvalidation } from '../commands/tracking/invalidation.ts';
 import type { AllLoops, Client, ProxyContext } from '../request/context.ts';
 import { clearScriptCache, recordScriptLoaded } from '../commands/scripts/script-broadcast.ts';
-import { getSlotMapAgeMs } from '../commands/cross-shard/slot-map-age.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import { dropOldestHalfClosed } from './make-room.ts';
 import { countMovableClients, moveClients } from './move-clients.ts';
@@ -80,7 +79,6 @@ function createHandlers({
     'scripts-flushed': sync((_, context) => clearScriptCache(context)),
     'functions-changed': sync((_, { functions }) => functions.forget()),
     'functions-converted': sync((_, { functions }) => functions.hasConverted),
-    'slot-map-age': sync(({ origin }, context) => getSlotMapAgeMs(context, origin)),
     'slow-log': sync(({ count }, { slowLog }) => slowLog.newest(count)),
     'slow-callers': sync(({ entries }, { slowLog }) => slowLog.callers.find(entries)),
     'slow-log-clear': sync((_, { slowLog }) => slowLog.clear()),

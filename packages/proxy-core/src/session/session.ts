@@ -116,11 +116,10 @@ export class Session {
   slowPath = 0;
   /** Set by READONLY, which lets a cluster client read from replicas. */
   isReadonly = false;
-  /** The monotonic time from which a cluster client's slot map may date. See `slot-map-age.ts`. */
+  /** The monotonic time at which the client connected, or last read the slot map. See `new-proxies.ts`. */
   slotMapMs: number = Infinity;
-  /** Set once `slotMapMs` also reflects the client's other connections. */
-  isSlotMapDated = false;
-  /** When the client last read the slot map on this connection, or was told to. */
+  hasReadSlotMap = false;
+  /** When the client was last told to read the slot map. */
   refreshedMs: number = -Infinity;
   /** Set by CLIENT NO-EVICT, which exempts the client from `maxmemory-clients`. */
   isNoEvict = false;

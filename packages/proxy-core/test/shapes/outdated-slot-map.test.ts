@@ -125,30 +125,25 @@ test('a connection that is older than a switchover covers the new master’s pro
   expect(await query(old, 'KEYS *')).toBe('[]');
 });
 
-test.each([0, 1])(
-  'dates a slot map that was read from proxy %i on a connection that has closed',
-  async (seed) => {
-    const shape = { servers: [1, 1], shards: [[0], [1]], ownerCount: 1 };
-    const fixture = await ShapeFixture.start(shape, { ...OPTIONS, threads: 2 });
-    const runOnce = async (index: number, library: string, line: string): Promise<string> => {
-      const client = await connect(fixture.proxies[index]!.address);
-      await query(client, `CLIENT SETINFO LIB-NAME ${library}`);
-      const reply = await query(client, line);
-      await client.close();
-      return reply;
-    };
-    await runOnce(seed, 'idle', 'CLUSTER SLOTS');
-    await fixture.migrate([{ from: 0, to: 1, ranges: [[15_000, 16_383]] }]);
-    expect(await runOnce(1, 'other', 'SET a 1')).toBe('OK');
-    await expect.poll(() => runOnce(0, 'other', 'GET a'), POLL).toMatch(/^MOVED/);
-    await runOnce(0, 'other', 'CLUSTER SLOTS');
+test("a library's new connection covers a new proxy, whoever else has read the slot map", async () => {
+  const shape = { servers: [1, 1], shards: [[0], [1]], ownerCount: 1 };
+  const fixture = await ShapeFixture.start(shape, OPTIONS);
+  const runOnce = async (index: number, ...lines: string[]): Promise<string | undefined> => {
+    const client = await connect(fixture.proxies[index]!.address);
+    await query(client, 'CLIENT SETINFO LIB-NAME library');
+    const replies = await Promise.all(lines.map((line) => query(client, line)));
+    await client.close();
+    return replies.at(-1);
+  };
+  await fixture.migrate([{ from: 0, to: 1, ranges: [[15_000, 16_383]] }]);
+  expect(await runOnce(1, 'SET a 1')).toBe('OK');
+  await expect.poll(() => runOnce(0, 'GET a'), POLL).toMatch(/^MOVED/);
 
-    expect(await runOnce(0, 'idle', 'KEYS a')).toBe('[a]');
-    expect(await runOnce(0, 'other', 'KEYS a')).toBe('[]');
-    await runOnce(1 - seed, 'idle', 'CLUSTER SLOTS');
-    expect(await runOnce(0, 'idle', 'KEYS a')).toBe('[]');
-  },
-);
+  expect(await runOnce(0, 'CLUSTER SLOTS', 'KEYS a')).toBe('[]');
+  expect(await runOnce(0, 'KEYS a')).toBe('[a]');
+  expect(await runOnce(0, 'FLUSHALL')).toBe('OK');
+  expect(await runOnce(1, 'GET a')).toBe('null');
+});
 
 test.each(['FUNCTION FLUSH', 'MULTI, FLUSHDB'])(
   'asks for a refresh instead of running %s on too few proxies',

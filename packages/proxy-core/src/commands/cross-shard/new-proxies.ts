@@ -1,6 +1,9 @@
 // A cluster client sends a command without keys to every proxy in its slot map, and no redirect tells it that the map
 // is outdated. It misses keys if another proxy has got its first slots since. So if the map may be older than such a
 // new proxy, the command covers that one too: the result may repeat keys, but misses none.
+//
+// Only a connection that has read the map shows how old it is. Libraries read it on one connection and use others, so
+// theirs may predate any change. It is enough that the former owners of a new proxy's slots cover it then.
 import { Buffer } from 'node:buffer';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { COMMAND_ID, commandName } from '@undermoon/commands';
@@ -17,7 +20,6 @@ import { isNothing } from '../fan-out/send-by-key.ts';
 import { isScannedForTenant } from '../fan-out/server-commands.ts';
 import { flushAll, sendToAll } from './database-commands.ts';
 import { formatCursor, parseCursor } from './scan-cursor.ts';
-import { parkForSlotMapAge, recordRefresh } from './slot-map-age.ts';
 
 const { FLUSHALL, FLUSHDB, KEYS, RANDOMKEY, SCAN } = COMMAND_ID;
 /** These do no harm if the client sends them to the new proxy too. */
@@ -29,12 +31,6 @@ const CURSOR_MARK = 2n ** 51n;
 /** The position of the newest proxy in such a cursor. It counts down, unlike the low bits of a cursor of Kvrocks. */
 const TOP = 16_383;
 
-/** Parks the client and returns `true` if the age of its slot map matters for the command, and is not known yet. */
-export function parkForNewProxies(client: Client, id: number): boolean {
-  const isAffected = REPEATABLE.has(id) || UNREPEATABLE.test(commandName(id));
-  return isAffected && listNewProxies(client, -Infinity).length > 0 && parkForSlotMapAge(client);
-}
-
 /** Returns an error that makes the client refresh its slot map, once, if the command cannot cover the new proxies. */
 export function checkSlotMap(client: Client, id: number): Buffer | null {
   const { session } = client;
@@ -42,7 +38,7 @@ export function checkSlotMap(client: Client, id: number): Buffer | null {
   if (REPEATABLE.has(id) ? !isConfined : !UNREPEATABLE.test(commandName(id))) return null;
   if (listNewProxies(client, Math.max(session.slotMapMs, session.refreshedMs)).length === 0)
     return null;
-  recordRefresh(client);
+  session.refreshedMs = client.context.clock.monotonicMs();
   return OUTDATED;
 }
 
@@ -60,13 +56,14 @@ export function runWithNewProxies(
   const text = id === SCAN ? String(args[1]) : '';
   const cursor = /^\d{16,28}$/.test(text) ? parseCursor(`${BigInt(text) - CURSOR_MARK}`) : null;
   const index = TOP - (cursor?.position ?? 0);
+  const all = listNewProxies(client, -Infinity);
+  const proxies = listUnknownProxies(client, all);
   // A client with a pool may continue a scan on a newer connection, so the cursor alone decides.
-  const scanned = listNewProxies(client, -Infinity)[index];
+  const scanned = all[index];
   if (cursor !== null && scanned !== undefined) {
     const command = args.with(1, Buffer.from(`${cursor.inner}`));
     return runOn(client, scanned, command).then((page) => continueScan(client, page, index));
   }
-  const proxies = listNewProxies(client, client.session.slotMapMs);
   if (proxies.length === 0) return null;
   const own = ownReply ?? (id === FLUSHALL ? flushAll(client, args) : sendToAll(client, id, args));
   return Promise.resolve(own).then(async (reply) => {
@@ -85,6 +82,17 @@ function listNewProxies(client: Client, sinceMs: number): NodeAddress[] {
   if (client.session.port !== 'cluster' || isPeerProxy(client)) return [];
   const arrivals = [...client.context.masterChanges.arrivals].filter(([, at]) => at > sinceMs);
   return arrivals.toSorted(([, a], [, b]) => b - a).map(([proxy]) => proxy);
+}
+
+/** Returns the start of `all` up to the last proxy that the client may not know. A cursor counts through that range. */
+function listUnknownProxies(client: Client, all: readonly NodeAddress[]): readonly NodeAddress[] {
+  const { slotMapMs, hasReadSlotMap, libraryName } = client.session;
+  const { arrivals, successors } = client.context.masterChanges;
+  // Tools such as redis-cli name no library, and address one node on purpose.
+  const isUndated = !hasReadSlotMap && libraryName !== '';
+  const isUnknown = (proxy: NodeAddress): boolean =>
+    (arrivals.get(proxy) ?? -Infinity) > slotMapMs || (isUndated && successors.has(proxy));
+  return all.slice(0, all.findLastIndex(isUnknown) + 1);
 }
 
 async function runOn(client: Client, proxy: NodeAddress, args: readonly Buffer[]): Promise<Buffer> {
