@@ -696,7 +696,7 @@ export const COMMAND_TEXTS: readonly (readonly [
   ['client|list', 'Information about all connections', '2.4.0'],
   ['client|maint_notifications', 'Notify the client of slot migrations, drains and shutdowns; requires RESP3', '8.4.0'],
   ['client|no-evict', "Exempts the client from the proxy's maxmemory-clients", '7.0.0'],
-  ['client|no-touch', 'Accepted without effect: connections to the servers are shared', '7.2.0'],
+  ['client|no-touch', 'Only `OFF`: connections to the servers are shared', '7.2.0'],
   ['client|pause', 'Pause all client commands except PING and AUTH', '2.9.50'],
   ['client|reply', 'Turn replies off and on; not in MULTI', '3.2.0'],
   ['client|setinfo', "Set the client library's name or version", '7.2.0'],

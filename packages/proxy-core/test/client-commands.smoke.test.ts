@@ -300,8 +300,12 @@ test('reports the Redis 7.2 fields in order in LIST and distinguishes client sta
   await recordTranscript(caller, [
     'CLIENT SETNAME asker',
     'CLIENT NO-EVICT ON',
-    'CLIENT NO-TOUCH ON',
+    'CLIENT NO-TOUCH OFF',
   ]);
+  expect(await caller.command('CLIENT', 'NO-TOUCH', 'ON')).toMatchObject({
+    type: 'error',
+    value: expect.stringContaining('connect to the server itself') as string,
+  });
   const blockedId = await fetchClientId(blocked);
   await blocked.send(pipeline('BLPOP listed 0'));
   await waitUntilBlocked(address, 1);
@@ -319,7 +323,7 @@ test('reports the Redis 7.2 fields in order in LIST and distinguishes client sta
     / flags=(\S+).* multi=(\S+).* cmd=(\S+).* resp=(\d)/.exec(line)?.slice(1),
   );
   expect(formatReply).toEqual([
-    ['eT', '-1', 'client|list', '2'],
+    ['e', '-1', 'client|list', '2'],
     ['b', '-1', 'blpop', '2'],
     ['xr', '2', 'ping', '3'],
   ]);

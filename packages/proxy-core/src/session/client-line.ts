@@ -82,7 +82,6 @@ export function formatFlags(info: ClientInfo): string {
     [info.isWatchBroken, 'd'],
     [session.isReadonly, 'r'],
     [session.isNoEvict, 'e'],
-    [session.isNoTouch, 'T'],
   ];
   const flags = letters.map(([isSet, letter]) => (isSet ? letter : '')).join('');
   return flags === '' ? 'N' : flags;

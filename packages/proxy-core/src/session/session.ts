@@ -123,8 +123,6 @@ export class Session {
   refreshedMs: number = -Infinity;
   /** Set by CLIENT NO-EVICT, which exempts the client from `maxmemory-clients`. */
   isNoEvict = false;
-  /** Set by CLIENT NO-TOUCH. */
-  isNoTouch = false;
   /** What the client has declared with CLIENT CAPA, as letters. It only serves as a filter for CLIENT LIST and KILL. */
   capabilities = '';
   /** Set if the client opted in to slot migration notifications instead of redirects. */
@@ -461,7 +459,6 @@ export class Session {
     );
     this.slowPath &= ~SLOW_PATH.SKIP;
     this.isNoEvict = false;
-    this.isNoTouch = false;
     this.wantsMigrationNotifications = false;
     this.moving = 'off';
     this.isMonitor = false;

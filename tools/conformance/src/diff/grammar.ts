@@ -294,7 +294,7 @@ client|getredir
 ! client|list TYPE <word>
 ! client|list ID 999999999
 client|no-evict (ON | OFF | X)
-client|no-touch (ON | OFF | X)
+client|no-touch (OFF | X)
 ! client|pause (0 | -1 | x) [(WRITE | ALL | X)]
 ! client|tracking (OFF | X)
 client|trackinginfo

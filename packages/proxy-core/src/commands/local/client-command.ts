@@ -3,7 +3,7 @@
 //
 // `queryClients` runs a request on every event loop, for standalone clients on every proxy, and replies with the
 // result.
-import { parseRedisInteger } from '@undermoon/commands';
+import { formatUnsupportedError, parseRedisInteger } from '@undermoon/commands';
 import {
   createAddressFilter,
   type ClientFilter,
@@ -26,6 +26,13 @@ import { getClientInfo } from './client-directory.ts';
 import type { LocalClient } from '../../request/context.ts';
 import { caching, getRedirection, trackingInfo } from '../tracking/tracking-commands.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
+
+const NO_TOUCH_UNSUPPORTED = errorReply(
+  formatUnsupportedError(
+    'CLIENT NO-TOUCH ON',
+    'clients share the connections to the servers; connect to the server itself',
+  ),
+);
 
 /** Redis' error message for an invalid client name, without the "ERR " prefix. */
 export const BAD_CLIENT_NAME =
@@ -239,8 +246,8 @@ function noEvict(client: LocalClient, [mode = '']: readonly string[]): void {
 }
 
 function noTouch(client: LocalClient, [mode = '']: readonly string[]): void {
-  const isOn = handleOnOff(client, mode);
-  if (isOn !== null) client.session.isNoTouch = isOn;
+  if (mode.toLowerCase() === 'on') client.reply(NO_TOUCH_UNSUPPORTED);
+  else handleOnOff(client, mode);
 }
 
 /**
