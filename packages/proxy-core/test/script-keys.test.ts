@@ -143,6 +143,14 @@ end)`;
     expect((await client.command('FUNCTION', 'LOAD', 'REPLACE', library)).type).toBe('bulk');
   }
 
+  test('fail instead of forgetting the state of their library', async () => {
+    await using fixture = await disposable(startFixture(['0-8191', '8192-16383']));
+    await using client = await fixture.connect();
+    await load(client, COUNTING.replace('keys[1]', "keys[1] .. ':calls'"));
+    expect(await query(client, 'FCALL count 1 {a}')).toMatch(/"calls".* Keep that state in a key/);
+    expect(await query(client, 'EXISTS {a}:calls')).toBe('0');
+  });
+
   test('can use keys of their server, but not of others', async () => {
     await using fixture = await disposable(startFixture(['0-8191', '8192-16383']));
     await using client = await fixture.connect();

@@ -3,6 +3,7 @@
 import { Buffer } from 'node:buffer';
 import { splitElements, getBulkPayload } from '../../protocol/replies.ts';
 import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from '../../lua/script-guard.ts';
+import { findLibraryState } from '../../lua/library-state.ts';
 import { analyzeScript, type ScriptFacts } from '../../lua/script-facts.ts';
 import { stripCommentsAndStrings } from '../../lua/script-text.ts';
 import { joinLua } from '../../protocol/join-lua.ts';
@@ -19,6 +20,8 @@ interface KnownFunction {
   readonly code: Buffer;
   /** The result of analyzing the whole library, since the function can call any code in it. */
   readonly facts: ScriptFacts;
+  /** A variable in which the library keeps state between calls, or `null`. */
+  readonly state: string | null;
 }
 
 /** A server's functions by lowercase name. */
@@ -39,12 +42,13 @@ export function parseFunctionList(reply: Buffer): KnownFunctions | null {
     const body = getBulkPayload(text);
     const code = body.subarray(body.indexOf(LINE_END) + 1);
     const facts = { ...analyzeScript(code), usesDeclaredKeysOnly: isDeclaringLibrary(code) };
+    const state = findLibraryState(code.toString('latin1'));
     for (const each of splitElements(functions)) {
       // So does a function: name, description, flags.
       const [, ownName = NONE, , , , flagList = NONE] = splitElements(each);
       const name = getBulkPayload(ownName).toString('latin1');
       const flags = (flagList.toString().match(FLAG) ?? []).join(',');
-      found.set(name.toLowerCase(), { name, flags, code, facts });
+      found.set(name.toLowerCase(), { name, flags, code, facts, state });
     }
   }
   return found;
@@ -52,9 +56,14 @@ export function parseFunctionList(reply: Buffer): KnownFunctions | null {
 
 /**
  * Converts a function to an equivalent script, which can be wrapped. The script runs the
- * library's code, with line numbers preserved, and then calls the function.
+ * library's code, with line numbers preserved, and then calls the function. If that would reset the library's state, it
+ * only returns an error.
  */
-export function convertFunctionToScript({ name, flags, code }: KnownFunction): Buffer {
+export function convertFunctionToScript({ name, flags, code, state }: KnownFunction): Buffer {
+  if (state !== null) {
+    const error = `ERR the function was not called: its library changes the local variable "${state}", which is lost when the proxy has to check its commands. Keep that state in a key`;
+    return Buffer.from(`return {err='${error}'}`);
+  }
   return Buffer.concat([
     Buffer.from(`#!lua${flags === '' ? '' : ` flags=${flags}`}\n${LIBRARY_START} `),
     code,
