@@ -61,6 +61,24 @@ async function query(line: string, from = client): Promise<string> {
 }
 
 describe('a server with renamed commands', () => {
+  test('serves search commands only while it is the only shard', async () => {
+    await using server = await startRedis({ args: ['--rename-command', 'strlen', 'ft.search'] });
+    await using fresh = await startProxy();
+    await setCluster(fresh, [[server.address, '0-16383']], { roles: false });
+    await using other = await RawClient.connect(fresh.address);
+    expect(await query(`FT.SEARCH ${KEY}`, other)).toBe('0');
+    await using sharded = await startProxy();
+    const layout = [
+      [server.address, '0-8191'],
+      [servers[1]!.address, '8192-16383'],
+    ] as const;
+    await setCluster(sharded, layout, { roles: false });
+    await using refused = await RawClient.connect(sharded.address);
+    expect(await query(`FT.SEARCH ${KEY}`, refused)).toMatch(
+      /one of several shards.*--no-sharding/,
+    );
+  });
+
   test.each(['2', '3'])('discovers the commands in RESP%s', async (protocol) => {
     const fresh = await startProxy();
     await setCluster(fresh, [[servers[0]!.address, '0-16383']], { roles: false });
@@ -331,12 +349,12 @@ describe('a server with a module', () => {
     expect(await query('json.set doc $ 1', other)).toBe('OK');
     expect(infos()).toBe(1);
     expect(await query('FT._LIST x', other)).toBe('OK');
-    expect(await query('FT.CREATE x', other)).toMatch(/it names no key/);
+    expect(await query('FT.CREATE x', other)).toBe('OK');
     expect(await query('TS.MADD {a}1 t v {a}2 t v', other)).toBe('OK');
     expect(await query('TS.MADD a t v b t v', other)).toMatch(/^CROSSSLOT/);
     expect(await query('BF.LOAD k', other)).toMatch(/^ERR unknown command/);
     expect(await query('BF.LOAD k', other)).toMatch(/^ERR unknown command/);
-    expect(log).toEqual(['json.set', 'json.set', 'ft._list', 'ts.madd']);
+    expect(log).toEqual(['json.set', 'json.set', 'ft._list', 'ft.create', 'ts.madd']);
     expect(await query('COMMAND LIST FILTERBY PATTERN *.*', other)).toBe(
       '[json.set ft._list ft.create ts.madd]',
     );

@@ -53,16 +53,24 @@ export async function describeLeftBehind(
 /** Lists the search indexes of a source that a master lacks. Their definitions are not keys. */
 export async function findMissingIndexes(
   servers: readonly SourceServer[],
-  { nodes, access }: ImportTarget,
+  target: ImportTarget,
 ): Promise<LeftOut[]> {
   const lists = servers.map((server) => withClient(server.address, server, fetchIndexes));
-  const names = new Set((await Promise.all(lists)).flat());
+  return describeMissingIndexes(new Set((await Promise.all(lists)).flat()), target);
+}
+
+/** Describes those of the named search indexes that a master lacks. Without a target, all are missing. */
+export async function describeMissingIndexes(
+  names: ReadonlySet<string>,
+  target: Pick<ImportTarget, 'nodes' | 'access'> | undefined,
+): Promise<LeftOut[]> {
   if (names.size === 0) return [];
-  const existing = await Promise.all(
-    nodes.map(({ address }) => withClient(address, access, fetchIndexes)),
+  const lists = target?.nodes.map(({ address }) =>
+    withClient(address, target.access, fetchIndexes),
   );
+  const existing = await Promise.all(lists ?? []);
   return [...names]
-    .filter((name) => existing.some((list) => !list.includes(name)))
+    .filter((name) => target === undefined || existing.some((list) => !list.includes(name)))
     .map((name) => {
       const message = `left out the search index ${JSON.stringify(name)}: create it in the cluster with FT.CREATE`;
       return { database: null, key: null, command: null, message };

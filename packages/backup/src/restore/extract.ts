@@ -8,6 +8,8 @@ import {
 import type { Mark } from '../archive/layout.ts';
 import type { PointOptions } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
+import type { ImportTarget } from '../import/import-target.ts';
+import { describeMissingIndexes } from '../import/left-behind.ts';
 import type { Progress } from '../progress.ts';
 import { POSITION_OPTIONS, type PositionOptions } from '../search/select-before.ts';
 import { KeyCopier } from './key-copier.ts';
@@ -49,7 +51,7 @@ export interface ExtractReport {
   readonly expiredKeys: number;
   /**
    * The writes and values of the selected keys that are missing: commands that the replay rejected, as a replica would,
-   * values that cannot be restored, and keys that an undo skips (`before`, or `at` with a filter).
+   * values that cannot be restored, search indexes, and keys that an undo skips (`before`, or `at` with a filter).
    * If it is not empty, the result is incomplete.
    */
   readonly leftOut: readonly LeftOut[];
@@ -74,7 +76,7 @@ export async function extractKeys(
   archive: Archive,
   selection: DataSelection,
   output: Output,
-  options: ExtractOptions & { readonly clockOffsetMs?: number },
+  options: ExtractOptions & { readonly clockOffsetMs?: number; readonly target?: ImportTarget },
 ): Promise<{ report: ExtractReport; stats: KeyStats; point: DataSelection }> {
   const { time, marks, otherMarks, keys } = selection;
   checkOptions(options);
@@ -90,6 +92,7 @@ export async function extractKeys(
   onBytes(0);
   const copier = new KeyCopier(output, keys, options);
   const logWarnings = new LogWarnings(keys);
+  const indexes = new Set<string>();
   const copy = (mark: Mark, history: History): Promise<void> =>
     withReplay(
       archive,
@@ -100,7 +103,10 @@ export async function extractKeys(
         onSegment: (index, bytes) => logWarnings.add(mark, history, index, bytes),
         histories: [...histories.values(), history],
       },
-      (server, rejections) => copier.copy(server, mark, rejections),
+      async (server, rejections) => {
+        for (const name of await server.listIndexes()) indexes.add(name);
+        await copier.copy(server, mark, rejections);
+      },
     );
   try {
     for (const [mark, history] of histories) await copy(mark, history);
@@ -108,8 +114,10 @@ export async function extractKeys(
       await copy(mark, await archive.findHistory(mark.timeline, mark.offset, mark.settledOffset));
     // A position is exact, and `selectBefore` has its own warnings.
     const doubts = options.before === undefined ? logWarnings.list(marks) : [];
+    const copied = await copier.finish();
+    const leftOut = [...copied.leftOut, ...(await describeMissingIndexes(indexes, options.target))];
     return {
-      report: { time, before: options.before ?? null, marks, ...(await copier.finish()) },
+      report: { time, before: options.before ?? null, marks, ...copied, leftOut },
       stats: copier.stats,
       point: { ...selection, warnings: [...selection.warnings, ...doubts, ...keys.listWarnings()] },
     };

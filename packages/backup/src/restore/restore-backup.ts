@@ -114,9 +114,8 @@ function withPlan<T>(
     const archived = await archive.readConfig(selection.config);
     const importing = { ...target, onConflict, force: options.force };
     checkImportOptions(importing, 'cluster', cluster);
-    const { clockOffsetMs } = await fetchTargetClock(
-      await resolveWritableTarget(context, importing),
-    );
+    const masters = await resolveWritableTarget(context, importing);
+    const { clockOffsetMs } = await fetchTargetClock(masters);
     const config = (await broker.cluster(cluster))?.config;
     if (config === undefined) throw new BackupError('REFUSED', `cluster ${cluster} was deleted`);
     checkCompression(getCompression(archived), config, options);
@@ -133,7 +132,11 @@ function withPlan<T>(
         report: extracted,
         stats,
         point,
-      } = await extractKeys(archive, selection, output, { ...options, clockOffsetMs });
+      } = await extractKeys(archive, selection, output, {
+        ...options,
+        clockOffsetMs,
+        target: masters,
+      });
       const preview = await planLoad(context, {
         ...importing,
         files: [trustFile(output.file, stats.summarize())],

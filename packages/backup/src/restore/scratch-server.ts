@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { getReplyText, parseInfo } from '@undermoon/resp';
+import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
 import type { Engine, Watchdog } from '@undermoon/runtime/node';
 
@@ -97,6 +97,14 @@ export class ScratchServer {
     const reply = await this.#client.request([name, ...args]);
     if (!reply.ok) throw new ScratchError(`failed to run ${name}: ${reply.message}`);
     return reply.value.type === 'integer' ? Number(reply.value.value) : null;
+  }
+
+  /** Returns the names of the search indexes, which are not keys. There are none without a search module. */
+  async listIndexes(): Promise<string[]> {
+    const reply = await this.#client.request(['FT._LIST']);
+    if (reply.ok) return getReplyItems(reply.value).flatMap((item) => getReplyText(item) ?? []);
+    if (reply.message.startsWith('ERR unknown command')) return [];
+    throw new ScratchError(`failed to run FT._LIST: ${reply.message}`);
   }
 
   /** No command reports the version, but every payload ends with it. */

@@ -24,3 +24,13 @@ export async function checkSetting(
   const reply = await sendProxyCommand(proxy, args, access);
   return (reply.ok && getReplyText(reply.value)) || null;
 }
+
+/** Asks a proxy for the names of these servers' search indexes. Resolves to `null` if none is known. */
+export async function fetchIndexes(
+  proxy: NodeAddress,
+  servers: readonly NodeAddress[],
+  access: ProxyAccess,
+): Promise<string | null> {
+  const reply = await sendProxyCommand(proxy, ['UMCTL', 'INDEXES', ...servers], access);
+  return (reply.ok && getReplyText(reply.value)) || null;
+}

@@ -1,6 +1,6 @@
 import type { LinkTarget, NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
-import { checkAcks, checkSetting } from './check-servers.ts';
+import { checkAcks, checkSetting, fetchIndexes } from './check-servers.ts';
 import { checkLinks } from './check-links.ts';
 import { eraseServer, fetchExistingData, fetchRunIds } from './existing-data.ts';
 import { fetchProxyEpoch } from './fetch-epoch.ts';
@@ -31,6 +31,7 @@ export interface ProxyGateway {
   readonly fetchRunIds: WithAccess<typeof fetchRunIds>;
   readonly checkAcks: WithAccess<typeof checkAcks>;
   readonly checkSetting: WithAccess<typeof checkSetting>;
+  readonly fetchIndexes: WithAccess<typeof fetchIndexes>;
   readonly eraseServer: WithAccess<typeof eraseServer>;
   readonly fetchSlotStats: FetchSlotStats;
   readonly relayStatus: WithAccess<typeof relayStatus>;
@@ -56,6 +57,7 @@ export function createProxyGateway(access: ProxyAccess): ProxyGateway {
     fetchRunIds: (proxy, servers) => fetchRunIds(proxy, servers, access),
     checkAcks: (proxy, servers) => checkAcks(proxy, servers, access),
     checkSetting: (proxy, setting, servers) => checkSetting(proxy, setting, servers, access),
+    fetchIndexes: (proxy, servers) => fetchIndexes(proxy, servers, access),
     eraseServer: (proxy, server) => eraseServer(proxy, server, access),
     fetchSlotStats: (proxy, args) => fetchSlotStats(proxy, args, access),
     relayStatus: (proxy) => relayStatus(proxy, access),

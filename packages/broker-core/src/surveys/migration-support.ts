@@ -34,10 +34,31 @@ export async function checkServersCanMigrate(
   gateway: ProxyGateway,
 ): Promise<StoreError | null> {
   const proxies = cluster.proxies.filter((proxy) => !failedProxies.has(proxy));
-  const blocker = findBlocker(await collectStatuses(proxies, gateway.fetchStatus));
+  const statuses = await collectStatuses(proxies, gateway.fetchStatus);
+  const blocker = findBlocker(statuses) ?? (await findIndexes(cluster, statuses, gateway));
   if (blocker === null) return null;
   const message = `cannot migrate the slots of cluster ${cluster.name}: ${blocker}`;
   return { ok: false, code: 'MIGRATION_UNSUPPORTED', message };
+}
+
+/** A search index covers the keys of one server, so it keeps a cluster at one shard. */
+async function findIndexes(
+  { shards }: StoredCluster,
+  statuses: readonly ProxyStatus[],
+  gateway: ProxyGateway,
+): Promise<string | null> {
+  const [shard, ...others] = shards.filter(({ slots }) => slots.length > 0);
+  if (shard === undefined || others.length > 0) return null;
+  const reachable = shard.servers.filter((server) =>
+    statuses.some(({ proxy, servers }) => proxy === server.proxy && servers !== null),
+  );
+  const lists = await Promise.all(
+    reachable.map(({ proxy, address }) => gateway.fetchIndexes(proxy, [address])),
+  );
+  const names = lists.find((list) => list !== null);
+  return names === undefined
+    ? null
+    : `search does not work across shards, and it has the indexes ${names}. Keep one shard, or delete them with FT.DROPINDEX`;
 }
 
 function findBlocker(statuses: readonly ProxyStatus[]): string | null {

@@ -92,6 +92,7 @@ export class FakeCluster {
         checkLinks: async (proxy, targets) => this.#checkLinks(proxy, targets),
         checkAcks: () => Promise.resolve(null),
         checkSetting: () => Promise.resolve(null),
+        fetchIndexes: () => Promise.resolve(null),
         fetchRunIds: async () => [],
         fetchExistingData: async () => [],
         fetchRoles: async (proxy) => (this.#isUp(proxy) ? roles : null),

@@ -22,6 +22,7 @@ const SUBCOMMANDS = {
   ATTACH: { permission: 'CONTROL', runsOn: 'control' },
   CANCELMGR: { permission: 'CONTROL', runsOn: 'control' },
   CHARTS: { permission: 'CONTROL', runsOn: 'control' },
+  INDEXES: { permission: 'CONTROL', runsOn: 'control' },
   CHECKACKS: { permission: 'CONTROL', runsOn: 'control' },
   CHECKCONFIG: { permission: 'CONTROL', runsOn: 'control' },
   RUNIDS: { permission: 'CONTROL', runsOn: 'control' },

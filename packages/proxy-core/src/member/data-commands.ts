@@ -8,7 +8,7 @@ import {
   type NodeAddress,
   parseNodeAddress,
 } from '@undermoon/cluster-meta';
-import { getReplyText } from '@undermoon/resp';
+import { getReplyItems, getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { decodeArg, writeError } from '../control/command-args.ts';
 import type { ControlCall } from '../control/control-state.ts';
@@ -63,6 +63,16 @@ export function handleCheckConfig(state: ControlState, call: ControlCall): Promi
     return `Redis server ${server} rejects ${name} "${value}": ${reply.message}`;
   };
   return checkServers(state, call, check, ([reason = '']) => reason, 4);
+}
+
+/** Handles UMCTL INDEXES: returns the names of the search indexes on the given servers, separated by commas. */
+export function handleIndexes(state: ControlState, call: ControlCall): Promise<Buffer> | void {
+  return checkServers(state, call, listIndexes, (lists) => [...new Set(lists.flat())].join(', '));
+}
+
+async function listIndexes(_server: NodeAddress, client: RedisControlClient): Promise<string[]> {
+  const reply = await client.request(['FT._LIST']);
+  return reply.ok ? getReplyItems(reply.value).flatMap((item) => getReplyText(item) ?? []) : [];
 }
 
 /**

@@ -81,6 +81,13 @@ export function resolveDiscovered(
   return commands.get(`${name}|${subcommand}`) ?? commands.get(name);
 }
 
+/** Checks whether a command of a module works on all keys of its server, or on an index of them. */
+export function needsWholeKeyspace({ name, flags }: DiscoveredCommand, hasKeys: boolean): boolean {
+  // Search modules declare the name of an index as a key.
+  if (/^_?ft\./.test(name)) return true;
+  return !hasKeys && flags.has('module') && !name.endsWith('|help');
+}
+
 export function isCommandName(name: string): boolean {
   return NAME.test(name);
 }

@@ -42,6 +42,7 @@ export class SimulatedCluster {
         fetchRoles: async () => null,
         checkAcks: () => Promise.resolve(null),
         checkSetting: () => Promise.resolve(null),
+        fetchIndexes: () => Promise.resolve(null),
         fetchRunIds: async () => [],
         fetchExistingData: async () => [],
         fetchServers: async () => [],
