@@ -10,6 +10,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getOrCreate, iterateSnapshot } from '@undermoon/runtime';
 import { BackendConnection } from './backend-connection.ts';
+import { MAX_CLIENTS_ERROR } from './backend-handshake.ts';
 import type { BackendOptions } from './backend-options.ts';
 import type { BackendEndpoint } from './backend-endpoint.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
@@ -323,19 +324,21 @@ export class BackendGroup {
         if (connection.sentCount > 0) this.#shared.serverLimits?.onLoss(this.#loop.nowMs);
       };
       if (lanes.queue % 2 === 1)
-        connection.findOpenNeighbor = () => this.#findOpen(lanes, protocol);
+        connection.findSubstitute = () => this.#findSubstitute(connection, lanes);
       connections[index] = connection;
       if (lanes !== this.#default) this.#countOnDemand(1);
     }
     return connection;
   }
 
-  // Cold path: only while the server is at `maxclients`.
+  // Cold path: only after a failure.
   /** Returns an open connection of these lanes for reads, or else one of the same shard's lanes for writes. */
-  #findOpen(reads: Lanes, protocol: 2 | 3): BackendConnection | null {
+  #findSubstitute(rejected: BackendConnection, reads: Lanes): BackendConnection | null {
+    if (!rejected.hasFailedToConnect || !rejected.rejection.startsWith(MAX_CLIENTS_ERROR))
+      return null;
     const writes = this.#useLanes(reads.binding, reads.queue - 1);
     const open = [...reads.list(), ...writes.list()].filter(({ state }) => state === 'ready');
-    return open.find(({ options }) => options.protocol === protocol) ?? null;
+    return open.find(({ options }) => options.protocol === rejected.options.protocol) ?? null;
   }
 }
 

@@ -558,6 +558,6 @@ interface Detour {
 
 // Cold path: only while a server rejects connections.
 function findDetour(from: BackendConnection): Detour | null {
-  const to = from.substitute;
+  const to = from.findSubstitute?.() ?? null;
   return to === null ? null : { from, to };
 }

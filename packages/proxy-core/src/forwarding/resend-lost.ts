@@ -117,7 +117,7 @@ function resendUnit(
   const { protocol, kind } = source.options;
   // If the server is still the same, the unit waits for `source` to reconnect, unless that has a substitute. Later
   // reads must then not overtake it.
-  const { substitute } = source;
+  const substitute = source.findSubstitute?.() ?? null;
   if (substitute !== null) resender.owner?.holdInput?.();
   const connection = group.has(source)
     ? (substitute ?? source)

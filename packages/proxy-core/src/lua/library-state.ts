@@ -36,7 +36,7 @@ export function findLibraryState(code: string): string | null {
   };
   let loopNames: readonly string[] = [];
   for (let at = 0; at < tokens.length; at++) {
-    const token = tokens[at]!;
+    const token = tokens[at] ?? '';
     if (token === 'function') {
       if (tokens[at - 1] === 'local') scope.names.add(tokens[at + 1] ?? '');
       while (at < tokens.length && tokens[at] !== '(') at++;
@@ -62,7 +62,7 @@ export function findLibraryState(code: string): string | null {
 function listNames(tokens: readonly string[], start: number): string[] {
   const names: string[] = [];
   for (let at = start; NAME.test(tokens[at] ?? ''); at += 2) {
-    names.push(tokens[at]!);
+    names.push(tokens[at] ?? '');
     if (tokens[at + 1] !== ',') break;
   }
   return names;
