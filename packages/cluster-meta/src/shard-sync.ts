@@ -66,6 +66,8 @@ export interface ShardSync extends SyncProposal {
   readonly isRecreated?: boolean | undefined;
   /** True if the shard is untracked and cannot have data from undermoon 0.6. Only the metadata of proxies says so. */
   readonly isNew?: boolean | undefined;
+  /** True if a replaced replica may have the shard's only other copy. The broker stores its address with the shard. */
+  readonly hasFormerReplica?: boolean | undefined;
 }
 
 /** A master's request to make its proposal the record of its shard. Coordinators relay it to the broker unchanged. */

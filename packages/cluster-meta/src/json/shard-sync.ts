@@ -65,6 +65,7 @@ const RECORD = named(
     isWitnessed: ['witnessed', omissible(BOOLEAN)],
     isRecreated: ['recreated', omissible(BOOLEAN)],
     isNew: ['new', omissible(BOOLEAN)],
+    hasFormerReplica: ['former_replica', omissible(BOOLEAN)],
   }),
 );
 

@@ -139,7 +139,9 @@ export function clusterMigrations(cluster: StoredCluster, limit: number): Cluste
 function listShardNodes(cluster: StoredCluster): NodeMeta[] {
   const migrations = groupByShard(cluster.migrations);
   return listShards(cluster).flatMap((shard): NodeMeta[] => {
-    const { id, master, masterProxy, replicas, sync } = shard;
+    const { id, master, masterProxy, replicas, formerReplica } = shard;
+    const sync =
+      formerReplica && shard.hasSlots ? { ...shard.sync, hasFormerReplica: true } : shard.sync;
     const common = { shard: id, ...(sync.version === EPOCH_ZERO ? {} : { sync }) };
     const slots = (migrations.get(id) ?? []).map((migration) =>
       toTaggedSlots(cluster, migration, migration.from === id ? 'migrating' : 'importing'),

@@ -92,6 +92,20 @@ test.each<[SyncState, MasterKind, string[], string | undefined]>([
   expect(judgeMaster(createMaster(state, kind), info, 100)?.kind).toBe(expected);
 });
 
+test('an empty master waits while a replaced replica may have the only copy', () => {
+  const spare = findBackendInfo(createReplicaReply('keys:0', ...USUAL), replica!);
+  const judge = (kind: MasterKind, hasFormerReplica: boolean): string | undefined => {
+    const started = createMaster('out-of-sync', kind);
+    return judgeMaster({ ...started, sync: { ...started.sync, hasFormerReplica } }, spare, 100)
+      ?.kind;
+  };
+  expect([judge('empty', true), judge('empty', false), judge('AOF', true)]).toEqual([
+    'unknown',
+    'serve',
+    'serve',
+  ]);
+});
+
 test('waits for an unreachable proxy, but not for one of undermoon 0.6.2', () => {
   const started = createMaster('in-sync', 'AOF');
   expect(judgeMaster(started, null, 100)?.kind).toBe('unknown');

@@ -3,7 +3,7 @@
 // 1. An in-sync replica that has kept its process wins. A lagging one wins if the master came back empty.
 // 2. Otherwise the server with the newest data wins, by commit marker (AOF) or replication history (snapshot).
 // 3. What cannot be read is unknown, never absent. The shard then waits, except in the cases of `mayResumeAlone` and
-//    `hasAllWritesOf`.
+//    `hasAllWritesOf`. That includes the data of a replaced replica, if the master and its new replica have none.
 //
 // `judgeMaster` compares the master with one replica, and `chooseComparison` combines the results.
 
@@ -89,9 +89,23 @@ const UNREADABLE: Verdict = {
   kind: 'unknown',
   reason: 'one of the two servers fails to report its key count or commit marker',
 };
+const REPLACED: Verdict = {
+  kind: 'unknown',
+  reason: 'both servers are empty, and a replica that was replaced may have the data',
+};
 
 /** The verdict about a master is the first of these that any of its replicas leads to. */
-const PRECEDENCE = [IN_SYNC, KEPT_AHEAD, UNREACHABLE, UNREADABLE, null, RIVAL, AHEAD, SERVE];
+const PRECEDENCE = [
+  IN_SYNC,
+  KEPT_AHEAD,
+  UNREACHABLE,
+  UNREADABLE,
+  null,
+  RIVAL,
+  AHEAD,
+  REPLACED,
+  SERVE,
+];
 
 /** A server that started at least this long before the proxy was not restarted together with it. */
 const OLDER_MS_MIN = 60_000;
@@ -241,7 +255,11 @@ function compareWithReplica(
   if (status.keyCount === null) return UNREADABLE;
   // The replica may have received more writes after a sample that predates the restart.
   if ((status.sampledAgoMs ?? Infinity) >= at - master.seenAt) return null;
-  if (isEmpty(status)) return SERVE;
+  if (isEmpty(status)) {
+    if (sync.hasFormerReplica !== true) return SERVE;
+    if (contents.keyCount === null) return UNREADABLE;
+    return isEmpty(contents) ? REPLACED : SERVE;
+  }
   if (contents.keyCount === null) return UNREADABLE;
   const verdict = isEmpty(contents) ? AHEAD : compareData(master, status, recordedRunId !== null);
   // A replica that has yet to be emptied (`not-reset`) may only seem ahead because of keys from an earlier use.
