@@ -27,6 +27,7 @@ import { OUTAGE_GRACE_MS } from '../src/stats/lasting-warning.ts';
 import { RecordingLogger } from './control/control-fixture.ts';
 import { ManagedShard, POLL, type Side } from './lease/managed-shard.ts';
 import { applyMetadata, type Pair } from './replicated.ts';
+import { begin } from './permits.ts';
 import { query, useReplicated } from './use-replicated.ts';
 
 const KEYS = 100;
@@ -141,6 +142,16 @@ test.skipIf(findValkey() === null)(
     expect(await query(master, 'INFO commandstats')).toMatch(/^cmdstat_sync:.*rejected_calls=0/m);
   },
 );
+
+test('syncs a replica again after it has rejected a write', async () => {
+  const pair = await startPair({}, 'replicated');
+  await using replica = await direct(pair.replica);
+  await using client = await connectClient(pair.proxy);
+  await begin(replica, 'CONFIG SET replica-read-only no', 'SET list text').done;
+  expect(await query(client, 'RPUSH list a')).toBe('1');
+  await expect.poll(() => query(replica, 'LRANGE list 0 -1'), POLL).toBe('[a]');
+  await write(pair);
+});
 
 test('keeps the keys of a replica that has none in database 0', async () => {
   const pair = await startPair();

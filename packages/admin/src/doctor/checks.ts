@@ -165,7 +165,7 @@ function checkVersions({ snapshot, servers, olderBrokers }: Evidence): Outcome {
       'warning',
       withVectors,
       (names, first) => ({
-        message: `clients use vector sets on Redis server ${names}, but ${formatRelease(first)} does not replicate a VADD that updates an element. A failover loses such updates, and a backup has them only from its next snapshot of the master`,
+        message: `clients use vector sets on Redis server ${names}, but ${formatRelease(first)} does not replicate a VADD that updates an element in a script. A failover loses such updates, and a backup has them only from its next snapshot of the master`,
       }),
     ),
   );

@@ -435,7 +435,7 @@ const GROUPS = {
     VECTOR_UPDATES_NOT_REPLICATED: {
       severities: ['warning'],
       check: 'versions',
-      text: 'Clients use `VADD` on Redis 8, which [does not replicate updates of elements](../guides/guarantees.md#what-is-not-covered).',
+      text: 'Clients use `VADD` on Redis 8, which [does not replicate a script’s updates of elements](../guides/guarantees.md#what-is-not-covered).',
     },
     NO_PERSISTENCE: {
       severities: ['warning'],

@@ -29,6 +29,7 @@ import {
 import { usesStringValues } from '../protocol/compressed-arguments.ts';
 import { Block } from '../protocol/block-pool.ts';
 import { errorReply } from '../protocol/replies.ts';
+import { mayReplicateInexactly } from '../forwarding/exact-writes.ts';
 import { hasCursor } from '../protocol/server-cursor.ts';
 import { hasReadQueue } from '../request/routes.ts';
 import { SLOT_BLOCKED } from '../routing/routing-table.ts';
@@ -273,6 +274,7 @@ function findLocalTarget(
   client.session.lastCommand = id;
   // The slow path looks up unknown commands, reports a wrong arity, and marks scan cursors with their server.
   if (id < 0 || !isArityOk(id, scanner.argc) || hasCursor(id)) return -1;
+  if (mayReplicateInexactly(client, id, scanner, bytes)) return -1;
   // Positive for a command with exactly one key, 0 for one without keys, and negative if the keys must be searched.
   const keyIndex = singleKeyIndex(id);
   const { slots, compression, loop } = client.context;

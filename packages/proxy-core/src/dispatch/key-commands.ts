@@ -19,6 +19,7 @@ import {
 import type { RequestScanner } from '@undermoon/resp';
 import { chooseScriptPath } from '../commands/scripts/script-calls.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
+import { mayReplicateInexactly } from '../forwarding/exact-writes.ts';
 import { forwardOne, forwardRun } from '../forwarding/forward-run.ts';
 import { forwardSplit } from '../forwarding/forward-split.ts';
 import { findRoutingSlot, getKeySlot, maySplitCommands } from '../forwarding/shard-slots.ts';
@@ -57,6 +58,7 @@ export function forwardPrefixed(
   if (!hasOnlyPlainKeys(id) || locateKeysInReply(id, session.keyPrefix) !== null) return false;
   // Only the slow path can switch back from the ACL user of an earlier script, or mark a scan cursor with its server.
   if (!mayStayBound(session, id) || hasCursor(id)) return false;
+  if (mayReplicateInexactly(client, id, scanner, span.bytes)) return false;
   const start = scanner.argStart[1]!;
   const end = scanner.argEnd[1]!;
   const { keys, loop, options, slots } = context;
@@ -104,6 +106,7 @@ export function forwardKeyCommand(
   if (locateKeysInReply(id, session.keyPrefix) !== null) return false;
   // COPY with DB, blocking reads, keyless scripts and invalid key arguments all need special handling.
   if (namesDatabase(id, scanner, bytes) || findKeys(id, bytes, scanner, keys) <= 0) return false;
+  if (mayReplicateInexactly(client, id, scanner, bytes)) return false;
   session.lastCommand = id;
   const slot = findRoutingSlot(client, id, scanner, bytes);
   recordWrites(client, id, slot, scanner, bytes);

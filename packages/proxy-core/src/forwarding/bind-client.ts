@@ -96,5 +96,7 @@ function mayStay(session: Session, id: number): boolean {
   // Once a peer has named a user for its connection, its UMCTL is either safe to run as that mirror, or goes to no
   // server.
   if (id === COMMAND_ID.UMCTL) return session.boundUser !== null;
+  // The script that replaces VADD runs commands that the user may lack.
+  if (id === COMMAND_ID.VADD) return false;
   return id >= 0 && (isScript(id) || (singleKeyIndex(id) > 0 && mayStayBound(session, id)));
 }

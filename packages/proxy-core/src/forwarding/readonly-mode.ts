@@ -19,6 +19,7 @@ import { SLOW_PATH } from '../session/session.ts';
 import type { Span } from '../request/client.ts';
 import type { Client, LocalClient } from '../request/context.ts';
 import { mayStayBound } from './bind-client.ts';
+import { mayReplicateInexactly } from './exact-writes.ts';
 import { recordWrite } from './record-writes.ts';
 
 // Cold path: only for READONLY and READWRITE.
@@ -59,6 +60,7 @@ export function findReadonlyTarget(client: Client, scanner: RequestScanner, byte
   if (id === COMMAND_ID.COPY) return -1;
   const { keys, slots, owners, compression } = client.context;
   if (compression !== null && usesStringValues(id)) return -1;
+  if (mayReplicateInexactly(client, id, scanner, bytes)) return -1;
   if (findKeys(id, bytes, scanner, keys) <= 0) return -1;
   const { database, databaseSlot } = client.session;
   const slot = database !== 0 ? databaseSlot : findCommonSlot(bytes, scanner, keys);

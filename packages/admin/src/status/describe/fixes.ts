@@ -336,7 +336,7 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
 
   VERSIONS_DIFFER: ({ cluster }, { upgrade }) => upgrade(cluster ?? '<cluster>'),
   VECTOR_UPDATES_NOT_REPLICATED: () =>
-    'Update an element with VREM and VADD in one transaction, and its attributes with VSETATTR. If clients only add elements, nothing is lost',
+    'In scripts, update an element with VREM and VADD, and its attributes with VSETATTR. Outside scripts, nothing is lost',
   NO_PERSISTENCE: ({ cluster }, how) =>
     how.kind === 'kubernetes'
       ? `Set spec.backup${how.edit}, or move the data to a cluster with spec.persistence.enabled`
