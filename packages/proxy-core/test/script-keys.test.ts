@@ -146,8 +146,11 @@ end)`;
   test('fail instead of forgetting the state of their library', async () => {
     await using fixture = await disposable(startFixture(['0-8191', '8192-16383']));
     await using client = await fixture.connect();
-    await load(client, COUNTING.replace('keys[1]', "keys[1] .. ':calls'"));
-    expect(await query(client, 'FCALL count 1 {a}')).toMatch(/"calls".* Keep that state in a key/);
+    const derive =
+      "redis.register_function('derive', function(keys) redis.call('set', keys[1] .. ':calls', calls) end)";
+    await load(client, `${COUNTING}\n${derive}`);
+    for (const calls of ['1', '2']) expect(await query(client, 'FCALL count 1 {a}')).toBe(calls);
+    expect(await query(client, 'FCALL derive 1 {a}')).toMatch(/"calls".* Keep that state in a key/);
     expect(await query(client, 'EXISTS {a}:calls')).toBe('0');
   });
 

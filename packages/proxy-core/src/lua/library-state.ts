@@ -58,6 +58,16 @@ export function findLibraryState(code: string): string | null {
   return null;
 }
 
+/** Returns the function that starts at the beginning of `code`, which has no comments, up to its `end`. */
+export function sliceFunction(code: string): string {
+  let depth = 0;
+  for (const { 0: token, index } of blankCommentsAndStrings(code).matchAll(TOKEN)) {
+    if (token === 'function' || OPENERS.has(token)) depth++;
+    else if (CLOSERS.has(token) && --depth === 0) return code.slice(0, index + token.length);
+  }
+  return code;
+}
+
 /** Returns the names of a list such as `a, b, c`. */
 function listNames(tokens: readonly string[], start: number): string[] {
   const names: string[] = [];

@@ -3,9 +3,9 @@
 import { Buffer } from 'node:buffer';
 import { splitElements, getBulkPayload } from '../../protocol/replies.ts';
 import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from '../../lua/script-guard.ts';
-import { findLibraryState } from '../../lua/library-state.ts';
+import { findLibraryState, sliceFunction } from '../../lua/library-state.ts';
 import { analyzeScript, type ScriptFacts } from '../../lua/script-facts.ts';
-import { stripCommentsAndStrings } from '../../lua/script-text.ts';
+import { blankCommentsAndStrings, stripCommentsAndStrings } from '../../lua/script-text.ts';
 import { joinLua } from '../../protocol/join-lua.ts';
 import { LINE_END } from '../../protocol/resp-bytes.ts';
 
@@ -48,7 +48,11 @@ export function parseFunctionList(reply: Buffer): KnownFunctions | null {
       const [, ownName = NONE, , , , flagList = NONE] = splitElements(each);
       const name = getBulkPayload(ownName).toString('latin1');
       const flags = (flagList.toString().match(FLAG) ?? []).join(',');
-      found.set(name.toLowerCase(), { name, flags, code, facts, state });
+      // Only an unwrapped call keeps the state, so look closer at whether this function needs the guard.
+      const isDeclaring =
+        facts.usesDeclaredKeysOnly || (state !== null && isDeclaringFunction(code, name));
+      const own = { ...facts, usesDeclaredKeysOnly: isDeclaring };
+      found.set(name.toLowerCase(), { name, flags, code, facts: own, state });
     }
   }
   return found;
@@ -120,6 +124,26 @@ function isDeclaringLibrary(code: Buffer): boolean {
   // A metamethod could capture a callback on its way to being registered, and call it with other keys.
   if (/\b[gs]etmetatable\b/.test(text)) return false;
   return usesDeclaredKeysOnly(Buffer.from(asScript(text), 'latin1'));
+}
+
+/** Matches the start of a call, and what is called. */
+const CALLEE = /([\w.:]+|[)\]])\s*[({'"]/g;
+/** Keywords and built-in functions. */
+const BUILT_IN_CALLEE =
+  /^(?:function|return|and|or|not|if|elseif|while|until|in|tonumber|tostring|type|i?pairs|(?:math|table)\.\w+|redis\.p?call)$/;
+
+/** Like `isDeclaringLibrary`, for a function that is defined where it is registered, and calls no other of its library. */
+function isDeclaringFunction(code: Buffer, name: string): boolean {
+  if (code.length > ANALYZED_BYTES_MAX) return false;
+  const text = stripCommentsAndStrings(code.toString('latin1'));
+  const start = new RegExp(
+    String.raw`${REGISTRATION}\(\s*['"]${name}['"]\s*,\s*(?=function\b)`,
+  ).exec(text);
+  if (start === null || /\b[gs]etmetatable\b/.test(text)) return false;
+  const callback = sliceFunction(text.slice(start.index + start[0].length));
+  const callees = [...blankCommentsAndStrings(callback).matchAll(CALLEE)];
+  if (!callees.every(([, callee = '']) => BUILT_IN_CALLEE.test(callee))) return false;
+  return isDeclaringLibrary(Buffer.from(`${start[0]}${callback})`, 'latin1'));
 }
 
 /**
