@@ -12,6 +12,7 @@ import { Redis } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
 import { selectPoint } from '../src/archive/select-point.ts';
+import { IndexWriter } from '../src/archiver/index-writer.ts';
 import { Servers } from '../src/archiver/servers.ts';
 import { exportBackup } from '../src/index.ts';
 import { createArchiver } from './create-archiver.ts';
@@ -114,6 +115,25 @@ it('loses no move that runs between the samples of its destination and its sourc
   const copy = await loadExport({ ...options, location: '' });
   expect(await copy.lrange('a', 0, -1)).toEqual(['settled']);
   expect(await copy.lrange('q{b}', 0, -1)).toEqual(['racing', 'waiting']);
+});
+
+it('gives no marks to a round during which a master takes slots', async () => {
+  const { low, startArchiver } = await startCluster();
+  const { archiver, addPoint } = await startArchiver();
+  await addPoint();
+  const add = vi.spyOn(IndexWriter.prototype, 'add');
+  vi.spyOn(Servers.prototype, 'survey').mockImplementationOnce(async function (
+    this: Servers,
+    nodes,
+  ) {
+    const { samples, failures } = await this.survey(nodes);
+    const [address, sample] = [...samples].find(([one]) => one.endsWith(`:${low.options.port}`))!;
+    return { samples: new Map(samples).set(address, { ...sample, taken: HIGH }), failures };
+  });
+  await archiver.mark();
+  expect(add).not.toHaveBeenCalled();
+  await archiver.mark();
+  expect(add).toHaveBeenCalledOnce();
 });
 
 it("an archiver's wrong clock changes neither order, times, staleness nor retention", async () => {

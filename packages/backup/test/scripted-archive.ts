@@ -29,6 +29,8 @@ export interface ScriptedTimeline {
   database: number;
   slots: SlotRanges;
   hasVectorWrites?: true;
+  /** For the next mark. */
+  settledOffset?: number | undefined;
 }
 
 /** An archive in memory, for orders of events that real servers cannot be made to produce reliably. */
@@ -108,18 +110,21 @@ export class ScriptedArchive {
   async mark(...timelines: ScriptedTimeline[]): Promise<void> {
     const { time } = this;
     const config = `config/${createName(time)}`;
-    const marks = timelines.map(({ name, replicationId, shard, end, slots, hasVectorWrites }) =>
-      createMark(time, {
-        startTime: time - 5,
-        replicationId,
-        shard,
-        timeline: name,
-        offset: end,
-        slots,
-        config,
-        ...(hasVectorWrites && { hasVectorWrites }),
-      }),
+    const marks = timelines.map(
+      ({ name, replicationId, shard, end, slots, hasVectorWrites, settledOffset }) =>
+        createMark(time, {
+          startTime: time - 5,
+          replicationId,
+          shard,
+          timeline: name,
+          offset: end,
+          slots,
+          config,
+          ...(hasVectorWrites && { hasVectorWrites }),
+          ...(settledOffset !== undefined && { settledOffset }),
+        }),
     );
+    for (const timeline of timelines) timeline.settledOffset = undefined;
     await this.archive.write(config, { settings: {}, users: [] });
     this.#previous = await writeRound(this.archive, marks, this.#previous);
     this.time += 1000;

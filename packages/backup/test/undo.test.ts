@@ -1,23 +1,20 @@
 // Scripted logs, which a real server replays.
-import { Buffer } from 'node:buffer';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
 import { readRdbFile, RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
-import type { SlotRanges } from '@undermoon/slots';
 import { findEngine } from '@undermoon/testkit';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
 
-import { formatPartName, type Timeline } from '../src/archive/layout.ts';
 import { ALL_SLOTS } from '../src/archive/periods.ts';
 import { exportBackup, searchLog, type ExportOptions, type LogFilter } from '../src/index.ts';
 import { ScriptedArchive, type ScriptedTimeline } from './scripted-archive.ts';
+import { addShard } from './scripted-shards.ts';
 
 const { flushAll, sweepKeys } = TAGGED_COMMANDS;
 const [flushTenantKeys] = TAGGED_COMMANDS.flushTenantKeys;
-const EMPTY_RDB = Buffer.from(`REDIS0009\u00FF${'\0'.repeat(8)}`, 'latin1');
 let archive: ScriptedArchive;
 /** Has the hash tag `a` and database 1. */
 let a: ScriptedTimeline;
@@ -25,16 +22,10 @@ let a: ScriptedTimeline;
 let b: ScriptedTimeline;
 let warnings: string[];
 
-async function addShard(slots: SlotRanges, fields?: Partial<Timeline>): Promise<ScriptedTimeline> {
-  const shard = await archive.addTimeline(fields, slots);
-  await archive.archive.write(formatPartName(shard.name, 0), EMPTY_RDB);
-  return shard;
-}
-
 beforeEach(async () => {
   archive = new ScriptedArchive();
-  a = await addShard([[8192, 16_383]]);
-  b = await addShard([[0, 8191]]);
+  a = await addShard(archive, [[8192, 16_383]]);
+  b = await addShard(archive, [[0, 8191]]);
   await archive.mark(a, b);
 });
 
@@ -153,7 +144,7 @@ it.for([
   async ([folder, kind]) => {
     await runRound('SET {a}old x');
     await runRound('SET {a}old y');
-    a = await addShard(a.slots, { replicationId: a.replicationId, start: a.end });
+    a = await addShard(archive, a.slots, { replicationId: a.replicationId, start: a.end });
     await runRound('SET a x, DEL a');
     const [name = ''] = archive.list(folder!);
     if (kind === 'missing') archive.objects.delete(name);
@@ -171,7 +162,7 @@ it.for([
 
 it('needs no header of a timeline that ended long before the write', async () => {
   const header = `timelines/${a.name}`;
-  a = await addShard(a.slots, { replicationId: a.replicationId });
+  a = await addShard(archive, a.slots, { replicationId: a.replicationId });
   await runRound('');
   archive.time += 100_000;
   await runRound('SET a x, DEL a');
@@ -251,7 +242,7 @@ it('refuses to undo a flush if the archive lacks the log of a shard', async () =
   archive.time += 60_000;
   await archive.append(a, flushAll);
   await archive.mark(a);
-  b = await addShard(b.slots, { replicationId: b.replicationId, start: 5000 });
+  b = await addShard(archive, b.slots, { replicationId: b.replicationId, start: 5000 });
   await runRound('');
   await expect(undo({ command: 'flushall' })).rejects.toMatchObject({ code: 'STALE' });
   expect(await undo({ command: 'flushall' }, { allowStale: true })).toEqual(['0 a=x', '0 b=x']);

@@ -73,7 +73,7 @@ export interface Mark {
   readonly timeline: string;
   /** The master's replication offset. */
   readonly offset: number;
-  /** Its offset before any mark of the round was taken. Later moves may be incomplete on other shards. Default: `offset`. */
+  /** Its offset before any mark of the round was taken. Other shards may lack their parts of later writes. Default: `offset`. */
   readonly settledOffset?: number;
   /** How far the master was beyond `offset` with nothing but pings, which are not worth an object. Default: 0. */
   readonly idleBytes?: number;

@@ -266,7 +266,7 @@ function listWarnings({ sequence, marks, newer, breaks }: Omit<Selection, 'warni
       .filter((mark) => mark.sequence !== sequence)
       .map(
         (mark) =>
-          `the data of ${describeShard(mark)} is ${formatDuration(sequence - mark.sequence)} older than the rest, from ${formatTime(mark.time)}. What moved between shards since then can be missing or duplicated`,
+          `the data of ${describeShard(mark)} is ${formatDuration(sequence - mark.sequence)} older than the rest, from ${formatTime(mark.time)}. What moved between shards since then can be missing or duplicated, and transactions can be half applied`,
       ),
     ...breaks.map((one) => `this point comes after a break: ${describeBreak(one)}. ${offer(one)}`),
     ...listMasterWarnings(marks),

@@ -25,7 +25,13 @@ import {
 import { Follower } from './follower.ts';
 import { IndexWriter } from './index-writer.ts';
 import { deleteExpired } from './retention.ts';
-import { createMarks, findReference, findWrongClocks, getServerTime } from './round.ts';
+import {
+  createMarks,
+  findReference,
+  findWrongClocks,
+  hasHandover,
+  getServerTime,
+} from './round.ts';
 import { Servers, type Survey } from './servers.ts';
 import { Uploader } from './uploader.ts';
 
@@ -130,14 +136,16 @@ export class Archiver {
       const cluster = await this.#readCluster();
       if (this.#isClosed) return;
       const masters = cluster.nodes.filter(({ slots }) => slots.length > 0);
+      const earliest = masters.length > 1 ? await this.#servers.readSamples(masters) : null;
+      const replying = masters.filter(({ address }) => earliest?.has(address));
       const firstPassAt = performance.now();
-      const settled = masters.length > 1 ? await this.#servers.readOffsets(masters) : null;
+      const settled = earliest && (await this.#servers.readOffsets(replying));
       const startedAt = performance.now();
       const survey = await this.#servers.survey(cluster.nodes);
       const reference = this.#readClocks(survey);
       const sequence = this.uploader.sequence.next();
       const after = await getCluster(this.#options.broker, cluster.name);
-      if (mayHaveMovedData(cluster, after)) return;
+      if (mayHaveMovedData(cluster, after) || hasHandover(earliest, survey.samples)) return;
       this.#rejectedCounts = updateRejectedCounts(
         this.#rejectedCounts,
         cluster.nodes,
@@ -149,6 +157,7 @@ export class Archiver {
           firstPassAt,
           startedAt,
           reference,
+          earliest,
           settled,
           rejectedCounts: this.#rejectedCounts,
         };

@@ -32,6 +32,8 @@ export interface PendingMark extends Omit<
 > {
   /** The number of commands that the shard's replicas had rejected. Default: 0. */
   readonly rejectedCount?: number;
+  /** The master's offset before any `settledOffset` of the round. Default: its own. */
+  readonly earliestOffset?: number;
   readonly state?: MasterState;
 }
 
@@ -206,7 +208,7 @@ function isPoint({ marks }: PendingRound): boolean {
 /** Moves the marks whose bytes have arrived from `waiting` to `marks`. */
 function cover(round: PendingRound, timelines: readonly Parent[]): void {
   round.waiting = round.waiting.filter((pending) => {
-    const { rejectedCount = 0, state: _, ...mark } = pending;
+    const { rejectedCount = 0, state: _, earliestOffset: __, ...mark } = pending;
     const timeline = timelines.findLast(
       (one) => leadsTo(one, pending) && mark.offset <= one.end + (one.idleBytes ?? 0),
     );
@@ -232,7 +234,8 @@ function shouldWait({ waiting, addedAt }: PendingRound, timelines: readonly Pare
   });
 }
 
-/** A snapshot from after `settledOffset` could lack the data of a move. */
+/** A snapshot from within the round could lack the record of a transaction, or the data of a move. */
 function leadsTo({ replicationId, start }: Parent, mark: PendingMark): boolean {
-  return replicationId === mark.replicationId && start <= (mark.settledOffset ?? mark.offset);
+  const offset = mark.earliestOffset ?? mark.settledOffset ?? mark.offset;
+  return replicationId === mark.replicationId && start <= offset;
 }

@@ -4,8 +4,13 @@
 // mark's `settledOffset` is from before T, and its `offset` from after T. A move between shards writes its destination
 // before it deletes its temporary key. So if the destination's mark lacks the write, both happened after T, and a
 // replay that ignores such deletions after `settledOffset` still has the data. This holds however slow a server is.
+//
+// A restore also moves its replays back towards T until they have whole transactions; see transactions/cut.ts. It needs
+// the other shards' records of each part that ran after a `settledOffset`. Those are deleted only after that part, so
+// they are in any history whose snapshot is from before the round. An earlier sample of each master provides that bound.
 import { hasVectorWrites, type ClusterMeta, type NodeMeta } from '@undermoon/cluster-meta';
 import { formatDuration } from '@undermoon/runtime';
+import { isDeepEqual } from '@undermoon/runtime/node';
 import { parseKeyCounts, toClientDatabase } from '@undermoon/slots/internal';
 
 import type { MasterState } from '../archive/breaks.ts';
@@ -25,6 +30,8 @@ interface RoundInfo {
   readonly startedAt: number;
   /** The sample whose clock counts as the servers' time. */
   readonly reference: Sample;
+  /** The samples from before the first pass. Default: none. */
+  readonly earliest?: Samples | null;
   /** The offsets of the first pass by address, or `null` if a single master needs none. */
   readonly settled: ReadonlyMap<string, number> | null;
   /** From `updateRejectedCounts`. Default: none. */
@@ -63,10 +70,17 @@ export function findWrongClocks(
   return wrong;
 }
 
+/** A replay cannot be moved back across a handover, so a round during which a server took slots has no marks. */
+export function hasHandover(earliest: Samples | null, samples: Samples): boolean {
+  return [...(earliest?.values() ?? [])].some(
+    ({ address, taken }) => !isDeepEqual(taken, samples.get(address)?.taken ?? taken),
+  );
+}
+
 export function createMarks(
   { nodes }: ClusterMeta,
   samples: Samples,
-  { sequence, firstPassAt, startedAt, reference, settled, rejectedCounts }: RoundInfo,
+  { sequence, firstPassAt, startedAt, reference, earliest, settled, rejectedCounts }: RoundInfo,
 ): PendingMark[] {
   const owners = nodes.flatMap((node) => {
     const sample = samples.get(node.address);
@@ -85,6 +99,7 @@ export function createMarks(
     const state = { ...readState(node, sample), slots };
     const { shard, replicationId, offset } = state;
     const settledOffset = isComplete ? (settled?.get(node.address) ?? offset) : offset;
+    const earliestInfo = isComplete ? earliest?.get(node.address)?.info : undefined;
     return {
       sequence,
       startTime,
@@ -94,6 +109,7 @@ export function createMarks(
       replicationId,
       offset,
       ...(settledOffset < offset && { settledOffset }),
+      ...(earliestInfo && { earliestOffset: Number(earliestInfo.get('master_repl_offset')) }),
       slots,
       keys: state.databases,
       bytes: Number(sample.info.get('used_memory_dataset') ?? 0),

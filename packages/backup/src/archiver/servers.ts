@@ -23,7 +23,7 @@ const SINGLE_QUERY_TIMEOUTS = { connectTimeoutMs: 10_000, commandTimeoutMs: 10_0
 const TOO_OLD = 'backups need Redis 7 or later, or Valkey';
 const TOO_FEW_DATABASES = 'it has fewer than 16 databases; set "databases 17"';
 const INFO_SECTIONS = ['memory', 'persistence', 'stats', 'commandstats', 'keyspace'];
-/** A restore rolls back the moves between the two passes of a round, so a slow first pass is repeated. */
+/** A restore may roll back what happens after the settled offsets, so a slow pass for those is repeated. */
 const FIRST_PASS = { fastMs: 20, attempts: 3 };
 const ENCODING_SETTINGS = ['*-max-listpack-*', '*-intset-*', 'stream-node-*', 'hll-sparse-*'];
 
@@ -62,6 +62,13 @@ export class Servers {
       );
     }
     return { samples, failures };
+  }
+
+  /** Returns the samples of the servers that can be trusted, by address. */
+  async readSamples(nodes: readonly NodeMeta[]): Promise<Map<string, Sample>> {
+    const results = await Promise.all(nodes.map((node) => this.#sample(node)));
+    const samples = results.filter((result) => typeof result !== 'string');
+    return new Map(samples.map((sample) => [sample.address, sample]));
   }
 
   /** Returns the replication offsets of the servers that reply, by address. */

@@ -6,6 +6,7 @@ import {
   COMMON_IMPORT_OPTIONS,
   type CommonImportOptions,
 } from './import-options.ts';
+import { resolveFileTransactions } from './file-transactions.ts';
 import { addOutcome, describeRetry, NOTHING_WRITTEN } from './outcome.ts';
 import { listLosses, planLoad } from './planned-import.ts';
 import { checkFiles } from './rdb-files.ts';
@@ -23,7 +24,7 @@ export interface RdbImportOptions extends CommonImportOptions {
   readonly path: string | readonly string[];
   /**
    * Called, before anything is written, if a file has cached scripts or copies of migrated keys, and for each
-   * unfinished move between shards that is resolved.
+   * unfinished transaction or move between shards that is resolved.
    */
   readonly onWarning?: ((message: string) => void) | undefined;
   /** Leaves out the values that the cluster cannot read, and lists them in `leftOut`, instead of failing. Default: false. */
@@ -44,6 +45,7 @@ const OPTIONS = [
  * Loads the keys and function libraries of RDB files into a cluster, including the files of an undermoon cluster of
  * any size. Nothing is written unless all files are intact, `onDuplicate` allows the keys that several have, and the
  * cluster accepts each value and has the memory for all.
+ * A transaction across shards that was unfinished in the files is completed on a scratch server, or rolled back.
  * Internal keys are never copied: see `RdbImportReport.leftOut`. No key is ever deleted, so
  * a failed call can be repeated with `onConflict`.
  * @throws AdminError IMPORT, also if another import or restore is running, if a directory has other data such as an
@@ -53,7 +55,10 @@ export function importRdbFile(options: RdbImportOptions): Promise<RdbImportRepor
   return runOperation(options, OPTIONS, async (context) => {
     const paths = checkImportOptions(options, 'path', options.path);
     const clock = await fetchTargetClock(await resolveWritableTarget(context, options));
-    const checking = checkFiles(paths, { ...options, ...clock, signal: context.signal });
+    const reading = { ...options, ...clock, signal: context.signal };
+    const checking = checkFiles(paths, reading).then((all) =>
+      resolveFileTransactions(all, reading),
+    );
     const files = await addOutcome(checking, NOTHING_WRITTEN);
     const plan = await planLoad(context, { ...options, files });
     if (options.force !== true) checkMemory(plan.masters);

@@ -35,6 +35,11 @@ import {
   type SourceDatabase,
   type SourceServer,
 } from './source-server.ts';
+import {
+  checkNonePrepared,
+  pauseBetweenTransactions,
+  waitForPrepared,
+} from './source-transactions.ts';
 import { findReplicasToFence } from './source-replicas.ts';
 import { SourceWrites, type FencedServer } from './source-writes.ts';
 import { waitUntilReplicated } from './target-replicas.ts';
@@ -233,6 +238,7 @@ export class ImportSession {
    * @throws AdminError SOURCE_SLOW on timeout, or IMPORT if another server may have accepted writes
    */
   async catchUp(timeoutMs: number): Promise<void> {
+    await this.#whileLeased(waitForPrepared(this.#servers, timeoutMs));
     await this.#whileLeased(this.#finish(timeoutMs));
     // A check that fails does not prove that no other server took writes, so its error is not ignored here.
     await retryWhileStalled(() => this.#checkTopology());
@@ -356,12 +362,13 @@ export class ImportSession {
     try {
       // A replica still applies the writes of its master.
       for (const replica of replicas) await replica.reject();
-      for (const master of masters) await master.pause();
+      await pauseBetweenTransactions(this.#servers, masters, options.signal);
       await catchUp();
       for (const master of masters) await master.reject();
       // CLIENT PAUSE may have expired before writes were disabled, so catch up once more.
       for (const { copy } of this.#transfers) copy.resume();
       await catchUp();
+      await checkNonePrepared(this.#servers);
       await this.#resolveMoves();
       await waitUntilReplicated(this.#target, options.signal);
       await unlessAborted(options.signal, INTERRUPTED, () => this.#verify());

@@ -1,6 +1,6 @@
 import { AdminError } from '@undermoon/admin';
 import { throwIfAborted } from '@undermoon/admin/internal';
-import type { DumpedValue, InternalKey, LeftOut } from '@undermoon/migration';
+import type { DumpedValue, InternalKey, LeftOut, ResolvedKey } from '@undermoon/migration';
 import {
   classifyInternalKey,
   INTERNAL_KEYS_MAX,
@@ -11,6 +11,11 @@ import {
 import { listSlots, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { getErrorMessage, isInstance } from '@undermoon/runtime';
 
+import {
+  parseTransactionRecord,
+  readDumpFields,
+  type TransactionRecord,
+} from '../transactions/records.ts';
 import type { DatabaseMap } from './import-options.ts';
 import { LibraryVersions } from './preflight.ts';
 import { isWholeAof, listRdbFiles } from './rdb-directory.ts';
@@ -38,6 +43,12 @@ export interface CheckedFile extends RdbSummary {
   readonly slots: ReadonlySet<number>;
   /** Its keys that are not client data. They are never imported. */
   readonly internalKeys: readonly InternalKey[];
+  /** When it was written, in Unix milliseconds, or NaN. */
+  readonly savedAt: number;
+  /** Its records of transactions across shards, by key. `null` is a refusal. */
+  readonly records: ReadonlyMap<string, TransactionRecord | null>;
+  /** The keys of its completed transactions. `includes` is `false` for their earlier values. */
+  readonly resolved: readonly ResolvedKey[];
   /** The data outside of keys that it has or implies, and that is not imported. */
   readonly leftOut: readonly LeftOut[];
   /** Checks whether a key is imported, unless it has expired. */
@@ -102,6 +113,9 @@ export function trustFile(path: string, summary: RdbSummary): CheckedFile {
     leftovers: [],
     slots: new Set(),
     internalKeys: [],
+    savedAt: NaN,
+    records: new Map(),
+    resolved: [],
     leftOut: [],
     includes: () => true,
   };
@@ -119,11 +133,15 @@ async function checkFile(
     isLeftover[slot] === 0 && (selected === undefined || database in selected);
   const internal: { slot: number; key: InternalKey }[] = [];
   const incomplete = new Map<string, string>();
-  let [valueBytes, journalBytes] = [0, 0];
+  const records = new Map<string, TransactionRecord | null>();
+  let [valueBytes, journalBytes, savedAt] = [0, 0, NaN];
   await visitItems(path, signal, (item) => {
     if (item.type === 'warning') onWarning?.(`${path}: ${item.message}`);
     if (item.type === 'incomplete') incomplete.set(item.cause, `${path}: ${item.message}`);
     if (item.type === 'leftovers') leftovers.push(item.slots);
+    if (item.type === 'saved') savedAt = item.time;
+    if (item.type === 'transaction')
+      records.set(item.key, parseTransactionRecord(readDumpFields(item.payload)));
     if (item.type === 'function') libraries.addCode(path, item.library);
     if (item.type === 'internal' && !hasExpired(item, clockOffsetMs)) {
       const { database, key, slot } = item;
@@ -155,8 +173,17 @@ async function checkFile(
     command: null,
     message,
   }));
-  const contents = { databases, leftOut, leftovers, slots, internalKeys, valueBytes };
-  return { ...contents, path, includes, isPortable: false, isTrusted: false };
+  const contents = {
+    databases,
+    leftOut,
+    leftovers,
+    slots,
+    internalKeys,
+    valueBytes,
+    savedAt,
+    records,
+  };
+  return { ...contents, path, includes, resolved: [], isPortable: false, isTrusted: false };
 }
 
 /** Calls `onItem` for each item of a file, and waits for `afterBatch` after every few hundred kilobytes. */

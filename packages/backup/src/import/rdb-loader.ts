@@ -212,6 +212,8 @@ export class RdbLoader {
       onProgress?.({ doneBytes: this.#doneBytes, totalBytes });
     });
     await inFlight;
+    for (const key of file.resolved)
+      if (!this.#resolver.hold(file.path, key, () => key)) await this.#loadResolved(key);
   }
 
   async #loadResolved(key: ResolvedKey): Promise<void> {

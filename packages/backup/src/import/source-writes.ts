@@ -53,6 +53,11 @@ export class SourceWrites {
     }
   }
 
+  /** Ends a `pause`, unless that had to reject writes. */
+  async unpause(): Promise<void> {
+    await this.#probe.queryText('CLIENT', 'UNPAUSE');
+  }
+
   /**
    * Makes the server reject writes.
    * @throws AdminError IMPORT if it denies the change, or SOURCE_SLOW if it does not reply

@@ -62,6 +62,8 @@ function parseVersion(version: string): { isValkey: boolean; release: number } {
 }
 
 function createEngineError(histories: readonly History[], problem: string): BackupError {
+  if (histories.length === 0)
+    return new BackupError('REPLAY', `that needs a Redis or Valkey server, but ${problem}`);
   const message = `the backup needs a server to replay it, ${listVersions(histories).join(' and ')} or later, but ${problem}. Install one, and name its binary with options.engine`;
   return new BackupError('REPLAY', message);
 }

@@ -12,6 +12,7 @@ import type { ImportTarget } from '../import/import-target.ts';
 import { describeMissingIndexes } from '../import/left-behind.ts';
 import type { Progress } from '../progress.ts';
 import { POSITION_OPTIONS, type PositionOptions } from '../search/select-before.ts';
+import { PointResolver } from '../transactions/point-resolver.ts';
 import { KeyCopier } from './key-copier.ts';
 import type { Output } from './key-file.ts';
 import { KEY_FILTER_OPTIONS, type KeyFilterOptions } from './key-filter.ts';
@@ -51,7 +52,8 @@ export interface ExtractReport {
   readonly expiredKeys: number;
   /**
    * The writes and values of the selected keys that are missing: commands that the replay rejected, as a replica would,
-   * values that cannot be restored, search indexes, and keys that an undo skips (`before`, or `at` with a filter).
+   * values that cannot be restored, parts of transactions that cannot be completed, search indexes, and keys that an
+   * undo skips (`before`, or `at` with a filter).
    * If it is not empty, the result is incomplete.
    */
   readonly leftOut: readonly LeftOut[];
@@ -80,9 +82,8 @@ export async function extractKeys(
 ): Promise<{ report: ExtractReport; stats: KeyStats; point: DataSelection }> {
   const { time, marks, otherMarks, keys } = selection;
   checkOptions(options);
-  const histories = new Map<Mark, History>();
-  for (const mark of marks)
-    histories.set(mark, await archive.findHistory(mark.timeline, mark.offset, mark.settledOffset));
+  const transactions = new PointResolver(archive, selection);
+  const histories = await transactions.findHistories();
   const totalBytes = countHistoryBytes(histories.values());
   let doneBytes = 0;
   const onBytes = (count: number): void => {
@@ -103,7 +104,9 @@ export async function extractKeys(
         onSegment: (index, bytes) => logWarnings.add(mark, history, index, bytes),
         histories: [...histories.values(), history],
       },
-      async (server, rejections) => {
+      async (server, rejections, log) => {
+        if (histories.has(mark))
+          await transactions.resolve(mark, { server, log, serverTime: mark.serverTime });
         for (const name of await server.listIndexes()) indexes.add(name);
         await copier.copy(server, mark, rejections);
       },
@@ -115,11 +118,16 @@ export async function extractKeys(
     // A position is exact, and `selectBefore` has its own warnings.
     const doubts = options.before === undefined ? logWarnings.list(marks) : [];
     const copied = await copier.finish();
-    const leftOut = [...copied.leftOut, ...(await describeMissingIndexes(indexes, options.target))];
+    const leftOut = [
+      ...copied.leftOut,
+      ...transactions.leftOut,
+      ...(await describeMissingIndexes(indexes, options.target)),
+    ];
+    const warnings = [...selection.warnings, ...transactions.warnings, ...doubts];
     return {
       report: { time, before: options.before ?? null, marks, ...copied, leftOut },
       stats: copier.stats,
-      point: { ...selection, warnings: [...selection.warnings, ...doubts, ...keys.listWarnings()] },
+      point: { ...selection, warnings: [...warnings, ...keys.listWarnings()] },
     };
   } finally {
     await copier.close();

@@ -55,29 +55,34 @@ const STOPPED =
 
 /**
  * Replays a history on a scratch server, and runs `work` while that has the result. If the server rejects commands, the
- * history is replayed twice. The archive's signal aborts it.
+ * history is replayed twice. `work` can continue the log. The archive's signal aborts it.
  * @throws BackupError REPLAY, FILE, INTERRUPTED, or an error of `Archive.read`
  */
 export async function withReplay<T>(
   archive: Archive,
   history: History,
   options: ReplayOptions,
-  work: (server: ScratchServer, rejections: Rejections) => Promise<T>,
+  work: (server: ScratchServer, rejections: Rejections, log: LogLink) => Promise<T>,
 ): Promise<T> {
   const sampler = new RejectionSampler();
-  const first = await replay(archive, history, { ...options, sender: sampler }, async (server) => {
-    await sampler.sample(server);
-    return sampler.count === 0
-      ? { result: await work(server, { named: [], unnamedCount: 0 }) }
-      : { finder: await sampler.createFinder(server, history.root.database ?? 0) };
-  });
+  const first = await replay(
+    archive,
+    history,
+    { ...options, sender: sampler },
+    async (server, log) => {
+      await sampler.sample(server);
+      return sampler.count === 0
+        ? { result: await work(server, { named: [], unnamedCount: 0 }, log) }
+        : { finder: await sampler.createFinder(server, history.root.database ?? 0) };
+    },
+  );
   if (first.finder === undefined) return first.result;
   const { finder } = first;
   return replay(
     archive,
     history,
     { ...options, sender: finder, onBytes: undefined, onSegment: undefined },
-    async (server) => work(server, await finder.finish(server)),
+    async (server, log) => work(server, await finder.finish(server), log),
   );
 }
 
@@ -85,7 +90,7 @@ async function replay<T>(
   archive: Archive,
   history: History,
   options: ReplayOptions & { readonly sender: LogSender },
-  work: (server: ScratchServer) => Promise<T>,
+  work: (server: ScratchServer, log: LogLink) => Promise<T>,
 ): Promise<T> {
   const { histories = [history] } = options;
   // Replication needs TCP, which other local users can reach. They lack the password, and cannot take over as master
@@ -108,8 +113,8 @@ async function replay<T>(
         await server.call('CONFIG', 'SET', ...setting);
       try {
         const link = await connectReplica(master, server, archive.signal);
-        await sendHistory(link, archive, history, { ...options, server });
-        return await work(server);
+        const log = await sendHistory(link, archive, history, { ...options, server });
+        return await work(server, log);
       } finally {
         disconnect();
       }
@@ -163,7 +168,7 @@ async function sendHistory(
     sender,
     server,
   }: ReplayOptions & { sender: LogSender; server: ScratchServer },
-): Promise<void> {
+): Promise<LogLink> {
   const send = (bytes: string | Buffer): Promise<void> =>
     new Promise((resolve, reject) => {
       link.socket.write(bytes, (error) => (error ? reject(new ScratchError(STOPPED)) : resolve()));
@@ -197,6 +202,7 @@ async function sendHistory(
     onBytes?.(segment.length);
   }
   await log.drain();
+  return log;
 }
 
 async function waitForAck({ commands }: Link, offset: number): Promise<void> {

@@ -107,6 +107,27 @@ export class ScratchServer {
     throw new ScratchError(`failed to run FT._LIST: ${reply.message}`);
   }
 
+  /**
+   * Returns the strings of an array reply, or a string reply as the only one.
+   * @throws BackupError REPLAY for an error reply
+   */
+  async callList(name: string, ...args: (string | Uint8Array)[]): Promise<Buffer[]> {
+    const reply = await this.#client.request([name, ...args]);
+    if (!reply.ok) throw new ScratchError(`failed to run ${name}: ${reply.message}`);
+    const items = reply.value.type === 'array' ? reply.value.items : [reply.value];
+    return items.flatMap((item) => (item.type === 'bulk' ? [item.value] : []));
+  }
+
+  /**
+   * Runs commands in a MULTI. Those that fail then are skipped, as always.
+   * @throws BackupError REPLAY if the server refuses to queue one
+   */
+  async transact(commands: readonly (readonly Buffer[])[]): Promise<void> {
+    await this.call('MULTI');
+    for (const [name, ...args] of commands) await this.callList(String(name), ...args);
+    await this.callList('EXEC');
+  }
+
   /** No command reports the version, but every payload ends with it. */
   async fetchRdbVersion(): Promise<number> {
     const payload = await this.call('FUNCTION', 'DUMP');

@@ -8,7 +8,12 @@ import { listKeyCounts, type KeyCount } from '../archive/key-counts.ts';
 import type { Mark } from '../archive/layout.ts';
 import { selectPoint, type PointOptions, type Selection } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
-import { POSITION_OPTIONS, selectBefore, type PositionOptions } from '../search/select-before.ts';
+import {
+  POSITION_OPTIONS,
+  selectBefore,
+  type PositionFacts,
+  type PositionOptions,
+} from '../search/select-before.ts';
 import { describeKeySet, type TouchedKeys } from '../search/touched-keys.ts';
 import { KeyFilter, type KeyFilterOptions } from './key-filter.ts';
 
@@ -18,8 +23,10 @@ type DataOptions = PointOptions & PositionOptions & KeyFilterOptions;
 export interface DataSelection extends Selection {
   readonly keys: KeySelection;
   readonly keyCounts: readonly KeyCount[];
-  /** The marks without selected keys. They are replayed only for the journals of unfinished moves. */
+  /** The marks without selected keys. They are read only for unfinished transactions and moves. */
   readonly otherMarks: readonly Mark[];
+  /** `null` if the data was selected by time. */
+  readonly position: PositionFacts | null;
 }
 
 /**
@@ -32,7 +39,7 @@ export async function selectData(archive: Archive, options: DataOptions): Promis
   checkOptions(options);
   const { touched, ...selection } =
     before === undefined
-      ? { ...(await selectPoint(archive, options)), touched: null }
+      ? { ...(await selectPoint(archive, options)), touched: null, position: null }
       : await selectBefore(archive, { ...options, before });
   const shards = [...new Set(selection.marks.map(({ shard }) => shard))];
   const unknown = options.shards?.find((shard) => !shards.includes(shard));

@@ -10,8 +10,14 @@ import {
 } from '@undermoon/migration/internal';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { hasSlot, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
-import { databaseKeySlot, getDatabaseSlot, toClientDatabase } from '@undermoon/slots/internal';
+import {
+  BOOKKEEPING_DATABASE,
+  databaseKeySlot,
+  getDatabaseSlot,
+  toClientDatabase,
+} from '@undermoon/slots/internal';
 
+import { getTransactionId, isRecordKey } from '../transactions/records.ts';
 import { parseSelect, type LogPiece, type Shard, type Stop } from './shard-log.ts';
 
 /** A client's write in the log of one shard. */
@@ -31,6 +37,8 @@ export interface Write {
   readonly offset: number;
   /** Its own start, or that of its transaction. */
   readonly stop: Stop;
+  /** The ID of the transaction across shards whose prepared part it belongs to, or `null`. */
+  readonly transactionId: string | null;
   /** The slots that the shard had. */
   readonly slots: SlotRanges;
   readonly isDiscarded: boolean;
@@ -77,6 +85,9 @@ export class CommandDecoder {
       const database = toClientDatabase(selected);
       if (name === 'MULTI') shard.transaction = { timeline, offset };
       if (name === 'EXEC') shard.transaction = null;
+      if (shard.transaction === null) shard.transactionId = undefined;
+      else if (database === null && this.#scanner.argc > 2)
+        this.#noteRecord(name, shard, writes, nextSlots);
       if (name === 'SET' && database === null && this.#readArg(1) === RECORD_KEY)
         applyRecord(shard, this.#readArg(2));
       if (spelling === TAGGED_COMMANDS.sweepKeys) this.#dropSweptSlots(shard, database, nextSlots);
@@ -95,11 +106,20 @@ export class CommandDecoder {
         replicationId,
         offset,
         stop: shard.transaction ?? { timeline, offset },
+        transactionId: shard.transactionId ?? null,
         slots: shard.clientSlots,
         isDiscarded: offset >= piece.discardedFrom,
       });
     }
     return writes;
+  }
+
+  /** Recognizes the start of a prepared part, and the end of a home's step. */
+  #noteRecord(name: string, shard: Shard, writes: Write[], nextSlots: SlotRanges): void {
+    const [key, field] = [this.#readArg(1), this.#readArg(2)];
+    if (!isRecordKey(BOOKKEEPING_DATABASE, key) || shard.transaction === null) return;
+    if (name === 'HDEL' && field === 'part') shard.transactionId = getTransactionId(key);
+    if (name === 'HSET' && field === 'info') dropBorrowedKeys(writes, shard.transaction, nextSlots);
   }
 
   /** @param database `null` in the proxies' own database. */
@@ -145,6 +165,20 @@ export class CommandDecoder {
 }
 
 type Target = Pick<Write, 'database' | 'keys' | 'hasGuessedKeys'>;
+
+/**
+ * Removes a home's copies from the writes of its step, which end the list. A copy is taken for a key of the shard if
+ * its slot has migrated away, because a source's log does not show that.
+ */
+function dropBorrowedKeys(writes: Write[], step: Stop, nextSlots: SlotRanges): void {
+  for (const write of writes.splice(writes.findLastIndex(({ stop }) => stop !== step) + 1)) {
+    const keys = write.keys.filter((key) =>
+      hasSlot(nextSlots, databaseKeySlot(write.database ?? 0, key)),
+    );
+    if (write.hasGuessedKeys === true) writes.push(write);
+    else if (keys.length > 0) writes.push({ ...write, keys });
+  }
+}
 
 function findKeylessTarget(
   name: string,

@@ -2,6 +2,7 @@ import { listSlots, subtractRanges, unionRanges, type SlotRanges } from '@underm
 import { databaseKeySlot } from '@undermoon/slots/internal';
 
 import type { Archive } from '../archive/archive.ts';
+import type { Mark } from '../archive/layout.ts';
 import { ALL_SLOTS } from '../archive/periods.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
@@ -30,6 +31,8 @@ export interface Surroundings {
   readonly missingSlots: SlotRanges;
   /** The slots with keys that were written in the round of the first write. */
   readonly writtenSlots: SlotRanges;
+  /** The marks from the round of the first write on, oldest first. */
+  readonly laterMarks: readonly Mark[];
   /** True if a failover has lost a selected write. */
   readonly isDiscarded: boolean;
 }
@@ -112,6 +115,9 @@ class WriteFinder {
       first,
       missingSlots: unionRanges(missingSlots, unmarked),
       writtenSlots: toRanges(this.#writtenSlots.get(sequence) ?? []),
+      laterMarks: this.#ends
+        .map(({ interval }) => interval.mark)
+        .filter((mark) => mark.sequence >= sequence),
       isDiscarded: this.#isDiscarded,
     };
   }

@@ -25,13 +25,24 @@ import { WriteFilter } from './write-filter.ts';
 export interface PositionOptions {
   /**
    * The `position` of an entry of `searchLog`. Its shard stops just before the write, or before its transaction or
-   * script. For a flush, each shard stops before its own copy. Other shards are taken from their last mark before it.
+   * script, which no other shard then has either. For a flush, each shard stops before its own copy. Other shards are taken from their last mark before it.
    */
   readonly before?: string | undefined;
   /** Selects only the keys that the write at `before` has changed. Fails for a module command. Default: false. */
   readonly touched?: boolean | undefined;
   /** The `command` of the search. With `del`, a position stands for one part of a tenant's flush instead of all. */
   readonly command?: string | undefined;
+}
+
+/** What a restore needs in order to have whole transactions before a write. */
+export interface PositionFacts {
+  readonly isUndo: boolean;
+  /** The transaction across shards whose part the write belongs to, or `null`. */
+  readonly transactionId: string | null;
+  /** The marks that end at the write. */
+  readonly stops: readonly Mark[];
+  /** How far the replay of another mark may continue, to get the records of the transactions before the write. */
+  readonly laterOffsets: ReadonlyMap<Mark, number>;
 }
 
 interface BeforeOptions extends PositionOptions, KeyFilterOptions, PointOptions {
@@ -45,7 +56,7 @@ export const POSITION_OPTIONS = ['before', 'touched', 'command'] as const;
 export async function selectBefore(
   archive: Archive,
   options: BeforeOptions,
-): Promise<Selection & { readonly touched: TouchedKeys | null }> {
+): Promise<Selection & { readonly touched: TouchedKeys | null; readonly position: PositionFacts }> {
   const filter = new WriteFilter(options);
   const isUndo = options.touched === true;
   const undo = isUndo ? new UndoCollector(filter) : null;
@@ -80,11 +91,27 @@ export async function selectBefore(
     const database = first.write.command === 'FLUSHALL' ? null : first.write.database;
     for (const { slots } of flushed) undo.touched.addFlush(database, slots);
     marks = [...stops.createMarks(), ...flushed];
-  } else if (rest.length > 0) marks = marks.map((mark) => keepMoves(mark, owners));
+  } else if (owners.length > 1 || rest.length > 0)
+    marks = [...stops.createMarks().map((mark) => unsettle(mark, owners)), ...rest];
   warnings.push(...listMasterWarnings(marks));
   const { sequence, time, config } = previous;
   const notes = { isMixed: false, newer: [], breaks: [], warnings };
-  return { sequence, time, config, marks, ...notes, touched: undo?.touched ?? null };
+  const position = {
+    isUndo,
+    transactionId: first.write.transactionId,
+    stops: marks.filter(({ slots }) => intersectRanges(slots, stops.slots).length > 0),
+    laterOffsets: new Map(rest.map((mark) => [mark, findLaterOffset(mark, surroundings)])),
+  };
+  return { sequence, time, config, marks, ...notes, touched: undo?.touched ?? null, position };
+}
+
+/** The write's round can have sampled another shard before the write, but the round after that has not. */
+function findLaterOffset(mark: Mark, { laterMarks }: Surroundings): number {
+  const continuing = laterMarks.filter(
+    ({ timeline, slots }) =>
+      timeline === mark.timeline && subtractRanges(mark.slots, slots).length === 0,
+  );
+  return Math.max(mark.offset, ...continuing.slice(0, 2).map(({ offset }) => offset));
 }
 
 function narrowMarks(marks: readonly Mark[], narrow: (slots: SlotRanges) => SlotRanges): Mark[] {
@@ -138,9 +165,9 @@ function checkInexact(
   throw new BackupError('STALE', message);
 }
 
-/** A move that left this shard after its mark may not have arrived at the mark of another, so it is rolled back. */
-function keepMoves(mark: Mark, owners: readonly Mark[]): Mark {
+/** What this shard did after its mark may have parts that the mark of another lacks. */
+function unsettle(mark: Mark, owners: readonly Mark[]): Mark {
   const owner = owners.find(({ shard }) => shard === mark.shard);
-  if (owner === undefined || owner.offset >= mark.offset) return mark;
+  if (owner === undefined || owner.offset > mark.offset) return mark;
   return { ...mark, settledOffset: owner.settledOffset ?? owner.offset };
 }

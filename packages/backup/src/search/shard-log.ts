@@ -37,6 +37,8 @@ export interface Shard {
   clientSlots: SlotRanges;
   /** The start of the transaction or script that the cursor is in. */
   transaction: Stop | null;
+  /** The ID of the transaction across shards whose part that is. */
+  transactionId?: string | undefined;
 }
 
 /** Returns the log of each timeline by its name, without what was archived before the sequence `since`, or why its header is unreadable. */

@@ -1,6 +1,7 @@
 // Proxies act on the keys with the reserved prefix, so an import never writes one that a source has supplied.
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 import { RECORD_KEY, WITNESS_PREFIX } from '../protocol/migration-record.ts';
+import { TRANSACTION_PREFIX } from '../protocol/transaction-record.ts';
 
 /** A set of the running sources whose import into the cluster has started but not finished. */
 export const UNFINISHED_IMPORTS_KEY = 'undermoon:imports';
@@ -16,7 +17,8 @@ export interface ClientKey {
 }
 
 /**
- * What an internal key is for. `bookkeeping` never has the only copy of any data. A `journal` lists unfinished moves
+ * What an internal key is for. `bookkeeping` is never copied, and has no data apart from the part in the record of a prepared
+ * transaction. A `journal` lists unfinished moves
  * between slots, whose data is in `moving` keys. Nothing is known about `other` keys.
  */
 export type InternalKeyKind = 'bookkeeping' | 'journal' | 'moving' | 'other';
@@ -36,6 +38,8 @@ export function isInternalKey(key: string): boolean {
 
 /** Classifies a key with the reserved prefix. `database` is the number on the server. */
 export function classifyInternalKey(database: number, key: string): InternalKeyKind {
+  // A home also has such keys in the client's database, within its MULTI.
+  if (key.startsWith(TRANSACTION_PREFIX)) return 'bookkeeping';
   if (BOOKKEEPING_KEYS[database]?.test(key) === true) return 'bookkeeping';
   if (database !== 0) return 'other';
   if (/^undermoon:journal:\{\d+\}$/.test(key)) return 'journal';

@@ -11,6 +11,7 @@ import { BOOKKEEPING_DATABASE, databaseKeySlot, toClientDatabase } from '@underm
 import { classifyInternalKey, isInternalKey } from './cluster-keys.ts';
 import type { DumpFormat } from '../destination/dump-format.ts';
 import { parseRecord, RECORD_KEY } from '../protocol/migration-record.ts';
+import { TRANSACTION_PREFIX } from '../protocol/transaction-record.ts';
 import { describeUnsupportedValue } from '../destination/write-translator.ts';
 
 /** A key or a function library of an RDB file, or a warning about data that these items do not include. */
@@ -29,6 +30,10 @@ export type RdbFileItem =
     }
   /** Slots whose keys in this file are copies left by a slot migration. Another server owned them. Follows those keys. */
   | { readonly type: 'leftovers'; readonly slots: SlotRanges }
+  /** The record of a transaction across shards, as a DUMP payload. */
+  | { readonly type: 'transaction'; readonly key: string; readonly payload: Buffer }
+  /** When the file was written, in Unix milliseconds, rounded down to a second. */
+  | { readonly type: 'saved'; readonly time: number }
   | { readonly type: 'function'; readonly library: Buffer }
   /** The file has module data outside of values, or is the base of an append-only file. */
   | {
@@ -75,6 +80,8 @@ function* translateItems(items: Iterable<RdbItem>, file: FileState): Generator<R
       yield { type: 'incomplete', cause: item.type, message: MODULE_DATA };
     if (item.type === 'field' && item.name === 'aof-base' && item.value === '1')
       yield { type: 'incomplete', cause: item.name, message: AOF_BASE };
+    if (item.type === 'field' && item.name === 'ctime')
+      yield { type: 'saved', time: 1000 * Number(item.value) };
     if (item.type === 'field' && item.name === 'lua' && !file.hasScripts) {
       file.hasScripts = true;
       yield { type: 'warning', message: SCRIPTS };
@@ -86,6 +93,8 @@ function* translateItems(items: Iterable<RdbItem>, file: FileState): Generator<R
     if (isInternal && classifyInternalKey(entry.database, name) === 'bookkeeping') {
       if (entry.database === BOOKKEEPING_DATABASE) file.origin = 'cluster';
       if (name === RECORD_KEY) yield* listLeftovers(entry.string());
+      if (entry.database === BOOKKEEPING_DATABASE && name.startsWith(TRANSACTION_PREFIX))
+        yield { type: 'transaction', key: name, payload: entry.dump() };
       continue;
     }
     if (entry.database >= BOOKKEEPING_DATABASE && file.origin === 'unknown') {
