@@ -37,6 +37,7 @@ export interface TransactionInfo {
   /** The client's database, in which the part runs. */
   readonly database: number;
   readonly protocol: 2 | 3;
+  readonly hasScripts?: boolean;
   readonly user: TransactionUser | null;
 }
 

@@ -52,6 +52,7 @@ const SUBCOMMANDS = {
   SLOWLOG: { permission: 'DATA', runsOn: 'loop' },
   BIND: { permission: 'PEER', runsOn: 'loop' },
   CLIENTS: { permission: 'PEER', runsOn: 'loop' },
+  COMMIT: { permission: 'PEER', runsOn: 'loop' },
   EXISTS: { permission: 'PEER', runsOn: 'loop' },
   FENCE: { permission: 'PEER', runsOn: 'loop' },
   JOURNALS: { permission: 'PEER', runsOn: 'loop' },

@@ -34,6 +34,8 @@ export interface BackendOptions extends BackendEndpoint {
   readonly roundTrip?: RoundTrip;
   /** Connections with the same name keep their writes in order (see `arrival-order.ts`). Unset if it has no clients. */
   readonly shardName?: string | undefined;
+  /** True if the connection carries the commands of the transactions that hold the locks. */
+  readonly ignoresLocks?: boolean;
   /** True if clients do not share the connection. Its in-flight commands are never resent on a new connection. */
   readonly isDedicated: boolean;
   /** Reading from clients pauses while more than this many bytes are queued for the socket. */

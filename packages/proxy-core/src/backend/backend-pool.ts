@@ -13,6 +13,7 @@ import { BackendConnection } from './backend-connection.ts';
 import { MAX_CLIENTS_ERROR } from './backend-handshake.ts';
 import type { BackendOptions } from './backend-options.ts';
 import type { BackendEndpoint } from './backend-endpoint.ts';
+import type { ConnectionGate } from './connection-gate.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { ServerGates } from './server-gate.ts';
 import type { BackendStats } from '../stats/proxy-stats.ts';
@@ -38,6 +39,9 @@ const ON_DEMAND_CONNECTIONS_SOFT_MAX = 2048;
 const ISOLATED_CONNECTIONS_MAX = 64;
 /** The queue of all commands that have no other. See `BackendGroup.getQueue`. */
 const MAIN_QUEUE = 0;
+/** The queues of the transactions that hold locks. Their commands must pass those that wait for the locks. */
+export const LOCKED_WRITES_QUEUE = -2;
+export const LOCKED_READS_QUEUE = -1;
 const NO_FILES = `${NOT_BOUND}: its database or user needs another connection; raise the proxy's open file limit`;
 
 export interface BackendPoolOptions extends Omit<
@@ -149,6 +153,11 @@ export class BackendGroup {
   getQueue(slot: number, isRead: boolean): number {
     // Each shard has two consecutive numbers, the second for reads. Commands without a shard have 0 and 1.
     return 2 * (this.getShard(slot) + 1) + Number(isRead);
+  }
+
+  /** The gate of a local server, or else `null`. */
+  get gate(): ConnectionGate | null {
+    return this.#shared.gate;
   }
 
   /** Returns the id of a slot's shard, or -1 if the slot is negative or `shards` does not list it. */
@@ -308,8 +317,9 @@ export class BackendGroup {
     const connections = protocol === 2 ? lanes.resp2 : lanes.resp3;
     while (connections.length <= index) connections.push(null);
     // The queues for a shard's reads and writes have consecutive numbers.
-    const shardName = `${this.address} ${lanes.queue >> 1}`;
-    const options = { ...this.#shared, protocol, binding, shardName };
+    const ignoresLocks = lanes.queue < 0;
+    const shardName = ignoresLocks ? undefined : `${this.address} ${lanes.queue >> 1}`;
+    const options = { ...this.#shared, protocol, binding, shardName, ignoresLocks };
     const connection = new BackendConnection(this.#loop, options);
     const isBound = binding !== DEFAULT_BINDING;
     const isOverLimit = isBound && countFreeFiles(this.#limits, this.#shared.counters) <= 0;

@@ -12,8 +12,10 @@ import {
   resolveCommand,
 } from '@undermoon/commands';
 import { MALFORMED, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import type { KeyMarks } from '../event-loop/key-marks.ts';
+import type { KeyLocks } from '../event-loop/key-locks.ts';
+import { type KeyMarks, readMicroseconds } from '../event-loop/key-marks.ts';
 import type { ScannedRun } from '../event-loop/scanned-run.ts';
+import { findCommitScript } from '../protocol/commit-scripts.ts';
 import { isCopyingRead } from '../protocol/copying-read.ts';
 import {
   type DiscoveredByName,
@@ -56,7 +58,9 @@ function getAccess(
   frame: RequestScanner,
   discovered: DiscoveredByName,
 ): number {
-  if (id >= 0) return isCopyingRead(id, bytes, frame) ? READ : ACCESS[id]!;
+  if (id === COMMAND_ID.EVAL)
+    return isCopyingRead(id, bytes, frame) || findCommitScript(bytes, frame)?.isRead ? READ : WRITE;
+  if (id >= 0) return ACCESS[id]!;
   return resolveDiscovered(discovered, bytes, frame)?.flags.has('readonly') === true ? READ : WRITE;
 }
 
@@ -113,8 +117,8 @@ export class CommandKeys {
   #queued = 0;
   /** The value of `lastWrite` at the last MULTI. */
   #lastWriteAtMulti = 0;
-  /** True from WATCH until EXEC. */
-  #isWatching = false;
+  /** The hashes of the keys that are watched, from WATCH until EXEC or UNWATCH. */
+  readonly #watched: number[] = [];
 
   constructor(marks: KeyMarks, sources: KeySources) {
     this.#marks = marks;
@@ -155,9 +159,10 @@ export class CommandKeys {
   settle(number: number): void {
     const mask = this.#keys.length - 1;
     let at = this.#first;
+    let nowUs = 0;
     for (; at < this.#unmarked && this.#numbers[at & mask]! <= number; at++) {
       const key = this.#keys[at & mask]!;
-      if (key < 0) this.#marks.remove(~key);
+      if (key < 0) this.#marks.remove(~key, (nowUs ||= readMicroseconds()));
     }
     this.#first = at;
     // Keep the positions small integers, without moving any entry in the ring.
@@ -172,6 +177,27 @@ export class CommandKeys {
       if (key >= 0 && this.#marks.has(key)) return this.#numbers[at & mask]!;
     }
     return Infinity;
+  }
+
+  /** Checks whether an unwritten command up to `number` names a locked key. */
+  hasLockedKey(number: number, locks: KeyLocks): boolean {
+    const mask = this.#keys.length - 1;
+    for (let at = this.#unmarked; at < this.#end && this.#numbers[at & mask]! <= number; at++) {
+      const key = this.#keys[at & mask]!;
+      if (locks.has(key < 0 ? ~key : key)) return true;
+    }
+    return false;
+  }
+
+  /** Returns the number of the last written command without a reply that may use one of these keys, or 0. */
+  findLastUse(hashes: ReadonlySet<number>): number {
+    const mask = this.#keys.length - 1;
+    for (let at = this.#unmarked - 1; at >= this.#first; at--) {
+      const key = this.#keys[at & mask]!;
+      if (~key === this.#marks.everyKey || hashes.has(key < 0 ? ~key : key))
+        return this.#numbers[at & mask]!;
+    }
+    return 0;
   }
 
   // Cold path: once per lost connection.
@@ -194,7 +220,7 @@ export class CommandKeys {
     const access = getAccess(id, bytes, scanner, this.#sources.discovered);
     this.#countAccess(access);
     if (id < 0 || isScript(id)) this.lastScript = this.#commandCount;
-    if (access === NONE) this.#trackTransaction(id);
+    if (access === NONE) this.#trackTransaction(id, bytes);
     else if (access !== ACKED) this.#addKeys(id, bytes, access === WRITE);
     return next < 0 ? end : next;
   }
@@ -202,7 +228,8 @@ export class CommandKeys {
   #addKeys(id: number, bytes: Buffer, isWrite: boolean): void {
     const count = this.#findKeys(id, bytes);
     if (count < 0) this.#add(isWrite ? ~this.#marks.everyKey : this.#marks.anyKey);
-    for (let i = 0; i < count; i++) {
+    // A command that may access any key still waits for the locks of those that it names.
+    for (let i = 0; i < positions.count; i++) {
       const index = positions.indexes[i]!;
       const key = this.#marks.hash(bytes, scanner.argStart[index]!, scanner.argEnd[index]!);
       this.#add(isWrite ? ~key : key);
@@ -211,27 +238,39 @@ export class CommandKeys {
 
   /** Fills `positions` for the scanned command. Returns their number, which is negative if it may access any key. */
   #findKeys(id: number, bytes: Buffer): number {
+    positions.count = 0;
     if (id < 0) {
       const command = resolveDiscovered(this.#sources.discovered, bytes, scanner);
       return (command && findDiscoveredKeys(command, bytes, scanner, positions)) || -1;
     }
     const count = locateKeys(id, bytes, scanner, positions);
-    if (isCopyingRead(id, bytes, scanner)) return count;
+    const isOwn = id === COMMAND_ID.EVAL && findCommitScript(bytes, scanner) !== undefined;
+    if (isOwn || isCopyingRead(id, bytes, scanner)) return count;
     if (isScript(id)) return this.#sources.usesDeclaredKeysOnly(id, bytes, scanner) ? count : -1;
     // The patterns of BY and GET name further keys. SORT waits for the replicas anyway.
     return count === 0 || id === COMMAND_ID.SORT_RO ? -1 : count;
   }
 
-  #trackTransaction(id: number): void {
-    if (id === COMMAND_ID.WATCH) this.#isWatching = true;
+  #trackTransaction(id: number, bytes: Buffer): void {
+    if (id === COMMAND_ID.WATCH) {
+      for (let i = 1; i < scanner.argc; i++) {
+        const key = this.#marks.hash(bytes, scanner.argStart[i]!, scanner.argEnd[i]!);
+        this.#watched.push(key);
+        this.#add(key);
+      }
+    } else if (id === COMMAND_ID.UNWATCH) this.#watched.length = 0;
     else if (id === COMMAND_ID.MULTI) {
       this.#queued = this.#end;
       this.#lastWriteAtMulti = this.lastWrite;
     } else if (id === COMMAND_ID.EXEC) {
       if (this.lastWrite > this.#lastWriteAtMulti) this.lastWrite = this.#commandCount;
       // An aborted transaction shows that a watched key has changed.
-      if (this.#isWatching) this.#add(this.#marks.anyKey);
-      this.#isWatching = false;
+      if (this.#watched.length > 0) {
+        // It also waits for the locks of those keys. An empty one does not, so that the holder can check the watch.
+        if (this.#end > this.#queued) for (const key of this.#watched) this.#add(key);
+        this.#add(this.#marks.anyKey);
+        this.#watched.length = 0;
+      }
       const mask = this.#keys.length - 1;
       for (let at = Math.max(this.#first, this.#queued); at < this.#end; at++)
         this.#numbers[at & mask] = this.#commandCount;

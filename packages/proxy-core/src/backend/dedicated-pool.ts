@@ -59,8 +59,11 @@ export interface DedicatedPoolOptions extends Omit<
   readonly idleMs: number;
 }
 
-/** What another proxy needs to answer a request: none of its servers, or whichever one is available. */
-type QueryNeeds = 'noServer' | 'anyServer';
+/**
+ * What another proxy needs to answer a request: none of its servers, or whichever one is available. The last two are
+ * for UMCTL COMMIT, whose replies come in any order. They keep the large replies of reads from delaying a commit.
+ */
+type QueryNeeds = 'noServer' | 'anyServer' | 'commits' | 'reads';
 
 /** The current user of a dedicated connection. */
 export interface DedicatedConnectionHolder {
@@ -71,6 +74,8 @@ export interface DedicatedConnectionHolder {
   /** Called when the routing table changes. */
   onTableChange?(): void;
   onTick?(): void;
+  /** Makes a blocked command leave its server, and sends it again. */
+  suspend?(): void;
   /** Called when the connection breaks and is removed from the pool, before its sinks are notified. */
   onLost?(dedicated: DedicatedConnection): void;
 }
@@ -141,6 +146,8 @@ export class DedicatedPool {
   readonly #queries: Record<QueryNeeds, Map<NodeAddress, BackendConnection>> = {
     noServer: new Map(),
     anyServer: new Map(),
+    commits: new Map(),
+    reads: new Map(),
   };
   /** The connections that have the timeouts of a control connection. */
   readonly #controlMaps = [this.#controls, ...Object.values(this.#queries)];
@@ -346,6 +353,14 @@ export class DedicatedPool {
   /** Returns the reserved connections to a server, except those running a blocking command. */
   connectionsTo(address: NodeAddress): readonly BackendConnection[] {
     return this.listNonBlocking().filter(({ options }) => options.address === address);
+  }
+
+  /** Suspends the commands that are blocked on a server for one of these keys, which they could change at any time. */
+  suspendBlocked(address: NodeAddress, hashes: ReadonlySet<number>): void {
+    for (const { holder, connection } of iterateSnapshot(this.#reserved)) {
+      const isBlocked = holder.isBlocking && connection.options.address === address;
+      if (isBlocked && connection.mayWrite(hashes)) holder.suspend?.();
+    }
   }
 
   /** Updates the pool for a new routing table with the given servers. */

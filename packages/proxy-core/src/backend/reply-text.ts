@@ -69,7 +69,7 @@ export class ReplyText implements ReplySink {
 }
 
 /** Fails commands instead of resending them. */
-const NEVER_RESENT: CommandOwner<BackendConnection, ReplySink> = {
+export const NEVER_RESENT: CommandOwner<BackendConnection, ReplySink> = {
   resendLost(_source, units, failed) {
     failed.push(...units.map(toFailedReply));
   },

@@ -9,7 +9,7 @@ import { iterateSnapshot } from '@undermoon/runtime';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import { KeyMarks } from '../event-loop/key-marks.ts';
 import type { PermitView } from '../event-loop/server-permits.ts';
-import type { RoutingTable } from '../routing/routing-table.ts';
+import { hasOneShard, type RoutingTable } from '../routing/routing-table.ts';
 import type { KeySources } from './command-keys.ts';
 import type { ConnectionGate, GateWaiter } from './connection-gate.ts';
 import { ReplicaAcks, type ReplicaAcksOptions } from './replica-acks.ts';
@@ -25,6 +25,8 @@ const PROBE_AFTER_MS = 100;
 
 interface ServerGateOptions extends ReplicaAcksOptions, Pick<ServerRefusalOptions, 'ping'> {
   readonly keySources: KeySources;
+  /** False if the server never takes part in transactions across shards. */
+  readonly mayHaveLocks: boolean;
 }
 
 /** What the routing table says about a server. */
@@ -72,6 +74,13 @@ export class ServerGate implements ConnectionGate {
   #term = 0;
   /** True if the previous poll has left replies waiting in the grace period. */
   #wasInGrace = false;
+  readonly #mayHaveLocks: boolean;
+  /** True if the server is a master of a cluster with several shards. */
+  #needsRelock = false;
+  /** The `run_id` that the routing table trusts. */
+  #run: string | null | undefined;
+  /** The term in which that process's prepared transactions have been locked, or -1. */
+  #relockedTerm = -1;
   /** Cancels the next poll, or is `null` if none is scheduled. */
   #cancelPoll: (() => void) | null = null;
 
@@ -81,9 +90,10 @@ export class ServerGate implements ConnectionGate {
     this.#permit = loop.permits.watch(options.address);
     this.#timeouts = options.timeouts;
     this.acks = new ReplicaAcks(loop, this, this.#permit, options);
-    const marks = new KeyMarks(loop.keyMarks, options.address);
+    const marks = new KeyMarks(loop.keyLocks.memory, options.address);
     this.unconfirmed = new UnconfirmedKeys(this, this.#permit, marks);
     this.keySources = options.keySources;
+    this.#mayHaveLocks = options.mayHaveLocks;
     const nowMs = (): number => loop.runningMs;
     this.refusal = new ServerRefusal({ nowMs, ping: options.ping, onBusy: () => this.#onBusy() });
   }
@@ -116,6 +126,24 @@ export class ServerGate implements ConnectionGate {
     return (
       until !== Infinity && this.#loop.clock.now() < until + this.#timeouts.deadlines.serverBusyMs
     );
+  }
+
+  get isRelocked(): boolean {
+    return !this.#needsRelock || this.#relockedTerm === this.#permit.term;
+  }
+
+  /** Identifies the process and its time as the master. Locks last no longer. `null` if it can have none. */
+  get tenure(): string | null {
+    return this.#needsRelock ? `${this.#permit.term} ${this.#run}` : null;
+  }
+
+  clearRelocked(): void {
+    this.#relockedTerm = -1;
+  }
+
+  /** Lets commands pass, unless the server's tenure has changed since its records were read. */
+  markRelocked(tenure: string): void {
+    if (tenure === this.tenure) this.#relockedTerm = this.#permit.term;
   }
 
   /** True if the server is a usable master that acknowledges no write without a replica. */
@@ -155,7 +183,16 @@ export class ServerGate implements ConnectionGate {
   }
 
   /** Applies a new routing table, in which the server has the role `listing`. */
-  useTable({ epoch, config, fenced }: RoutingTable, listing: Listing): void {
+  useTable(table: RoutingTable, listing: Listing): void {
+    const { epoch, config, fenced } = table;
+    const run = table.runs.get(this.#address);
+    this.#needsRelock = this.#mayHaveLocks && listing === 'master' && !hasOneShard(table);
+    if (!this.#needsRelock || run !== this.#run) this.#relockedTerm = -1;
+    this.#run = run;
+    // The keys of a slot that has just arrived may have been written a moment ago.
+    const { marks } = this.unconfirmed;
+    marks.add(marks.everyKey);
+    marks.remove(marks.everyKey);
     // Replies from a server that has left the table remain subject to its last durability.
     if (listing !== 'none') {
       this.durability = config.durability;

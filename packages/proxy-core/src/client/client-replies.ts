@@ -49,6 +49,8 @@ export abstract class ClientReplies
   protected repliedMs = 0;
   /** Copies of the commands in flight, so that the slow log can name this client. `null` until one may be slow. */
   protected pendingInput: PendingInput | null = null;
+  /** The connection that owes all pending replies of servers, or `null` if there are several or none does. */
+  onlyBackend: BackendConnection | null = null;
   /** Number of commands without a complete reply, including `#deferred`. A split command counts once. */
   #pendingReplies = 0;
   /** Number of pending replies that the proxy itself will produce later. */
@@ -252,6 +254,7 @@ export abstract class ClientReplies
     const order = this.#order ?? this.#enterOrder();
     const fill = order.reserve();
     let heldBytes = 0;
+    this.onlyBackend = null;
     this.#pendingReplies++;
     return {
       hold: (bytes) => {
@@ -494,7 +497,7 @@ export abstract class ClientReplies
     this.pendingInput?.onReplies(completed);
     const { window } = this.session;
     window.passedCount = Math.max(0, window.passedCount - completed);
-    if (this.#pendingReplies !== 0) return;
+    if (this.#pendingReplies !== 0) return this.session.operations?.update(this.#pendingReplies);
     this.#order?.advance();
     this.#order = null;
     this.#isCut = false;
@@ -532,6 +535,8 @@ export abstract class ClientReplies
    */
   #expect(backend: BackendConnection, count: number, isSingleSource: boolean): void {
     const order = this.#order;
+    if (this.onlyBackend !== backend)
+      this.onlyBackend = this.#pendingReplies === 0 ? backend : null;
     if (order === null && isSingleSource) {
       this.#source = backend;
       this.#pendingReplies += count;

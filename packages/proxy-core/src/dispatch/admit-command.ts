@@ -35,6 +35,7 @@ export function admitCommand(
   // Another proxy's questions share a connection with its clients' reads, which must not follow them to the writes.
   else if (id === COMMAND_ID.UMCTL) isRead = !argumentIs('TRANSACTION', bytes, loop.scanner, 1);
   else isRead = !needsAck(id, bytes, loop.scanner, loop.sentDiscovered);
+  session.writeCount = (inFlight === 0 ? 0 : Math.min(session.writeCount, 2)) + (isRead ? 0 : 1);
   if (inFlight === 0) {
     // A pipeline that is going to write starts with the writes, which saves it a round trip. With `replicated_strict`,
     // its first reads would then wait through an outage of the replicas.
@@ -63,6 +64,7 @@ export function admitCommand(
 export function admitToOneQueue(session: Session, id: number, inFlight: number): boolean {
   if (inFlight > 0) return hasRoom(session, id, inFlight) && !session.usesReadQueue;
   session.usesReadQueue = false;
+  session.writeCount = 0;
   return true;
 }
 

@@ -56,6 +56,8 @@ import { STEP_COST } from '../event-loop/turn-budget.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';
 import { parkForReadRoutes } from '../forwarding/syncing-replicas.ts';
+import { findLock } from '../forwarding/park-for-locks.ts';
+import { mayOvertake, SIGNALS } from '../forwarding/signal-order.ts';
 import { parkForTurn } from './park-for-turn.ts';
 import { recordWrite } from '../forwarding/record-writes.ts';
 import { toReadOnlyCall } from './reader-port.ts';
@@ -76,7 +78,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
   const { signal, loop, monitor, sampler } = client.context;
   // Apply pending messages of the control plane, such as a new routing table, before anything is routed.
   if (signal.sequence[0] !== signal.seen) signal.drain();
-  const { scanner, heads, run } = loop;
+  const { scanner, heads, run, keyLocks } = loop;
   const { session, meter } = client;
   let pos = start;
   // The open run has the `runCount` commands in `bytes[runStart, pos)`.
@@ -139,20 +141,21 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
     // Enforce the user's limit on commands per second.
     if (session.limitedUser !== null && parkForRate(client, isByHead ? null : scanner, bytes))
       break;
+    const isInRun =
+      target === runTarget && (runShards === null || runShards[slot] === runShards[runSlot]);
     if (
-      isHooked &&
       target >= 0 &&
-      !passesPlugins(client, id, { bytes, start: pos, end }, target, runCount === 0)
+      ((keyLocks.hasAny && mayBeLocked(client, target, bytes)) ||
+        (SIGNALS[id] === 1 && mayPassWrite(client, id, target, runCount === 0 || isInRun)) ||
+        (isHooked &&
+          !passesPlugins(client, id, { bytes, start: pos, end }, target, runCount === 0)))
     ) {
-      // A plugin needs the slow path, which expects the scanner to have all arguments.
+      // A lock, an earlier write or a plugin needs the slow path, which expects the scanner to have all arguments.
       scanner.scan(bytes, pos, length);
       isByHead = false;
       target = -1;
     }
-    const continuesRun =
-      target >= 0 &&
-      target === runTarget &&
-      (runShards === null || runShards[slot] === runShards[runSlot]);
+    const continuesRun = target >= 0 && isInRun;
     if (isBatchable && continuesRun) runCount++;
     else {
       // An inline command is dispatched again as a RESP array, and reported to MONITOR then.
@@ -195,6 +198,19 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
   if (isByHead) session.lastCommand = heads.id;
   if (end === MALFORMED) failProtocol(client, scanner.errorText);
   return pos;
+}
+
+/** Checks the command that was routed last. One whose key is not known here is left to the slow path. */
+function mayBeLocked({ context }: Client, target: number, bytes: Buffer): boolean {
+  if (routed.keyStart < 0) return target < context.table.peerStart;
+  return findLock(context, target, bytes, routed.keyStart, routed.keyEnd) >= 0;
+}
+
+/** Like `mayOvertake`, for the signal that was routed last. `isInOrder` is false if the open run goes elsewhere. */
+function mayPassWrite(client: Client, id: number, target: number, isInOrder: boolean): boolean {
+  const { context, session } = client;
+  if (session.writeCount <= 1 || !context.isStandalone) return false;
+  return !isInOrder || mayOvertake(client, id, context.groups[target], routed.slot);
 }
 
 /** Like `forwardRun`, for the run that `loop.run` describes. */

@@ -9,6 +9,7 @@ import {
   findKeys,
   hasFlag,
   isArityOk,
+  isDedicated,
   isForwarded,
   isOptional,
   isScript,
@@ -33,6 +34,9 @@ import { SLOW_PATH } from '../session/session.ts';
 import type { Transaction } from '../session/transaction.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import { usesStringValues } from '../protocol/compressed-arguments.ts';
+import { isPeerProxy } from '../forwarding/escaped-errors.ts';
+import { SIGNALS } from '../forwarding/signal-order.ts';
+import { needsCommit } from './atomic-path.ts';
 import { isKeyAllowed } from './authorize-command.ts';
 import { hasOnlyPlainKeys, prefixKeys } from './prefix-command.ts';
 import { namesDatabase } from './validate-command.ts';
@@ -57,7 +61,7 @@ export function forwardPrefixed(
   // Patterns would need the prefix too, and key names in the reply would need it removed.
   if (!hasOnlyPlainKeys(id) || locateKeysInReply(id, session.keyPrefix) !== null) return false;
   // Only the slow path can switch back from the ACL user of an earlier script, or mark a scan cursor with its server.
-  if (!mayStayBound(session, id) || hasCursor(id)) return false;
+  if (!mayStayBound(session, id) || hasCursor(id) || mayHaveToWait(client, id)) return false;
   if (mayReplicateInexactly(client, id, scanner, span.bytes)) return false;
   const start = scanner.argStart[1]!;
   const end = scanner.argEnd[1]!;
@@ -110,9 +114,19 @@ export function forwardKeyCommand(
   session.lastCommand = id;
   const slot = findRoutingSlot(client, id, scanner, bytes);
   recordWrites(client, id, slot, scanner, bytes);
-  if (session.transaction !== null) return queueInSlot(client, session.transaction, span, id, slot);
+  if (session.transaction !== null) {
+    // Another proxy's command for a locked key may have to be redirected.
+    if (context.loop.keyLocks.hasAny && isPeerProxy(client)) return false;
+    return queueInSlot(client, session.transaction, span, id, slot);
+  }
   // Only the slow path can switch back from the ACL user of an earlier script, or mark a scan cursor with its server.
   if (!mayStayBound(session, id) || hasCursor(id)) return false;
+  if (
+    slot === SLOTS_DIFFER
+      ? !isDedicated(id) && needsCommit(client, { scanner, span, id }, slot)
+      : mayHaveToWait(client, id)
+  )
+    return false;
   if (slot === SLOTS_DIFFER) {
     const rule = maySplitCommands(client) ? getSplitRule(id, bytes, scanner) : null;
     // An MSET whose last key has no value passes the arity check, but must not run in part.
@@ -136,6 +150,11 @@ export function forwardKeyCommand(
   else forwardOne(client, span, target, slot, isScript(id));
   if (mayBeOvertaken) client.holdInput();
   return true;
+}
+
+/** Checks whether a lock or an earlier write could delay the command. */
+function mayHaveToWait({ context, session }: Client, id: number): boolean {
+  return context.loop.keyLocks.hasAny || (SIGNALS[id] === 1 && session.writeCount > 1);
 }
 
 /** Queues a command that keeps the transaction in one slot and needs no further checks. Otherwise returns `false`. */

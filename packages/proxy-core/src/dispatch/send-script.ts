@@ -56,10 +56,11 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
   const slots = getGuardSlots(client, binding, target);
   // A keyless script in database 0 may end up on any server. '' stands for slots that are not known yet, whereas `null`
   // would mean that no guard is needed.
-  const guard = getGuardMode(
-    context,
-    slots ?? (call.isKeyless && context.servers.length > 1 ? '' : null),
-  );
+  // So may a function in a transaction, and its shard must then be able to store it as a script.
+  const mayMove =
+    call.isKeyless ||
+    (isFunctionCall(id) && transaction?.canBeSplit === true && binding.slot === null);
+  const guard = getGuardMode(context, slots ?? (mayMove && context.servers.length > 1 ? '' : null));
   const callee = findCallee(client, call, group, guard);
   if (callee === 'parked') return 'parked';
   const { script, facts } = callee;

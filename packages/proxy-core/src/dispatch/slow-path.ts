@@ -16,6 +16,7 @@ import {
   resolveCommand,
   resolveSubcommand,
 } from '@undermoon/commands';
+import { parkForOperations } from './atomic-path.ts';
 import { FAMILIES } from './command-families.ts';
 import { getReplyTransform } from './databases.ts';
 import { authorize, reauthorizeOrReport } from './authorize-command.ts';
@@ -132,7 +133,7 @@ function run(client: Client, scanner: RequestScanner, span: Span): Progress {
   const container = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   const id = resolveSubcommand(container, bytes, scanner);
   client.session.lastCommand = id;
-  if (parkForOtherDatabases(client, id)) return 'parked';
+  if (parkForOtherDatabases(client, id) || parkForOperations(client, id)) return 'parked';
   if (id === COMMAND_ID.FLUSHDB || id === COMMAND_ID.FLUSHALL)
     client.context.counters[FLUSH_REQUESTS]!++;
   // Earlier replies must arrive before the client changes connections: from a replica to its master, or from its mirror

@@ -29,7 +29,8 @@ import { needsLookup } from '../forwarding/discovered-lookup.ts';
 import type { Client } from '../request/context.ts';
 import { seesClusterMode } from '../request/routes.ts';
 import { isForDatabaseSlot } from '../commands/fan-out/server-commands.ts';
-import { abandon, maySplit } from '../commands/transactions/transaction-commands.ts';
+import { abandon } from '../commands/transactions/transaction-commands.ts';
+import { maySplit } from '../forwarding/shard-slots.ts';
 import { isPassedThrough } from '../request/single-server.ts';
 
 /** Commands that Redis rejects when cluster mode is disabled. */

@@ -6,9 +6,18 @@ const COUNTER_COUNT = (1 << KEY_BITS) + (2 << SERVER_BITS);
 /** The odd integer that is nearest to 2^32 divided by the golden ratio (Knuth's multiplicative hashing). */
 const MULTIPLIER = 0x9e_37_79_b1 | 0;
 
-/** Allocates the memory in which all threads of a proxy keep their `KeyMarks`. */
+/** Each counter is followed by the time of its last write. After them comes the memory of `KeyLocks`. */
+export const MARKS_LENGTH: number = 2 * COUNTER_COUNT;
+
+/** Allocates the memory in which all threads of a proxy keep their `KeyMarks` and `KeyLocks`. */
 export function allocateKeyMarks(): Int32Array {
-  return new Int32Array(new SharedArrayBuffer(COUNTER_COUNT * Int32Array.BYTES_PER_ELEMENT));
+  const length = MARKS_LENGTH + COUNTER_COUNT + 1;
+  return new Int32Array(new SharedArrayBuffer(length * Int32Array.BYTES_PER_ELEMENT));
+}
+
+/** Returns a monotonic time that all threads share, in microseconds. It wraps around, so only differences count. */
+export function readMicroseconds(): number {
+  return (process.uptime() * 1e6) | 0;
 }
 
 /**
@@ -42,18 +51,28 @@ export class KeyMarks {
   }
 
   has(key: number): boolean {
-    return (this.#counters[key]! | this.#counters[this.everyKey]!) !== 0;
+    return (this.#counters[2 * key]! | this.#counters[2 * this.everyKey]!) !== 0;
+  }
+
+  /** Returns for how many microseconds the key has had no mark. It can be too low, but never too high. */
+  measureAgeUs(key: number, nowUs: number): number {
+    if (this.has(key)) return 0;
+    const own = nowUs - Atomics.load(this.#counters, 2 * key + 1);
+    const every = nowUs - Atomics.load(this.#counters, 2 * this.everyKey + 1);
+    // Another thread may have stored a time just after `nowUs`. Such a difference is a small negative number.
+    return Math.min(Math.abs(own | 0), Math.abs(every | 0));
   }
 
   /** Marks a key. It stays marked until `remove` has been called as often as this. */
   add(key: number): void {
-    if (this.#ownCount++ === 0) Atomics.add(this.#counters, this.anyKey, 1);
-    Atomics.add(this.#counters, key, 1);
+    if (this.#ownCount++ === 0) Atomics.add(this.#counters, 2 * this.anyKey, 1);
+    Atomics.add(this.#counters, 2 * key, 1);
   }
 
-  remove(key: number): void {
-    Atomics.sub(this.#counters, key, 1);
-    if (--this.#ownCount === 0) Atomics.sub(this.#counters, this.anyKey, 1);
+  remove(key: number, nowUs: number = readMicroseconds()): void {
+    this.#counters[2 * key + 1] = nowUs;
+    Atomics.sub(this.#counters, 2 * key, 1);
+    if (--this.#ownCount === 0) Atomics.sub(this.#counters, 2 * this.anyKey, 1);
   }
 }
 

@@ -108,6 +108,14 @@ const KINDS = {
   leave: sum as Query<number, { master: NodeAddress; epoch: Epoch; isNow: boolean }>,
   /** Resumes the commands that have waited for the permit (the lease) of `master`. */
   permitted: ignore as Action<{ master: NodeAddress }>,
+  /** Passes a message of UMCTL COMMIT to the event loop that manages the locks, and returns its response. */
+  commit: findFirst as Query<Uint8Array | null, { message: Uint8Array }>,
+  /** Waits for the commands that were written to `server` and may use keys with these hashes. See `key-locks.ts`. */
+  drain: ignore as Action<{ server: NodeAddress; hashes: number[]; lent: number[] }>,
+  /** Resumes whatever waits for a lock. `relocked` names a master whose prepared transactions are locked again. */
+  unlocked: ignore as Action<{ relocked?: { server: NodeAddress; tenure: string } }>,
+  /** Waits for the locks that exist now, on one server or on all. Returns the error if that takes too long. */
+  'await-locks': findFirst as Query<string | null, { server: NodeAddress | null }>,
   /** PUBSUB CHANNELS and SHARDCHANNELS: returns the names that have subscribers. */
   topics: union as ListQuery<string, OnPort<{ of: TopicKind; pattern: string | null }>>,
   /** PUBSUB NUMSUB and SHARDNUMSUB: returns the number of subscribers for each name. */

@@ -39,15 +39,17 @@ const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
  * Returns the commands with their scripts in the form that `connection` needs, and loads those that are called by
  * digest.
  * @param commands Complete commands, which must be sent on `connection` next.
+ * @param nonce Is appended to the guard's slots.
  */
 export function prepareScripts(
   client: Client,
   group: BackendGroup,
   connection: BackendConnection,
   commands: Buffer,
+  nonce = '',
 ): Buffer {
   const target = client.context.groups.indexOf(group);
-  const route = { group, connection, target, needsText: true };
+  const route = { group, connection, target, needsText: true, nonce };
   const prepared: Buffer[] = [];
   let copied = 0;
   for (let start = 0, end = 0; start < commands.length; start = end) {

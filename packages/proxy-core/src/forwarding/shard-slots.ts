@@ -135,16 +135,42 @@ export function getKeySlots(
  * Returns one of the command's slots if it can be split or one server or proxy has them all, or else `SLOTS_DIFFER`.
  */
 export function pickShardSlot(
-  { context, session }: Client,
+  client: Client,
   id: number,
   slots: ReadonlySet<number>,
   isSplittable: boolean,
 ): number {
+  const { context, session } = client;
   const [first = SLOT_NONE] = slots;
   // WATCH inside MULTI is rejected regardless of its keys.
   const isRejected = id === COMMAND_ID.WATCH && session.transaction !== null;
   const isSplit = session.transaction?.canBeSplit === true && isSplittable;
-  return isRejected || isSplit || areTogether(context, slots) ? first : SLOTS_DIFFER;
+  return isRejected || isSplit || areTogether(context, slots) || maySpanShards(client)
+    ? first
+    : SLOTS_DIFFER;
+}
+
+/** Checks whether a client's commands can take the commit protocol now. Replicas have no part in it. */
+export function mayCommit({ context, session }: Client): boolean {
+  return (
+    !session.isReader && !session.isReadonly && !session.skipsCommits && context.atomic.isAvailable
+  );
+}
+
+/** Checks whether cross-shard transactions are enabled. They are incompatible with compression. */
+export function maySplit({ options, compression }: ProxyContext): boolean {
+  return options.splitTransactions && compression === null;
+}
+
+/** Checks whether WATCH, or a command in MULTI, may have its keys on any shards. */
+export function maySpanShards(client: Client): boolean {
+  const { context, session } = client;
+  return (
+    context.isStandalone &&
+    session.transaction?.isPacked !== true &&
+    maySplit(context) &&
+    mayCommit(client)
+  );
 }
 
 /** Checks whether a single server or proxy can use all of these slots in one transaction. */
@@ -192,7 +218,7 @@ export function checkSameShard(client: Client, id: number, slot: number): Buffer
   const { context, session, watching } = client;
   // WATCH inside MULTI is rejected regardless of its keys.
   const isRejected = id === COMMAND_ID.WATCH && session.transaction !== null;
-  if (isRejected || !isForShard(client, id)) return null;
+  if (isRejected || !isForShard(client, id) || maySpanShards(client)) return null;
   const { slots } = context.table;
   const target = slots[slot] ?? SLOT_UNCOVERED;
   const queued = session.transaction?.slot ?? SLOT_NONE;

@@ -57,6 +57,12 @@ export function recordRedirectedSlots(
   else if (merged !== undefined) for (const slot of slots) merged[slot] = -1;
 }
 
+/** Has a peer's commands for a slot that is served here redirected, so that it retries them one client at a time. */
+export function redirectSlot(client: Client, slot: number): void {
+  if (!redirected.has(client)) addSlots(client, client.context.owners.slots);
+  redirected.get(client)!.merged[slot] = -1;
+}
+
 function addSlots(client: Client, slots: Int16Array): void {
   const earlier = redirected.get(client);
   const merged = slots.map((owner, slot) => Math.min(owner, earlier?.merged[slot] ?? 0));

@@ -20,6 +20,9 @@ export const ONE_SHARD_ONLY: string = `Script attempted to use keys of all shard
 /** Follows the guard's slots if the client expects KEYS and FLUSHALL to cover only database 0 of that server. */
 export const WHOLE_NODE = ' node';
 
+/** Follows the guard's slots if the server has copies of the script's declared keys on other servers. */
+export const HAS_COPIES = ' copies';
+
 /** The commands that act on all keys. Each has a space on both sides, so that Lua can search for a whole name. */
 export const KEYSPACE_COMMANDS = ' flushall flushdb dbsize randomkey keys scan ';
 

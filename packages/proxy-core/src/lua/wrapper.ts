@@ -48,6 +48,7 @@ const UNAVAILABLE = [...UNSUPPORTED_COMMANDS, 'slowlog', 'commandlog'];
 const STRINGS: Readonly<Record<string, string>> = {
   ALL_SLOTS: guard.ALL_SLOTS,
   FLUSH_ALL: TAGGED_COMMANDS.flushAll,
+  HAS_COPIES: guard.HAS_COPIES,
   KEYSPACE_COMMANDS: guard.KEYSPACE_COMMANDS,
   MIRROR_NAME_PATTERN: `${MIRROR_PREFIX.replace('-', '%-')}[%w-]+:`,
   NON_LOCAL_HINT: `; ${guard.NON_LOCAL_HINT}`,

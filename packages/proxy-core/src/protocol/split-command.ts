@@ -43,6 +43,8 @@ export interface Plan {
 }
 
 const SPLITTER = new CommandSplitter();
+const SCANNER = new RequestScanner(PASS_THROUGH_LIMITS);
+const KEYS = new KeyPositions();
 /** A pool without memory: each block is a new buffer that starts at offset 0, and need not be released. */
 const UNPOOLED = new BlockPool();
 /** Routes that yield one part per slot. All parts get the placeholder target 0. */
@@ -102,8 +104,7 @@ export function classifyMsetex(
 
 /** Splits a complete command into parts that the caller may keep. Returns `null` if it cannot be split. */
 export function planSplit(command: Buffer, routes: SplitRoutes): Plan | null {
-  const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
-  const keys = new KeyPositions();
+  const [scanner, keys] = [SCANNER, KEYS];
   scanner.scan(command, 0, command.length);
   const id = resolveCommand(command, scanner);
   if (!SPLIT.has(id) || findKeys(id, command, scanner, keys) <= 0) return null;

@@ -64,6 +64,12 @@ export interface Watching {
   readonly slots: ReadonlySet<number>;
   /** True if the keys are watched on a Redis Cluster node that is still importing their slot. */
   readonly isAsking: boolean;
+  /** The keys that are watched on all shards, as Latin-1. */
+  readonly keys: readonly string[];
+  /** Like `slots`, with those on other shards. */
+  listSlots(): number[];
+  /** Ends the watch on all shards, and resolves with `false` if a key may have changed. */
+  check(): Promise<boolean>;
   /** Makes EXEC fail, because the server no longer watches the keys. */
   invalidate(): void;
   setProtocol(protocol: 2 | 3): void;
@@ -105,6 +111,8 @@ export interface ClientBase extends Waiting, ReplySink {
   readonly isEnding: boolean;
   /** Number of replies that the client is waiting for. */
   readonly pendingReplies: number;
+  /** While replies are pending: the connection that owes all of them, if one does. */
+  readonly onlyBackend: BackendConnection | null;
   /** The value of `DataLoop.runningMs` when the client last sent data. */
   activeMs: number;
   /** Set whenever the client sends data. A shutdown clears it to find out whether the client has stopped sending. */

@@ -69,7 +69,10 @@ export function createInitialContext(
     | 'sharedConnectionCount'
     | 'timeouts'
   >,
-): Omit<ProxyContext, 'getContext' | 'moves' | 'keyWatcher' | 'createInternalClient'> {
+): Omit<
+  ProxyContext,
+  'getContext' | 'moves' | 'keyWatcher' | 'createInternalClient' | 'atomic' | 'dispatchAgain'
+> {
   const { options } = parts;
   const { plugins = new PluginHost([], options) } = parts;
   const customCommands = Array.from(plugins.commands.values(), ({ info }) => info);

@@ -10,6 +10,7 @@ import type {
   LoopRequest,
   LoopResponse,
 } from '../event-loop/loop-request.ts';
+import type { LoopAtomicCommands } from '../commands/atomic/atomic-commands.ts';
 import type { LoopClients } from '../commands/local/client-directory.ts';
 import { encodeInvalidation } from '../commands/tracking/invalidation.ts';
 import type { AllLoops, Client, ProxyContext } from '../request/context.ts';
@@ -27,6 +28,7 @@ interface LoopParts {
   readonly gates: ServerGates;
   /** Returns a context that includes every backend of the loop. */
   readonly getContext: () => ProxyContext;
+  readonly getAtomic: () => LoopAtomicCommands;
   /** Returns the connections to a backend that carry client commands. */
   readonly getConnections: (server: NodeAddress) => readonly BackendConnection[];
 }
@@ -46,6 +48,7 @@ function createHandlers({
   clients,
   gates,
   getContext,
+  getAtomic,
   getConnections,
 }: LoopParts): Handlers {
   /** Creates the handler of a request that needs no backend round trip. */
@@ -97,11 +100,22 @@ function createHandlers({
     monitors: sync(({ change }, { monitor }) => monitor.onChange(change)),
     monitored: sync(({ lines }, { monitor }) => monitor.onLines(lines)),
     settle: ({ server }, respond) =>
-      settleConnections(server === null ? [] : getConnections(server), respond),
+      getAtomic().awaitHandover(server, (isOver) =>
+        isOver
+          ? settleConnections(server === null ? [] : getConnections(server), respond)
+          : respond(1),
+      ),
     leave: sync((request) =>
       releaseMaster(gates.get(request.master), getConnections(request.master), request),
     ),
-    permitted: sync(({ master }) => gates.get(master).wake()),
+    permitted: sync(({ master }) => {
+      getAtomic().onChange();
+      gates.get(master).wake();
+    }),
+    commit: ({ message }, respond) => void getAtomic().relay(message).then(respond),
+    drain: (request, respond) => getAtomic().drain(request, respond),
+    unlocked: sync((request) => getAtomic().onUnlocked(request)),
+    'await-locks': ({ server }, respond) => getAtomic().awaitLocks(server, respond),
     topics: sync(({ of, pattern, port }, { pubsub }) =>
       pubsub.book.listActiveNames(of, pattern, createPortFilter(port)),
     ),

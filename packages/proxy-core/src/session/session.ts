@@ -18,6 +18,7 @@ import type { ProxyUser } from '../auth/user-table.ts';
 import type { UserUsage } from '../auth/user-usage.ts';
 import { isSameTenant, type Tenant } from '../protocol/tenant.ts';
 import type { PortKind } from '../routing/connection-label.ts';
+import type { OperationOrder } from './operation-order.ts';
 import type { Subscriptions } from './subscriptions.ts';
 import type { Transaction } from './transaction.ts';
 import { type Binding, DEFAULT_BINDING, getBinding, type ScriptUser } from '../protocol/binding.ts';
@@ -70,6 +71,10 @@ export const SLOW_PATH = {
   ONLY_READS: 262_144,
   /** The client has sent nothing but UMCTL. See `internal-traffic.ts`. */
   PROBE: 524_288,
+  /** Operations of the commit protocol are in flight. See `operation-order.ts`. */
+  OPERATIONS: 1_048_576,
+  /** The next command has waited for the locks that existed when it arrived. See `park-for-locks.ts`. */
+  LOCKS_AWAITED: 2_097_152,
 } as const;
 
 const NO_PREFIX = Buffer.alloc(0);
@@ -96,6 +101,14 @@ export class Session {
   usesReadQueue = false;
   /** The number of reads that have followed the last write onto its queue. It is negative while a write is ahead. */
   readsSinceWrite = 0;
+  /** The number of writes that have been admitted since nothing was in flight. See `signal-order.ts`. */
+  writeCount = 0;
+  /** `null` until the client's first operation of the commit protocol. */
+  operations: OperationOrder | null = null;
+  /** The `DataLoop.runningMs` since which the current command waits for a lock, or -1. */
+  lockedSinceMs = -1;
+  /** Set for the commands that `run-unlocked.ts` dispatches again. */
+  skipsCommits = false;
   /** False once a pipeline had only reads, until a write follows reads in flight. */
   mixesPipelines = true;
   /** True if the current command has been counted against the user's rate limit. It stays set while that is parked. */

@@ -99,6 +99,12 @@ export const BUSY_SHARE = 40;
 /** How often a worker thread has checked its statistics, which shows that its event loop runs. */
 export const THREAD_TICKS = 41;
 
+/** The commands and transactions that took the commit protocol, and the attempts that found a key locked. */
+export const ATOMIC_COMMANDS = 42;
+export const ATOMIC_CONFLICTS = 43;
+/** The size of the values that were copied to another shard for a command. */
+export const ATOMIC_BORROWED_BYTES = 44;
+
 /** Includes padding, so that the counters of two event loops never share a cache line. */
 const COUNTER_COUNT = 48;
 

@@ -7,6 +7,7 @@ import { type DrainScope, isDrained, type PortKind } from '../routing/connection
 import { NO_OPTIONAL_PORTS } from '../routing/port-addresses.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { chooseTransports } from '../sockets/choose-transports.ts';
+import { KeyLocks } from '../event-loop/key-locks.ts';
 import { DataLoop } from '../event-loop/data-loop.ts';
 import { OldestCommands } from '../event-loop/oldest-commands.ts';
 import { ServerPermits } from '../event-loop/server-permits.ts';
@@ -55,7 +56,7 @@ export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<
   };
   const loop = new DataLoop(options);
   loop.permits = new ServerPermits(boot.permitMemory);
-  loop.keyMarks = boot.keyMarks;
+  loop.keyLocks = new KeyLocks(boot.keyMarks);
   loop.oldestCommands = new OldestCommands(boot.oldestCommands, boot.loopIndex);
   warmUp(loop);
   loop.transports = await chooseTransports('raw-handle', loop.arena);

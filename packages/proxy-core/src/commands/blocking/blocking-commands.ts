@@ -225,6 +225,16 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.#interrupt(this.#reservation);
   }
 
+  suspend(): void {
+    if (this.#reservation === null || this.#redirection !== null) return;
+    this.#isSuspended = true;
+    this.#reservation.connection.restartTimeout();
+    this.#retryBudget = null;
+    this.#redirection = errorReply('TRYAGAIN the key is locked by a transaction');
+    this.#redirectedAtMs = this.client.context.loop.runningMs;
+    this.#interrupt(this.#reservation);
+  }
+
   /** Follows up on an interrupted command: repeats a CLIENT UNBLOCK that missed, and finally closes the connection. */
   onTick(): void {
     const { loop, timeouts, dedicated, options } = this.client.context;

@@ -30,7 +30,9 @@ import type { Client } from '../../request/context.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import { sendAsking, sendTextCommand } from '../../backend/reply-text.ts';
 import { forwardOver } from '../../forwarding/forward-over.ts';
-import { areTogether } from '../../forwarding/shard-slots.ts';
+import { getShards } from '../atomic/shard-map.ts';
+import { replyAsync } from '../fan-out/send-by-key.ts';
+import { areTogether, isSharded, maySpanShards } from '../../forwarding/shard-slots.ts';
 import { parkForSlots } from '../../forwarding/park-for-table.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
@@ -66,14 +68,15 @@ export function endWatch(client: Client, isClean: boolean): void {
   watching.end(isClean);
 }
 
-/** Begins a watch, or adds keys to the existing one. All watched keys must be on one server. */
+/** Begins a watch, or adds keys to the existing one. Without the commit protocol, all must be on one server. */
 function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<number>): void {
-  const { context, session } = client;
+  const { context } = client;
   // While one of the slots is being handed over to another server, the client is parked (suspended).
   if (parkForSlots(client, slots)) {
     client.whenUnparked(() => start(client, keys, slots));
     return;
   }
+  if (isSharded(client) && maySpanShards(client) && startAcross(client, keys, slots)) return;
   const [slot = 0] = slots;
   // The routing table may have changed while earlier replies were pending, so the slots are checked again. On a Redis
   // Cluster, the new keys must also share their slot with those that are already watched.
@@ -97,18 +100,43 @@ function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<numbe
   else if (existing !== null) {
     client.reply(context.isStandalone ? REPLY_CROSS_SHARD_TRANSACTION : REPLY_CROSSSLOT);
   } else {
-    const watching = new Watch(client);
-    const reservation = reserveConnection(client, group, watching);
-    if (reservation === null) {
-      client.reply(REPLY_NO_CONNECTION);
-      return;
-    }
-    client.watching = watching;
-    // Keep the session off the fast path, and never ask it to reconnect elsewhere, which would lose the watch.
-    session.slowPath |= SLOW_PATH.WATCH;
-    session.isStateful = true;
-    watching.begin(reservation, keys, slots);
+    const watching = openWatch(client, group);
+    if (watching === null) client.reply(REPLY_NO_CONNECTION);
+    else watching.add(keys, slots);
   }
+}
+
+/** Returns the client's new watch, or `null` if no connection is left. */
+function openWatch(client: Client, group: BackendGroup): Watch | null {
+  const { session } = client;
+  const watching = new Watch(client, null);
+  if (!watching.open(group)) return null;
+  client.watching = watching;
+  // Keep the session off the fast path, and never ask it to reconnect elsewhere, which would lose the watch.
+  session.slowPath |= SLOW_PATH.WATCH;
+  session.isStateful = true;
+  return watching;
+}
+
+/** Watches keys with one connection per shard. Returns `false` if they share a shard with all that are watched. */
+function startAcross(client: Client, keys: readonly Buffer[], slots: ReadonlySet<number>): boolean {
+  const { context, watching } = client;
+  const { groups, table } = context;
+  const shards = getShards(table);
+  const [first = 0, ...others] = [...(watching?.slots ?? []), ...slots];
+  if (watching?.isBroken === true || others.every((slot) => shards[slot] === shards[first]))
+    return false;
+  const error = [...slots]
+    .map((slot) => checkSlotServed(context, slot, false))
+    .find((each) => each !== null);
+  const own = error
+    ? null
+    : watching instanceof Watch
+      ? watching
+      : openWatch(client, groups[table.slots[first]!]!);
+  if (own === null) client.reply(error ?? REPLY_NO_CONNECTION);
+  else replyAsync(client, own.addAcross(keys, shards));
+  return true;
 }
 
 /**
@@ -126,8 +154,18 @@ class Watch implements Watching, DedicatedConnectionHolder {
   /** True once the server may miss a change, for example because a slot has moved. It is never reset. */
   #isOutdated = false;
 
-  constructor(client: Client) {
+  /** The watches on other shards, which only the client's first one has. */
+  readonly #others: Watch[] = [];
+  readonly keys: string[];
+  /** False for one of `#others`. Only the first can share a tracking client's connection, or carry its commands. */
+  readonly #isFirst: boolean;
+  /** True once `check` has ended the watch on the server. */
+  #isChecked = false;
+
+  constructor(client: Client, first: Watch | null) {
     this.#client = client;
+    this.#isFirst = first === null;
+    this.keys = first?.keys ?? [];
   }
 
   get address(): NodeAddress {
@@ -147,22 +185,67 @@ class Watch implements Watching, DedicatedConnectionHolder {
 
   /** True if a change to a watched key may have gone undetected, in which case EXEC must fail. */
   get isBroken(): boolean {
+    if (this.#others.some(({ isBroken }) => isBroken)) return true;
     return this.#isOutdated || this.#reservation === null || this.#reservation.isLost;
   }
 
-  begin(
-    reservation: DedicatedConnection,
-    keys: readonly Buffer[],
-    slots: ReadonlySet<number>,
-  ): void {
-    this.#reservation = reservation;
-    this.add(keys, slots);
+  /** Reserves the connection. Returns `false` if none is left. */
+  open(group: BackendGroup): boolean {
+    const { context, session } = this.#client;
+    this.#reservation = this.#isFirst
+      ? reserveConnection(this.#client, group, this)
+      : context.dedicated.acquire(group.address, session.protocol, session.database, this);
+    return this.#reservation !== null;
+  }
+
+  listSlots(): number[] {
+    return [this, ...this.#others].flatMap(({ slots }) => [...slots]);
+  }
+
+  /** Watches each key on its shard, and resolves with the client's reply. After a failure, EXEC fails. */
+  async addAcross(keys: readonly Buffer[], shards: Int16Array): Promise<Buffer> {
+    const { groups, table } = this.#client.context;
+    const sent: Promise<unknown>[] = [];
+    let reply = REPLY_OK;
+    for (const [slot, own] of groupBy(keys, (key) => keySlot(key, 0, key.length))) {
+      let watch = [this, ...this.#others].find(
+        ({ slots: [other = slot] }) => shards[other] === shards[slot],
+      );
+      if (watch === undefined) this.#others.push((watch = new Watch(this.#client, this)));
+      watch.slots.add(slot);
+      for (const key of own) this.keys.push(key.toString('latin1'));
+      if (watch.#reservation === null && !watch.open(groups[table.slots[slot]!]!))
+        reply = REPLY_NO_CONNECTION;
+      else
+        sent.push(
+          watch.#send(['WATCH', ...own]).then((text) => (this.#isOutdated ||= text !== '+OK')),
+        );
+    }
+    await Promise.all(sent);
+    return reply;
+  }
+
+  async check(): Promise<boolean> {
+    if (this.isBroken) return false;
+    const all = [this, ...this.#others];
+    // An empty transaction replies with null if a watched key has changed.
+    const replies = await Promise.all(
+      all.flatMap((watch) => [watch.#send(['MULTI']), watch.#send(['EXEC'])]),
+    );
+    for (const [i, watch] of all.entries())
+      watch.#isChecked = /^[*_]/.test(replies[2 * i + 1] ?? '');
+    return !this.isBroken && replies.every((text, i) => i % 2 === 0 || text === '*0');
+  }
+
+  #send(args: readonly (string | Buffer)[]): Promise<string | null> {
+    return new Promise((resolve) => void sendTextCommand(this.connection, args, resolve, false));
   }
 
   /** Sends WATCH for `keys` on the dedicated connection, and answers the client. */
   add(keys: readonly Buffer[], slots: ReadonlySet<number>): void {
     const isFirst = this.slots.size === 0;
     for (const slot of slots) this.slots.add(slot);
+    for (const key of keys) this.keys.push(key.toString('latin1'));
     const { connection } = this;
     // The three cases are a Redis Cluster node, another proxy, and a Redis server that never redirects.
     if (connection.options.kind.redirectsPerCommand) {
@@ -251,6 +334,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
 
   /** Follows the client's HELLO, so that the reply to EXEC has its new RESP version. */
   setProtocol(protocol: 2 | 3): void {
+    for (const other of this.#others) other.setProtocol(protocol);
     if (this.#reservation === null) return;
     this.#reservation.protocol = protocol;
     sendTextCommand(this.connection, ['HELLO', String(protocol)]);
@@ -258,15 +342,20 @@ class Watch implements Watching, DedicatedConnectionHolder {
 
   /** Returns the connection to the pool. `isClean` means that the server no longer watches any key. */
   end(isClean: boolean): void {
+    for (const other of this.#others) other.end(false);
     if (this.#reservation === null) return;
-    if (!isClean) sendTextCommand(this.#reservation.connection, ['UNWATCH']);
-    returnConnection(this.#client, this.#reservation, this);
+    if (!isClean && !this.#isChecked) sendTextCommand(this.#reservation.connection, ['UNWATCH']);
+    if (this.#isFirst) returnConnection(this.#client, this.#reservation, this);
+    else this.#client.context.dedicated.release(this.#reservation);
     this.#reservation = null;
   }
 
   /** Closes the connection instead of returning it, which also ends the watch on the server. */
   cancel(): void {
-    if (this.#reservation !== null) closeConnection(this.#client, this.#reservation, this);
+    for (const other of this.#others) other.cancel();
+    if (this.#reservation === null) return;
+    if (this.#isFirst) closeConnection(this.#client, this.#reservation, this);
+    else this.#client.context.dedicated.drop(this.#reservation, true);
     this.#reservation = null;
   }
 

@@ -30,6 +30,8 @@ import {
   restoreFrom,
   type RestoreOptions,
 } from '../fan-out/send-by-key.ts';
+import { mayCommit } from '../../forwarding/shard-slots.ts';
+import { runAtomically } from '../atomic/submit.ts';
 import type { PollResult } from './polling-call.ts';
 import { pollAcross } from './pop-across.ts';
 
@@ -114,6 +116,13 @@ function moveElement(
     if (lengths === 'blocked') return lengths;
     const [length = REPLY_SLOT_DOWN] = lengths;
     if (isNothing(length)) return 'empty';
+    if (!isError(length) && mayCommit(client)) {
+      const moved = await runAtomically(
+        client,
+        encodeCommand(['LMOVE', source, destination, from, to ?? LEFT]),
+      );
+      return isNothing(moved) ? 'empty' : moved;
+    }
     // LLEN finds a destination of the wrong type before anything is popped.
     const checked = isError(length)
       ? length

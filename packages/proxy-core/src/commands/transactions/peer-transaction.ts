@@ -13,17 +13,11 @@ import { errorReply, execAbortReply, movedReply } from '../../protocol/replies.t
 import { createPeerTarget } from '../../routing/routing-table.ts';
 import { Transaction } from '../../session/transaction.ts';
 import { deferIfPaused, type Rerun } from '../../forwarding/paused-commands.ts';
-import { getKeySlots } from '../../forwarding/shard-slots.ts';
+import { getKeySlots, maySplit } from '../../forwarding/shard-slots.ts';
 import { checkStickyRedirect, recordRedirectedSlots } from '../../forwarding/sticky-redirects.ts';
 import type { Progress, Span } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
-import {
-  abandon,
-  exec,
-  isRunAtOnce,
-  getTransactionLimits,
-  maySplit,
-} from './transaction-commands.ts';
+import { abandon, exec, isRunAtOnce, getTransactionLimits } from './transaction-commands.ts';
 
 const NO_COMMANDS = errorReply('ERR UMCTL TRANSACTION requires at least one command');
 const FOR_SERVERS = errorReply(

@@ -17,9 +17,11 @@ import {
 import { Transaction, type TransactionLimits } from '../../session/transaction.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
+import { startExecTimer } from '../../forwarding/timed-call.ts';
+import { execAtomically, mayOvertakeWrites, needsAtomicExec } from './atomic-exec.ts';
 import { composeReply } from './exec-call.ts';
 import type { Watching } from '../../request/client.ts';
-import type { Client, ProxyContext } from '../../request/context.ts';
+import type { Client } from '../../request/context.ts';
 import { flushEverywhere } from '../scripts/script-commands.ts';
 import { canPipelineSplit, canSplit, execSplit } from './split-exec.ts';
 import {
@@ -29,7 +31,12 @@ import {
   sendTransaction,
 } from './send-transaction.ts';
 import { cacheTransactionScripts } from '../scripts/script-calls.ts';
-import { mayIgnoreSlots, areTogether, isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
+import {
+  mayIgnoreSlots,
+  maySplit,
+  areTogether,
+  isAnySlotBlocked,
+} from '../../forwarding/shard-slots.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { recordRedirectedSlots } from '../../forwarding/sticky-redirects.ts';
 import { getCompression } from '../../forwarding/compressed-values.ts';
@@ -74,11 +81,6 @@ export function multi(client: Client): void {
   client.reply(REPLY_OK);
 }
 
-/** Checks whether cross-shard transactions are enabled. They are incompatible with compression. */
-export function maySplit({ options, compression }: ProxyContext): boolean {
-  return options.splitTransactions && compression === null;
-}
-
 /** Returns the size limits for a client's transaction. */
 export function getTransactionLimits({ context }: Client): TransactionLimits {
   const { transactionBytesMax, transactionCommandsMax } = context.options;
@@ -113,8 +115,13 @@ export function exec(client: Client): void {
   // does.
   if (transaction.database !== null)
     transaction.appendHidden(encodeCommand(['SELECT', `${session.database}`]));
-  const error = checkExec(client, transaction);
+  const isAtomic = !transaction.isAborted && needsAtomicExec(client, transaction);
+  const error = isAtomic ? null : checkExec(client, transaction);
   if (error !== null) rejectExec(client, transaction, error);
+  // A watch is complete only once the earlier replies have arrived.
+  else if (isAtomic && client.watching !== null)
+    client.afterReplies(() => execAtomically(client, transaction, startExecTimer(client)));
+  else if (isAtomic) execAtomically(client, transaction, startExecTimer(client));
   else if (transaction.forwardedCount > 0 || client.watching !== null) {
     // EXEC first waits for the client's pending replies if it could get out of order with them: when it needs the
     // connections of another server user, or could not be retried in order after a redirect.
@@ -124,7 +131,9 @@ export function exec(client: Client): void {
       ? !canPipelineSplit(client, transaction)
       : (mayBeRedirected(client, transaction) && !canPipeline(client, transaction, kind)) ||
         (transaction.canBeSplit && client.watching !== null);
-    if (!mayReorder && isBoundFor(session, transaction.mirrorKind))
+    const mustFollow =
+      (session.slowPath & SLOW_PATH.OPERATIONS) !== 0 || mayOvertakeWrites(client, transaction);
+    if (!mayReorder && !mustFollow && isBoundFor(session, transaction.mirrorKind))
       return routeExec(client, transaction);
     // The transaction runs as the user that it was authorized for, even if that is deleted while it waits.
     const user = getScriptUser(session, transaction.mirrorKind);
@@ -143,6 +152,9 @@ function execLate(client: Client, transaction: Transaction, user: ScriptUser | n
     client.whenUnparked(() => execLate(client, transaction, user));
     return;
   }
+  // The keys may be on several shards by now.
+  if (!transaction.isAborted && needsAtomicExec(client, transaction))
+    return execAtomically(client, transaction, startExecTimer(client));
   const error = checkExec(client, transaction);
   if (error !== null) return rejectExec(client, transaction, error);
   // Switch to the backend connections of the server user as which the transaction's scripts must run.
@@ -222,11 +234,11 @@ function checkExec(client: Client, transaction: Transaction): Buffer | null {
     const error = checkSlotServed(client.context, one, needsMaster);
     if (error !== null) return error;
   }
+  if (transaction.isAborted) return getAbortReply(transaction);
   // The keys may have migrated to different servers since the commands were queued.
   if (isCrossShard(client, transaction) && !canSplit(client, transaction)) {
     return execAbortReply(REPLY_CROSS_SHARD_TRANSACTION);
   }
-  if (transaction.isAborted) return getAbortReply(transaction);
   // Values were compressed, or not, when they were queued. That must match the current setting for all of them.
   // `undefined` means that no command has values.
   const { compression, isMixed } = transaction;
@@ -254,6 +266,7 @@ function execWatched(client: Client, transaction: Transaction, watching: Watchin
   // routing table does not show an importing node, so only a transaction for the watched slot can run there.
   const isBroken =
     watching.isBroken ||
+    watching.listSlots().length > watching.slots.size ||
     (isElsewhere && transaction.database !== null) ||
     (watching.isAsking &&
       (isDivided || [...transaction.slots].some((slot) => !watching.slots.has(slot))));

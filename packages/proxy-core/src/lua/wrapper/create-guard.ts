@@ -3,9 +3,10 @@
 // If a script has no declared keys and its first key is on another server, it aborts without side effects, so that it
 // can be retried there. That error repeats the nonce that may end `slots`, after ' #'.
 //
-// The first declared key, if there is one, belongs to this server.
+// The first declared key, if there is one, belongs to this server, unless "declared" is set. That has all declared keys,
+// of which this server then has copies.
 export const CREATE_GUARD_LUA: string = String.raw`
-local base, slots, firstKey = ...
+local base, slots, firstKey, declared = ...
 local find, try = string.find, base.pcall
 local hasAllSlots, isWholeNode = find(slots, ALL_SLOTS, 1, true) == 1, find(slots, WHOLE_NODE, 1, true)
 local hasRun, abortReply = false, nil
@@ -15,7 +16,7 @@ local function getTag(key)
 end
 
 -- By hash tag, the slot if it is on another server, or else false.
-local remoteSlots = firstKey and { [getTag(firstKey)] = false } or {}
+local remoteSlots = firstKey and not declared and { [getTag(firstKey)] = false } or {}
 
 local function isOneOf(names, name)
   return find(names, ' ' .. name .. ' ', 1, true)
@@ -81,7 +82,7 @@ local function checkSlots(name, args, keys)
     names = try('COMMAND', 'GETKEYS', name, unpack(args))
   end
   for _, key in ipairs(names) do
-    if findRemoteSlot(key) then
+    if not (declared and declared[key]) and findRemoteSlot(key) then
       return rejectSlot(findRemoteSlot(key))
     end
   end

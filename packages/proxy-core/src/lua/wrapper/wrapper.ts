@@ -21,6 +21,14 @@ argv[last - 3], argv[last - 2], argv[last - 1], argv[last] = nil, nil, nil, nil
 -- tag as the first one. Without the guard, any key does.
 local firstKey = KEYS[1]
 local head = not HAS_GUARD and '' or firstKey and string.match(firstKey, '^[^{]*{[^}]+}')
+-- If some declared keys are copies from other servers, a hash tag says nothing.
+local declared
+if HAS_GUARD and find(slots, HAS_COPIES, 1, true) then
+  head, declared = nil, {}
+  for _, key in ipairs(KEYS) do
+    declared[key] = true
+  end
+end
 if HAS_PREFIX then
   local keys, sub, from = KEYS, string.sub, #prefix + 1
   for i = 1, #keys do
@@ -62,7 +70,7 @@ local function runChecked(run, command, ...)
   local reply = isUnknown and { err = NOT_ALLOWED } or checkAccess and checkAccess(redis, name, args)
   local isFatal = false
   if HAS_GUARD and not reply then
-    guard = guard or (CREATE_GUARD)(redis, slots, firstKey)
+    guard = guard or (CREATE_GUARD)(redis, slots, firstKey, declared)
     reply, isFatal = guard(command, name, args, keys)
   elseif not reply then
     reply = redis.pcall(command, unpack(args))

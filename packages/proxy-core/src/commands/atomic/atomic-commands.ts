@@ -1,0 +1,187 @@
+// Commands, transactions and scripts whose keys are on several shards. See docs/design/transactions.md.
+//
+// Every event loop coordinates those of its own clients. The first one also takes part for the proxy's masters.
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { LoopRequest } from '../../event-loop/loop-request.ts';
+import { errorReply, REPLY_LOCKED } from '../../protocol/replies.ts';
+import type { AtomicCommands, StuckTransaction } from '../../request/atomic.ts';
+import type { ReservedReply } from '../../request/client.ts';
+import type { Client } from '../../request/context.ts';
+import { ATOMIC_COMMANDS } from '../../stats/loop-counters.ts';
+import { Holds, type LoopServers } from './holds.ts';
+import {
+  decodeMessage,
+  encodeMessage,
+  LATER,
+  type Request,
+  type Response,
+  splitBulks,
+  VERBS,
+} from './messages.ts';
+import type { Operation } from './operation.ts';
+import { Participant } from './participant.ts';
+import { Recovery } from './recovery.ts';
+import type { Coordinator } from './run-batch.ts';
+import { runDirectly } from './run-directly.ts';
+import { Scheduler } from './scheduler.ts';
+import { ShardLinks } from './shard-links.ts';
+
+const INVALID = errorReply('ERR invalid arguments for UMCTL COMMIT');
+const STUCK_MS = 1000;
+
+export class LoopAtomicCommands implements AtomicCommands<Client> {
+  readonly #servers: LoopServers;
+  readonly #coordinator: Coordinator;
+  readonly #scheduler: Scheduler;
+  /** `null` on all event loops but the first. */
+  readonly #first: { holds: Holds; participant: Participant; recovery: Recovery } | null = null;
+  /** For each other proxy's connection, the replies that are due, oldest first. */
+  readonly #due = new WeakMap<Client, ReservedReply[]>();
+
+  constructor(servers: LoopServers) {
+    const { standalone: context, cluster } = servers;
+    const links = new ShardLinks(context, (request) => this.#handle(request));
+    this.#servers = servers;
+    this.#coordinator = { context, links, hotKeys: new Map(), isStopped: false };
+    this.#scheduler = new Scheduler(this.#coordinator);
+    if (context.loopIndex > 0) return;
+    const holds = new Holds(servers);
+    const participant = new Participant(holds, cluster);
+    this.#first = { holds, participant, recovery: new Recovery(holds, participant, links) };
+  }
+
+  get isAvailable(): boolean {
+    const { options, table } = this.#servers.standalone;
+    const isMember = options.upstream === null && table.clusterName !== null;
+    return isMember && options.commitsAtomically !== 0 && this.#coordinator.links.isSupported;
+  }
+
+  /** True while something depends on timely ticks. */
+  get isWaiting(): boolean {
+    const { keyLocks } = this.#servers.cluster.loop;
+    return !this.#scheduler.isIdle || keyLocks.hasWaiters || (this.#first?.holds.all.size ?? 0) > 0;
+  }
+
+  run(operation: Operation): void {
+    this.#servers.cluster.counters[ATOMIC_COMMANDS]!++;
+    this.#scheduler.add(operation);
+  }
+
+  receive(client: Client, args: readonly Buffer[]): void {
+    const request = parseRequest(args);
+    if (request === null) return client.reply(INVALID);
+    const due = this.#due.get(client) ?? [];
+    this.#due.set(client, due);
+    due.push(client.reserveReply());
+    // The handler must not resume other clients in the middle of this one's dispatch.
+    void Promise.resolve(request)
+      .then((each) => this.#handle(each))
+      .then((response) => due.shift()?.fill(encodeMessage([String(args[2])], response)));
+  }
+
+  async #handle(request: Request): Promise<Response> {
+    const { table, loops, logger } = this.#servers.cluster;
+    if (request.cluster !== table.clusterName) return LATER;
+    try {
+      if (request.verb === 'run') return await runDirectly(this.#servers, request);
+      if (this.#first !== null) return await this.#first.participant.handle(request);
+      const message = new Uint8Array(encodeMessage([], request));
+      const response = await new Promise<Uint8Array | null>((resolve) =>
+        loops.query({ kind: 'commit', message }, resolve),
+      );
+      return response === null ? LATER : decode<Response>(response);
+    } catch (error) {
+      logger.error({ verb: request.verb, error: String(error) }, 'a step of a transaction failed');
+      return { status: 'unknown' };
+    }
+  }
+
+  /** Handles the request `commit` from another event loop. */
+  async relay(message: Uint8Array): Promise<Uint8Array | null> {
+    if (this.#first === null) return null;
+    return new Uint8Array(encodeMessage([], await this.#handle(decode<Request>(message))));
+  }
+
+  drain({ server, hashes, lent }: LoopRequest<'drain'>, callback: () => void): void {
+    if (lent.length > 0) this.#servers.cluster.dedicated.suspendBlocked(server, new Set(lent));
+    const keys = new Set(hashes);
+    let remaining = 1;
+    const onUnused = (): unknown => --remaining === 0 && callback();
+    for (const connection of this.#servers.listConnections(server))
+      if (connection.options.ignoresLocks !== true && connection.whenKeysUnused(keys, onUnused))
+        remaining++;
+    onUnused();
+  }
+
+  onUnlocked({ relocked }: LoopRequest<'unlocked'>): void {
+    const { gates, cluster } = this.#servers;
+    if (relocked !== undefined) gates.get(relocked.server).markRelocked(relocked.tenure);
+    cluster.loop.keyLocks.wake();
+    cluster.loop.output.flush();
+  }
+
+  /** `callback` gets the error if the locks that exist now last too long, or else `null`. */
+  awaitLocks(server: NodeAddress | null, callback: (error: string | null) => void): void {
+    if (this.#first === null) callback(null);
+    else
+      this.#first.holds.awaitLocks(server, (isOver) =>
+        callback(isOver ? null : REPLY_LOCKED.toString('latin1')),
+      );
+  }
+
+  awaitHandover(server: NodeAddress | null, callback: (isOver: boolean) => void): void {
+    if (this.#first === null || server === null) callback(true);
+    else this.#first.holds.awaitHandover(server, callback);
+  }
+
+  listStuck(): StuckTransaction[] {
+    const { runningMs } = this.#servers.cluster.loop;
+    return [...(this.#first?.holds.all.values() ?? [])].flatMap(
+      ({ state, sinceMs, awaitedSlot, keys, master, info }) => {
+        const waitedMs = Math.round(runningMs - sinceMs);
+        if (state !== 'prepared' || waitedMs < STUCK_MS) return [];
+        return {
+          server: master.server.group.address,
+          keyCount: keys.length,
+          waitedMs,
+          awaitedSlot: awaitedSlot ?? info.slot,
+        };
+      },
+    );
+  }
+
+  /** Called after a change of the routing table or of a permit. */
+  onChange(): void {
+    this.#first?.participant.onTableChange();
+    this.#servers.cluster.loop.keyLocks.wake();
+  }
+
+  tick(): void {
+    const { loop } = this.#servers.cluster;
+    this.#first?.holds.tick();
+    this.#first?.recovery.tick(loop.runningMs);
+    loop.keyLocks.wake();
+  }
+
+  destroy(): void {
+    this.#coordinator.isStopped = true;
+    this.#first?.holds.destroy();
+  }
+}
+
+function decode<Message extends Request | Response>({
+  buffer,
+  byteOffset,
+  length,
+}: Uint8Array): Message {
+  return decodeMessage<Message>(splitBulks(Buffer.from(buffer, byteOffset, length)));
+}
+
+function parseRequest(args: readonly Buffer[]): Request | null {
+  try {
+    const request = args.length === 6 ? decodeMessage<Request>(args) : null;
+    return request !== null && VERBS.includes(request.verb) ? request : null;
+  } catch {
+    return null;
+  }
+}

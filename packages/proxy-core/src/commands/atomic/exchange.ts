@@ -1,0 +1,141 @@
+// Sends commands to a local server, and reads what became of them.
+import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
+import type { BackendGroup } from '../../backend/backend-pool.ts';
+import { lossReply } from '../../backend/loss-reply.ts';
+import type { BackendLoss } from '../../backend/lost-replies.ts';
+import { NEVER_RESENT } from '../../backend/reply-text.ts';
+import { encodeCommand, scanReply } from '@undermoon/resp';
+import { BufferedReply } from '../../protocol/buffered-reply.ts';
+import { hasErrorCode, isError, splitElements } from '../../protocol/replies.ts';
+import { createReplyBudget, tooLargeReply } from '../../request/buffering-sink.ts';
+import type { ProxyContext } from '../../request/context.ts';
+import { failWith, type Response, splitBulks } from './messages.ts';
+
+export const MULTI: Buffer = encodeCommand(['MULTI']);
+export const EXEC: Buffer = encodeCommand(['EXEC']);
+const GET_LIMIT = encodeCommand(['CONFIG', 'GET', 'maxmemory']);
+const LIFT_LIMIT = encodeCommand(['CONFIG', 'SET', 'maxmemory', '0']);
+
+/** The replies, or else the response for their loss. */
+export type Exchanged = Buffer[] | Response;
+
+/**
+ * Sends `count` commands, which are never resent. A loss is `unknown` if they may have run, `rejected` if a client
+ * would get its error at once, and otherwise `later`.
+ */
+export function exchange(
+  context: ProxyContext,
+  connection: BackendConnection,
+  commands: readonly Buffer[],
+  count: number = commands.length,
+): Promise<Exchanged> {
+  return new Promise((resolve) => {
+    const sink = new ExchangeSink(context, count, resolve);
+    const bytes = commands.length === 1 ? commands[0]! : Buffer.concat(commands);
+    if (!connection.request(sink, count, false, bytes, 0, bytes.length))
+      resolve(describeLoss(connection, 'unreachable'));
+  });
+}
+
+function describeLoss(connection: BackendConnection, loss: BackendLoss): Response {
+  const { gate } = connection.options;
+  const error = lossReply(connection, loss);
+  if (loss !== 'unreachable') return failWith('unknown', error);
+  const isFinal = gate !== null && (gate.acks.refusesWrites || gate.refusal.reply !== null);
+  return failWith(isFinal || connection.rejection !== '' ? 'rejected' : 'later', error);
+}
+
+class ExchangeSink implements ReplySink {
+  readonly owner = NEVER_RESENT;
+  readonly unitSize: number;
+  readonly #context: ProxyContext;
+  readonly #buffered: BufferedReply;
+  readonly #resolve: (result: Exchanged) => void;
+  #remaining: number;
+
+  constructor(context: ProxyContext, count: number, resolve: (result: Exchanged) => void) {
+    this.#context = context;
+    this.unitSize = this.#remaining = count;
+    this.#buffered = new BufferedReply(createReplyBudget(context));
+    this.#resolve = resolve;
+  }
+
+  onReplyBytes(
+    _: BackendConnection,
+    bytes: Buffer,
+    start: number,
+    end: number,
+    count: number,
+  ): void {
+    this.#buffered.add(bytes, start, end);
+    this.#remaining -= count;
+    if (this.#remaining > 0) return;
+    const replies = this.#buffered.toBuffer();
+    this.#buffered.discard();
+    if (replies !== null) return this.#resolve(splitReplies(replies));
+    const error = tooLargeReply(
+      this.#context,
+      'the command may have been executed, but its reply is',
+    );
+    this.#resolve({ ...failWith('unknown', error), size: this.#context.options.outputBytesMax });
+  }
+
+  /** Some commands may have run even if the last were not sent. */
+  onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss): void {
+    const isPartial = loss === 'unreachable' && count < this.unitSize;
+    this.#buffered.discard();
+    this.#resolve(describeLoss(source, isPartial ? 'lost' : loss));
+  }
+
+  discardPartialReply(): void {
+    this.#buffered.discard();
+  }
+}
+
+/** Returns views of the replies or commands that lie back to back in `bytes`. */
+export function splitReplies(bytes: Buffer): Buffer[] {
+  const replies: Buffer[] = [];
+  for (let start = 0, end = 0; start < bytes.length; start = end) {
+    end = scanReply(bytes, start, bytes.length);
+    if (end < 0) throw new RangeError('incomplete reply or command');
+    replies.push(bytes.subarray(start, end));
+  }
+  return replies;
+}
+
+/** Returns the elements of the reply to EXEC, which is at the index `at`, or `null` if nothing ran. */
+export function readExec(replies: readonly Buffer[], at = -1): Buffer[] | null {
+  const reply = replies.at(at);
+  return reply?.[0] === 0x2a && reply[1] !== 0x2d ? splitElements(reply) : null;
+}
+
+/** Returns the first error among the replies, which is the cause if EXEC has failed. */
+export function findError(replies: readonly Buffer[]): Buffer | undefined {
+  return replies.find((reply) => isError(reply));
+}
+
+/**
+ * Like `exchange`, for a transaction that must run although the server is full. If the server rejects it for that, it is
+ * sent again between two changes of `maxmemory`, which nothing else offers to the commands of a MULTI.
+ */
+export async function exchangeWhenFull(
+  context: ProxyContext,
+  { address }: BackendGroup,
+  connection: BackendConnection,
+  commands: readonly Buffer[],
+  count: number,
+  execAt = -1,
+): Promise<Exchanged> {
+  const first = await exchange(context, connection, commands, count);
+  if (!Array.isArray(first) || readExec(first, execAt) !== null) return first;
+  if (!first.some((reply) => hasErrorCode(reply, 'OOM'))) return first;
+  const found = await exchange(context, connection, [GET_LIMIT]);
+  const limit = Array.isArray(found) ? splitBulks(found[0]!)[1] : undefined;
+  // With 0, another transaction has lifted the limit, and restores it.
+  if (limit === undefined || String(limit) === '0') return first;
+  const restore = encodeCommand(['CONFIG', 'SET', 'maxmemory', limit]);
+  const lifted = await exchange(context, connection, [LIFT_LIMIT, ...commands, restore], count + 2);
+  if (Array.isArray(lifted)) return lifted.slice(1, -1);
+  await exchange(context, context.dedicated.control(address), [restore]);
+  return lifted;
+}

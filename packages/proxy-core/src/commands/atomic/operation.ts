@@ -1,0 +1,113 @@
+// Describes a client's commands for the commit protocol.
+import {
+  COMMAND_FLAG,
+  COMMAND_ID,
+  hasFlag,
+  isFunctionCall,
+  isScript,
+  isScriptCall,
+  KeyPositions,
+  locateKeys,
+  resolveCommand,
+} from '@undermoon/commands';
+import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
+import { needsAck } from '../../backend/command-keys.ts';
+import { findScript } from '../../forwarding/prepare-scripts.ts';
+import { getKeySlot } from '../../forwarding/shard-slots.ts';
+import { findDiscoveredKeys, resolveDiscovered } from '../../protocol/discovered-command.ts';
+import { getSplitRule, lacksLastValue } from '../../protocol/split-command.ts';
+import type { AtomicCommand, Operation as OperationOf } from '../../request/atomic.ts';
+import type { Client } from '../../request/context.ts';
+import { splitBulks } from './messages.ts';
+
+export type Operation = OperationOf<Client>;
+
+/** The commands that write one key from others, with its index among their keys. They run where that key is. */
+const DESTINATIONS: ReadonlyMap<number, number> = new Map([
+  ...[
+    COMMAND_ID.BITOP,
+    COMMAND_ID.GEOSEARCHSTORE,
+    COMMAND_ID.PFMERGE,
+    COMMAND_ID.SDIFFSTORE,
+    COMMAND_ID.SINTERSTORE,
+    COMMAND_ID.SUNIONSTORE,
+    COMMAND_ID.ZDIFFSTORE,
+    COMMAND_ID.ZINTERSTORE,
+    COMMAND_ID.ZRANGESTORE,
+    COMMAND_ID.ZUNIONSTORE,
+  ].map((id) => [id, 0] as const),
+  ...[
+    COMMAND_ID.COPY,
+    COMMAND_ID.GEORADIUS,
+    COMMAND_ID.GEORADIUSBYMEMBER,
+    COMMAND_ID.RENAME,
+    COMMAND_ID.RENAMENX,
+    COMMAND_ID.SORT,
+  ].map((id) => [id, 1] as const),
+]);
+
+/** The commands that move one element. They run where their source is. */
+const MOVES: ReadonlySet<number> = new Set([
+  COMMAND_ID.BLMOVE,
+  COMMAND_ID.BRPOPLPUSH,
+  COMMAND_ID.LMOVE,
+  COMMAND_ID.RPOPLPUSH,
+  COMMAND_ID.SMOVE,
+]);
+
+const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
+const positions = new KeyPositions();
+
+/**
+ * @param given One command, which must not be modified afterwards.
+ * @param keylessSlots Where it runs if it has no keys.
+ */
+export function describeCommand(
+  client: Client,
+  given: Buffer,
+  keylessSlots: readonly number[] = [],
+): AtomicCommand {
+  const { sentDiscovered } = client.context.loop;
+  scanner.scan(given, 0, given.length);
+  const id = resolveCommand(given, scanner);
+  const discovered = id < 0 ? resolveDiscovered(sentDiscovered, given, scanner) : undefined;
+  positions.count = 0;
+  if (discovered !== undefined) findDiscoveredKeys(discovered, given, scanner, positions);
+  else if (id >= 0) locateKeys(id, given, scanner, positions);
+  const keys: string[] = [];
+  const slots: number[] = [];
+  for (let i = 0; i < positions.count; i++) {
+    const index = positions.indexes[i]!;
+    const start = scanner.argStart[index]!;
+    const end = scanner.argEnd[index]!;
+    keys.push(given.toString('latin1', start, end));
+    slots.push(getKeySlot(client, given, start, end));
+  }
+  const isRead = !needsAck(id, given, scanner, sentDiscovered) && id !== COMMAND_ID.SPUBLISH;
+  const runsLua = id >= 0 && isScript(id);
+  const span = { bytes: given, start: 0, end: given.length };
+  const script =
+    runsLua && !isFunctionCall(id) ? findScript(client.context, { scanner, span, id }) : null;
+  // A script's undeclared keys are most likely next to its first one.
+  const isAnchored = MOVES.has(id) || (script !== null && !script.facts.usesDeclaredKeysOnly);
+  return {
+    id,
+    // A stored part must not depend on the script cache of any server or proxy.
+    bytes: script !== null && isScriptCall(id) ? withSource(given, script.body, isRead) : given,
+    keys,
+    slots: keys.length === 0 ? keylessSlots : slots,
+    isRead,
+    divides: id >= 0 && getSplitRule(id, given, scanner) !== null && !lacksLastValue(id, scanner),
+    anchor: Math.min(isAnchored ? 0 : (DESTINATIONS.get(id) ?? -1), keys.length - 1),
+    writesAnchorOnly: DESTINATIONS.has(id),
+    needsMemory:
+      !isRead &&
+      (id < 0
+        ? discovered?.flags.has('denyoom') === true
+        : runsLua || hasFlag(id, COMMAND_FLAG.DENYOOM)),
+  };
+}
+
+function withSource(call: Buffer, source: Buffer, isRead: boolean): Buffer {
+  return encodeCommand([isRead ? 'EVAL_RO' : 'EVAL', source, ...splitBulks(call).slice(2)]);
+}

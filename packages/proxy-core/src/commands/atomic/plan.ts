@@ -1,0 +1,157 @@
+// Divides commands among their shards. If one does not divide, a home runs it on copies of the other shards' keys,
+// together with every command that uses one of those keys.
+import { COMMAND_ID, readKeyword } from '@undermoon/commands';
+import { getOrCreate } from '@undermoon/runtime';
+import { collectReplies, planSplit } from '../../protocol/split-command.ts';
+import type { AtomicCommand as Command } from '../../request/atomic.ts';
+import { type LendMode, splitBulks } from './messages.ts';
+
+/** What one shard does. */
+export class Share {
+  /** Its entry in the plan's `shards`. */
+  readonly shard: number;
+  readonly keys: Set<string> = new Set();
+  readonly slots: Set<number> = new Set();
+  readonly commands: Buffer[] = [];
+  /** Each takes the reply to the command at its index. */
+  readonly receivers: ((reply: Buffer) => void)[] = [];
+  readonly lent: Map<string, LendMode> = new Map();
+  needsMemory = false;
+  /** False if the client's replies do not depend on what its commands return. */
+  isAwaited = false;
+
+  constructor(shard: number) {
+    this.shard = shard;
+  }
+
+  /** Names the participant. */
+  get slot(): number {
+    return this.slots.values().next().value ?? -1;
+  }
+}
+
+export interface Plan {
+  /** In the order of their shards. */
+  readonly shares: readonly Share[];
+  readonly home: Share | null;
+  /** True if the home could be another shard. */
+  readonly isHomeFree: boolean;
+  /** True if whole values may go back from the home. */
+  readonly returnsValues: boolean;
+}
+
+export interface PlanInput {
+  readonly commands: readonly Command[];
+  /** Further keys to lock, with their slots. */
+  readonly locked: readonly (readonly [key: string, slot: number])[];
+  /** The shard of each slot. */
+  readonly shards: Int16Array;
+  /** The shard with the largest values, if that is known. */
+  readonly largest: number | null;
+  readonly onReply: (index: number, reply: Buffer) => void;
+}
+
+/** Returns the slot whose shard runs a command that does not divide, unless larger values are elsewhere. */
+export function findHomeSlot({ slots, anchor }: Command): number {
+  return slots[Math.max(0, anchor)] ?? -1;
+}
+
+export function needsHome({ slots, divides }: Command, shards: Int16Array): boolean {
+  return !divides && slots.some((slot) => shards[slot] !== shards[slots[0]!]);
+}
+
+export function planShares({ commands, locked, shards, largest, onReply }: PlanInput): Plan {
+  const shares = new Map<number, Share>();
+  const getShare = (shard: number): Share => getOrCreate(shares, shard, () => new Share(shard));
+  const addKey = (key: string | undefined, slot: number): void => {
+    const share = getShare(shards[slot]!);
+    share.slots.add(slot);
+    if (key !== undefined) share.keys.add(key);
+  };
+  for (const { keys, slots } of commands) slots.forEach((slot, i) => addKey(keys[i], slot));
+  for (const [key, slot] of locked) addKey(key, slot);
+  const whole = commands.filter((command) => needsHome(command, shards));
+  const anchored = whole.find(({ anchor }) => anchor >= 0);
+  const [first = anchored] = anchored === undefined ? whole : [];
+  const homeShard = first && ((anchored ? null : largest) ?? shards[findHomeSlot(first)]!);
+  const home = homeShard === undefined ? null : getShare(homeShard);
+  const atHome = home === null ? null : findHomeCommands(commands, whole, shards, home.shard);
+  let returnsValues = false;
+  for (const [index, command] of commands.entries()) {
+    const { id, bytes, slots, needsMemory } = command;
+    const add = (share: Share, part: Buffer, receive: (reply: Buffer) => void): void => {
+      share.commands.push(part);
+      share.receivers.push(receive);
+      share.needsMemory ||= needsMemory;
+      share.isAwaited ||= id !== COMMAND_ID.MSET;
+    };
+    const receive = (reply: Buffer): void => onReply(index, reply);
+    const shard = shards[slots[0] ?? -1];
+    if (home !== null && atHome?.has(command) === true) {
+      add(home, bytes, receive);
+      returnsValues = lendKeys(command, shards, home, getShare) || returnsValues;
+    } else if (slots.every((slot) => shards[slot] === shard)) {
+      // A command without keys runs with the transaction's first key.
+      add(shard === undefined ? shares.values().next().value! : getShare(shard), bytes, receive);
+    } else {
+      const split = planSplit(bytes, { slots: shards, isSingleSlot: () => false })!;
+      const collect = collectReplies(split, receive);
+      split.parts.forEach((part, i) =>
+        add(getShare(part.target), part.command, (reply) => collect(i, reply)),
+      );
+    }
+  }
+  const ordered = [...shares.values()].toSorted((a, b) => a.shard - b.shard);
+  return { shares: ordered, home, isHomeFree: anchored === undefined, returnsValues };
+}
+
+function findHomeCommands(
+  commands: readonly Command[],
+  whole: readonly Command[],
+  shards: Int16Array,
+  home: number,
+): ReadonlySet<Command> {
+  const users = new Map<string, Command[]>();
+  for (const command of commands)
+    for (const key of command.keys) getOrCreate(users, key, () => []).push(command);
+  const found = new Set(whole);
+  // The loop also visits the commands that it adds.
+  for (const { keys, slots } of found) {
+    for (const [i, key] of keys.entries()) {
+      if (shards[slots[i]!] === home) continue;
+      for (const user of users.get(key) ?? []) found.add(user);
+      users.delete(key);
+    }
+  }
+  return found;
+}
+
+/** Records which keys a command at home borrows. Returns `true` if it may change the value of one. */
+function lendKeys(
+  command: Command,
+  shards: Int16Array,
+  home: Share,
+  getShare: (shard: number) => Share,
+): boolean {
+  const { keys, slots, isRead, anchor, writesAnchorOnly, needsMemory } = command;
+  let returnsValues = false;
+  for (const [i, key] of keys.entries()) {
+    const lender = getShare(shards[slots[i]!]!);
+    if (lender === home) continue;
+    const mode = i === 1 ? findPushMode(command) : 'value';
+    const merged = (lender.lent.get(key) ?? mode) === mode ? mode : 'value';
+    const mayGrow = !isRead && (!writesAnchorOnly || i === anchor);
+    lender.lent.set(key, merged);
+    lender.needsMemory ||= mayGrow && needsMemory;
+    returnsValues ||= mayGrow && merged === 'value';
+  }
+  return returnsValues;
+}
+
+/** Returns how a command adds an element to its second key, whose other elements it does not need. */
+function findPushMode({ id, bytes }: Command): LendMode {
+  if (id === COMMAND_ID.SMOVE) return 'SADD';
+  if (id === COMMAND_ID.RPOPLPUSH || id === COMMAND_ID.BRPOPLPUSH) return 'LPUSH';
+  if (id !== COMMAND_ID.LMOVE && id !== COMMAND_ID.BLMOVE) return 'value';
+  return readKeyword(splitBulks(bytes)[4]) === 'LEFT' ? 'LPUSH' : 'RPUSH';
+}

@@ -1,0 +1,237 @@
+// Runs operations as one transaction, and learns from each attempt that a shard turns away.
+import { formatBytes, sleep } from '@undermoon/runtime';
+import { latin1KeySlot } from '@undermoon/slots/internal';
+import {
+  errorReply,
+  execAbortReply,
+  REPLY_LOCKED,
+  REPLY_SLOT_DOWN,
+} from '../../protocol/replies.ts';
+import type { AtomicCommand } from '../../request/atomic.ts';
+import type { ProxyContext } from '../../request/context.ts';
+import { hasReadQueue } from '../../request/routes.ts';
+import { ATOMIC_CONFLICTS } from '../../stats/loop-counters.ts';
+import { Attempt, type Failure, type Outcome } from './attempt.ts';
+import type { Operation } from './operation.ts';
+import { type Plan, planShares } from './plan.ts';
+import { runUnlocked } from './run-unlocked.ts';
+import type { ShardLinks } from './shard-links.ts';
+import { getShards } from './shard-map.ts';
+
+/** Larger values are copied only once it is known that the home's are no smaller. */
+const UNSIZED_BYTES_MAX = 262_144;
+const PATIENCE_MS = 1000;
+const DELAY_MS_MAX = 50;
+/** For how long a key that was found locked is waited for at the first attempt. */
+const HOT_MS = 1000;
+const HOT_KEYS_MAX = 10_000;
+
+/** What the batches of one event loop share. */
+export interface Coordinator {
+  /** The context of the standalone port. */
+  readonly context: ProxyContext;
+  readonly links: ShardLinks;
+  /** The `DataLoop.nowMs` until which each key counts as contended. */
+  readonly hotKeys: Map<string, number>;
+  isStopped: boolean;
+}
+
+/** Finishes every operation, and resolves once their keys are unlocked. */
+export async function runBatch(
+  coordinator: Coordinator,
+  operations: readonly Operation[],
+): Promise<void> {
+  const isDone = await new BatchRun(coordinator, operations).run();
+  // One of them has spoiled it for all.
+  if (!isDone)
+    for (const operation of operations) await new BatchRun(coordinator, [operation]).run();
+}
+
+class BatchRun {
+  readonly #coordinator: Coordinator;
+  readonly #operations: readonly Operation[];
+  readonly #first: Operation;
+  readonly #commands: readonly AtomicCommand[];
+  readonly #replies: Buffer[] = [];
+  readonly #isRead: boolean;
+  readonly #untilMs: number;
+  readonly #contended = new Set<number>();
+  /** Slots that each count as a shard, because this proxy's routing table is behind. */
+  readonly #spread = new Set<number>();
+  #largest: { readonly shard: number; readonly size: number } | null = null;
+  #needsLocks: boolean;
+  #attemptCount = 0;
+  /** The reply if time runs out. */
+  #error = REPLY_SLOT_DOWN;
+
+  constructor(coordinator: Coordinator, operations: readonly Operation[]) {
+    const { context } = coordinator;
+    this.#coordinator = coordinator;
+    this.#operations = operations;
+    this.#first = operations[0]!;
+    this.#commands =
+      operations.length === 1
+        ? this.#first.commands
+        : operations.flatMap(({ commands }) => commands);
+    this.#isRead = operations.every(({ isRead }) => isRead);
+    this.#needsLocks = !this.#isRead || this.#first.hasScripts || !hasReadQueue(context);
+    this.#untilMs = context.loop.runningMs + context.timeouts.deadlines.commandWaitMs;
+  }
+
+  /** Returns `false` if nothing has run, and the operations must be tried one by one. */
+  async run(): Promise<boolean> {
+    const { context } = this.#coordinator;
+    for (; ; this.#attemptCount++) {
+      const plan = this.#plan();
+      const attempt = plan && this.#createAttempt(plan);
+      let outcome: Outcome = [];
+      if (plan !== null && attempt !== null) {
+        const isDirect =
+          this.#first.watched === null &&
+          (plan.shares.length <= 1 || (!this.#needsLocks && plan.home === null));
+        outcome = await (isDirect ? attempt.runDirectly() : attempt.runWithLocks());
+      }
+      if (outcome === 'done') return true;
+      this.#needsLocks ||= outcome === 'recent';
+      if (outcome === 'recent') continue;
+      if (outcome === 'changed') return this.#finishAll(null);
+      const fatal =
+        plan && outcome.map((failure) => this.#learn(plan, failure)).find((each) => each !== null);
+      if (fatal === 'unsupported') return runUnlocked(context, this.#operations).then(() => true);
+      if (fatal?.mayHaveRun === true) return this.#finishAll(fatal.error);
+      if (fatal) return this.#operations.length === 1 && this.#reject(fatal.error);
+      if (attempt?.hasUsedWatch === true) return this.#finishAll(null);
+      if (this.#isOver() || this.#operations.every(({ client }) => client.hasGivenUp))
+        return this.#finishAll(this.#error);
+      if (this.#operations.some(({ client }) => client.hasGivenUp)) return false;
+      const isInformed =
+        outcome.length > 0 &&
+        outcome.every(
+          ({ response }) => response.status !== 'later' && response.status !== 'unknown',
+        );
+      if (!isInformed || this.#attemptCount > 3)
+        await sleep(context.clock, Math.min(DELAY_MS_MAX, 2 ** this.#attemptCount));
+    }
+  }
+
+  readonly #isOver = (): boolean =>
+    this.#coordinator.isStopped || this.#coordinator.context.loop.runningMs >= this.#untilMs;
+
+  /** Returns `null` while a slot has no owner. */
+  #plan(): Plan | null {
+    const { context } = this.#coordinator;
+    const shards =
+      this.#spread.size === 0 ? getShards(context.table) : getShards(context.table).slice();
+    for (const slot of this.#spread) shards[slot] = slot;
+    const locked = this.#first.watched?.keys.map((key) => [key, latin1KeySlot(key)] as const) ?? [];
+    const isCovered = (slot: number): boolean => shards[slot]! >= 0;
+    if (
+      !this.#commands.every(({ slots }) => slots.every(isCovered)) ||
+      !locked.every(([, slot]) => isCovered(slot))
+    )
+      return null;
+    const onReply = (index: number, reply: Buffer): void => void (this.#replies[index] = reply);
+    return planShares({
+      commands: this.#commands,
+      locked,
+      shards,
+      largest: this.#largest?.shard ?? null,
+      onReply,
+    });
+  }
+
+  #createAttempt(plan: Plan): Attempt {
+    const { context, links, hotKeys } = this.#coordinator;
+    const { database, protocol, hasScripts, user, watched } = this.#first;
+    const { borrowedBytesMax } = context.options;
+    const isHot = (key: string): boolean => (hotKeys.get(key) ?? 0) > context.loop.nowMs;
+    // Whoever has the first of several hot locks rarely has to wait for the others.
+    const hot =
+      hotKeys.size === 0 ? undefined : plan.shares.find(({ keys }) => [...keys].some(isHot));
+    if (hot !== undefined && this.#needsLocks) this.#contended.add(hot.shard);
+    const sizedBytesMax = 2 * (this.#largest?.size ?? UNSIZED_BYTES_MAX / 2);
+    const common = {
+      database,
+      protocol,
+      hasScripts,
+      user,
+      isRead: this.#isRead,
+      isTransaction: this.#operations.some(({ isTransaction }) => isTransaction),
+      lentBytesMax: plan.isHomeFree ? Math.min(borrowedBytesMax, sizedBytesMax) : borrowedBytesMax,
+      patienceMs: PATIENCE_MS * Math.min(5, 1 + this.#attemptCount),
+    };
+    const onContended = (key: string): void => this.#markHot(key);
+    const onReplies = (): void => this.#deliver();
+    return new Attempt({
+      context,
+      links,
+      plan,
+      common,
+      contended: this.#contended,
+      watched,
+      isOver: this.#isOver,
+      onContended,
+      onReplies,
+    });
+  }
+
+  /** Adapts the next attempt to a failure, or returns what ends the batch. */
+  #learn(
+    plan: Plan,
+    { share, response }: Failure,
+  ): { error: Buffer; mayHaveRun?: boolean } | 'unsupported' | null {
+    const { status, key, size = 0 } = response;
+    const { counters, options } = this.#coordinator.context;
+    const error = response.error === undefined ? null : Buffer.from(response.error, 'latin1');
+    if (status === 'unsupported') return status;
+    if (status === 'rejected' || (status === 'unknown' && this.#isRead && size > 0))
+      return { error: error ?? this.#error };
+    if (status === 'unknown' && !this.#isRead)
+      return { error: error ?? this.#error, mayHaveRun: true };
+    if (status === 'large') {
+      const before = this.#largest?.size ?? 0;
+      const isTooLarge = plan.isHomeFree ? Math.min(size, before) > options.borrowedBytesMax : true;
+      if (isTooLarge) return { error: createTooLargeError(options.borrowedBytesMax) };
+      if (size > before) this.#largest = { shard: share.shard, size };
+    } else if (status === 'spread') for (const slot of share.slots) this.#spread.add(slot);
+    else if (status === 'busy') {
+      counters[ATOMIC_CONFLICTS]!++;
+      this.#error = REPLY_LOCKED;
+      this.#needsLocks = true;
+      this.#contended.add(share.shard);
+      if (key !== undefined) this.#markHot(key);
+    } else {
+      this.#error = error ?? this.#error;
+      // Locking a failing shard first keeps the others free meanwhile.
+      if (status !== 'moved' && this.#attemptCount > 0) this.#contended.add(share.shard);
+    }
+    return null;
+  }
+
+  #markHot(key: string): void {
+    const { hotKeys, context } = this.#coordinator;
+    if (hotKeys.size >= HOT_KEYS_MAX) hotKeys.clear();
+    hotKeys.set(key, context.loop.nowMs + HOT_MS);
+  }
+
+  #deliver(): void {
+    let at = 0;
+    for (const { finish, commands } of this.#operations)
+      finish(this.#replies.slice(at, (at += commands.length)));
+  }
+
+  #reject(error: Buffer): true {
+    return this.#finishAll(this.#first.isTransaction ? execAbortReply(error) : error);
+  }
+
+  #finishAll(result: Buffer | null): true {
+    for (const { finish } of this.#operations) finish(result);
+    return true;
+  }
+}
+
+function createTooLargeError(bytesMax: number): Buffer {
+  return errorReply(
+    `CROSSSLOT the command would copy more than ${formatBytes(bytesMax)} between shards; use the same {tag} in its keys, or a single-slot database: redis://host:port/1`,
+  );
+}

@@ -1,0 +1,60 @@
+// Finds the shard of a slot, and the proxy that has its master.
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getOrCreate } from '@undermoon/runtime';
+import type { BackendGroup } from '../../backend/backend-pool.ts';
+import type { Routes } from '../../request/routes.ts';
+import { type RoutingTable, SLOT_UNCOVERED, toPeerIndex } from '../../routing/routing-table.ts';
+import { getSlotRuns, indexShards } from '../../routing/slot-runs.ts';
+import { DONE, LATER, type Response } from './messages.ts';
+
+const SHARDS = new WeakMap<RoutingTable, Int16Array>();
+
+/**
+ * Names the shard of each slot by its first slot, which gives all proxies the same order of shards. A slot without a
+ * known shard has -1.
+ */
+export function getShards(table: RoutingTable): Int16Array {
+  return getOrCreate(SHARDS, table, () => {
+    const shards = indexShards(table.slots, table.peerShards);
+    const firstSlots = new Map<number, number>();
+    for (const { start, end, value } of getSlotRuns(table.slots)) {
+      if (isLocal(table, value))
+        shards.fill(
+          getOrCreate(firstSlots, value, () => start),
+          start,
+          end,
+        );
+    }
+    return shards;
+  });
+}
+
+function isLocal({ peerStart }: RoutingTable, target: number): boolean {
+  return target >= 0 && target < peerStart;
+}
+
+/** Returns the proxy that has a slot, `null` if that is this one, or `undefined` if none has. */
+export function findOwner(table: RoutingTable, slot: number): NodeAddress | null | undefined {
+  const target = table.slots[slot] ?? SLOT_UNCOVERED;
+  if (isLocal(table, target)) return null;
+  return target >= 0 ? table.localNodes[target] : table.peers[toPeerIndex(target)]?.address;
+}
+
+/** Returns the local master of a slot, unless the slot is blocked. */
+export function findLocalServer(
+  { slots, table, groups }: Routes,
+  slot: number,
+): BackendGroup | undefined {
+  const target = slots[slot] ?? SLOT_UNCOVERED;
+  return isLocal(table, target) ? groups[target] : undefined;
+}
+
+/** Returns `DONE` if one local master serves all of these slots now, or else the response that says why not. */
+export function checkServed({ slots, table }: Routes, wanted: readonly number[]): Response {
+  const [first = -1] = wanted;
+  if (wanted.some((slot) => slots[slot] !== table.slots[slot])) return LATER;
+  if (wanted.some((slot) => slots[slot] !== slots[first])) return { status: 'spread' };
+  const address = findOwner(table, first);
+  if (address === undefined) return LATER;
+  return address === null ? DONE : { status: 'moved', address };
+}

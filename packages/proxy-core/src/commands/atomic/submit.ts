@@ -1,0 +1,149 @@
+// Hands a client's command or transaction to the commit protocol, and turns the result into its reply.
+import { COMMAND_ID, SLOT_NONE } from '@undermoon/commands';
+import { encodeCommand } from '@undermoon/resp';
+import { NO_SCRIPT } from '../../forwarding/prepare-scripts.ts';
+import { errorReply, REPLY_OK } from '../../protocol/replies.ts';
+import type { AtomicCommand, OperationResult } from '../../request/atomic.ts';
+import type { Client } from '../../request/context.ts';
+import { failClient } from '../../request/fail-client.ts';
+import { OperationOrder } from '../../session/operation-order.ts';
+import { SLOW_PATH } from '../../session/session.ts';
+import { fetchReplies } from '../fan-out/fan-out-call.ts';
+import { splitBulks } from './messages.ts';
+import { describeCommand, type Operation } from './operation.ts';
+
+const REPLY_NO_SCRIPT = errorReply(NO_SCRIPT);
+
+export interface Submission extends Partial<
+  Pick<Operation, 'isTransaction' | 'hasScripts' | 'user' | 'watched'>
+> {
+  readonly commands: readonly AtomicCommand[];
+  /** Builds the client's reply. */
+  readonly toReply: (result: OperationResult) => Buffer | Promise<Buffer>;
+}
+
+/** Reserves the place of the reply, and runs the commands in their order among the client's others. */
+export function submit(client: Client, submission: Submission): void {
+  const { session, context } = client;
+  const order = (session.operations ??= new OperationOrder());
+  const reserved = client.reserveReply();
+  const fill = (reply: Buffer): void => {
+    if (--order.count === 0) {
+      order.keys.clear();
+      session.slowPath &= ~SLOW_PATH.OPERATIONS;
+    }
+    reserved.fill(reply);
+  };
+  const operation = createOperation(client, submission, (result) => {
+    const reply = submission.toReply(result);
+    if (Buffer.isBuffer(reply)) fill(reply);
+    else reply.then(fill, (error: unknown) => failClient(client, error));
+  });
+  session.slowPath |= SLOW_PATH.OPERATIONS;
+  for (const { keys } of submission.commands) for (const key of keys) order.keys.add(key);
+  const tracked = client.tracking === null ? null : trackReads(client, submission.commands);
+  const wasGated = order.isGated;
+  order.add(
+    tracked === null
+      ? () => context.atomic.run(operation)
+      : () => void tracked.then(() => context.atomic.run(operation)),
+  );
+  order.update(client.pendingReplies);
+  if (order.isGated && !wasGated) context.loop.flushAtTurnEnd(order);
+  if (tracked !== null) client.holdInput();
+}
+
+/** Runs one command at once, for a caller that keeps the client's other commands waiting. */
+export function runAtomically(client: Client, bytes: Buffer): Promise<Buffer> {
+  return new Promise((resolve) => {
+    const commands = [describeCommand(client, bytes)];
+    client.context.atomic.run(
+      createOperation(client, { commands }, (result) => resolve(getOnlyReply(result))),
+    );
+  });
+}
+
+export function getOnlyReply(result: OperationResult): Buffer {
+  return Buffer.isBuffer(result) ? result : (result?.[0] ?? REPLY_OK);
+}
+
+/** The shards' replies do not come from a tracking client's connections, so it reads the keys there first. */
+function trackReads(client: Client, commands: readonly AtomicCommand[]): Promise<unknown> {
+  const { groups, table } = client.context.splitBy ?? client.context;
+  const parts = commands
+    .filter(({ isRead }) => isRead)
+    .flatMap(({ keys, slots }) =>
+      keys.map((key, i) => ({
+        target: table.slots[slots[i]!] ?? -1,
+        slot: slots[i],
+        command: encodeCommand(['EXISTS', Buffer.from(key, 'latin1')]),
+      })),
+    );
+  client.tracking?.hold();
+  const connections = parts.map(({ target, slot = SLOT_NONE }) =>
+    groups[target] ? client.getBackend(groups[target], slot) : null,
+  );
+  return fetchReplies(client, parts, connections);
+}
+
+/** Returns the reply of a command that no shard gets, or `undefined` for the others. */
+function findOwnReply({ id }: AtomicCommand): Buffer | 'publish' | undefined {
+  if (id === COMMAND_ID.PUBLISH) return 'publish';
+  if (id === COMMAND_ID.CLIENT_CACHING) return REPLY_OK;
+  // `describeCommand` has replaced every digest that is known.
+  return id === COMMAND_ID.EVALSHA || id === COMMAND_ID.EVALSHA_RO ? REPLY_NO_SCRIPT : undefined;
+}
+
+function createOperation(
+  client: Client,
+  given: Omit<Submission, 'toReply'>,
+  finish: Operation['finish'],
+): Operation {
+  const { database, protocol } = client.session;
+  const {
+    commands: all,
+    isTransaction = false,
+    hasScripts = false,
+    user = null,
+    watched = null,
+  } = given;
+  const commands = all.filter((command) => findOwnReply(command) === undefined);
+  const complete = (result: OperationResult): void => {
+    if (result === null || Buffer.isBuffer(result)) finish(result);
+    else void addOwnReplies(client, all, result).then(finish);
+  };
+  const isRead = commands.every((command) => command.isRead);
+  return {
+    client,
+    commands,
+    database,
+    protocol,
+    isTransaction,
+    isRead,
+    hasScripts,
+    user,
+    watched,
+    finish: commands.length === all.length ? finish : complete,
+  };
+}
+
+/** Messages are published after the commit, and by the client's own proxy, which keeps them in their order. */
+async function addOwnReplies(
+  client: Client,
+  commands: readonly AtomicCommand[],
+  replies: readonly Buffer[],
+): Promise<Buffer[]> {
+  const { groups, pubsub } = client.context;
+  const parts = commands
+    .filter(({ id }) => id === COMMAND_ID.PUBLISH)
+    .map(({ bytes }) => ({
+      target: groups.indexOf(pubsub.findPublisher(splitBulks(bytes)[1]!)!),
+      command: bytes,
+    }));
+  const counts = parts.length === 0 ? [] : await fetchReplies(client, parts);
+  let [published, replied] = [0, 0];
+  return commands.map((command) => {
+    const own = findOwnReply(command);
+    return own === 'publish' ? counts[published++]! : (own ?? replies[replied++]!);
+  });
+}

@@ -1,0 +1,65 @@
+// The interfaces of commands across shards. `commands/atomic/` implements them.
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { ScriptUser } from '../protocol/binding.ts';
+
+/** A command for the servers, with its keys as they are stored. */
+export interface AtomicCommand {
+  /** Negative if it is not in the command table. */
+  readonly id: number;
+  readonly bytes: Buffer;
+  /** As Latin-1. Each has its slot at the same index. A sharded channel has only a slot. */
+  readonly keys: readonly string[];
+  readonly slots: readonly number[];
+  readonly isRead: boolean;
+  /** True if each shard can run its own share. */
+  readonly divides: boolean;
+  /** The index of the key on whose shard it must run if it does not divide, or -1 if any will do. */
+  readonly anchor: number;
+  /** True if it changes no key but the anchor, except by deleting it. */
+  readonly writesAnchorOnly: boolean;
+  readonly needsMemory: boolean;
+}
+
+/** The keys that a client watches, and the check that consumes the watch. */
+export interface WatchedKeys {
+  readonly keys: readonly string[];
+  readonly isUnchanged: () => Promise<boolean>;
+}
+
+/** The reply to each command, or the error if the operation has failed as a whole. `null`: a watched key has changed. */
+export type OperationResult = readonly Buffer[] | Buffer | null;
+
+/** A command or transaction that takes effect at one instant. */
+export interface Operation<Client> {
+  readonly client: Client;
+  readonly commands: readonly AtomicCommand[];
+  readonly database: number;
+  readonly protocol: 2 | 3;
+  readonly isTransaction: boolean;
+  readonly isRead: boolean;
+  readonly hasScripts: boolean;
+  readonly user: ScriptUser | null;
+  readonly watched: WatchedKeys | null;
+  readonly finish: (result: OperationResult) => void;
+}
+
+/** A prepared transaction that has waited for another shard for over a second. */
+export interface StuckTransaction {
+  readonly server: NodeAddress;
+  readonly keyCount: number;
+  readonly waitedMs: number;
+  /** A slot of the shard whose answer it lacks. */
+  readonly awaitedSlot: number;
+}
+
+/** One event loop's part in the commit protocol. */
+export interface AtomicCommands<Client> {
+  /** False in upstream mode, and while a proxy or server of the cluster lacks the protocol. */
+  readonly isAvailable: boolean;
+  /** Runs an operation after its client's earlier ones. */
+  run(operation: Operation<Client>): void;
+  /** Handles `UMCTL COMMIT`. */
+  receive(client: Client, args: readonly Buffer[]): void;
+  /** Only the first event loop has any. */
+  listStuck(): readonly StuckTransaction[];
+}
