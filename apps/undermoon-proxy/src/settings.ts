@@ -220,7 +220,7 @@ const REQUIREMENTS: readonly SettingRequirement<typeof PROXY_SETTINGS>[] = [
     isError: true,
   },
   {
-    names: ['upstream_script_users'],
+    names: ['upstream_script_users', 'upstream_split_writes'],
     isMet: (values) => values.upstream !== null,
     otherwise: 'without upstream',
   },

@@ -160,6 +160,8 @@ export {
 export type {
   BackendTraffic,
   CommandWait,
+  StuckTransaction,
+  TransactionStats,
   DirectChange,
   FullSync,
   ErrorClass,

@@ -765,7 +765,7 @@ export const COMMAND_TEXTS: readonly (readonly [
   ['eval_ro', 'Run a Lua script that only reads its keys', '7.0.0'],
   ['evalsha', 'Run a cached Lua script on its keys', '2.6.0'],
   ['evalsha_ro', 'Run a cached Lua script that only reads its keys', '7.0.0'],
-  ['exec', 'Execute the queued commands atomically; their keys must be in one slot (standalone port: atomic per server)', '1.2.0'],
+  ['exec', 'Execute the queued commands atomically; their keys must be in one slot (any slots on the standalone port)', '1.2.0'],
   ['exists', 'Count which keys exist', '1.0.0'],
   ['expire', "Set a key's TTL in seconds", '1.0.0'],
   ['expireat', "Set a key's expiry as a Unix time in seconds", '1.2.0'],

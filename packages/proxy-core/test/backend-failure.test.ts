@@ -113,6 +113,7 @@ test('resends the part of a split MGET whose reply is truncated', async () => {
   });
   const proxy = createProxyServer({
     ...RELAXED_TIMEOUTS,
+    internalLimits: { commitsAtomically: 0 },
     address: '127.0.0.1:0',
     standaloneAddress: '127.0.0.1:0',
   });

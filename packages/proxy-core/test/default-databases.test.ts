@@ -30,13 +30,10 @@ async function listDatabases(one: RawClient): Promise<string[]> {
   return replyToString(await one.command('INFO', 'keyspace')).match(/^db\d+:keys=\d+/gm) ?? [];
 }
 
-const DECLARED = "redis.call('rpush', KEYS[1], 1) redis.call('rpush', KEYS[2], 1) return 'done'";
 const DERIVED = "for i = 1, 8 do redis.call('rpush', KEYS[1] .. ':q' .. i, 1) end return 'done'";
 
-test.each([
-  ['declared keys of several servers', [DECLARED, '2', 'a', 'b']],
-  ['derived keys', [DERIVED, '1', 'tasks']],
-])('runs a script with %s in the database that the error in database 0 names', async (_, args) => {
+test('runs a script with derived keys in the database that the error in database 0 names', async () => {
+  const args = [DERIVED, '1', 'tasks'];
   expect(await send('EVAL', ...args)).toMatch(/single-slot database.* redis:\/\/host:port\/1\b/);
   for (const database of ['1', '15']) {
     expect(await send('SELECT', database)).toBe('OK');

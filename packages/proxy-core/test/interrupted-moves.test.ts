@@ -1,4 +1,5 @@
-// Moves between slots that a failure interrupts. The tests are concurrent, because each waits for a lease to expire.
+// Moves between slots that a failure interrupts, where the commit protocol is not available. The tests are concurrent,
+// because each waits for a lease to expire.
 import { stringKeySlot } from '@undermoon/slots';
 import {
   type FaultRelay,
@@ -86,6 +87,8 @@ class Testbed {
       ...RELAXED_TIMEOUTS,
       ...SHORT_LEASE,
       address: '127.0.0.1:0',
+      upstreamSplitWrites: true,
+      internalLimits: { commitsAtomically: 0 },
       backendConnectTimeoutMs: PATIENT.timeoutMs,
       backendTimeoutMs: PATIENT.timeoutMs,
       ...options,

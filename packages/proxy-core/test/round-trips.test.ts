@@ -38,8 +38,6 @@ const pipeline = (length: number, create: (index: number) => string): Operation 
   send: [repeat(length, create).join(';')],
   isNew: true,
 });
-/** Makes the next transaction ask its servers again whether they have memory. */
-const FORGET_PROBES = 'CONFIG SET maxmemory 0';
 const SETS = `SADD ${A}set 1;SADD ${B}set 1 2`;
 
 /** The operations of each row. */
@@ -58,7 +56,8 @@ const ROWS: Readonly<Record<string, readonly Operation[]>> = {
     { ...once('HELLO 2', 'CLIENT SETNAME a', 'SELECT 0', 'INFO', 'PING', `GET ${A}`), isNew: true },
   ],
   '`MGET`, `EXISTS`': [once(`MGET ${A} ${B} ${C}`), once(`EXISTS ${A} ${B} ${C}`)],
-  '`MSET`, `DEL`': [once(`MSET ${A} 1 ${B} 1 ${C} 1`), once(`DEL ${A}x ${B}x ${C}x`)],
+  '`MSET`': [once(`MSET ${A}m# 1 ${B}m 1 ${C}m 1`)],
+  '`DEL`': [once(`DEL ${A}x ${B}x ${C}x`)],
   '`MSETNX`': [after(`DEL ${A}x ${B}x ${C}x`, `MSETNX ${A}x 1 ${B}x 1 ${C}x 1`)],
   '`SINTER`, `ZUNION`, `PFCOUNT`': [
     after(SETS, `SINTER ${A}set ${B}set`),
@@ -85,7 +84,8 @@ const ROWS: Readonly<Record<string, readonly Operation[]>> = {
     after(`SELECT ${REMOTE_DB}`, multi('INCR a;INCR b')),
   ],
   'The same after `WATCH` and `GET`': [once(`WATCH ${B}`, `GET ${B}`, multi(`INCR ${B}`))],
-  'Transaction across shards': [after(FORGET_PROBES, multi(`INCR ${A};INCR ${B};INCR ${C}`))],
+  'Transaction across shards': [once(multi(`INCR ${A};INCR ${B};INCR ${C}`))],
+  'Script across shards': [once(`EVALSHA ${SHA} 3 ${B} ${A} ${C}`)],
   '`WAIT` after a remote write': [after(`SET ${B} 1`, 'WAIT 1 0')],
   '`PUBLISH`': [once('PUBLISH room:0 x'), once('PUBLISH room:1 x'), once('PUBLISH room:2 x')],
   '`SUBSCRIBE`': [{ ...once('SUBSCRIBE news:#'), isNew: true }],
@@ -108,7 +108,10 @@ const ROWS: Readonly<Record<string, readonly Operation[]>> = {
   'Pipeline of 1,000 local scripts': [pipeline(1000, (i) => `EVALSHA ${SHA} 1 ${A}${i}`)],
   'Pipeline of 1,000 remote scripts': [pipeline(1000, (i) => `EVALSHA ${SHA} 1 ${B}${i}`)],
   'Pipeline of 50 transactions across shards': [
-    { ...pipeline(50, (i) => multi(`INCR ${A}${i};INCR ${B}`)), prepare: FORGET_PROBES },
+    pipeline(50, (i) => multi(`INCR ${A}${i};INCR ${B}`)),
+  ],
+  'Pipeline of 500 pairs of `SET` and `LPUSH`': [
+    pipeline(500, (i) => `SET job${i} 1;LPUSH ${B}jobs ${i}`),
   ],
   'Pipeline of `PUBLISH` to 50 channels': [pipeline(50, (i) => `PUBLISH room:${i} x`)],
   '`FLUSHDB`': [once('FLUSHDB')],

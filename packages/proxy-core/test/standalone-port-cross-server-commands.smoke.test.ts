@@ -114,7 +114,7 @@ test.for([0, 1])(
   'reads through proxy %i where the largest input is, at maxmemory',
   async (index) => {
     const reader = await shards.connect(index);
-    const members = Array.from({ length: 1000 }, (_, i) => `member:${i}`);
+    const members = Array.from({ length: 20_000 }, (_, i) => `member:${i}`);
     await client.query(`SADD ${a} member:7 other`, ['SADD', c, ...members]);
     await using server = await RawClient.connect(shards.redis[2]!.address);
     const home = new TextClient(server);
@@ -132,17 +132,16 @@ test.for([0, 1])(
   },
 );
 
-test('returns a large result without a script, unless the server is full', async () => {
+test('returns a large result, even if the server is full', async () => {
   const members = Array.from({ length: 5000 }, (_, i) => `${i}`.padEnd(1000));
   await client.query(`SADD ${a} other`, ['SADD', c, ...members]);
   await using server = await RawClient.connect(shards.redis[2]!.address);
   const home = new TextClient(server);
   for (const maxmemory of [0, 1]) {
-    await home.query('CONFIG RESETSTAT', `CONFIG SET maxmemory ${maxmemory}`);
+    await home.query(`CONFIG SET maxmemory ${maxmemory}`);
     const union = await client.client.command('SUNION', a, c);
-    const [, stats] = await home.query('CONFIG SET maxmemory 0', 'INFO commandstats');
+    await home.query('CONFIG SET maxmemory 0');
     expect(replyToStrings(union)).toHaveLength(5001);
-    expect(stats?.includes('cmdstat_eval:')).toBe(maxmemory === 1);
   }
 });
 

@@ -213,15 +213,13 @@ describe.each([1, 2])('%i event loops', (threads) => {
     expect((await client.query(...transaction, `GET ${d}`)).slice(-2)).toEqual(['(nil)', '1']);
   });
 
-  test('rejects WATCH and single commands whose keys span several servers', async () => {
-    expect((await client.query(`WATCH ${a} ${c}`))[0]).toMatch(/^CROSSSLOT .* same \{tag\}/);
-    expect((await client.query(`WATCH ${a}`, `WATCH ${c}`))[1]).toMatch(
-      /^CROSSSLOT .* same \{tag\}/,
-    );
-    await client.query('UNWATCH');
-    const renamed = await client.query('MULTI', `SET ${a} 1`, `RENAME ${a} ${c}`, 'EXEC');
-    expect(renamed[2]).toMatch(/^CROSSSLOT/);
-    expect(renamed[3]).toMatch(/^EXECABORT/);
+  test('accepts WATCH and single commands whose keys span several servers', async () => {
+    const transaction = ['MULTI', `SET ${a} 1`, `RENAME ${a} ${c}`, 'EXEC'];
+    await client.query(`WATCH ${a}`, `WATCH ${c}`);
+    await (await shards.connect(1)).query(`SET ${c} changed`);
+    expect((await client.query(...transaction)).at(-1)).toBe('(nil)');
+    const replies = await client.query(`WATCH ${a} ${c}`, ...transaction, `MGET ${a} ${c}`);
+    expect(replies.slice(-2)).toEqual(['[OK OK]', '[(nil) 1]']);
   });
 });
 

@@ -8,8 +8,6 @@ import {
   replyToStrings,
 } from './standalone-fixture.ts';
 
-const APART = "Keys in request don't hash to the same slot; use the same {tag} in their names";
-
 let pair: StandalonePair;
 let client: RawClient;
 
@@ -37,13 +35,9 @@ async function query(...commands: string[]): Promise<string[]> {
   );
 }
 
-test('runs scripts on keys of one slot and rejects keys of several slots', async () => {
+test('runs scripts on keys of one slot or several', async () => {
   const line = (x: string, y: string): string => `EVAL return{KEYS[1]} 2 ${x} ${y}`;
-  for (const key of [b, other]) {
-    expect(await query(line(a, key))).toEqual([
-      `CROSSSLOT ${APART}, or a single-slot database: redis://host:port/1`,
-    ]);
-  }
+  for (const key of [b, other]) expect(await query(line(a, key))).toEqual([a]);
   expect(await query(line(`{${other}}x`, `{${other}}y`))).toEqual([`{${other}}x`]);
 });
 

@@ -90,10 +90,7 @@ test('splits MSET, MGET, EXISTS, TOUCH, DEL and UNLINK and merges the replies', 
   expect(textOf(await client.command('DBSIZE'))).toBe('0');
 });
 
-test('rejects commands that are invalid or cannot be split', async () => {
-  expect(textOf(await client.command('EVAL', 'return 1', '2', 'key:1', 'key:2'))).toMatch(
-    /^CROSSSLOT/,
-  );
+test('rejects commands that are invalid', async () => {
   expect(textOf(await client.command('MSET', 'key:1', 'a', 'key:2'))).toBe(
     "ERR wrong number of arguments for 'mset' command",
   );

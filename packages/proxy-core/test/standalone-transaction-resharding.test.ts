@@ -11,11 +11,13 @@ const RANGES = ['0-8191', '8192-12000', '12001-16383'] as const;
 const [local = '', stays = '', moves = ''] = RANGES.flatMap((range) => keysIn(range, 1));
 
 let shards: Shards;
-const added = createProxyServer({ ...RELAXED_TIMEOUTS, address: '127.0.0.1:0' });
+/** Slots change hands here without a handover, which would wait for the commit protocol. */
+const UNLOCKED = { internalLimits: { commitsAtomically: 0 } };
+const added = createProxyServer({ ...RELAXED_TIMEOUTS, ...UNLOCKED, address: '127.0.0.1:0' });
 let epoch = 0;
 
 beforeAll(async () => {
-  shards = await Shards.start(3);
+  shards = await Shards.start(3, UNLOCKED);
   await added.listen();
 });
 beforeEach(() => assignLastRange(1, [0, 1, 2]));

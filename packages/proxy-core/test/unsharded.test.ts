@@ -48,12 +48,12 @@ async function expectOneServer(client: TextClient): Promise<void> {
 }
 
 describe.each([0, 1])('through proxy %i', (index) => {
-  test('commands take any keys until sharding is turned on, and the error names it', async () => {
+  test('commands take any keys, also after sharding was turned on and off', async () => {
     const client = await shards.connect(index);
     await expectOneServer(client);
     await shards.sendMetadata(ONE_SHARD);
-    const [error] = await client.query(['EVAL', MOVE, '2', 'a', 'c']);
-    expect(error).toMatch(/^CROSSSLOT .*undermoon cluster config set test sharding false$/);
+    const script = ['EVAL', MOVE, '2', 'a', 'c'];
+    expect(await client.query('SET a 1', script, 'FLUSHDB')).toEqual(['OK', 'OK', 'OK']);
     await shards.sendMetadata(ONE_SHARD, { config: UNSHARDED });
     await expectOneServer(client);
   });
@@ -105,9 +105,9 @@ describe.each([0, 1])('through proxy %i', (index) => {
 
 test('the proxy of the master accepts any keys from one that has yet to turn sharding on', async () => {
   await shards.sendMetadata(ONE_SHARD, { to: [0] });
-  const owner = await shards.connect(0);
-  expect((await owner.query(['EVAL', MOVE, '2', 'a', 'c'])).join()).toMatch(/^CROSSSLOT/);
-  await expectOneServer(await shards.connect(1));
+  const client = await shards.connect(1);
+  expect(await client.query('MSET x 1 y 2', 'DEL x y')).toEqual(['OK', '2']);
+  await expectOneServer(client);
 });
 
 test('the cluster port keeps the rules of Redis Cluster', async () => {

@@ -78,8 +78,7 @@ A command that is "forwarded if the server has it" works like any other: in ever
 
 - \`COMMAND\` lists it only if a server has it, with that server's description. If none has it, it fails as an unknown command, and
   aborts a transaction on every shard. If the servers differ, only those that lack it abort their part.
-- Across slots, \`MSETEX\` is split like \`MSET\`. With \`NX\` or \`XX\` it is emulated like \`MSETNX\`: on the standalone port,
-  outside transactions, without compression, and not atomically.
+- Across slots, \`MSETEX\` is split like \`MSET\`. With \`NX\` or \`XX\` it needs the standalone port, like \`MSETNX\`.
 - Newer options of the other commands work too, such as \`SET IFEQ\`, \`XREADGROUP CLAIM\` and \`CLIENT KILL MAXAGE\`.
   \`CLIENT LIST\` and \`CLIENT KILL\` accept Valkey's filters with any server.
 - The proxy lacks Valkey's \`CLUSTERSCAN\` and \`CLIENT IMPORT-SOURCE\`, and the newer \`CLUSTER\` subcommands that migrate slots.

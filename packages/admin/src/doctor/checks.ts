@@ -9,6 +9,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { formatDuration, groupBy } from '@undermoon/runtime';
 
+import { findCostlyTransactions } from './costly-transactions.ts';
 import { describeBareCluster } from '../status/judge/margin.ts';
 import { sum } from '../status/collect/rates.ts';
 import type { CheckName, ProblemCode, SeverityOf } from '../status/problem-codes.ts';
@@ -308,7 +309,7 @@ function checkCapacity({ snapshot }: Evidence): Outcome {
     count(snapshot.proxies.filter(isSpare).length, 'spare proxy', 'spare proxies') +
     (unused.length === 0 ? '' : `, ${count(unused.length, 'free server')} in clusters`);
   const caveat = snapshot.controlPlane ? '' : '; not checked with this token or broker';
-  return { summary: spares + caveat, findings };
+  return { summary: spares + caveat, findings: [...findings, ...findCostlyTransactions(snapshot)] };
 }
 
 function checkPlacement(evidence: Evidence): Outcome {

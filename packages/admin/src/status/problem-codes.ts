@@ -242,6 +242,12 @@ const GROUPS = {
       isSymptom: true,
       text: 'Commands [wait for seconds](../operations/monitoring.md#what-undermoon-checks-by-itself) for a server or on a link between proxies.',
     },
+    TRANSACTION_STUCK: {
+      severities: ['warning'],
+      isSymptom: true,
+      occursInRoleChange: true,
+      text: 'A [transaction across shards](../guides/guarantees.md#across-shards) keeps keys locked, because one of its shards does not answer.',
+    },
     SLOTS_UNASSIGNED: { severities: ['critical'], text: 'Some slots have no owner.' },
     ACCESS_DENIED: {
       severities: ['warning'],
@@ -451,6 +457,11 @@ const GROUPS = {
       severities: ['warning'],
       check: 'backup',
       text: "With a continuous backup, a master's `repl-backlog-size` holds less than a minute of writes, at the rate of a 3 s sample.",
+    },
+    HOT_KEYS_ACROSS_SHARDS: {
+      severities: ['info'],
+      check: 'capacity',
+      text: 'Of at least 1,000 commands across shards, a tenth found a key locked, or they copied 64 KiB on average.',
     },
     OPEN_FILES_LOW: {
       severities: ['warning'],

@@ -220,6 +220,28 @@ export interface CommandWait {
   readonly isProblem: boolean;
 }
 
+/** A transaction that has kept its keys locked for over a second, because it lacks the answer of a shard. */
+export interface StuckTransaction {
+  /** The master on which it has locked `keyCount` keys. */
+  readonly server: string;
+  readonly keyCount: number;
+  readonly waitedMs: number;
+  /** A slot of the shard that it waits for. */
+  readonly awaitedSlot: number;
+}
+
+/** A proxy's commands, transactions and scripts across shards. */
+export interface TransactionStats {
+  /** Those of its own clients. */
+  readonly startedTotal: number;
+  /** How often one of them found a key locked by another. */
+  readonly conflictsTotal: number;
+  /** The size of the values that were copied to another shard for them. */
+  readonly borrowedBytesTotal: number;
+  /** The oldest of those that are stuck on its masters. */
+  readonly stuck: readonly StuckTransaction[];
+}
+
 /** A proxy's reply to `UMCTL REPORT`. It is built from cached values, and contains no key names. */
 export interface ProxyReport {
   /** Identifies the proxy process. The counters of different processes cannot be compared. */
@@ -295,6 +317,7 @@ export interface ProxyReport {
   readonly recent?: readonly RecentCount[] | undefined;
   /** The backends for which a command has recently waited a second or longer, on any thread. */
   readonly waits?: readonly CommandWait[] | undefined;
+  readonly transactions?: TransactionStats | undefined;
   /** From reading those commands to their replies. Excludes blocking commands. */
   readonly latency: LatencyHistogram;
   readonly servers: readonly ServerReport[];
@@ -458,6 +481,20 @@ const WAIT = objectOf<CommandWait>({
   isProblem: ['is_problem', BOOLEAN],
 });
 
+const STUCK = objectOf<StuckTransaction>({
+  server: ['server', TEXT],
+  keyCount: ['key_count', AMOUNT],
+  waitedMs: ['waited_ms', AMOUNT],
+  awaitedSlot: ['awaited_slot', AMOUNT],
+});
+
+const TRANSACTIONS = objectOf<TransactionStats>({
+  startedTotal: ['started', AMOUNT],
+  conflictsTotal: ['conflicts', AMOUNT],
+  borrowedBytesTotal: ['borrowed_bytes', AMOUNT],
+  stuck: ['stuck', arrayOf(STUCK)],
+});
+
 const OUTAGE = objectOf<NonNullable<ProxyReport['outages']>[number]>({
   startedAt: ['started_at', AMOUNT],
   durationMs: ['duration_ms', AMOUNT],
@@ -500,6 +537,7 @@ const REPORT = objectOf<ProxyReport>({
   commands: ['commands', omissible(COUNTS)],
   recent: ['recent', omissible(arrayOf(RECENT))],
   waits: ['waits', omissible(arrayOf(WAIT))],
+  transactions: ['transactions', omissible(TRANSACTIONS)],
   latency: ['latency', LATENCY],
   servers: ['servers', arrayOf(SERVER, SERVERS_MAX)],
   migrations: ['migrations', arrayOf(MIGRATION)],

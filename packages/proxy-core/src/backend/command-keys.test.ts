@@ -54,7 +54,7 @@ test.each([
   expect(listDelayed()).toEqual(delayed);
   expect(listDelayed('a:2')).toEqual([]);
   writes.settle(1);
-  expect(memory.every((count) => count === 0)).toBe(true);
+  expect(listDelayed()).toEqual([]);
 });
 
 test('every command with keys either waits for the replicas or has its keys checked', () => {
@@ -64,7 +64,7 @@ test('every command with keys either waits for the replicas or has its keys chec
     const keys = send(memory, [`${name.replace('|', ' ')} a`]);
     return FIRST_KEY[id] !== 0 && keys.lastWrite === 0 && !isDelayed(keys);
   });
-  expect(unchecked).toEqual(['spublish', 'watch']);
+  expect(unchecked).toEqual(['spublish']);
 });
 
 test('the keys of a transaction count until the reply to EXEC, however many there are', () => {

@@ -359,7 +359,7 @@ export class DedicatedPool {
   suspendBlocked(address: NodeAddress, hashes: ReadonlySet<number>): void {
     for (const { holder, connection } of iterateSnapshot(this.#reserved)) {
       const isBlocked = holder.isBlocking && connection.options.address === address;
-      if (isBlocked && connection.mayWrite(hashes)) holder.suspend?.();
+      if (isBlocked && connection.locks.mayWrite(hashes)) holder.suspend?.();
     }
   }
 

@@ -9,11 +9,12 @@ import {
   isScript,
   SLOTS_DIFFER,
 } from '@undermoon/commands';
+import { requireDefined } from '@undermoon/runtime';
 import { splitBulks } from '../commands/atomic/messages.ts';
 import { countReceivers } from '../commands/pubsub/publish-command.ts';
 import { isError } from '../protocol/replies.ts';
 import { describeCommand } from '../commands/atomic/operation.ts';
-import { getShards } from '../commands/atomic/shard-map.ts';
+import { getShards } from '../routing/slot-shards.ts';
 import { getOnlyReply, submit } from '../commands/atomic/submit.ts';
 import { isPop } from '../commands/cross-shard/pop-across.ts';
 import { isStreamRead } from '../commands/cross-shard/read-streams.ts';
@@ -66,7 +67,7 @@ export function needsCommit(
   const [first = -1, ...others] = getKeySlots(context, scanner, span.bytes);
   if (others.some((other) => shards[other] !== shards[first]))
     return divides && hasReadQueue(context);
-  return isPolled || hasOperations || table.slots[first]! >= table.peerStart;
+  return isPolled || hasOperations || requireDefined(table.slots[first]) >= table.peerStart;
 }
 
 /** Runs a command for which `needsCommit` holds. */
@@ -136,7 +137,10 @@ export function publishLater(client: Client, { span, id }: ScannedCall): Progres
   if (id !== COMMAND_ID.PUBLISH || !mayCommit(client))
     return parkForReplies(client) ? 'parked' : 'done';
   const bytes = Buffer.from(span.bytes.subarray(span.start, span.end));
-  const encodeCount = countReceivers(client, { channel: splitBulks(bytes)[1]!, isSharded: false });
+  const encodeCount = countReceivers(client, {
+    channel: requireDefined(splitBulks(bytes)[1]),
+    isSharded: false,
+  });
   submit(client, {
     commands: [describeCommand(client, bytes)],
     toReply(result) {

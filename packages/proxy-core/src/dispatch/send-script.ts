@@ -7,7 +7,7 @@
 // Which of them a script needs depends on its facts: what a scan of its source has found. See `lua/script-policy.ts`.
 import { isFunctionCall, isScriptCall, isScriptText, SLOT_NONE } from '@undermoon/commands';
 import type { BackendGroup } from '../backend/backend-pool.ts';
-import { replyAsync } from '../commands/fan-out/send-by-key.ts';
+import { replyAsync } from '../request/reply-async.ts';
 import { needsAllShards, runKeyless, type ScriptCall } from '../commands/scripts/guarded-call.ts';
 import {
   cacheScriptSource,

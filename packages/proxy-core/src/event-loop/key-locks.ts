@@ -35,17 +35,17 @@ export class KeyLocks {
   }
 
   isStale(key: number): boolean {
-    return this.#counters[key + 1]! >= STALE;
+    return (this.#counters[key + 1] ?? 0) >= STALE;
   }
 
   /** Locks keys, or with -1 unlocks them. */
   change(keys: readonly number[], sign: 1 | -1): void {
-    for (const key of keys) this.#counters[key + 1]! += sign;
+    for (const key of keys) Atomics.add(this.#counters, key + 1, sign);
     Atomics.add(this.#counters, 0, sign);
   }
 
   changeStale(keys: readonly number[], sign: 1 | -1): void {
-    for (const key of new Set(keys)) this.#counters[key + 1]! += sign * STALE;
+    for (const key of new Set(keys)) Atomics.add(this.#counters, key + 1, sign * STALE);
   }
 
   /** Calls `callback` at the next `wake`. The key may still be locked then. */

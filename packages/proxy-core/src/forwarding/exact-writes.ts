@@ -6,7 +6,7 @@
 //
 // The proxy of the master adds the missing effect with a script, whose commands are replicated one by one.
 import { Buffer } from 'node:buffer';
-import { COMMAND_ID, getArgViews } from '@undermoon/commands';
+import { COMMAND_ID, getArgViews, type KeyPositions } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { sendOnce } from '../backend/reply-text.ts';
@@ -105,6 +105,7 @@ export function toExactWrite(
   id: number,
   scanner: RequestScanner,
   span: Span,
+  keys: KeyPositions,
 ): Span {
   const [, key = EMPTY, ...args] = getArgViews(scanner, span.bytes);
   let bytes: Buffer | null = null;
@@ -116,7 +117,6 @@ export function toExactWrite(
     id === SORT &&
     ['BY', 'ALPHA'].every((word) => args.some((arg) => isWord(arg, word)))
   ) {
-    const { keys } = client.context;
     const destination = keys.count === 2 ? args[(keys.indexes[1] ?? 0) - 2] : undefined;
     if (destination !== undefined)
       bytes = encodeCall(client, SORT_AND_STORE, [key, destination], args);

@@ -1,6 +1,7 @@
 // Makes a client wait for the locks of transactions across shards. See `event-loop/key-locks.ts`.
 import { Buffer } from 'node:buffer';
 import type { RequestScanner } from '@undermoon/resp';
+import { requireDefined } from '@undermoon/runtime';
 import { REPLY_LOCKED } from '../protocol/replies.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import { SLOW_PATH } from '../session/session.ts';
@@ -36,8 +37,14 @@ export function parkForLocks(
   const { keys, loop, table } = context;
   let hash = -1;
   for (let i = 0; i < keys.count && hash < 0 && loop.keyLocks.hasAny; i++) {
-    const index = keys.indexes[i]!;
-    hash = findLock(context, table.slots[slot] ?? -1, bytes, argStart[index]!, argEnd[index]!);
+    const index = requireDefined(keys.indexes[i]);
+    hash = findLock(
+      context,
+      table.slots[slot] ?? -1,
+      bytes,
+      requireDefined(argStart[index]),
+      requireDefined(argEnd[index]),
+    );
   }
   // Another proxy's clients share its connection. After a redirect, only the one that needs the key waits.
   const isRedirected = hash >= 0 && isPeerProxy(client) && loop.keyLocks.isStale(hash);

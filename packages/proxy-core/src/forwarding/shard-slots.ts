@@ -158,8 +158,16 @@ export function mayCommit({ context, session }: Client): boolean {
 }
 
 /** Checks whether cross-shard transactions are enabled. They are incompatible with compression. */
-export function maySplit({ options, compression }: ProxyContext): boolean {
-  return options.splitTransactions && compression === null;
+export function maySplit(context: ProxyContext): boolean {
+  return (
+    context.options.splitTransactions && context.compression === null && maySplitWrites(context)
+  );
+}
+
+/** Checks whether a write may run in steps. No proxy owns an upstream's shards, so none can lock their keys. */
+export function maySplitWrites({ options, servers, table }: ProxyContext): boolean {
+  if (options.upstream === null || options.upstreamSplitWrites) return true;
+  return servers.length <= 1 && !getServerKind(table).isSingleSlot;
 }
 
 /** Checks whether WATCH, or a command in MULTI, may have its keys on any shards. */

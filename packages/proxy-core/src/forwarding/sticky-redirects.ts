@@ -4,6 +4,7 @@
 //
 // A peer is another proxy that is a client of this one. Once a slot has been redirected, it stays so for that peer
 // until it sends UMCTL FENCE (the fence). Otherwise a later command could run before the redirected one.
+import { requireDefined } from '@undermoon/runtime';
 import { movedReply } from '../protocol/replies.ts';
 import type { Client } from '../request/context.ts';
 import { parseRedirection } from '../routing/read-redirection.ts';
@@ -60,7 +61,7 @@ export function recordRedirectedSlots(
 /** Has a peer's commands for a slot that is served here redirected, so that it retries them one client at a time. */
 export function redirectSlot(client: Client, slot: number): void {
   if (!redirected.has(client)) addSlots(client, client.context.owners.slots);
-  redirected.get(client)!.merged[slot] = -1;
+  requireDefined(redirected.get(client)).merged[slot] = -1;
 }
 
 function addSlots(client: Client, slots: Int16Array): void {

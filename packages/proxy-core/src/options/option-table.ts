@@ -485,6 +485,12 @@ export const PROXY_OPTIONS = {
     isEmptyAllowed: false,
     doc: 'Path of a Redis ACL file with the users that clients log in as. It is read at startup and by `ACL LOAD`, and never written. Requires `upstream`.',
   },
+  upstreamSplitWrites: {
+    type: 'bool',
+    group: 'Upstream',
+    default: false,
+    doc: 'Allows transactions, `RENAME`, `LMOVE`, `SMOVE` and `MSETNX` across the shards of the upstream, or the slots of a Redis Cluster. They are not atomic.',
+  },
   upstreamScriptUsers: {
     type: 'bool',
     group: 'Upstream',
@@ -501,7 +507,7 @@ export const PROXY_OPTIONS = {
     type: 'bool',
     group: 'Redirection',
     default: true,
-    doc: 'Allows `MULTI` on the standalone port to use keys on several servers. The transaction is then atomic per server only. If `false`, such keys are rejected.',
+    doc: 'Allows `MULTI` and `WATCH` on the standalone port to use keys on several shards. If `false`, such keys are rejected.',
   },
   databases: {
     type: 'int',

@@ -3,7 +3,6 @@
 //
 // A server does not enforce `maxmemory` once a script has written, so deleting a missing key lifts it.
 import { Buffer } from 'node:buffer';
-import { TRANSACTION_PREFIX } from '@undermoon/migration/internal';
 import type { RequestScanner } from '@undermoon/resp';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 
@@ -40,14 +39,14 @@ const LIFT = `call('DEL', record .. ':')`;
 /** Changes the record and changes it back, so that the EXEC of a connection that watches it runs nothing. */
 const TOUCH = `${LIFT} call('HSET', record, 'touched', '') call('HDEL', record, 'touched')`;
 
-/** Returns the `info` and `part` of each record that is no refusal. Kvrocks lacks `set_repl`, and has one database. */
+/** Returns the `info` and `part` of each record under `ARGV[1]` that is no refusal. Kvrocks lacks `set_repl`, and has one database. */
 export const LIST_RECORDS: Buffer = define(
   true,
   `
 assert(redis.set_repl)
 ${SELECT}
 local found = {}
-for _, key in ipairs(call('KEYS', '${TRANSACTION_PREFIX}*')) do
+for _, key in ipairs(call('KEYS', ARGV[1] .. '*')) do
   local fields = call('HMGET', key, 'info', 'part')
   if fields[1] then found[#found + 1] = fields end
 end

@@ -1,5 +1,4 @@
 // The interfaces of commands across shards. `commands/atomic/` implements them.
-import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { ScriptUser } from '../protocol/binding.ts';
 
 /** A command for the servers, with its keys as they are stored. */
@@ -43,15 +42,6 @@ export interface Operation<Client> {
   readonly finish: (result: OperationResult) => void;
 }
 
-/** A prepared transaction that has waited for another shard for over a second. */
-export interface StuckTransaction {
-  readonly server: NodeAddress;
-  readonly keyCount: number;
-  readonly waitedMs: number;
-  /** A slot of the shard whose answer it lacks. */
-  readonly awaitedSlot: number;
-}
-
 /** One event loop's part in the commit protocol. */
 export interface AtomicCommands<Client> {
   /** False in upstream mode, and while a proxy or server of the cluster lacks the protocol. */
@@ -60,6 +50,4 @@ export interface AtomicCommands<Client> {
   run(operation: Operation<Client>): void;
   /** Handles `UMCTL COMMIT`. */
   receive(client: Client, args: readonly Buffer[]): void;
-  /** Only the first event loop has any. */
-  listStuck(): readonly StuckTransaction[];
 }

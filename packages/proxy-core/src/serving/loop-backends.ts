@@ -45,7 +45,7 @@ export class LoopBackends {
       counters,
       logger,
       keySources,
-      mayHaveLocks: options.upstream === null,
+      mayHaveLocks: options.upstream === null && options.commitsAtomically !== 0,
       // An urgent connection can be opened even while a script blocks the server.
       ping: (callback) => sendTextCommand(this.dedicated.urgent(address), ['PING'], callback),
       connect: (probe) =>

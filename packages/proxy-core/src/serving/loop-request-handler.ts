@@ -43,14 +43,8 @@ export function createLoopRequestHandler(parts: LoopParts): AllLoops {
 }
 
 /** `KINDS` in event-loop/loop-request.ts documents each request and its response. */
-function createHandlers({
-  index,
-  clients,
-  gates,
-  getContext,
-  getAtomic,
-  getConnections,
-}: LoopParts): Handlers {
+function createHandlers(parts: LoopParts): Handlers {
+  const { index, clients, getContext } = parts;
   /** Creates the handler of a request that needs no backend round trip. */
   const sync =
     <Request, Response>(
@@ -99,23 +93,7 @@ function createHandlers({
     'denied-clear': sync((_, { denialLog }) => denialLog.clear()),
     monitors: sync(({ change }, { monitor }) => monitor.onChange(change)),
     monitored: sync(({ lines }, { monitor }) => monitor.onLines(lines)),
-    settle: ({ server }, respond) =>
-      getAtomic().awaitHandover(server, (isOver) =>
-        isOver
-          ? settleConnections(server === null ? [] : getConnections(server), respond)
-          : respond(1),
-      ),
-    leave: sync((request) =>
-      releaseMaster(gates.get(request.master), getConnections(request.master), request),
-    ),
-    permitted: sync(({ master }) => {
-      getAtomic().onChange();
-      gates.get(master).wake();
-    }),
-    commit: ({ message }, respond) => void getAtomic().relay(message).then(respond),
-    drain: (request, respond) => getAtomic().drain(request, respond),
-    unlocked: sync((request) => getAtomic().onUnlocked(request)),
-    'await-locks': ({ server }, respond) => getAtomic().awaitLocks(server, respond),
+    ...createServerHandlers(parts),
     topics: sync(({ of, pattern, port }, { pubsub }) =>
       pubsub.book.listActiveNames(of, pattern, createPortFilter(port)),
     ),
@@ -195,4 +173,33 @@ function settleConnections(
   for (const connection of busy)
     sendTextCommand(connection, ['PING'], (text) => settle(text !== null));
   if (busy.length === 0) callback(0);
+}
+
+/** The requests about the commands for a local server. */
+function createServerHandlers({
+  gates,
+  getAtomic,
+  getConnections,
+}: LoopParts): Pick<
+  Handlers,
+  'settle' | 'leave' | 'permitted' | 'commit' | 'drain' | 'unlocked' | 'await-locks'
+> {
+  return {
+    settle: ({ server }, respond) =>
+      getAtomic().awaitHandover(server, (isOver) =>
+        isOver
+          ? settleConnections(server === null ? [] : getConnections(server), respond)
+          : respond(1),
+      ),
+    leave: (request, respond) =>
+      respond(releaseMaster(gates.get(request.master), getConnections(request.master), request)),
+    permitted: ({ master }, respond) => {
+      getAtomic().onChange();
+      respond(gates.get(master).wake());
+    },
+    commit: ({ message }, respond) => void getAtomic().relay(message).then(respond),
+    drain: (request, respond) => getAtomic().drain(request, respond),
+    unlocked: (request, respond) => respond(getAtomic().onUnlocked(request)),
+    'await-locks': ({ server }, respond) => getAtomic().awaitLocks(server, respond),
+  };
 }

@@ -99,7 +99,7 @@ export const BUSY_SHARE = 40;
 /** How often a worker thread has checked its statistics, which shows that its event loop runs. */
 export const THREAD_TICKS = 41;
 
-/** The commands and transactions that took the commit protocol, and the attempts that found a key locked. */
+/** The commands and transactions that took the commit protocol, and how often one found a key locked. */
 export const ATOMIC_COMMANDS = 42;
 export const ATOMIC_CONFLICTS = 43;
 /** The size of the values that were copied to another shard for a command. */
@@ -107,6 +107,10 @@ export const ATOMIC_BORROWED_BYTES = 44;
 
 /** Includes padding, so that the counters of two event loops never share a cache line. */
 const COUNTER_COUNT = 48;
+
+export function addToCounter(counters: Float64Array, counter: number, amount: number): void {
+  counters[counter] = (counters[counter] ?? 0) + amount;
+}
 
 /** Returns the sum of a counter over all event loops, given the array of any of them. */
 export function sumOverLoops({ buffer }: Float64Array, counter: number): number {

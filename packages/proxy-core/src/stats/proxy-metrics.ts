@@ -147,6 +147,26 @@ const CLIENT_METRICS = [
     'Writes with durability "replicated" that were acknowledged without any replica.',
     ({ commands }) => commands.soloWritesTotal,
   ),
+  proxy(
+    'transactions_total',
+    'Commands, transactions and scripts that were run atomically across shards or slots.',
+    ({ transactions }) => transactions.startedTotal,
+  ),
+  proxy(
+    'transaction_conflicts_total',
+    'Times that one of them found a key locked by another.',
+    ({ transactions }) => transactions.conflictsTotal,
+  ),
+  proxy(
+    'transaction_borrowed_bytes_total',
+    'Size of the values that were copied to another shard for them.',
+    ({ transactions }) => transactions.borrowedBytesTotal,
+  ),
+  proxy(
+    'transaction_stuck_seconds',
+    'Age of the oldest transaction that has kept keys locked for over a second, or 0.',
+    ({ transactions }) => (transactions.stuck[0]?.waitedMs ?? 0) / 1000,
+  ),
   proxy('clients', 'Open connections of clients.', ({ clients }) => clients.connected),
   proxy('clients_max', 'The limit for open connections.', ({ clients }) => clients.max),
   proxy(

@@ -4,6 +4,7 @@ import type {
   CommandWait,
   MigrationProgress,
   ServerState,
+  TransactionStats,
 } from '@undermoon/cluster-meta';
 import * as counter from './loop-counters.ts';
 import { addCounts, type BackendStats, type StatsSource } from './proxy-stats.ts';
@@ -64,6 +65,8 @@ export interface ProxyStats extends NodeStats {
   readonly backendLoad: readonly BackendLoad[];
   /** The backends for which a command has recently waited a second or longer. */
   readonly waits: readonly CommandWait[];
+  /** Commands, transactions and scripts across shards. */
+  readonly transactions: TransactionStats;
   /** Whole seconds since the proxy was created. */
   readonly uptimeSeconds: number;
   /** The epoch of the routing metadata, or 0 if there is none. */
@@ -155,6 +158,12 @@ export function createSnapshot(
     requests: readRequests(traffic),
     backendLoad: listBackendLoad(source.backends, own.servers, traffic),
     waits: mergeWaits(traffic.flatMap(({ waits = [] }) => waits)),
+    transactions: {
+      startedTotal: count(counter.ATOMIC_COMMANDS),
+      conflictsTotal: count(counter.ATOMIC_CONFLICTS),
+      borrowedBytesTotal: count(counter.ATOMIC_BORROWED_BYTES),
+      stuck: traffic.flatMap(({ stuck = [] }) => stuck),
+    },
     clients: {
       connected: source.connectedClients,
       max: source.connectionsMax,

@@ -4,6 +4,7 @@ import {
   LATENCY_BOUNDS_MS,
   type BackendTraffic,
   type CommandWait,
+  type StuckTransaction,
   type ErrorClass,
   type LatencyHistogram,
   type RecentCount,
@@ -45,6 +46,7 @@ export interface TrafficCounters {
   readonly recent?: readonly RecentCount[];
   /** The backends for which commands have recently waited long. */
   readonly waits?: readonly CommandWait[];
+  readonly stuck?: readonly StuckTransaction[];
 }
 
 /** The commands of one family that clients have sent to this proxy since it started. */

@@ -150,7 +150,14 @@ export class ScriptedLoop implements TransportFactory {
   #connectingCount = 0;
 
   constructor(given: ProxyServerOptions = {}) {
-    const options = resolveOptions({ backendConnNum: 1, backendConnNumLarge: 1, ...given });
+    // The scripted servers have no records of transactions to read.
+    const internalLimits = { commitsAtomically: 0, ...given.internalLimits };
+    const options = resolveOptions({
+      backendConnNum: 1,
+      backendConnNumLarge: 1,
+      ...given,
+      internalLimits,
+    });
     this.#loop = new DataLoop(options);
     this.#loop.transports = this;
     this.#serving = new ServingLoop({

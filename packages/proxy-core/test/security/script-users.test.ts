@@ -383,53 +383,49 @@ describe.each([
     });
 
     test.each([
-      { name: 'a restricted user', rules: '~* +@all -incr', incr: A_DENIAL, fcall: /reserved/ },
+      { name: 'a restricted user', rules: '~* +@all -incr', incr: A_DENIAL },
       {
         name: 'a user with all rights',
         rules: '~* &* +@all',
         incr: expect.stringMatching(/^\d+$/) as unknown,
-        fcall: /^TRYAGAIN/,
       },
-    ])(
-      'a script of $name is confined if its slot moves to this proxy',
-      async ({ rules, incr, fcall }) => {
-        await setUser(proxies, rules);
-        const steal = ['1', FAR, 'get', `undermoon:${FAR}`];
-        const scripts = [
-          ['EVAL', CALL, '1', FAR, 'echo', 'ran'],
-          ['EVAL', CALL, '1', FAR, 'incr', FAR],
-          ['EVAL', CALL, ...steal],
-          ['EVALSHA_RO', hash('sha1', CALL), ...steal],
-          ['FCALL', 'run', ...steal],
-        ];
-        const reserved: unknown = expect.stringMatching(/reserved/);
-        const expected: unknown[] = ['ran', incr, reserved, reserved, expect.stringMatching(fcall)];
-        const [client, queuing, splitting] = [await connect(), await connect(), await connect()];
-        await pipeline(queuing, [['MULTI'], ...scripts]);
-        await pipeline(splitting, [
-          ['SELECT', '2'],
-          ['MULTI'],
-          ['EVAL', CALL, '1', FAR, 'set', FAR, '1'],
-          ['EVAL', CALL, '1', NEAR, 'set', NEAR, '1'],
-        ]);
-        await assignSlots(1, HALVES.toReversed());
-        const peer = await logIn(proxies[1]!.address);
-        const countErrors = async () =>
-          /internal_error_replies:\d+/.exec(await send(peer, 'INFO', 'stats'))?.[0];
-        const before = await countErrors();
-        const replies = pipeline(client, scripts);
-        await expect.poll(countErrors, { timeout: 20_000 }).not.toBe(before);
-        await assignSlots(0, HALVES.toReversed());
-        // A script that is dispatched after the move is guarded at once.
-        expect(await replies).toEqual([
-          ...expected.slice(0, -1),
-          expect.stringMatching(/^TRYAGAIN|reserved/),
-        ]);
-        const reply = await queuing.command('EXEC');
-        expect(reply.type === 'array' ? reply.items.map(formatReply) : reply).toEqual(expected);
-        expect(await send(splitting, 'EXEC')).toMatch(/^\[OK /);
-      },
-    );
+    ])('a script of $name is confined if its slot moves to this proxy', async ({ rules, incr }) => {
+      await setUser(proxies, rules);
+      const steal = ['1', FAR, 'get', `undermoon:${FAR}`];
+      const scripts = [
+        ['EVAL', CALL, '1', FAR, 'echo', 'ran'],
+        ['EVAL', CALL, '1', FAR, 'incr', FAR],
+        ['EVAL', CALL, ...steal],
+        ['EVALSHA_RO', hash('sha1', CALL), ...steal],
+        ['FCALL', 'run', ...steal],
+      ];
+      const reserved: unknown = expect.stringMatching(/reserved/);
+      const expected: unknown[] = ['ran', incr, reserved, reserved, reserved];
+      const [client, queuing, splitting] = [await connect(), await connect(), await connect()];
+      await pipeline(queuing, [['MULTI'], ...scripts]);
+      await pipeline(splitting, [
+        ['SELECT', '2'],
+        ['MULTI'],
+        ['EVAL', CALL, '1', FAR, 'set', FAR, '1'],
+        ['EVAL', CALL, '1', NEAR, 'set', NEAR, '1'],
+      ]);
+      await assignSlots(1, HALVES.toReversed());
+      const peer = await logIn(proxies[1]!.address);
+      const countErrors = async () =>
+        /internal_error_replies:\d+/.exec(await send(peer, 'INFO', 'stats'))?.[0];
+      const before = await countErrors();
+      const replies = pipeline(client, scripts);
+      await expect.poll(countErrors, { timeout: 20_000 }).not.toBe(before);
+      await assignSlots(0, HALVES.toReversed());
+      // A script that is dispatched after the move is guarded at once.
+      expect(await replies).toEqual([
+        ...expected.slice(0, -1),
+        expect.stringMatching(/^TRYAGAIN|reserved/),
+      ]);
+      const reply = await queuing.command('EXEC');
+      expect(reply.type === 'array' ? reply.items.map(formatReply) : reply).toEqual(expected);
+      expect(await send(splitting, 'EXEC')).toMatch(/^\[OK /);
+    });
 
     test('ACL LOG shows denials in scripts under the name of the user', async () => {
       const [admin, client] = [await logIn(proxies[0]!.standaloneAddress), await connect()];

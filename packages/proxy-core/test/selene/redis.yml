@@ -16,6 +16,7 @@ globals:
   FIND_KEYS: { any: true }
   FLUSH_ALL: { any: true }
   HAS_ANY_COMMAND: { any: true }
+  HAS_COPIES: { any: true }
   HAS_GUARD: { any: true }
   HAS_PREFIX: { any: true }
   HAS_SANDBOX: { any: true }

@@ -116,6 +116,7 @@ export class ClusterFixture {
       backendConnectTimeoutMs: PATIENT.timeoutMs,
       address: '127.0.0.1:0',
       upstream: `redis://${this.node(1).address}`,
+      upstreamSplitWrites: true,
       ...options,
     });
     onTestFinished(() => proxy.destroy());

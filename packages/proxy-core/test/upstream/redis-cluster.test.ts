@@ -135,9 +135,12 @@ describe('a stable cluster', () => {
     expect(await call(client, 'WATCH', a, b)).toMatch(/^-CROSSSLOT /);
   });
 
-  test('rejects a transaction across slots without split_transactions', async () => {
-    const client = await fixture.connect(await fixture.startProxy({ splitTransactions: false }));
+  test('rejects a move and a transaction across slots without upstream_split_writes', async () => {
+    const client = await fixture.connect(await fixture.startProxy({ upstreamSplitWrites: false }));
     const [a, b] = createKeys();
+    expect(await pipeline(client, [`RENAME ${a} ${b}`])).toEqual([
+      expect.stringMatching(/^CROSSSLOT/),
+    ]);
     const replies = await pipeline(client, [
       'MULTI',
       `SET ${a} 1`,

@@ -261,6 +261,8 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
       link: 'Check the network between these hosts for a wrong MTU, packet loss, or a firewall that drops established connections, and the CPU of the receiving proxy',
       routes: `Check that a coordinator reaches the proxy, and look for a stalled handover with "${cli} cluster migrations ${cluster}"`,
     })[waitsFor],
+  TRANSACTION_STUCK: () =>
+    'Bring that shard back, or repair the network between its proxy and the others. The keys are then unlocked without further steps',
   LATENCY_HIGH: ({ cluster }, { cli }) =>
     `Run "${cli} slowlog ${cluster}", and stop the client that sends the slow commands. If there are none, check the CPU and the network of the shard's hosts`,
   MEMORY_HIGH: freeMemory,
@@ -344,6 +346,8 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
         ? 'Start a new cluster with "undermoon up --keep", which writes its data to disk'
         : `Enable snapshots with "${how.cli} cluster config set ${cluster} save '3600 1'", or set "appendonly yes"${how.reconfigureRedis(cluster)}`,
   NO_BACKUP: ({ cluster }, { startBackup }) => startBackup(cluster),
+  HOT_KEYS_ACROSS_SHARDS: ({ cluster }, { cli }) =>
+    `Find the keys with "${cli} hotkeys ${cluster}". Give those that are used together the same {tag}, or move the application to database 1, which is on one shard`,
   BACKLOG_SMALL: ({ cluster, size }, { cli }) =>
     `Run "${cli} cluster config set ${cluster} repl-backlog-size ${size}"`,
   OPEN_FILES_LOW: ({ subject }, { fileLimit, restart }) =>

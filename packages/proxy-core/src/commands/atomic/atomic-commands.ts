@@ -1,13 +1,13 @@
 // Commands, transactions and scripts whose keys are on several shards. See docs/design/transactions.md.
 //
 // Every event loop coordinates those of its own clients. The first one also takes part for the proxy's masters.
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { NodeAddress, StuckTransaction } from '@undermoon/cluster-meta';
 import type { LoopRequest } from '../../event-loop/loop-request.ts';
 import { errorReply, REPLY_LOCKED } from '../../protocol/replies.ts';
-import type { AtomicCommands, StuckTransaction } from '../../request/atomic.ts';
+import type { AtomicCommands } from '../../request/atomic.ts';
 import type { ReservedReply } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
-import { ATOMIC_COMMANDS } from '../../stats/loop-counters.ts';
+import { addToCounter, ATOMIC_COMMANDS } from '../../stats/loop-counters.ts';
 import { Holds, type LoopServers } from './holds.ts';
 import {
   decodeMessage,
@@ -28,6 +28,7 @@ import { ShardLinks } from './shard-links.ts';
 
 const INVALID = errorReply('ERR invalid arguments for UMCTL COMMIT');
 const STUCK_MS = 1000;
+const STUCK_LISTED_MAX = 16;
 
 export class LoopAtomicCommands implements AtomicCommands<Client> {
   readonly #servers: LoopServers;
@@ -63,7 +64,7 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
   }
 
   run(operation: Operation): void {
-    this.#servers.cluster.counters[ATOMIC_COMMANDS]!++;
+    addToCounter(this.#servers.cluster.counters, ATOMIC_COMMANDS, 1);
     this.#scheduler.add(operation);
   }
 
@@ -89,7 +90,7 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
       const response = await new Promise<Uint8Array | null>((resolve) =>
         loops.query({ kind: 'commit', message }, resolve),
       );
-      return response === null ? LATER : decode<Response>(response);
+      return response === null ? LATER : decodeMessage('response', split(response));
     } catch (error) {
       logger.error({ verb: request.verb, error: String(error) }, 'a step of a transaction failed');
       return { status: 'unknown' };
@@ -99,7 +100,9 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
   /** Handles the request `commit` from another event loop. */
   async relay(message: Uint8Array): Promise<Uint8Array | null> {
     if (this.#first === null) return null;
-    return new Uint8Array(encodeMessage([], await this.#handle(decode<Request>(message))));
+    return new Uint8Array(
+      encodeMessage([], await this.#handle(decodeMessage('request', split(message)))),
+    );
   }
 
   drain({ server, hashes, lent }: LoopRequest<'drain'>, callback: () => void): void {
@@ -108,7 +111,10 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
     let remaining = 1;
     const onUnused = (): unknown => --remaining === 0 && callback();
     for (const connection of this.#servers.listConnections(server))
-      if (connection.options.ignoresLocks !== true && connection.whenKeysUnused(keys, onUnused))
+      if (
+        connection.options.ignoresLocks !== true &&
+        connection.locks.whenKeysUnused(keys, onUnused)
+      )
         remaining++;
     onUnused();
   }
@@ -134,9 +140,10 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
     else this.#first.holds.awaitHandover(server, callback);
   }
 
+  /** Only the first event loop has any. The oldest come first. */
   listStuck(): StuckTransaction[] {
     const { runningMs } = this.#servers.cluster.loop;
-    return [...(this.#first?.holds.all.values() ?? [])].flatMap(
+    const stuck = [...(this.#first?.holds.all.values() ?? [])].flatMap(
       ({ state, sinceMs, awaitedSlot, keys, master, info }) => {
         const waitedMs = Math.round(runningMs - sinceMs);
         if (state !== 'prepared' || waitedMs < STUCK_MS) return [];
@@ -148,6 +155,7 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
         };
       },
     );
+    return stuck.toSorted((a, b) => b.waitedMs - a.waitedMs).slice(0, STUCK_LISTED_MAX);
   }
 
   /** Called after a change of the routing table or of a permit. */
@@ -169,17 +177,13 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
   }
 }
 
-function decode<Message extends Request | Response>({
-  buffer,
-  byteOffset,
-  length,
-}: Uint8Array): Message {
-  return decodeMessage<Message>(splitBulks(Buffer.from(buffer, byteOffset, length)));
+function split({ buffer, byteOffset, length }: Uint8Array): Buffer[] {
+  return splitBulks(Buffer.from(buffer, byteOffset, length));
 }
 
 function parseRequest(args: readonly Buffer[]): Request | null {
   try {
-    const request = args.length === 6 ? decodeMessage<Request>(args) : null;
+    const request = args.length === 6 ? decodeMessage('request', args) : null;
     return request !== null && VERBS.includes(request.verb) ? request : null;
   } catch {
     return null;

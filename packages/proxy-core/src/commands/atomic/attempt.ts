@@ -2,12 +2,12 @@
 import { randomBytes } from 'node:crypto';
 import { decideTransaction } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
-import { sleep } from '@undermoon/runtime';
+import { requireDefined, sleep } from '@undermoon/runtime';
 import { readMicroseconds } from '../../event-loop/key-marks.ts';
 import { errorReply, REPLY_OK } from '../../protocol/replies.ts';
 import type { WatchedKeys } from '../../request/atomic.ts';
 import type { ProxyContext } from '../../request/context.ts';
-import { ATOMIC_BORROWED_BYTES } from '../../stats/loop-counters.ts';
+import { addToCounter, ATOMIC_BORROWED_BYTES } from '../../stats/loop-counters.ts';
 import { splitReplies } from './exchange.ts';
 import { EMPTY, LATER, type Part, type Response, splitBulks } from './messages.ts';
 import type { Plan, Share } from './plan.ts';
@@ -214,8 +214,8 @@ export class Attempt {
     const at = backs?.findIndex((field, i) => i % 2 === 0 && Number(field) === share.slot) ?? -1;
     let body = plan.home === null || (backs !== null && at < 0) ? EMPTY : backs?.[at + 1];
     for (; ; await sleep(context.clock, RETRY_MS)) {
-      if (body === undefined) {
-        const answer = await this.#call('ask', plan.home!, { asker: share.slot });
+      if (body === undefined && plan.home !== null) {
+        const answer = await this.#call('ask', plan.home, { asker: share.slot });
         if (toState(answer) !== null) body = answer.body ?? EMPTY;
       }
       const response = body === undefined ? LATER : await this.#call('commit', share, { body });
@@ -228,7 +228,7 @@ export class Attempt {
     const { plan, context } = this.#options;
     const values = lent.flatMap(({ copies = EMPTY }) => splitBulks(copies));
     const copies = values.length === 0 ? EMPTY : encodeCommand(values);
-    context.counters[ATOMIC_BORROWED_BYTES]! += copies.length;
+    addToCounter(context.counters, ATOMIC_BORROWED_BYTES, copies.length);
     const borrowed = this.#lenders.flatMap((share) =>
       Array.from(share.lent, ([key, mode]) => [key, mode, share.slot] as const),
     );
@@ -293,7 +293,7 @@ function listFailures(
   success: Response['status'],
 ): Failure[] {
   return responses.flatMap((response, i) =>
-    response.status === success ? [] : { share: shares[i]!, response },
+    response.status === success ? [] : { share: requireDefined(shares[i]), response },
   );
 }
 

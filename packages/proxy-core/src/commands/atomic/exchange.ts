@@ -1,4 +1,5 @@
 // Sends commands to a local server, and reads what became of them.
+import { requireDefined } from '@undermoon/runtime';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
@@ -28,10 +29,11 @@ export function exchange(
   connection: BackendConnection,
   commands: readonly Buffer[],
   count: number = commands.length,
+  isInternal = false,
 ): Promise<Exchanged> {
   return new Promise((resolve) => {
-    const sink = new ExchangeSink(context, count, resolve);
-    const bytes = commands.length === 1 ? commands[0]! : Buffer.concat(commands);
+    const sink = new ExchangeSink(context, count, isInternal, resolve);
+    const bytes = commands.length === 1 ? requireDefined(commands[0]) : Buffer.concat(commands);
     if (!connection.request(sink, count, false, bytes, 0, bytes.length))
       resolve(describeLoss(connection, 'unreachable'));
   });
@@ -48,12 +50,19 @@ function describeLoss(connection: BackendConnection, loss: BackendLoss): Respons
 class ExchangeSink implements ReplySink {
   readonly owner = NEVER_RESENT;
   readonly unitSize: number;
+  readonly isInternal: boolean;
   readonly #context: ProxyContext;
   readonly #buffered: BufferedReply;
   readonly #resolve: (result: Exchanged) => void;
   #remaining: number;
 
-  constructor(context: ProxyContext, count: number, resolve: (result: Exchanged) => void) {
+  constructor(
+    context: ProxyContext,
+    count: number,
+    isInternal: boolean,
+    resolve: (result: Exchanged) => void,
+  ) {
+    this.isInternal = isInternal;
     this.#context = context;
     this.unitSize = this.#remaining = count;
     this.#buffered = new BufferedReply(createReplyBudget(context));
@@ -119,8 +128,7 @@ export function findError(replies: readonly Buffer[]): Buffer | undefined {
  * sent again between two changes of `maxmemory`, which nothing else offers to the commands of a MULTI.
  */
 export async function exchangeWhenFull(
-  context: ProxyContext,
-  { address }: BackendGroup,
+  { context, group }: { readonly context: ProxyContext; readonly group: BackendGroup },
   connection: BackendConnection,
   commands: readonly Buffer[],
   count: number,
@@ -130,12 +138,12 @@ export async function exchangeWhenFull(
   if (!Array.isArray(first) || readExec(first, execAt) !== null) return first;
   if (!first.some((reply) => hasErrorCode(reply, 'OOM'))) return first;
   const found = await exchange(context, connection, [GET_LIMIT]);
-  const limit = Array.isArray(found) ? splitBulks(found[0]!)[1] : undefined;
+  const limit = Array.isArray(found) ? splitBulks(requireDefined(found[0]))[1] : undefined;
   // With 0, another transaction has lifted the limit, and restores it.
   if (limit === undefined || String(limit) === '0') return first;
   const restore = encodeCommand(['CONFIG', 'SET', 'maxmemory', limit]);
   const lifted = await exchange(context, connection, [LIFT_LIMIT, ...commands, restore], count + 2);
   if (Array.isArray(lifted)) return lifted.slice(1, -1);
-  await exchange(context, context.dedicated.control(address), [restore]);
+  await exchange(context, context.dedicated.control(group.address), [restore]);
   return lifted;
 }

@@ -65,8 +65,7 @@ export class Holds {
       if (master.tenure === master.gate.tenure && groups.includes(master.server.group)) continue;
       this.#masters.delete(address);
       master.gate.clearRelocked();
-      for (const hold of this.all.values())
-        if (hold.master === master) this.end(hold);
+      for (const hold of this.all.values()) if (hold.master === master) this.end(hold);
     }
     for (const group of groups) {
       const gate = gates.get(group.address);

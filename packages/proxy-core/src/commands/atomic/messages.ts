@@ -135,13 +135,19 @@ export function encodeMessage(head: readonly string[], message: Request | Respon
   return encodeCommand([...head, header, body, copies]);
 }
 
+interface Messages {
+  readonly request: Request;
+  readonly response: Response;
+}
+
 /** Decodes the last three elements of a message. Only proxies and administrators can send one. */
-export function decodeMessage<Message extends Request | Response>(
+export function decodeMessage<Kind extends keyof Messages>(
+  _kind: Kind,
   elements: readonly Buffer[],
-): Message {
+): Messages[Kind] {
   const [header = EMPTY, body, copies] = elements.slice(-3);
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the receiver checks the verb and the slots
-  return Object.assign(JSON.parse(header.toString()) as Message, { body, copies });
+  return Object.assign(JSON.parse(header.toString()) as Messages[Kind], { body, copies });
 }
 
 export function splitBulks(array: Buffer): Buffer[] {

@@ -11,7 +11,9 @@ import {
   resolveCommand,
 } from '@undermoon/commands';
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
+import { requireDefined } from '@undermoon/runtime';
 import { needsAck } from '../../backend/command-keys.ts';
+import { toExactWrite } from '../../forwarding/exact-writes.ts';
 import { findScript } from '../../forwarding/prepare-scripts.ts';
 import { getKeySlot } from '../../forwarding/shard-slots.ts';
 import { findDiscoveredKeys, resolveDiscovered } from '../../protocol/discovered-command.ts';
@@ -77,9 +79,9 @@ export function describeCommand(
   const keys: string[] = [];
   const slots: number[] = [];
   for (let i = 0; i < positions.count; i++) {
-    const index = positions.indexes[i]!;
-    const start = scanner.argStart[index]!;
-    const end = scanner.argEnd[index]!;
+    const index = requireDefined(positions.indexes[i]);
+    const start = requireDefined(scanner.argStart[index]);
+    const end = requireDefined(scanner.argEnd[index]);
     keys.push(given.toString('latin1', start, end));
     slots.push(getKeySlot(client, given, start, end));
   }
@@ -90,10 +92,13 @@ export function describeCommand(
     runsLua && !isFunctionCall(id) ? findScript(client.context, { scanner, span, id }) : null;
   // A script's undeclared keys are most likely next to its first one.
   const isAnchored = MOVES.has(id) || (script !== null && !script.facts.usesDeclaredKeysOnly);
+  const isInexact = id === COMMAND_ID.VADD || id === COMMAND_ID.SORT;
+  const exact = isInexact ? toExactWrite(client, id, scanner, span, positions).bytes : given;
+  // A stored part must not depend on the script cache of any server or proxy.
+  const source = script !== null && isScriptCall(id) ? script.body : null;
   return {
-    id,
-    // A stored part must not depend on the script cache of any server or proxy.
-    bytes: script !== null && isScriptCall(id) ? withSource(given, script.body, isRead) : given,
+    id: source === null ? id : isRead ? COMMAND_ID.EVAL_RO : COMMAND_ID.EVAL,
+    bytes: source === null ? exact : withSource(given, source, isRead),
     keys,
     slots: keys.length === 0 ? keylessSlots : slots,
     isRead,

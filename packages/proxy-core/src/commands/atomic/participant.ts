@@ -57,7 +57,9 @@ export class Participant {
 
   async handle(request: Request): Promise<Response> {
     if (request.verb === 'hello')
-      return this.#holds.isUnsupported ? { status: 'unsupported' } : DONE;
+      return this.#holds.isUnsupported || this.#context.options.commitsAtomically === 0
+        ? { status: 'unsupported' }
+        : DONE;
     const name = formatTransactionKey(request);
     const step = (): Promise<Response> => this.#step(request, this.#holds.all.get(name));
     const running = this.#running.get(name)?.then(step, step) ?? step();

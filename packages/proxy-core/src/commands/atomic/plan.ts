@@ -1,7 +1,7 @@
 // Divides commands among their shards. If one does not divide, a home runs it on copies of the other shards' keys,
 // together with every command that uses one of those keys.
 import { COMMAND_ID, readKeyword } from '@undermoon/commands';
-import { getOrCreate } from '@undermoon/runtime';
+import { getOrCreate, requireDefined } from '@undermoon/runtime';
 import { collectReplies, planSplit } from '../../protocol/split-command.ts';
 import type { AtomicCommand as Command } from '../../request/atomic.ts';
 import { type LendMode, splitBulks } from './messages.ts';
@@ -57,14 +57,14 @@ export function findHomeSlot({ slots, anchor }: Command): number {
 }
 
 export function needsHome({ slots, divides }: Command, shards: Int16Array): boolean {
-  return !divides && slots.some((slot) => shards[slot] !== shards[slots[0]!]);
+  return !divides && slots.some((slot) => shards[slot] !== shards[requireDefined(slots[0])]);
 }
 
 export function planShares({ commands, locked, shards, largest, onReply }: PlanInput): Plan {
   const shares = new Map<number, Share>();
   const getShare = (shard: number): Share => getOrCreate(shares, shard, () => new Share(shard));
   const addKey = (key: string | undefined, slot: number): void => {
-    const share = getShare(shards[slot]!);
+    const share = getShare(requireDefined(shards[slot]));
     share.slots.add(slot);
     if (key !== undefined) share.keys.add(key);
   };
@@ -73,7 +73,8 @@ export function planShares({ commands, locked, shards, largest, onReply }: PlanI
   const whole = commands.filter((command) => needsHome(command, shards));
   const anchored = whole.find(({ anchor }) => anchor >= 0);
   const [first = anchored] = anchored === undefined ? whole : [];
-  const homeShard = first && ((anchored ? null : largest) ?? shards[findHomeSlot(first)]!);
+  const homeShard =
+    first && ((anchored ? null : largest) ?? requireDefined(shards[findHomeSlot(first)]));
   const home = homeShard === undefined ? null : getShare(homeShard);
   const atHome = home === null ? null : findHomeCommands(commands, whole, shards, home.shard);
   let returnsValues = false;
@@ -92,9 +93,15 @@ export function planShares({ commands, locked, shards, largest, onReply }: PlanI
       returnsValues = lendKeys(command, shards, home, getShare) || returnsValues;
     } else if (slots.every((slot) => shards[slot] === shard)) {
       // A command without keys runs with the transaction's first key.
-      add(shard === undefined ? shares.values().next().value! : getShare(shard), bytes, receive);
+      add(
+        shard === undefined ? requireDefined(shares.values().next().value) : getShare(shard),
+        bytes,
+        receive,
+      );
     } else {
-      const split = planSplit(bytes, { slots: shards, isSingleSlot: () => false })!;
+      const split = requireDefined(
+        planSplit(bytes, { slots: shards, isSingleSlot: () => false }) ?? undefined,
+      );
       const collect = collectReplies(split, receive);
       split.parts.forEach((part, i) =>
         add(getShare(part.target), part.command, (reply) => collect(i, reply)),
@@ -118,7 +125,7 @@ function findHomeCommands(
   // The loop also visits the commands that it adds.
   for (const { keys, slots } of found) {
     for (const [i, key] of keys.entries()) {
-      if (shards[slots[i]!] === home) continue;
+      if (shards[requireDefined(slots[i])] === home) continue;
       for (const user of users.get(key) ?? []) found.add(user);
       users.delete(key);
     }
@@ -136,7 +143,7 @@ function lendKeys(
   const { keys, slots, isRead, anchor, writesAnchorOnly, needsMemory } = command;
   let returnsValues = false;
   for (const [i, key] of keys.entries()) {
-    const lender = getShare(shards[slots[i]!]!);
+    const lender = getShare(requireDefined(shards[requireDefined(slots[i])]));
     if (lender === home) continue;
     const mode = i === 1 ? findPushMode(command) : 'value';
     const merged = (lender.lent.get(key) ?? mode) === mode ? mode : 'value';

@@ -10,12 +10,12 @@ import type { ShardLinks } from './shard-links.ts';
 /** A coordinator that has lost its connection may still come for the replies. */
 const REMEMBER_MS = 2000;
 
-export function toState({ status }: Response): TransactionState | null {
+export function toState({ status, error }: Response): TransactionState | null {
   if (status === 'prepared' || status === 'committed') return status;
-  // A proxy without the protocol has locked nothing, and will never run a part.
-  return status === 'aborted' || status === 'refused' || status === 'unsupported'
-    ? 'refused'
-    : null;
+  // A proxy without the protocol will never run a part. One that only rejects this proxy's login may have.
+  const lacksProtocol =
+    status === 'unsupported' && (error?.includes('Invalid sub command') ?? true);
+  return status === 'aborted' || status === 'refused' || lacksProtocol ? 'refused' : null;
 }
 
 /** Asks shards for their states, until their answers decide or all have come. */

@@ -1,5 +1,5 @@
 // Runs operations as one transaction, and learns from each attempt that a shard turns away.
-import { formatBytes, sleep } from '@undermoon/runtime';
+import { formatBytes, requireDefined, sleep } from '@undermoon/runtime';
 import { latin1KeySlot } from '@undermoon/slots/internal';
 import {
   errorReply,
@@ -10,13 +10,13 @@ import {
 import type { AtomicCommand } from '../../request/atomic.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import { hasReadQueue } from '../../request/routes.ts';
-import { ATOMIC_CONFLICTS } from '../../stats/loop-counters.ts';
+import { addToCounter, ATOMIC_CONFLICTS } from '../../stats/loop-counters.ts';
 import { Attempt, type Failure, type Outcome } from './attempt.ts';
 import type { Operation } from './operation.ts';
 import { type Plan, planShares } from './plan.ts';
 import { runUnlocked } from './run-unlocked.ts';
 import type { ShardLinks } from './shard-links.ts';
-import { getShards } from './shard-map.ts';
+import { getShards } from '../../routing/slot-shards.ts';
 
 /** Larger values are copied only once it is known that the home's are no smaller. */
 const UNSIZED_BYTES_MAX = 262_144;
@@ -68,7 +68,7 @@ class BatchRun {
     const { context } = coordinator;
     this.#coordinator = coordinator;
     this.#operations = operations;
-    this.#first = operations[0]!;
+    this.#first = requireDefined(operations[0]);
     this.#commands =
       operations.length === 1
         ? this.#first.commands
@@ -124,7 +124,7 @@ class BatchRun {
       this.#spread.size === 0 ? getShards(context.table) : getShards(context.table).slice();
     for (const slot of this.#spread) shards[slot] = slot;
     const locked = this.#first.watched?.keys.map((key) => [key, latin1KeySlot(key)] as const) ?? [];
-    const isCovered = (slot: number): boolean => shards[slot]! >= 0;
+    const isCovered = (slot: number): boolean => requireDefined(shards[slot]) >= 0;
     if (
       !this.#commands.every(({ slots }) => slots.every(isCovered)) ||
       !locked.every(([, slot]) => isCovered(slot))
@@ -160,7 +160,7 @@ class BatchRun {
       lentBytesMax: plan.isHomeFree ? Math.min(borrowedBytesMax, sizedBytesMax) : borrowedBytesMax,
       patienceMs: PATIENCE_MS * Math.min(5, 1 + this.#attemptCount),
     };
-    const onContended = (key: string): void => this.#markHot(key);
+    const onContended = (key: string): void => this.#noteConflict(key);
     const onReplies = (): void => this.#deliver();
     return new Attempt({
       context,
@@ -181,7 +181,7 @@ class BatchRun {
     { share, response }: Failure,
   ): { error: Buffer; mayHaveRun?: boolean } | 'unsupported' | null {
     const { status, key, size = 0 } = response;
-    const { counters, options } = this.#coordinator.context;
+    const { options } = this.#coordinator.context;
     const error = response.error === undefined ? null : Buffer.from(response.error, 'latin1');
     if (status === 'unsupported') return status;
     if (status === 'rejected' || (status === 'unknown' && this.#isRead && size > 0))
@@ -195,21 +195,27 @@ class BatchRun {
       if (size > before) this.#largest = { shard: share.shard, size };
     } else if (status === 'spread') for (const slot of share.slots) this.#spread.add(slot);
     else if (status === 'busy') {
-      counters[ATOMIC_CONFLICTS]!++;
       this.#error = REPLY_LOCKED;
       this.#needsLocks = true;
       this.#contended.add(share.shard);
-      if (key !== undefined) this.#markHot(key);
+      this.#noteConflict(key);
     } else {
-      this.#error = error ?? this.#error;
+      this.#error = error ?? this.#describeUnserved(share.slot);
       // Locking a failing shard first keeps the others free meanwhile.
       if (status !== 'moved' && this.#attemptCount > 0) this.#contended.add(share.shard);
     }
     return null;
   }
 
-  #markHot(key: string): void {
+  #describeUnserved(slot: number): Buffer {
+    const { commandWaitMs } = this.#coordinator.context.timeouts.deadlines;
+    return errorReply(`CLUSTERDOWN no proxy served slot ${slot} within ${commandWaitMs} ms`);
+  }
+
+  #noteConflict(key: string | undefined): void {
     const { hotKeys, context } = this.#coordinator;
+    addToCounter(context.counters, ATOMIC_CONFLICTS, this.#operations.length);
+    if (key === undefined) return;
     if (hotKeys.size >= HOT_KEYS_MAX) hotKeys.clear();
     hotKeys.set(key, context.loop.nowMs + HOT_MS);
   }

@@ -1,5 +1,6 @@
 // Runs commands whose keys share a local server, or a shard's share of a read. They need no lock of their own, so any
 // event loop sends them, on the connections that clients share.
+import { requireDefined } from '@undermoon/runtime';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import { readMicroseconds } from '../../event-loop/key-marks.ts';
 import { getBinding } from '../../protocol/binding.ts';
@@ -60,7 +61,7 @@ async function send(
   if (!Array.isArray(all)) return all;
   const replies = part.isTransaction ? readExec(all) : all;
   if (replies === null) return failWith('rejected', findError(all) ?? EMPTY);
-  const { marks } = group.gate!.unconfirmed;
+  const { marks } = requireDefined(group.gate ?? undefined).unconfirmed;
   const nowUs = readMicroseconds();
   let ageUs = hasValidMarks(context, server, part) ? 2 ** 30 : 0;
   for (const hash of hashes) ageUs = Math.min(ageUs, marks.measureAgeUs(hash, nowUs));

@@ -1,5 +1,6 @@
 // Operations that were accepted before a proxy turned out to lack the commit protocol. They are dispatched again, and
 // then run as all later ones do: divided, and without locks.
+import { requireDefined } from '@undermoon/runtime';
 import { EXEC, MULTI } from './exchange.ts';
 import { isError, splitElements } from '../../protocol/replies.ts';
 import type { ProxyContext } from '../../request/context.ts';
@@ -20,7 +21,7 @@ export async function runUnlocked(
       operation,
       isTransaction ? [MULTI, ...bodies, EXEC] : bodies,
     );
-    const last = replies.at(-1)!;
+    const last = requireDefined(replies.at(-1));
     if (!isTransaction) finish(replies);
     else
       finish(

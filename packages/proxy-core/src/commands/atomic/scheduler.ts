@@ -2,13 +2,14 @@
 // latency but not throughput: whatever waits for it goes together once it is free.
 //
 // Invariant: a client's operations run in their order. They are in one batch, or the later waits for the earlier's reply.
+import { requireDefined } from '@undermoon/runtime';
 import type { TurnFlush } from '../../event-loop/turn-flush.ts';
 import { failClient } from '../../request/fail-client.ts';
 import type { Client } from '../../request/context.ts';
 import type { Operation } from './operation.ts';
 import { findHomeSlot, needsHome } from './plan.ts';
 import { type Coordinator, runBatch } from './run-batch.ts';
-import { getShards } from './shard-map.ts';
+import { getShards } from '../../routing/slot-shards.ts';
 
 /** A batch ends at either limit, which bounds how long it blocks a server. */
 const COMMANDS_MAX = 2048;
@@ -85,7 +86,7 @@ export class Scheduler implements TurnFlush {
         if (name !== null) byShards.set(name, batch);
       } else if (batch === undefined || batch === 'wait' || !canJoin(batch, own)) {
         if (related === 'wait' && !waiting.has(client) && !operation.isRead)
-          for (const { keys } of operation.commands) for (const key of keys) wanted.add(key);
+          for (const key of operation.commands.flatMap(({ keys }) => keys)) wanted.add(key);
         waiting.add(client);
         this.#queue.push(operation);
         continue;
@@ -102,7 +103,7 @@ export class Scheduler implements TurnFlush {
       operations: [],
       kind:
         watched === null ? `${database} ${protocol} ${hasScripts && JSON.stringify(user)}` : null,
-      home: whole === undefined ? -1 : shards[findHomeSlot(whole)]!,
+      home: whole === undefined ? -1 : requireDefined(shards[findHomeSlot(whole)]),
       commandCount: commands.length,
       bytes: commands.reduce((sum, { bytes }) => sum + bytes.length, 0),
       isStarted: false,
@@ -112,7 +113,8 @@ export class Scheduler implements TurnFlush {
   #nameShards({ commands, isRead }: Operation, { kind, home }: Batch): string {
     const shards = getShards(this.#coordinator.context.table);
     const used = new Set<number>();
-    for (const { slots } of commands) for (const slot of slots) used.add(shards[slot]!);
+    for (const { slots } of commands)
+      for (const slot of slots) used.add(requireDefined(shards[slot]));
     return `${kind} ${isRead} ${home} ${[...used].toSorted((a, b) => a - b).join()}`;
   }
 

@@ -1,8 +1,13 @@
 // What each step of the commit protocol sends to a local server. The replies pass the server's gate, so a step ends
 // only once the replicas have it.
-import { formatTransactionKey, type TransactionInfo } from '@undermoon/migration/internal';
+import {
+  formatTransactionKey,
+  TRANSACTION_PREFIX,
+  type TransactionInfo,
+} from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
 import { BOOKKEEPING_DATABASE, toServerDatabase } from '@undermoon/slots/internal';
+import { requireDefined } from '@undermoon/runtime';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import {
   type BackendGroup,
@@ -86,7 +91,9 @@ function encodeInfo(info: TransactionInfo): string {
 async function call(server: Server, command: Buffer, isRead = false): Promise<Buffer | Response> {
   const replies = await exchange(server.context, connect(server, 2, isRead), [command]);
   if (!Array.isArray(replies)) return replies;
-  return isError(replies[0]!) ? failWith('rejected', replies[0]!) : replies[0]!;
+  return isError(requireDefined(replies[0]))
+    ? failWith('rejected', requireDefined(replies[0]))
+    : requireDefined(replies[0]);
 }
 
 /** Returns a connection of the user that runs a part's scripts, and the commands with their scripts confined for it. */
@@ -214,12 +221,12 @@ export async function runPart(
   const count = head.length + own.length + 2 * enclosed.extraCount + backCount + 2;
   const commands = [...head, ...enclosed.commands, back, EXEC, SELECT_0];
   const connection = connect(server, info.protocol);
-  const all = await exchangeWhenFull(server.context, server.group, connection, commands, count, -2);
+  const all = await exchangeWhenFull(server, connection, commands, count, -2);
   if (!Array.isArray(all)) return all;
   const first = 2 + enclosed.extraCount;
   const elements = readExec(all, -2)?.slice(first, first + own.length);
   if (elements !== undefined) return { status: 'committed', body: Buffer.concat(elements) };
-  const state = String(getBulkPayload(all[2]!));
+  const state = String(getBulkPayload(requireDefined(all[2])));
   if (state === 'committed' || state === 'missing')
     return { status: state === 'missing' ? 'refused' : state };
   const queued = all.slice(head.length + enclosed.extraCount).slice(0, own.length);
@@ -230,14 +237,16 @@ export async function runPart(
   const rest = await runPart(
     server,
     info,
-    Buffer.concat(own.filter((_, i) => !isError(queued[i]!))),
+    Buffer.concat(own.filter((_, i) => !isError(requireDefined(queued[i])))),
     back,
   );
   if (rest.body === undefined) return rest;
   const replies = splitReplies(rest.body);
   return {
     ...rest,
-    body: Buffer.concat(queued.map((each) => (isError(each) ? each : replies.shift()!))),
+    body: Buffer.concat(
+      queued.map((each) => (isError(each) ? each : requireDefined(replies.shift()))),
+    ),
   };
 }
 
@@ -275,13 +284,13 @@ export async function runHome(
   const connection = connect(server, part.protocol);
   const all = await (part.needsMemory
     ? exchange(context, connection, commands, count)
-    : exchangeWhenFull(context, group, connection, commands, count));
+    : exchangeWhenFull({ context, group }, connection, commands, count));
   if (!Array.isArray(all)) return all;
   const elements = readExec(all);
   const error = findError(all);
   if (elements === null)
     return error === undefined ? { status: 'refused' } : failWith('rejected', error);
-  const backs = elements.at(-1)!;
+  const backs = requireDefined(elements.at(-1));
   if (isError(backs)) {
     // The connection may still be the mirror's.
     connection.abort('lost');
@@ -318,11 +327,12 @@ export async function readPart(
     EXEC,
   ];
   const count = part.count + 2 * enclosed.extraCount + 4;
-  const all = await exchangeWhenFull(context, group, connection, commands, count);
+  const all = await exchangeWhenFull({ context, group }, connection, commands, count);
   if (!Array.isArray(all)) return all;
   const elements = readExec(all);
   const error = elements === null ? findError(all) : findError(elements.slice(0, 1));
-  if (elements === null || error !== undefined) return failWith('rejected', error ?? all.at(-1)!);
+  if (elements === null || error !== undefined)
+    return failWith('rejected', error ?? requireDefined(all.at(-1)));
   return {
     status: 'done',
     body: Buffer.concat(elements.slice(1 + enclosed.extraCount).slice(0, part.count)),
@@ -343,15 +353,21 @@ export async function readRecords({
   // The reply to FUNCTION DUMP ends in the version of all payloads. It is an error before Redis 7.
   const commands = [
     encodeCommand(['FUNCTION', 'DUMP']),
-    encodeCommand(['EVAL', scripts.LIST_RECORDS, 0]),
+    encodeCommand(['EVAL', scripts.LIST_RECORDS, 0, TRANSACTION_PREFIX]),
   ];
-  const replies = await exchange(context, context.dedicated.control(group.address), commands);
+  const replies = await exchange(
+    context,
+    context.dedicated.control(group.address),
+    commands,
+    2,
+    true,
+  );
   if (!Array.isArray(replies)) return null;
   const error = findError(replies);
   if (error !== undefined) return TRANSIENT.test(String(error)) ? null : 'unsupported';
-  const dump = getBulkPayload(replies[0]!);
+  const dump = getBulkPayload(requireDefined(replies[0]));
   if (dump.length < 10) return 'unsupported';
-  const records = splitElements(replies[1]!).map((record) => {
+  const records = splitElements(requireDefined(replies[1])).map((record) => {
     const [info = EMPTY, part = EMPTY] = splitElements(record);
     return {
       // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- only proxies can write a record

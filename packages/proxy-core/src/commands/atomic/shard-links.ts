@@ -3,7 +3,7 @@
 // A response may overtake those of earlier requests, which can be waiting for a lock or a replica. So each has a number,
 // and takes the place of whichever reply is due next.
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { getOrCreate } from '@undermoon/runtime';
+import { getOrCreate, requireDefined } from '@undermoon/runtime';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
@@ -114,7 +114,7 @@ export class ShardLinks {
     const number = ++this.#count;
     return new Promise((resolve) => {
       pending.set(number, resolve);
-      const sink = new ResponseSink(pending, number);
+      const sink = new ResponseSink(pending, number, request.part === undefined);
       if (!connection.send(sink, encodeMessage(['UMCTL', 'COMMIT', `${number}`], request)))
         sink.onReplyLoss(connection, 1, 'unreachable');
     });
@@ -124,11 +124,14 @@ export class ShardLinks {
 /** Takes the reply that is due for one request, which may be the response to another. */
 class ResponseSink implements ReplySink {
   readonly owner = NEVER_RESENT;
+  /** Only requests with a client's commands count in the metrics. */
+  readonly isInternal: boolean;
   readonly #pending: Pending;
   readonly #number: number;
   #chunks: Buffer[] = [];
 
-  constructor(pending: Pending, number: number) {
+  constructor(pending: Pending, number: number, isInternal: boolean) {
+    this.isInternal = isInternal;
     this.#pending = pending;
     this.#number = number;
   }
@@ -142,10 +145,11 @@ class ResponseSink implements ReplySink {
   ): void {
     this.#chunks.push(Buffer.from(bytes.subarray(start, end)));
     if (count === 0) return;
-    const reply = this.#chunks.length === 1 ? this.#chunks[0]! : Buffer.concat(this.#chunks);
-    if (isError(reply)) return this.#resolve(this.#number, { status: 'unsupported' });
+    const reply =
+      this.#chunks.length === 1 ? requireDefined(this.#chunks[0]) : Buffer.concat(this.#chunks);
+    if (isError(reply)) return this.#resolve(this.#number, failWith('unsupported', reply));
     const elements = splitBulks(reply);
-    this.#resolve(Number(elements[0]), decodeMessage<Response>(elements));
+    this.#resolve(Number(elements[0]), decodeMessage('response', elements));
   }
 
   onReplyLoss(source: BackendConnection, _: number, loss: BackendLoss): void {

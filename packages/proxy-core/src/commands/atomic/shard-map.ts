@@ -1,37 +1,10 @@
-// Finds the shard of a slot, and the proxy that has its master.
+// Finds the proxy and the server that have a slot's master.
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { getOrCreate } from '@undermoon/runtime';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { Routes } from '../../request/routes.ts';
 import { type RoutingTable, SLOT_UNCOVERED, toPeerIndex } from '../../routing/routing-table.ts';
-import { getSlotRuns, indexShards } from '../../routing/slot-runs.ts';
+import { isLocal } from '../../routing/slot-shards.ts';
 import { DONE, LATER, type Response } from './messages.ts';
-
-const SHARDS = new WeakMap<RoutingTable, Int16Array>();
-
-/**
- * Names the shard of each slot by its first slot, which gives all proxies the same order of shards. A slot without a
- * known shard has -1.
- */
-export function getShards(table: RoutingTable): Int16Array {
-  return getOrCreate(SHARDS, table, () => {
-    const shards = indexShards(table.slots, table.peerShards);
-    const firstSlots = new Map<number, number>();
-    for (const { start, end, value } of getSlotRuns(table.slots)) {
-      if (isLocal(table, value))
-        shards.fill(
-          getOrCreate(firstSlots, value, () => start),
-          start,
-          end,
-        );
-    }
-    return shards;
-  });
-}
-
-function isLocal({ peerStart }: RoutingTable, target: number): boolean {
-  return target >= 0 && target < peerStart;
-}
 
 /** Returns the proxy that has a slot, `null` if that is this one, or `undefined` if none has. */
 export function findOwner(table: RoutingTable, slot: number): NodeAddress | null | undefined {

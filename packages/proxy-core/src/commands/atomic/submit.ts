@@ -1,6 +1,7 @@
 // Hands a client's command or transaction to the commit protocol, and turns the result into its reply.
 import { COMMAND_ID, SLOT_NONE } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
+import { requireDefined } from '@undermoon/runtime';
 import { NO_SCRIPT } from '../../forwarding/prepare-scripts.ts';
 import { errorReply, REPLY_OK } from '../../protocol/replies.ts';
 import type { AtomicCommand, OperationResult } from '../../request/atomic.ts';
@@ -74,7 +75,7 @@ function trackReads(client: Client, commands: readonly AtomicCommand[]): Promise
     .filter(({ isRead }) => isRead)
     .flatMap(({ keys, slots }) =>
       keys.map((key, i) => ({
-        target: table.slots[slots[i]!] ?? -1,
+        target: table.slots[requireDefined(slots[i])] ?? -1,
         slot: slots[i],
         command: encodeCommand(['EXISTS', Buffer.from(key, 'latin1')]),
       })),
@@ -136,14 +137,16 @@ async function addOwnReplies(
   const { groups, pubsub } = client.context;
   const parts = commands
     .filter(({ id }) => id === COMMAND_ID.PUBLISH)
-    .map(({ bytes }) => ({
-      target: groups.indexOf(pubsub.findPublisher(splitBulks(bytes)[1]!)!),
-      command: bytes,
-    }));
+    .map(({ bytes }) => {
+      const publisher = pubsub.findPublisher(requireDefined(splitBulks(bytes)[1]));
+      return { target: publisher ? groups.indexOf(publisher) : -1, command: bytes };
+    });
   const counts = parts.length === 0 ? [] : await fetchReplies(client, parts);
   let [published, replied] = [0, 0];
   return commands.map((command) => {
     const own = findOwnReply(command);
-    return own === 'publish' ? counts[published++]! : (own ?? replies[replied++]!);
+    return own === 'publish'
+      ? requireDefined(counts[published++])
+      : (own ?? requireDefined(replies[replied++]));
   });
 }

@@ -3,7 +3,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { groupBy } from '@undermoon/runtime';
+import { groupBy, requireDefined } from '@undermoon/runtime';
 import { copyArgs } from '@undermoon/commands';
 import { isRedirectionTo, parseRedirection } from '../../routing/read-redirection.ts';
 import {
@@ -30,8 +30,8 @@ import type { Client } from '../../request/context.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import { sendAsking, sendTextCommand } from '../../backend/reply-text.ts';
 import { forwardOver } from '../../forwarding/forward-over.ts';
-import { getShards } from '../atomic/shard-map.ts';
-import { replyAsync } from '../fan-out/send-by-key.ts';
+import { getShards } from '../../routing/slot-shards.ts';
+import { replyAsync } from '../../request/reply-async.ts';
 import { areTogether, isSharded, maySpanShards } from '../../forwarding/shard-slots.ts';
 import { parkForSlots } from '../../forwarding/park-for-table.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
@@ -133,7 +133,7 @@ function startAcross(client: Client, keys: readonly Buffer[], slots: ReadonlySet
     ? null
     : watching instanceof Watch
       ? watching
-      : openWatch(client, groups[table.slots[first]!]!);
+      : openWatch(client, requireDefined(groups[requireDefined(table.slots[first])]));
   if (own === null) client.reply(error ?? REPLY_NO_CONNECTION);
   else replyAsync(client, own.addAcross(keys, shards));
   return true;
@@ -208,17 +208,20 @@ class Watch implements Watching, DedicatedConnectionHolder {
     const sent: Promise<unknown>[] = [];
     let reply = REPLY_OK;
     for (const [slot, own] of groupBy(keys, (key) => keySlot(key, 0, key.length))) {
-      let watch = [this, ...this.#others].find(
+      let each = [this, ...this.#others].find(
         ({ slots: [other = slot] }) => shards[other] === shards[slot],
       );
-      if (watch === undefined) this.#others.push((watch = new Watch(this.#client, this)));
-      watch.slots.add(slot);
+      if (each === undefined) this.#others.push((each = new Watch(this.#client, this)));
+      each.slots.add(slot);
       for (const key of own) this.keys.push(key.toString('latin1'));
-      if (watch.#reservation === null && !watch.open(groups[table.slots[slot]!]!))
+      if (
+        each.#reservation === null &&
+        !each.open(requireDefined(groups[requireDefined(table.slots[slot])]))
+      )
         reply = REPLY_NO_CONNECTION;
       else
         sent.push(
-          watch.#send(['WATCH', ...own]).then((text) => (this.#isOutdated ||= text !== '+OK')),
+          each.#send(['WATCH', ...own]).then((text) => (this.#isOutdated ||= text !== '+OK')),
         );
     }
     await Promise.all(sent);
@@ -230,10 +233,9 @@ class Watch implements Watching, DedicatedConnectionHolder {
     const all = [this, ...this.#others];
     // An empty transaction replies with null if a watched key has changed.
     const replies = await Promise.all(
-      all.flatMap((watch) => [watch.#send(['MULTI']), watch.#send(['EXEC'])]),
+      all.flatMap((each) => [each.#send(['MULTI']), each.#send(['EXEC'])]),
     );
-    for (const [i, watch] of all.entries())
-      watch.#isChecked = /^[*_]/.test(replies[2 * i + 1] ?? '');
+    for (const [i, each] of all.entries()) each.#isChecked = /^[*_]/.test(replies[2 * i + 1] ?? '');
     return !this.isBroken && replies.every((text, i) => i % 2 === 0 || text === '*0');
   }
 

@@ -11,13 +11,8 @@ import { COPY_PREFIX, COPYING_READ } from '../../protocol/copying-read.ts';
 import { getBulkPayload, isError, REPLY_OK } from '../../protocol/replies.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
 import type { Client } from '../../request/context.ts';
-import {
-  isNothing,
-  replyAsync,
-  restoreFrom,
-  sendByKey,
-  sendInBatches,
-} from '../fan-out/send-by-key.ts';
+import { isNothing, restoreFrom, sendByKey, sendInBatches } from '../fan-out/send-by-key.ts';
+import { replyAsync } from '../../request/reply-async.ts';
 import { isUnavailable } from '../fan-out/available-servers.ts';
 import { getBackendKind } from '../../routing/backend-kind.ts';
 import { isUnsent } from '../../protocol/failure-replies.ts';

@@ -4,7 +4,7 @@ import { readKeyword } from '@undermoon/commands';
 import { REPLY_SYNTAX } from '../../protocol/replies.ts';
 import type { Client } from '../../request/context.ts';
 import { parseDatabase } from '../../request/parse-database.ts';
-import { replyAsync } from '../fan-out/send-by-key.ts';
+import { replyAsync } from '../../request/reply-async.ts';
 import { copyValue } from './move-across.ts';
 
 const EMPTY = Buffer.alloc(0);

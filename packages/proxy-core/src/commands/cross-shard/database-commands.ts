@@ -19,7 +19,8 @@ import {
 import type { Client } from '../../request/context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { isInCluster } from '../../request/routes.ts';
-import { replyAsync, sendEachByKey } from '../fan-out/send-by-key.ts';
+import { sendEachByKey } from '../fan-out/send-by-key.ts';
+import { replyAsync } from '../../request/reply-async.ts';
 import { planOnAll } from './fan-out-commands.ts';
 import { hasValidFlushMode } from '../fan-out/server-commands.ts';
 import { fetchReplies } from '../fan-out/fan-out-call.ts';

@@ -15,7 +15,7 @@ import { sendTextCommand } from '../../backend/reply-text.ts';
 import { getBulkPayload, REPLY_INVALID_SUBCOMMAND, splitElements } from '../../protocol/replies.ts';
 import type { Client, ProxyContext } from '../../request/context.ts';
 import { getServerKind } from '../../routing/backend-kind.ts';
-import { replyAsync } from '../fan-out/send-by-key.ts';
+import { replyAsync } from '../../request/reply-async.ts';
 import { isAllKeys, parseInvalidation } from '../tracking/invalidation.ts';
 
 /** The state of one key. The result of a probe has one such character per key. */

@@ -24,12 +24,12 @@ import type { Move } from '../../request/moves.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import {
   isNothing,
-  replyAsync,
   sendByKey,
   sendEachByKey,
   restoreFrom,
   type RestoreOptions,
 } from '../fan-out/send-by-key.ts';
+import { replyAsync } from '../../request/reply-async.ts';
 import { mayCommit } from '../../forwarding/shard-slots.ts';
 import { runAtomically } from '../atomic/submit.ts';
 import type { PollResult } from './polling-call.ts';

@@ -4,7 +4,8 @@
 import { readKeyword } from '@undermoon/commands';
 import { keySlot } from '@undermoon/slots';
 import type { Client } from '../../request/context.ts';
-import { isOutcomeUnknown, replyAsync, sendByKey } from '../fan-out/send-by-key.ts';
+import { isOutcomeUnknown, sendByKey } from '../fan-out/send-by-key.ts';
+import { replyAsync } from '../../request/reply-async.ts';
 
 const COLON = 0x3a;
 const ZERO = Buffer.from(':0\r\n');

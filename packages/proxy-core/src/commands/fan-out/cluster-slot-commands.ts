@@ -17,7 +17,7 @@ import { errorReply } from '../../protocol/replies.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { isHiddenKey } from '../../request/internal-keys.ts';
 import type { LocalClient } from '../../request/context.ts';
-import { replyAsync } from './send-by-key.ts';
+import { replyAsync } from '../../request/reply-async.ts';
 
 /** The COUNT for each SCAN. A page of this size takes a fraction of a millisecond. */
 const PAGE_KEYS = '500';

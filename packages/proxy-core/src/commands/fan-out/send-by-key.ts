@@ -4,20 +4,11 @@ import { encodeCommand } from '@undermoon/resp';
 import { sleep } from '@undermoon/runtime';
 import { getBulkPayload, isError, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import { getKeySlot, isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
-import { failClient } from '../../request/fail-client.ts';
-import type { LocalClient, Client } from '../../request/context.ts';
+import type { Client } from '../../request/context.ts';
 import { fetchReplies } from './fan-out-call.ts';
 
 const BLOCKED_RETRY_MS = 5;
 const NULL_BULK = Buffer.from('$-1\r\n');
-
-/** Defers the reply to the client's current command until `reply` resolves. */
-export function replyAsync(client: LocalClient, reply: Promise<Buffer>): void {
-  client.deferReply();
-  void reply
-    .then((bytes) => client.replyDeferred(bytes))
-    .catch((error: unknown) => failClient(client.underlying, error));
-}
 
 /** Sends a command to the current owner of `key`, waiting first if its slot is blocked. */
 export async function sendByKey(

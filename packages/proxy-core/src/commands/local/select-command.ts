@@ -8,7 +8,8 @@ import type { LocalClient, ProxyContext } from '../../request/context.ts';
 import { parseDatabase } from '../../request/parse-database.ts';
 import { recordRefusedSelect } from '../../request/refused-select.ts';
 import { SLOW_PATH } from '../../session/session.ts';
-import { replyAsync, sendByKey } from '../fan-out/send-by-key.ts';
+import { sendByKey } from '../fan-out/send-by-key.ts';
+import { replyAsync } from '../../request/reply-async.ts';
 
 const EMPTY = Buffer.alloc(0);
 

@@ -21,7 +21,7 @@ import { getAllPeers } from '../../routing/routing-table.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { fetchFromAny, fetchFromAvailable } from '../fan-out/available-servers.ts';
-import { replyAsync } from '../fan-out/send-by-key.ts';
+import { replyAsync } from '../../request/reply-async.ts';
 import { fetchReplies, sendParts } from '../fan-out/fan-out-call.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { startFanOutTimer } from '../../forwarding/timed-call.ts';

@@ -1,6 +1,7 @@
 // EXEC for a transaction that takes the commit protocol: its keys or the watched ones are on several shards, or in
 // several slots of another proxy, or it has a signal that could overtake a write.
 import { isScript } from '@undermoon/commands';
+import { requireDefined } from '@undermoon/runtime';
 import { getScriptUser } from '../../forwarding/bind-client.ts';
 import { parkForLockedKeys } from '../../forwarding/park-for-locks.ts';
 import { isSharded, mayCommit } from '../../forwarding/shard-slots.ts';
@@ -13,7 +14,7 @@ import { hasReadQueue } from '../../request/routes.ts';
 import type { Transaction } from '../../session/transaction.ts';
 import { describeCommand } from '../atomic/operation.ts';
 import { needsHome } from '../atomic/plan.ts';
-import { getShards } from '../atomic/shard-map.ts';
+import { getShards } from '../../routing/slot-shards.ts';
 import { getOnlyReply, submit } from '../atomic/submit.ts';
 import { endWatch } from '../blocking/watch-commands.ts';
 import { cacheTransactionScripts } from '../scripts/script-calls.ts';
@@ -51,7 +52,7 @@ export function needsAtomicExec(client: Client, transaction: Transaction): boole
   return (
     spansShards ||
     hasOperations ||
-    table.slots[slot]! >= table.peerStart ||
+    requireDefined(table.slots[slot]) >= table.peerStart ||
     mayOvertakeWrites(client, transaction)
   );
 }

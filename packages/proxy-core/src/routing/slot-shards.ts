@@ -1,0 +1,29 @@
+import { getOrCreate } from '@undermoon/runtime';
+import type { RoutingTable } from './routing-table.ts';
+import { getSlotRuns, indexShards } from './slot-runs.ts';
+
+const SHARDS = new WeakMap<RoutingTable, Int16Array>();
+
+/**
+ * Names the shard of each slot by its first slot, which gives all proxies the same order of shards. A slot without a
+ * known shard has -1.
+ */
+export function getShards(table: RoutingTable): Int16Array {
+  return getOrCreate(SHARDS, table, () => {
+    const shards = indexShards(table.slots, table.peerShards);
+    const firstSlots = new Map<number, number>();
+    for (const { start, end, value } of getSlotRuns(table.slots)) {
+      if (isLocal(table, value))
+        shards.fill(
+          getOrCreate(firstSlots, value, () => start),
+          start,
+          end,
+        );
+    }
+    return shards;
+  });
+}
+
+export function isLocal({ peerStart }: RoutingTable, target: number): boolean {
+  return target >= 0 && target < peerStart;
+}

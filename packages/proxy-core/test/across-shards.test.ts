@@ -1,0 +1,210 @@
+// Commands across shards, with the default durability. The linearizability target adds failovers and migrations.
+import { RawClient, type RedisServer, seededRandom, startRedis } from '@undermoon/testkit';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import type { ProxyServerOptions } from '../src/index.ts';
+import { keysIn, Shards, type SlotAssignment, TextClient, TWO_EACH } from './shards.ts';
+import { freeze } from './use-replicated.ts';
+
+const REPLICATED = { config: [['durability', 'replicated']] as [string, string][] };
+/** One key on each of the four shards. */
+const [A = '', B = '', C = '', D = ''] = TWO_EACH.flatMap(([range]) => keysIn(range, 1));
+const SWAP = `local a, b = redis.call('GET', KEYS[1]), redis.call('GET', KEYS[2])
+redis.call('SET', KEYS[1], b) redis.call('SET', KEYS[2], a) return {a, b}`;
+
+type Line = string | readonly string[];
+let servers: RedisServer[];
+let plain: RedisServer;
+
+beforeAll(async () => {
+  [plain, ...servers] = (await Promise.all(Array.from({ length: 5 }, () => startRedis()))) as [
+    RedisServer,
+    ...RedisServer[],
+  ];
+});
+afterAll(() => Promise.all([plain, ...servers].map((server) => server.stop())));
+beforeEach(async () => {
+  for (const server of [plain, ...servers]) await ask(server, 'CONFIG SET maxmemory 0', 'FLUSHALL');
+});
+
+async function ask({ address }: RedisServer, ...lines: Line[]): Promise<string[]> {
+  await using client = await RawClient.connect(address);
+  return await new TextClient(client).query(...lines);
+}
+
+async function start(options: ProxyServerOptions, owners = TWO_EACH): Promise<Shards> {
+  const shards = await Shards.startProxies(servers, options);
+  onTestFinished(async () => {
+    await shards.closeClients();
+    for (const proxy of shards.proxies) proxy.destroy();
+  });
+  await shards.sendMetadata(owners, REPLICATED);
+  return shards;
+}
+
+/** Lists the prepared and committed records of a server. */
+async function listRecords(server: RedisServer): Promise<string> {
+  const script = `return (function(found) for _, key in ipairs(redis.call('KEYS', 'undermoon:txn:*')) do
+    if redis.call('HEXISTS', key, 'info') == 1 then table.insert(found, key) end end return found end)({})`;
+  return (await ask(server, 'SELECT 15', ['EVAL', script, '0']))[1]!;
+}
+
+async function expectNoRecords(): Promise<void> {
+  const list = () => Promise.all(servers.map((server) => listRecords(server)));
+  await expect.poll(list, { timeout: 20_000 }).toEqual(['[]', '[]', '[]', '[]']);
+}
+
+describe.each([1, 2])('with %i threads', (threads) => {
+  test('random pipelines get the replies of a plain server', async () => {
+    const random = seededRandom(110 + threads);
+    const pick = <T>(items: readonly T[]): T => random.pick(items);
+    const key = (): string => pick([A, B, C, D, 'x', 'y', 'z']);
+    const value = (): string => pick(['1', '2', '30']);
+    const commands: (() => Line)[] = [
+      () => `SET ${key()} ${value()}`,
+      () => `INCR ${key()}`,
+      () => `RPUSH ${key()} ${value()}`,
+      () => `ZADD ${key()} ${value()} ${value()}`,
+      () => `SADD ${key()} ${value()}`,
+      () => `MSET ${key()} ${value()} ${key()} ${value()}`,
+      () => `MSETNX ${key()} ${value()} ${key()} ${value()}`,
+      () => `MGET ${key()} ${key()} ${key()}`,
+      () => `EXISTS ${key()} ${key()}`,
+      () => `DEL ${key()} ${key()}`,
+      () => `RENAME ${key()} ${key()}`,
+      () => `RENAMENX ${key()} ${key()}`,
+      () => `COPY ${key()} ${key()} REPLACE`,
+      () => `LMOVE ${key()} ${key()} LEFT RIGHT`,
+      () => `SMOVE ${key()} ${key()} ${value()}`,
+      () => `SINTERCARD 2 ${key()} ${key()}`,
+      () => `SUNIONSTORE ${key()} ${key()} ${key()}`,
+      () => `ZUNIONSTORE ${key()} 2 ${key()} ${key()}`,
+      () => `SORT ${key()} STORE ${key()}`,
+      () => `LRANGE ${key()} 0 -1`,
+      () => [
+        'EVAL',
+        "return {redis.call('TYPE', KEYS[1]).ok, redis.call('DEL', KEYS[2])}",
+        '2',
+        key(),
+        key(),
+      ],
+    ];
+    const createStep = (): Line[] =>
+      random.chance(0.8)
+        ? [pick(commands)()]
+        : ['MULTI', pick(commands)(), pick(commands)(), 'EXEC'];
+    const shards = await start({ threads });
+    const clients = [await shards.connect(0), await shards.connect(1)];
+    for (let round = 0; round < 30; round++) {
+      const lines = Array.from({ length: 12 }, createStep).flat();
+      const [got, expected] = await Promise.all([
+        clients[round % 2]!.query(...lines),
+        ask(plain, ...lines),
+      ]);
+      const label = (reply: string, i: number): string => `${String(lines[i])} -> ${reply}`;
+      expect(got.map(label)).toEqual(expected.map(label));
+    }
+    await expectNoRecords();
+  });
+
+  test('racing transfers keep their total, which readers always see', async () => {
+    const shards = await start({ threads });
+    const clients = await Promise.all([0, 1, 0, 1, 0, 1].map((index) => shards.connect(index)));
+    await clients[0]!.query(`MSET ${A} 100 ${B} 100 ${C} 100 ${D} 100`);
+    const totals = new Set<number>();
+    let watchedCount = 0;
+    const steps: ((client: TextClient) => Promise<unknown>)[] = [
+      (client) => client.query('MULTI', `DECRBY ${A} 3`, `INCRBY ${D} 3`, 'EXEC'),
+      (client) => client.query(['EVAL', SWAP, '2', D, B]),
+      async (client) => {
+        const [, b, c] = await client.query(`WATCH ${B} ${C}`, `GET ${B}`, `GET ${C}`);
+        const set = `MSET ${B} ${Number(b) - 1} ${C} ${Number(c) + 1}`;
+        if ((await client.query('MULTI', set, 'EXEC'))[2] === '[OK]') watchedCount++;
+      },
+      async (client) => {
+        const [all = ''] = await client.query(`MGET ${A} ${B} ${C} ${D}`);
+        totals.add(
+          all
+            .slice(1, -1)
+            .split(' ')
+            .reduce((sum, each) => sum + Number(each), 0),
+        );
+      },
+    ];
+    await Promise.all(
+      clients.map(async (client, first) => {
+        for (let i = first; i < first + 40; i++) await steps[i % steps.length]!(client);
+      }),
+    );
+    expect([...totals]).toEqual([400]);
+    expect(await clients[1]!.query(`MGET ${A} ${C}`)).toEqual([`[-80 ${100 + watchedCount}]`]);
+    expect(shards.proxies[0]!.stats().transactions.conflictsTotal).toBeGreaterThan(0);
+  });
+});
+
+test('a full server rejects a command as a whole, but not one that frees memory', async () => {
+  const client = await (await start({})).connect();
+  await client.query(`MSET ${A} 1 ${D} 1`, `GET ${D}`);
+  await ask(servers[3]!, 'CONFIG SET maxmemory 1');
+  expect(await client.query(`MSET ${A} 2 ${D} 2`, `MGET ${A} ${D}`, `DEL ${A} ${D}`)).toEqual([
+    expect.stringMatching(/^OOM/),
+    '[1 1]',
+    '2',
+  ]);
+  expect(await ask(servers[3]!, 'CONFIG GET maxmemory')).toEqual(['[maxmemory 1]']);
+});
+
+test('values above the limit are not copied, and stay where they are', async () => {
+  const shards = await start({ internalLimits: { borrowedBytesMax: 1000 } });
+  const client = await shards.connect();
+  const large = Array.from({ length: 2000 }, (_, i) => (i * 7919) % 10_007).join('');
+  await client.query(`SET ${A} ${large}`);
+  expect(await client.query(`RENAME ${A} ${D}`, `EXISTS ${A}`, `EXISTS ${D}`)).toEqual([
+    expect.stringMatching(/^CROSSSLOT .*\{tag\}/),
+    '1',
+    '0',
+  ]);
+});
+
+describe('while a shard does not answer a transaction', () => {
+  /** The first proxy only coordinates. */
+  const ON_SECOND = TWO_EACH.map(([range, , server]): SlotAssignment => [range, 1, server]);
+
+  async function interrupt(): Promise<{ shards: Shards; thaw: () => void }> {
+    const shards = await start({}, ON_SECOND);
+    const client = await shards.connect(0);
+    await client.query(`MSET ${A} 0 ${D} 0`, `MGET ${A} ${D}`);
+    await expectNoRecords();
+    const thaw = freeze(servers[3]!);
+    onTestFinished(thaw);
+    client.query('MULTI', `INCR ${A}`, `INCR ${D}`, 'EXEC').catch(() => undefined);
+    await expect.poll(() => listRecords(servers[0]!)).not.toBe('[]');
+    return { shards, thaw };
+  }
+
+  test('only its keys wait, and the shards finish it without the coordinator', async () => {
+    const { shards, thaw } = await interrupt();
+    shards.proxies[0]!.destroy();
+    const [waiting, other] = [await shards.connect(1), await shards.connect(1)];
+    const read = waiting.query(`GET ${A}`);
+    const listStuck = () => shards.proxies[1]!.stats().transactions.stuck;
+    await expect.poll(listStuck, { timeout: 10_000 }).toMatchObject([{ keyCount: 1 }]);
+    expect(await other.query(`SET {${A}}other 1`)).toEqual(['OK']);
+    thaw();
+    expect(await read).toEqual(['1']);
+    expect(await other.query(`GET ${D}`)).toEqual(['1']);
+    await expectNoRecords();
+    expect(listStuck()).toEqual([]);
+  });
+
+  test('a restarted proxy locks its keys again, and shows all of it or nothing', async () => {
+    const { shards, thaw } = await interrupt();
+    for (const proxy of shards.proxies) proxy.destroy();
+    thaw();
+    const client = await (await start({}, ON_SECOND)).connect(1);
+    expect([
+      ['0', '0'],
+      ['1', '1'],
+    ]).toContainEqual(await client.query(`GET ${A}`, `GET ${D}`));
+    await expectNoRecords();
+  });
+});
