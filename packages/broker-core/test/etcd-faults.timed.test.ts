@@ -248,7 +248,7 @@ describe.skipIf(!HAS_ETCD || findOpenssl() === null)(
       const endpoints = ['https://127.0.0.1:1'];
       for (const [tls, at, reason] of [
         [{ certFile }, endpoints, 'etcd_key_file must be set together'],
-        [{ certFile, keyFile: certFile }, endpoints, 'etcd_key_file must contain'],
+        [{ certFile, keyFile: certFile }, endpoints, 'etcd_key_file contains no PEM key'],
         [{ certFile, keyFile }, ['http://127.0.0.1:1'], 'does not use TLS'],
       ] as const) {
         expect(() => createBroker({ storage: { kind: 'etcd', endpoints: at, tls } })).toThrow(
