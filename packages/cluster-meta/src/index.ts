@@ -135,9 +135,16 @@ export type {
   BackendStatus,
   ServerCondition,
   CommitMarker,
-  ReplicationHistory,
   ServingMode,
 } from './umctl/info-repl.ts';
+export {
+  findResumableRange,
+  hasReached,
+  listReplicationIds,
+  parseHistory,
+  parsePosition,
+} from './replication-history.ts';
+export type { InfoFields, ReplicationHistory, ReplicationPosition } from './replication-history.ts';
 export { DEFAULT_UMCTL_LIMITS } from './umctl/limits.ts';
 export type { UmctlLimits } from './umctl/limits.ts';
 export { encodeMigrationTask, parseMigrationTask } from './umctl/migration-task.ts';

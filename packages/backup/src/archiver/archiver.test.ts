@@ -15,8 +15,9 @@ import {
 import type { Archive } from '../archive/archive.ts';
 import { createName, formatPartName, type IndexEntry } from '../archive/layout.ts';
 import { ALL_SLOTS } from '../archive/periods.ts';
-import { findOwnedSlots, findResumeOffset, isSnapshotContended } from './decisions.ts';
+import { findResumeOffset, isSnapshotContended } from './decisions.ts';
 import { IndexWriter } from './index-writer.ts';
+import { findOwnedSlots } from './owned-slots.ts';
 import { deleteExpired, findOldestKept } from './retention.ts';
 import { findReference } from './round.ts';
 import { Uploader } from './uploader.ts';

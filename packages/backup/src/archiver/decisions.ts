@@ -2,11 +2,12 @@
 
 import {
   type ClusterMeta,
+  findResumableRange,
   getSyncState,
   hasVectorWrites,
   type NodeMeta,
 } from '@undermoon/cluster-meta';
-import { subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
+import type { SlotRanges } from '@undermoon/slots';
 import { isDeepEqual } from '@undermoon/runtime/node';
 
 /** How archivers appear in a server's `INFO replication`. */
@@ -51,23 +52,8 @@ function withoutRenewal(node: NodeMeta): object {
 }
 
 /**
- * Returns the slots whose current data is on a master. The metadata lags behind a handover, so the destination's own
- * record decides about a migrating range. Without that record, the range belongs to neither end.
- */
-export function findOwnedSlots(node: NodeMeta, samples: ReadonlyMap<string, Sample>): SlotRanges {
-  const owned = node.slots.filter(({ ranges, tag }) => {
-    if (tag.kind === 'none') return true;
-    const destination = samples.get(tag.meta.dstNodeAddress);
-    if (destination === undefined) return false;
-    const isTaken = subtractRanges(ranges, destination.taken).length === 0;
-    return isTaken === (tag.kind === 'importing');
-  });
-  return owned.reduce<SlotRanges>((all, { ranges }) => unionRanges(all, ranges), []);
-}
-
-/**
- * Returns the highest archived offset that is also in a server's history and backlog. This is Redis' own condition
- * for a partial resync. Trying PSYNC instead would make the server fork after every miss.
+ * Returns the highest archived offset from which a server accepts a partial resync. Trying PSYNC instead would make
+ * the server fork after every miss.
  *
  * A newer snapshot takes precedence over a higher offset, because it can have data that the log lacks.
  */
@@ -75,18 +61,13 @@ export function findResumeOffset<T extends Extent>(
   timelines: readonly T[],
   { info }: Pick<Sample, 'info'>,
 ): { readonly parent: T; readonly offset: number } | null {
-  if (info.get('repl_backlog_active') !== '1') return null;
-  const backlogStart = Number(info.get('repl_backlog_first_byte_offset')) - 1;
-  const ends = new Map([
-    [info.get('master_replid'), Number(info.get('master_repl_offset'))],
-    [info.get('master_replid2'), Number(info.get('second_repl_offset')) - 1],
-  ]);
   const candidates = timelines
-    .map((parent) => ({
-      parent,
-      offset: Math.min(parent.end, ends.get(parent.replicationId) ?? -1),
-    }))
-    .filter(({ parent, offset }) => offset >= parent.start && offset >= backlogStart)
+    .flatMap((parent) => {
+      const range = findResumableRange(info, parent.replicationId);
+      if (range === null) return [];
+      const offset = Math.min(parent.end, range.end);
+      return offset >= Math.max(parent.start, range.start) ? { parent, offset } : [];
+    })
     .toSorted(
       (a, b) => a.parent.snapshotSequence - b.parent.snapshotSequence || a.offset - b.offset,
     );

@@ -8,7 +8,12 @@
 // A restore also moves its replays back towards T until they have whole transactions; see transactions/cut.ts. It needs
 // the other shards' records of each part that ran after a `settledOffset`. Those are deleted only after that part, so
 // they are in any history whose snapshot is from before the round. An earlier sample of each master provides that bound.
-import { hasVectorWrites, type ClusterMeta, type NodeMeta } from '@undermoon/cluster-meta';
+import {
+  type ClusterMeta,
+  hasVectorWrites,
+  type NodeMeta,
+  parseHistory,
+} from '@undermoon/cluster-meta';
 import { formatDuration } from '@undermoon/runtime';
 import { isDeepEqual } from '@undermoon/runtime/node';
 import { parseKeyCounts, toClientDatabase } from '@undermoon/slots/internal';
@@ -16,8 +21,9 @@ import { parseKeyCounts, toClientDatabase } from '@undermoon/slots/internal';
 import type { MasterState } from '../archive/breaks.ts';
 import { findMissingSlots } from '../archive/periods.ts';
 import { CLOCK_SKEW_MAX_MS } from '../time.ts';
-import { findOwnedSlots, type Sample } from './decisions.ts';
+import type { Sample } from './decisions.ts';
 import type { PendingMark } from './index-writer.ts';
+import { findOwnedSlots } from './owned-slots.ts';
 
 type Samples = ReadonlyMap<string, Sample>;
 
@@ -126,17 +132,15 @@ function readState(node: NodeMeta, { address, info }: Sample): Omit<MasterState,
   );
   const sum = (names: readonly string[], pattern: RegExp): number =>
     names.reduce((total, name) => total + Number(pattern.exec(info.get(name) ?? '')?.[1] ?? 0), 0);
+  const history = parseHistory(info);
   return {
     shard: node.shard ?? 0,
     address,
     inSync: node.sync?.inSync?.map((replica) => replica.node) ?? [],
     runId: info.get('run_id') ?? '',
-    replicationId: info.get('master_replid') ?? '',
-    offset: Number(info.get('master_repl_offset')),
-    fork: {
-      replicationId: info.get('master_replid2') ?? '',
-      offset: Number(info.get('second_repl_offset')) - 1,
-    },
+    replicationId: history?.id ?? '',
+    offset: history?.offset ?? Number.NaN,
+    fork: { replicationId: history?.older?.id ?? '', offset: history?.older?.offset ?? -1 },
     hasAof: info.get('aof_enabled') === '1',
     keys: sum(databases, /^keys=(\d+)/),
     databases: Object.fromEntries(parseKeyCounts(info)),

@@ -4,7 +4,9 @@ import {
   getAddressHost,
   getAddressPort,
   getReplicaRunId,
+  listReplicationIds,
   type NodeMeta,
+  parseHistory,
 } from '@undermoon/cluster-meta';
 import { parseRecord, RECORD_KEY } from '@undermoon/migration/internal';
 import type { ReplicationStreamOptions } from '@undermoon/replication-stream';
@@ -160,7 +162,7 @@ export async function readReplicationIds(
   client.destroy();
   if (!reply.ok) return `${address}: ${reply.message}`;
   const info = parseInfo(getReplyText(reply.value) ?? '');
-  return ['master_replid', 'master_replid2'].flatMap((name) => info.get(name) ?? []);
+  return listReplicationIds(parseHistory(info));
 }
 
 /** Returns the options with which a replication stream connects to a server as an archiver. */

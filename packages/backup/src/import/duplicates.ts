@@ -78,7 +78,7 @@ export async function findDuplicates(
     if (!mayOverlap) continue;
     const client = new ImportClient(server.address, server, serverDatabase);
     try {
-      for await (const page of scanPages(client, 'SCAN')) {
+      for await (const page of scanPages(client, ['SCAN'])) {
         throwIfAborted(signal);
         const keys = page
           .map((bytes) => bytes.toString('latin1'))

@@ -174,7 +174,7 @@ export class ExistingKeys {
     const scan = async (database: number, master: ImportClient): Promise<void> => {
       // The next page is read while the sources are queried about this one.
       let previous = Promise.resolve();
-      for await (const page of scanPages(master, 'SCAN')) {
+      for await (const page of scanPages(master, ['SCAN'])) {
         throwIfAborted(this.#options.signal);
         const keys = page
           // A master can have copies of another's keys, left by a slot migration.

@@ -91,14 +91,24 @@ export async function fetchLibraries(client: DigestClient): Promise<ReadonlyMap<
   );
 }
 
+interface ScanOptions {
+  /** The first cursor. */
+  readonly from?: number;
+  /** Further arguments, such as `TYPE hash`. */
+  readonly filter?: readonly string[];
+}
+
 /** Calls SCAN or one of its relatives until the cursor is 0. A page may repeat elements of an earlier one. */
 export async function* scanPages(
   client: DigestClient,
-  ...command: Command
+  command: Command,
+  { from = 0, filter = [] }: ScanOptions = {},
 ): AsyncGenerator<Buffer[]> {
-  let cursor = '0';
+  let cursor = `${from}`;
   do {
-    const [next, page] = getItems(await client.call(...command, cursor, 'COUNT', `${PAGE_ITEMS}`));
+    const [next, page] = getItems(
+      await client.call(...command, cursor, 'COUNT', `${PAGE_ITEMS}`, ...filter),
+    );
     cursor = getBytes(next).toString();
     yield getItems(page).map(getBytes);
   } while (cursor !== '0');
@@ -153,7 +163,7 @@ async function digestElements(
 ): Promise<string[]> {
   const digests = new Set<string>();
   const stride = type === 'set' ? 1 : 2;
-  for await (const page of scanPages(client, SCAN_COMMANDS[type], key)) {
+  for await (const page of scanPages(client, [SCAN_COMMANDS[type], key])) {
     const names = page.filter((_, i) => i % stride === 0);
     const expiries =
       type === 'hash' && hasFieldExpiry && names.length > 0

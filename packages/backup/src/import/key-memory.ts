@@ -134,7 +134,7 @@ export async function estimateSources(
       sent.set(master.address, (sent.get(master.address) ?? 0) + bytes);
     };
     try {
-      for await (const page of scanPages(source, 'SCAN')) {
+      for await (const page of scanPages(source, ['SCAN'])) {
         throwIfAborted(signal);
         await Promise.all(page.map(add));
       }

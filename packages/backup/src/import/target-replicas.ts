@@ -3,7 +3,13 @@
 import { AdminError, type NodeAccess } from '@undermoon/admin';
 import { throwIfAborted, withProbe } from '@undermoon/admin/internal';
 import { BrokerClientError } from '@undermoon/broker-api/client';
-import type { NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
+import {
+  hasReached,
+  type NodeAddress,
+  type NodeMeta,
+  parsePosition,
+  type ReplicationPosition,
+} from '@undermoon/cluster-meta';
 import { parseInfo } from '@undermoon/resp';
 import { sleep } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
@@ -20,9 +26,6 @@ interface Target {
   masters(): Promise<readonly NodeMeta[]>;
 }
 
-/** The fields of `INFO replication`. */
-type ReplicationInfo = ReadonlyMap<string, string>;
-
 /**
  * Waits until each replica that could be promoted has all that its master has now, or can no longer be promoted.
  * @throws AdminError IMPORT after `timeoutMs`, or if a master is replaced meanwhile; INTERRUPTED
@@ -33,7 +36,7 @@ export async function waitUntilReplicated(
   timeoutMs: number = TIMEOUT_MS,
 ): Promise<void> {
   const deadline = performance.now() + timeoutMs;
-  const positions = new Map<NodeAddress, ReplicationInfo>();
+  const positions = new Map<NodeAddress, ReplicationPosition>();
   let masters = target.nodes;
   for (;;) {
     masters = await target.masters().catch((error: unknown) => {
@@ -65,15 +68,15 @@ export async function waitUntilReplicated(
   }
 }
 
-function fetchPosition(address: NodeAddress, access: NodeAccess): Promise<ReplicationInfo> {
+function fetchPosition(address: NodeAddress, access: NodeAccess): Promise<ReplicationPosition> {
   return withClient(address, access, async (client) =>
-    parseInfo(await client.callText('INFO', 'replication')),
+    parsePosition(parseInfo(await client.callText('INFO', 'replication'))),
   );
 }
 
 async function listReplicasBehind(
   { sync }: NodeMeta,
-  master: ReplicationInfo,
+  master: ReplicationPosition,
   access: NodeAccess,
 ): Promise<NodeAddress[]> {
   const replicas = sync?.inSync.map(({ node }) => node) ?? [];
@@ -82,13 +85,8 @@ async function listReplicasBehind(
       withProbe(address, access, (probe) => probe.queryFields('INFO', 'replication')),
     ),
   );
-  return replicas.filter((_, index) => !hasReached(infos[index] ?? null, master));
-}
-
-function hasReached(replica: ReplicationInfo | null, master: ReplicationInfo): boolean {
-  return (
-    replica !== null &&
-    replica.get('master_replid') === master.get('master_replid') &&
-    Number(replica.get('master_repl_offset')) >= Number(master.get('master_repl_offset'))
-  );
+  return replicas.filter((_, index) => {
+    const info = infos[index] ?? null;
+    return info === null || !hasReached(parsePosition(info), master);
+  });
 }

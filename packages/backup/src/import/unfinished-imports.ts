@@ -23,7 +23,7 @@ export async function updateUnfinished(
 export function listUnfinished(target: ImportTarget): Promise<readonly string[]> {
   return withOwner(target, async (client) => {
     const sources: string[] = [];
-    for await (const page of scanPages(client, 'SSCAN', KEY)) sources.push(...page.map(String));
+    for await (const page of scanPages(client, ['SSCAN', KEY])) sources.push(...page.map(String));
     return sources;
   });
 }

@@ -156,7 +156,7 @@ class Comparison {
     const found: FoundKey[] = [];
     for (const { client, database, slots } of this.#sources) {
       const names = new Set<string>();
-      for await (const page of scanPages(client, 'SCAN')) {
+      for await (const page of scanPages(client, ['SCAN'])) {
         throwIfAborted(this.#signal);
         for (const bytes of page) {
           const key = bytes.toString('latin1');
@@ -272,7 +272,7 @@ class Comparison {
   }
 
   async #forEachKey(client: ImportClient, callback: (key: Buffer) => Promise<void>): Promise<void> {
-    for await (const keys of scanPages(client, 'SCAN')) {
+    for await (const keys of scanPages(client, ['SCAN'])) {
       throwIfAborted(this.#signal);
       while (keys.length > 0) await Promise.all(keys.splice(0, CONCURRENT_KEYS_MAX).map(callback));
     }

@@ -5,6 +5,7 @@ import type { Buffer } from 'node:buffer';
 import type { AdminOptions, NodeAccess } from '@undermoon/admin';
 
 import { getConnectOptions, runOperation } from '@undermoon/admin/internal';
+import { parsePosition } from '@undermoon/cluster-meta';
 import { quoteKey } from '@undermoon/migration/internal';
 import { openReplicationStream, type ReplicationStream } from '@undermoon/replication-stream';
 import { RedisControlClient } from '@undermoon/resp/node';
@@ -255,7 +256,7 @@ class Master {
     if (info.get('role') !== 'master') throw new Error('it is changing its role');
     // Skip a master without a backlog, because PSYNC would make it fork.
     if (info.get('repl_backlog_active') !== '1') throw new Error(TOO_OLD);
-    const id = info.get('master_replid') ?? '';
+    const { history: id, offset: end } = parsePosition(info);
     const extents = marks
       .filter(({ replicationId }) => replicationId === id)
       .map((mark) => ({
@@ -265,7 +266,6 @@ class Master {
         end: getMasterOffset(mark),
         snapshotSequence: 0,
       }));
-    const end = Number(info.get('master_repl_offset'));
     const resumable = findResumeOffset(extents, { info })?.offset;
     // Under load, an offset near the start of the backlog would leave it before PSYNC arrives.
     const isSafe =
@@ -290,10 +290,10 @@ class Master {
   /** Reads keys, and waits until `written` has every write up to the end of that. */
   async sample(): Promise<KeySample> {
     const sample = await sampleKeys(this.#reader, this.#signal);
-    const info = await this.#reader.fetchInfo('replication');
-    if (info.get('master_replid') !== this.#start.id) throw new Error('it has changed its role');
+    const { history, offset } = parsePosition(await this.#reader.fetchInfo('replication'));
+    if (history !== this.#start.id) throw new Error('it has changed its role');
     const deadline = performance.now() + TIMEOUT_MS;
-    while ((this.#stream?.offset ?? 0) < Number(info.get('master_repl_offset'))) {
+    while ((this.#stream?.offset ?? 0) < offset) {
       if (this.#streamError !== null || performance.now() > deadline)
         throw new Error(`its writes could not be followed: ${this.#streamError ?? 'timed out'}`);
       await sleep(systemClock, POLL_INTERVAL_MS.stream);

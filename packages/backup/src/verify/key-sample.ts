@@ -8,7 +8,7 @@ import type { RedisControlClient } from '@undermoon/resp/node';
 import { getErrorMessage } from '@undermoon/runtime';
 import { parseKeyCounts, toClientDatabase } from '@undermoon/slots/internal';
 
-import { digestKey, type KeyDigest } from '../import/key-digest.ts';
+import { digestKey, type KeyDigest, scanPages } from '../import/key-digest.ts';
 /** What is read from one master at most. Values are read in pages, so no command takes long. */
 const LIMITS = {
   keys: 10_000,
@@ -67,15 +67,8 @@ export class KeyReader {
   /** Selects a database, and yields its clients' keys from a cursor to the end. */
   async *scan(database: number, from = 0, ...filter: string[]): AsyncGenerator<Buffer[]> {
     await this.call('SELECT', `${database}`);
-    let cursor = `${from}`;
-    do {
-      const [next, page] = getReplyItems(
-        await this.call('SCAN', cursor, 'COUNT', '256', ...filter),
-      );
-      if (next === undefined || page === undefined) throw new Error('SCAN sent no page');
-      cursor = getReplyText(next) ?? '0';
-      yield listBulks(page).filter((key) => !isInternalKey(key.toString('latin1')));
-    } while (cursor !== '0');
+    for await (const page of scanPages(this, ['SCAN'], { from, filter }))
+      yield page.filter((key) => !isInternalKey(key.toString('latin1')));
   }
 
   async digest({ key, vectorElements }: Omit<SampledKey, 'digest'>): Promise<KeyDigest> {

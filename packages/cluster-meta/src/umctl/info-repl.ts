@@ -5,6 +5,7 @@ import { ID_PATTERN } from '../json/form.ts';
 import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
 import { parseShardId, type ReplPeer } from '../node.ts';
 import { quote } from '../quote.ts';
+import type { ReplicationHistory } from '../replication-history.ts';
 import type { ReplEntry } from './commands.ts';
 
 /** One element of the reply to `UMCTL INFOREPL`: a proxy's Redis server, its desired role and its status. */
@@ -86,13 +87,6 @@ const SERVING_MODES: readonly ServingMode[] = ['lease', 'solo', 'waiting', 'repl
 
 /** See `BackendStatus.mode`. */
 export type ServingMode = 'lease' | 'solo' | 'waiting' | 'replica' | 'unmanaged';
-
-/** A server's replication ID and offset. `older` is its previous ID and the offset at which that ended. */
-export interface ReplicationHistory {
-  readonly id: string;
-  readonly offset: number;
-  readonly older: { readonly id: string; readonly offset: number } | null;
-}
 
 /** The position of the last writes in a server's data. Unlike the replication offset, it is preserved in an AOF. */
 export interface CommitMarker {

@@ -1,5 +1,5 @@
 // Ranks the servers of an upstream shard by the freshness of their data.
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { listReplicationIds, type NodeAddress, parseHistory } from '@undermoon/cluster-meta';
 
 /** A connected replica that lacks what its master had this long ago ranks behind the master. */
 export const LAG_MAX_MS = 5000;
@@ -23,13 +23,12 @@ export interface MasterState extends ReplicationState {
 
 /** Parses the fields of INFO replication. */
 export function parseReplicationState(info: ReadonlyMap<string, string>): ReplicationState {
-  const ids = [info.get('master_replid'), info.get('master_replid2')];
+  const history = parseHistory(info);
   return {
     isServing: true,
     isConnected: info.get('master_link_status') === 'up',
-    // A server without a previous ID reports all zeros.
-    replicationIds: ids.flatMap((id) => (id === undefined || /^0+$/.test(id) ? [] : id)),
-    offset: Number(info.get('master_repl_offset') ?? 0),
+    replicationIds: listReplicationIds(history),
+    offset: history?.offset ?? 0,
   };
 }
 

@@ -1,7 +1,8 @@
 // Measures replication lag in time, like Kafka's `lastCaughtUpTimeMs`: the master samples its position, and the lag is
 // the age of the newest sample that the replica has reached. Missing samples can only overestimate it.
 
-import { hasReached, type Position } from './position.ts';
+import { hasReached } from '@undermoon/cluster-meta';
+import type { Position } from './position.ts';
 
 export interface Backlog {
   /** The replica has every write from before this time. */

@@ -1,4 +1,4 @@
-import { joinHostPort, parseNodeAddress } from '@undermoon/cluster-meta';
+import { joinHostPort, parseNodeAddress, parsePosition } from '@undermoon/cluster-meta';
 import { findInfoField } from '../../protocol/info-field.ts';
 import type { ServerSample } from './shard-state.ts';
 
@@ -13,9 +13,8 @@ export function parseReading(text: string, fallbackRunId: string): ServerReading
   const get = (name: string): string | undefined => findInfoField(text, name) || undefined;
   const runId = get('run_id') ?? fallbackRunId;
   const isLoading = get('loading') === '1';
-  const offset = Number(get('slave_repl_offset') ?? get('master_repl_offset') ?? 0);
-  const position = { history: get('master_replid') ?? '', offset };
-  if (!Number.isSafeInteger(offset)) return null;
+  const position = parsePosition({ get });
+  if (!Number.isSafeInteger(position.offset)) return null;
   if (get('role') === 'master') {
     if (isLoading) return null;
     return { runId, following: null, isLinked: false, isResyncing: false, position };

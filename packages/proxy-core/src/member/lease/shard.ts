@@ -25,10 +25,10 @@
 // successor's request. Roles without a lease duration (`leaseMs` is `null`) are unmanaged.
 // `at` is the current time, on the clock of elapsed-time.ts. A sample is a reading of the local server's INFO.
 
-import { getReplicaRunId, getSyncState, type ReplPeer } from '@undermoon/cluster-meta';
+import { getReplicaRunId, getSyncState, hasReached, type ReplPeer } from '@undermoon/cluster-meta';
 import { type Step, unreachable, type Variants } from '@undermoon/runtime';
 import { getBrokerLeaseUntil, getPredecessorLeaseMs, getStrictSince } from './broker-lease.ts';
-import { hasReached, type Position } from './position.ts';
+import type { Position } from './position.ts';
 import { chooseProposal, getGraceEndsAt, getSlowUntil, isSameProposal } from './proposal.ts';
 import { addPosition, dropReached } from './replica-lag.ts';
 import {

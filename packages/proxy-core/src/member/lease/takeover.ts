@@ -12,15 +12,16 @@
 //
 // `at` is the current time. `grantedUntil` is when the last lease that the old master may hold expires.
 
-import type {
-  Deadlines,
-  Durability,
-  NodeAddress,
-  ReplPeer,
-  ShardSync,
+import {
+  type Deadlines,
+  type Durability,
+  hasReached,
+  type NodeAddress,
+  type ReplPeer,
+  type ShardSync,
 } from '@undermoon/cluster-meta';
 import { unreachable } from '@undermoon/runtime';
-import { hasReached, type Position } from './position.ts';
+import type { Position } from './position.ts';
 
 /** The result of UMCTL YIELD. */
 export type YieldReply =

@@ -10,12 +10,12 @@
 import {
   DEFAULT_REPLACEMENT_DELAY_MS,
   getSyncState,
+  hasReached,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { sleep } from '@undermoon/runtime';
-import { hasReached } from '../lease/position.ts';
 import { parseReading, type ServerReading } from '../lease/server-sample.ts';
 import type { Takeover } from '../lease/takeover.ts';
 import { mutePings } from './replica-pings.ts';

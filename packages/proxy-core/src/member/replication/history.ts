@@ -1,6 +1,6 @@
 // The facts by which the data of two servers is compared after a restart. A history is a replication ID with an offset.
 // The commit marker is a key that dates the data in an AOF, which records neither (see commit-marker.ts).
-import type { ReplicationHistory } from '@undermoon/cluster-meta';
+import { parseHistory as parseFields, type ReplicationHistory } from '@undermoon/cluster-meta';
 import type { StoredMarker } from '../../protocol/commit-marker.ts';
 import { findInfoField } from '../../protocol/info-field.ts';
 
@@ -34,20 +34,14 @@ export const UNKNOWN_CONTENTS: ServerContents = {
 };
 
 const ID = /^[0-9a-f]{40}$/;
-const OFFSET = /^\d{1,16}$/;
 
-/** Parses the text of INFO. Returns `null` if it has no replication ID and offset. */
+/** Parses the text of INFO. Returns `null` if it has no replication ID and offset that `UMCTL INFOREPL` can carry. */
 export function parseHistory(info: string): ReplicationHistory | null {
-  const readNumber = (name: string): string | undefined =>
-    findInfoField(info, name)?.match(OFFSET)?.[0];
-  const readId = (name: string): string | undefined => findInfoField(info, name)?.match(ID)?.[0];
-  const [id, offset] = [readId('master_replid'), readNumber('master_repl_offset')];
-  if (id === undefined || offset === undefined) return null;
-  const [olderId, end] = [readId('master_replid2'), readNumber('second_repl_offset')];
-  // `second_repl_offset` is the first offset that is not part of the older history.
-  const older =
-    olderId === undefined || end === undefined ? null : { id: olderId, offset: Number(end) - 1 };
-  return { id, offset: Number(offset), older };
+  const history = parseFields({ get: (name) => findInfoField(info, name) });
+  if (history === null || !ID.test(history.id)) return null;
+  return history.older === null || ID.test(history.older.id)
+    ? history
+    : { ...history, older: null };
 }
 
 /**

@@ -21,8 +21,8 @@ import {
   type Epoch,
   EPOCH_ZERO,
   type ExistingData,
+  listReplicationIds,
   type NodeAddress,
-  type ReplicationHistory,
   UNTRACKED,
 } from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
@@ -300,8 +300,8 @@ export class Ownership {
     const master = getMaster(this.#desired);
     const info =
       master && (await this.#options.partners.get(master)?.fetchStatus(master.nodeAddress));
-    const masterIds = listIds(info?.status?.history ?? null);
-    return listIds(history).some((id) => masterIds.includes(id));
+    const masterIds = listReplicationIds(info?.status?.history ?? null);
+    return listReplicationIds(history).some((id) => masterIds.includes(id));
   }
 
   /**
@@ -367,8 +367,4 @@ function withRemembered(stored: Inventory, remembered: RememberedMark | null): I
     remembered.mark.cluster === mark?.cluster &&
     remembered.mark.clusterId === mark.clusterId;
   return mark !== null && isReleased ? { ...stored, mark: { ...mark, isReleased } } : stored;
-}
-
-function listIds(history: ReplicationHistory | null): string[] {
-  return [history?.id, history?.older?.id].filter((id) => id !== undefined);
 }
