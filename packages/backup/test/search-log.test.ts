@@ -1,5 +1,5 @@
 // See tools/e2e/test/backup-log.long.test.ts for searches in the archive of a real cluster.
-import { RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/migration/internal';
+import { RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/cluster-meta';
 import { beforeEach, expect, it } from 'vitest';
 
 import { ALL_SLOTS } from '../src/archive/periods.ts';

@@ -3,7 +3,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
-import { readRdbFile, RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/migration/internal';
+import { RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/cluster-meta';
+import { readRdbFile } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
 import { findEngine } from '@undermoon/testkit';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';

@@ -145,6 +145,21 @@ export {
   parsePosition,
 } from './replication-history.ts';
 export type { InfoFields, ReplicationHistory, ReplicationPosition } from './replication-history.ts';
+export {
+  BOOKKEEPING_KEYS,
+  COMMIT_KEY,
+  COPY_PREFIX,
+  FORMAT_PROBE_PREFIX,
+  IMPORT_RECORDS_KEY,
+  MARK_CHANNEL_PREFIX,
+  OWNER_KEY,
+  RECORD_KEY,
+  RESERVED_KEY_PREFIX,
+  RESET_KEY,
+  TAGGED_COMMANDS,
+  UNFINISHED_IMPORTS_KEY,
+  WITNESS_PREFIX,
+} from './reserved-names.ts';
 export { DEFAULT_UMCTL_LIMITS } from './umctl/limits.ts';
 export type { UmctlLimits } from './umctl/limits.ts';
 export { encodeMigrationTask, parseMigrationTask } from './umctl/migration-task.ts';

@@ -1,10 +1,5 @@
 // For undermoon's own packages. These exports can change in any release.
-export {
-  classifyInternalKey,
-  IMPORT_RECORDS_KEY,
-  isInternalKey,
-  UNFINISHED_IMPORTS_KEY,
-} from './import/cluster-keys.ts';
+export { classifyInternalKey, isInternalKey } from './import/cluster-keys.ts';
 export { withoutIdempotence } from './ordering/command-rewrites.ts';
 export { buildFormatProbe, detectDumpFormat } from './destination/dump-format.ts';
 export type { DumpFormat } from './destination/dump-format.ts';
@@ -18,12 +13,7 @@ export {
 export { FingerprintSet } from './import/fingerprints.ts';
 export { KeyTable } from './import/key-table.ts';
 export { createLeftOut } from './import/left-out.ts';
-export {
-  formatRecord,
-  parseRecord,
-  RECORD_KEY,
-  WITNESS_PREFIX,
-} from './protocol/migration-record.ts';
+export { formatRecord, parseRecord } from './protocol/migration-record.ts';
 export {
   decideTransaction,
   formatTransactionKey,
@@ -34,6 +24,5 @@ export type { MigrationRecord, RecordEntry } from './protocol/migration-record.t
 export { hasSameElements, INTERNAL_KEYS_MAX, JOURNAL_BYTES_MAX } from './import/move-resolver.ts';
 export { buildRestorePayload, isPortableValue, readRdbFile } from './import/rdb-file.ts';
 export type { RdbFileItem } from './import/rdb-file.ts';
-export { MARK_CHANNEL_PREFIX } from './source/source-tail.ts';
 export { isNoopWrite, NOOP_WRITE } from './ordering/stream-effect.ts';
-export { TAGGED_COMMANDS } from './protocol/tagged-commands.ts';
+export { MARK_CHANNEL_PREFIX, TAGGED_COMMANDS, WITNESS_PREFIX } from '@undermoon/cluster-meta';

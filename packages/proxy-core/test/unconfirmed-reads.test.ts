@@ -1,10 +1,10 @@
 // A frozen replica keeps every write unconfirmed, while the master keeps its lease. A read that waits for the replica
 // never gets its reply.
-import type { Durability } from '@undermoon/cluster-meta';
+import { COPY_PREFIX, type Durability } from '@undermoon/cluster-meta';
 import { RawClient } from '@undermoon/testkit';
 import { describe, expect, test } from 'vitest';
 import { PEER_USER } from '../src/auth/principal.ts';
-import { COPY_PREFIX, COPYING_READ } from '../src/protocol/copying-read.ts';
+import { COPYING_READ } from '../src/protocol/copying-read.ts';
 import { SHORT_HOLD } from './fixture.ts';
 import { begin, LAPSED, LEASE, type Shard, SOLO, startShard } from './permits.ts';
 import { awaitRetry, formatReply, freeze, put, query, useReplicated } from './use-replicated.ts';

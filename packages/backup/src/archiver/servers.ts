@@ -7,8 +7,9 @@ import {
   listReplicationIds,
   type NodeMeta,
   parseHistory,
+  RECORD_KEY,
 } from '@undermoon/cluster-meta';
-import { parseRecord, RECORD_KEY } from '@undermoon/migration/internal';
+import { parseRecord } from '@undermoon/migration/internal';
 import type { ReplicationStreamOptions } from '@undermoon/replication-stream';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';

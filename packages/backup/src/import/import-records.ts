@@ -6,7 +6,8 @@
 //   <record ID>/<part>  Fingerprints of the keys, as `KeyOwners.listWritten` returns them. One master has each part.
 import type { Buffer } from 'node:buffer';
 
-import { FingerprintSet, IMPORT_RECORDS_KEY as KEY } from '@undermoon/migration/internal';
+import { IMPORT_RECORDS_KEY as KEY } from '@undermoon/cluster-meta';
+import { FingerprintSet } from '@undermoon/migration/internal';
 import { getReplyItems, getReplyText } from '@undermoon/resp';
 import { tryParseJson } from '@undermoon/runtime';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';

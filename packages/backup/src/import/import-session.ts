@@ -5,7 +5,12 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { AdminError, type AdminErrorCode } from '@undermoon/admin';
 import { unlessAborted } from '@undermoon/admin/internal';
 import { BrokerClientError } from '@undermoon/broker-api/client';
-import { estimateCopiedFraction, type NodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
+import {
+  estimateCopiedFraction,
+  FORMAT_PROBE_PREFIX,
+  type NodeAddress,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 import {
   KeyOwner,
   KeyOwners,
@@ -290,7 +295,7 @@ export class ImportSession {
       const decision = owner.admitLast(key);
       if (decision === 'skip') return null;
       if (decision !== 'write') return 'another source has this key';
-      const format = await fetchDumpFormat(client, `undermoon:import:${randomUUID()}`);
+      const format = await fetchDumpFormat(client, `${FORMAT_PROBE_PREFIX}${randomUUID()}`);
       const converted = buildRestorePayload(key, payload, format);
       if (typeof converted === 'string') return converted;
       await client.call(

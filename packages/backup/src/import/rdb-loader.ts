@@ -3,6 +3,7 @@ import type { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
 
 import { AdminError } from '@undermoon/admin';
+import { FORMAT_PROBE_PREFIX } from '@undermoon/cluster-meta';
 import { MoveResolver, type ClientKey, type LeftOut, type ResolvedKey } from '@undermoon/migration';
 import {
   createLeftOut,
@@ -125,7 +126,7 @@ export class RdbLoader {
   readonly #bySlot = Array.from<RestorePipeline | undefined>({ length: SLOT_COUNT });
   /** By path and database. */
   readonly #sources = new Map<string, RankedSource[]>();
-  readonly #scratchKey = `undermoon:import:${randomUUID()}`;
+  readonly #scratchKey = `${FORMAT_PROBE_PREFIX}${randomUUID()}`;
   #doneBytes = 0;
 
   constructor(load: Load, pass: Pass) {

@@ -3,7 +3,7 @@
 import { Buffer } from 'node:buffer';
 
 import { AdminError } from '@undermoon/admin';
-import { UNFINISHED_IMPORTS_KEY as KEY } from '@undermoon/migration/internal';
+import { UNFINISHED_IMPORTS_KEY as KEY } from '@undermoon/cluster-meta';
 
 import type { ImportClient } from './import-client.ts';
 import type { ImportTarget } from './import-target.ts';

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer';
 
-import { quoteKey, TAGGED_COMMANDS } from '@undermoon/migration/internal';
+import { TAGGED_COMMANDS } from '@undermoon/cluster-meta';
+import { quoteKey } from '@undermoon/migration/internal';
 
 import type { History } from '../archive/archive.ts';
 import type { Mark } from '../archive/layout.ts';

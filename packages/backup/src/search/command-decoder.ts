@@ -1,13 +1,9 @@
 import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 
+import { RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/cluster-meta';
 import { getKeyFlags, KeyPositions, locateKeys, resolveCommand } from '@undermoon/commands';
-import {
-  isInternalKey,
-  parseRecord,
-  RECORD_KEY,
-  TAGGED_COMMANDS,
-} from '@undermoon/migration/internal';
+import { isInternalKey, parseRecord } from '@undermoon/migration/internal';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { hasSlot, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
 import {

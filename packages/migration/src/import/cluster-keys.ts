@@ -1,13 +1,14 @@
 // Proxies act on the keys with the reserved prefix, so an import never writes one that a source has supplied.
+import {
+  BOOKKEEPING_KEYS,
+  COPY_PREFIX,
+  FORMAT_PROBE_PREFIX,
+  RESERVED_KEY_PREFIX,
+  UNFINISHED_IMPORTS_KEY,
+  WITNESS_PREFIX,
+} from '@undermoon/cluster-meta';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
-import { RECORD_KEY, WITNESS_PREFIX } from '../protocol/migration-record.ts';
 import { TRANSACTION_PREFIX } from '../protocol/transaction-record.ts';
-
-/** A set of the running sources whose import into the cluster has started but not finished. */
-export const UNFINISHED_IMPORTS_KEY = 'undermoon:imports';
-
-/** A hash in the bookkeeping database, with the keys that imports have written. */
-export const IMPORT_RECORDS_KEY = 'undermoon:imported';
 
 /** A key as clients see it. */
 export interface ClientKey {
@@ -23,25 +24,22 @@ export interface ClientKey {
  */
 export type InternalKeyKind = 'bookkeeping' | 'journal' | 'moving' | 'other';
 
-/** By the database of the server. */
-const BOOKKEEPING_KEYS: Readonly<Record<number, RegExp>> = {
-  0: new RegExp(`^(?:${WITNESS_PREFIX}|undermoon:(?:reading|import):|${UNFINISHED_IMPORTS_KEY}$)`),
-  [BOOKKEEPING_DATABASE]: new RegExp(
-    `^(?:undermoon:(?:commit|owner|reset)|${RECORD_KEY}|${IMPORT_RECORDS_KEY})$`,
-  ),
-};
+/** The bookkeeping among the clients' keys of database 0. */
+const SCRATCH_PREFIXES = [WITNESS_PREFIX, COPY_PREFIX, FORMAT_PROBE_PREFIX];
 
 /** Checks whether a key has the prefix that proxies reserve for themselves. */
 export function isInternalKey(key: string): boolean {
-  return key.startsWith('undermoon:');
+  return key.startsWith(RESERVED_KEY_PREFIX);
 }
 
 /** Classifies a key with the reserved prefix. `database` is the number on the server. */
 export function classifyInternalKey(database: number, key: string): InternalKeyKind {
   // A home also has such keys in the client's database, within its MULTI.
   if (key.startsWith(TRANSACTION_PREFIX)) return 'bookkeeping';
-  if (BOOKKEEPING_KEYS[database]?.test(key) === true) return 'bookkeeping';
+  if (database === BOOKKEEPING_DATABASE && BOOKKEEPING_KEYS.includes(key)) return 'bookkeeping';
   if (database !== 0) return 'other';
+  if (key === UNFINISHED_IMPORTS_KEY || SCRATCH_PREFIXES.some((prefix) => key.startsWith(prefix)))
+    return 'bookkeeping';
   if (/^undermoon:journal:\{\d+\}$/.test(key)) return 'journal';
   return key.startsWith('undermoon:moving:') ? 'moving' : 'other';
 }

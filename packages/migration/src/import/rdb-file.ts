@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { createReadStream } from 'node:fs';
+import { RECORD_KEY } from '@undermoon/cluster-meta';
 import {
   convertDump,
   readRdbBatches,
@@ -10,7 +11,7 @@ import type { SlotRanges } from '@undermoon/slots';
 import { BOOKKEEPING_DATABASE, databaseKeySlot, toClientDatabase } from '@undermoon/slots/internal';
 import { classifyInternalKey, isInternalKey } from './cluster-keys.ts';
 import type { DumpFormat } from '../destination/dump-format.ts';
-import { parseRecord, RECORD_KEY } from '../protocol/migration-record.ts';
+import { parseRecord } from '../protocol/migration-record.ts';
 import { TRANSACTION_PREFIX } from '../protocol/transaction-record.ts';
 import { describeUnsupportedValue } from '../destination/write-translator.ts';
 

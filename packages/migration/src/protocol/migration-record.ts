@@ -26,12 +26,6 @@ export interface RecordEntry {
 /** Each slot is in at most one entry. */
 export type MigrationRecord = readonly RecordEntry[];
 
-/** The key of the record, in `BOOKKEEPING_DATABASE` of the server. */
-export const RECORD_KEY = 'undermoon:migrations';
-
-/** Prefix of the witness key, which a migration stores among client keys to notice a flush. */
-export const WITNESS_PREFIX = 'undermoon:staged:';
-
 /** A sanity limit for parsing. Entries have disjoint slots, and a server never takes part in this many migrations. */
 const ENTRIES_MAX = 1024;
 const STATES = ['staged', 'taken', 'handed-over'] as const;

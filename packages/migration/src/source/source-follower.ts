@@ -1,8 +1,8 @@
+import { MARK_CHANNEL_PREFIX } from '@undermoon/cluster-meta';
 import type { ReplicatedCommand } from '@undermoon/replication-stream';
 import { ok, err, type Clock, type Outcome } from '@undermoon/runtime';
 import type { WriteSequencer } from '../ordering/write-sequencer.ts';
 import { describeError, UNAVAILABLE_ERROR } from '../protocol/error-replies.ts';
-import { MARK_CHANNEL_PREFIX } from './source-tail.ts';
 import { ReplyError } from '../protocol/reply-reader.ts';
 import { KeyTracker } from './key-tracker.ts';
 import type { TransferErrorCode, TransferLimits, TransferProgress } from '../transfer-types.ts';

@@ -1,4 +1,4 @@
-import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
+import { getAddressHost, getAddressPort, MARK_CHANNEL_PREFIX } from '@undermoon/cluster-meta';
 import {
   openReplicationStream,
   ReplicationError,
@@ -10,9 +10,6 @@ import {
 import { err, ok, type Outcome, sleep } from '@undermoon/runtime';
 import type { TransferErrorCode } from '../transfer-types.ts';
 import type { LinkOptions } from '../protocol/server-link.ts';
-
-/** Prefix of the channels used to mark a position in a server's replication stream. Clients must never see them. */
-export const MARK_CHANNEL_PREFIX = '__undermoon_';
 
 export interface TailOptions extends Pick<LinkOptions, 'server' | 'clock' | 'connectTimeoutMs'> {
   /** Suffix of the marker channel; see `open`. */

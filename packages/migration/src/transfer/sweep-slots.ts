@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { TAGGED_COMMANDS } from '@undermoon/cluster-meta';
 import { type Clock, err, ok, type Outcome, rejectUnknownOptions } from '@undermoon/runtime';
 import { getDatabaseSlot, listDatabasesInSlots, toServerDatabase } from '@undermoon/slots/internal';
 import { parseInfo } from '@undermoon/resp';
@@ -11,7 +12,6 @@ import type { KeyFrames } from '../protocol/key-frames.ts';
 import { PACE_MIN } from '../pacing/transfer-pace.ts';
 import { DEFAULT_TRANSFER_LIMITS } from '../transfer-types.ts';
 import { ServerLink, type TransferEndpoint } from '../protocol/server-link.ts';
-import { TAGGED_COMMANDS } from '../protocol/tagged-commands.ts';
 import { validateEndpoint } from './validate-endpoint.ts';
 import { selectDatabase } from '../protocol/select-database.ts';
 

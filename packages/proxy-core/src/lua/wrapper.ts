@@ -2,6 +2,7 @@
 //
 // The wrapper is Lua code around a client's script. It replaces `redis.call` with a version that checks commands and
 // adds a tenant's prefixes. `parts` selects its features, as a bit set of `PART` in `script-policy.ts`.
+import { TAGGED_COMMANDS } from '@undermoon/cluster-meta';
 import {
   COMMAND_KEY_FINDER,
   COMMAND_NAMES,
@@ -10,7 +11,6 @@ import {
   KEY_STEP,
   LAST_KEY,
 } from '@undermoon/commands';
-import { TAGGED_COMMANDS } from '@undermoon/migration/internal';
 import { SLOT_COUNT } from '@undermoon/slots';
 import { TENANT_SCRIPT_COMMANDS } from '../auth/tenant-commands.ts';
 import { joinLua } from '../protocol/join-lua.ts';

@@ -5,10 +5,13 @@
 // It is a stream with one entry, because Redis gives each entry a higher ID than the last, whichever thread or proxy
 // process adds it. The IDs start at the server's time, so they also keep increasing after the key has been evicted.
 
-import { type CommitMarker, type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
+import {
+  COMMIT_KEY,
+  type CommitMarker,
+  type NodeAddress,
+  parseNodeAddress,
+} from '@undermoon/cluster-meta';
 import { getReplyItems, getReplyText, type RespValue } from '@undermoon/resp';
-
-export const COMMIT_KEY = 'undermoon:commit';
 
 /** Checks for the marker without counting as a keyspace miss. */
 export const PROBE_MARKER: readonly string[] = ['MEMORY', 'USAGE', COMMIT_KEY];

@@ -1,12 +1,11 @@
 // The script that runs a read such as SINTER on temporary copies of the keys of other shards. The copies exist only
 // while it runs, and are neither replicated nor written to the AOF, so the proxy treats the call as a read.
 import { Buffer } from 'node:buffer';
+import { COPY_PREFIX } from '@undermoon/cluster-meta';
 import { COMMAND_ID } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { RESERVED_KEY_PREFIX } from './reserved-names.ts';
 
-/** Starts the name of a temporary copy. */
-export const COPY_PREFIX: string = `${RESERVED_KEY_PREFIX}reading:`;
+export { COPY_PREFIX };
 
 /**
  * `KEYS` has the copies, and then the other inputs. `ARGV` has the RESP version, the number of copies, a DUMP payload

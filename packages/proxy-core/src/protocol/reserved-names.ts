@@ -1,7 +1,6 @@
-import { MARK_CHANNEL_PREFIX } from '@undermoon/migration/internal';
+import { MARK_CHANNEL_PREFIX, RESERVED_KEY_PREFIX } from '@undermoon/cluster-meta';
 
-/** The prefix of all keys that proxies create: temporary keys and migration state. It is reserved in every database. */
-export const RESERVED_KEY_PREFIX = 'undermoon:';
+export { RESERVED_KEY_PREFIX };
 /** The prefix of the channels that mark positions in a replication stream. */
 export const RESERVED_CHANNEL_PREFIX: string = MARK_CHANNEL_PREFIX;
 

@@ -6,7 +6,7 @@
 //
 // `owners` is the routing table of masters. Its `localNodes` are this proxy's servers, followed from `peerStart` on by
 // other proxies. `findLocalRanges` lists the slots of the given nodes, or by default of all of them.
-import { parseNodeAddress } from '@undermoon/cluster-meta';
+import { MARK_CHANNEL_PREFIX, parseNodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand } from '@undermoon/resp';
 import type { CancelTimer } from '@undermoon/runtime';
 import {
@@ -17,7 +17,6 @@ import {
   type SlotRanges,
   subtractRanges,
 } from '@undermoon/slots';
-import { MARK_CHANNEL_PREFIX } from '@undermoon/migration/internal';
 import { isDeepEqual } from '@undermoon/runtime/node';
 import {
   getBulkPayload,

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import type { NodeAddress } from '@undermoon/cluster-meta';
-import { WITNESS_PREFIX, type MigrationRecord } from '@undermoon/migration/internal';
+import { type NodeAddress, WITNESS_PREFIX } from '@undermoon/cluster-meta';
+import { type MigrationRecord } from '@undermoon/migration/internal';
 import { type CancelTimer, type Logger, sleep } from '@undermoon/runtime';
 import { stringKeySlot, type SlotRanges } from '@undermoon/slots';
 import type { MovedSlots } from '../../routing/moved-slots.ts';

@@ -1,12 +1,7 @@
 // The record is a key on a Redis server that says which migrating slots the server is receiving, has taken or has
 // handed over. The witness key is a canary among the transferred keys: if it is gone, the server was flushed.
-import type { NodeAddress } from '@undermoon/cluster-meta';
-import {
-  formatRecord,
-  parseRecord,
-  RECORD_KEY,
-  type MigrationRecord,
-} from '@undermoon/migration/internal';
+import { type NodeAddress, RECORD_KEY } from '@undermoon/cluster-meta';
+import { formatRecord, parseRecord, type MigrationRecord } from '@undermoon/migration/internal';
 import { getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlFailure, RedisControlClient } from '@undermoon/resp/node';
 import { ok, type Clock, type Outcome, err } from '@undermoon/runtime';

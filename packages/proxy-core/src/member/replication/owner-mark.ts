@@ -2,25 +2,21 @@
 // replica, snapshot and AOF together with the keys that it vouches for, and FLUSHALL deletes it with them.
 
 import {
+  BOOKKEEPING_KEYS,
   type ClusterName,
+  OWNER_KEY,
   parseClusterName,
   type ReplicationHistory,
 } from '@undermoon/cluster-meta';
-import { IMPORT_RECORDS_KEY, RECORD_KEY } from '@undermoon/migration/internal';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 import { BOOKKEEPING_DATABASE, parseKeyCounts } from '@undermoon/slots/internal';
-import { COMMIT_KEY } from '../../protocol/commit-marker.ts';
 import { isRejected } from '../../sockets/is-rejected.ts';
 import { parseHistory } from './history.ts';
 import { findOtherClaim, type Registration } from './server-claim.ts';
 import { requestInternal } from './server-queries.ts';
 import { requestEvenIfStale } from './stale-reads.ts';
 
-export const OWNER_KEY = 'undermoon:owner';
-/** Its value is the cluster that the server is joining. See server-reset.ts. */
-export const RESET_KEY = 'undermoon:reset';
-const OWN_KEYS = [OWNER_KEY, RESET_KEY, COMMIT_KEY, RECORD_KEY, IMPORT_RECORDS_KEY];
 /** Kvrocks accepts any index in SELECT. */
 const DATABASES_MAX = 1024;
 /** Slot transfers and backups replicate too, but report no port. */
@@ -75,7 +71,7 @@ export async function readInventory(
     keyCount = getReplyItems(getReplyItems(page.value)[1]).length;
   } else if (info.has(`db${BOOKKEEPING_DATABASE}`)) {
     const [[, own], [, value]] = await Promise.all([
-      requestInternal(client, ['EXISTS', ...OWN_KEYS]),
+      requestInternal(client, ['EXISTS', ...BOOKKEEPING_KEYS]),
       requestInternal(client, ['GET', OWNER_KEY]),
     ]);
     if (!isConclusive(own) || !isConclusive(value)) return 'unknown';

@@ -3,12 +3,11 @@
 //
 // A reset empties a server that joins a shard with data from an earlier use. `DataGuard` decides when one is due.
 
-import type { ClusterName, Role } from '@undermoon/cluster-meta';
+import { type ClusterName, OWNER_KEY, RESET_KEY, type Role } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 import { isRejected } from '../../sockets/is-rejected.ts';
-import { OWNER_KEY, RESET_KEY } from './owner-mark.ts';
 import { requestInternal } from './server-queries.ts';
 
 /** Matches INFO keyspace of a server whose only keys may be the reset mark and the owner mark. */
