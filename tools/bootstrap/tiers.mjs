@@ -280,7 +280,7 @@ const RELEASE_SUITES = {
     {
       title: 'Kubernetes with real pods',
       args: ['run', 'e2e', 'kubernetes'],
-      size: ['the guide'],
+      size: ['the guide', 'the console'],
     },
   ],
   compose: { title: 'Docker Compose', args: ['run', 'e2e', 'compose'] },

@@ -27,6 +27,7 @@ import type { MigrationView, MonitorView } from '../status/view.ts';
 import { getInstructions } from '../status/describe/installation.ts';
 import { isRunning } from '../status/judge/service.ts';
 import { withoutStartupFailures } from '../status/judge/planned-work.ts';
+import { advanceKeyTotal, type KeyTotal } from './key-total.ts';
 
 /** The number of proxies that are polled per interval. */
 const POLL_BUDGET = 100;
@@ -77,6 +78,8 @@ export class MonitorState {
   #round = 0;
   /** The progress of each migration when it was first seen. */
   #baselines = new Map<string, Progress>();
+  /** By cluster. */
+  #keyTotals = new Map<string, KeyTotal>();
 
   constructor(vantage: string = LOCAL_VANTAGE) {
     this.service = new ServiceTracker(vantage);
@@ -208,6 +211,7 @@ export class MonitorState {
     const problems = this.#findProblems(observed);
     const snapshot = observed && withoutStartupFailures(observed, problems);
     const baselines = new Map<string, Progress>();
+    const keyTotals = new Map<string, KeyTotal>();
     const members = groupBy(snapshot?.proxies ?? [], ({ cluster }) => cluster);
     const clusters = snapshot?.clusters.map((name) => {
       const proxies = members.get(name) ?? [];
@@ -221,9 +225,12 @@ export class MonitorState {
         (proxy) => this.#proxies.get(proxy)?.rates,
         snapshot.service,
       );
-      return { ...summary, migrations };
+      const total = advanceKeyTotal(this.#keyTotals.get(name), summary.keyCount, proxies, time);
+      keyTotals.set(name, total);
+      return { ...summary, keyCount: total.count, migrations };
     });
     this.#baselines = baselines;
+    this.#keyTotals = keyTotals;
     return {
       time,
       brokerError,

@@ -69,6 +69,7 @@ export interface ClusterSummary {
   readonly errors: readonly ErrorRate[];
   /** The total of the masters, like `keyCount`; `null` unless all of them report. */
   readonly memoryBytes: number | null;
+  /** While slots migrate, their keys are on two masters. A monitor then reports at most its last exact total. */
   readonly keyCount: number | null;
   readonly clientCount: number;
   readonly shards: readonly ShardView[];

@@ -5,6 +5,7 @@ import { IndexWriter } from '../archiver/index-writer.ts';
 import { Uploader } from '../archiver/uploader.ts';
 import type { Archive } from './archive.ts';
 import { advanceTrend, EMPTY_TREND, type MasterState } from './breaks.ts';
+import { listKeyCounts } from './key-counts.ts';
 import { ALL_SLOTS, listBackups } from './periods.ts';
 import { selectPoint } from './select-point.ts';
 
@@ -125,6 +126,25 @@ it('the key counts keep the points around a loss, through later noise', () => {
   const times = trend.keySamples.map(({ time }) => time);
   expect(times).toEqual(expect.arrayContaining([0, 499, 500, 1999]));
   expect(times.length).toBeLessThanOrEqual(16);
+});
+
+it.for([
+  ['no deletion', [3400, 3755, 3200], 3003, ['0 3003', '5 3003']],
+  ['a deletion that the copies hide', [3755, 3655, 3100], 2903, ['0 3003', '1 3003', '5 2903']],
+  ['a larger deletion', [3755, 900, 900], 900, ['0 3003', '1 3003', '3 900', '5 900']],
+] as const)('the key counts of a migration with %s', ([, during, after, expected]) => {
+  let trend = EMPTY_TREND;
+  for (const [time, count] of [3003, 3003, ...during, after].entries()) {
+    const isMigrating = time >= 2 && time < 2 + during.length;
+    const master = { ...MASTER, databases: { 0: count } };
+    const masters = [isMigrating ? { ...master, hasStrayKeys: true as const } : master];
+    trend = advanceTrend(trend, { sequence: 1000 * time, time, isPoint: true, masters });
+    // A break names the time of the newest point.
+    expect(trend.keySamples.at(-1)?.time).toBe(time);
+    expect(Math.max(...listKeyCounts(trend.keySamples).map(({ keys }) => keys))).toBe(3003);
+  }
+  const counts = listKeyCounts(trend.keySamples);
+  expect(counts.map(({ time, keys }) => `${time} ${keys}`)).toEqual(expected);
 });
 
 it('a break between two runs is listed, and leaves no default point', async () => {

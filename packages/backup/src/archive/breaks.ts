@@ -57,6 +57,8 @@ export interface MasterState {
   readonly databases: Readonly<Record<number, number>>;
   /** Counted since the server started. */
   readonly flushCount: number;
+  /** Set if a slot migration may have left it with keys that another master has too. */
+  readonly hasStrayKeys?: true;
 }
 
 /** Everything about the past that is needed to recognize the next break. */
@@ -92,7 +94,12 @@ export function advanceTrend(trend: Trend, round: Round): Trend {
   const absent = trend.shards.filter(
     ({ master }) => !isPoint && !masters.some(({ shard }) => shard === master.shard),
   );
-  const sample = { sequence, time, keys: sumDatabases(masters.map((one) => one.databases)) };
+  const sample: KeySample = {
+    sequence,
+    time,
+    keys: sumDatabases(masters.map((one) => one.databases)),
+    ...(masters.some(({ hasStrayKeys }) => hasStrayKeys) && { isTooHigh: true }),
+  };
   return {
     shards: [...masters.map((master) => ({ master, sequence })), ...absent],
     breaks: [...trend.breaks.filter((one) => isOpen(one, round)), ...found].slice(-OPEN_MAX),

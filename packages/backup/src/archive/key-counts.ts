@@ -7,9 +7,14 @@ export interface KeySample {
   readonly sequence: number;
   readonly time: number;
   readonly keys: KeysByDatabase;
+  /** Set if migrating keys were counted twice. Only the newest sample can be like that, and it is not listed. */
+  readonly isTooHigh?: true;
 }
 
-/** The number of keys that the masters reported at a point. A slot migration can make it too high. */
+/**
+ * The number of keys that the masters reported at a point. A point during a slot migration is listed only if keys were
+ * deleted for certain, and may have fewer still.
+ */
 export interface KeyCount {
   /** The `at` that selects the point, in milliseconds since the Unix epoch. */
   readonly time: number;
@@ -23,11 +28,23 @@ export function sumDatabases(all: readonly KeysByDatabase[]): KeysByDatabase {
   return keys;
 }
 
+/** Adds the sample of the newest point. One that is too high stays only if it is below the previous one even so. */
+export function addKeySample(samples: readonly KeySample[], added: KeySample): KeySample[] {
+  const listed = samples.filter(({ isTooHigh }) => !isTooHigh);
+  if (!added.isTooHigh) return appendSample(listed, added);
+  const before = Object.entries(listed.at(-1)?.keys ?? {});
+  const getCount = (database: string): number => added.keys[Number(database)] ?? 0;
+  if (before.every(([database, count]) => getCount(database) >= count)) return [...listed, added];
+  const keys = before.map(([name, count]) => [name, Math.min(count, getCount(name))] as const);
+  const { sequence, time } = added;
+  return appendSample(listed, { sequence, time, keys: Object.fromEntries(keys) });
+}
+
 /**
  * Appends a sample, and drops the one that is closest to the line between its neighbors. That keeps the points just
  * before and after a large change. Older changes count for less.
  */
-export function addKeySample(samples: readonly KeySample[], added: KeySample): KeySample[] {
+function appendSample(samples: readonly KeySample[], added: KeySample): KeySample[] {
   const all = [...samples, added];
   const weights = all.map(({ sequence, keys }, i) => {
     const [left, right] = [all[i - 1], all[i + 1]];
@@ -51,7 +68,7 @@ export function listKeyCounts(
   databases?: readonly number[],
 ): KeyCount[] {
   return samples
-    .filter(({ sequence }) => sequence >= since)
+    .filter(({ sequence, isTooHigh }) => sequence >= since && !isTooHigh)
     .map(({ time, keys }) => {
       const counts = databases?.map((database) => keys[database] ?? 0) ?? Object.values(keys);
       return { time, keys: counts.reduce((a, b) => a + b, 0) };

@@ -19,6 +19,8 @@ export interface Sample {
   readonly info: ReadonlyMap<string, string>;
   /** The slots that its migration record lists as taken. They were read before `info`. */
   readonly taken: SlotRanges;
+  /** True if that record lists slots that it does not own: a transfer has begun, or their keys are not deleted yet. */
+  readonly hasStrayKeys?: boolean;
   /** On the monotonic clock. */
   readonly repliedAt: number;
 }

@@ -126,7 +126,9 @@ export function createMarks(
   });
 }
 
-function readState(node: NodeMeta, { address, info }: Sample): Omit<MasterState, 'slots'> {
+function readState(node: NodeMeta, sample: Sample): Omit<MasterState, 'slots'> {
+  const { address, info } = sample;
+  const isMigrating = node.slots.some(({ tag }) => tag.kind !== 'none');
   const databases = [...info.keys()].filter(
     (name) => /^db\d+$/.test(name) && toClientDatabase(Number(name.slice(2))) !== null,
   );
@@ -145,5 +147,6 @@ function readState(node: NodeMeta, { address, info }: Sample): Omit<MasterState,
     keys: sum(databases, /^keys=(\d+)/),
     databases: Object.fromEntries(parseKeyCounts(info)),
     flushCount: sum(['cmdstat_flushall', 'cmdstat_flushdb'], /^calls=(\d+)/),
+    ...((isMigrating || sample.hasStrayKeys === true) && { hasStrayKeys: true }),
   };
 }

@@ -142,7 +142,8 @@ export class Servers {
     const taken = record
       .filter(({ state }) => state === 'taken')
       .reduce<SlotRanges>((all, { ranges }) => unionRanges(all, ranges), []);
-    return { address, info, taken, repliedAt: performance.now() };
+    const hasStrayKeys = record.some(({ state }) => state !== 'taken');
+    return { address, info, taken, hasStrayKeys, repliedAt: performance.now() };
   }
 
   #getClient(address: string): RedisControlClient {

@@ -10,6 +10,7 @@ import { startRealKubernetes } from './real/real-kubernetes.ts';
 import { LAYOUTS } from './scenario.ts';
 import { BACKUP } from './scenarios/backup.ts';
 import { INSTALLED } from './scenarios/charts.ts';
+import { CONSOLE } from './scenarios/console.ts';
 import { OBJECTS } from './scenarios/objects.ts';
 import { PLANNED } from './scenarios/planned.ts';
 import { PREVIOUS_RELEASE } from './scenarios/previous-release.ts';
@@ -43,6 +44,7 @@ const all = [
   ...INSTALLED,
   PREVIOUS_RELEASE,
   ...VOLUMES,
+  CONSOLE,
   ...PLANNED,
   ...UNPLANNED,
   ...REPLICAS,
