@@ -75,6 +75,7 @@ export async function startShapedCluster(
     return {
       address,
       redisAddresses: masters.map((master) => master.address),
+      replicaAddresses: masters.flatMap(({ peers }) => peers.map(({ nodeAddress }) => nodeAddress)),
       stop: () => cluster.stop(),
     };
   } catch (error) {

@@ -12,6 +12,8 @@ export interface Target {
   readonly address: string;
   /** The servers that hold the data. */
   readonly redisAddresses: readonly string[];
+  /** Their replicas, of which each has the same number. */
+  readonly replicaAddresses?: readonly string[];
   stop(): Promise<void>;
 }
 

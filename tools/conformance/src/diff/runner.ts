@@ -64,7 +64,7 @@ export class Runner {
     return this.#strayReply(batch);
   }
 
-  /** Compares the data of both servers. */
+  /** Compares the data of both servers, and that of our replicas. */
   async compareData(): Promise<Difference | null> {
     await this.#sweep();
     const [ours, theirs] = await Promise.all([this.#ours.keys(), this.#theirs.keys()]);
@@ -73,14 +73,11 @@ export class Runner {
     if (scanned !== expected) {
       return { kind: 'data', at: 'a full SCAN', ours: scanned, theirs: expected };
     }
-    for (const key of new Set([...ours.keys(), ...theirs.keys()])) {
-      const [a, b] = [ours.get(key), theirs.get(key)];
-      if (!isSameKey(a, b)) {
-        const at = `the key ${JSON.stringify(key)}`;
-        return { kind: 'data', at, ours: formatKeyInfo(a), theirs: formatKeyInfo(b) };
-      }
-    }
-    return null;
+    const replicated = await this.#ours.replicaKeys();
+    return (
+      compareKeys('the key', ours, theirs) ??
+      (replicated && compareKeys('the replica of', replicated, theirs))
+    );
   }
 
   async #runStep(
@@ -237,6 +234,21 @@ async function waitUntilBlocked(side: Side, { connection }: Step): Promise<void>
     if (side.connection(connection).readyCount > 0) return;
     if (await side.hasBlockedClient()) return;
   }
+}
+
+function compareKeys(
+  what: string,
+  ours: ReadonlyMap<string, KeyInfo>,
+  theirs: ReadonlyMap<string, KeyInfo>,
+): Difference | null {
+  for (const key of new Set([...ours.keys(), ...theirs.keys()])) {
+    const [a, b] = [ours.get(key), theirs.get(key)];
+    if (!isSameKey(a, b)) {
+      const at = `${what} ${JSON.stringify(key)}`;
+      return { kind: 'data', at, ours: formatKeyInfo(a), theirs: formatKeyInfo(b) };
+    }
+  }
+  return null;
 }
 
 function isSameKey(a: KeyInfo | undefined, b: KeyInfo | undefined): boolean {

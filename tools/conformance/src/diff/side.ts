@@ -22,6 +22,7 @@ export class Side {
   readonly address: string;
   /** Direct connections to the servers that hold the data. */
   readonly #stores: readonly RawClient[];
+  #replicas: readonly RawClient[] = [];
   /** The commands that log a new connection in and select its database. */
   readonly #setup: readonly (readonly string[])[];
   /** What the servers put in front of the keys of that user. */
@@ -30,7 +31,7 @@ export class Side {
 
   /** @param database The database that all connections select. */
   static async open(
-    { address, redisAddresses }: Target,
+    { address, redisAddresses, replicaAddresses = [] }: Target,
     database: number,
     user: User,
   ): Promise<Side> {
@@ -49,7 +50,12 @@ export class Side {
       ...(user === 'default' ? [] : [LOGIN]),
       ...(database === 0 ? [] : [['SELECT', `${database}`]]),
     ];
-    return new Side(address, stores, setup, isTenant ? TENANT_PREFIX : '');
+    const side = new Side(address, stores, setup, isTenant ? TENANT_PREFIX : '');
+    side.#replicas = await Promise.all(replicaAddresses.map((each) => RawClient.connect(each)));
+    await Promise.all(
+      side.#replicas.map((replica) => sendCommand(replica, 'SELECT', `${database}`)),
+    );
+    return side;
   }
 
   private constructor(
@@ -115,6 +121,18 @@ export class Side {
     return new Map(maps.flatMap((map) => [...map]));
   }
 
+  /** Like `keys`, for the replicas once they have caught up. Resolves to `null` if there are none. */
+  async replicaKeys(): Promise<Map<string, KeyInfo> | null> {
+    if (this.#replicas.length === 0) return null;
+    for (const store of this.#stores) {
+      // WAIT covers only the writes up to the last one of its connection.
+      await sendCommand(store, 'SWAPDB', '0', '0');
+      await sendCommand(store, 'WAIT', `${this.#replicas.length / this.#stores.length}`, '0');
+    }
+    const maps = await Promise.all(this.#replicas.map((each) => fetchKeys(each, this.#keyPrefix)));
+    return new Map(maps.flatMap((map) => [...map]));
+  }
+
   /** Scans all keys through the client port, in small pages. Throws if the DBSIZE of a tenant disagrees. */
   async scanned(): Promise<string[]> {
     await using client = await RawClient.connect(this.address);
@@ -132,7 +150,7 @@ export class Side {
 
   async close(): Promise<void> {
     this.#closeConnections();
-    await Promise.all(this.#stores.map((store) => store.close()));
+    await Promise.all([...this.#stores, ...this.#replicas].map((store) => store.close()));
   }
 
   async #connect(): Promise<ReplyConnection> {
