@@ -123,6 +123,24 @@ test('keeps the order in the sockets of a stalled server, across threads and por
   expect(await findOverwritten(all, server)).toEqual([]);
 });
 
+test.for([0, 1])('keeps the order after a short timeout on proxy %i', async (index) => {
+  const { server, addresses } = await startPair({});
+  const address = addresses[index]!;
+  const all: Attempts[] = [];
+  // The second clients share their connections to the server with other first ones.
+  for (let i = 0; i < 12; i++) {
+    const [first, second] = [await open(address), await open(address)];
+    all.push({ key: `{b}${i}`, lines: [`append {b}${i} 1`], first, second });
+    for (const client of [first, second]) await run(client, 'del b');
+    if (i % 3 === 0) await run(await open(address), 'del b');
+  }
+  const thaw = freeze(server);
+  await timeOutAndRetry(all, { timeoutMs: 20 });
+  await all[0]!.second.timeOut(20);
+  thaw();
+  expect(await findOverwritten(all, server)).toEqual([]);
+});
+
 test.for(['lease', 'replica'] as const)(
   'keeps the order of writes that wait for a %s',
   async (awaited) => {

@@ -5,6 +5,9 @@
 // it. It does not matter where that command waits: for a lease, a replica or a connection, or in the socket of a stalled
 // server. The oldest command waits for no other, so there is no deadlock.
 //
+// A client that closes without its replies raises a barrier, behind which there is no slack. So on one proxy, the order
+// holds however short the client's timeout is.
+//
 // Clients need not be known, so this includes those of other proxies. For the commands that have not reached the
 // connections of their shard's proxy, see `abandoned-writes.ts`.
 import type { DataLoop } from '../event-loop/data-loop.ts';
@@ -56,7 +59,10 @@ export class ArrivalOrder {
 
   /** True if the pending commands have arrived too far apart to be sent as one batch. */
   get isSpread(): boolean {
-    return this.#newestMs - (this.#arrivals.headSink() ?? Infinity) > SLACK_MS / 2;
+    const oldestMs = this.#arrivals.headSink() ?? Infinity;
+    return (
+      this.#newestMs - oldestMs > SLACK_MS / 2 || oldestMs <= this.#loop.oldestCommands.barrierMs
+    );
   }
 
   /** Records commands that have just become pending. The clock is read only if they start a batch. */
@@ -98,12 +104,13 @@ export class ArrivalOrder {
   holds(bytes: Buffer, position: number): boolean {
     const oldestMs = this.#findOldestMs();
     // Only a slow shard gets any further.
-    if (oldestMs >= this.#newestMs - SLACK_MS) return false;
+    const { barrierMs, loopIndex } = this.#loop.oldestCommands;
+    if (oldestMs >= this.#newestMs - SLACK_MS && oldestMs > barrierMs) return false;
     this.update();
     const arrivalMs = this.#arrivals.findSink(position) ?? this.#newestMs;
-    const slackMs = SLACK_MS + 2 * this.#shard.latencyMs;
-    const otherThreadsMs = this.#findOldestMs(this.#loop.oldestCommands.loopIndex);
-    if (Math.min(otherThreadsMs, this.#findOldestNeighborMs()) >= arrivalMs - slackMs) return false;
+    const othersMs = Math.min(this.#findOldestMs(loopIndex), this.#findOldestNeighborMs());
+    const slackMs = othersMs <= barrierMs ? 0 : SLACK_MS + 2 * this.#shard.latencyMs;
+    if (othersMs >= arrivalMs - slackMs) return false;
     if (arrivalMs <= this.#waivedUntilMs) return false;
     if (!containsWrite(bytes, 0, bytes.length, this.#loop.sentDiscovered)) return false;
     if (this.#shard.waiters.size === 0) this.#wakeAfter(oldestMs);

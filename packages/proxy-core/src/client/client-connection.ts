@@ -381,8 +381,11 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   /** Only the first report counts, because an EOF that was read ahead is reported again later. */
   #noteEnd(): void {
-    if (!this.#hasSeenEnd) this.hasGivenUp = this.isSilent;
+    if (this.#hasSeenEnd) return;
     this.#hasSeenEnd = true;
+    this.hasGivenUp = this.isSilent;
+    const { loop } = this.context;
+    if (this.pendingReplies > 0) loop.oldestCommands.raiseBarrier(loop.clock.now());
   }
 
   /** If reading is paused, looks for the client's EOF in up to `bytesMax` of waiting input. */
