@@ -4,6 +4,7 @@
 // `secondScanner` is a reusable parser, which holds the argument positions of the command that it scanned last.
 import { COMMAND_FLAG, hasFlag, resolveCommand, SLOT_NONE } from '@undermoon/commands';
 import { parseBlockingTimeoutMs, shortenTimeout } from './blocking-timeout.ts';
+import { resolveLastIds } from './last-ids.ts';
 import { parseRedirection } from '../../routing/read-redirection.ts';
 import { errorReply, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
@@ -103,7 +104,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   /** The client's timeout, or `null` if the command may block forever. */
   readonly timeoutMs: number | null;
   readonly slots: readonly [number];
-  readonly #command: Buffer;
+  #command: Buffer;
   readonly #needsMaster: boolean;
   /** The monotonic time of the first attempt, from which the client's timeout counts. */
   readonly #startedAtMs: number;
@@ -165,6 +166,10 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.#replyConnection = connection;
     this.#reservation = reservation;
     this.client.blocked = this;
+    const { secondScanner, options } = this.client.context;
+    secondScanner.scan(command, 0, command.length);
+    if (options.upstream === null)
+      resolveLastIds(connection, command, secondScanner, (resolved) => (this.#command = resolved));
     if (!connection.send(this, command)) {
       this.client.reply(lossReply(connection, 'unreachable'));
       this.#finish();
