@@ -71,6 +71,21 @@ test('shows the database numbers of clients', async () => {
   await fixture.stop();
 });
 
+test("hides the commands of the proxy's own scripts, and those with internal keys", async () => {
+  const fixture = await startFixture([ALL_SLOTS]);
+  await using monitor = await fixture.connect();
+  await using client = await fixture.connect();
+  await using server = await RawClient.connect(fixture.redis[0]?.address ?? '');
+  await monitor.command('MONITOR');
+  await client.command('XREADGROUP', 'GROUP', 'group', 'consumer', 'STREAMS', 'stream', '0');
+  for (const key of ['undermoon:moving:a', 'a'])
+    await server.command('EVAL', "return redis.call('get', KEYS[1])", '1', key);
+  await expect
+    .poll(() => monitor.receivedBytes.toString().match(/\[\d+ lua\].*"/g))
+    .toEqual(['[0 lua] "get" "a"']);
+  await fixture.stop();
+});
+
 test('shows commands called by scripts, also after a server restart', async () => {
   const fixture = await startFixture([ALL_SLOTS]);
   await using monitor = await fixture.connect();

@@ -63,6 +63,14 @@ for _, entry in ipairs(pending) do
   end
 end`);
 
+/** The sources of these scripts, whose commands are no client's. */
+export const EXACT_WRITE_SCRIPTS: readonly string[] = [
+  ADD_VECTOR,
+  SORT_AND_STORE,
+  CREATE_CONSUMER,
+  COPY_DELIVERIES,
+].map(({ body }) => String(body));
+
 interface OwnScript {
   readonly body: Buffer;
   readonly digest: string;
