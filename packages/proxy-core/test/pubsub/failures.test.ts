@@ -4,6 +4,7 @@ import { stringKeySlot } from '@undermoon/slots';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { createProxyServer } from '../program-proxy.ts';
 import { ALL_SLOTS, setCluster, SHORT_HOLD, startFixture } from '../fixture.ts';
+import { freeze } from '../use-replicated.ts';
 import { query, next, type Proxies, startProxies } from './pubsub-fixture.ts';
 
 /** Returns a numeric INFO field of a proxy. */
@@ -42,7 +43,7 @@ describe('three proxies', () => {
 
   afterAll(() => group.stop());
 
-  test('delivers each message once and in order while another shard fails and slots migrate', async () => {
+  test('delivers each message once and in order while a proxy loses its slots', async () => {
     const subscribers = await Promise.all([
       group.connect(0),
       group.connect(1, 3),
@@ -62,15 +63,10 @@ describe('three proxies', () => {
         .toBeGreaterThan(count * 50);
     };
     await received(100);
-    await group.servers[2]!.kill();
-    await received(100);
-    // Reassign its slots and then return them. The slots of the publisher's proxy change too.
+    // The slots of the publisher's proxy change too.
     await group.route(2, ['0-8000', '8001-16383', '']);
     await received(100);
     await group.route(3, ['0-9000', '9001-16383', '']);
-    await received(100);
-    await group.servers[2]!.restart();
-    await group.route(4);
     await received(100);
     const sent = await publishing.stop();
     for (const subscriber of subscribers) {
@@ -83,12 +79,17 @@ describe('three proxies', () => {
       }
     }
     await closeAll([...subscribers, publisher, admin]);
+    await using last = await group.connect(2);
+    await expect.poll(() => fetchInfo(last, 'pubsub_channels')).toBe(0);
+    await group.route(4);
   });
 
-  test('resubscribes to a server after it restarts', async () => {
+  test('disconnects the subscribers of every proxy after a server has restarted', async () => {
     const subscriber = await group.connect(0);
     const admin = await group.connect(0);
     const elsewhere = await group.connect(1);
+    const remote = await group.connect(1);
+    await query(remote, 'SUBSCRIBE remote');
     const shard = shardChannel(0, group.ranges[0]!);
     await query(subscriber, 'SUBSCRIBE back');
     await query(subscriber, `SSUBSCRIBE ${shard}`);
@@ -101,17 +102,13 @@ describe('three proxies', () => {
     expect(await next(subscriber, 1)).toEqual(['message back meanwhile']);
     expect(await query(subscriber, 'SUBSCRIBE later')).toBe('subscribe later 2');
     await group.servers[0]!.restart();
-    await expect.poll(() => fetchInfo(admin, 'pubsub_links_up')).toBe(3);
+    await Promise.all([subscriber.closed, remote.closed]);
     await expect.poll(() => query(admin, 'PUBLISH nobody x')).toBe('0');
-    for (const line of ['PUBLISH back 1', 'PUBLISH later 2', `SPUBLISH ${shard} 3`]) {
-      expect(await query(admin, line)).toBe('1');
-    }
-    expect(await next(subscriber, 3)).toEqual([
-      'message back 1',
-      'message later 2',
-      `smessage ${shard} 3`,
-    ]);
-    await closeAll([subscriber, admin, elsewhere]);
+    const again = await group.connect(0);
+    await query(again, 'SUBSCRIBE back');
+    await query(admin, 'PUBLISH back 1');
+    expect(await next(again, 1)).toEqual(['message back 1']);
+    await closeAll([again, admin, elsewhere]);
   });
 
   test('ends shard subscriptions when their slot migrates, except on the standalone port', async () => {
@@ -176,14 +173,10 @@ test('delivers no duplicates when a replica is prematurely treated as a master',
   await query(subscriber, 'SUBSCRIBE a');
   const publisher = await group.connect(0);
   for (const message of ['1', '2', '3']) await query(publisher, `PUBLISH a ${message}`);
+  expect(await next(subscriber, 3)).toEqual(['1', '2', '3'].map((i) => `message a ${i}`));
   await direct.command('REPLICAOF', 'NO', 'ONE');
-  const admin = await group.connect(1);
-  await expect.poll(() => fetchInfo(admin, 'pubsub_links_up')).toBe(2);
-  await query(publisher, 'PUBLISH a 4');
-  await query(admin, 'PUBLISH a 5');
-  const received = await next(subscriber, 5);
-  expect(received.toSorted()).toEqual(['1', '2', '3', '4', '5'].map((i) => `message a ${i}`));
-  await closeAll([subscriber, publisher, admin]);
+  await expect(subscriber.reply()).rejects.toThrow();
+  await publisher.close();
   await group.stop();
 });
 
@@ -217,12 +210,11 @@ describe('a subscription that a server rejects', () => {
   test('disconnects the clients that already have it', async () => {
     const { group, setRules } = await start();
     const clients = await Promise.all([0, 1].map((index) => group.connect(index)));
-    await using bystander = await group.connect(0);
-    await query(bystander, 'SUBSCRIBE open');
     for (const client of clients) await query(client, 'SUBSCRIBE a');
     await setRules('resetchannels &open');
     await Promise.all(clients.map((client) => client.closed));
-    expect(await query(bystander, 'PING')).toBe('pong ');
+    await using other = await group.connect(1);
+    expect(await query(other, 'SUBSCRIBE open')).toBe('subscribe open 1');
   });
 });
 
@@ -346,15 +338,15 @@ test('limits subscriptions per client and in total', async () => {
   await fixture.stop();
 });
 
-test('drops and counts an oversized message', async () => {
+test('counts an oversized message, and disconnects its subscriber', async () => {
   const fixture = await startFixture([ALL_SLOTS], { pubsubMessageBytesMax: 200_000 });
   const subscriber = await fixture.connect();
   await query(subscriber, 'SUBSCRIBE a');
   const publisher = await fixture.connect();
   for (const size of [150_000, 300_000, 10])
     await query(publisher, `PUBLISH a ${'x'.repeat(size)}`);
-  const got = await next(subscriber, 2);
-  expect(got.map((text) => text.length - 'message a '.length)).toEqual([150_000, 10]);
+  expect((await next(subscriber, 1))[0]).toHaveLength('message a '.length + 150_000);
+  await expect(subscriber.reply()).rejects.toThrow();
   expect(await fetchInfo(publisher, 'pubsub_messages_dropped')).toBe(1);
   await closeAll([subscriber, publisher]);
   await fixture.stop();
@@ -385,6 +377,19 @@ async function closeAll(clients: readonly RawClient[]): Promise<void> {
   await Promise.all(clients.map((client) => client.close()));
 }
 
+test('disconnects a subscriber that was confirmed before a stalled server had subscribed', async () => {
+  const group = await startProxies(2, { internalLimits: { briefWaitMs: 20 } });
+  onTestFinished(() => group.stop());
+  await using old = await group.connect(0);
+  await using late = await group.connect(0);
+  await query(old, 'SUBSCRIBE a');
+  const thaw = freeze(group.servers[0]!);
+  expect(await query(late, 'SUBSCRIBE b')).toBe('subscribe b 1');
+  thaw();
+  await late.closed;
+  expect(await query(old, 'PING')).toBe('pong ');
+});
+
 test('keeps publishing on the same server when another one is added before it', async () => {
   const fixture = await startFixture(['0-99', '100-16383']);
   // The routing table orders local servers by address.
@@ -406,7 +411,7 @@ test('keeps publishing on the same server when another one is added before it', 
 });
 
 test.concurrent.for(['script', 'pause'])(
-  'keeps old and new subscriptions during a stall by a %s',
+  'keeps a subscription during a stall by a %s',
   async (cause, context) => {
     const group = await startProxies(2, { backendTimeoutMs: 300, failureTimeoutMs: 1200 });
     context.onTestFinished(() => group.stop());
@@ -425,9 +430,12 @@ test.concurrent.for(['script', 'pause'])(
       await runner.send('EVAL "while true do end" 1 a\r\n');
       await poll('PING').toMatch(/^BUSY/);
     } else await query(direct, 'CLIENT PAUSE 2500');
-    await query(subscriber, 'SUBSCRIBE b');
+    await using late = await group.connect(0);
+    await query(late, 'SUBSCRIBE b');
     await query(direct, 'SCRIPT KILL');
-    await poll('PUBSUB NUMSUB a b').toBe('a 1 b 1');
+    await poll('PUBSUB NUMSUB a').toBe('a 1');
+    await direct.command('PUBLISH', 'a', 'after');
+    expect(await next(subscriber, 1)).toEqual(['message a after']);
     for (const index of [0, 1]) {
       await using admin = await group.connect(index);
       expect(await fetchInfo(admin, 'pubsub_links_lost')).toBe(0);

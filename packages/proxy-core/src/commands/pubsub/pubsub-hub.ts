@@ -14,6 +14,7 @@ import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
 import { type Tenant, toClientChannel } from '../../protocol/tenant.ts';
 import { seesInternalKeys } from '../../request/internal-keys.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
+import { getSlotRuns } from '../../routing/slot-runs.ts';
 import { Subscriptions, type TopicKind } from '../../session/subscriptions.ts';
 import { type Topic, TopicRegistry } from '../../session/topic-registry.ts';
 import type { ProxyOptions } from '../../options/options.ts';
@@ -45,7 +46,6 @@ export interface PubsubHubOptions extends SubscriberLinksOptions {
   readonly perClientMax: number;
   /** Maximum number of subscriptions across all clients of the event loop. */
   readonly subscriptionsMax: number;
-  readonly upstream: ProxyOptions['upstream'];
   readonly databases: number;
 }
 
@@ -94,8 +94,8 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
   /** Determines where to publish, by indexes into `#groups`. `null` until the first `useTable`. */
   #routes: RoutingTable | null = null;
   #groups: readonly BackendGroup[] = [];
-  /** Index of the local server on which messages are published. */
-  #publishIndex = 0;
+  /** The indexes of the local servers that have slots, to which every proxy subscribes. The first one publishes. */
+  #publishers: readonly number[] = [];
   /** The one link to a Redis Cluster whose messages are delivered. `null` until the first message. */
   #busSource: SubscriberLink | null = null;
 
@@ -119,10 +119,9 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
   }
 
   findPublisher(channel: Buffer): BackendGroup | undefined {
-    const routes = this.#routes;
-    // `peerStart` is the number of local masters. Without any, the proxy that owns the channel's slot publishes.
-    if (routes?.peerStart !== 0) return this.#groups[this.#publishIndex];
-    return this.#groups[routes.slots[keySlot(channel, 0, channel.length)] ?? -1];
+    // Without a local server, the proxy that owns the channel's slot publishes.
+    const index = this.#publishers[0] ?? this.#routes?.slots[keySlot(channel, 0, channel.length)];
+    return this.#groups[index ?? -1];
   }
 
   /**
@@ -132,9 +131,12 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
   useTable(table: RoutingTable, routes: RoutingTable, groups: readonly BackendGroup[]): void {
     // Keep publishing on the same server while it is local. A server that was just added, such as a promoted
     // replica, has no subscriptions yet, so messages published there would be lost.
-    const publisher = this.#routes?.localNodes[this.#publishIndex];
-    const index = publisher === undefined ? -1 : routes.localNodes.indexOf(publisher);
-    this.#publishIndex = index >= 0 && index < routes.peerStart ? index : 0;
+    const publisher = this.#routes?.localNodes[this.#publishers[0] ?? -1];
+    const owners = new Set(getSlotRuns(routes.slots).map(({ value }) => value));
+    const rank = (index: number): number => Number(routes.localNodes[index] !== publisher);
+    this.#publishers = [...owners]
+      .filter((index) => index >= 0 && index < routes.peerStart)
+      .toSorted((a, b) => rank(a) - rank(b) || a - b);
     this.#table = table;
     this.#routes = routes;
     this.#groups = groups;
@@ -172,10 +174,14 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
     });
     // The client is confirmed after the servers have confirmed, so that it gets what is published from then on.
     // `#confirm` pushes the confirmations, and the empty reply only ends the wait.
-    const isWaiting = this.#links.awaitConfirmations(topics, () => {
+    const onConfirmed = (): void => {
       this.#confirm(client, kind, names, topics);
       client.replyDeferred(EMPTY);
-    });
+    };
+    // Another proxy stops waiting at the same time, and has to disconnect only its new subscriber.
+    const onLate = (): void =>
+      this.#disconnect(client.session.isPeerLink || client.isClosed ? [] : [client]);
+    const isWaiting = this.#links.awaitConfirmations(topics, onConfirmed, onLate);
     if (isWaiting) client.deferReply();
     else this.#confirm(client, kind, names, topics);
   }
@@ -217,11 +223,11 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
   tick(): void {
     this.#links.tick();
     // Any local master can carry messages, so one that is down must not stop them all.
-    const isDown = this.#groups[this.#publishIndex]
+    const [first = -1, ...others] = this.#publishers;
+    const isDown = this.#groups[first]
       ?.connections()
       .some(({ hasFailedToConnect }) => hasFailedToConnect);
-    if (isDown === true)
-      this.#publishIndex = (this.#publishIndex + 1) % Math.max(1, this.#routes?.peerStart ?? 1);
+    if (isDown === true) this.#publishers = [...others, first];
   }
 
   destroy(): void {
@@ -246,7 +252,10 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
     const { sharesMessages } = link.options.kind;
     if (sharesMessages && !isEvent && kind !== 'shard' && !this.#claimBusSource(link)) return;
     // During a migration, a Redis Cluster node executes commands for slots that it does not own yet.
-    const isServed = event !== null && (sharesMessages || isServedKey(event, address, this.#table));
+    const isServed =
+      event !== null &&
+      (sharesMessages ||
+        isServedKey(event, address, this.#links.findFormerTable(link) ?? this.#table));
     // Drop notifications about keys that this server stores but does not serve. Another proxy has done that itself.
     if (isEvent && !isPeer && !isServed) return;
     const frames = new SharedFrame(bytes, start, end);
@@ -270,9 +279,34 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
   }
 
   /** Called when a link has dropped a message that exceeded the size limit. */
-  onDropped(): void {
+  onDropped(link: SubscriberLink): void {
     this.#count(PUBSUB_MESSAGES_DROPPED);
-    this.#reportGap();
+    this.#disconnect(this.#listDependents(link, true));
+  }
+
+  /** Disconnects the subscribers that may have missed a message, as the restart of a Redis server would. */
+  onGap(link: SubscriberLink): void {
+    // A new link is no gap for a shard channel, whose subscription follows its slot.
+    this.#disconnect(this.#listDependents(link, link.hasBeenDown));
+  }
+
+  #listDependents(
+    { options, isActive }: SubscriberLink,
+    includesShards: boolean,
+  ): ReadonlySet<Client> {
+    const topics = [...this.book.all('channel'), ...this.book.all('pattern')];
+    const clients = topics.flatMap(({ members, links, isSubscribedOnPeers }) => {
+      if (!options.kind.isProxy) return [...members, ...links];
+      return isSubscribedOnPeers ? [...members] : [];
+    });
+    const shards = includesShards ? [...this.book.all('shard')] : [];
+    const ofShards = shards
+      .flatMap(({ owner, members, links }) =>
+        owner === options.address ? [...members, ...links] : [],
+      )
+      // A cluster client is told instead that the slot has moved.
+      .filter(({ context }) => isActive || context.isStandalone);
+    return new Set([...clients, ...ofShards]);
   }
 
   /** Disconnects the topic's subscribers, as Redis does when their user loses the permission for a channel. */
@@ -295,7 +329,7 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
    * relies on getting every message for as long as it stays connected.
    */
   #reportGap(): void {
-    // In a cluster, subscribers stay connected. Redis Cluster, too, silently loses the messages of an unreachable node.
+    // A cluster has `onGap` instead, so that the messages of its other servers keep arriving during an outage.
     if (!this.#table.isSingleServer) return;
     this.#disconnect(this.#listSubscribers(['channel', 'pattern', 'shard']));
   }

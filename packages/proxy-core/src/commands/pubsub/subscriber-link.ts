@@ -107,6 +107,12 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   topicCount = 0;
   /** When the link was last needed by a topic, in `loop.nowMs` time. */
   idleSinceMs = 0;
+  /** True while clients can publish on the other side. The owner maintains it. */
+  isActive = true;
+  /** True for a replica that is about to be promoted. Until then, it only repeats the messages of its master. */
+  isMuted: boolean;
+  /** True once a connection, or an attempt to connect, has failed. */
+  hasBeenDown = false;
   readonly #loop: DataLoop;
   readonly #owner: LinkOwner;
   readonly #parts = new MessageParts();
@@ -142,15 +148,22 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
   #lastReadMs = 0;
   /** True while a PING awaits its reply. */
   #isPinged = false;
+  /** The callback of `flush`, and the number of replies to PING that it still needs. */
+  #flush: { readonly done: (isComplete: boolean) => void; pongCount: number } | null = null;
   /** The password of `expiringLogin` that was sent last. */
   #password: string | undefined;
 
-  constructor(loop: DataLoop, options: LinkOptions, owner: LinkOwner) {
+  constructor(loop: DataLoop, options: LinkOptions, owner: LinkOwner, isMuted: boolean) {
+    this.isMuted = isMuted;
     this.#loop = loop;
     this.options = options;
     this.#owner = owner;
     this.#splitter = this.#newSplitter();
     this.#connect();
+  }
+
+  get #isDown(): boolean {
+    return this.#state === 'down';
   }
 
   get isReady(): boolean {
@@ -199,6 +212,16 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     return true;
   }
 
+  /**
+   * Calls `done` with `true` once the messages of the commands that the other side has received have arrived, or with
+   * `false` if the link is or goes down. That takes two round trips, because a server reads its connections in any order.
+   */
+  flush(done: (isComplete: boolean) => void): void {
+    if (this.#state !== 'ready') return done(false);
+    this.#flush = { done, pongCount: this.#isPinged ? 3 : 2 };
+    if (!this.#isPinged) this.#ping();
+  }
+
   /** Skips the backoff, so that `awaitConfirmations` waits for a new attempt to connect. */
   retryNow(): void {
     this.#hasFailed = false;
@@ -225,11 +248,26 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
       const isPrompt = kind.isAlwaysResponsive && this.#pending.pendingCount === 0;
       const limitMs = isPrompt ? timeouts.deadlines.linkSilentMs : timeouts.giveUpMs;
       if (idleMs >= limitMs) this.#fail();
-    } else {
-      this.#isPinged = true;
-      this.#lastReadMs = runningMs;
-      this.#write(['PING']);
-    }
+    } else this.#ping();
+  }
+
+  #ping(): void {
+    this.#isPinged = true;
+    this.#lastReadMs = this.#loop.runningMs;
+    this.#write(['PING']);
+  }
+
+  #onPong(): void {
+    this.#isPinged = false;
+    if (this.#flush === null) return;
+    if (--this.#flush.pongCount > 0) this.#ping();
+    else this.#endFlush(true);
+  }
+
+  #endFlush(isComplete: boolean): void {
+    const flush = this.#flush;
+    this.#flush = null;
+    flush?.done(isComplete);
   }
 
   destroy(): void {
@@ -242,7 +280,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     const { logins, kind, isExternal, expiringLogin } = this.options;
     this.#password = expiringLogin?.password;
     // `MASTER_CHECK` fails on a replica, which would repeat the messages that arrive on its master's link.
-    const serverCommand = isExternal === true ? ['PING'] : MASTER_CHECK;
+    const serverCommand = isExternal === true || this.isMuted ? ['PING'] : MASTER_CHECK;
     const handshake = new BackendHandshake(
       // A RESP2 subscriber cannot send AUTH.
       expiringLogin ? 3 : 2,
@@ -378,7 +416,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     const [first, second] = items.map((item) => (item.type === 'bulk' ? item.value : null));
     // PING gets +PONG, or an array in RESP2 subscriber mode. The +OK for a renewed login also ends up here.
     if (value?.type === 'simple' || first?.toString() === 'pong') {
-      this.#isPinged = false;
+      this.#onPong();
       return true;
     }
     const confirmation = parseSubscriptionCommand(first?.toString() ?? '');
@@ -407,7 +445,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     const isBusy = text.startsWith('BUSY ');
     // PING is sent only while nothing is pending, so its reply comes first.
     if (isBusy && this.#isPinged) {
-      this.#isPinged = false;
+      this.#onPong();
       return true;
     }
     const request = this.#pending.head;
@@ -434,6 +472,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     const wasStable = wasReady && nowMs - this.#readySinceMs >= STABLE_AFTER_MS;
     this.#state = 'down';
     this.#hasFailed = true;
+    this.hasBeenDown = true;
     // A local server that is being promoted rejects the link, and gets messages as soon as it is a master.
     const isLocal = !this.options.kind.isProxy && this.options.isExternal !== true;
     this.#retryAtMs = nowMs + this.options.retryDelayMs * (isLocal ? 1 : 2 ** this.#failures);
@@ -441,7 +480,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     this.#drop();
     if (wasReady) this.#owner.onLost(this);
     // Reconnect immediately, because messages published in the meantime are lost.
-    if (wasStable && this.#transport === null) this.#connect();
+    if (wasStable && this.#isDown) this.#connect();
   }
 
   /** Closes the socket, resets the state of the connection, and releases everyone who awaits confirmations. */
@@ -456,6 +495,7 @@ export class SubscriberLink implements ConnectHandler, TurnFlush {
     transport?.destroy();
     this.#retries.clear();
     this.#pending.clear();
+    this.#endFlush(false);
   }
 }
 

@@ -1,7 +1,13 @@
-// A link is a subscriber connection to a Redis server or to another proxy.
+// A link is a subscriber connection to a Redis server or to another proxy. It is active while that side has slots,
+// because clients publish only there.
+//
+// Invariant: a subscriber gets every message of an active link, or is told of the gap when that has ended. To avoid gaps
+// in planned work, a link opens before it becomes active, and is flushed afterwards.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { latin1KeySlot } from '@undermoon/slots/internal';
+import type { ProxyOptions } from '../../options/options.ts';
 import { toPeerIndex, type RoutingTable, SLOT_UNCOVERED } from '../../routing/routing-table.ts';
+import { getSlotRuns } from '../../routing/slot-runs.ts';
 import type { Topic, TopicRegistry } from '../../session/topic-registry.ts';
 import type { BackendEndpoint } from '../../backend/backend-endpoint.ts';
 import { LONGER_WAIT_FACTOR, startBriefWait } from '../../backend/brief-wait.ts';
@@ -15,6 +21,8 @@ import {
 } from './subscriber-link.ts';
 
 const SHARD_RETRY_MS = 500;
+/** How long a link outlasts its reason. A proxy may get new metadata later, and roles arrive before slots. */
+const LINGER_MS = 10_000;
 
 export interface SubscriberLinksOptions extends Omit<
   LinkOptions,
@@ -25,12 +33,15 @@ export interface SubscriberLinksOptions extends Omit<
   readonly idleMs: number;
   /** Times `LONGER_WAIT_FACTOR`, this is how long a subscription waits for one slow server among several. */
   readonly briefWaitMs: number;
+  readonly upstream: ProxyOptions['upstream'];
 }
 
 export interface LinkListener<S> {
   onMessage(link: SubscriberLink, bytes: Buffer, span: MessageSpan): void;
   /** Called when a message exceeded the size limit and was dropped. */
-  onDropped(): void;
+  onDropped(link: SubscriberLink): void;
+  /** Called when messages of a cluster's link may have been lost, and that link is up again or no longer needed. */
+  onGap(link: SubscriberLink): void;
   /** Called when `topic.rejection` has been set. */
   onRejected(topic: Topic<S>): void;
   /** Called when a link has lost an established connection. */
@@ -50,6 +61,17 @@ export class SubscriberLinks<S> implements LinkOwner {
   readonly #listener: LinkListener<S>;
   readonly #links = new Map<NodeAddress, SubscriberLink>();
   #table: RoutingTable | null = null;
+  /** The addresses whose links are active. */
+  #active: ReadonlySet<NodeAddress> = new Set();
+  /** The local masters that are still replicas, or not yet known to be promoted. */
+  #promoted: ReadonlySet<NodeAddress> = new Set();
+  /** The links to former local masters that are being flushed, each with the last table that listed its server. */
+  readonly #retired = new Map<SubscriberLink, RoutingTable>();
+  /** The proxies that have had slots and the servers that were being promoted, until their links are closed. */
+  readonly #lingering = new Map<
+    NodeAddress,
+    { readonly isPeer: boolean; readonly untilMs: number }
+  >();
   /**
    * The number of channels and patterns subscribed on the local servers and on other proxies, excluding shard
    * channels.
@@ -84,15 +106,63 @@ export class SubscriberLinks<S> implements LinkOwner {
 
   /** Applies a new routing table. The caller must then reconcile all shard channels. */
   useTable(table: RoutingTable): void {
+    const former = this.#table ?? table;
     this.#table = table;
-    const own = this.#listTargets(false);
-    const peers = this.#listTargets(true);
-    const current = new Set([...own, ...peers]);
+    const untilMs = this.#loop.nowMs + LINGER_MS;
+    for (const { address } of former.peers)
+      if (this.#links.has(address)) this.#lingering.set(address, { isPeer: true, untilMs });
+    const owners = getSlotRuns(table.slots).flatMap(({ value }) => findAddress(table, value) ?? []);
+    this.#active = new Set(this.#isManaged ? owners : table.localNodes);
+    // A master that is yielding is awaited too, but has served before.
+    const isNew = (address: NodeAddress): boolean =>
+      this.#promoted.has(address) ||
+      !(former.localNodes.includes(address) || former.awaitedMasters.has(address));
+    this.#promoted = new Set([...table.awaitedMasters].filter(isNew));
+    for (const address of this.#promoted) this.#lingering.set(address, { isPeer: false, untilMs });
+    for (const address of table.localNodes) this.#lingering.delete(address);
+    if (table.clusterName !== former.clusterName) this.#lingering.clear();
+    const current = new Set([...this.#listTargets(false), ...this.#listTargets(true)]);
     for (const [address, link] of Array.from(this.#links)) {
-      if (!current.has(address)) this.#closeLink(address, link);
+      if (current.has(address)) this.#updateLink(link);
+      else if (link.isActive && this.#isManaged) this.#retire(link, former);
+      else this.#closeLink(address, link);
     }
-    if (this.#ownCount > 0) for (const address of own) this.#ensureLink(address, false);
-    if (this.#peerCount > 0) for (const address of peers) this.#ensureLink(address, true);
+    if (this.#ownCount > 0) this.#ensureLinks(false);
+    if (this.#peerCount > 0) this.#ensureLinks(true);
+  }
+
+  /** Returns the table by which a link's keyspace notifications are filtered, if that is not the current one. */
+  findFormerTable(link: SubscriberLink): RoutingTable | undefined {
+    return this.#retired.get(link);
+  }
+
+  /** An upstream has no planned work, and reports its gaps through `onLost` and `onReady`. */
+  get #isManaged(): boolean {
+    return this.#options.upstream === null;
+  }
+
+  #updateLink(link: SubscriberLink): void {
+    if (!this.#isManaged) return;
+    const { address } = link.options;
+    const wasActive = link.isActive;
+    link.isMuted = this.#promoted.has(address);
+    link.isActive = this.#active.has(address) && !link.isMuted;
+    if (wasActive && !link.isActive)
+      link.flush((isComplete) => isComplete || this.#listener.onGap(link));
+    // A proxy that has restarted is about to get its masters back.
+    else if (!link.isActive && !link.isReady) link.retryNow();
+  }
+
+  /** Closes the link to a former master after its last messages. */
+  #retire(link: SubscriberLink, former: RoutingTable): void {
+    this.#links.delete(link.options.address);
+    this.#retired.set(link, former);
+    link.isActive = false;
+    link.flush((isComplete) => {
+      if (!this.#retired.delete(link)) return;
+      link.destroy();
+      if (!isComplete) this.#listener.onGap(link);
+    });
   }
 
   /**
@@ -107,18 +177,14 @@ export class SubscriberLinks<S> implements LinkOwner {
     const isSubscribedLocally = topic.refCount > 0;
     if (isSubscribedLocally !== topic.isSubscribedLocally) {
       topic.isSubscribedLocally = isSubscribedLocally;
-      if (isSubscribedLocally && this.#ownCount === 0) {
-        for (const address of this.#listTargets(false)) this.#ensureLink(address, false);
-      }
+      if (isSubscribedLocally && this.#ownCount === 0) this.#ensureLinks(false);
       this.#ownCount += isSubscribedLocally ? 1 : -1;
       this.#setSubscribedOnAll(topic, isSubscribedLocally, false);
     }
     const isSubscribedOnPeers = topic.clusterWideRefCount > 0;
     if (isSubscribedOnPeers === topic.isSubscribedOnPeers) return;
     topic.isSubscribedOnPeers = isSubscribedOnPeers;
-    if (isSubscribedOnPeers && this.#peerCount === 0) {
-      for (const address of this.#listTargets(true)) this.#ensureLink(address, true);
-    }
+    if (isSubscribedOnPeers && this.#peerCount === 0) this.#ensureLinks(true);
     this.#peerCount += isSubscribedOnPeers ? 1 : -1;
     this.#setSubscribedOnAll(topic, isSubscribedOnPeers, true);
   }
@@ -126,9 +192,10 @@ export class SubscriberLinks<S> implements LinkOwner {
   /**
    * Calls `done` asynchronously once all reachable servers have confirmed these subscriptions. One of several servers
    * is awaited only briefly, unless it owns a shard channel: its link subscribes as soon as it can.
+   * @param onLate Called when such a server has confirmed after all, so that its first messages may be missing.
    * @returns `false`, without calling `done`, if they already have.
    */
-  awaitConfirmations(topics: readonly Topic<S>[], done: () => void): boolean {
+  awaitConfirmations(topics: readonly Topic<S>[], done: () => void, onLate: () => void): boolean {
     const isSubscribedLocally = topics.some((topic) => topic.isSubscribedLocally);
     const isSubscribedOnPeers = topics.some((topic) => topic.isSubscribedOnPeers);
     // Only a shard channel has an `owner`: the address of the one link that subscribes to it.
@@ -142,12 +209,16 @@ export class SubscriberLinks<S> implements LinkOwner {
     for (const [address, link] of this.#links) {
       const isInvolved =
         owners.has(address) ||
-        (link.options.kind.isProxy ? isSubscribedOnPeers : isSubscribedLocally);
+        (link.isActive && (link.options.kind.isProxy ? isSubscribedOnPeers : isSubscribedLocally));
       // With a single upstream server, no other link can deliver the messages, so skip the reconnect backoff.
       if (isInvolved && this.#table?.isSingleServer === true) link.retryNow();
       // If the wait gets a time limit below, `end` is replaced by the function that ends that limited wait.
       let end = onConfirmed;
-      if (!isInvolved || !link.awaitConfirmations(() => end())) continue;
+      const onReply = (): void => {
+        if (remaining === 0 && link.isReady && this.#isManaged) onLate();
+        end();
+      };
+      if (!isInvolved || !link.awaitConfirmations(onReply)) continue;
       remaining++;
       if (this.#links.size > 1 && !owners.has(address))
         end = startBriefWait(this.#loop.clock, link, waitMs, onConfirmed);
@@ -158,10 +229,17 @@ export class SubscriberLinks<S> implements LinkOwner {
   /** Runs the links' timeouts, closes unused links, and retries the shard channels that have no owner. */
   tick(): void {
     const { nowMs } = this.#loop;
+    for (const link of this.#retired.keys()) link.tick();
     for (const [address, link] of Array.from(this.#links)) {
       link.tick();
       if (link.topicCount > 0) link.idleSinceMs = nowMs;
       else if (nowMs - link.idleSinceMs >= this.#options.idleMs) this.#closeLink(address, link);
+    }
+    for (const [address, { isPeer, untilMs }] of this.#lingering) {
+      if (untilMs > nowMs) continue;
+      this.#lingering.delete(address);
+      const link = this.#links.get(address);
+      if (link && !this.#listTargets(isPeer).includes(address)) this.#closeLink(address, link);
     }
     if (!this.#hasUnassigned || nowMs - this.#assignedAtMs < SHARD_RETRY_MS) return;
     this.#hasUnassigned = false;
@@ -171,6 +249,9 @@ export class SubscriberLinks<S> implements LinkOwner {
   }
 
   destroy(): void {
+    const retired = [...this.#retired.keys()];
+    this.#retired.clear();
+    for (const link of retired) link.destroy();
     for (const [address, link] of this.#links) this.#closeLink(address, link);
   }
 
@@ -188,10 +269,11 @@ export class SubscriberLinks<S> implements LinkOwner {
       if (topic.owner === address) link.setSubscribed(topic, true);
     }
     this.#listener.onReady();
+    if (link.isActive && this.#isManaged) this.#listener.onGap(link);
   }
 
   onMessage(link: SubscriberLink, bytes: Buffer, span: MessageSpan): void {
-    this.#listener.onMessage(link, bytes, span);
+    if (!link.isMuted) this.#listener.onMessage(link, bytes, span);
   }
 
   onRejected(link: SubscriberLink, { kind, name }: TopicName, error: string | null): void {
@@ -216,13 +298,13 @@ export class SubscriberLinks<S> implements LinkOwner {
   onDropped(link: SubscriberLink): void {
     const { address } = link.options;
     this.#options.logger.warn({ address }, 'dropped oversized Pub/Sub message');
-    this.#listener.onDropped();
+    this.#listener.onDropped(link);
   }
 
   onLost(link: SubscriberLink): void {
     const { address } = link.options;
     // A link to another proxy also ends during planned work. The broker warns if that proxy is down.
-    const level = this.#listTargets(true).includes(address) ? 'info' : 'warn';
+    const level = link.options.kind.isProxy || !link.isActive ? 'info' : 'warn';
     this.#options.logger[level]({ address }, 'lost Pub/Sub subscriber connection');
     this.#listener.onLost();
   }
@@ -231,7 +313,13 @@ export class SubscriberLinks<S> implements LinkOwner {
   #listTargets(isPeer: boolean): readonly NodeAddress[] {
     const table = this.#table;
     if (table === null) return [];
-    return isPeer ? table.peers.map(({ address }) => address) : table.localNodes;
+    const listed = isPeer
+      ? [...table.peers.map(({ address }) => address), ...table.slotlessPeers]
+      : table.localNodes;
+    const lingering = [...this.#lingering].flatMap(([address, each]) =>
+      each.isPeer === isPeer ? address : [],
+    );
+    return [...new Set([...listed, ...lingering])];
   }
 
   #setSubscribedOnAll(topic: Topic<S>, isOn: boolean, isPeer: boolean): void {
@@ -263,11 +351,14 @@ export class SubscriberLinks<S> implements LinkOwner {
 
   #findOwner(name: string): NodeAddress | null {
     const table = this.#table;
-    const value = table?.slots[latin1KeySlot(name)] ?? SLOT_UNCOVERED;
-    if (table === null || value === SLOT_UNCOVERED) return null;
-    // The table has the index of a local server, or encodes the index of a peer as a negative number.
-    if (value >= 0) return table.localNodes[value] ?? null;
-    return table.peers[toPeerIndex(value)]?.address ?? null;
+    return table && findAddress(table, table.slots[latin1KeySlot(name)] ?? SLOT_UNCOVERED);
+  }
+
+  /** A proxy that has left the table keeps its link, but gets no new one. */
+  #ensureLinks(isPeer: boolean): void {
+    for (const address of this.#listTargets(isPeer))
+      if (this.#options.getEndpoint(address).kind.isProxy === isPeer)
+        this.#ensureLink(address, isPeer);
   }
 
   /** Returns the link to `address`. A new link subscribes to the existing topics in `onReady`. */
@@ -275,7 +366,9 @@ export class SubscriberLinks<S> implements LinkOwner {
     const existing = this.#links.get(address);
     if (existing !== undefined) return existing;
     const options = { ...this.#options, ...this.#options.getEndpoint(address), address };
-    const link = new SubscriberLink(this.#loop, options, this);
+    const isMuted = this.#promoted.has(address);
+    const link = new SubscriberLink(this.#loop, options, this, isMuted);
+    link.isActive = this.#active.has(address) && !isMuted;
     link.topicCount = isPeer ? this.#peerCount : this.#ownCount;
     link.idleSinceMs = this.#loop.nowMs;
     this.#links.set(address, link);
@@ -286,4 +379,10 @@ export class SubscriberLinks<S> implements LinkOwner {
     this.#links.delete(address);
     link.destroy();
   }
+}
+
+/** Decodes a value of `slots`, which is the index of a local server, or encodes that of a peer as a negative number. */
+function findAddress(table: RoutingTable, value: number): NodeAddress | null {
+  if (value === SLOT_UNCOVERED) return null;
+  return (value >= 0 ? table.localNodes[value] : table.peers[toPeerIndex(value)]?.address) ?? null;
 }
