@@ -177,6 +177,7 @@ function chooseBetweenRivals(world: World): void {
     id,
     slots,
     clusterName,
+    formerReplica,
   } of world.broker.listShards()) {
     const node = world.getProxy(masterProxy).nodes.get(master);
     if (node?.guard.needsOperator !== true) continue;
@@ -185,6 +186,9 @@ function chooseBetweenRivals(world: World): void {
     );
     const ranges = [...slots, ...moving.flatMap((migration) => migration.ranges)];
     const keys = KEYS.filter((key) => containsKey(clusterName, ranges, key));
+    // The operator saves the former replica's copy, and imports it after the shard has started empty.
+    if (formerReplica !== undefined && keys.every((key) => !node.server.data.values[key]))
+      world.ledger.giveUp(keys);
     const countMissing = (address: NodeAddress): number =>
       world.ledger.countMissing(world.getServer(address), keys);
     const isReplicaNewer = replicas.some(

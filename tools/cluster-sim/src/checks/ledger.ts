@@ -74,6 +74,11 @@ export class Ledger {
     }
   }
 
+  /** Call it when an operator accepts the loss of these keys. */
+  giveUp(keys: readonly number[]): void {
+    for (const entry of keys.flatMap((key) => this.#writes[key] ?? [])) entry.isDestroyed = true;
+  }
+
   /** Call it when a server starts to import keys. Writes from when it last owned them then count as imported too. */
   recordImport(server: string, keys: readonly number[]): void {
     for (const entry of keys.flatMap((key) => this.#writes[key] ?? []))

@@ -89,7 +89,7 @@ const UNREADABLE: Verdict = {
   kind: 'unknown',
   reason: 'one of the two servers fails to report its key count or commit marker',
 };
-const REPLACED: Verdict = {
+export const REPLACED: Verdict = {
   kind: 'unknown',
   reason: 'both servers are empty, and a replica that was replaced may have the data',
 };
