@@ -54,6 +54,17 @@ function failure(code: string, text: string): object {
 }
 
 describe('exportBackup', { timeout: 120_000 }, () => {
+  it('names the search indexes that it leaves out', async () => {
+    const options = await recordArchive([SHARD]);
+    // The two numbers of TIME stand in for the names of indexes.
+    const engine = path.join(path.dirname(options.file), 'engine');
+    const script = `#!/bin/sh\nexec '${findEngine().path}' "$@" --rename-command TIME FT._LIST\n`;
+    writeFileSync(engine, script, { mode: 0o755 });
+    const { keys, leftOut } = await exportBackup({ ...options, engine });
+    expect(keys).toBe(1);
+    expect(leftOut[0]?.message).toMatch(/search index "\d+": create it .* FT\.CREATE/);
+  });
+
   it('replaces a file only if it is forced, even one that appears during the replay', async () => {
     const options = await recordArchive([SHARD]);
     const onPlan = (): void => writeFileSync(options.file, 'foreign');

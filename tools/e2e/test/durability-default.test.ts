@@ -73,3 +73,14 @@ test.each([
   const raise = client.changeClusterConfig('demo', { durability: 'replicated' });
   await expect(raise).rejects.toMatchObject(error);
 });
+
+test('a cluster with search indexes keeps its one shard', async () => {
+  // The two numbers of TIME stand in for the names of indexes.
+  const { client } = await startSite(['--rename-command', 'TIME', 'FT._LIST']);
+  await client.createCluster('demo', { shards: 1, replicas: 0 });
+  await expect(client.changeShape('demo', { shards: 2 })).rejects.toMatchObject({
+    code: 'MIGRATION_UNSUPPORTED',
+    explanation: expect.stringMatching(/indexes \d+, \d+\. .*FT\.DROPINDEX/) as string,
+  });
+  await expect(client.changeShape('demo', { replicas: 1 })).resolves.toBeUndefined();
+});
