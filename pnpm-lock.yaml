@@ -1020,6 +1020,9 @@ importers:
       '@undermoon/failover':
         specifier: workspace:*
         version: link:../../packages/failover
+      '@undermoon/migration':
+        specifier: workspace:*
+        version: link:../../packages/migration
       '@undermoon/proxy-core':
         specifier: workspace:*
         version: link:../../packages/proxy-core

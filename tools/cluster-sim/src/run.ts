@@ -42,7 +42,9 @@ export type Count =
   | 'graceWrites'
   | 'failedWrites'
   | 'destroyed'
-  | 'lost';
+  | 'lost'
+  | 'transactions'
+  | 'recoveries';
 
 const POLL_INTERVAL_MS = 250;
 /** Time for the components to re-establish contact after skipped time. */
@@ -78,6 +80,11 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
     if (world.violation === null) incidents++;
   }
   heal(world, watch, () => findHealthProblem(world) ?? findUnusableServer(world), 'convergence');
+  if (scenario.hasTransactions) {
+    world.isWriting = false;
+    heal(world, watch, () => world.transactions.findUnfinished(), 'atomicity');
+    if (world.violation === null) world.transactions.check();
+  }
   const counts = {
     incidents,
     faults: world.faults,
@@ -96,6 +103,8 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
     decisions: world.operatorDecisions,
     destroyed: ledger.destroyed,
     lost: ledger.lost,
+    transactions: world.transactions.acknowledged.size,
+    recoveries: world.transactions.recovered,
   };
   return {
     violation: world.violation,

@@ -126,6 +126,8 @@ export interface Scenario {
   readonly shape: Shape;
   /** `recreate_lost_shards`. It needs a shape without replicas, and no persistence. */
   readonly isCache?: boolean;
+  /** Clients also send transactions across shards. No fault may then destroy data, because it would take records along. */
+  readonly hasTransactions?: boolean;
   /** The number of servers on each host, all behind one proxy. The hosts take turns among the zones. */
   readonly hosts: readonly number[];
   /** A second cluster. Its `hosts` are registered after the first was created, and the `spares` after both. */

@@ -1,16 +1,12 @@
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import path from 'node:path';
-import { createRequire } from 'node:module';
 import { DEFAULT_FAILURE_TIMEOUT_MS } from '@undermoon/cluster-meta';
 import { isLongTier, sizeForTier } from '@undermoon/testkit';
-import { build, type Plugin } from 'esbuild';
 import { describe, expect, it } from 'vitest';
 import type { Violation } from '../src/checks/rule.ts';
 import { SeededRandom } from '../src/engine/index.ts';
 import { planCacheScenario, planDegradedHost, planScenario } from '../src/faults/plan.ts';
 import type { run, RunResult } from '../src/run.ts';
 import type { Fault, Scenario, Target } from '../src/scenario.ts';
+import { bundle } from './bundle.ts';
 import {
   CACHE,
   createPool,
@@ -20,7 +16,6 @@ import {
   LINK,
   MASTER,
   MUTANTS,
-  type Patch,
   PATIENT,
   REPLACEMENT,
   SLOW_DEATH,
@@ -466,47 +461,4 @@ describe('a lagging replica', { timeout: 60_000 }, () => {
 
 function listSeeds(length: number): readonly number[] {
   return Array.from({ length }, (_, index) => index + 1);
-}
-
-/** Bundles the simulator together with the product's source, and patches that on the way. */
-async function bundle(patches: readonly Patch[]): Promise<typeof run> {
-  const applied: Patch[] = [];
-  const plugin: Plugin = {
-    name: 'mutate',
-    setup: (bundler) => {
-      if (patches.length === 0) return;
-      const filter = new RegExp(`(?:${patches.map(({ file }) => file).join('|')})$`);
-      bundler.onLoad({ filter }, async ({ path: source }) => {
-        let contents = await readFile(source, 'utf8');
-        for (const patch of patches.filter(({ file }) => source.endsWith(file))) {
-          const parts = contents.split(patch.from);
-          if (parts.length === 2) applied.push(patch);
-          contents = parts.join(patch.to);
-        }
-        return { contents, loader: 'ts' };
-      });
-    },
-  };
-  const directory = await mkdtemp(path.join(tmpdir(), 'cluster-sim-'));
-  try {
-    const outfile = path.join(directory, 'run.cjs');
-    const entryPoints = [path.join(import.meta.dirname, '../src/run.ts')];
-    const conditions = ['@undermoon/source'];
-    await build({
-      entryPoints,
-      outfile,
-      conditions,
-      bundle: true,
-      platform: 'node',
-      logLevel: 'error',
-      plugins: [plugin],
-    });
-    expect(
-      patches.filter((patch) => !applied.includes(patch)),
-      'patches that no longer match the source',
-    ).toEqual([]);
-    return (createRequire(import.meta.url)(outfile) as { run: typeof run }).run;
-  } finally {
-    await rm(directory, { recursive: true });
-  }
 }

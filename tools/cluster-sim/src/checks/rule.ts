@@ -9,6 +9,8 @@ export type Rule =
    * replica can be promoted that lacks a write of a replicated mode.
    */
   | 'durability'
+  /** A transaction writes all of its keys once or none, nothing else writes a locked key, and every lock ends. */
+  | 'atomicity'
   /** A shard is served again soon, as long as an in-sync or lagging replica, a coordinator and the broker reach each other. */
   | 'failover'
   /** A healthy shard survives the loss of as many hosts as it has replicas, or of one that degrades first. See tolerance.ts. */
