@@ -174,7 +174,12 @@ const LONG_SUITES = {
   // The seeds cover both replicated modes, each with one and two replicas, and with one and three threads.
   linearizability: [
     ...['1', '2', '3', '4', '7'].map((seed) => ['--seed', seed]),
-    ...['async', 'unchecked-reads'].map((control) => ['--seed', '0', '--control', control]),
+    ...['async', 'unchecked-reads', 'no-relock'].map((control) => [
+      '--seed',
+      '0',
+      '--control',
+      control,
+    ]),
   ].map((flags) => ({
     title: ['histories checked by Porcupine', ...flags].join(' '),
     args: ['run', 'e2e', 'linearizability', ...flags],

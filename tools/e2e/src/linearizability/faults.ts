@@ -15,14 +15,23 @@ const FAILOVER = { timeoutMs: 10_000, intervalMs: 100 };
 const OPERATION_MS = 60_000;
 /** Enough that the slots of some of them move. */
 const SCALING_TAGS = 12;
+/** How long a new master cannot ask the other shard about its prepared transactions. */
+const IN_DOUBT_MS = 1000;
 
 /** The ways to hold up replication. */
 export const STALLS = ['cut-all', 'cut-one', 'delay'] as const;
 
 /** The faults that must cause a failover. */
-export const FAILURES = ['kill', 'unplug', 'freeze', 'kill-proxy', 'kill-successor'] as const;
+export const FAILURES = [
+  'kill',
+  'unplug',
+  'freeze',
+  'kill-proxy',
+  'kill-successor',
+  'kill-prepared',
+] as const;
 
-export type FaultName = (typeof FAILURES)[number] | 'drain' | 'scale';
+export type FaultName = (typeof FAILURES)[number] | 'kill-coordinators' | 'drain' | 'scale';
 
 /** What a fault acts on. */
 export interface Target {
@@ -30,6 +39,8 @@ export interface Target {
   readonly workload: Workload;
   /** The hash tag of all keys in use. */
   readonly tag: string;
+  /** The other tag of the groups in use, on another shard. */
+  readonly farTag: string;
   readonly stall: (typeof STALLS)[number];
   readonly random: SeededRandom;
 }
@@ -77,6 +88,26 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
     await wait(target.random.int(EXPOSURE_MS));
     return failovers + (await killMaster({ ...target, stall: 'cut-all' }));
   },
+  /** The slow replicas have prepared parts that their master has run, and the clients reach them before any answer does. */
+  'kill-prepared': async (target) => {
+    const { cluster, tag, farTag } = target;
+    const [{ replicas }, far] = [await cluster.locate(tag), await cluster.locate(farTag)];
+    const failovers = await failMaster({ ...target, stall: 'delay' }, ({ processes }) => {
+      const others = replicas.filter(({ host }) => host !== far.master.host);
+      cluster.network.block(others.map(({ host }) => [host, far.master.host]));
+      return crashAll(processes);
+    });
+    await wait(IN_DOUBT_MS);
+    return failovers;
+  },
+  /** Each proxy coordinates the transactions of its clients, and dies at any step of those. */
+  'kill-coordinators': async ({ cluster, workload, random }) => {
+    for (let left = 3; left > 0; left--) {
+      (await random.pick(cluster.dataHosts).proxy.crash())();
+      await workload.untilServed();
+    }
+    return 0;
+  },
   drain: async ({ cluster, workload, tag }) => {
     const { master } = await cluster.locate(tag);
     const options = { ...cluster.admin(OPERATION_MS), address: master.proxyAddress };
@@ -85,8 +116,12 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
     await undrainProxy(options);
     return 0;
   },
-  scale: async ({ cluster, workload }) => {
+  scale: async ({ cluster, workload, random }) => {
     workload.useNewKeys(SCALING_TAGS);
+    const createTag = (): string => `{${random.int(2 ** 30)}}`;
+    workload.groups.useTags(
+      Array.from({ length: SCALING_TAGS / 2 }, () => [createTag(), createTag()]),
+    );
     for (const shards of [cluster.options.shards + 1, cluster.options.shards]) {
       await workload.untilServed();
       await scaleCluster({ ...cluster.admin(OPERATION_MS), cluster: cluster.name, shards });

@@ -1,6 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import type { GroupOperation } from './groups.ts';
 import type { Outcome } from './verdict.ts';
 import type { Operation } from './workload.ts';
 
@@ -22,7 +23,7 @@ export function buildChecker(): string | null {
 
 /** Checks a history. Writes `history.json` to the directory, and `visualization.html` unless it is linearizable. */
 export function runChecker(
-  history: readonly Operation[],
+  history: readonly (Operation | GroupOperation)[],
   directory: string,
 ): Pick<Outcome, 'illegal' | 'undecided'> {
   const lines = history.map((operation) => JSON.stringify(operation));

@@ -1,15 +1,16 @@
 import { rmSync } from 'node:fs';
 import path from 'node:path';
 import { getErrorMessage } from '@undermoon/runtime';
-import { seededRandom } from '@undermoon/testkit';
+import { seededRandom, until } from '@undermoon/testkit';
 import { ChaosCluster } from '../chaos/chaos-cluster.ts';
+import { withClient } from '../chaos/contents.ts';
 import { LAB_DIR, logEvent, saveLogs } from '../chaos/enter-lab.ts';
 import { SHORT_TIMEOUTS } from '../chaos/fault-plan.ts';
 import { Network, ZONE_ROUND_TRIP_MS } from '../chaos/network.ts';
+import { createBrokenProxy } from './broken-proxy.ts';
 import { FAILURES, FAULTS } from './faults.ts';
 import type { Plan } from './plan.ts';
 import { runChecker } from './porcupine.ts';
-import { createUncheckedProxy } from './unchecked-proxy.ts';
 import { findProblem } from './verdict.ts';
 import { Workload } from './workload.ts';
 
@@ -27,27 +28,59 @@ function createCluster({ control, durability, replicas, threads }: Plan): ChaosC
     threads,
     timeouts: TIMEOUTS,
     proxyFile:
-      control === 'unchecked-reads' ? createUncheckedProxy(path.join(LAB_DIR, control)) : undefined,
+      control && control !== 'async'
+        ? createBrokenProxy(path.join(LAB_DIR, control), control)
+        : undefined,
   });
+}
+
+/** Returns a hash tag of another shard. */
+async function findFarTag(cluster: ChaosCluster, tag: string): Promise<string> {
+  const { masterServer } = await cluster.locate(tag);
+  for (let number = 0; ; number++) {
+    const other = `{${number}${tag.slice(1)}`;
+    if ((await cluster.locate(other)).masterServer !== masterServer) return other;
+  }
+}
+
+/** A record that stays would keep its keys locked, or its slots from migrating. Only refusals may, because they expire. */
+async function untilForgotten({ dataHosts }: ChaosCluster): Promise<void> {
+  for (const { address } of dataHosts.flatMap(({ servers }) => servers)) {
+    await withClient(`redis://${address}/15`, (client) => {
+      const hasNone = async (): Promise<true> => {
+        for (const key of await client.keys('undermoon:txn:*')) {
+          const info = await client.hget(key, 'info');
+          if (info !== null) throw new Error(`it has ${info}`);
+        }
+        return true;
+      };
+      return until(`${address} forgets its transactions`, hasNone, {
+        timeoutMs: RECOVERY_MS,
+        intervalMs: 200,
+      });
+    });
+  }
 }
 
 /** Records and checks one history, and prints the result. Must be called inside the lab. Returns whether it passed. */
 export async function runPlan(plan: Plan): Promise<boolean> {
-  const { seed, control, durability, replicas, threads, steps } = plan;
+  const { seed, control, durability, replicas, threads, scope, steps } = plan;
   const name = control === undefined ? `seed ${seed}` : `control ${control}`;
   console.info(`${name}: ${durability}, replicas ${replicas}, threads ${threads}`);
   const random = seededRandom(seed).fork('faults');
   const cluster = createCluster(plan);
   await cluster.start();
-  const workload = new Workload(cluster.dataHosts, random.fork('clients'));
+  const workload = new Workload(cluster.dataHosts, random.fork('clients'), scope);
   let failovers = 0;
   let error: string | null = null;
   try {
     for (const { fault, stall } of steps) {
       const tag = workload.useNewKeys(1);
+      const farTag = await findFarTag(cluster, tag);
+      workload.groups.useTags([[tag, farTag]]);
       await workload.untilServed();
       logEvent(`FAULT ${fault} on ${tag}`);
-      const count = await FAULTS[fault]({ cluster, workload, tag, stall, random });
+      const count = await FAULTS[fault]({ cluster, workload, tag, farTag, stall, random });
       logEvent(`${fault} has caused ${count} failovers`);
       failovers += count;
       cluster.healAll();
@@ -55,13 +88,15 @@ export async function runPlan(plan: Plan): Promise<boolean> {
       await workload.untilServed();
     }
     await workload.readAllKeys();
+    await workload.stop();
+    await untilForgotten(cluster);
   } catch (caught) {
     error = getErrorMessage(caught);
   }
   await workload.stop();
   await cluster.stop();
 
-  const { history } = workload;
+  const history = [...workload.history, ...workload.groups.history];
   const directory = saveLogs('linearizability');
   const keys = runChecker(history, directory);
   const unknown = history.filter(({ reply }) => reply === null).length;
@@ -75,8 +110,8 @@ export async function runPlan(plan: Plan): Promise<boolean> {
     failures: steps.filter(({ fault }) => FAILURES.some((each) => each === fault)).length,
   });
   console.info(
-    `${operations} operations, ${unknown} writes with an unknown outcome, ${failovers} failovers, ` +
-      `${keys.illegal.length} keys not linearizable, ${Math.round(performance.now() / 1000)} s`,
+    `${operations} operations (${workload.groups.history.length} on groups across shards), ${unknown} writes with an unknown outcome, ${failovers} failovers, ` +
+      `${keys.illegal.length} keys or groups not linearizable, ${Math.round(performance.now() / 1000)} s`,
   );
   const problems = [problem, error].filter((each) => each !== null);
   if (problems.length === 0) rmSync(directory, { recursive: true });

@@ -1,18 +1,17 @@
 import { setTimeout as wait } from 'node:timers/promises';
-import { inspect } from 'node:util';
 import { getErrorMessage, requireDefined } from '@undermoon/runtime';
 import { type SeededRandom, until, within } from '@undermoon/testkit';
 import type { DataHost } from '../chaos/data-host.ts';
 import { logEvent } from '../chaos/enter-lab.ts';
 import { type Connection, createIoredis, LIBRARIES } from './connections.ts';
 import { type Form, FORMS, GET, type Turn, type Write } from './forms.ts';
+import { GROUP_FORMS, MGET } from './group-forms.ts';
+import { Groups } from './groups.ts';
+import { formatReply, OPEN_WRITES_MAX, readClockUs, TIMEOUT_MS } from './history.ts';
 
-const TIMEOUT_MS = 2000;
 const PAUSE_MS_MAX = 80;
 const RETRY_PAUSE_MS = 250;
 const SERVED = { timeoutMs: 30_000, intervalMs: 50 };
-/** A failed write stays open to the end of the history, and each open write doubles the checker's work on its key. */
-const OPEN_WRITES_MAX = 6;
 
 /** An entry of the history, as `checker/main.go` reads it. Failed reads are left out. */
 export interface Operation extends Omit<Write, 'kind'> {
@@ -37,15 +36,20 @@ interface Key {
 
 interface Client {
   readonly name: string;
-  readonly form: Form;
+  readonly setup?: Form['setup'];
+  takeTurn(connection: Connection): Promise<unknown>;
   /** The start of its last successful turn. */
   servedUs: number;
   lastError: string;
 }
 
+/** Whether the clients use single keys, groups of keys across shards, or both. */
+export type Scope = 'keys' | 'groups' | 'all';
+
 /** Records a history with one client for each combination of library, port and form. */
 export class Workload {
   readonly history: Operation[] = [];
+  readonly groups: Groups;
   readonly #random: SeededRandom;
   readonly #hosts: readonly DataHost[];
   readonly #clients: Client[] = [];
@@ -56,19 +60,28 @@ export class Workload {
   #lastNumber = 0;
   #isRunning = true;
 
-  constructor(hosts: readonly DataHost[], random: SeededRandom) {
+  constructor(hosts: readonly DataHost[], random: SeededRandom, scope: Scope) {
+    this.groups = new Groups(random.fork('groups'));
     this.#hosts = hosts;
     this.#random = random;
     this.useNewKeys(1);
     for (const [library, create] of Object.entries(LIBRARIES)) {
       for (const port of ['proxy', 'standalone'] as const) {
-        for (const form of FORMS) {
+        for (const form of scope === 'groups' ? [] : FORMS) {
           const name = `${library} on the ${port} port: ${form.name}`;
-          const client = { name, form, servedUs: 0, lastError: '' };
+          const takeTurn = (connection: Connection): Promise<unknown> =>
+            form.run(this.#createTurn({ name, form }, connection, this.#chooseKey(form)));
           const isCluster = port === 'proxy' && form.isStateful !== true;
-          this.#clients.push(client);
-          this.#loops.push(this.#run(client, port, (address) => create(address, isCluster)));
+          this.#start({ name, setup: form.setup, takeTurn }, port, (address) =>
+            create(address, isCluster),
+          );
         }
+      }
+      for (const form of scope === 'keys' ? [] : GROUP_FORMS) {
+        const name = `${library} across shards: ${form.name}`;
+        const takeTurn = (connection: Connection): Promise<unknown> =>
+          this.groups.takeTurn(name, form, connection);
+        this.#start({ name, takeTurn }, 'standalone', (address) => create(address, false));
       }
     }
   }
@@ -97,6 +110,7 @@ export class Workload {
     await connection.connect();
     for (const key of this.#keys.slice())
       await GET.run(this.#createTurn({ name: 'last reader', form: GET }, connection, key));
+    await this.groups.visitAll('last reader', MGET, connection);
     connection.close();
   }
 
@@ -104,6 +118,16 @@ export class Workload {
   async stop(): Promise<void> {
     this.#isRunning = false;
     await Promise.all(this.#loops);
+  }
+
+  #start(
+    parts: Pick<Client, 'name' | 'setup' | 'takeTurn'>,
+    port: 'proxy' | 'standalone',
+    create: (address: string) => Connection,
+  ): void {
+    const client = { ...parts, servedUs: 0, lastError: '' };
+    this.#clients.push(client);
+    this.#loops.push(this.#run(client, port, create));
   }
 
   /** Runs a client, which is replaced after every failure. */
@@ -128,14 +152,13 @@ export class Workload {
   }
 
   async #takeTurns(client: Client, connection: Connection): Promise<void> {
-    const { form } = client;
+    const { setup } = client;
     await within('a connection', connection.connect(), TIMEOUT_MS);
-    if (form.setup) await within('the setup', connection.send('', form.setup), TIMEOUT_MS);
+    if (setup) await within('the setup', connection.send('', setup), TIMEOUT_MS);
     while (this.#isRunning) {
       const startedUs = readClockUs();
-      const turn = this.#createTurn(client, connection, this.#chooseKey(form));
       // The commands have their own timeout, so that a write is recorded before its turn ends.
-      await within('a turn', form.run(turn), 3 * TIMEOUT_MS);
+      await within('a turn', client.takeTurn(connection), 4 * TIMEOUT_MS);
       client.servedUs = startedUs;
       await wait(this.#random.int(PAUSE_MS_MAX));
     }
@@ -153,7 +176,7 @@ export class Workload {
     return key;
   }
 
-  #createTurn(client: Pick<Client, 'name' | 'form'>, connection: Connection, key: Key): Turn {
+  #createTurn(client: { name: string; form: Form }, connection: Connection, key: Key): Turn {
     const record = (entry: Omit<Operation, 'client' | 'form' | 'endedUs'>): void => {
       const endedUs = readClockUs();
       this.history.push({ client: client.name, form: client.form.name, ...entry, endedUs });
@@ -188,15 +211,6 @@ export class Workload {
   }
 }
 
-/** A missing key counts as 0. */
-function formatReply(reply: unknown): string {
-  return typeof reply === 'string' ? reply : inspect(reply === null ? 0 : reply);
-}
-
 function findRedirect(error: unknown): string | undefined {
   return /^MOVED \d+ (\S+)$/.exec(getErrorMessage(error))?.[1];
-}
-
-function readClockUs(): number {
-  return Math.round(performance.timeOrigin * 1000) + Math.round(performance.now() * 1000);
 }

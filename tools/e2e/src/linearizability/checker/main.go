@@ -1,5 +1,5 @@
 // Checks a history of operations on keys with Porcupine, and prints the keys that are not linearizable, and those that
-// it could not decide in time, as JSON. It writes a visualization of the first such key.
+// it could not decide in time, as JSON. It writes a visualization of the first such key. A group of keys counts as one.
 //
 // Usage: checker HISTORY.json VISUALIZATION.html
 package main
@@ -8,9 +8,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"log"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -18,9 +20,10 @@ import (
 
 const timeoutPerKey = 10 * time.Second
 
-// operation is the Operation of workload.ts.
+// operation is the Operation of workload.ts, or the GroupOperation of groups.ts.
 type operation struct {
 	Client, Form, Kind, Key, Expected, Value string
+	Steps                                    [][]string
 	Reply                                    *string
 	StartedUs, EndedUs                       int64
 }
@@ -49,10 +52,63 @@ func step(state, input, _ any) (bool, any) {
 	return op.Reply == nil || *op.Reply == reply, next
 }
 
+// group has the value of each key that exists.
+type group map[string]string
+
+func (values group) get(key string) string {
+	if value, exists := values[key]; exists {
+		return value
+	}
+	return "0"
+}
+
+// runSteps is the specification of a group. See Step in group-forms.ts.
+func runSteps(before group, steps [][]string) (string, group) {
+	values, words := maps.Clone(before), []string{}
+	for _, step := range steps {
+		key := step[1]
+		switch step[0] {
+		case "get":
+			words = append(words, values.get(key))
+		case "set":
+			values[key] = step[2]
+		case "expect":
+			if values.get(key) != step[2] {
+				return "failed", before
+			}
+		case "del":
+			count := len(values)
+			for _, key := range step[1:] {
+				delete(values, key)
+			}
+			words = append(words, strconv.Itoa(count-len(values)))
+		case "rename":
+			word := "0"
+			if value, exists := values[key]; exists {
+				word, values[step[2]] = "OK", value
+				delete(values, key)
+			}
+			words = append(words, word)
+		default:
+			log.Fatalf("unknown step: %q", step[0])
+		}
+	}
+	return strings.Join(words, " "), values
+}
+
+func stepGroup(state, input, _ any) (bool, any) {
+	op := input.(operation)
+	reply, next := runSteps(state.(group), op.Steps)
+	return op.Reply == nil || *op.Reply == reply, next
+}
+
 func describe(input, _ any) string {
 	op, reply := input.(operation), "unknown"
 	if op.Reply != nil {
 		reply = *op.Reply
+	}
+	if op.Kind == "group" {
+		return fmt.Sprintf("%s %v -> %s", op.Form, op.Steps, reply)
 	}
 	return fmt.Sprintf("%s %s %s -> %s", op.Form, op.Expected, op.Value, reply)
 }
@@ -62,6 +118,14 @@ var model = porcupine.Model{
 	Step:                      step,
 	DescribeOperation:         describe,
 	DescribeOperationMetadata: func(client any) string { return client.(string) },
+}
+
+var groupModel = porcupine.Model{
+	Init:                      func() any { return group{} },
+	Step:                      stepGroup,
+	Equal:                     func(a, b any) bool { return maps.Equal(a.(group), b.(group)) },
+	DescribeOperation:         describe,
+	DescribeOperationMetadata: model.DescribeOperationMetadata,
 }
 
 // dropImpliedReads keeps two reads of each value: the first to end and the last to start. A key never returns to an
@@ -82,7 +146,8 @@ func dropImpliedReads(operations []operation) []operation {
 		}
 	}
 	return slices.DeleteFunc(operations, func(op operation) bool {
-		return op.Kind == "read" && op != first[[2]string{op.Key, *op.Reply}] && op != last[[2]string{op.Key, *op.Reply}]
+		// Each operation has its own Reply, so that pointer identifies it.
+		return op.Kind == "read" && op.Reply != first[[2]string{op.Key, *op.Reply}].Reply && op.Reply != last[[2]string{op.Key, *op.Reply}].Reply
 	})
 }
 
@@ -122,6 +187,10 @@ func main() {
 	keys, histories := splitByKey(dropImpliedReads(operations))
 	illegal, undecided := []string{}, []string{}
 	for _, key := range keys {
+		model := model
+		if histories[key][0].Input.(operation).Kind == "group" {
+			model = groupModel
+		}
 		result, info := porcupine.CheckOperationsVerbose(model, histories[key], timeoutPerKey)
 		if result == porcupine.Ok {
 			continue
