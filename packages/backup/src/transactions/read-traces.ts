@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 
 import { argumentIs, getArgViews } from '@undermoon/commands';
-import { parseRecord, RECORD_KEY } from '@undermoon/migration/internal';
+import { RECORD_KEY } from '@undermoon/cluster-meta';
+import { parseRecord } from '@undermoon/migration/internal';
 import { readRdbBatches } from '@undermoon/replication-stream';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { intersectRanges, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
