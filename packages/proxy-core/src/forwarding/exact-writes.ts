@@ -133,28 +133,37 @@ export function toExactWrite(
 }
 
 /**
- * Surrounds the scanned XREADGROUP, which `forward` sends, with the scripts that replicate its effects. A read of new
+ * Sends the script that creates the consumer of the scanned XREADGROUP, which the caller sends next. A read of new
  * entries needs that only once.
  * @param connection The client's connection to the master, or `null` if another proxy has the master.
+ * @returns The argument for `finishGroupRead`, or `null` if the command has an unusual form.
  */
-export function forwardGroupRead(
+export function beginGroupRead(
   client: Client,
-  { scanner, span }: { readonly scanner: RequestScanner; readonly span: Span },
+  scanner: RequestScanner,
+  span: Span,
   connection: BackendConnection | null,
-  forward: () => void,
-): void {
+): GroupRead | null {
   const read = parseGroupRead(getArgViews(scanner, span.bytes));
-  if (read === null) return forward();
-  const { names, count, keys, ids } = read;
+  if (read === null) return null;
+  const { names, keys, ids } = read;
   const known = client.context.loop.knownGroupReads;
   const hash = hashArguments(client, scanner, span.bytes);
   if (known.size >= KNOWN_READS_MAX) known.clear();
   if (ids.every((id) => id === '>')) known.add(hash);
-  if (connection === null) return forward();
+  if (connection === null) return read;
   sendOnce(connection, encodeCall(client, CREATE_CONSUMER, keys, names), (reply) => {
     if (reply === ':0' || reply === null) known.delete(hash);
   });
-  forward();
+  return read;
+}
+
+/** Sends the scripts that replicate the delivery counts of the pending entries that `XREADGROUP` has just read. */
+export function finishGroupRead(
+  client: Client,
+  { names, count, keys, ids }: GroupRead,
+  connection: BackendConnection,
+): void {
   for (const [index, id] of ids.entries()) {
     const start = id.includes('-') ? id : `${id}-0`;
     if (id !== '>')
