@@ -46,6 +46,8 @@ export class FaultRelay {
   acceptedCount = 0;
   /** Bytes received so far, including those still buffered. */
   readonly receivedBytes: Record<Direction, number> = { up: 0, down: 0 };
+  /** FINs received so far, including those still buffered. */
+  readonly receivedEnds: Record<Direction, number> = { up: 0, down: 0 };
   /** Bytes forwarded so far. */
   readonly passedBytes: Record<Direction, number> = { up: 0, down: 0 };
   readonly delayMs: Record<Direction, number> = { up: 0, down: 0 };
@@ -213,7 +215,10 @@ class Pipe {
       }
       this.#enqueue(intercept(bytes, direction));
     });
-    from.on('end', () => this.#enqueue(null));
+    from.on('end', () => {
+      relay.receivedEnds[direction]++;
+      this.#enqueue(null);
+    });
     from.on('error', () => this.cut());
     from.on('close', (hadError) => {
       if (hadError) this.cut();

@@ -1,6 +1,4 @@
-import { once } from 'node:events';
 import { connect } from 'node:net';
-import { setImmediate } from 'node:timers/promises';
 import { getReplyText } from '@undermoon/resp';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startFaultRelay } from '../src/fault-relay.ts';
@@ -39,9 +37,7 @@ describe('FaultRelay', () => {
     relay.freeze();
     const socket = connect(relay.port, relay.host).on('error', () => undefined);
     socket.resume().end();
-    await once(socket, 'finish');
-    await expect.poll(() => relay.connectionCount).toBe(1);
-    await setImmediate();
+    await expect.poll(() => relay.receivedEnds.up).toBe(1);
     relay.thaw();
     await new Promise((resolve) => process.nextTick(resolve));
     relay.cut();
