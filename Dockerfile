@@ -1,6 +1,6 @@
 # One image for all commands: undermoon, undermoon-proxy, undermoon-broker, undermoon-coordinator and undermoon-operator.
 # `npm run image` packs them, with the dependencies of the lockfile, into .release/image/ and builds this image.
-ARG NODE_IMAGE=docker.io/library/node:24-bookworm-slim
+ARG NODE_IMAGE=docker.io/library/node:26-trixie-slim
 
 FROM ${NODE_IMAGE}
 # compose.yaml generates etcd's certificate with OpenSSL.

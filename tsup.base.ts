@@ -5,7 +5,7 @@ import { defineConfig, type Options } from 'tsup';
 
 // esbuild already removes unused code. `treeshake` adds a pass of Rollup, which takes up to ten times as long.
 const shared: Options = {
-  target: 'node20',
+  target: 'node26',
   platform: 'node',
   clean: true,
   // With tsconfig.json, each build would list all the files of the workspace.

@@ -108,7 +108,7 @@ async function bundle(entry: string): Promise<string> {
     write: false,
     format: 'esm',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     conditions,
     ...(isCoverageRun() && { sourcemap: 'inline', sourcesContent: false, outdir: BUNDLE_DIR }),
     external: ['@bokuweb/zstd-wasm'],

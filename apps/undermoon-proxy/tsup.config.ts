@@ -21,7 +21,7 @@ async function buildConsole(): Promise<void> {
     config: false,
     entry: ['src/console.ts'],
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
     tsconfig: '../../tsconfig.api.json',
     splitting: false,
     noExternal: [/^@undermoon\//],

@@ -6,7 +6,7 @@ import { installMissingPackages } from './debian-packages.mjs';
 
 /** The packages of each root, keyed by its folder in .tools. */
 const PACKAGES = {
-  debian: 'systemd,dbus,redis-server,etcd-server,etcd-client,openssl,procps,iproute2',
+  debian: 'systemd,dbus,redis-server,etcd-server,etcd-client,libatomic1,openssl,procps,iproute2',
   'stand-in': 'libstdc++6,libatomic1,etcd-server,etcd-client',
 };
 

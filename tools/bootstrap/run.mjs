@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // Runs the scripts of package.json on a machine with only Node.js and npm. It fetches a Redis server if there is none,
-// pnpm and, for UNDERMOON_NODE=24.21.0, that Node.js into .tools/. Then it installs from the lockfile, builds and runs.
+// pnpm and, for UNDERMOON_NODE=26.0.0, that Node.js into .tools/. Then it installs from the lockfile, builds and runs.
 // Later runs reuse these downloads.
 //
 // Uses only Node.js built-ins, because it runs before anything is installed.
@@ -244,10 +244,8 @@ async function finishNpmInstall() {
 
 /** @returns {NodeJS.ProcessEnv} */
 function prepare({ needsServer = false } = {}) {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  if (!(major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19))) {
-    fail(`undermoon needs Node.js 24, 22.12+ or 20.19+; this is ${process.versions.node}`);
-  }
+  if (Number.parseInt(process.versions.node, 10) < 26)
+    fail(`undermoon needs Node.js 26 or later; this is ${process.versions.node}`);
   const env = { ...process.env };
   try {
     // First, so that a machine that cannot get one downloads nothing else.

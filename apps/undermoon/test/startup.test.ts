@@ -49,8 +49,8 @@ it.each(['', 'cluster config -h', 'status --help-all'])(
 
 it.each([
   ['process.versions', 'node', '18.20.4', 'Node.js 18.20.4'],
-  ['process.versions', 'node', '20.10.0', 'Node.js 20.10.0'],
-  ['process.versions', 'node', '22.11.0', 'Node.js 22.11.0'],
+  ['process.versions', 'node', '20.19.0', 'Node.js 20.19.0'],
+  ['process.versions', 'node', '25.9.0', 'Node.js 25.9.0'],
   ['process.versions', 'bun', '1.5.0', 'Bun'],
   ['process', 'platform', 'win32', 'Windows'],
 ])('refuses to run if %s.%s is %s', async (object, key, value, runtime) => {

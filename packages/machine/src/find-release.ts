@@ -1,7 +1,7 @@
 // A release is an unpacked archive of `npm run archives`:
 //
 //   bin/            a launcher for each command
-//   node            Node.js, which needs only the C and C++ standard libraries
+//   node            Node.js, which needs only the C and C++ standard libraries and libatomic
 //   node_modules/   the commands and their dependencies
 //   release.json    the version and the architecture
 //   SHA256SUMS      every other file

@@ -267,7 +267,7 @@ describe('warnings', () => {
       UNDERMOON_BROKER_SERVICE_PORT_HTTP: '7799',
       UNDERMOON_BROKER_PORT: 'tcp://10.0.0.1:7799',
       UNDERMOON_BROKER_PORT_7799_TCP_ADDR: '10.0.0.1',
-      UNDERMOON_NODE: '24.21.0',
+      UNDERMOON_NODE: '26.15.1',
       UNDERMOON_BROKER: 'http://10.0.0.1:7799',
       UNDERMOON_ENGINE: '/opt/redis-server',
     };

@@ -1,7 +1,7 @@
 import { problem, type Problem } from './problem.ts';
 
 /** The versions in which `require()` can load an ES module. */
-const NODE_VERSIONS = '^20.19 || >=22.12';
+const NODE_VERSIONS = '>=26';
 
 /** The package.json fields that the checks read. */
 export interface Manifest {

@@ -21,7 +21,7 @@ export async function bundleProgram(source: URL): Promise<string> {
     bundle: true,
     format: 'esm',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     conditions: ['@undermoon/source'],
     define: { 'import.meta.url': url },
     // For CommonJS dependencies.

@@ -39,7 +39,7 @@ export async function compileExamples(
   const compilerOptions = {
     strict: true,
     module: 'nodenext',
-    target: 'es2023',
+    target: 'es2025',
     noUncheckedIndexedAccess: true,
     exactOptionalPropertyTypes: true,
     skipDefaultLibCheck: true,

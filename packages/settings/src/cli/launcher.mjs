@@ -12,11 +12,9 @@ function findUnsupportedRuntime() {
   const { node, bun } = process.versions;
   // Bun replaces undici, which the client of the broker uses, with an incomplete version.
   if (bun !== undefined && NAME !== 'undermoon-proxy')
-    return 'Bun is not supported. Run the command with Node.js 24';
-  const [major = 0, minor = 0] = node.split('.').map(Number);
-  // 21 to 22.2 lack `process.getBuiltinModule`, and the tests cannot run before 22.12.
-  if (major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19)) return null;
-  return `Node.js ${node} (${process.execPath}) is not supported. Install Node.js 24; 20.19+ and 22.12+ also work`;
+    return 'Bun is not supported. Run the command with Node.js 26';
+  if (Number.parseInt(node, 10) >= 26) return null;
+  return `Node.js ${node} (${process.execPath}) is not supported. Install Node.js 26 or later`;
 }
 
 /** Does what Node.js does about a top-level await that never settles. */

@@ -7,8 +7,8 @@ import { OUTPUT, reportFailure, ROOT } from '../workspace.ts';
 import { type Pin, PINS_FILE, PLATFORMS } from './pins.ts';
 
 const VERSIONS = { 'valkey-server': '9.1', openssl: '3' };
-/** The oldest systems that Node.js 20 supports on both architectures. */
-const SYSTEMS = { CONDA_OVERRIDE_GLIBC: '2.28', CONDA_OVERRIDE_OSX: '11.0' };
+/** The oldest systems that Node.js 26 supports on both architectures. */
+const SYSTEMS = { CONDA_OVERRIDE_GLIBC: '2.28', CONDA_OVERRIDE_OSX: '13.5' };
 const USAGE = `usage: pnpm release pin
 
 Looks up conda-forge's latest Valkey ${VERSIONS['valkey-server']} and OpenSSL for each platform with micromamba,
