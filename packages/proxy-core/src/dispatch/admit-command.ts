@@ -9,6 +9,7 @@
 import { argumentIs, COMMAND_FLAG, COMMAND_ID, hasFlag } from '@undermoon/commands';
 import { containsWrite, needsAck } from '../backend/command-keys.ts';
 import { parkForReplies } from '../forwarding/command-order.ts';
+import { SIGNALS } from '../forwarding/signal-order.ts';
 import type { Client } from '../request/context.ts';
 import type { Session } from '../session/session.ts';
 
@@ -69,8 +70,15 @@ export function admitToOneQueue(session: Session, id: number, inFlight: number):
 }
 
 /** Checks the window. Transactions count as slow, but one of quick commands may instead count as that many of them. */
-function hasRoom({ window, transaction }: Session, id: number, inFlight: number): boolean {
+function hasRoom(
+  { window, transaction, operations }: Session,
+  id: number,
+  inFlight: number,
+): boolean {
   if (window.hasRoom(id, inFlight)) return true;
+  // A signal behind an operation joins its batch, so it does not have to grow a window of its own.
+  if (SIGNALS[id] === 1 && operations?.isGated === true)
+    return window.hasRoom(COMMAND_ID.SET, inFlight);
   const isQuick = id === COMMAND_ID.EXEC && transaction?.mayBeSlow === false;
   return isQuick && window.hasRoom(COMMAND_ID.MULTI, inFlight * transaction.count);
 }

@@ -139,7 +139,7 @@ describe('a stable cluster', () => {
     const client = await fixture.connect(await fixture.startProxy({ upstreamSplitWrites: false }));
     const [a, b] = createKeys();
     expect(await pipeline(client, [`RENAME ${a} ${b}`])).toEqual([
-      expect.stringMatching(/^CROSSSLOT/),
+      expect.stringMatching(/^-CROSSSLOT/),
     ]);
     const replies = await pipeline(client, [
       'MULTI',

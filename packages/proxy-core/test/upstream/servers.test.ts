@@ -228,7 +228,12 @@ test.each(['', 'default:any@'])(
     const shards = await Promise.all([useRedis(), useRedis()]);
     const [full, healthy] = await Promise.all([useClient(shards[0]), useClient(shards[1])]);
     const upstream = shards.map(({ address }) => `redis://${login}${address}`).join(',');
-    const proxy = await useProxy({ upstream, ...SHORTEST_HOLD, protectedMode: false });
+    const proxy = await useProxy({
+      upstream,
+      ...SHORTEST_HOLD,
+      protectedMode: false,
+      upstreamSplitWrites: true,
+    });
     const [send, other] = await Promise.all([useClient(proxy), useClient(proxy)]);
     const atMaxClients = matching(/^-ERR maxclients reached /);
     const queueIncrements = async (): Promise<void> => {
