@@ -490,7 +490,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     const isTrusted =
       isAuthenticated ||
       (this.#isParked && !this.isReading) ||
-      this.session.abortLogin !== null ||
+      this.session.login.abort !== null ||
       // undermoon 0.6 coordinators send long UMCTL commands (`isControl`) without logging in.
       (hasPermissions(principal, PERMISSION.CONTROL) && queryBuffer.isControl);
     const error =

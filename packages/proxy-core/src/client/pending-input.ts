@@ -150,7 +150,10 @@ export class PendingInput {
  * Checks whether the session still has the batch's user, name and tenant. One check per dispatch is enough, because a
  * command that changes them first waits for the earlier replies.
  */
-function hasSameSender(batch: Batch, { principal, name, keyPrefix }: Session): boolean {
+function hasSameSender(
+  batch: Batch,
+  { principal, details: { name }, keyPrefix }: Session,
+): boolean {
   return (
     batch.principal.user === principal.user && batch.name === name && batch.keyPrefix === keyPrefix
   );
@@ -164,7 +167,7 @@ function acquireBatch(startMs: number, session: Session): Batch | null {
   batch.next = null;
   batch.startMs = startMs;
   batch.principal = session.principal;
-  batch.name = session.name;
+  batch.name = session.details.name;
   batch.keyPrefix = session.keyPrefix;
   return batch;
 }

@@ -113,7 +113,7 @@ function createClient({ options, getContext }: ProxyContext, caller: Caller): Pl
   const principal = getAnonymousPrincipal(options);
   const session = new Session({ ...caller, id: 0, createdMs: 0, auth: options, port, principal });
   // A closed session does not count towards its user's connections.
-  session.close();
+  session.login.close();
   session.isPlugin = true;
   session.protocol = caller.protocol;
   session.select(caller.database);

@@ -146,7 +146,7 @@ export class TimedCall implements ReplySink {
     this.owner = client.owner;
     this.#client = client;
     this.#args = args;
-    this.#name = client.session.name;
+    this.#name = client.session.details.name;
     this.#user = isPeerProxy(client) ? undefined : (client.session.principal.user ?? undefined);
     this.#atMs = clock.now();
     this.#startMs = clock.monotonicMs();

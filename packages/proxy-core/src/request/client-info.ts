@@ -18,7 +18,8 @@ export function getClientInfo(client: Client): ClientInfo {
 
 /** Returns the client's current state, which later commands do not change. Commands share it while it is up to date. */
 export function captureClientInfo(client: Client): ClientInfo {
-  const { principal, tenant, name, commandDatabase: database, data, id } = client.session;
+  const { principal, tenant, details, commandDatabase: database, data, id } = client.session;
+  const { name } = details;
   const { user } = principal;
   const keyPrefix = tenant?.keyPrefix ?? null;
   const last = snapshots.get(client);
@@ -61,7 +62,7 @@ class LiveClientInfo implements ClientInfo {
   }
 
   get name(): string {
-    return this.#client.session.name;
+    return this.#client.session.details.name;
   }
 
   get database(): number {

@@ -95,7 +95,7 @@ export class ClientLimiter implements TurnFlush {
     if (isExempt(session)) return 'off';
     // An evicting server is an upstream with `maxmemory-clients`. `isNoEvict` is set by CLIENT NO-EVICT.
     const isLimited = this.#limitsReplies || this.#parts.loop.hasEvictingServer;
-    return isLimited && !session.isNoEvict ? 'memory' : 'latency';
+    return isLimited && !session.details.isNoEvict ? 'memory' : 'latency';
   }
 
   /** Returns the size of the output above which a client must borrow from the shared budget. */
@@ -215,7 +215,7 @@ export class ClientLimiter implements TurnFlush {
   #count(client: LimitedClient): number {
     const { session, isClosed } = client;
     const isCounted =
-      this.#memoryBytesMax > 0 && !isClosed && !session.isNoEvict && !isExempt(session);
+      this.#memoryBytesMax > 0 && !isClosed && !session.details.isNoEvict && !isExempt(session);
     const usedBytes = isCounted ? getMemoryBytes(client) : 0;
     const bytes = usedBytes > UNCOUNTED_BYTES ? usedBytes : 0;
     const { counters } = this.#parts;
@@ -258,7 +258,8 @@ function getMemoryBytes({ inputBytes, outputBytes, replyBytes, session }: Limite
 }
 
 function getSessionBytes(session: Session): number {
-  const { name, libraryName, libraryVersion, transaction, subscriptions } = session;
+  const { transaction, subscriptions } = session;
+  const { name, libraryName, libraryVersion } = session.details;
   const nameBytes = name.length + libraryName.length + libraryVersion.length;
   return nameBytes + (transaction?.byteLength ?? 0) + (subscriptions?.byteLength ?? 0);
 }

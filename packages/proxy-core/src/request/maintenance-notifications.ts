@@ -2,11 +2,8 @@
 // end. In between, the client is "relaxed", which means that it uses longer timeouts.
 
 import { COMMAND_ID } from '@undermoon/commands';
-import type { Notification } from '../session/session.ts';
+import type { Notification } from '../session/maintenance.ts';
 import type { Client } from './context.ts';
-
-/** Client libraries that read their sockets continuously, so that they handle a push as soon as it arrives. */
-const EVENT_DRIVEN_LIBRARY = /^node-redis(?:$|\()/;
 
 /** Clients send these while they route a pipeline: to find keys, or in the handshake of a new connection. */
 const ROUTING_COMMANDS: readonly number[] = [
@@ -24,7 +21,7 @@ const ROUTING_COMMANDS: readonly number[] = [
  * reply, which is also where Redis Cluster's MOVED changes a slot map.
  */
 export function notifyClient(client: Client, notification: Notification): void {
-  if (EVENT_DRIVEN_LIBRARY.test(client.session.libraryName)) send(client, notification);
+  if (client.session.details.quirks.isEventDriven === true) send(client, notification);
   else client.session.deferNotification(notification);
 }
 
@@ -55,7 +52,7 @@ export function stopForwarding(client: Client): void {
 
 /** Sends a notification, but never two starts in a row, because node-redis counts starts and ends. */
 function send(client: Client, { push, isStart }: Notification): void {
-  if (isStart && client.session.isRelaxed) return;
-  client.session.isRelaxed = isStart;
+  if (isStart && client.session.maintenance.isRelaxed) return;
+  client.session.maintenance.isRelaxed = isStart;
   client.push(push);
 }

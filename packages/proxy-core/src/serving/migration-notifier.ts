@@ -81,7 +81,11 @@ export class MigrationNotifier {
     for (const client of this.#clients()) {
       const { session } = client;
       // Skip a client that is up to date (`isRelaxed`: it has an open `SMIGRATING`), or has notifications queued.
-      if (session.isRelaxed === isLeaving || session.hasNotifications || !isListening(client))
+      if (
+        session.maintenance.isRelaxed === isLeaving ||
+        session.hasNotifications ||
+        !isListening(client)
+      )
         continue;
       if (isLeaving) this.#sendStart(client, this.#leaving);
       else this.#sendEndWithoutMove(client);

@@ -10,11 +10,6 @@ import type { MoveRequest } from '../event-loop/loop-request.ts';
 const MOVING_SECONDS = 120;
 /** A client that gets no address reconnects after half of this time, which must come before a shutdown closes it. */
 const RECONNECT_SECONDS = 1;
-/**
- * The libraries that are known to follow `MOVING` safely. node-redis 6 asks for it too, but once it has moved, it never
- * reconnects after a lost connection. It does not always send its name, so this is an allow list.
- */
-const MOVABLE_LIBRARY = /^(?:go-redis|redis-py)(?:$|\()/;
 
 /**
  * Sends `MOVING` to the standalone clients that can follow it, at most once per connection.
@@ -25,38 +20,40 @@ export function moveClients(clients: Iterable<Client>, request: MoveRequest): nu
   for (const client of clients) {
     const push = canMove(client) ? findPush(client, request) : null;
     if (push !== null) {
-      client.session.moving = 'sent';
+      client.session.maintenance.moving = 'sent';
       client.push(push);
     }
-    if (client.session.moving === 'sent') count++;
+    if (client.session.maintenance.moving === 'sent') count++;
   }
   return count;
 }
 
 /** Counts the connections that have been sent `MOVING` or can be. */
 export function countMovableClients(clients: Iterable<Client>): number {
-  return [...clients].filter((client) => canMove(client) || client.session.moving === 'sent')
-    .length;
+  return [...clients].filter(
+    (client) => canMove(client) || client.session.maintenance.moving === 'sent',
+  ).length;
 }
 
 /** A client that moves repeats its handshake, but would lose any other state of its connection. */
 function canMove({ session, tracking }: Client): boolean {
-  const { moving, port, protocol, subscriptions, transaction, isMonitor } = session;
+  const { moving } = session.maintenance;
+  const { port, protocol, subscriptions, transaction, isMonitor } = session;
   if (port !== 'standalone' || protocol === 2) return false;
   // The targets are standalone ports, which do not suit the clients of these two.
   if (session.isReader || session.listener === 'single-node') return false;
   // The client must have opted in, to get a new address or only to reconnect, and not have been sent the push yet.
   if (moving !== 'address' && moving !== 'reconnect') return false;
-  if (!MOVABLE_LIBRARY.test(session.libraryName)) return false;
+  if (session.details.quirks.followsMoving !== true) return false;
   const hasState = subscriptions !== null || transaction !== null || tracking !== null || isMonitor;
   // `isStateful`: it has used WATCH or switched databases since its handshake, and may do so again at any moment.
-  return !hasState && !session.isStateful;
+  return !hasState && !session.maintenance.isStateful;
 }
 
 /** Returns the `MOVING` push for a client, or `null` if it has nowhere to go yet. */
 function findPush(client: Client, { id, targets, isClosing }: MoveRequest): Buffer | null {
   // Until this proxy stops listening, a client that reconnects to its configured address may only come back.
-  if (client.session.moving === 'reconnect') {
+  if (client.session.maintenance.moving === 'reconnect') {
     return isClosing ? encodeMovingPush(id, RECONNECT_SECONDS, null) : null;
   }
   const usable = targets.filter((target) => canReach(client, target));
@@ -69,10 +66,10 @@ function findPush(client: Client, { id, targets, isClosing }: MoveRequest): Buff
 function canReach({ session, context }: Client, target: NodeAddress): boolean {
   // redis-py splits the address at its first colon.
   if (getAddressHost(target).includes(':')) return false;
-  // redis-py takes only the host and keeps its port, where another cluster may be listening.
+  // Another cluster may be listening on the port that such a client keeps.
   const own =
     context.options.announceStandaloneAddress ?? getPortAddress(context.addresses, 'standalone');
   return (
-    getAddressPort(target) === getAddressPort(own) || !session.libraryName.startsWith('redis-py')
+    getAddressPort(target) === getAddressPort(own) || session.details.quirks.keepsPort !== true
   );
 }

@@ -58,9 +58,13 @@ const NEGATABLE: Readonly<Record<string, Criterion>> = {
   addr: { matches: ({ address }, value) => value === address },
   laddr: { matches: ({ localAddress }, value) => value === localAddress },
   ip: { matches: ({ address }, ip) => ip === address.replace(/^\[?(.*?)\]?:\d+$/, '$1') },
-  name: { matches: ({ session }, name) => name !== '' && name === session.name },
-  'lib-name': { matches: ({ session }, name) => name !== '' && name === session.libraryName },
-  'lib-ver': { matches: ({ session }, name) => name !== '' && name === session.libraryVersion },
+  name: { matches: ({ session }, name) => name !== '' && name === session.details.name },
+  'lib-name': {
+    matches: ({ session }, name) => name !== '' && name === session.details.libraryName,
+  },
+  'lib-ver': {
+    matches: ({ session }, name) => name !== '' && name === session.details.libraryVersion,
+  },
   db: {
     matches: ({ session }, database) => Number(database) === session.database,
     validate: (database, option) =>
@@ -70,7 +74,7 @@ const NEGATABLE: Readonly<Record<string, Criterion>> = {
   },
   // Letters that this proxy never reports are valid too, and match no client.
   flags: createLetterCriterion('flags', /^[OSMPxbtRBdcuAUreTIiEN]{0,64}$/, formatFlags),
-  capa: createLetterCriterion('capa', /^r{0,64}$/, ({ session }) => session.capabilities),
+  capa: createLetterCriterion('capa', /^r{0,64}$/, ({ session }) => session.details.capabilities),
 };
 
 const CRITERIA: ReadonlyMap<string, Criterion> = new Map<string, Criterion>([

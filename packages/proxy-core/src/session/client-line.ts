@@ -38,7 +38,7 @@ export function renderClient(info: ClientInfo): string {
     ['addr', info.address],
     ['laddr', info.localAddress],
     ['fd', 0],
-    ['name', session.name],
+    ['name', session.details.name],
     ['age', info.ageSeconds],
     ['idle', info.idleSeconds],
     ['flags', formatFlags(info)],
@@ -62,8 +62,8 @@ export function renderClient(info: ClientInfo): string {
     ['user', session.principal.user ?? DEFAULT_USER],
     ['redir', info.tracking?.redirect ?? -1],
     ['resp', session.protocol],
-    ['lib-name', session.libraryName],
-    ['lib-ver', session.libraryVersion],
+    ['lib-name', session.details.libraryName],
+    ['lib-ver', session.details.libraryVersion],
   ];
   return fields.map(([name, value]) => `${name}=${value}`).join(' ');
 }
@@ -81,7 +81,7 @@ export function formatFlags(info: ClientInfo): string {
     [tracking?.isBroadcast === true, 'B'],
     [info.isWatchBroken, 'd'],
     [session.isReadonly, 'r'],
-    [session.isNoEvict, 'e'],
+    [session.details.isNoEvict, 'e'],
   ];
   const flags = letters.map(([isSet, letter]) => (isSet ? letter : '')).join('');
   return flags === '' ? 'N' : flags;

@@ -8,16 +8,16 @@ import {
   type AuthOptions,
   getAnonymousPrincipal,
   getCertificatePrincipal,
-  getInitialPrincipal,
   hasPermissions,
-  isSystemUser,
   PERMISSION,
   type Principal,
 } from '../auth/principal.ts';
 import type { ProxyUser } from '../auth/user-table.ts';
-import type { UserUsage } from '../auth/user-usage.ts';
 import { isSameTenant, type Tenant } from '../protocol/tenant.ts';
 import type { PortKind } from '../routing/connection-label.ts';
+import { ClientDetails } from './client-details.ts';
+import { Login } from './login.ts';
+import { Maintenance, type Notification } from './maintenance.ts';
 import type { OperationOrder } from './operation-order.ts';
 import type { Subscriptions } from './subscriptions.ts';
 import type { Transaction } from './transaction.ts';
@@ -79,19 +79,6 @@ export const SLOW_PATH = {
 
 const NO_PREFIX = Buffer.alloc(0);
 
-/**
- * A maintenance notification: the push that announces the start (`SMIGRATING`) or end (`SMIGRATED`) of a slot
- * migration.
- */
-export interface Notification {
-  readonly push: Buffer;
-  /** Set for `SMIGRATING`. */
-  readonly isStart: boolean;
-}
-
-/** Whether a client wants `MOVING` with an address, wants it without one, has been sent it, or does not want it. */
-export type MovingState = 'address' | 'reconnect' | 'sent' | 'off';
-
 /** The per-connection state that commands such as HELLO, SELECT and MULTI change. */
 export class Session {
   readonly id: number;
@@ -129,26 +116,8 @@ export class Session {
   slowPath = 0;
   /** Set by READONLY, which lets a cluster client read from replicas. */
   isReadonly = false;
-  /** The monotonic time at which the client connected, or last read the slot map. See `new-proxies.ts`. */
-  slotMapMs: number = Infinity;
-  hasReadSlotMap = false;
-  /** When the client was last told to read the slot map. */
-  refreshedMs: number = -Infinity;
-  /** Set by CLIENT NO-EVICT, which exempts the client from `maxmemory-clients`. */
-  isNoEvict = false;
-  /** What the client has declared with CLIENT CAPA, as letters. It only serves as a filter for CLIENT LIST and KILL. */
-  capabilities = '';
   /** Set if the client opted in to slot migration notifications instead of redirects. */
   wantsMigrationNotifications = false;
-  /** Set while the client uses longer timeouts: it has been sent `SMIGRATING`, but not `SMIGRATED`. */
-  isRelaxed = false;
-  /** The state of the `MOVING` notification, which asks a client to reconnect elsewhere. */
-  moving: MovingState = 'off';
-  /**
-   * Set once the client has used WATCH or switched databases after its handshake, and may do so again at any moment.
-   * It is then not sent `MOVING`, which would make it lose that state.
-   */
-  isStateful = false;
   /** The selected database. */
   database = 0;
   /** The database that the client has asked for but did not get. It runs no data command while this is set. */
@@ -166,13 +135,6 @@ export class Session {
   keyPrefixBytes: Buffer = NO_PREFIX;
   /** The client's key and channel prefixes, or `null` without any. Set by `logIn`. A tenant always has an `acl`. */
   tenant: Tenant | null = null;
-  /**
-   * Set if the application has logged the connection in. RESET then returns to this principal, and only `authenticate`
-   * can replace it.
-   */
-  pinned: Principal | null = null;
-  /** Cancels the login that `authenticate` is verifying. `null` if there is none. */
-  abortLogin: (() => void) | null = null;
   /** The open transaction between MULTI and EXEC. */
   transaction: Transaction | null = null;
   /** `null` if there are no subscriptions. Call `onSubscriptionsChanged` after every change. */
@@ -200,10 +162,6 @@ export class Session {
    * fast path without being examined.
    */
   isLastScriptChanged = false;
-  /** Set by CLIENT SETNAME. The next two are set by CLIENT SETINFO. */
-  name = '';
-  libraryName = '';
-  libraryVersion = '';
   /** The rules to enforce, or `null` if the user has all rights or the principal is not an ACL user. Set by `logIn`. */
   acl: AclUser | null = null;
   /** The user, if its commands per second are limited. Set by `logIn`. */
@@ -212,19 +170,10 @@ export class Session {
   delayedCommand: readonly Buffer[] | null = null;
   /** The `data` of the grant that the client logged in with. */
   data: unknown = undefined;
-  /** The deferred maintenance notifications. Not `null` exactly while `SLOW_PATH.NOTIFICATIONS` is set. */
-  #notifications: Notification[] | null = null;
-  /** Who the client is logged in as, with its permissions. Changed only by `logIn`. */
-  #principal: Principal;
-  /** The counters of the user whose connection limit this session counts toward, or `null` if there is none. */
-  #usage: UserUsage | null = null;
-  /** True after `countAsHalfClosed`. The session then counts among its user's half-closed connections. */
-  #isHalfClosed = false;
-  /** True after `close`. The session is then never counted again. */
-  #isClosed = false;
+  readonly login: Login;
+  readonly details: ClientDetails = new ClientDetails();
+  readonly maintenance: Maintenance = new Maintenance();
   readonly #auth: AuthOptions;
-  /** The user that the client's TLS certificate names, if any. */
-  #certificateName: string | undefined;
 
   constructor(options: {
     readonly id: number;
@@ -245,13 +194,13 @@ export class Session {
     if (this.isReader) this.slowPath |= SLOW_PATH.READ_POLICY;
     this.writes = options.writes ?? new WrittenSlots();
     this.#auth = options.auth;
-    this.#principal = options.principal;
+    this.login = new Login(options.auth, options.principal);
     this.#logInImplicitly(options.principal);
     this.select(0);
   }
 
   get principal(): Principal {
-    return this.#principal;
+    return this.login.principal;
   }
 
   /** The database in which the next command will run. It differs from `database` after a SELECT in MULTI. */
@@ -260,12 +209,12 @@ export class Session {
   }
 
   get isAuthenticated(): boolean {
-    return this.#principal.user !== null;
+    return this.principal.user !== null;
   }
 
   /** Logs in as the user that a verified client certificate names, now and after RESET. */
   useCertificate(name: string): void {
-    this.#certificateName = name;
+    this.login.certificateName = name;
     this.#logInImplicitly(getCertificatePrincipal(this.#auth, name));
   }
 
@@ -274,26 +223,17 @@ export class Session {
    * @returns The error text, or `null` on success.
    */
   tryLogIn(principal: Principal): string | null {
-    const user = this.#findUser(principal);
-    if (user !== null && !this.#countIn(user.usage, user.maxConnections)) {
-      return `ERR max number of clients reached for user '${user.name}': its limit is ${user.maxConnections} per proxy`;
-    }
-    this.logIn(principal);
-    return null;
+    const error = this.login.reserve(principal);
+    if (error === null) this.logIn(principal);
+    return error;
   }
 
   /** Sets the principal regardless of connection limits, and applies the current rules of its user. */
   logIn(principal: Principal): void {
-    const user = this.#findUser(principal);
+    const user = this.login.use(principal);
     const rules = principal.grant?.rules ?? null;
-    // A principal whose user has been deleted, and that has no rules of its own, is logged out.
-    const isUnknown =
-      user === null && rules === null && principal.user !== null && !isSystemUser(principal.user);
-    this.#principal = isUnknown ? getAnonymousPrincipal(this.#auth) : principal;
-    // A limit of 0 counts the connection unconditionally.
-    this.#countIn(user?.usage ?? null, 0);
-    const { grant } = this.#principal;
-    this.isSystemUser = hasPermissions(this.#principal, PERMISSION.INTERNAL);
+    const { grant } = this.principal;
+    this.isSystemUser = hasPermissions(this.principal, PERMISSION.INTERNAL);
     this.isInherited =
       user !== null && grant === undefined && this.#auth.users.isInherited(user.name);
     this.#classify();
@@ -309,7 +249,7 @@ export class Session {
       this.slowPath |= SLOW_PATH.REBIND;
     this.acl = acl;
     this.limitedUser = user !== null && user.maxCommandsPerSecond > 0 ? user : null;
-    if (hasPermissions(this.#principal, PERMISSION.DATA)) this.slowPath &= ~SLOW_PATH.AUTHORIZE;
+    if (hasPermissions(this.principal, PERMISSION.DATA)) this.slowPath &= ~SLOW_PATH.AUTHORIZE;
     else this.slowPath |= SLOW_PATH.AUTHORIZE;
   }
 
@@ -326,53 +266,12 @@ export class Session {
   }
 
   /**
-   * Frees the connection's place for another one of its user, who may have as many half-closed connections as open
-   * ones.
-   * @returns `false` if it has too many.
-   */
-  countAsHalfClosed(): boolean {
-    if (this.#isHalfClosed) return true;
-    const user = this.#findUser(this.#principal);
-    this.#countIn(null, 0);
-    this.#isHalfClosed = true;
-    return user === null || this.#countIn(user.usage, user.maxConnections);
-  }
-
-  /** Stops counting the connection for its user. */
-  close(): void {
-    this.#countIn(null, 0);
-    this.#isClosed = true;
-    this.abortLogin?.();
-  }
-
-  /**
    * Logs in without AUTH, as on connect and RESET. At the user's connection limit the client stays connected but
    * unauthenticated, because it may be about to log in as another user.
    */
   #logInImplicitly(principal: Principal): void {
     const loginError = this.tryLogIn(principal);
     if (loginError !== null) this.logIn({ ...getAnonymousPrincipal(this.#auth), loginError });
-  }
-
-  /**
-   * Returns the principal's entry in the user table, or `null`. The name in a grant with its own rules is only a label.
-   */
-  #findUser({ user, grant }: Principal): ProxyUser | null {
-    const isLabel = grant !== undefined && grant.rules !== null;
-    return user === null || isLabel ? null : this.#auth.users.get(user);
-  }
-
-  /**
-   * Moves this connection to the count of another user, or of none.
-   * @param connectionsMax That user's limit, or 0 for no limit.
-   * @returns `false`, without any change, if the limit is reached.
-   */
-  #countIn(usage: UserUsage | null, connectionsMax: number): boolean {
-    if (usage === this.#usage || this.#isClosed) return true;
-    if (usage?.addConnection(connectionsMax, this.#isHalfClosed) === false) return false;
-    this.#usage?.removeConnection(this.#isHalfClosed);
-    this.#usage = usage;
-    return true;
   }
 
   beginTransaction(transaction: Transaction): void {
@@ -387,18 +286,18 @@ export class Session {
 
   /** Keeps a maintenance notification until the client sends its next command. */
   deferNotification(notification: Notification): void {
-    (this.#notifications ??= []).push(notification);
+    (this.maintenance.deferred ??= []).push(notification);
     this.slowPath |= SLOW_PATH.NOTIFICATIONS;
   }
 
   get hasNotifications(): boolean {
-    return this.#notifications !== null;
+    return this.maintenance.deferred !== null;
   }
 
   /** Removes and returns the deferred maintenance notifications. */
   drainNotifications(): readonly Notification[] {
-    const notifications = this.#notifications ?? [];
-    this.#notifications = null;
+    const notifications = this.maintenance.deferred ?? [];
+    this.maintenance.deferred = null;
     this.slowPath &= ~SLOW_PATH.NOTIFICATIONS;
     return notifications;
   }
@@ -417,10 +316,10 @@ export class Session {
 
   /** Switches to a database, and to the backend connections for it. */
   select(database: number): void {
-    // A client restores its configured database after `MOVING`, so only a later SELECT makes it stateful. Clients
-    // select that database before they ask for maintenance notifications (`moving`), except for redis-py.
-    const isConfigured = this.moving === 'off' || this.libraryName.startsWith('redis-py');
-    if (database !== this.database && !isConfigured) this.isStateful = true;
+    // A client restores its configured database after `MOVING`, so only a later SELECT makes it stateful.
+    const isConfigured =
+      this.maintenance.moving === 'off' || this.details.quirks.selectsLate === true;
+    if (database !== this.database && !isConfigured) this.maintenance.isStateful = true;
     if (database !== this.database) this.bind(getBinding(database));
     this.database = database;
     this.databaseSlot = this.binding.slot ?? SLOT_NONE;
@@ -463,19 +362,12 @@ export class Session {
     this.bind(DEFAULT_BINDING);
     this.boundUser = null;
     this.protocol = 2;
-    const name = this.#certificateName;
-    this.#logInImplicitly(
-      this.pinned ??
-        (name === undefined
-          ? getInitialPrincipal(this.#auth)
-          : getCertificatePrincipal(this.#auth, name)),
-    );
+    this.#logInImplicitly(this.login.implicitPrincipal);
     this.slowPath &= ~SLOW_PATH.SKIP;
-    this.isNoEvict = false;
+    this.details.reset();
+    this.maintenance.reset();
     this.wantsMigrationNotifications = false;
-    this.moving = 'off';
     this.isMonitor = false;
-    this.name = '';
     this.isPeerLink = false;
   }
 }

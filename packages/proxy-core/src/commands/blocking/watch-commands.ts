@@ -114,7 +114,7 @@ function openWatch(client: Client, group: BackendGroup): Watch | null {
   client.watching = watching;
   // Keep the session off the fast path, and never ask it to reconnect elsewhere, which would lose the watch.
   session.slowPath |= SLOW_PATH.WATCH;
-  session.isStateful = true;
+  session.maintenance.isStateful = true;
   return watching;
 }
 

@@ -36,9 +36,12 @@ export function checkSlotMap(client: Client, id: number): Buffer | null {
   const { session } = client;
   const isConfined = session.transaction !== null || isScannedForTenant(client, id);
   if (REPEATABLE.has(id) ? !isConfined : !UNREPEATABLE.test(commandName(id))) return null;
-  if (listNewProxies(client, Math.max(session.slotMapMs, session.refreshedMs)).length === 0)
+  if (
+    listNewProxies(client, Math.max(session.maintenance.slotMapMs, session.maintenance.refreshedMs))
+      .length === 0
+  )
     return null;
-  session.refreshedMs = client.context.clock.monotonicMs();
+  session.maintenance.refreshedMs = client.context.clock.monotonicMs();
   return OUTDATED;
 }
 
@@ -86,7 +89,8 @@ function listNewProxies(client: Client, sinceMs: number): NodeAddress[] {
 
 /** Returns the start of `all` up to the last proxy that the client may not know. A cursor counts through that range. */
 function listUnknownProxies(client: Client, all: readonly NodeAddress[]): readonly NodeAddress[] {
-  const { slotMapMs, hasReadSlotMap, libraryName } = client.session;
+  const { slotMapMs, hasReadSlotMap } = client.session.maintenance;
+  const { libraryName } = client.session.details;
   const { arrivals, successors } = client.context.masterChanges;
   // Tools such as redis-cli name no library, and address one node on purpose.
   const isUndated = !hasReadSlotMap && libraryName !== '';

@@ -117,7 +117,7 @@ export function checkQueuedLogin(
 
 /** Checks whether the application that embeds the proxy takes part in this client's logins. See `grant-login.ts`. */
 function usesGrants({ context, session }: LocalClient): boolean {
-  return context.options.hasAuthenticate || session.pinned !== null;
+  return context.options.hasAuthenticate || session.login.pinned !== null;
 }
 
 /**
@@ -139,7 +139,7 @@ function logInWithGrants(
   const run = (done: (error: string | null) => void): void => {
     const portError = checkLoginPort(client, command, credentials.user);
     if (portError !== null) return done(portError);
-    const { principal: current, pinned } = client.session;
+    const { principal: current, pinned } = client.session.login;
     // The result from the proxy's own users: a principal, 'loading' if they have not arrived yet, or else `null`.
     const own =
       hasTurn && pinned === null
@@ -224,7 +224,7 @@ function completeHello(client: LocalClient, request: HelloRequest): Buffer {
   session.protocol = request.protocol;
   // A subscriber is limited to Pub/Sub commands only in RESP2, so that limit is evaluated again.
   session.onSubscriptionsChanged();
-  if (request.name !== null) session.name = request.name;
+  if (request.name !== null) session.details.name = request.name;
   const { zone } = client.context.table;
   const isReplica =
     session.isReader || (session.port === 'replica' && !client.context.isStandalone);

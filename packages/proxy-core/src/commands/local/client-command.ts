@@ -88,7 +88,7 @@ function integerReply(client: LocalClient, value: number): Buffer {
 }
 
 function getName(client: LocalClient): void {
-  const { name } = client.session;
+  const { name } = client.session.details;
   client.reply(
     encodeClientReply(client, (writer) => (name === '' ? writer.null() : writer.bulk(name))),
   );
@@ -99,7 +99,7 @@ function setName(client: LocalClient, [name = '']: readonly string[]): void {
     client.reply(errorReply(`ERR ${BAD_CLIENT_NAME}`));
     return;
   }
-  client.session.name = name;
+  client.session.details.name = name;
   client.reply(REPLY_OK);
 }
 
@@ -116,8 +116,8 @@ function setInfo(
     const text = `${attribute} cannot contain spaces, newlines or special characters.`;
     client.reply(errorReply(`ERR ${text}`));
   } else {
-    if (attribute === 'lib-name') client.session.libraryName = value;
-    else client.session.libraryVersion = value;
+    if (attribute === 'lib-name') client.session.details.libraryName = value;
+    else client.session.details.libraryVersion = value;
     client.reply(REPLY_OK);
   }
 }
@@ -125,7 +125,8 @@ function setInfo(
 /** Handles Valkey's CLIENT CAPA. Its only capability concerns redirects from replicas, which the proxy never sends. */
 function declareCapabilities(client: LocalClient, names: readonly string[]): void {
   // The letter is kept only for the filters of CLIENT LIST and KILL.
-  if (names.some((name) => name.toLowerCase() === 'redirect')) client.session.capabilities = 'r';
+  if (names.some((name) => name.toLowerCase() === 'redirect'))
+    client.session.details.capabilities = 'r';
   client.reply(REPLY_OK);
 }
 
@@ -242,7 +243,7 @@ function unpause(client: LocalClient): void {
 
 function noEvict(client: LocalClient, [mode = '']: readonly string[]): void {
   const isOn = handleOnOff(client, mode);
-  if (isOn !== null) client.session.isNoEvict = isOn;
+  if (isOn !== null) client.session.details.isNoEvict = isOn;
 }
 
 function noTouch(client: LocalClient, [mode = '']: readonly string[]): void {
@@ -265,7 +266,7 @@ function maintenanceNotifications(client: LocalClient, args: readonly string[]):
   client.session.wantsMigrationNotifications = isOn;
   // The `MOVING` notification asks a client to reconnect: to a given 'address', or without one ('reconnect').
   const wanted = endpointType.toLowerCase() === 'none' ? 'reconnect' : 'address';
-  client.session.moving = isOn ? wanted : 'off';
+  client.session.maintenance.moving = isOn ? wanted : 'off';
 }
 
 /** Parses ON or OFF and replies OK. For anything else, replies with a syntax error and returns `null`. */

@@ -69,7 +69,7 @@ export class LoopClients implements ClientDirectory {
   addHalfClosed(client: Client): void {
     if (client.session.port === 'control') return;
     client.context.counters[HALF_CLOSED_CLIENTS] = this.halfClosed.add(client).size;
-    if (!client.session.countAsHalfClosed()) client.destroy();
+    if (!client.session.login.countAsHalfClosed()) client.destroy();
   }
 
   /** Iterates over all clients in no particular order. The caller may delete the current client. */

@@ -37,7 +37,7 @@ export function applyGrant(client: Client, grant: ParsedGrant): void {
   if (principal.ok) error = switchPrincipal(client, principal.value);
   else if (principal.code === 'LOADING') error = USERS_LOADING;
   else error = `ERR invalid grant: ${principal.message}`;
-  if (principal.ok && error === null) client.session.pinned = principal.value;
+  if (principal.ok && error === null) client.session.login.pinned = principal.value;
   if (error === null) return;
   client.reply(errorReply(error));
   client.endAfterReplies();
@@ -68,7 +68,7 @@ export function verifyLogin(
     if (principal.ok) {
       const error = switchPrincipal(client, principal.value);
       // RESET returns to the pinned principal. It must not bring back the grant that this login has replaced.
-      if (error === null && session.pinned !== null) session.pinned = LOGGED_OUT;
+      if (error === null && session.login.pinned !== null) session.login.pinned = LOGGED_OUT;
       done(error);
     } else if (principal.code === 'REJECTED') reject();
     else if (principal.code === 'LOADING') done(USERS_LOADING);
@@ -80,8 +80,8 @@ export function verifyLogin(
   };
   const login = { username: user.toString(), password: password.toString() };
   // Closing the session calls `abortLogin`, which cancels the verification.
-  session.abortLogin = authenticator.verify(login, describeClient(client), (result) => {
-    session.abortLogin = null;
+  session.login.abort = authenticator.verify(login, describeClient(client), (result) => {
+    session.login.abort = null;
     try {
       finish(result);
     } catch (error) {
