@@ -208,3 +208,30 @@ describe('while a shard does not answer a transaction', () => {
     await expectNoRecords();
   });
 });
+
+test('no command starves or times out on keys that are locked again and again', async () => {
+  // Commands may wait for 2 s, which this load outlasts.
+  const shards = await start({ failureTimeoutMs: 500 });
+  const lines: Line[] = [
+    `MSET ${A} 1 ${C} 1`,
+    `MSET ${C} 1 ${D} 1`,
+    `MSET ${D} 1 ${A} 1`,
+    `MSETNX ${D} 1 ${A} 1`,
+    ['EVAL', SWAP, '2', A, D],
+    `MGET ${A} ${C} ${D}`,
+    `GET ${A}`,
+  ];
+  await (await shards.connect()).query(`MSET ${A} 1 ${C} 1 ${D} 1`);
+  const replies = new Set<string>();
+  const untilMs = performance.now() + 2500;
+  const counts = await Promise.all(
+    lines.map(async (line) => {
+      const client = await shards.connect();
+      let count = 0;
+      for (; performance.now() < untilMs; count++) replies.add((await client.query(line)).join());
+      return count;
+    }),
+  );
+  expect(replies).toEqual(new Set(['OK', '0', '[1 1]', '[1 1 1]', '1']));
+  expect(Math.min(...counts)).toBeGreaterThan(Math.max(...counts.slice(0, 3)) / 10);
+});

@@ -127,8 +127,16 @@ function runWithSkip(client: Client, scanner: RequestScanner, span: Span): Progr
   return progress;
 }
 
-/** Waits for any earlier commands that this one must not overtake, validates it, and calls its handler. */
+/** Runs a command, and ends its wait for locks unless it is parked again. */
 function run(client: Client, scanner: RequestScanner, span: Span): Progress {
+  const progress = callHandler(client, scanner, span);
+  if (progress !== 'parked')
+    client.session.slowPath &= ~(SLOW_PATH.LOCKED | SLOW_PATH.LOCKS_AWAITED);
+  return progress;
+}
+
+/** Waits for any earlier commands that this one must not overtake, validates it, and calls its handler. */
+function callHandler(client: Client, scanner: RequestScanner, span: Span): Progress {
   const { bytes } = span;
   const container = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   const id = resolveSubcommand(container, bytes, scanner);

@@ -66,13 +66,14 @@ export function parkForLockedKeys(
 }
 
 function waitForLock(client: Client, isLocked: boolean): Buffer | 'parked' | null {
+  if (!isLocked) return null;
   const { session, context } = client;
   const { loop, timeouts } = context;
-  const sinceMs = session.lockedSinceMs < 0 ? loop.runningMs : session.lockedSinceMs;
-  const isLate = loop.runningMs - sinceMs >= timeouts.deadlines.commandWaitMs;
-  session.lockedSinceMs = isLocked && !isLate ? Math.floor(sinceMs) : -1;
-  if (!isLocked) return null;
-  if (isLate) return REPLY_LOCKED;
+  if ((session.slowPath & SLOW_PATH.LOCKED) === 0)
+    session.lockedSinceMs = Math.floor(loop.runningMs);
+  if (loop.runningMs - session.lockedSinceMs >= timeouts.deadlines.commandWaitMs)
+    return REPLY_LOCKED;
+  session.slowPath |= SLOW_PATH.LOCKED;
   client.park();
   loop.keyLocks.wait(() => client.unpark());
   return 'parked';

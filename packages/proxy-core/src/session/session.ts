@@ -75,6 +75,8 @@ export const SLOW_PATH = {
   OPERATIONS: 1_048_576,
   /** The next command has waited for the locks that existed when it arrived. See `park-for-locks.ts`. */
   LOCKS_AWAITED: 2_097_152,
+  /** The next command has waited for a locked key since `lockedSinceMs`. */
+  LOCKED: 4_194_304,
 } as const;
 
 const NO_PREFIX = Buffer.alloc(0);
@@ -92,8 +94,8 @@ export class Session {
   writeCount = 0;
   /** `null` until the client's first operation of the commit protocol. */
   operations: OperationOrder | null = null;
-  /** The `DataLoop.runningMs` since which the current command waits for a lock, or -1. */
-  lockedSinceMs = -1;
+  /** With `SLOW_PATH.LOCKED`, the `DataLoop.runningMs` at which the wait began. */
+  lockedSinceMs = 0;
   /** Set for the commands that `run-unlocked.ts` dispatches again. */
   skipsCommits = false;
   /** False once a pipeline had only reads, until a write follows reads in flight. */

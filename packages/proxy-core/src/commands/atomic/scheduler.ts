@@ -2,7 +2,7 @@
 // latency but not throughput: whatever waits for it goes together once it is free.
 //
 // Invariant: a client's operations run in their order. They are in one batch, or the later waits for the earlier's reply.
-import { requireDefined } from '@undermoon/runtime';
+import { getOrCreate, requireDefined } from '@undermoon/runtime';
 import type { TurnFlush } from '../../event-loop/turn-flush.ts';
 import { failClient } from '../../request/fail-client.ts';
 import type { Client } from '../../request/context.ts';
@@ -33,6 +33,7 @@ export class Scheduler implements TurnFlush {
   readonly #writers = new Map<string, Batch>();
   /** The batch of each client that has one without its replies. */
   readonly #current = new Map<Client, Batch>();
+  readonly #firstAwaited = new WeakMap<Operation, Batch>();
   #runningCount = 0;
   #isScheduled = false;
 
@@ -72,7 +73,7 @@ export class Scheduler implements TurnFlush {
     /** Unrelated operations on the same shards share a batch too, which saves messages. */
     const byShards = new Map<string, Batch>();
     const waiting = new Set<Client>();
-    /** The free keys of writes that wait for several batches. Later operations would otherwise keep taking them. */
+    /** The free keys of operations that later ones would otherwise keep passing. */
     const wanted = new Set<string>();
     for (const operation of queue) {
       const { client } = operation;
@@ -85,7 +86,7 @@ export class Scheduler implements TurnFlush {
         formed.push((batch = { ...own, commandCount: 0, bytes: 0 }));
         if (name !== null) byShards.set(name, batch);
       } else if (batch === undefined || batch === 'wait' || !canJoin(batch, own)) {
-        if (related === 'wait' && !waiting.has(client) && !operation.isRead)
+        if (!waiting.has(client) && this.#isPassed(operation, related))
           for (const key of operation.commands.flatMap(({ keys }) => keys)) wanted.add(key);
         waiting.add(client);
         this.#queue.push(operation);
@@ -94,6 +95,12 @@ export class Scheduler implements TurnFlush {
       this.#join(batch, operation, own);
     }
     for (const batch of formed) void this.#run(batch);
+  }
+
+  /** Checks whether an operation has waited for more than one batch. One that is stuck must not hold up further keys. */
+  #isPassed(operation: Operation, related: Batch | 'wait' | null): boolean {
+    if (related === null || related === 'wait') return true;
+    return getOrCreate(this.#firstAwaited, operation, () => related) !== related;
   }
 
   #describe({ commands, database, protocol, hasScripts, user, watched }: Operation): Batch {

@@ -70,8 +70,7 @@ export function mayOvertakeWrites(client: Client, { hasSignal, slot }: Transacti
 export function parkExecForLocks(client: Client): Buffer | 'parked' | null {
   const { session, context, watching } = client;
   const { transaction } = session;
-  if (transaction === null || (!context.loop.keyLocks.hasAny && session.lockedSinceMs < 0))
-    return null;
+  if (transaction === null || !context.loop.keyLocks.hasAny) return null;
   const listKeys = (): string[] => {
     if (
       transaction.isAborted ||
