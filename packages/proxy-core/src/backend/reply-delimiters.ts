@@ -8,6 +8,7 @@
 // The replies to AUTH and MULTI can also put a connection out of sync, so their first byte is checked. See `check`.
 import { Buffer } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
+import { RESERVED_KEY_PREFIX } from '@undermoon/cluster-meta';
 import { COMMAND_ID, isScript, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner, scanReply } from '@undermoon/resp';
 import { errorReply } from '../protocol/replies.ts';
@@ -25,8 +26,14 @@ const EMPTY: Buffer = Buffer.alloc(0);
 
 const SECRET = Buffer.from(randomBytes(16).toString('hex').toUpperCase());
 const DELIMITER = encodeCommand([SECRET.toString()]);
-/** Follows the first delimiter of a connection, to find out whether the server's scripts need delimiters. */
-const PROBE = Buffer.concat([encodeCommand(['EVAL', "error('line\\r\\nbreak')", '0']), DELIMITER]);
+/**
+ * Follows the first delimiter of a connection, to find out whether the server's scripts need delimiters. Its argument
+ * keeps it out of SLOWLOG.
+ */
+const PROBE = Buffer.concat([
+  encodeCommand(['EVAL', "error('line\\r\\nbreak')", '0', RESERVED_KEY_PREFIX]),
+  DELIMITER,
+]);
 /** The error text of `PROBE` on a server that replaces line breaks with spaces. */
 const PROBE_PASSED = 'line  break';
 /** Replaces each command of a transaction while the server rejects MULTI, so that none of them runs on its own. */

@@ -34,7 +34,7 @@ export function exchange(
   return new Promise((resolve) => {
     const sink = new ExchangeSink(context, count, isInternal, resolve);
     const bytes = commands.length === 1 ? requireDefined(commands[0]) : Buffer.concat(commands);
-    if (!connection.request(sink, count, false, bytes, 0, bytes.length, !isInternal))
+    if (!connection.request(sink, count, false, bytes, 0, bytes.length))
       resolve(describeLoss(connection, 'unreachable'));
   });
 }
