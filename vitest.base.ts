@@ -56,7 +56,7 @@ export function defineTests(projectDir: string, test: ViteUserConfig['test'] = {
       isolate: false,
       unstubEnvs: true,
       // Transforming the sources takes longer than most single test files.
-      experimental: { fsModuleCache: true },
+      fsModuleCache: true,
       // These only stop a test that hangs. A test that cares about speed asserts it.
       testTimeout: 60_000,
       hookTimeout: 60_000,
@@ -81,7 +81,7 @@ function bundleProxyEntries(): Plugin {
     enforce: 'pre',
     configureVitest(context) {
       // The result depends on every source in the bundle, so it must not be cached.
-      context.experimental_defineCacheKeyGenerator(({ sourceCode }) =>
+      context.defineCacheKeyGenerator(({ sourceCode }) =>
         hasEntry(sourceCode) ? false : undefined,
       );
     },

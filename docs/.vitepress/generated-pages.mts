@@ -37,7 +37,7 @@ export function copyReadmes(folder: string, section: string): ReadmePage[] {
 
 /** Writes the full help of every command to a page. It runs the CLI's sources, so it needs no build. */
 export function writeCommandsPage(page: string): void {
-  const args = ['--conditions=@undermoon/source', '--import', 'tsx', 'src/render-help.ts'];
+  const args = ['--conditions=@undermoon/source', 'src/render-help.ts'];
   const cwd = path.join(ROOT_DIR, 'apps/undermoon');
   const helpPages: [lines: string[], text: string][] = JSON.parse(
     execFileSync(process.execPath, args, { cwd, encoding: 'utf8' }),

@@ -159,7 +159,7 @@ function exec(env, [command = '', ...args]) {
 
 /** Runs a TypeScript file with the packages' sources. @param {NodeJS.ProcessEnv} env @param {string[]} argv */
 function execSource(env, argv) {
-  exec(env, ['node', '--conditions=@undermoon/source', '--import', 'tsx', ...argv]);
+  exec(env, ['node', '--conditions=@undermoon/source', ...argv]);
 }
 
 /** @param {NodeJS.ProcessEnv} env @param {string[]} args */

@@ -86,7 +86,7 @@ export async function recordShard(shard: Shard, engine: string): Promise<Recorde
   await expect
     .poll(() => stream.offset, { timeout: 30_000, interval: 10 })
     .toBeGreaterThanOrEqual(Number(info.get('master_repl_offset')));
-  const { edit = (bytes) => bytes } = shard;
+  const { edit = (bytes: Buffer) => bytes } = shard;
   return { rdb: edit(rdb), log: edit(Buffer.concat(commands)), info, slots: shard.slots };
 }
 

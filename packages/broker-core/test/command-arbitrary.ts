@@ -1,5 +1,5 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { StoreCommand } from '../src/core/state/command.ts';
 import type { BackendStatus } from '../src/core/state/proxy-status.ts';
 import type { StoreState } from '../src/core/state/model.ts';

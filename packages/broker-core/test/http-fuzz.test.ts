@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { BROKER_ROUTES, type BrokerRoute } from '@undermoon/broker-api';
 import { silentLogger } from '@undermoon/runtime';
 import { chooseSeed, sizeForTier } from '@undermoon/testkit';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { storeViolations } from '../src/core/state/invariants.ts';
 import { addProxies, bearer, startBroker, TestClock, type RunningBroker } from './http-fixture.ts';
@@ -158,7 +158,7 @@ test(
   TIMEOUT,
   async () => {
     const running = await start();
-    const property = fc.asyncProperty(
+    const property = fc.property(
       createRequests(fc.constant(`Bearer ${TOKEN}`)),
       async (request) => {
         expect(await exchange(running, request, 'write')).not.toContain(TOKEN);
@@ -186,7 +186,7 @@ test(
       fc.constant(`Bearer ${TOKEN.slice(2)}`),
     );
     const damage = fc.array(fc.tuple(fc.nat(200), fc.nat(255)), { maxLength: 2 });
-    const property = fc.asyncProperty(createRequests(logins), damage, async (request, changes) => {
+    const property = fc.property(createRequests(logins), damage, async (request, changes) => {
       const damaged = Buffer.from(request);
       for (const [at, byte] of changes) damaged[at % damaged.length] = byte;
       const response = await exchange(running, damaged, 'end');

@@ -1,5 +1,5 @@
 import { getAddressHost } from '@undermoon/cluster-meta';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { StoreCommand } from '../src/core/state/command.ts';
 import { clusterMigrations } from '../src/core/state/query.ts';
 import type { StoreState } from '../src/core/state/model.ts';

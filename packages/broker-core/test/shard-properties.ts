@@ -74,7 +74,7 @@ export function checkCopies(before: StoreState, after: StoreState, command: Stor
       cluster.shards.flatMap(({ servers }) => servers.map(({ address }) => address)),
     );
     for (const was of listShards(before.clusters.get(name)!).filter(({ hasSlots }) => hasSlots)) {
-      const where = `shard ${was.id} after ${command.kind}`;
+      const where: string = `shard ${was.id} after ${command.kind}`;
       const now = shards.find(({ id }) => id === was.id);
       assert(now !== undefined, `no ${where}`);
       // Without a record, a failover replaces the old master at once.

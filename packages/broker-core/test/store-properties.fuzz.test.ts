@@ -8,7 +8,7 @@ import {
   type NodeAddress,
 } from '@undermoon/cluster-meta';
 import { addUnknownFields, sizeForTier } from '@undermoon/testkit';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { test } from 'vitest';
 import { apply } from '../src/core/operations/apply.ts';
 import type { ApplyContext, StoreCommand } from '../src/core/state/command.ts';
@@ -212,12 +212,12 @@ const PARTS = sizeForTier({ full: 1, long: 20 });
 // Split into parts, so that each stays within the test timeout on a busy machine.
 test.each(Array.from({ length: PARTS }, (_, part) => part + 1))(
   'every mutation sequence preserves the invariants and replays to the same state: part %i',
-  () => {
+  async () => {
     const input = fc.record({
       actions: fc.array(storeAction, { minLength: 150, maxLength: 250, size: 'max' }),
       settings,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(input, ({ actions, settings: context }) => {
         const store = new CheckedStore(emptyStore(false), context);
         for (let n = 1; n <= PROXIES; n += 2) store.must(addProxyCommand(n, `h${n % HOSTS}`));
@@ -230,9 +230,9 @@ test.each(Array.from({ length: PARTS }, (_, part) => part + 1))(
   120_000,
 );
 
-test('the invariants hold in ordered mode', () => {
+test('the invariants hold in ordered mode', async () => {
   const actions = fc.array(storeAction, { minLength: 100, maxLength: 200, size: 'max' });
-  fc.assert(
+  await fc.assert(
     fc.property(actions, settings, (run, context) => {
       const store = new CheckedStore(emptyStore(true), context);
       for (let n = 1; n <= PROXIES; n++) store.must(addProxyCommand(n, 'h', n - 1));
@@ -243,7 +243,7 @@ test('the invariants hold in ordered mode', () => {
   );
 });
 
-test('the invariants hold during an expansion', () => {
+test('the invariants hold during an expansion', async () => {
   const parsed = parseDump(EXPANDING_DUMP);
   assert(parsed.ok);
   const start = parsed.value;
@@ -271,7 +271,7 @@ test('the invariants hold during an expansion', () => {
     ),
     fc.constant({ kind: 'balance-masters', name: clusterName('demo'), scenario: 'all' } as const),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(onMember, { minLength: 40, maxLength: 100, size: 'max' }), (actions) => {
       runAll(new CheckedStore(withUnknownFields(start)), actions);
     }),
@@ -279,13 +279,13 @@ test('the invariants hold during an expansion', () => {
   );
 });
 
-test('a cluster of shards keeps its copies through faults and changes, and then reaches its shape', () => {
+test('a cluster of shards keeps its copies through faults and changes, and then reaches its shape', async () => {
   const servers = fc.array(fc.integer({ min: 1, max: 4 }), {
     minLength: SHAPE_PROXIES,
     maxLength: SHAPE_PROXIES,
   });
   const actions = fc.array(shapeAction, { minLength: 10, maxLength: 120, size: 'max' });
-  fc.assert(
+  await fc.assert(
     fc.property(servers, anyShape, actions, (counts, shape, run) => {
       const store = storeWithServers(counts);
       fc.pre(store.run({ kind: 'create-cluster', name: DEMO, ...shape }).ok);
@@ -330,12 +330,12 @@ test('the properties ran for enough steps', () => {
   assert(stepCount >= 5200 * PARTS + 3600 * SCALE, `${stepCount} steps`);
 });
 
-test('allocation does not depend on the order of registration', () => {
+test('allocation does not depend on the order of registration', async () => {
   const order = fc.shuffledSubarray(
     Array.from({ length: PROXIES }, (_, i) => i + 1),
     { minLength: PROXIES },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(order, (numbers) => {
       const store = new CheckedStore();
       for (const n of numbers) store.must(addProxyCommand(n, `h${n % HOSTS}`));

@@ -25,8 +25,8 @@ describe('flat configuration fields', () => {
     expect(unwrap(applyConfigField(on, 'split_commands', 'false'))).toEqual(DEFAULT_CLUSTER_CONFIG);
   });
 
-  it('round-trips a configuration', () => {
-    fc.assert(
+  it('round-trips a configuration', async () => {
+    await fc.assert(
       fc.property(clusterConfig, (config) => {
         let rebuilt = DEFAULT_CLUSTER_CONFIG;
         for (const [field, value] of clusterConfigFields(config)) {

@@ -3,6 +3,7 @@
 
 /** The fields of a reply to INFO, such as the result of `parseInfo`. */
 export interface InfoFields {
+  /** Returns the value of a field, or `undefined` if the reply lacks it. */
   get(name: string): string | undefined;
 }
 

@@ -109,8 +109,8 @@ describe('commands with several corrupted arguments', () => {
     { maxLength: 5 },
   );
 
-  it('SETCLUSTER and SETREPL', () => {
-    fc.assert(
+  it('SETCLUSTER and SETREPL', async () => {
+    await fc.assert(
       fc.property(setCluster, setRepl, edits, (cluster, repl, changes) => {
         const args = [encodeSetCluster(cluster, { compress: false }), encodeSetRepl(repl)];
         for (const list of args) {
@@ -125,9 +125,9 @@ describe('commands with several corrupted arguments', () => {
     );
   });
 
-  it('random arguments', () => {
+  it('random arguments', async () => {
     const anyWords = fc.array(fc.oneof(fc.constantFrom(...JUNK_ARGS), fc.string()));
-    fc.assert(
+    await fc.assert(
       fc.property(anyWords, (args) => {
         expect(checkSetClusterArgs(['v2', '1', ...args])).toEqual([]);
         expect(checkSetReplArgs(['1', 'NOFLAG', ...args])).toEqual([]);

@@ -18,8 +18,8 @@ const proxyWith = (second: object): unknown => ({
 });
 
 describe('round trips', () => {
-  it('slots, configurations, nodes, clusters, proxies', () => {
-    fc.assert(
+  it('slots, configurations, nodes, clusters, proxies', async () => {
+    await fc.assert(
       fc.property(
         taggedSlots,
         clusterConfig,
@@ -182,8 +182,8 @@ describe('errors name the path of the field', () => {
   });
 });
 
-it('never throws on arbitrary JSON', () => {
-  fc.assert(
+it('never throws on arbitrary JSON', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       for (const parse of [
         (json: unknown) => readJson(TAGGED_SLOTS_CODEC, json),

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { stringKeySlot } from '@undermoon/slots';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   BAD_ARITY,
@@ -158,7 +158,7 @@ describe('findKeys', () => {
     expect(keys.count).toBe(1);
   });
 
-  test('returns argument indexes or an error for any input', () => {
+  test('returns argument indexes or an error for any input', async () => {
     const word = fc.oneof(
       fc.constantFrom(
         'STORE',
@@ -181,7 +181,7 @@ describe('findKeys', () => {
       .tuple(fc.constantFrom(...names), fc.array(word, { maxLength: 8 }))
       .map(([name, rest]) => [...name, ...rest]);
     const keys = new KeyPositions();
-    const result = fc.check(
+    await fc.assert(
       fc.property(args, (list) => {
         const { bytes, frame, id } = createRequest(list);
         const count = findKeys(id, bytes, frame, keys);
@@ -191,8 +191,6 @@ describe('findKeys', () => {
       }),
       { numRuns: 20_000 },
     );
-    // Undefined when all runs passed; otherwise the counterexample and its seed.
-    expect(fc.defaultReportMessage(result)).toBeUndefined();
   });
 });
 

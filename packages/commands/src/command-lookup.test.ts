@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   type CommandFrame,
@@ -81,7 +81,7 @@ describe('lookupCommand', () => {
     expect(wrong).toEqual([]);
   });
 
-  test('does not match random bytes', () => {
+  test('does not match random bytes', async () => {
     const letters = 'abcdefghijklmnopqrstuvwxyz_-|GETS\r@'.split('');
     const args = fc.oneof(
       fc.uint8Array({ maxLength: 30 }),
@@ -89,15 +89,13 @@ describe('lookupCommand', () => {
         .string({ unit: fc.constantFrom(...letters), maxLength: 8 })
         .map((text) => Buffer.from(text)),
     );
-    const result = fc.check(
+    await fc.assert(
       fc.property(args, (word) => {
         const bytes = Buffer.from(word);
         return find(bytes) === expectedId(bytes.toString('latin1'));
       }),
       { numRuns: 20_000 },
     );
-    // Undefined when all runs passed; otherwise the counterexample and its seed.
-    expect(fc.defaultReportMessage(result)).toBeUndefined();
   });
 
   test('rejects a 1 MB name without hashing it', () => {

@@ -98,6 +98,8 @@ export function createKubernetesClient(
   rejectUnknownOptions(options, { timeoutMs: 0 });
   const { timeoutMs = 10_000 } = options;
   const agent = new Agent({
+    // After a timeout, HTTP/2 would send the retry over the same dead connection.
+    allowH2: false,
     connect: { timeout: timeoutMs, ...(connection.ca === null ? {} : { ca: connection.ca }) },
     maxResponseSize: MAX_RESPONSE_BYTES,
     // A watch can be idle for its entire duration.

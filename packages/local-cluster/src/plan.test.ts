@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 
 import { LocalClusterError } from './errors.ts';
@@ -69,18 +69,14 @@ describe('planCluster', () => {
 
   it('gives every process its own port and every proxy its own host', async () => {
     await fc.assert(
-      fc.asyncProperty(
-        fc.integer({ min: 1, max: 50 }),
-        fc.nat(40),
-        async (chunks, spareProxies) => {
-          const { proxies, fixedPorts } = await plan({ nodes: 4 * chunks, spareProxies });
-          const proxyCount = 2 * chunks + spareProxies;
-          expect(proxies).toHaveLength(proxyCount);
-          expect(new Set(proxies.map(({ host }) => host)).size).toBe(proxyCount);
-          expect(new Set(fixedPorts.map(({ port }) => port)).size).toBe(8 * proxyCount + 3);
-          expect(new Set(fixedPorts.map(({ owner }) => owner)).size).toBe(8 * proxyCount + 3);
-        },
-      ),
+      fc.property(fc.integer({ min: 1, max: 50 }), fc.nat(40), async (chunks, spareProxies) => {
+        const { proxies, fixedPorts } = await plan({ nodes: 4 * chunks, spareProxies });
+        const proxyCount = 2 * chunks + spareProxies;
+        expect(proxies).toHaveLength(proxyCount);
+        expect(new Set(proxies.map(({ host }) => host)).size).toBe(proxyCount);
+        expect(new Set(fixedPorts.map(({ port }) => port)).size).toBe(8 * proxyCount + 3);
+        expect(new Set(fixedPorts.map(({ owner }) => owner)).size).toBe(8 * proxyCount + 3);
+      }),
     );
   });
 

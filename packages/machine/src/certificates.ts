@@ -105,7 +105,7 @@ async function loadLibrary(): Promise<typeof X509> {
 }
 
 function exportKey(key: webcrypto.CryptoKey): string {
-  return KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }).toString();
+  return KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' });
 }
 
 /** Starts an hour ago, to tolerate clock skew. */

@@ -90,7 +90,7 @@ async function fetchFrom(url: URL, token: string): Promise<FetchedPayload> {
   // Anyone can present the CA's certificate. Only this second handshake verifies the broker.
   const ca = new X509Certificate(issuer).toString();
   const tls = { ca, allowPartialTrustChain: true, rejectUnauthorized: true };
-  const dispatcher = new Agent({ connect: tls });
+  const dispatcher = new Agent({ connect: tls, allowH2: false });
   const broker = createBrokerClient({ brokers: [url.origin], token: getBearer(token), dispatcher });
   try {
     const { payload, time } = await broker.joinPayload();

@@ -192,7 +192,7 @@ export const localSystem: System = {
   connectEtcd: (endpoints, tls) => new EtcdClient({ endpoints, tls, timeoutMs: ETCD_TIMEOUT_MS }),
   async fetchEtcdPeers(peerUrl, tls) {
     const { secureContext } = new TlsContext(tls).connectOptions;
-    const dispatcher = new Agent({ connect: { secureContext } });
+    const dispatcher = new Agent({ connect: { secureContext }, allowH2: false });
     try {
       const { body } = await request(`${peerUrl}/members`, { dispatcher });
       const members = (await body.text()).match(/(?<="peerURLs":\["https:\/\/)[\d.]+/g);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { splitInline } from './inline.ts';
 
@@ -45,10 +45,10 @@ describe('splitInline', () => {
     expect(get).toStrictEqual(Buffer.from('GET'));
   });
 
-  it('round-trips quoted arguments', () => {
+  it('round-trips quoted arguments', async () => {
     const quoted = (word: Uint8Array): string =>
       `"${Array.from(word, (byte) => `\\x${byte.toString(16).padStart(2, '0')}`).join('')}"`;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 20 })), (args) => {
         const line = args.map(quoted).join(' ');
         expect(split(line)).toStrictEqual(args.map((word) => Buffer.from(word).toString('latin1')));

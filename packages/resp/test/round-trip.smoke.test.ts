@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import {
   encodeCommand,
@@ -111,8 +111,8 @@ function inProtocol2(value: RespValue): RespValue {
   }
 }
 
-it.each([2, 3] as const)('values round-trip in RESP%d', (protocol) => {
-  fc.assert(
+it.each([2, 3] as const)('values round-trip in RESP%d', async (protocol) => {
+  await fc.assert(
     fc.property(anyValue, fc.nat(), (value, cut) => {
       const writer = new RespWriter(protocol);
       write(writer, value);
@@ -132,9 +132,9 @@ it.each([2, 3] as const)('values round-trip in RESP%d', (protocol) => {
   );
 });
 
-it('an encoded command scans to the same arguments', () => {
+it('an encoded command scans to the same arguments', async () => {
   const scanner = new RequestScanner();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(bytes, { minLength: 1, maxLength: 200 }), (args) => {
       const frame = encodeCommand(args);
       expect(scanner.scan(frame, 0, frame.length - 1)).toBe(INCOMPLETE);

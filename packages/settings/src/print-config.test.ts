@@ -46,7 +46,7 @@ watchdog_timeout_ms = 0 # default
     expect(text).toContain('\n# key = "********" # default\n');
   });
 
-  it('produces TOML that can be read back, for any value and path', () => {
+  it('produces TOML that can be read back, for any value and path', async () => {
     const address = fc
       .tuple(fc.domain(), fc.integer({ min: 1, max: 65_535 }))
       .map((pair) => pair.join(':'));
@@ -57,7 +57,7 @@ watchdog_timeout_ms = 0 # default
       slower_than: fc.maxSafeInteger(),
       redirect: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(values, fc.string({ minLength: 1, unit: 'binary' }), (given, path) => {
         const argv = [
           `--address=${given.address}`,

@@ -24,8 +24,8 @@ describe('crc16', () => {
     expect(crc16(new Uint8Array(4), 2, 2)).toBe(0);
   });
 
-  it('matches the reference implementation on any byte range', () => {
-    fc.assert(
+  it('matches the reference implementation on any byte range', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), fc.nat(64), fc.nat(64), (bytes, a, b) => {
         const start = Math.min(a, b, bytes.length);
         const end = Math.min(Math.max(a, b), bytes.length);

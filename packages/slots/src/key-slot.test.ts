@@ -45,18 +45,18 @@ describe('keySlot', () => {
     expect(keySlot(open, 0, 4)).toBe(stringKeySlot('{bar'));
   });
 
-  it("maps all keys with the same hash tag to the tag's slot", () => {
+  it("maps all keys with the same hash tag to the tag's slot", async () => {
     const tag = fc.string({ minLength: 1 }).filter((text) => !/[{}]/.test(text));
     const before = fc.string().filter((text) => !text.includes('{'));
-    fc.assert(
+    await fc.assert(
       fc.property(before, tag, fc.string(), (prefix, name, suffix) => {
         expect(stringKeySlot(`${prefix}{${name}}${suffix}`)).toBe(stringKeySlot(name));
       }),
     );
   });
 
-  it('follows the specification for any placement of braces', () => {
-    fc.assert(
+  it('follows the specification for any placement of braces', async () => {
+    await fc.assert(
       fc.property(fc.stringMatching(/^[ab{}]{0,12}$/), (text) => {
         const tag = /^[^{]*\{([^}]+)\}/.exec(text)?.[1] ?? text;
         const bytes = encode(tag);
@@ -65,8 +65,8 @@ describe('keySlot', () => {
     );
   });
 
-  it('returns a valid slot for any bytes', () => {
-    fc.assert(
+  it('returns a valid slot for any bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         const slot = keySlot(bytes, 0, bytes.length);
         expect(Number.isInteger(slot) && slot >= 0 && slot < 16_384).toBe(true);

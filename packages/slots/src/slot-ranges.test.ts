@@ -57,8 +57,8 @@ function counted(ranges: SlotRanges): { ranges: SlotRanges; reads: () => number 
 }
 
 describe('normalizeRanges', () => {
-  it('gives the same result for thousands of ranges as for a few', () => {
-    fc.assert(
+  it('gives the same result for thousands of ranges as for a few', async () => {
+    await fc.assert(
       fc.property(rawRanges, (ranges) => {
         const many = Array.from({ length: 1100 }, () => ranges).flat();
         expect(normalizeRanges(many)).toEqual(normalizeRanges(ranges));
@@ -105,8 +105,8 @@ describe('normalizeRanges', () => {
     },
   );
 
-  it('preserves the slots and does not modify its argument', () => {
-    fc.assert(
+  it('preserves the slots and does not modify its argument', async () => {
+    await fc.assert(
       fc.property(rawRanges, (ranges) => {
         const before = structuredClone(ranges);
         const normal = normalizeRanges(ranges);
@@ -119,8 +119,8 @@ describe('normalizeRanges', () => {
 });
 
 describe('set arithmetic agrees with sets of numbers', () => {
-  it('union, difference, intersection', () => {
-    fc.assert(
+  it('union, difference, intersection', async () => {
+    await fc.assert(
       fc.property(slotSet, slotSet, (left, right) => {
         const before = structuredClone([left, right]);
         const [a, b] = [toSet(left), toSet(right)];
@@ -132,8 +132,8 @@ describe('set arithmetic agrees with sets of numbers', () => {
     );
   });
 
-  it('count, membership, equality', () => {
-    fc.assert(
+  it('count, membership, equality', async () => {
+    await fc.assert(
       fc.property(slotSet, slotSet, slot, (left, right, id) => {
         const [a, b] = [toSet(left), toSet(right)];
         expect(countSlots(left)).toBe(a.size);

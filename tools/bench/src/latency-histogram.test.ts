@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LatencyHistogram } from './latency-histogram.ts';
 
@@ -9,10 +9,10 @@ function createHistogram(latencies: readonly number[]): LatencyHistogram {
 }
 
 describe('LatencyHistogram', () => {
-  it('computes quantiles to within 1% or 1 µs', () => {
+  it('computes quantiles to within 1% or 1 µs', async () => {
     const latencies = fc.array(fc.double({ min: 0, max: 4e9, noNaN: true }), { minLength: 1 });
     const share = fc.double({ min: 0.001, max: 1, noNaN: true });
-    fc.assert(
+    await fc.assert(
       fc.property(latencies, share, (values, wanted) => {
         const sorted = values.toSorted((a, b) => a - b);
         const exact = sorted[Math.ceil(wanted * sorted.length) - 1] ?? Number.NaN;

@@ -130,7 +130,7 @@ function startWorker(file: string, args: readonly string[], cores: string): Meas
   const path = fileURLToPath(new URL(file, import.meta.url));
   return startProcess({
     command: process.execPath,
-    args: ['--conditions=@undermoon/source', '--import', 'tsx', path, ...args],
+    args: ['--conditions=@undermoon/source', path, ...args],
     cores,
     cwd: fileURLToPath(new URL('..', import.meta.url)),
   });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { dueAtUs, dueCount, GROUP_US } from './rate-job.ts';
 
@@ -13,10 +13,10 @@ describe('fixed-rate schedule', () => {
     expect(dueCount(GROUP_US, 40_000)).toBe(20);
   });
 
-  it('returns the earliest time at which each request is due', () => {
+  it('returns the earliest time at which each request is due', async () => {
     const rate = fc.integer({ min: 100, max: 1_000_000 });
     const index = fc.integer({ min: 0, max: 10_000_000 });
-    fc.assert(
+    await fc.assert(
       fc.property(rate, index, (requestsPerSecond, number) => {
         const atUs = dueAtUs(number, requestsPerSecond);
         expect(dueCount(atUs, requestsPerSecond)).toBeGreaterThan(number);

@@ -240,7 +240,7 @@ test('keeps a lost cluster until it is recovered', SLOW, async () => {
   await lost.create('shop');
   await waitForMark(host.server, 'shop');
   await write(host.server);
-  await expect.poll(lost.listShardServers, POLL).toHaveLength(1);
+  await expect.poll(() => lost.listShardServers(), POLL).toHaveLength(1);
   await lost.pause();
   await reboot(host);
   await site.add(host);

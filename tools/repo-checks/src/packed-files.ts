@@ -101,9 +101,6 @@ export function checkBuiltFile(manifest: PackedManifest, file: string, source: s
   return problems;
 }
 
-/** Never imported. These pin transitive dependencies whose later versions need a newer Node.js. */
-const PINNED_TRANSITIVE: ReadonlySet<string> = new Set(['light-my-request']);
-
 /**
  * Finds dependencies that no built file imports. Apps bundle their libraries, so only the build output shows what
  * they need.
@@ -114,7 +111,7 @@ export function checkDependenciesUsed(
   built: readonly string[],
 ): Problem[] {
   return Object.keys(manifest.dependencies ?? {})
-    .filter((name) => !PINNED_TRANSITIVE.has(name) && !built.some((text) => mentions(text, name)))
+    .filter((name) => !built.some((text) => mentions(text, name)))
     .map((name) => problem('package.json', `${name} is a dependency that no built file uses`));
 }
 

@@ -2,9 +2,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { onProcessExit } from './exit-cleanup.ts';
 
-// Use an absolute URL, because the program may run in a directory from which the loader cannot be resolved.
-const LOADER = new URL('source-loader.mjs', import.meta.url).href;
-const SOURCE_FLAGS = ['--conditions=@undermoon/source', '--import', LOADER];
+const SOURCE_FLAGS = ['--conditions=@undermoon/source'];
 const OUTPUT_CHARS_MAX = 1024 * 1024;
 
 /** Exit status and output of a program. */

@@ -126,7 +126,7 @@ describe('startRedis', () => {
       ${how === 'SIGTERM' ? 'setInterval(() => undefined, 1000);' : 'process.exit(3);'}`;
       const script = path.join(mkdtempSync(path.join(tmpdir(), 'undermoon-testkit-')), 'owner.mts');
       writeFileSync(script, source);
-      const owner = spawn(process.execPath, ['--import', 'tsx', script], {
+      const owner = spawn(process.execPath, [script], {
         cwd: import.meta.dirname,
         stdio: ['ignore', 'pipe', 'inherit'],
       });

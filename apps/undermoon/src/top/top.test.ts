@@ -124,7 +124,7 @@ it.each(['q', '\u0003'])('redraws on resize, quits on %j and restores the termin
     isTTY: true,
     setRawMode: (isRaw: boolean): unknown => modes.push(isRaw) && input,
   });
-  const output = Object.assign(new PassThrough(), { columns: 80, rows: 24 });
+  const output = Object.assign(new PassThrough({ encoding: 'utf8' }), { columns: 80, rows: 24 });
   const onQuit = vi.fn<() => void>();
   const screen = new FullScreen(
     input as unknown as NodeJS.ReadStream,

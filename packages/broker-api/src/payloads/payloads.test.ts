@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
 import * as z from 'zod';
@@ -194,7 +194,7 @@ describe('validation errors name the field', () => {
   });
 });
 
-test('never throws on arbitrary JSON', () => {
+test('never throws on arbitrary JSON', async () => {
   const schemas = [
     BROKER_ROUTES.cluster.response,
     proxySchema,
@@ -204,7 +204,7 @@ test('never throws on arbitrary JSON', () => {
     BROKER_ROUTES.changeClusterConfig.body,
     pageSchema,
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.constantFrom(...schemas), (value, schema) => {
       const parsed = parsePayload<unknown>(schema, value);
       assert(parsed.ok || parsed.message.length > 0);

@@ -57,8 +57,8 @@ describe('commands for a proxy', () => {
     expect(buildSetRepl(member, { force: true }).force).toBe(true);
   });
 
-  it('round-trip through the parsers for any metadata', () => {
-    fc.assert(
+  it('round-trip through the parsers for any metadata', async () => {
+    await fc.assert(
       fc.property(proxyMeta, fc.boolean(), (meta, force) => {
         const command = buildSetCluster(meta, { force });
         const plain = unwrap(parseSetCluster(encodeSetCluster(command, { compress: false })));

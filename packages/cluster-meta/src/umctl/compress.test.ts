@@ -11,8 +11,8 @@ const unpack = (text: string): ReturnType<typeof catchArgsError> =>
 const pack = (bytes: string | Uint8Array): string => gzipSync(bytes).toString('base64');
 
 describe('compressed JSON', () => {
-  it('round-trips', () => {
-    fc.assert(
+  it('round-trips', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         const expected: unknown = JSON.parse(JSON.stringify(value));
         expect(unwrap(unpack(compressJson(value)))).toEqual(expected);
@@ -66,12 +66,12 @@ describe('compressed JSON', () => {
     expect(expectError(unpack(text))).toContain(message);
   });
 
-  it('rejects truncated input and never throws on corrupted input', () => {
+  it('rejects truncated input and never throws on corrupted input', async () => {
     const packed = gzipSync(JSON.stringify({ some: 'value', list: [1, 2, 3] }));
     for (let end = 0; end < packed.length; end++) {
       expect(unpack(packed.subarray(0, end).toString('base64')).ok).toBe(false);
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(packed.length - 1), fc.nat(255), (at, byte) => {
         const altered = Buffer.from(packed);
         altered[at] = byte;

@@ -6,8 +6,8 @@ import { encodeHeartbeat, parseHeartbeat } from './heartbeat.ts';
 
 const IDLE = { boot_id: 'a', lease_epoch: 0, taking_over: false, requests: [], servers: [] };
 
-test('round-trips any heartbeat', () => {
-  fc.assert(
+test('round-trips any heartbeat', async () => {
+  await fc.assert(
     fc.property(heartbeat, (value) => {
       expect(unwrap(parseHeartbeat(encodeHeartbeat(value)))).toEqual(value);
     }),

@@ -16,8 +16,8 @@ describe('migration tasks', () => {
     ).toBe(INFOMGR_ELEMENT);
   });
 
-  it('round-trip in both encodings', () => {
-    fc.assert(
+  it('round-trip in both encodings', async () => {
+    await fc.assert(
       fc.property(migrationTask, (task) => {
         expect(unwrap(parseMigrationTask(encodeMigrationTask(task)))).toEqual(task);
         const json: unknown = JSON.parse(JSON.stringify(MIGRATION_TASK_CODEC.write(task)));

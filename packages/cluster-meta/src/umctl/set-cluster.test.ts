@@ -103,8 +103,8 @@ describe('parseSetCluster', () => {
     expect(JSON.stringify(decompressJson(REFERENCE_PAYLOAD, 10_000))).toBe(REFERENCE_JSON);
   });
 
-  it('round-trips any command in both encodings', () => {
-    fc.assert(
+  it('round-trips any command in both encodings', async () => {
+    await fc.assert(
       fc.property(setCluster, fc.boolean(), (command, compress) => {
         const encoded = encodeSetCluster(command, { compress });
         expect(unwrap(parseSetCluster(encoded))).toEqual(asReceived(command));

@@ -23,8 +23,8 @@ describe('encodeSetRepl', () => {
 });
 
 describe('parseSetRepl', () => {
-  it('round-trips any command', () => {
-    fc.assert(
+  it('round-trips any command', async () => {
+    await fc.assert(
       fc.property(fc.oneof(setRepl, setReplWithLease), (command) => {
         expect(unwrap(parseSetRepl(encodeSetRepl(command)))).toEqual(command);
       }),

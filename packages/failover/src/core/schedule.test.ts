@@ -1,16 +1,16 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { backoffMs, dueJobs, jittered, newJob, retarget, drawAt } from './schedule.ts';
 
 const draws = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
 
 describe('schedule', () => {
-  test('back-off doubles up to its limit, within the jitter', () => {
+  test('back-off doubles up to its limit, within the jitter', async () => {
     const limits = { minMs: 1000, maxMs: 15_000 };
     expect([1, 2, 3, 4, 5, 6, 99].map((attempts) => backoffMs(attempts, limits, 0.5))).toEqual([
       1000, 2000, 4000, 8000, 15_000, 15_000, 15_000,
     ]);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(5000), draws, (attempts, draw) => {
         const pause = backoffMs(attempts, limits, draw);
         expect(pause).toBeGreaterThanOrEqual(900);
@@ -19,8 +19,8 @@ describe('schedule', () => {
     );
   });
 
-  test('jitter is at most 10%, and successive draws are in range and spread out', () => {
-    fc.assert(
+  test('jitter is at most 10%, and successive draws are in range and spread out', async () => {
+    await fc.assert(
       fc.property(draws, fc.nat(10_000), (draw, index) => {
         const next = drawAt(draw, index);
         expect(next).toBeGreaterThanOrEqual(0);

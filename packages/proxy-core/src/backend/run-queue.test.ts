@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { RunQueue } from './run-queue.ts';
 
@@ -29,7 +29,7 @@ test('keeps a run separate when merging is not allowed', () => {
   expect([queue.headSink(), queue.headCount()]).toEqual(['a', 3]);
 });
 
-test('behaves like a list of pending replies across growth and wrap-around', () => {
+test('behaves like a list of pending replies across growth and wrap-around', async () => {
   const operation = fc.oneof(
     fc.record({
       push: fc.constantFrom('a', 'b', 'c', 'd'),
@@ -38,7 +38,7 @@ test('behaves like a list of pending replies across growth and wrap-around', () 
     }),
     fc.record({ take: fc.integer({ min: 1, max: 9 }) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(operation, { maxLength: 600 }), (operations) => {
       const queue = new RunQueue<string>();
       const model: string[] = [];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { BlockPool, POOL_BYTES } from '../protocol/block-pool.ts';
 import { ReplyMerger } from '../protocol/command-splitter.ts';
@@ -95,9 +95,9 @@ test('throws on an unexpected reply', () => {
   expect(() => accept(order, 'x', 'xx', 2)).toThrow('more replies');
 });
 
-test('emits replies in request order for any interleaving', () => {
+test('emits replies in request order for any interleaving', async () => {
   const plan = fc.array(fc.constantFrom('x', 'y', 'z', 'local'), { minLength: 1, maxLength: 60 });
-  fc.assert(
+  await fc.assert(
     fc.property(plan, fc.array(fc.nat(2), { minLength: 1 }), (places, picks) => {
       const { order, out } = createOrder();
       const waiting = new Map<string, string[]>([

@@ -33,12 +33,12 @@ function buildView(table: RoutingTable, idOf: (address: string) => string): Clus
   return buildClusterView({ table, self: SELF, links: [], idOf });
 }
 
-test('property: ranges are sorted, merged and agree with the table for every slot', () => {
+test('property: ranges are sorted, merged and agree with the table for every slot', async () => {
   const piece = fc.record({
     length: fc.integer({ min: 1, max: 3000 }),
     value: fc.integer({ min: -4, max: 1 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece, { maxLength: 20 }), (segments) => {
       const table = createTable(segments);
       const view = buildView(table, (text) => `id of ${text}`);

@@ -1,5 +1,5 @@
 import { encodeCommand, RequestScanner } from '@undermoon/resp';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { CommandHeads } from './command-heads.ts';
 
@@ -54,10 +54,10 @@ test('keeps the newer head on a hash collision', () => {
   expect(find(cache, '*2\r\n$3\r\nGEX\r\n')).toBe(GET.length);
 });
 
-test('finds the same frame end as a full scan', () => {
+test('finds the same frame end as a full scan', async () => {
   const scanner = new RequestScanner();
   const arg = fc.string({ maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(arg, { minLength: 2, maxLength: 4 })), (commands) => {
       const cache = new CommandHeads();
       const chunk = Buffer.concat(commands.map((args) => encodeCommand(args)));

@@ -1,6 +1,6 @@
 import { encodeCommand } from '@undermoon/resp';
 import { SLOT_COUNT, stringKeySlot } from '@undermoon/slots';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { getBulkPayload, splitElements } from './replies.ts';
 import { planSplit, splitBySlot } from './split-command.ts';
@@ -34,12 +34,14 @@ function checkMget(keys: readonly string[]): void {
   expect(String(merged)).toBe(String(encodeCommand(keys)));
 }
 
-test('makes one part per server or slot, and merges the values in the order of the keys', () => {
+test('makes one part per server or slot, and merges the values in the order of the keys', async () => {
   const key = fc.oneof(
     fc.string({ maxLength: 70, size: 'max' }),
     fc.constantFrom('{a}1', '{a}2', '{b}1', '{c}1'),
   );
-  fc.assert(fc.property(fc.array(key, { minLength: 1, maxLength: 40, size: 'max' }), checkMget));
+  await fc.assert(
+    fc.property(fc.array(key, { minLength: 1, maxLength: 40, size: 'max' }), checkMget),
+  );
   checkMget(Array.from({ length: 5000 }, (_, i) => `key:${i}`));
 });
 

@@ -50,8 +50,8 @@ test('gives up on a match that takes too many steps', () => {
   expect(matches(`*[${'b'.repeat(1000)}]`, text)).toBe(false);
 });
 
-test('terminates on any input, and matches a text against its escaped form', () => {
-  fc.assert(
+test('terminates on any input, and matches a text against its escaped form', async () => {
+  await fc.assert(
     fc.property(fc.string(), fc.string(), (pattern, text) => {
       matches(pattern, text);
       const escaped = text.replaceAll(/[*?[\]\\^-]/g, String.raw`\$&`);

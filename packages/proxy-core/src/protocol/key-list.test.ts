@@ -1,5 +1,5 @@
 import { encodeCommand } from '@undermoon/resp';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { stripReplyPrefix } from './namespaced-reply.ts';
 import { concatReplies } from './split-command.ts';
@@ -15,8 +15,8 @@ const encode = (keys: string[]) =>
   keys.length === 0 ? Buffer.from('*0\r\n') : encodeCommand(keys);
 const strip = (keys: string[]) => String(encode(keys.map((key) => key.replace(PREFIX, ''))));
 
-test('merges, filters and strips key lists as if they were decoded', () => {
-  fc.assert(
+test('merges, filters and strips key lists as if they were decoded', async () => {
+  await fc.assert(
     fc.property(fc.array(KEYS, { maxLength: 3 }), (lists) => {
       const keys = lists.flat();
       const reply = concatReplies([], lists.map(encode));

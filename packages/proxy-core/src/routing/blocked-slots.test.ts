@@ -49,8 +49,8 @@ function getDestination(
   return clusterName === null ? 'nowhere' : 'down';
 }
 
-test('property: marks exactly the slots whose destination changes, regardless of table indexes', () => {
-  fc.assert(
+test('property: marks exactly the slots whose destination changes, regardless of table indexes', async () => {
+  await fc.assert(
     fc.property(tables, tables, (from, to) => {
       const marks = findChangedSlots(from, to);
       const wrong: number[] = [];

@@ -184,12 +184,12 @@ function servedBy(nodes: readonly AddressSlots[], slot: number): string[] {
     .toSorted();
 }
 
-test('property: ignores metadata order and prefers served slots to importing ones', () => {
+test('property: ignores metadata order and prefers served slots to importing ones', async () => {
   const lists = fc.record({
     local: fc.array(addressSlots('local'), { maxLength: 4 }),
     peers: fc.array(addressSlots('peer'), { maxLength: 6 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(lists, ({ local, peers }) => {
       const table = buildRoutingTable(command(local, peers));
       const reversed = buildRoutingTable(command(local.toReversed(), peers.toReversed()));

@@ -107,6 +107,12 @@ export function takeHandle(socket: net.Socket): object | null {
   return handle;
 }
 
+/** Creates a half-open socket around a libuv handle, which is not a public API. */
+export function wrapHandle(handle: object, onread?: net.OnReadOpts): net.Socket {
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the option also takes a raw handle
+  return new net.Socket({ handle: handle as net.BoundSocket, allowHalfOpen: true, onread });
+}
+
 /**
  * Checks that a socket created around a handle makes the handle read into the `onread` buffer. Bun accepts both
  * options, but such a socket never receives anything.
@@ -120,8 +126,9 @@ export function canAdoptHandles(): boolean {
     close: (callback?: () => void) => callback?.(),
   };
   try {
-    const options = { handle, allowHalfOpen: true, onread: { buffer, callback: () => true } };
-    new net.Socket(options).on('error', () => undefined).destroy();
+    wrapHandle(handle, { buffer, callback: () => true })
+      .on('error', () => undefined)
+      .destroy();
   } catch {
     return false;
   }
@@ -153,8 +160,7 @@ export class SharedBufferTransports implements TransportFactory {
     const handle = takeHandle(socket);
     // If the connection has already closed, the empty socket emits 'close' by itself.
     if (handle === null) return new SocketTransport(socket, handler);
-    const options = { handle, allowHalfOpen: true, onread: this.#onread(handler) };
-    const taken = new net.Socket(options);
+    const taken = wrapHandle(handle, this.#onread(handler));
     const transport = new SocketTransport(taken, handler);
     taken.resume();
     return transport;

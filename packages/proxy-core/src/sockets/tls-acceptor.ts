@@ -7,7 +7,7 @@ import { isHelloComplete } from './client-hello.ts';
 import { DuplexTransport, HandedStream } from './duplex-transport.ts';
 import { HandshakeQueue, type QueuedHandshake } from './handshake-queue.ts';
 import type { Arena, Slab } from './slab.ts';
-import { takeHandle } from './stream-transport.ts';
+import { takeHandle, wrapHandle } from './stream-transport.ts';
 import { TlsTransport } from './tls-transport.ts';
 import {
   type AcceptedConnection,
@@ -119,8 +119,7 @@ class NegotiatedTransport implements Transport, QueuedHandshake {
   ) {
     this.#shared = shared;
     this.#handler = handler;
-    const options = { handle: connection, allowHalfOpen: true };
-    const socket = connection instanceof net.Socket ? connection : new net.Socket(options);
+    const socket = connection instanceof net.Socket ? connection : wrapHandle(connection);
     const negotiation: Negotiation = {
       socket,
       isRawHandle: socket !== connection,

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   BARRIER_IDLE,
@@ -125,12 +125,12 @@ class Loops {
   }
 }
 
-test('randomized: routing never goes back to an older table, and all loops end on the newest', () => {
+test('randomized: routing never goes back to an older table, and all loops end on the newest', async () => {
   const action = fc.record({
     kind: fc.constantFrom('change', 'read', 'route', 'route'),
     loop: fc.nat({ max: 3 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.integer({ min: 2, max: 4 }),
       fc.array(action, { maxLength: 60 }),

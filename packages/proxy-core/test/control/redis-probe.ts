@@ -9,7 +9,7 @@ export class RedisProbe {
 
   private constructor(socket: net.Socket) {
     this.#socket = socket;
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       this.#bytes = Buffer.concat([this.#bytes, chunk]);
     });
   }

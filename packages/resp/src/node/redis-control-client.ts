@@ -283,7 +283,7 @@ export class RedisControlClient {
         : openConnection(address, { tls, clock, timeoutMs, onConnect });
       this.#socket = socket;
       let error: NodeJS.ErrnoException | null = null;
-      socket.on('error', (cause) => {
+      socket.on('error', (cause: Error) => {
         error = cause;
         this.#options.onError?.(cause);
       });

@@ -7,7 +7,7 @@ import { installOnce } from '@undermoon/testkit';
 
 /** The directory of the check scripts and the lists of their libraries. */
 export const CHECKS: string = fileURLToPath(new URL('checks', import.meta.url));
-const NODE_PACKAGES = ['bullmq@6.7.0', 'ioredis@6.0.0', 'redis@6.3.1', 'redlock@4.2.0'];
+const NODE_PACKAGES = ['bullmq@6.9.14', 'ioredis@6.2.0', 'redis@6.4.0', 'redlock@4.2.0'];
 
 /** The command that runs a source file with its libraries. */
 export interface Interpreter {

@@ -3,7 +3,7 @@ import { metaStoreToJson, type StoredCluster } from '@undermoon/broker-api';
 import { encodeMigrationTask, type ClusterName, type MigrationTask } from '@undermoon/cluster-meta';
 import { countSlots } from '@undermoon/slots';
 import { sizeForTier } from '@undermoon/testkit';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   addProxyCommand,
@@ -195,14 +195,14 @@ describe('a running migration', () => {
     expect(slotCounts(store)).toEqual([8192, 8192, 0, 0, 0, 0]);
   });
 
-  test('keeps a single slot owner for any order of cancels, commits, failovers and repeated reports', () => {
+  test('keeps a single slot owner for any order of cancels, commits, failovers and repeated reports', async () => {
     const choice = fc.nat({ max: 1000 });
     const action = fc.oneof(
       fc.record({ kind: fc.constantFrom('ask', 'ask', 'switch', 'switch'), choice }),
       fc.record({ kind: fc.constantFrom('cancel', 'commit', 'commit', 'failover'), choice }),
       fc.record({ kind: fc.constantFrom('register', 'expand', 'shrink', 'free'), choice }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(action, { minLength: 60, maxLength: 60 }),
         fc.integer({ min: 0, max: 2 }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import {
   addServersCommand,
@@ -218,14 +218,14 @@ test.each([
   expect(checkResources(state, context).hostsCannotFail).toEqual(expected);
 });
 
-test('the repair of a failed host succeeds exactly if that was predicted', () => {
+test('the repair of a failed host succeeds exactly if that was predicted', async () => {
   const input = fc.record({
     servers: fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 3, maxLength: 6 }),
     shards: fc.integer({ min: 1, max: 5 }),
     replicas: fc.integer({ min: 1, max: 2 }),
   });
   const outcomes = new Set<boolean>();
-  fc.assert(
+  await fc.assert(
     fc.property(input, ({ servers, shards, replicas }) => {
       const created = storeWithServers(servers);
       fc.pre(created.code({ kind: 'create-cluster', name: DEMO, shards, replicas }) === null);

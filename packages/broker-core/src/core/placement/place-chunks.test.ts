@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   addProxyCommand,
@@ -71,8 +71,8 @@ describe('new chunks', () => {
     ]);
   });
 
-  test('pairs different hosts whenever the proxy counts allow it', () => {
-    fc.assert(
+  test('pairs different hosts whenever the proxy counts allow it', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 6 }), { maxLength: 7 }), (counts) => {
         const total = counts.reduce((sum, count) => sum + count, 0);
         const largest = Math.max(0, ...counts);
@@ -88,13 +88,13 @@ describe('new chunks', () => {
     );
   });
 
-  test('spreads the masters of a cluster over equal hosts', () => {
+  test('spreads the masters of a cluster over equal hosts', async () => {
     const shape = fc.record({
       hosts: fc.integer({ min: 2, max: 8 }),
       perHost: fc.integer({ min: 1, max: 4 }),
       share: fc.double({ min: 0, max: 1, noNaN: true }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(shape, ({ hosts, perHost, share }) => {
         const store = storeWithHosts(Array.from({ length: hosts }, () => perHost));
         const chunkCount = Math.max(1, Math.floor(((hosts * perHost) / 2) * share));
@@ -160,8 +160,8 @@ describe('uneven pools', () => {
     return possibleChunks([...groups.values()]);
   }
 
-  test('yield the maximum number of chunks, across zones and with the fewest masters per host', () => {
-    fc.assert(
+  test('yield the maximum number of chunks, across zones and with the fewest masters per host', async () => {
+    await fc.assert(
       fc.property(shape, ({ counts, zones, share }) => {
         const store = zonedStore(counts, zones);
         const possible = possibleAt(counts, zones);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { sizeForTier } from '@undermoon/testkit';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { test } from 'vitest';
 import {
   checkPlacement,
@@ -76,9 +76,9 @@ function countMoves({ changes }: CheckedPlacement, failed: ReadonlyMap<string, u
   return changes.flatMap(({ from }) => from).filter((server) => !failed.has(server)).length;
 }
 
-test('a new cluster is valid, and is refused with the exact shortage only if none exists', () => {
+test('a new cluster is valid, and is refused with the exact shortage only if none exists', async () => {
   const pool = anyHosts({ hosts: 7, proxies: 3, servers: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(pool, anyReplicas, anyFill, fc.nat(2), (hosts, replicas, fill, extra) => {
       const copies = replicas + 1;
       const count = Math.max(1, chooseShardCount(hosts, copies, fill) + extra);
@@ -106,9 +106,9 @@ test('a new cluster is valid, and is refused with the exact shortage only if non
   );
 });
 
-test("the fullest host is as empty as possible on the cluster's own proxies", () => {
+test("the fullest host is as empty as possible on the cluster's own proxies", async () => {
   const pool = anyHosts({ hosts: 8, proxies: 2, servers: 6 }, true);
-  fc.assert(
+  await fc.assert(
     fc.property(pool, anyReplicas, anyFill, (hosts, replicas, fill) => {
       const copies = replicas + 1;
       const count = chooseShardCount(hosts, copies, fill);
@@ -121,9 +121,9 @@ test("the fullest host is as empty as possible on the cluster's own proxies", ()
   );
 });
 
-test('no other choice of masters relieves the busiest host', () => {
+test('no other choice of masters relieves the busiest host', async () => {
   const pool = anyHosts({ hosts: 6, proxies: 2, servers: 5 });
-  fc.assert(
+  await fc.assert(
     fc.property(pool, anyReplicas, anyFill, (hosts, replicas, fill) => {
       const count = chooseShardCount(hosts, replicas + 1, fill);
       fc.pre(count > 0);
@@ -144,9 +144,9 @@ test('no other choice of masters relieves the busiest host', () => {
   );
 });
 
-test('equal hosts differ by at most one server and one master', () => {
+test('equal hosts differ by at most one server and one master', async () => {
   const size = fc.integer({ min: 3, max: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(size, size, anyReplicas, anyFill, (hostCount, servers, replicas, fill) => {
       const hosts = createHosts(Array.from({ length: hostCount }, () => servers));
       const count = Math.max(hostCount, chooseShardCount(hosts, replicas + 1, fill));
@@ -159,10 +159,10 @@ test('equal hosts differ by at most one server and one master', () => {
   );
 });
 
-test('any change of shape succeeds if a new cluster of that shape would', () => {
+test('any change of shape succeeds if a new cluster of that shape would', async () => {
   const pool = anyHosts({ hosts: 6, proxies: 2, servers: 4 });
   const shape = fc.tuple(anyReplicas, anyFill);
-  fc.assert(
+  await fc.assert(
     fc.property(pool, shape, shape, (hosts, [oldReplicas, oldFill], [replicas, fill]) => {
       const oldHosts = hosts.slice(0, -1);
       const oldCount = chooseShardCount(oldHosts, oldReplicas + 1, oldFill);
@@ -208,11 +208,11 @@ function countRepairable(request: PlacementRequest, isAllowed: (servers: string[
   );
 }
 
-test('a repair places as much as brute force, and moves nothing else where possible', () => {
+test('a repair places as much as brute force, and moves nothing else where possible', async () => {
   const pool = anyHosts({ hosts: 5, proxies: 2, servers: 3 });
   const replicaCount = fc.integer({ min: 1, max: 2 });
   const mask = fc.array(fc.nat(3), { minLength: 31, maxLength: 31 });
-  fc.assert(
+  await fc.assert(
     fc.property(pool, replicaCount, anyFill, mask, (hosts, replicas, fill, numbers) => {
       const copies = replicas + 1;
       const count = chooseShardCount(hosts, copies, fill);

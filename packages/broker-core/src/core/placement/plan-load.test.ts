@@ -7,7 +7,7 @@ import {
   subtractRanges,
   unionRanges,
 } from '@undermoon/slots';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { planLoad, sumSlots, type LoadPlan, type LoadProblem } from './plan-load.ts';
 
@@ -77,8 +77,8 @@ const anyProblem = fc
     return createProblem(masters.length, WIDTH, load, (i) => masters[i]!);
   });
 
-test('lowers the peak within the free memory, and explains every master that stays too high', () => {
-  fc.assert(
+test('lowers the peak within the free memory, and explains every master that stays too high', async () => {
+  await fc.assert(
     fc.property(anyProblem, (problem) => {
       const { masters } = problem;
       const plan = planLoad(problem);
@@ -108,9 +108,9 @@ test('lowers the peak within the free memory, and explains every master that sta
   );
 });
 
-test('balances light slots by moving no more than the excess, in few ranges, and only once', () => {
+test('balances light slots by moving no more than the excess, in few ranges, and only once', async () => {
   const densities = fc.array(fc.integer({ min: 1, max: 8 }), { minLength: 2, maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(densities, (density) => {
       const problem = createProblem(density.length, 1024, (slot) => density[slot >> 10]!);
       const plan = planLoad(problem);
@@ -205,10 +205,10 @@ function findLowestPeak(masters: readonly number[], [slot, ...rest]: readonly nu
   return Math.min(...masters.map((load, i) => findLowestPeak(masters.with(i, load + slot), rest)));
 }
 
-test('relieves a master as well as brute force does, within the threshold', () => {
+test('relieves a master as well as brute force does, within the threshold', async () => {
   const slots = fc.array(fc.integer({ min: 1, max: 100 }), { minLength: 2, maxLength: 6 });
   const others = fc.array(fc.nat(60), { minLength: 1, maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(slots, others, (own, fixed) => {
       const loads = [own, ...fixed.map((load) => [load])];
       const problem = createProblem(loads.length, 8, (slot) => loads[slot >> 3]![slot % 8] ?? 0);

@@ -8,7 +8,7 @@ import {
   unionRanges,
 } from '@undermoon/slots';
 import { isLongTier, sizeForTier } from '@undermoon/testkit';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   planMigrations,
@@ -144,12 +144,12 @@ describe('a resize moves no slot twice and no more than necessary', () => {
     for (let to = 1; to <= CHUNKS_MAX; to += 7 * step) resize(evenLayout(2 * CHUNKS_MAX), 2 * to);
   }, 60_000);
 
-  test('through a sequence of sizes up to 1024 chunks', () => {
+  test('through a sequence of sizes up to 1024 chunks', async () => {
     const sizes = fc.array(fc.integer({ min: 1, max: CHUNKS_MAX }), {
       minLength: 2,
       maxLength: 6,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, ([first = 1, ...rest]) => {
         let layout: readonly SlotRanges[] = evenLayout(2 * first);
         for (const chunks of rest) {
@@ -162,10 +162,10 @@ describe('a resize moves no slot twice and no more than necessary', () => {
     );
   }, 60_000);
 
-  test('from any layout', () => {
+  test('from any layout', async () => {
     const cuts = fc.uniqueArray(fc.integer({ min: 1, max: SLOT_COUNT - 1 }), { maxLength: 40 });
     const input = fc.record({ cuts, masters: fc.integer({ min: 1, max: 24 }), seed: fc.nat() });
-    fc.assert(
+    await fc.assert(
       fc.property(input, ({ cuts: unsorted, masters, seed }) => {
         const bounds = [0, ...unsorted.toSorted((left, right) => left - right), SLOT_COUNT];
         const layout = Array.from({ length: 12 }, (): SlotRanges => []);
@@ -182,9 +182,9 @@ describe('a resize moves no slot twice and no more than necessary', () => {
 });
 
 describe('slot quotas', () => {
-  test('follow the weights to within one slot, with at least one slot each', () => {
+  test('follow the weights to within one slot, with at least one slot each', async () => {
     const weights = fc.array(fc.integer({ min: 0, max: 1000 }), { minLength: 1, maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(weights, fc.array(fc.nat({ max: 2000 })), (weightsOf, owned) => {
         const total = weightsOf.reduce((sum, weight) => sum + weight, 0);
         fc.pre(total > 0);

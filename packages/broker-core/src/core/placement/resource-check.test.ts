@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { ResourceCheck } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   addProxyCommand,
@@ -108,7 +108,7 @@ function failHost(state: StoreState, host: string, order: readonly number[]): bo
   });
 }
 
-test('a host that may fail is fully replaced in any failover order', () => {
+test('a host that may fail is fully replaced in any failover order', async () => {
   const input = fc.record({
     hosts: fc.array(fc.integer({ min: 1, max: 5 }), { minLength: 8, maxLength: 24 }),
     sizes: fc.array(fc.constantFrom(4, 8), { minLength: 1, maxLength: 4 }),
@@ -116,7 +116,7 @@ test('a host that may fail is fully replaced in any failover order', () => {
   });
   let mayFail = 0;
   let mayNot = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(input, ({ hosts, sizes, order }) => {
       const store = new CheckedStore();
       for (const [n, host] of hosts.entries()) store.must(addProxyCommand(n + 1, `h${host}`, n));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { differingParts, withKeys } from './split-map.ts';
 
@@ -18,8 +18,8 @@ function plainCopy(map: ReadonlyMap<string, number>, entries: readonly [string, 
 }
 
 describe('a modified copy of a large map', () => {
-  test('behaves like a Map', () => {
-    fc.assert(
+  test('behaves like a Map', async () => {
+    await fc.assert(
       fc.property(fc.array(changes, { maxLength: 5 }), (rounds) => {
         let split = MANY;
         let plain = MANY;
@@ -44,8 +44,8 @@ describe('a modified copy of a large map', () => {
     );
   });
 
-  test('differs from the original in only a few buckets', () => {
-    fc.assert(
+  test('differs from the original in only a few buckets', async () => {
+    await fc.assert(
       fc.property(changes, (entries) => {
         const before = withKeys(MANY, [['x:1', 1]]);
         const after = withKeys(before, entries);

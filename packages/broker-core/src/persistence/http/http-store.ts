@@ -36,7 +36,8 @@ export class HttpStore implements DocumentStore {
     this.#url = `${tls === null ? 'http' : 'https'}://${address}/api/v1/store/${encodeURIComponent(name)}`;
     this.#authorization = `Basic ${Buffer.from(`${name}:${password}`).toString('base64')}`;
     this.#agent = new Agent({
-      connect: tls === null ? { timeout: timeoutMs } : createConnector(tls, timeoutMs),
+      connect:
+        tls === null ? { timeout: timeoutMs, allowH2: false } : createConnector(tls, timeoutMs),
       headersTimeout: timeoutMs,
       bodyTimeout: timeoutMs,
       maxResponseSize: responseBytesMax,

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { encodeCommand, MALFORMED } from '@undermoon/resp';
 import { expect, test } from 'vitest';
 import { FrameSplitter } from './frame-splitter.ts';
@@ -17,9 +17,9 @@ function collector(bytesMax: number): {
   return { splitter, frames, dropped: () => count };
 }
 
-test('reassembles frames at any chunk size', () => {
+test('reassembles frames at any chunk size', async () => {
   const payloads = fc.array(fc.uint8Array({ maxLength: 300 }), { minLength: 1, maxLength: 20 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       payloads,
       fc.array(fc.integer({ min: 1, max: 400 }), { minLength: 50, maxLength: 50 }),

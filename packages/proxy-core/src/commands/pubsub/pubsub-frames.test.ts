@@ -1,14 +1,14 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { encodeCommand } from '@undermoon/resp';
 import { expect, test } from 'vitest';
 import { asPush, MessageParts, readMessage } from './pubsub-frames.ts';
 
 const part = fc.uint8Array({ maxLength: 2000 }).map((bytes) => Buffer.from(bytes));
 
-test('parses messages with arbitrary bytes', () => {
+test('parses messages with arbitrary bytes', async () => {
   const parts = new MessageParts();
   const slice = (bytes: Buffer, start: number, end: number): Buffer => bytes.subarray(start, end);
-  fc.assert(
+  await fc.assert(
     fc.property(part, part, part, fc.nat(50), (pattern, channel, message, offset) => {
       const cases = [
         ['channel', channel, ['message', channel, message]],

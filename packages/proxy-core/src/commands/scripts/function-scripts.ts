@@ -156,11 +156,9 @@ function asScript(code: string): string {
   for (const [identifier] of text.replace(NAMED, ' ').matchAll(/\w+/g)) {
     counts.set(identifier, (counts.get(identifier) ?? 0) + 1);
   }
-  return (
-    text
-      // A function with no other references cannot be called with different keys.
-      .replace(WITH_KEYS, (start, name: string) => (counts.get(name) === 1 ? 'function(' : start))
-      .replace(REGISTER, ' ')
-      .replaceAll(/\bkeys\b/g, 'KEYS')
-  );
+  return text
+    // A function with no other references cannot be called with different keys.
+    .replace(WITH_KEYS, (start, name: string) => (counts.get(name) === 1 ? 'function(' : start))
+    .replace(REGISTER, ' ')
+    .replaceAll(/\bkeys\b/g, 'KEYS');
 }

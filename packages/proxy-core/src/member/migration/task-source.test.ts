@@ -1,5 +1,5 @@
 import type { MigrationRecord } from '@undermoon/migration/internal';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { isTaken, withHandover, withoutAttempt, withRecordEntry } from './task-record.ts';
 import {
@@ -136,9 +136,9 @@ class MigrationModel {
   }
 }
 
-test('never has two owners and terminates despite lost messages, delays and restarts', () => {
+test('never has two owners and terminates despite lost messages, delays and restarts', async () => {
   let handovers = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(10_000), { minLength: 200, maxLength: 200 }), (choices) => {
       const model = new MigrationModel();
       for (const choice of choices) {

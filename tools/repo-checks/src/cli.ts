@@ -1,11 +1,8 @@
 // Runs the repository checks on this checkout and prints any problems.
 import { fileURLToPath } from 'node:url';
-import { register } from 'tsx/esm/api';
-
-register();
-const { checkRepository } = await import('./run-checks.ts');
-const { openRepository } = await import('./repository.ts');
-const { renderProblem } = await import('./problem.ts');
+import { checkRepository } from './run-checks.ts';
+import { openRepository } from './repository.ts';
+import { renderProblem } from './problem.ts';
 
 const problems = checkRepository(
   openRepository(fileURLToPath(new URL('../../..', import.meta.url))),
