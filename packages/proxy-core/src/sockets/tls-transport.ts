@@ -70,8 +70,9 @@ export class TlsTransport implements Transport {
     this.#tcp = findTcpHandle(socket);
     const onData = (bytes: Buffer): void => this.#deliver(bytes, bytes.length);
     const isShared = useReadBuffer(socket, readBuffer, (length) => this.#deliver(memory, length));
-    // Input that came with the end of the handshake is already in the stream's own buffer.
-    const early: unknown = socket.readableLength > 0 ? socket.read() : null;
+    // Input that came with the end of the handshake is already in the stream's own buffer. Without a size, `read`
+    // would return only its first chunk.
+    const early: unknown = socket.readableLength > 0 ? socket.read(socket.readableLength) : null;
     if (!isShared) socket.on('data', onData);
     socket.resume();
     if (Buffer.isBuffer(early)) onData(early);
