@@ -103,13 +103,12 @@ function prepareAllTests(variables) {
 
 /** @param {string} tier @returns {NodeJS.ProcessEnv} */
 function prepareTier(tier) {
-  if (tier === 'full') return hideExtraCertificates(prepareAllTests());
+  if (tier === 'full') return prepareAllTests();
   if (tier === 'quick') {
-    const env = hideExtraCertificates(prepare({ needsServer: true }));
+    const env = prepare({ needsServer: true });
     buildCommands(env, WITH_BUNDLED_SERVER);
     return env;
   }
-  // The certificates stay, because several steps download their own tools.
   const env = prepareAllTests();
   for (const name of ['kvrocks', 'seaweedfs']) fetchFromConda(name, { root, env, note });
   return env;
@@ -144,7 +143,7 @@ async function runTier(tier, args) {
 async function measureCoverage(filters) {
   const directory = path.join(root, 'coverage/processes');
   // With this variable, the build adds source maps.
-  const env = hideExtraCertificates(prepareAllTests({ UNDERMOON_COVERAGE_DIR: directory }));
+  const env = prepareAllTests({ UNDERMOON_COVERAGE_DIR: directory });
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
   report(await runSteps(listCoverageSteps(filters), { root, env, note }));
@@ -186,7 +185,7 @@ function image(env) {
 
 /** @param {NodeJS.ProcessEnv} env @param {string[]} args */
 function packArchives(env, args) {
-  buildCommands(hideExtraCertificates(env));
+  buildCommands(env);
   note('packing the archives');
   execSource(env, ['tools/release/src/archives/cli.ts', ...args]);
 }
@@ -278,16 +277,7 @@ function prepareScript({ needsBuild = false } = {}) {
 /** @param {NodeJS.ProcessEnv} env */
 function buildAll(env) {
   note('building');
-  runQuietly('pnpm', ['run', 'build'], hideExtraCertificates(env), 'the build failed');
-}
-
-/**
- * Node.js 20 parses NODE_EXTRA_CA_CERTS at every start, which can take longer than the start itself. Builds and tests
- * start thousands of processes, and only `installWithNpm` in the testkit needs the certificates.
- * @param {NodeJS.ProcessEnv} env @returns {NodeJS.ProcessEnv}
- */
-function hideExtraCertificates({ NODE_EXTRA_CA_CERTS, ...env }) {
-  return { ...env, UNDERMOON_TEST_CA_CERTS: NODE_EXTRA_CA_CERTS };
+  runQuietly('pnpm', ['run', 'build'], env, 'the build failed');
 }
 
 const [script, ...rest] = process.argv.slice(2);

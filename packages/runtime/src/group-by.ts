@@ -1,4 +1,7 @@
-/** Groups items by key, in their original order. Like `Map.groupBy`, which Node.js 20 lacks. */
+/**
+ * Groups items by key, in their original order. Unlike `Map.groupBy`, its type says that no group is empty, and it
+ * runs in all the browsers that the console supports.
+ */
 export function groupBy<Item, Key>(
   items: Iterable<Item>,
   getKey: (item: Item) => Key,

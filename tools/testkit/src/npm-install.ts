@@ -4,11 +4,6 @@ import { promisify } from 'node:util';
 /** Runs `npm install` in a directory and returns its warnings. Without `specs`, it installs the manifest's dependencies. */
 export async function installWithNpm(cwd: string, specs: readonly string[] = []): Promise<string> {
   const flags = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=warn'];
-  // The test tiers rename the variable, so that only installations load the certificates.
-  const env = { NODE_EXTRA_CA_CERTS: process.env['UNDERMOON_TEST_CA_CERTS'], ...process.env };
-  const { stderr } = await promisify(execFile)('npm', ['install', ...flags, ...specs], {
-    cwd,
-    env,
-  });
+  const { stderr } = await promisify(execFile)('npm', ['install', ...flags, ...specs], { cwd });
   return stderr;
 }

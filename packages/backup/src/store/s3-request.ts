@@ -69,7 +69,7 @@ async function sendOnce(
   const unsigned = { ...(await getCredentials()), service: 's3', region, method, url, headers };
   const signed = await new AwsV4Signer(unsigned).sign();
   signal?.throwIfAborted();
-  // In Node.js 20, `AbortSignal.any` leaks memory for as long as the caller's signal lives.
+  // In Node.js 26.0, `AbortSignal.any` leaks memory for as long as the caller's signal lives.
   const stop = new AbortController();
   const abort = (): void => stop.abort(new Error(`timed out after ${timeoutMs} ms`));
   const timer = setTimeout(abort, timeoutMs);

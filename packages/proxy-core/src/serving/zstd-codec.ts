@@ -24,8 +24,8 @@ interface Zstd {
 
 /**
  * Loads a codec that stores each value as one Zstandard frame, like undermoon 0.6.2. The WebAssembly package is
- * loaded on demand, because most clusters do not compress. `node:zlib` is not used: Node.js 20 has no Zstandard,
- * and later versions are several times slower for small values.
+ * loaded on demand, because most clusters do not compress. `node:zlib` is not used, because it is slower for small
+ * values.
  */
 export async function loadZstdCodec(): Promise<ValueCodec> {
   loading ??= load();

@@ -91,8 +91,8 @@ interface Stops {
 }
 
 function watchStops({ switches, stopRequested }: RunOptions): Stops {
-  const first = deferred();
-  const second = deferred();
+  const first = Promise.withResolvers<string>();
+  const second = Promise.withResolvers<string>();
   let isStopping = false;
   const request = (reason: string): void => {
     isStopping = true;
@@ -121,18 +121,6 @@ function watchStops({ switches, stopRequested }: RunOptions): Stops {
     process.stdin.pause();
   };
   return { first: first.promise, second: second.promise, unwatch };
-}
-
-interface Deferred {
-  readonly promise: Promise<string>;
-  readonly resolve: (value: string) => void;
-  readonly reject: (error: Error) => void;
-}
-
-function deferred(): Deferred {
-  let settlers!: Omit<Deferred, 'promise'>;
-  const promise = new Promise<string>((resolve, reject) => (settlers = { resolve, reject }));
-  return { promise, ...settlers };
 }
 
 function ignoreBrokenPipe(error: NodeJS.ErrnoException): void {
