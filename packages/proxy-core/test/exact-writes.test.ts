@@ -3,7 +3,7 @@ import { findRedis8, RawClient, startRedis } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { setCluster } from './fixture.ts';
 import { begin, type Shard, startShard } from './permits.ts';
-import { query, useReplicated } from './use-replicated.ts';
+import { formatReply, query, useReplicated } from './use-replicated.ts';
 
 const replicated = useReplicated();
 
@@ -47,6 +47,26 @@ test.each([
     );
   },
 );
+
+test('a script stores equal weights in one order, and keeps the lines of its errors', async () => {
+  const shard = await startShard(replicated, 'replicated', { standaloneAddress: '127.0.0.1:0' });
+  const client = await shard.connect(shard.proxy.standaloneAddress!);
+  const jobs = Array.from({ length: 300 }, (_, index) => `job${index}`);
+  const weights = jobs.map((job) => `class:${job} a`);
+  await begin(client, 'SELECT 1', `SADD jobs ${jobs.join(' ')}`, `MSET ${weights.join(' ')}`).done;
+  const script = `local count
+count = redis.call('sort', KEYS[1], 'by', 'class:*', 'limit', 0, 200, 'alpha', 'store', KEYS[2])
+return count`;
+  const run = async (key: string): Promise<string> =>
+    formatReply(await client.command('EVAL', script, '2', key, 'queue'));
+  // The later calls find the script in the cache, and then get their own wrapper.
+  for (const count of [1, 1, 200]) {
+    const replies = await Promise.all(Array.from({ length: count }, () => run('jobs')));
+    expect(new Set(replies)).toEqual(new Set(['200']));
+    expect(await readBoth(shard, 'SELECT 1', 'LRANGE queue 0 -1')).toContain('job');
+    expect(await run('class:job1')).toMatch(/^WRONGTYPE .*@user_script:2\.$/);
+  }
+});
 
 test('XREADGROUP replicates delivery counts and consumers without entries', async () => {
   const shard = await startShard(replicated, 'replicated');
@@ -100,4 +120,17 @@ test.skipIf(findRedis8() === null)('VADD replicates an update', async () => {
   expect(await query(client, 'VADD v VALUES 3 1 1 1 doc NOQUANT')).toMatch(
     /^ERR .*dimension[^@]*$/,
   );
+
+  const add = (x: string): string =>
+    `redis.call('VADD', KEYS[1], 'VALUES', 2, ${x}, 0, 'doc', 'NOQUANT')`;
+  await client.command('EVAL', `${add('3')} redis.setresp(3) ${add('4')}`, '1', 'v');
+  expect([await read('VEMB v doc'), await read('VGETATTR v doc')]).toEqual(['[4 0]', '{"a":2}']);
+  const callback = `function(KEYS) ${add('1')} return ${add('5')} end`;
+  await client.command(
+    'FUNCTION',
+    'LOAD',
+    `#!lua name=a\nredis.register_function('add', ${callback})`,
+  );
+  expect(await query(client, 'FCALL add 1 single')).toBe('0');
+  expect([await read('VEMB single doc'), await read('VCARD single')]).toEqual(['[5 0]', '1']);
 });

@@ -124,14 +124,17 @@ function findFunction(
 ): Callee | 'parked' {
   const { context, session } = client;
   const { functions } = context;
-  if (!needsMirror(client) && guard === 'none') return toCallee(null);
+  const isManaged = context.options.upstream === null;
+  const isUnconfined = !needsMirror(client) && guard === 'none';
+  if (isUnconfined && !isManaged) return toCallee(null);
   if (functions.parkForLookup(client, group)) return 'parked';
   const facts = functions.getFacts(client, group, name);
+  if (isUnconfined && facts?.namesInexactWrite !== true) return toCallee(null);
   const user = getScriptUser(session, findMirrorKind(client, facts));
   // The mirror of a transaction is not known before EXEC, and neither is its server.
   const isOpen = user !== null && session.transaction !== null;
   // 0 means that the function needs no part of the wrapper.
-  if (facts !== null && !isOpen && chooseParts(facts, user, guard) === 0)
+  if (facts !== null && !isOpen && chooseParts(facts, user, guard, isManaged) === 0)
     return { script: null, facts };
   return toCallee(functions.convert(client, group, name));
 }

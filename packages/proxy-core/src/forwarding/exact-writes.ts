@@ -4,12 +4,14 @@
 // - SORT … BY … ALPHA STORE is repeated on the replica, which orders equal weights by its own hash table.
 // - XREADGROUP does not replicate the delivery counts of pending entries, nor on Valkey a consumer that gets no entry.
 //
-// The proxy of the master adds the missing effect with a script, whose commands are replicated one by one.
+// The proxy of the master adds the missing effect with a script, whose commands are replicated one by one. Inside a
+// client's script, `lua/wrapper/exact-writes.ts` does that.
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID, getArgViews, type KeyPositions } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { sendOnce } from '../backend/reply-text.ts';
+import { EXACT_MARK } from '../lua/script-facts.ts';
 import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import { hashScript } from './script-loading.ts';
@@ -77,7 +79,7 @@ interface OwnScript {
 }
 
 function toScript(source: string): OwnScript {
-  const body = Buffer.from(source);
+  const body = Buffer.from(EXACT_MARK + source);
   return { body, digest: hashScript(body) };
 }
 

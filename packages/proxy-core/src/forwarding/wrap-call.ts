@@ -62,8 +62,11 @@ export function encodeScriptCall(
   const slots = encodeGuardArgument(client, route);
   // A backend that `confinesScripts` is another proxy, which wraps the script itself.
   const mayWrap = script !== null && !connection.options.kind.confinesScripts;
+  const isManaged = context.options.upstream === null;
   // A bit set of the wrapper's parts that this call needs. With 0, the script runs unwrapped.
-  const parts = mayWrap ? chooseParts(script.facts, user, getGuardMode(context, slots)) : 0;
+  const parts = mayWrap
+    ? chooseParts(script.facts, user, getGuardMode(context, slots), isManaged)
+    : 0;
   if (script === null || parts === 0) {
     // EVALSHA needs its script on the server. A function that has been converted to a script is sent as EVAL.
     if (isScriptCall(call.id))

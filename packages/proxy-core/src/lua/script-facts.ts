@@ -21,6 +21,8 @@ export interface ScriptFacts {
   readonly usesDeclaredKeysOnly: boolean;
   /** False if the script has no way to choose the text of an error reply, and so cannot imitate a redirect. */
   readonly mayForgeErrors: boolean;
+  /** True if it names VADD, or SORT and STORE, and does not start with `EXACT_MARK`. */
+  readonly namesInexactWrite: boolean;
   /** The bit set of `GROUP` for the commands that it may call. */
   readonly commandGroups: number;
 }
@@ -30,11 +32,15 @@ const UNKNOWN: ScriptFacts = {
   passesWordCheck: false,
   usesDeclaredKeysOnly: false,
   mayForgeErrors: true,
+  namesInexactWrite: false,
   commandGroups: -1,
 };
 
 /** The facts of the proxy's own `COPYING_READ`, which needs no wrapper. */
 export const BUILT_IN: ScriptFacts = { ...UNKNOWN, mayForgeErrors: false };
+
+/** Starts the proxy's own scripts that make a write replicate exactly. */
+export const EXACT_MARK = '-- exact write\n';
 
 const API_MEMBERS = `call pcall error_reply status_reply sha1hex log setresp acl_check_cmd replicate_commands
   register_function LOG_(?:DEBUG|VERBOSE|NOTICE|WARNING) (?:REDIS|VALKEY)_VERSION(?:_NUM)? SERVER_NAME`;
@@ -84,11 +90,15 @@ export function analyzeScript(body: Buffer): ScriptFacts {
   const code = blankCommentsAndStrings(source);
   const passesWordCheck = !UNSAFE_WORD.test(code);
   const isLua = codeStart === 0 || LUA_SHEBANG.test(body.toString('latin1', 0, codeStart));
+  const text = stripCommentsAndStrings(source);
+  const names = new Set(listNames(text).map((name) => name.toLowerCase()));
+  const isInexact = names.has('vadd') || (names.has('sort') && names.has('store'));
   return {
     passesWordCheck,
+    namesInexactWrite: isInexact && !source.startsWith(EXACT_MARK),
     mayForgeErrors: !isLua || !passesWordCheck || ERROR_SOURCE.test(code),
     usesDeclaredKeysOnly: usesDeclaredKeysOnly(body),
-    commandGroups: findCommandGroups(stripCommentsAndStrings(source)),
+    commandGroups: findCommandGroups(text),
   };
 }
 

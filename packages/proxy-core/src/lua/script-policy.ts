@@ -21,6 +21,8 @@ export const PART = {
   ACCESS: 8,
   /** Modifies `ACCESS` for a user who may read every key. */
   READS_ALL_KEYS: 16,
+  /** Replicates the writes that Redis itself replicates inexactly. */
+  EXACT_WRITES: 32,
 } as const;
 
 /** Which scripts need the guard on a server. 'undeclared' means those that seem to use keys outside `KEYS`. */
@@ -40,10 +42,16 @@ export function chooseMirror(facts: ScriptFacts | null, removedGroups: number): 
 /**
  * Returns the bit set of `PART` that a script needs.
  * @param user Whose mirror runs it, or `null` for the proxy's own user.
+ * @param isManaged True if the proxy is responsible for the server's replicas, which it is not in upstream mode.
  */
-export function chooseParts(facts: ScriptFacts, user: ScriptUser | null, guard: GuardMode): number {
+export function chooseParts(
+  facts: ScriptFacts,
+  user: ScriptUser | null,
+  guard: GuardMode,
+  isManaged = false,
+): number {
   if (facts === BUILT_IN && user === null) return 0;
-  let parts = 0;
+  let parts = isManaged && facts.namesInexactWrite ? PART.EXACT_WRITES : 0;
   if (guard === 'all' || (guard === 'undeclared' && !facts.usesDeclaredKeysOnly))
     parts |= PART.GUARD;
   // Without a mirror and a guard, the script has all of the proxy's rights anyway.

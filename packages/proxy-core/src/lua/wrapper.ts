@@ -25,6 +25,7 @@ import { ADD_PREFIX_LUA } from './wrapper/add-prefix.ts';
 import { CHECK_ACCESS_LUA } from './wrapper/check-access.ts';
 import { COMMAND_CHECKS_LUA } from './wrapper/command-checks.ts';
 import { CREATE_GUARD_LUA } from './wrapper/create-guard.ts';
+import { EXACT_WRITES_LUA } from './wrapper/exact-writes.ts';
 import { FIND_KEYS_LUA } from './wrapper/find-keys.ts';
 import { KEY_SPECS_LUA } from './wrapper/key-specs.generated.ts';
 import { RUNNER_LUA } from './wrapper/runner.ts';
@@ -139,7 +140,10 @@ function fillIn(code: string, parts: number): string {
     READS_ALL_KEYS: () => has(PART.READS_ALL_KEYS),
     SHADOWED_NAMES: () => JSON.stringify(getShadowedNames(parts)),
     SLOT_COUNT: () => SLOT_COUNT,
-    WRAPPER: () => include(WRAPPER_LUA),
+    WRAPPER: () =>
+      has(PART.EXACT_WRITES)
+        ? `(function(redis)return ${include(WRAPPER_LUA)} end)((${include(EXACT_WRITES_LUA)})(redis))`
+        : include(WRAPPER_LUA),
   };
   return joinLua(code).replaceAll(/\b[A-Z][A-Z_]+\b/g, (name) =>
     name in STRINGS ? JSON.stringify(STRINGS[name]) : String(values[name]?.() ?? name),

@@ -63,6 +63,7 @@ export function chooseScriptPath(
   // A script may reach other databases, which matters for the order of commands. See `database-order.ts`.
   session.mayCrossDatabases = true;
   const group = groups[target]!;
+  const isManaged = context.options.upstream === null;
   // What the analysis of the source has found, or `null` if the proxy lacks the source.
   let facts: ScriptFacts | null;
   if (isScriptText(id)) {
@@ -72,8 +73,11 @@ export function chooseScriptPath(
     facts = script.facts;
   } else {
     const name = readScriptName(bytes, scanner);
-    if (isFunctionCall(id)) facts = functions.getFacts(client, group, name);
-    else if (group.scripts.has(name)) facts = scripts.peek(name)?.facts ?? null;
+    if (isFunctionCall(id)) {
+      facts = functions.getFacts(client, group, name);
+      // It may have writes that replicate inexactly.
+      if (facts === null && isManaged) return 'slow';
+    } else if (group.scripts.has(name)) facts = scripts.peek(name)?.facts ?? null;
     else return 'slow';
   }
   const kind = findMirrorKind(client, facts);
@@ -87,7 +91,9 @@ export function chooseScriptPath(
   // Another proxy wraps scripts itself. See `sendScript` for functions.
   if (group.isProxy && !isFunctionCall(id)) return path;
   // `chooseParts` returns the parts of the Lua wrapper that the script needs. 0 means that it needs no wrapper.
-  return chooseParts(facts, session.binding.mirror?.user ?? null, guard) === 0 ? path : 'slow';
+  return chooseParts(facts, session.binding.mirror?.user ?? null, guard, isManaged) === 0
+    ? path
+    : 'slow';
 }
 
 /** Parks the client, and returns `true`, if SCRIPT EXISTS must first look up any of its scripts. */
