@@ -13,6 +13,7 @@ import {
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import type { Durability } from '@undermoon/cluster-meta';
+import { getReplyItems, getReplyText } from '@undermoon/resp';
 import {
   findValkey,
   jumpingClock,
@@ -22,7 +23,7 @@ import {
   startRedis,
 } from '@undermoon/testkit';
 import { afterEach, describe, expect, test } from 'vitest';
-import type { ProxyServer } from '../src/index.ts';
+import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
 import { OUTAGE_GRACE_MS } from '../src/stats/lasting-warning.ts';
 import { RecordingLogger } from './control/control-fixture.ts';
 import { ManagedShard, POLL, type Side } from './lease/managed-shard.ts';
@@ -62,12 +63,15 @@ const toSide = (proxy: ProxyServer, server: RedisServer): Side => ({
   server: server.address,
 });
 
-async function startUnassigned(options: RedisServerOptions = {}): Promise<Pair> {
+async function startUnassigned(
+  options: RedisServerOptions = {},
+  own: ProxyServerOptions = {},
+): Promise<Pair> {
   const [master, replica] = await Promise.all([redis(options), redis(options)]);
   const logins = options.requirepass
     ? { backendPassword: SECRET, password: SECRET, controlPassword: CONTROL_SECRET }
     : {};
-  const [proxy, replicaProxy] = [await startProxy(logins), await startProxy(logins)];
+  const [proxy, replicaProxy] = [await startProxy({ ...logins, ...own }), await startProxy(logins)];
   return { master, replica, proxy, replicaProxy, slots: [[0, 16_383]] };
 }
 
@@ -75,8 +79,9 @@ async function startUnassigned(options: RedisServerOptions = {}): Promise<Pair> 
 async function startPair(
   options: RedisServerOptions = {},
   durability: Durability = 'async',
+  own: ProxyServerOptions = {},
 ): Promise<ManagedPair> {
-  const pair = await startUnassigned(options);
+  const pair = await startUnassigned(options, own);
   const sides = [toSide(pair.proxy, pair.master), toSide(pair.replicaProxy, pair.replica)] as const;
   const login = options.requirepass ? { password: CONTROL_SECRET } : {};
   return { ...pair, shard: await ManagedShard.start(...sides, { durability, ...login }) };
@@ -333,6 +338,33 @@ describe('a restarted master', () => {
       expect(await isLost(pair)).toBe(false);
     },
   );
+
+  test('starts the scans of standalone clients over', { timeout: 60_000 }, async () => {
+    const args = ['--appendonly', 'yes', '--appendfsync', 'always'];
+    const pair = await startPair({ args }, 'async', { standaloneAddress: '127.0.0.1:0' });
+    await write(pair);
+    await using client = await RawClient.connect(pair.proxy.standaloneAddress!);
+    const members = Array.from({ length: 1000 }, (_, n) => `member:${n}`);
+    await client.command('SADD', 'set', ...members);
+    const scans = [['SCAN'], ['SSCAN', 'set']].map((head) => ({
+      head,
+      cursor: '0',
+      found: new Set<unknown>(),
+    }));
+    const step = async (scan: (typeof scans)[number]): Promise<void> => {
+      const [cursor, page] = getReplyItems(
+        await client.command(...scan.head, scan.cursor, 'COUNT', '40'),
+      );
+      scan.cursor = getReplyText(cursor) ?? '';
+      for (const item of getReplyItems(page)) scan.found.add(getReplyText(item));
+    };
+    for (const scan of scans) await step(scan);
+    await pair.replica.kill();
+    await pair.shard.waitFor('out-of-sync');
+    await pair.master.restart();
+    for (const scan of scans) while (scan.cursor !== '0') await step(scan);
+    expect(scans.map(({ found }) => found.size)).toEqual([KEYS + 1, members.length]);
+  });
 
   test.each(['async', 'replicated'] as const)(
     'gives way to an in-sync replica that has stayed up, although it has an AOF, with %s',

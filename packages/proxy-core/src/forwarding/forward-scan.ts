@@ -1,5 +1,6 @@
 // A scan cursor is valid only on the server that issued it. Cursors are therefore marked with their server, so that a
-// scan restarts instead of skipping keys after a failover or a migration.
+// scan restarts instead of skipping keys after a failover, a migration or a restart.
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import { COMMAND_ID, readLowerCaseArg } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import type { BackendConnection } from '../backend/backend-connection.ts';
@@ -20,6 +21,11 @@ import { startCommandTimer, type TimedCall } from './timed-call.ts';
 export function needsMarkedCursor(client: Client, id: number): boolean {
   if (!hasCursor(id) || client.context.options.upstream !== null) return false;
   return client.context.isStandalone || isPeerProxy(client);
+}
+
+/** Names the process that serves a local master, so that the name changes when it restarts. */
+export function nameProcess({ context }: Client, address: NodeAddress): string {
+  return `${address} ${context.owners.runs.get(address)}`;
 }
 
 /** Forwards one step of a scan. The proxy next to the server marks the cursor; see `server-cursor.ts`. */
@@ -71,7 +77,8 @@ class ScanSink extends BufferingSink {
       replies.take(source, reply, request, (last, isFromPeer) =>
         isFromPeer || isError(last) ? last : RESTART_PAGE,
       );
-    } else replies.take(source, markPage(this.#cursor, reply, address), null);
+    } else
+      replies.take(source, markPage(this.#cursor, reply, nameProcess(this.client, address)), null);
     this.#timed?.end();
   }
 
