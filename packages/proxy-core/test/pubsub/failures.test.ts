@@ -111,7 +111,7 @@ describe('three proxies', () => {
     await closeAll([again, admin, elsewhere]);
   });
 
-  test('ends shard subscriptions when their slot migrates, except on the standalone port', async () => {
+  test('ends shard subscriptions when their slot migrates, and closes those of the standalone port', async () => {
     const channel = shardChannel(0, '5000-5461');
     const clients = [await group.connect(0, 2), await group.connect(0, 3)];
     const standalone = await group.connectStandalone(2);
@@ -125,10 +125,12 @@ describe('three proxies', () => {
     const moved = `MOVED ${stringKeySlot(channel)} ${group.proxies[1]!.address}`;
     expect(await query(clients[0]!, `SSUBSCRIBE ${channel}`)).toBe(moved);
     const publisher = await group.connect(1);
-    await expect.poll(() => query(publisher, `PUBSUB SHARDNUMSUB ${channel}`)).toBe(`${channel} 0`);
+    await standalone.closed;
+    const again = await group.connectStandalone(2);
+    await query(again, `SSUBSCRIBE ${channel}`);
     await query(publisher, `SPUBLISH ${channel} x`);
-    expect(await next(standalone, 1)).toEqual([`smessage ${channel} x`]);
-    await closeAll([...clients, standalone, publisher]);
+    expect(await next(again, 1)).toEqual([`smessage ${channel} x`]);
+    await closeAll([...clients, again, publisher]);
     await group.route(11);
   });
 

@@ -100,10 +100,10 @@ test('counts keys and delivers messages once between the handover and the commit
   const { address, standaloneAddress } = fixture.proxies[0]!;
   const clients = await Promise.all([connect(address), connect(standaloneAddress)]);
   const [client, standalone] = clients;
-  const [subscriber, shardSubscriber] = await Promise.all([connect(address), connect(address)]);
+  const [subscriber, former] = await Promise.all([connect(address), connect(address)]);
   for (const key of KEYS) await query(client, `SET ${key} value`);
   await query(subscriber, 'SUBSCRIBE news');
-  await query(shardSubscriber, `SSUBSCRIBE ${HIGH}`);
+  await query(former, `SSUBSCRIBE ${HIGH}`);
   fixture.begin(OUT);
   await fixture.waitForFinished();
   await expect.poll(() => query(client, 'UMCTL REPORT'), POLL).toMatch(/handed over.*handed over/s);
@@ -115,7 +115,10 @@ test('counts keys and delivers messages once between the handover and the commit
   expect(await query(client, 'CLUSTER INFO')).toContain('cluster_state:ok');
   // A new subscription is confirmed once every link has the earlier ones.
   await query(subscriber, 'SUBSCRIBE other');
-  await query(shardSubscriber, `SSUBSCRIBE ${HIGH}other`);
+  // The channel has moved between two servers of one proxy, so there is no redirect to report the gap.
+  await former.closed;
+  const shardSubscriber = await connect(address);
+  await query(shardSubscriber, `SSUBSCRIBE ${HIGH}`);
   for (const text of ['first', 'second']) {
     const received = [subscriber.reply(), shardSubscriber.reply()];
     expect(await query(standalone, `PUBLISH news ${text}`)).toBe('1');

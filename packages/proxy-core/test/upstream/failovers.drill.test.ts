@@ -53,13 +53,12 @@ async function expectFailover(
   const proxy = await useProxy({ ...DEFAULTS, ...options });
   const jobs = await useLoop(proxy, (send) => send('BLPOP', '{b}jobs', '0'));
   let isServed = false;
-  const isCluster = (await callNode(old, 'INFO', 'cluster')).includes('cluster_enabled:1');
   const listen = (command: string) => {
     let current: Send;
     const subscribe = (send: Send) => (current = send)(command, '{b}news');
-    // The subscribers of one server are disconnected.
+    // Subscribers that may have missed a message are disconnected.
     const reconnect = async (error: unknown) => {
-      if (isCluster || isServed) throw error;
+      if (isServed) throw error;
       return subscribe(await useClient(proxy));
     };
     return useLoop(proxy, (send, count) =>

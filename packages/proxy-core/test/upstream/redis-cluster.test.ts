@@ -170,6 +170,17 @@ describe('a stable cluster', () => {
     }
   });
 
+  test('disconnects a subscriber when the link that delivers its messages fails', async () => {
+    const proxy = await fixture.startProxy();
+    const [subscriber, client] = [await fixture.connect(proxy), await fixture.connect(proxy)];
+    await call(subscriber, 'SUBSCRIBE', 'news');
+    await call(client, 'PUBLISH', 'news', 'hello');
+    expect(await readPush(subscriber)).toEqual(['message', 'news', 'hello']);
+    for (const index of [0, 1, 2])
+      await callNode(fixture.node(index), 'CLIENT', 'KILL', 'TYPE', 'pubsub');
+    await subscriber.closed;
+  });
+
   test('needs no more permissions than the guide gives its user', async () => {
     const guide = readFileSync(
       new URL('../../../../docs/guides/upstream.md', import.meta.url),
@@ -423,7 +434,7 @@ describe('a migrating slot', () => {
     await migration.finish();
   });
 
-  test('moves blocked clients and shard channels with the slot', async () => {
+  test('moves blocked clients with the slot, and disconnects its subscribers', async () => {
     const proxy = await fixture.startProxy();
     const [blocked, subscriber] = [await fixture.connect(proxy), await fixture.connect(proxy)];
     const client = await fixture.connect(proxy);
@@ -436,11 +447,11 @@ describe('a migrating slot', () => {
     await (await fixture.beginMigration(tag, fixture.node(1), fixture.node(0))).finish();
     await call(client, 'RPUSH', tag, 'job');
     expect(await popped).toEqual([tag, 'job']);
-    const hasMoved = async () =>
-      (await callNode(fixture.node(0), 'PUBSUB', 'SHARDNUMSUB', tag)) === `${tag},1`;
-    await until('the subscription has moved', hasMoved, PATIENT);
+    await subscriber.closed;
+    const again = await fixture.connect(proxy);
+    await call(again, 'SSUBSCRIBE', tag);
     expect(await call(client, 'SPUBLISH', tag, 'hello')).toBe(1);
-    expect(await readPush(subscriber)).toEqual(['smessage', tag, 'hello']);
+    expect(await readPush(again)).toEqual(['smessage', tag, 'hello']);
   });
 
   test('confines the scripts of a restricted user on the target too', async () => {

@@ -339,6 +339,8 @@ test('two proxies with the same shards agree on keys and channels', async () => 
     expect(await publisher(command, channel, command)).toBe(1);
     expect(await subscriber.next()).toEqual([matching(/message/), channel, command]);
   }
+  await last('CLIENT', 'KILL', 'TYPE', 'pubsub');
+  await expect(subscriber.next()).rejects.toThrow(/closed/);
 });
 
 test('starts although a blocked event loop made the first connection time out', async () => {

@@ -145,8 +145,10 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
     for (const topic of this.book.all('shard')) {
       const slot = latin1KeySlot(topic.name);
       // A negative value means that no local server owns the slot.
-      if ((table.slots[slot] ?? -1) < 0) this.#evict(topic);
+      if ((table.slots[slot] ?? -1) < 0) this.#evict(topic, [...topic.members, ...topic.links]);
+      const former = topic.owner;
       this.#links.reconcile(topic);
+      if (former !== null && topic.owner !== former) this.onMoved(topic);
     }
   }
 
@@ -290,12 +292,19 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
     this.#disconnect(this.#listDependents(link, link.hasBeenDown));
   }
 
+  onMoved(topic: Topic<Client>): void {
+    this.#evict(topic, [...topic.links]);
+    this.#disconnect([...topic.members]);
+  }
+
   #listDependents(
     { options, isActive }: SubscriberLink,
     includesShards: boolean,
   ): ReadonlySet<Client> {
     const topics = [...this.book.all('channel'), ...this.book.all('pattern')];
-    const clients = topics.flatMap(({ members, links, isSubscribedOnPeers }) => {
+    const clients = topics.flatMap(({ name, members, links, isSubscribedOnPeers }) => {
+      // The other nodes of a Redis Cluster have delivered the published messages.
+      if (options.kind.sharesMessages && !isKeyspaceChannel(name)) return [];
       if (!options.kind.isProxy) return [...members, ...links];
       return isSubscribedOnPeers ? [...members] : [];
     });
@@ -314,8 +323,12 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
     this.#disconnect([...members, ...links]);
   }
 
-  onLost(): void {
+  onLost(link: SubscriberLink): void {
     this.#count(PUBSUB_LINKS_LOST);
+    if (link === this.#busSource) {
+      this.#busSource = null;
+      this.#disconnect(this.#listSubscribers(['channel', 'pattern']));
+    }
     this.#reportGap();
   }
 
@@ -329,7 +342,7 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
    * relies on getting every message for as long as it stays connected.
    */
   #reportGap(): void {
-    // A cluster has `onGap` instead, so that the messages of its other servers keep arriving during an outage.
+    // Several servers have `onGap` instead, so that the messages of the others keep arriving during an outage.
     if (!this.#table.isSingleServer) return;
     this.#disconnect(this.#listSubscribers(['channel', 'pattern', 'shard']));
   }
@@ -357,8 +370,8 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
 
   /**
    * Makes `link` the source of published messages unless a working link already is, and returns whether `link` is the
-   * source. Every node of a Redis Cluster delivers all messages, so only one link counts, until it fails. The others
-   * are already subscribed and take over without a gap.
+   * source. Every node of a Redis Cluster delivers all messages, so only one link counts, until it fails. What the
+   * others have received by then is gone, so `onLost` reports a gap.
    */
   #claimBusSource(link: SubscriberLink): boolean {
     if (this.#busSource?.isReady !== true) this.#busSource = link;
@@ -448,11 +461,10 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
    * Unsubscribes cluster clients from a shard channel whose slot has migrated, so that they resubscribe on the new
    * owner.
    */
-  #evict(topic: Topic<Client>): void {
-    const { name } = topic;
-    for (const client of [...topic.members, ...topic.links]) {
+  #evict({ name }: Topic<Client>, clients: readonly Client[]): void {
+    for (const client of clients) {
       const { subscriptions } = client.session;
-      // The proxy follows the slot for standalone clients, and a replica keeps serving the channels of its master.
+      // Standalone clients know no slots, and a replica keeps serving the channels of its master.
       const staysSubscribed =
         client.context.isStandalone || isReplicatedHere(client.context, latin1KeySlot(name));
       if ((staysSubscribed && !client.session.isPeerLink) || subscriptions === null) continue;

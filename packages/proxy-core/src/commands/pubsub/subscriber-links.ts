@@ -40,12 +40,14 @@ export interface LinkListener<S> {
   onMessage(link: SubscriberLink, bytes: Buffer, span: MessageSpan): void;
   /** Called when a message exceeded the size limit and was dropped. */
   onDropped(link: SubscriberLink): void;
-  /** Called when messages of a cluster's link may have been lost, and that link is up again or no longer needed. */
+  /** Called when messages of a link may have been lost, and that link is up again or no longer needed. */
   onGap(link: SubscriberLink): void;
   /** Called when `topic.rejection` has been set. */
   onRejected(topic: Topic<S>): void;
   /** Called when a link has lost an established connection. */
-  onLost(): void;
+  onLost(link: SubscriberLink): void;
+  /** Called when a shard channel has left its server. Its first messages on the next one may be missed. */
+  onMoved(topic: Topic<S>): void;
   /** Called when a link has connected, before the subscriptions that wait for it are confirmed. */
   onReady(): void;
 }
@@ -136,7 +138,7 @@ export class SubscriberLinks<S> implements LinkOwner {
     return this.#retired.get(link);
   }
 
-  /** An upstream has no planned work, and reports its gaps through `onLost` and `onReady`. */
+  /** An upstream has no planned work, so only a link that has failed has a gap. */
   get #isManaged(): boolean {
     return this.#options.upstream === null;
   }
@@ -269,7 +271,7 @@ export class SubscriberLinks<S> implements LinkOwner {
       if (topic.owner === address) link.setSubscribed(topic, true);
     }
     this.#listener.onReady();
-    if (link.isActive && this.#isManaged) this.#listener.onGap(link);
+    if (this.#isManaged ? link.isActive : link.hasBeenDown) this.#listener.onGap(link);
   }
 
   onMessage(link: SubscriberLink, bytes: Buffer, span: MessageSpan): void {
@@ -293,6 +295,7 @@ export class SubscriberLinks<S> implements LinkOwner {
     topic.owner = null;
     link.topicCount--;
     this.#hasUnassigned = true;
+    this.#listener.onMoved(topic);
   }
 
   onDropped(link: SubscriberLink): void {
@@ -306,7 +309,7 @@ export class SubscriberLinks<S> implements LinkOwner {
     // A link to another proxy also ends during planned work. The broker warns if that proxy is down.
     const level = link.options.kind.isProxy || !link.isActive ? 'info' : 'warn';
     this.#options.logger[level]({ address }, 'lost Pub/Sub subscriber connection');
-    this.#listener.onLost();
+    this.#listener.onLost(link);
   }
 
   /** Lists the other proxies if `isPeer` is set, and otherwise the local servers. */
