@@ -29,9 +29,11 @@ it('changes all settings or none, and keeps them in a dump', async () => {
     expect((await fetch(`http://${env.UNDERMOON_BROKER}/api/v3/${route}`, options)).ok).toBe(true);
   };
   await useNewBroker();
+  const proxies: string[] = [];
   for (const host of ['a', 'b']) {
     const ports = [await freePort(), await freePort(), await freePort()];
     const [proxy, ...nodes] = ports.map((port) => `127.0.0.1:${port}`);
+    proxies.push(`${proxy}`);
     await post('proxies/meta', { proxy_address: proxy, nodes, host });
   }
   await run('cluster create demo --shards 2', 4);
@@ -46,6 +48,10 @@ it('changes all settings or none, and keeps them in a dump', async () => {
   expect(await run('cluster config set demo maxmemory 1gb', 2)).toContain('unreachable master');
   const audit = await run('audit --cluster demo --command change-config --since 1h --json');
   expect(JSON.parse(audit)).toMatchObject({ detail: 'durability=replicated_strict redis.hz=20' });
+
+  for (const proxy of proxies) await post(`failures/${proxy}/coordinator`, {});
+  expect(await run('cluster config set demo hz 30', 1)).toContain('is up to check the value of hz');
+  await run('cluster config set demo maxmemory 1gb --yes', 4);
 
   await run(`metadata dump ${backup}`);
   expect(statSync(backup).mode & 0o777).toBe(0o600);

@@ -1,5 +1,7 @@
 import { encodeUserSet, findRedisSettingName, NO_USERS } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
+import type { Clock } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 import { RawClient, startRedis } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
@@ -97,6 +99,30 @@ test.for([
     .toEqual(['[notify-keyspace-events AE]']);
   void (await connect(proxy.address)).query(`CONFIG SET ${name} ${value}`).catch(() => undefined);
   await expect.poll(heartbeat, SOON).toContain(`"${name}":"${value}"`);
+});
+
+test('reverts a CONFIG SET that the broker does not confirm', async () => {
+  const brokerTimeouts: (() => void)[] = [];
+  const clock: Clock = {
+    ...systemClock,
+    after(delayMs, callback) {
+      if (delayMs === 10_000) brokerTimeouts.push(callback);
+      return systemClock.after(delayMs, callback);
+    },
+  };
+  const { proxy, server, join, heartbeat } = await start({ clock });
+  await join('demo');
+  const replies: Promise<unknown>[] = [];
+  for (const value of ['20', '30']) {
+    const client = await connect(proxy.address);
+    brokerTimeouts.length = replies.length;
+    replies.push(client.query(`CONFIG SET hz ${value}`));
+    await expect.poll(() => brokerTimeouts.length, SOON).toBe(replies.length);
+  }
+  expect(await heartbeat()).toContain('"hz"');
+  for (const timeOut of brokerTimeouts.splice(0)) timeOut();
+  for (const reply of replies) expect(String(await reply)).toContain('has not confirmed');
+  expect(await server.query('CONFIG GET hz')).toEqual(['[hz 15]']);
 });
 
 test('rejects CONFIG REWRITE where nothing is stored', async () => {

@@ -165,8 +165,8 @@ export async function checkMemoryLimit(
 /**
  * Stores all the settings or none, and waits until the reachable proxies have applied them. The reachable servers
  * validate the Redis settings first. A value that is rejected only later stays stored, and is reported in `warnings`.
- * @throws AdminError INVALID_ARGUMENT for an unknown name or an invalid value, or TIMEOUT if the broker stops
- * responding after it has stored the settings.
+ * @throws AdminError INVALID_ARGUMENT for an unknown name or an invalid value, REFUSED if no server is up to check one
+ * other than `maxmemory`, or TIMEOUT if the broker stops responding after it has stored the settings.
  */
 export function changeSettings(options: SettingsOptions): Promise<SettingsResult> {
   return runOperation(options, ['cluster', 'settings', 'timeoutMs'], async (context) => {
@@ -176,6 +176,16 @@ export function changeSettings(options: SettingsOptions): Promise<SettingsResult
     const fields = toFields(settings);
     // The broker's error would not name the accepted values.
     for (const field of fields) applyField(DEFAULT_CLUSTER_CONFIG, field);
+    const forServers = [...settings.keys()].filter(
+      (name) => settings.get(name) !== null && findRedisSettingScope(name) === 'servers',
+    );
+    // A size needs no server, and another limit may be what lets the servers start.
+    const unparsed = forServers.find(
+      (name) =>
+        name !== 'maxmemory' ||
+        parseMemorySize(convertUnits(name, settings.get(name) ?? '')) === null,
+    );
+    if (unparsed !== undefined) await requireServer(context, cluster, unparsed);
     await context.broker
       .changeClusterConfig(cluster, Object.fromEntries(fields))
       .catch(rethrowInvalid);
@@ -186,16 +196,29 @@ export function changeSettings(options: SettingsOptions): Promise<SettingsResult
       };
     const { snapshot, proxies, pending } = await waitForProxies(context, select, options.timeoutMs);
     const warnings = addFixes(findSettingWarnings(proxies), getInstructions(snapshot));
-    const isChecked = proxies.some(
-      (proxy) =>
-        !pending.includes(proxy) && proxy.nodes.some(({ replication }) => replication !== null),
-    );
-    const unchecked = [...settings.keys()].filter(
-      (name) =>
-        !isChecked && settings.get(name) !== null && findRedisSettingScope(name) === 'servers',
-    );
+    const isChecked = proxies.some((proxy) => !pending.includes(proxy) && hasServer(proxy));
+    const unchecked = isChecked ? [] : forServers;
     return { pending: pending.map(({ address }) => address), warnings, unchecked };
   });
+}
+
+function hasServer({ nodes }: ProxyStatus): boolean {
+  return nodes.some(({ replication }) => replication !== null);
+}
+
+/** An invalid value would replace the valid one that restarted servers get. */
+async function requireServer(context: Context, cluster: string, name: string): Promise<void> {
+  const { snapshot } = await withMonitor(context, (monitor) => monitor.next({ skipProbes: true }));
+  const members = snapshot.proxies.filter((proxy) => proxy.cluster === cluster);
+  // A proxy that no coordinator misses may only be hidden from this machine.
+  const mayCheck = (proxy: ProxyStatus): boolean =>
+    proxy.epoch === null ? !proxy.isReported && !proxy.isFailed : hasServer(proxy);
+  // Without members, the broker reports that the cluster does not exist.
+  if (members.length === 0 || members.some(mayCheck)) return;
+  throw new AdminError(
+    'REFUSED',
+    `nothing was changed, because no Redis server of cluster ${cluster} is up to check the value of ${name}. Try again once one is`,
+  );
 }
 
 function getValue(config: ClusterConfig, name: string): string | null {

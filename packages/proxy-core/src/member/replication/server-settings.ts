@@ -57,6 +57,8 @@ export class ServerSettings {
   readonly #attempts = new Map<string, Attempt>();
   /** The parameters that a cluster can change, as they were when this proxy first saw the process. */
   #originals: ReadonlyMap<string, string> | null = null;
+  /** The values from before the calls of `set` whose outcome in the broker is still open, by name. */
+  readonly #replaced = new Map<string, string>();
   /** The end of the task queue. Tasks run one at a time, so that a read never overlaps a change. */
   #queue: Promise<unknown> = Promise.resolve();
   /** The calls of `set` and `reapply` that have not started, by their arguments. */
@@ -119,6 +121,7 @@ export class ServerSettings {
    * rejects.
    */
   async reapply(names: readonly string[]): Promise<void> {
+    for (const name of names) this.#replaced.delete(name);
     await this.#enqueueShared(this.#queuedReads, names, async () => {
       const stored = names.filter((name) => this.#attempts.has(name));
       const values = await this.#read(stored);
@@ -165,6 +168,7 @@ export class ServerSettings {
   onRestart(): void {
     this.#originals = null;
     this.#sentBacklog = '';
+    this.#replaced.clear();
   }
 
   /** Reads the current values, in order to detect drift. */
@@ -189,8 +193,14 @@ export class ServerSettings {
       // Skip a server whose data must be left alone. A disconnected one goes on, so that its request fails.
       if (this.#client.isConnected && !(await this.#checkChangeable())) return ok({});
       await this.#saveOriginals();
+      const names = args.flatMap((arg, i) => (i % 2 === 0 && findRedisSettingName(arg)) || []);
+      const before = await this.#read(names);
       const reply = await this.#client.request(['CONFIG', 'SET', ...args]);
       if (!reply.ok) return reply;
+      for (const [index, name] of names.entries()) {
+        const value = this.#replaced.get(name) ?? before[index];
+        if (typeof value === 'string') this.#replaced.set(name, value);
+      }
       const getGiven = (name: string): string | undefined =>
         args.find((_, i) => i % 2 === 1 && findRedisSettingName(args[i - 1] ?? '') === name);
       const applied = [...this.#attempts].filter(([name, { value, expected }]) => {
@@ -201,6 +211,15 @@ export class ServerSettings {
       const values = await this.#read(applied.map(([name]) => name));
       const same = applied.filter(([, { expected }], i) => values[i] === expected);
       return ok(Object.fromEntries(same.map(([name, { value }]) => [name, value])));
+    });
+  }
+
+  /** Undoes `set` for settings that the broker has not stored. Never rejects. */
+  revert(names: readonly string[]): Promise<void> {
+    return this.#enqueue(async () => {
+      const replaced = [...this.#replaced].filter(([name]) => names.includes(name));
+      for (const name of names) this.#replaced.delete(name);
+      if (replaced.length > 0) await this.#client.request(['CONFIG', 'SET', ...replaced.flat()]);
     });
   }
 
@@ -238,6 +257,7 @@ export class ServerSettings {
   async #send(settings: readonly Setting[]): Promise<boolean> {
     await this.#saveOriginals();
     const sent = new Map(settings);
+    for (const name of sent.keys()) this.#replaced.delete(name);
     const backlog = sent.get(BACKLOG_SETTING);
     if (backlog !== undefined) {
       const chosen = await this.#chooseBacklog(backlog);
