@@ -9,7 +9,12 @@ import {
 import { createBroker } from '@undermoon/broker-core';
 import { createCoordinator } from '@undermoon/failover';
 import { createProxyServer } from '@undermoon/proxy-core';
-import { freePort, type RedisServer, startRedis } from '@undermoon/testkit';
+import {
+  freePort,
+  type RedisServer,
+  type RedisServerOptions,
+  startRedis,
+} from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import { clusterDocument, requestBroker } from '../src/broker-http.ts';
 import { queryText } from '../src/query-node.ts';
@@ -20,8 +25,8 @@ const NOT_EMPTY = { code: 'SERVER_NOT_EMPTY' };
 
 type Host = Awaited<ReturnType<typeof startHost>>;
 
-async function startHost(serverCount = 1) {
-  const servers = await Promise.all(Array.from({ length: serverCount }, () => startRedis()));
+async function startHost(serverCount = 1, options: RedisServerOptions = {}) {
+  const servers = await Promise.all(Array.from({ length: serverCount }, () => startRedis(options)));
   const address = `127.0.0.1:${await freePort()}`;
   const listen = () =>
     createProxyServer({ address, threads: 1, replicationCheckIntervalMs: 50 }).listen();
@@ -100,6 +105,17 @@ async function reboot(host: Host): Promise<void> {
   await host.server.restart();
   await host.restartProxy();
 }
+
+test('refuses a server that its configuration file makes a replica', SLOW, async () => {
+  const config = [`replicaof 127.0.0.1 ${await freePort()}`];
+  const [site, host] = await Promise.all([startSite(), startHost(1, { config })]);
+  await expect(site.add(host)).rejects.toThrow(/is a replica.*Remove "replicaof"/);
+  await expect(site.add(host, true)).rejects.toThrow(/cannot erase.*"replicaof"/);
+  await queryText(host.server.address, 'REPLICAOF', 'NO', 'ONE');
+  await queryText(host.server.address, 'CONFIG', 'REWRITE');
+  await host.server.restart();
+  await site.add(host);
+});
 
 test('refuses data at registration and creation, and erases it once on request', SLOW, async () => {
   const [site, host] = await Promise.all([startSite(), startHost()]);

@@ -31,6 +31,8 @@ export interface RedisServerOptions {
   readonly masterauth?: string;
   /** Starts a Sentinel with these configuration lines, such as `sentinel monitor main 127.0.0.1 6379 2`. */
   readonly sentinel?: readonly string[];
+  /** The lines of a configuration file. By default, the server has none. */
+  readonly config?: readonly string[];
   /** The initial lines of `nodes.conf`, for a server in cluster mode. */
   readonly clusterNodes?: readonly string[];
   /** Additional command-line arguments, such as `['--appendonly', 'yes']`. */
@@ -100,7 +102,8 @@ class RedisProcess implements RedisServer {
     this.address = `127.0.0.1:${port}`;
     this.dataDir = mkdtempSync(path.join(tmpdir(), 'undermoon-redis-'));
     this.unixSocketPath = options.unixSocket ? path.join(this.dataDir, 'redis.sock') : null;
-    if (options.sentinel) writeFileSync(this.#sentinelFile, options.sentinel.join('\n'));
+    const config = options.sentinel ?? options.config;
+    if (config) writeFileSync(this.#configFile, config.join('\n'));
     if (options.clusterNodes)
       writeFileSync(path.join(this.dataDir, 'nodes.conf'), `${options.clusterNodes.join('\n')}\n`);
     this.#forgetCleanup = onProcessExit(() => {
@@ -117,8 +120,8 @@ class RedisProcess implements RedisServer {
     return this.#child !== null;
   }
 
-  get #sentinelFile(): string {
-    return path.join(this.dataDir, 'sentinel.conf');
+  get #configFile(): string {
+    return path.join(this.dataDir, this.#options.sentinel ? 'sentinel.conf' : 'redis.conf');
   }
 
   async start(): Promise<void> {
@@ -181,8 +184,13 @@ class RedisProcess implements RedisServer {
     if (masterauth !== undefined) settings.push('--masterauth', masterauth);
     if (replicaOf)
       settings.push('--replicaof', `${replicaOf.host ?? '127.0.0.1'} ${replicaOf.port}`);
-    const mode = this.#options.sentinel ? [this.#sentinelFile, '--sentinel'] : [];
-    return [...mode, ...settings, ...args];
+    const { sentinel, config = sentinel } = this.#options;
+    return [
+      ...(config ? [this.#configFile] : []),
+      ...(sentinel ? ['--sentinel'] : []),
+      ...settings,
+      ...args,
+    ];
   }
 
   /** Waits for the "ready" log line, then for a reply to PING. */

@@ -36,6 +36,8 @@ export interface ExistingData {
   readonly clusterId?: string | undefined;
   /** With `unreleased`, true if it is connected to a master or a replica, so it may still be in a shard. */
   readonly isReplicating?: boolean | undefined;
+  /** With `foreign`, true if it has a configuration file, and is a replica although no proxy has made it one. */
+  readonly isConfiguredReplica?: boolean | undefined;
   /** With `duplicate`, the server's other registration. With `unreleased`, a master that is down and may be the same server. */
   readonly alias?: { readonly server: NodeAddress; readonly proxy: NodeAddress } | undefined;
 }
@@ -53,6 +55,7 @@ export const EXISTING_DATA: JsonCodec<ExistingData> = objectOf<ExistingData>({
   cluster: ['cluster', omissible(CLUSTER_NAME)],
   clusterId: ['cluster_id', omissible(ID)],
   isReplicating: ['replicating', omissible(BOOLEAN)],
+  isConfiguredReplica: ['configured_replica', omissible(BOOLEAN)],
   alias: ['alias', omissible(ALIAS)],
 });
 
@@ -89,6 +92,8 @@ export function describeExistingData(data: ExistingData): string {
     return `Redis server ${server} is already registered as ${alias.server} of proxy ${alias.proxy}`;
   if (kind === 'unknown') return `Redis server ${server} does not reply to its proxy`;
   if (kind === 'loading') return `Redis server ${server} is still loading its data`;
+  if (data.isConfiguredReplica)
+    return `Redis server ${server} is a replica, and could copy an empty master after a restart`;
   const keys = `${keyCount} ${keyCount === 1 ? 'key' : 'keys'}`;
   const libraries = ` and ${libraryCount} function ${libraryCount === 1 ? 'library' : 'libraries'}`;
   const origin = cluster === undefined ? 'unknown origin' : `an earlier cluster ${cluster}`;
@@ -98,7 +103,7 @@ export function describeExistingData(data: ExistingData): string {
 
 /** Says how to keep or to erase the data. `registration` has the arguments of `undermoon proxy add`. */
 export function adviseOnExistingData(
-  { server, kind, alias }: ExistingData,
+  { server, kind, alias, isConfiguredReplica }: ExistingData,
   registration: string,
   /** The command line that runs the CLI. */
   cli = 'undermoon',
@@ -110,6 +115,8 @@ export function adviseOnExistingData(
     return `Register each server only once: correct the addresses with "${cli} proxy add", or run "${cli} proxy remove" for the wrong proxy`;
   if (alias)
     return `First restore that shard, as "${cli} status" advises. If it is a different server, you can instead run FLUSHALL on ${server}`;
+  if (isConfiguredReplica)
+    return 'Remove "replicaof" from its configuration file, and run REPLICAOF NO ONE on it';
   const recover =
     kind === 'unreleased'
       ? `If the broker has lost that cluster, start one without metadata, restart the proxies of such servers, and run "${cli} metadata restore <file>" and "${cli} recover". `

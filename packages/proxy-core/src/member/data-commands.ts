@@ -8,13 +8,14 @@ import {
   type NodeAddress,
   parseNodeAddress,
 } from '@undermoon/cluster-meta';
-import { getReplyItems, getReplyText } from '@undermoon/resp';
+import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { decodeArg, writeError } from '../control/command-args.ts';
 import type { ControlCall } from '../control/control-state.ts';
 import type { ControlState } from './member-state.ts';
 import { readInventory } from './replication/owner-mark.ts';
 import { toExistingData } from './replication/ownership.ts';
+import { readLoginOwner } from './replication/replica-login.ts';
 import { readServerRun } from './replication/server-queries.ts';
 import { emptyServer } from './replication/server-reset.ts';
 
@@ -155,6 +156,8 @@ async function erase(
   // Only the data of another application (`foreign`) or an earlier cluster (`unreleased`) may go. The other kinds mean
   // that the server cannot be read, or works in a shard under another address or proxy.
   if (data.kind !== 'foreign' && data.kind !== 'unreleased') return describeExistingData(data);
+  if (data.isConfiguredReplica)
+    return 'it is a replica, and its configuration file may say so with "replicaof"';
   const info = await client.request(['INFO', 'replication']);
   if (!info.ok) return `cannot check whether it has replicas: ${info.message}`;
   if (/^connected_slaves:[1-9]/m.test(getReplyText(info.value) ?? ''))
@@ -179,12 +182,31 @@ async function inspect(
 ): Promise<ExistingData | undefined> {
   const ownership = replication.getOwnership(server);
   // Only a server in this proxy's metadata has an `Ownership`, which also knows the server's past.
-  return ownership
-    ? ownership.inspect(client)
-    : toExistingData(
-        server,
-        await readInventory(client, { server, proxy: options.announceAddress }),
-      );
+  if (ownership) return ownership.inspect(client);
+  const inventory = await readInventory(client, { server, proxy: options.announceAddress });
+  const data = toExistingData(server, inventory);
+  const isNew = typeof inventory !== 'string' && inventory.mark === null && !inventory.alias;
+  if (!isNew || !(await isConfiguredReplica(client))) return data;
+  return {
+    keyCount: 0,
+    libraryCount: 0,
+    ...data,
+    server,
+    kind: 'foreign',
+    isConfiguredReplica: true,
+  };
+}
+
+/**
+ * Checks whether a configuration file may have made a server a replica. After a restart, such a server would sync before
+ * any proxy has checked its master's data.
+ */
+async function isConfiguredReplica(client: RedisControlClient): Promise<boolean> {
+  const reply = await client.request(['INFO']);
+  const info = parseInfo((reply.ok && getReplyText(reply.value)) || '');
+  // Port 0 is the placeholder with which a replica resumes from its snapshot.
+  if (Number(info.get('master_port') ?? 0) === 0 || !info.get('config_file')) return false;
+  return (await readLoginOwner(client)) !== 'proxy';
 }
 
 /** Returns a client even if it cannot connect. Its requests then fail, so callers need no separate check. */

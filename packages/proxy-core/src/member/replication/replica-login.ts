@@ -160,7 +160,7 @@ export class ReplicaLogin {
 }
 
 /** Finds out who has set the server's credentials for its master. */
-async function readLoginOwner(
+export async function readLoginOwner(
   client: RedisControlClient,
 ): Promise<'proxy' | 'server' | 'unsupported' | 'unknown'> {
   const reply = await client.request(['CONFIG', 'GET', 'masteruser']);
