@@ -92,7 +92,7 @@ class PublishReply implements ReroutedSink {
   readonly #client: Client;
   readonly #destination: Destination;
   /** Receivers are counted before the message is sent, because one may unsubscribe as soon as it has the message. */
-  readonly #encodeCount: (reportedCount: number) => Buffer;
+  #encodeCount: (reportedCount: number) => Buffer;
   /** The chunks of the reply received so far. */
   #chunks: Buffer[] = [];
 
@@ -105,6 +105,8 @@ class PublishReply implements ReroutedSink {
   }
 
   reroute(): BackendGroup | undefined {
+    // The proxy that has failed is no receiver any more.
+    this.#encodeCount = countReceivers(this.#client, this.#destination);
     return findPublisher(this.#client, this.#destination);
   }
 
