@@ -68,7 +68,15 @@ export async function startStandalonePort(options: ProxyServerOptions = {}): Pro
     const own = servers[i]?.address ?? '';
     const peer = proxies[1 - i]?.address ?? '';
     const peerSlots = ['PEER', peer, '1', HALVES[1 - i] ?? ''];
-    await sendMetadata(proxy, options, [own, '1', HALVES[i] ?? '', ...peerSlots]);
+    await sendMetadata(proxy, options, [
+      own,
+      '1',
+      HALVES[i] ?? '',
+      ...peerSlots,
+      'CONFIG',
+      'durability',
+      'replicated',
+    ]);
   }
   return {
     address: proxies[0]?.standaloneAddress ?? '',

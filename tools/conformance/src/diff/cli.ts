@@ -2,7 +2,6 @@ import { parseArgs } from 'node:util';
 import { chooseSeed, numberArgument, parseToolArguments, exitWithUsage } from '@undermoon/testkit';
 import { parseShape, SHAPE_FLAGS, SHAPE_USAGE } from '../shaped-cluster.ts';
 import { type DiffResult, runDiff } from './diff-run.ts';
-import { SHARDS_MAX } from './random-args.ts';
 import { USERS } from './users.ts';
 
 const USAGE = `usage: pnpm conformance diff [--seed N] [--minutes M | --commands N] [--differences N] [--standalone | --database N] [--user default|acl|tenant] [--slow-path] ${SHAPE_USAGE} [--json]`;
@@ -42,7 +41,6 @@ const user =
   exitWithUsage(USAGE, `--user must be one of ${USERS.join(', ')}`);
 const shape = parseShape(USAGE, values);
 const shards = shape?.shards ?? 1;
-if (shards > SHARDS_MAX) exitWithUsage(USAGE, `--shards: at most ${SHARDS_MAX}`);
 if (shape !== undefined && (user === 'tenant' || values['slow-path']))
   exitWithUsage(USAGE, '--user tenant and --slow-path need the default cluster');
 

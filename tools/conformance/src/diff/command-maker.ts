@@ -4,24 +4,8 @@ import { GRAMMAR } from './grammar.ts';
 import { type Form, type Part, parseGrammar } from './grammar-parser.ts';
 import { type Request, createRequest } from './program.ts';
 import type { SimpleRule } from './reply-rules.ts';
-import {
-  hasSeveralKeys,
-  NOT_IN_STANDALONE_TRANSACTION,
-  type Port,
-  SPLIT_COMMANDS,
-} from './port.ts';
-import {
-  ANY_TAG,
-  makeArbitraryArg,
-  makeArg,
-  ONE_TAG,
-  type OtherTags,
-  withShardTags,
-  pickOnlyTag,
-  pickShard,
-  pickTag,
-  type ArgContext,
-} from './random-args.ts';
+import { NOT_IN_STANDALONE_TRANSACTION, type Port } from './port.ts';
+import { type ArgContext, makeArbitraryArg, makeArg, pickTag } from './random-args.ts';
 
 /** A generated request with its command name and reply comparison rule. */
 export interface GeneratedCommand {
@@ -32,8 +16,8 @@ export interface GeneratedCommand {
 }
 
 const CORRUPTION_CHANCE = 0.12;
-/** How often the standalone port gets a command that it splits, with a random tag for each key. */
-const SPLIT_CHANCE = 0.08;
+/** The cluster port rejects most commands across slots, so few are worth sending. */
+const SPREAD_CHANCES: Readonly<Record<Port, number>> = { cluster: 0.06, standalone: 0.6 };
 const UNKNOWN_CHANCE = 0.01;
 const INLINE_CHANCE = 0.04;
 const INLINE_BYTES_MAX = 2000;
@@ -95,52 +79,36 @@ export class CommandMaker {
 
   /** Picks a hash tag for related keys. */
   pickTag(): string {
-    return this.#port === 'standalone' ? pickOnlyTag(this.#random) : pickTag(this.#random);
+    return pickTag(this.#random);
   }
 
   /** Picks the hash tags for a transaction. Each of its commands uses one of them. */
   pickTransactionTags(): readonly string[] {
-    return this.#port === 'standalone' ? pickShard(this.#random) : [pickTag(this.#random)];
+    return Array.from({ length: this.#port === 'standalone' ? 2 : 1 }, () => this.pickTag());
   }
 
-  /** Generates one of the commands in `names`. Its keys usually share a hash tag, chosen from `together` if given. */
+  /** Generates one of the commands in `names`. Its keys start from a hash tag, chosen from `together` if given. */
   make(names: readonly string[] = this.#weighted, together?: readonly string[]): GeneratedCommand {
     const random = this.#random;
-    const [first, ...more] = together ?? [];
-    const tag = more.length === 0 ? first : random.pick(together ?? []);
-    if (random.chance(UNKNOWN_CHANCE)) return this.#unknown(tag ?? this.pickTag());
-    const isSplit = this.#port === 'standalone' && tag === undefined && random.chance(SPLIT_CHANCE);
-    const splitNames = isSplit ? names.filter((one) => SPLIT_COMMANDS.has(one)) : [];
-    const name = random.pick(splitNames.length > 0 ? splitNames : names);
+    const tag = together === undefined ? this.pickTag() : random.pick(together);
+    if (random.chance(UNKNOWN_CHANCE)) return this.#unknown(tag);
+    const name = random.pick(names);
     const form = random.pick(this.#forms.get(name) ?? []);
-    const isFree = this.#port === 'cluster' || (tag === undefined && SPLIT_COMMANDS.has(name));
-    const anyTag = isSplit ? { ...ANY_TAG, chance: 1 } : ANY_TAG;
-    const others = isFree ? anyTag : together === undefined ? ONE_TAG : withShardTags(together);
-    const context = this.#context(tag ?? (isFree ? pickTag(random) : this.pickTag()), others);
+    const context = this.#context(tag);
     const args = [...this.#makeNameArgs(name), ...this.#makeArgs(form.parts, context)];
-    const shouldCorrupt = random.chance(CORRUPTION_CHANCE);
-    // A corrupted argument may become a key in another slot.
-    const canCorrupt = isFree || (tag === undefined && !this.#hasSeveralKeys(name));
-    const sent = shouldCorrupt && canCorrupt ? this.#corrupt(form, args, context) : args;
+    const sent = random.chance(CORRUPTION_CHANCE) ? this.#corrupt(form, args, context) : args;
     const isUnknown = this.#list.unknownToServer.has(name);
     return { request: this.#request(sent), rule: isUnknown ? 'none' : form.rule, name };
   }
 
   /** Generates an argument for a grammar placeholder. */
   word(name: string, tag: string): Buffer {
-    return makeArg(name, this.#context(tag, this.#usualOthers));
+    return makeArg(name, this.#context(tag));
   }
 
-  #hasSeveralKeys(name: string): boolean {
-    return this.#forms.get(name)?.some(hasSeveralKeys) === true;
-  }
-
-  get #usualOthers(): OtherTags {
-    return this.#port === 'standalone' ? ONE_TAG : ANY_TAG;
-  }
-
-  #context(tag: string, others: OtherTags): ArgContext {
-    return { random: this.#random, tag, others, nextEntry: () => ++this.#entries };
+  #context(tag: string): ArgContext {
+    const spreadChance = SPREAD_CHANCES[this.#port];
+    return { random: this.#random, tag, spreadChance, nextEntry: () => ++this.#entries };
   }
 
   #request(args: readonly Buffer[]): Request {
@@ -151,8 +119,7 @@ export class CommandMaker {
 
   #unknown(tag: string): GeneratedCommand {
     const args: Buffer[] = [Buffer.from(this.#random.pick(UNKNOWN_NAMES))];
-    while (this.#random.chance(0.5))
-      args.push(makeArbitraryArg(this.#context(tag, this.#usualOthers)));
+    while (this.#random.chance(0.5)) args.push(makeArbitraryArg(this.#context(tag)));
     return { request: this.#request(args), rule: 'exact', name: null };
   }
 

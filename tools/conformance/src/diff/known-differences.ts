@@ -231,12 +231,13 @@ const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
     example: [['READWRITE']],
   },
   {
-    name: 'keys in different slots',
-    reason: 'Commands that cannot be split or emulated per key require all keys in one slot.',
-    request: /./,
-    ours: /^-CROSSSLOT Keys in request .*\{tag\}/,
-    theirs: /^(?!-CROSSSLOT)/,
-    example: [['EVAL', 'return 1', '2', 'a', 'b']],
+    name: 'a command for all shards in a transaction that needs locks',
+    reason: 'Only named keys can be locked, so such a transaction must divide among the shards.',
+    request:
+      /\b(?:bgrewriteaof|bgsave|dbsize|debug|flushall|flushdb|keys|lastsave|latency|latency histogram|memory purge|pfselftest|randomkey|save|scan)\b/i,
+    ours: /^-EXECABORT .* CROSSSLOT Keys in transaction/,
+    theirs: /^\*/,
+    example: [['MULTI'], ['DBSIZE'], ['RENAME', 'a', 'b'], ['EXEC']],
   },
   {
     name: 'a script that uses keys of several servers',

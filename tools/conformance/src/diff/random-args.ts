@@ -4,18 +4,12 @@ import { FUNCTIONS, LIBRARY, OTHER_LIBRARY, SCRIPTS, hashScript } from './script
 /** Inputs for generating a random argument. */
 export interface ArgContext {
   readonly random: SeededRandom;
-  /** Hash tag for the keys of the current command. Some keys use one of `others` instead. */
+  /** Hash tag for the keys of the current command. */
   readonly tag: string;
-  readonly others: OtherTags;
+  /** The probability that a key has a random tag instead, or none. */
+  readonly spreadChance: number;
   /** Returns increasing numbers, so that stream IDs are mostly in order. */
   readonly nextEntry: () => number;
-}
-
-/** Alternative hash tags and the probability of using one. */
-export interface OtherTags {
-  readonly chance: number;
-  /** If empty, all keys use the command's tag. */
-  readonly tags: readonly string[];
 }
 
 type ArgMaker = (context: ArgContext) => string | Buffer;
@@ -26,49 +20,19 @@ const PAST_SECONDS = ['1', '1000000000'] as const;
 // Includes a binary tag and no tag. Untagged keys hash to unrelated slots.
 const TAGS = ['{a}', '{b}', '{c\u0000}', ''] as const;
 const KEY_TYPES = ['s', 'n', 'l', 'h', 't', 'z', 'x', 'g', 'p'] as const;
-// The tags in each group hash to different slots of one shard, with up to `SHARDS_MAX` equal shards.
-const SHARD_TAGS = [
-  ['{a}', '{d}'],
-  ['{b}', '{f}'],
-  ['{c}', '{c\u0000}'],
-] as const;
 const OTHER_TYPE = 0.06;
-
-/** The most shards for which `pickShard` is right. */
-export const SHARDS_MAX = 3;
-
-/** Allows any tag, so that some commands span slots. */
-export const ANY_TAG: OtherTags = { chance: 0.06, tags: TAGS };
-/** All keys have the command's tag. */
-export const ONE_TAG: OtherTags = { chance: 0.06, tags: [] };
-
-/** Allows the other tags of the same shard. See `pickShard`. */
-export function withShardTags(tags: readonly string[]): OtherTags {
-  return { chance: 0.3, tags };
-}
-
-/** Picks a shard and returns its tags. */
-export function pickShard(random: SeededRandom): readonly string[] {
-  return random.pick(SHARD_TAGS);
-}
 
 /** Picks the hash tag for a command's keys. */
 export function pickTag(random: SeededRandom): string {
   return random.chance(0.9) ? random.pick(TAGS.slice(0, 2)) : random.pick(TAGS);
 }
 
-/** Like `pickTag`, but never returns an empty tag. */
-export function pickOnlyTag(random: SeededRandom): string {
-  return random.pick(SHARD_TAGS.flat());
-}
-
 function key(type: string): ArgMaker {
-  return ({ random, tag, others }) => {
+  return ({ random, tag, spreadChance }) => {
     const kind = random.chance(OTHER_TYPE) ? random.pick(KEY_TYPES) : type;
-    const isOther = random.chance(others.chance) && others.tags.length > 0;
-    const name = `${isOther ? random.pick(others.tags) : tag}${kind}${random.int(4)}`;
+    const name = `${random.chance(spreadChance) ? random.pick(TAGS) : tag}${kind}${random.int(4)}`;
     // The empty key has no tag, so it is in a different slot.
-    if (others === ANY_TAG && random.chance(0.01)) return '';
+    if (random.chance(0.01)) return '';
     return random.chance(0.02)
       ? Buffer.concat([Buffer.from(name), Buffer.from([0, 255, 13, 10])])
       : name;
@@ -260,15 +224,7 @@ const MAKERS: ReadonlyMap<string, ArgMaker> = new Map<string, ArgMaker>([
       'eval|x',
     ),
   ],
-  [
-    'badcount',
-    ({ random, others }) => {
-      // A count that is too high turns the next argument into a key, possibly of another shard, which a transaction
-      // rejects.
-      const isSingleShard = others !== ANY_TAG && others !== ONE_TAG;
-      return random.pick(isSingleShard ? ['0', '-1', 'x'] : ['0', '-1', 'x', '3']);
-    },
-  ],
+  ['badcount', oneOf('0', '-1', 'x', '3')],
   ['hellover', mostly(oneOf('2', '3'), oneOf('1', '4', 'x', '', '-2', '99999999999999'))],
   [
     'dbindex',

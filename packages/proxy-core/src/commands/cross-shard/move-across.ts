@@ -109,7 +109,7 @@ function moveElement(
     return;
   }
   const push = readKeyword(to) === 'LEFT' ? 'LPUSH' : 'RPUSH';
-  const timeoutReply = () => encodeClientReply(client, (writer) => writer.null());
+  const timeoutReply = () => encodeClientReply(client, (writer) => writer.nullArray());
   const poll = async (): Promise<PollResult> => {
     const lengths = await sendEachByKey(client, [source], [encodeCommand(['LLEN', source])]);
     // The source's slot is being handed over to another server. The poll is repeated shortly.
