@@ -177,7 +177,7 @@ export function parkBehindOthers(
   const { operations, transaction } = session;
   if (transaction === null && operations !== null && operations.count > 0) {
     const isTaken = (index: number): boolean =>
-      operations.keys.has(
+      operations.hasKey(
         span.bytes.toString('latin1', scanner.argStart[index], scanner.argEnd[index]),
       );
     if (slot < 0 || isScript(id) || keys.indexes.subarray(0, keys.count).some(isTaken))

@@ -18,7 +18,7 @@ const CALL_TIMEOUT_MS = 1000;
 const PATIENCE_MS = 300;
 
 /** Sends a request to the proxy that serves a key now. It may no longer do so when the request arrives. */
-export function callParticipant(
+function callParticipant(
   world: World,
   from: ProxyModel,
   { verb, transaction, key }: { verb: Verb; transaction: Transaction; key: number },

@@ -32,10 +32,11 @@ const WORDS: Readonly<Record<string, string>> = {
 const RELATIVE_TIME = /^(?:seconds|milliseconds)$|duration/;
 const COUNT = /^num(?:keys|fields|ids)$/;
 
-/** Forms that cannot be generated from COMMAND DOCS, because they take a relative time or have random replies. */
+/** Forms that cannot be generated from COMMAND DOCS, because their effects or replies depend on time or chance. */
 const OPTIONAL_FORMS = `
 ! hexpire <h> (0 | -1 | x) [(NX | XX)] FIELDS 1 <fld>
 ! hpexpire <h> (0 | -1 | x) [(NX | XX)] FIELDS 1 <fld>
+! msetex 2 <s> <v> <s> <v> [(NX | XX)] [(EX <ttl> | PX <ttlms> | KEEPTTL | EXAT 4102444800)]
 ! vadd <vec> VALUES 2 <cnt> 1 <m> NOQUANT
 ! vcard <vec>
 ! vdim <vec>

@@ -29,10 +29,7 @@ export function submit(client: Client, submission: Submission): void {
   const order = (session.operations ??= new OperationOrder());
   const reserved = client.reserveReply();
   const fill = (reply: Buffer): void => {
-    if (--order.count === 0) {
-      order.keys.clear();
-      session.slowPath &= ~SLOW_PATH.OPERATIONS;
-    }
+    if (order.finish()) session.slowPath &= ~SLOW_PATH.OPERATIONS;
     reserved.fill(reply);
   };
   const operation = createOperation(client, submission, (result) => {
@@ -41,10 +38,10 @@ export function submit(client: Client, submission: Submission): void {
     else reply.then(fill, (error: unknown) => failClient(client, error));
   });
   session.slowPath |= SLOW_PATH.OPERATIONS;
-  for (const { keys } of submission.commands) for (const key of keys) order.keys.add(key);
   const tracked = client.tracking === null ? null : trackReads(client, submission.commands);
   const wasGated = order.isGated;
   order.add(
+    submission.commands,
     tracked === null
       ? () => context.atomic.run(operation)
       : () => void tracked.then(() => context.atomic.run(operation)),
