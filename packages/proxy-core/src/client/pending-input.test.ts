@@ -9,7 +9,11 @@ test('limits the input that is kept for blocked clients, and frees it when they 
   const callers = { record: () => recorded++ };
   const slowLog = { settings: { slowerThanUs: 0 }, callerWaitMs: 0, callers };
   const context = { clock, slowLog, loop: { clock, arena: new Arena() } };
-  const client = { context, pendingReplies: 1, session: { transaction: null, principal: {} } };
+  const client = {
+    context,
+    pendingReplies: 1,
+    session: { transaction: null, principal: {}, details: {} },
+  };
   const bytes = Buffer.alloc(500_000);
   for (let round = 0; round < 2; round++, recorded = 0) {
     const inputs = Array.from({ length: 100 }, () => new PendingInput(client as unknown as Client));
