@@ -1,3 +1,5 @@
+// The JSON forms that proxies read. They do not use zod, as the broker's API does: it takes 1.7 times as long for the
+// metadata of 256 shards, and several times as long before it is warm, while the proxy's clients wait.
 import { err, ok, tryParseJson, type Outcome } from '@undermoon/runtime';
 import { parseClusterName, type ClusterName } from '../cluster-name.ts';
 import { parseEpoch, type Epoch } from '../epoch.ts';
