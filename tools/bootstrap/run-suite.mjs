@@ -104,7 +104,7 @@ const SUITES = {
       summary: 'publish to a local registry and try every package',
       install: (setting) => {
         ensureRedisServer(setting);
-        fetchTool({ ...setting, name: 'verdaccio', version: '6.8.0' });
+        fetchTool({ ...setting, name: 'verdaccio', version: '6.10.4' });
       },
     },
     publish: { summary: 'publish the tarballs, in the release workflow' },

@@ -24,9 +24,9 @@ export type Runtime = Interpreter | { readonly missing: string };
 export function findPython(): Runtime {
   if (!succeeds('python3', ['--version'])) return { missing: 'python3 not found' };
   try {
-    return {
-      command: path.join(installOnce('frameworks-python', createVirtualEnv), 'bin', 'python'),
-    };
+    const digest = getDigest(readFileSync(path.join(CHECKS, 'requirements.txt'), 'utf8'));
+    const directory = installOnce(`frameworks-python-${digest}`, createVirtualEnv);
+    return { command: path.join(directory, 'bin', 'python') };
   } catch {
     return { missing: 'pip install failed' };
   }
