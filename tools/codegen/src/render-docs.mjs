@@ -63,7 +63,7 @@ function header([forwarded, dedicated, fannedOut, local, rejected]) {
 
 The proxy handles each command of Redis 7.2, and each data command of Redis 8.8 and Valkey 9.1, in one of five ways:
 
-- **forwarded** (${forwarded}): sent to the Redis server that owns the keys, which must all be in one slot.
+- **forwarded** (${forwarded}): sent to the Redis server that owns the keys, which on the cluster port must all be in one slot.
 - **dedicated** (${dedicated}): forwarded over a connection that is reserved for the client.
 - **fanned out** (${fannedOut}): sent to all servers of this proxy (of the cluster, on the standalone port), and the replies
   are merged.
