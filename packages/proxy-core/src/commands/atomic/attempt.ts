@@ -9,7 +9,7 @@ import type { WatchedKeys } from '../../request/atomic.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import { addToCounter, ATOMIC_BORROWED_BYTES } from '../../stats/loop-counters.ts';
 import { splitReplies } from './exchange.ts';
-import { EMPTY, LATER, type Part, type Response, splitBulks } from './messages.ts';
+import { type DirectPart, EMPTY, LATER, type Part, type Response, splitBulks } from './messages.ts';
 import type { Plan, Share } from './plan.ts';
 import { askShards, toState } from './recovery.ts';
 import type { Call, ShardLinks } from './shard-links.ts';
@@ -85,7 +85,7 @@ export class Attempt {
     let isSnapshot = true;
     const responses = await Promise.all(
       this.#shares.map(async (share) => {
-        const response = await this.#sendPart('run', share, { mayWait: isAlone });
+        const response = await this.#run(share, isAlone);
         isSnapshot &&= (response.ageUs ?? 0) > ((readMicroseconds() - startUs) | 0);
         return response;
       }),
@@ -96,6 +96,30 @@ export class Attempt {
     this.#shares.forEach((share, i) => deliver(share, responses[i]?.body));
     this.#options.onReplies();
     return 'done';
+  }
+
+  #run(share: Share, isAlone: boolean): Promise<Response> {
+    const { links, common } = this.#options;
+    const { slot, commands } = share;
+    const direct: DirectPart = {
+      keys: [...share.keys],
+      slots: [...share.slots],
+      count: commands.length,
+      isRead: common.isRead,
+      isTransaction: common.isTransaction && isAlone,
+      database: common.database,
+      protocol: common.protocol,
+      hasScripts: common.hasScripts === true,
+      user: common.user,
+    };
+    return links.send({
+      verb: 'run',
+      id: '',
+      slot,
+      direct,
+      body: join(commands),
+      mayWait: isAlone,
+    });
   }
 
   async runWithLocks(): Promise<Outcome> {
@@ -265,8 +289,7 @@ export class Attempt {
       isTransaction: common.isTransaction && this.#shares.length === 1,
       ...own,
     };
-    const body =
-      verb === 'lock' ? EMPTY : commands.length === 1 ? commands[0] : Buffer.concat(commands);
+    const body = verb === 'lock' ? EMPTY : join(commands);
     const response = await links.send({
       verb,
       id: this.#id,
@@ -277,7 +300,7 @@ export class Attempt {
       ...fields,
     });
     const { status } = response;
-    if (verb !== 'run' && (status === 'done' || status === 'prepared' || status === 'unknown'))
+    if (status === 'done' || status === 'prepared' || status === 'unknown')
       this.#engaged.add(share);
     return response;
   }
@@ -285,6 +308,10 @@ export class Attempt {
   #call(verb: Call['verb'], { slot }: Share, fields: Partial<Call> = {}): Promise<Response> {
     return this.#options.links.call({ verb, id: this.#id, slot, ...fields });
   }
+}
+
+function join(commands: readonly Buffer[]): Buffer | undefined {
+  return commands.length === 1 ? commands[0] : Buffer.concat(commands);
 }
 
 function listFailures(

@@ -30,6 +30,20 @@ export interface Part extends TransactionInfo {
   readonly patienceMs: number;
 }
 
+/** What a shard needs to run commands without a lock. Every read across shards sends this, so it is small. */
+export type DirectPart = Pick<
+  Part,
+  | 'keys'
+  | 'slots'
+  | 'count'
+  | 'isRead'
+  | 'isTransaction'
+  | 'database'
+  | 'protocol'
+  | 'hasScripts'
+  | 'user'
+>;
+
 /**
  * | Verb    | The shard                                                                  | Success     |
  * | ------- | -------------------------------------------------------------------------- | ----------- |
@@ -73,6 +87,8 @@ export interface Request extends Payload {
   /** The epoch of the sender's routing table. */
   readonly epoch: number;
   readonly part?: Part;
+  /** Takes the place of `part` for `run`. */
+  readonly direct?: DirectPart;
   readonly mayWait?: boolean;
   /** Set if the request depends on an earlier `lock`. */
   readonly needsLock?: boolean;

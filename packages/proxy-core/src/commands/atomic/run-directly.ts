@@ -14,7 +14,7 @@ import {
   EMPTY,
   failWith,
   LATER,
-  type Part,
+  type DirectPart,
   type Request,
   type Response,
 } from './messages.ts';
@@ -27,7 +27,7 @@ export function runDirectly(
   sinceMs: number = servers.cluster.loop.runningMs,
 ): Promise<Response> {
   const { cluster, standalone: context } = servers;
-  const { part, body = EMPTY } = request;
+  const { direct: part, body = EMPTY } = request;
   const served = part === undefined ? LATER : checkServed(cluster, part.slots);
   const group = findLocalServer(cluster, request.slot);
   if (served !== DONE) return Promise.resolve(served);
@@ -46,7 +46,7 @@ export function runDirectly(
 
 async function send(
   server: Server,
-  part: Part,
+  part: DirectPart,
   body: Buffer,
   hashes: readonly number[],
 ): Promise<Response> {
@@ -73,13 +73,17 @@ async function send(
 }
 
 /** Writes leave no marks with `async`, or once the slot has another master. */
-function hasValidMarks(context: ProxyContext, { group }: Server, { slot }: Part): boolean {
+function hasValidMarks(
+  context: ProxyContext,
+  { group }: Server,
+  { slots: [slot = -1] }: DirectPart,
+): boolean {
   return hasReadQueue(context) && findLocalServer(context, slot) === group;
 }
 
 function connect(
   { context, group }: Server,
-  { protocol, database, isRead, slot }: Part,
+  { protocol, database, isRead, slots: [slot = -1] }: DirectPart,
 ): BackendConnection {
   const binding = getBinding(database);
   const queue = group.getQueue(slot, isRead && hasReadQueue(context));

@@ -99,7 +99,7 @@ async function call(server: Server, command: Buffer, isRead = false): Promise<Bu
 /** Returns a connection of the user that runs a part's scripts, and the commands with their scripts confined for it. */
 export function confineScripts(
   { context, group }: Server,
-  { database, protocol, user }: TransactionInfo,
+  { database, protocol, user }: Pick<TransactionInfo, 'database' | 'protocol' | 'user'>,
   commands: Buffer,
   hasCopies = false,
 ): { connection: BackendConnection; commands: Buffer } {

@@ -82,7 +82,7 @@ export class ShardLinks {
     if (status !== 'moved' && status !== 'later' && status !== 'unknown') return response;
     // Only a proxy that this one knows is followed. Otherwise it waits for the next table.
     const isKnown = next !== undefined && getAllPeers(table).includes(next);
-    for (const slot of call.part?.slots ?? [call.slot]) {
+    for (const slot of (call.part ?? call.direct)?.slots ?? [call.slot]) {
       if (isKnown) this.#moved.set(slot, next);
       else this.#moved.delete(slot);
     }
@@ -114,7 +114,11 @@ export class ShardLinks {
     const number = ++this.#count;
     return new Promise((resolve) => {
       pending.set(number, resolve);
-      const sink = new ResponseSink(pending, number, request.part === undefined);
+      const sink = new ResponseSink(
+        pending,
+        number,
+        (request.part ?? request.direct) === undefined,
+      );
       if (!connection.send(sink, encodeMessage(['UMCTL', 'COMMIT', `${number}`], request)))
         sink.onReplyLoss(connection, 1, 'unreachable');
     });
