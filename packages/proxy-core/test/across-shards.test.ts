@@ -153,6 +153,29 @@ test('a full server rejects a command as a whole, but not one that frees memory'
   expect(await ask(servers[3]!, 'CONFIG GET maxmemory')).toEqual(['[maxmemory 1]']);
 });
 
+test('a borrowed key keeps its expiry time', async () => {
+  const client = await (await start({})).connect();
+  const script = (body: string): Line => ['EVAL', `return redis.call(${body})`, '2', A, D];
+  await client.query(
+    `SET ${A} 1 PXAT 4000000000000`,
+    `RENAME ${A} ${D}`,
+    script("'INCR', KEYS[2]"),
+  );
+  const set = script("'PEXPIREAT', KEYS[2], '4000000000123'");
+  const read = `PEXPIRETIME ${D}`;
+  expect(await client.query(read, set, read)).toEqual(['4000000000000', '1', '4000000000123']);
+  expect(await client.query(script("'PERSIST', KEYS[2]"), read)).toEqual(['1', '-1']);
+});
+
+test('WATCH across shards can be repeated after it has lost a connection', async () => {
+  const client = await (await start({})).connect();
+  await client.query(`WATCH ${A} ${D}`);
+  await ask(servers[0]!, 'CLIENT KILL TYPE normal');
+  await expect.poll(() => client.query(`EXISTS ${B}`, `SET {${A}}x 1`)).toEqual(['0', 'OK']);
+  const replies = await client.query(`WATCH ${A} ${D}`, 'MULTI', `SET ${D} 1`, 'EXEC');
+  expect(replies).toEqual(['OK', 'OK', 'QUEUED', '(nil)']);
+});
+
 test('values above the limit are not copied, and stay where they are', async () => {
   const shards = await start({ internalLimits: { borrowedBytesMax: 1000 } });
   const client = await shards.connect();

@@ -146,15 +146,20 @@ const DIGEST = `redis.sha1hex(call('DUMP', key) or '') .. string.format(' %d', c
 
 /**
  * Creates the copies under their real names. A key of that name, which a migration may be sending here, is set aside.
- * The list `record` keeps the digests for `RETURN_COPIES`.
+ * A copy that has expired by this server's clock gets the time that it had left. The list `record` keeps the digests
+ * for `RETURN_COPIES`.
  */
 const borrow = (isRead: boolean): string => `
 ${isRead ? 'redis.set_repl(redis.REPL_NONE)' : ''}
 ${LIFT}
 for i = 2, #KEYS do
-  local key, ttl, payload = KEYS[i], ARGV[3 * i - 5], ARGV[3 * i - 3]
+  local key, ttl, at, payload = KEYS[i], unpack(ARGV, 3 * i - 5, 3 * i - 3)
   if call('EXISTS', key) == 1 then call('RENAME', key, record .. ':' .. i) end
-  if payload == '-' then call('SET', key, '') elseif payload ~= '' then call('RESTORE', key, ttl, payload) end
+  if payload == '-' then call('SET', key, '')
+  elseif payload ~= '' then
+    call('RESTORE', key, at, payload, 'ABSTTL')
+    if call('EXISTS', key) == 0 then call('RESTORE', key, ttl, payload) end
+  end
   ${isRead ? '' : `call('RPUSH', record, ${DIGEST})`}
 end`;
 export const BORROW: Buffer = define(false, borrow(false));
@@ -199,11 +204,9 @@ for i = 2, #KEYS do
   elseif mode ~= 'value' then
     local all = call('LRANGE', key, 0, -1)
     for j = 1, #all do add(mode, key, all[mode == 'RPUSH' and j or #all + 1 - j]) end
-  elseif at ~= '0' and digest:sub(41) == digests[i - 1]:sub(41) then
-    add('RESTORE', key, at, call('DUMP', key), 'REPLACE', 'ABSTTL')
   else
-    local ttl = call('PTTL', key)
-    add('RESTORE', key, string.format('%d', ttl < 0 and 0 or math.max(ttl, 1)), call('DUMP', key), 'REPLACE')
+    if digest:sub(41) ~= digests[i - 1]:sub(41) then at = string.format('%d', math.max(call('PEXPIRETIME', key), 0)) end
+    add('RESTORE', key, at, call('DUMP', key), 'REPLACE', 'ABSTTL')
   end
   ${DROP_COPY}
 end

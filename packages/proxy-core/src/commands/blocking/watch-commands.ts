@@ -124,8 +124,12 @@ function startAcross(client: Client, keys: readonly Buffer[], slots: ReadonlySet
   const { groups, table } = context;
   const shards = getShards(table);
   const [first = 0, ...others] = [...(watching?.slots ?? []), ...slots];
-  if (watching?.isBroken === true || others.every((slot) => shards[slot] === shards[first]))
-    return false;
+  // Slots without an owner have no shard in common.
+  if (shards[first] !== -1 && others.every((slot) => shards[slot] === shards[first])) return false;
+  if (watching?.isBroken === true) {
+    client.reply(REPLY_OK);
+    return true;
+  }
   const error = [...slots]
     .map((slot) => checkSlotServed(context, slot, false))
     .find((each) => each !== null);

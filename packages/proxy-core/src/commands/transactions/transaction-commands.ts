@@ -33,6 +33,7 @@ import {
 import { cacheTransactionScripts } from '../scripts/script-calls.ts';
 import {
   mayIgnoreSlots,
+  mayCommit,
   maySplit,
   areTogether,
   isAnySlotBlocked,
@@ -49,6 +50,9 @@ import type { ScriptUser } from '../../protocol/binding.ts';
 import { SLOW_PATH } from '../../session/session.ts';
 import { recordRefusedSelect } from '../../request/refused-select.ts';
 
+const REPLY_NOT_DIVISIBLE = errorReply(
+  'CROSSSLOT Keys in transaction need several shards at once, which a command for all shards such as DBSIZE rules out; send that one on its own',
+);
 const EXEC_BEFORE_MULTI = errorReply('ERR EXEC without MULTI');
 const DISCARD_BEFORE_MULTI = errorReply('ERR DISCARD without MULTI');
 const MULTI_IN_MULTI = errorReply('ERR MULTI calls can not be nested');
@@ -237,7 +241,8 @@ function checkExec(client: Client, transaction: Transaction): Buffer | null {
   if (transaction.isAborted) return getAbortReply(transaction);
   // The keys may have migrated to different servers since the commands were queued.
   if (isCrossShard(client, transaction) && !canSplit(client, transaction)) {
-    return execAbortReply(REPLY_CROSS_SHARD_TRANSACTION);
+    const lacksLocks = transaction.isForAll && transaction.canBeSplit && mayCommit(client);
+    return execAbortReply(lacksLocks ? REPLY_NOT_DIVISIBLE : REPLY_CROSS_SHARD_TRANSACTION);
   }
   // Values were compressed, or not, when they were queued. That must match the current setting for all of them.
   // `undefined` means that no command has values.
