@@ -65,8 +65,12 @@ export function isErrorMessage(text: string): boolean {
 /** Says why no attempt has succeeded, given the most telling failure. */
 export function describeFailure(failure: unknown, endpoint: string): string {
   if (!isInstance(failure, Error)) return 'the client is closed';
-  // With TLS 1.3, a server rejects a client certificate by closing the connection after the handshake.
-  const isTlsClosed = getErrorCode(failure) === 'UND_ERR_SOCKET' && endpoint.startsWith('https:');
+  // With TLS 1.3, a server rejects a client certificate after the handshake, with an alert or by closing the connection.
+  const isClosed =
+    /^(?:UND_ERR_SOCKET|ECONNRESET|EPIPE|ERR_SSL_.*_ALERT_.*(?:CERTIFICATE|CA).*)$/.test(
+      String(getErrorCode(failure)),
+    );
+  const isTlsClosed = isClosed && endpoint.startsWith('https:');
   const hint = ' (etcd may require a trusted client certificate)';
   return `${failure.message}${isTlsClosed ? hint : ''}`;
 }
