@@ -6,6 +6,9 @@ import { listTestPatterns, UNIT_TESTS } from './vitest.tiers.ts';
 /** Packages whose integration tests start whole clusters, and need the settings in their own vitest.config.ts. */
 const CLUSTER_PACKAGES = ['apps/undermoon', 'tools/e2e', 'tools/conformance'];
 
+/** Integration tests mostly wait for timeouts and other processes, so three workers keep two cores busy. */
+const maxWorkers = 3;
+
 // All other tests form one project. A project transforms and loads its modules by itself, so one for each package
 // would load the shared packages thirty times.
 const workspace = defineTests(import.meta.dirname, {
@@ -18,14 +21,13 @@ const workspace = defineTests(import.meta.dirname, {
 const clusterProjects = CLUSTER_PACKAGES.map((folder) => ({
   extends: `${folder}/vitest.config.ts`,
   root: path.join(import.meta.dirname, folder),
-  test: { name: path.basename(folder), exclude: [UNIT_TESTS] },
+  test: { name: path.basename(folder), exclude: [UNIT_TESTS], maxWorkers },
 }));
 
 export default defineConfig({
   test: {
     projects: [workspace, ...clusterProjects],
-    // Integration tests mostly wait for timeouts and other processes, so three workers keep two cores busy.
-    maxWorkers: 3,
+    maxWorkers,
     // A tier has hundreds of files, so it lists only those that fail.
     reporters: [
       process.env['UNDERMOON_TEST_TIERS'] ? 'minimal' : 'default',
