@@ -37,7 +37,7 @@ async function start(options: ProxyServerOptions, owners = TWO_EACH): Promise<Sh
     await shards.closeClients();
     for (const proxy of shards.proxies) proxy.destroy();
   });
-  await shards.sendMetadata(owners, REPLICATED);
+  if (owners.length > 0) await shards.sendMetadata(owners, REPLICATED);
   return shards;
 }
 
@@ -150,6 +150,11 @@ test('a full server rejects a command as a whole, but not one that frees memory'
     '[1 1]',
     '2',
   ]);
+  const call = (name: string): Line => ['EVAL', `return redis.call('${name}', KEYS[2])`, '2', A, D];
+  expect(await client.query(call('DEL'), call('INCR'))).toEqual([
+    '0',
+    expect.stringMatching(/^OOM/),
+  ]);
   expect(await ask(servers[3]!, 'CONFIG GET maxmemory')).toEqual(['[maxmemory 1]']);
 });
 
@@ -174,6 +179,39 @@ test('WATCH across shards can be repeated after it has lost a connection', async
   await expect.poll(() => client.query(`EXISTS ${B}`, `SET {${A}}x 1`)).toEqual(['0', 'OK']);
   const replies = await client.query(`WATCH ${A} ${D}`, 'MULTI', `SET ${D} 1`, 'EXEC');
   expect(replies).toEqual(['OK', 'OK', 'QUEUED', '(nil)']);
+});
+
+test('a push is not executed if the write before it may have been lost', async () => {
+  const client = await (await start({})).connect();
+  await client.query(`SET ${A} 0`, `SET ${D} 0`);
+  await ask(servers[0]!, 'CLIENT PAUSE 60000 WRITE');
+  const replies = client.query(`SET ${A} data`, `LPUSH {${D}}jobs ${A}`);
+  await expect
+    .poll(async () => String(await ask(servers[0]!, 'INFO clients')))
+    .toMatch(/blocked_clients:[1-9]/);
+  await ask(servers[0]!, 'CLIENT KILL TYPE normal', 'CLIENT UNPAUSE');
+  expect(await replies).toEqual([
+    expect.stringContaining('may have been executed'),
+    expect.stringMatching(/^CLUSTERDOWN the command was not executed/),
+  ]);
+  expect(await client.query(`LLEN {${D}}jobs`, `SET ${A} data`, `LPUSH {${D}}jobs ${A}`)).toEqual([
+    '0',
+    'OK',
+    '1',
+  ]);
+});
+
+test("a script waits for a proxy's first metadata, and its keys count as hot on their shards", async () => {
+  const shards = await start({}, []);
+  const client = await shards.connect();
+  const script = ['EVAL', "return redis.call('INCR', KEYS[2])", '2', C, D];
+  const reply = client.query(script);
+  await (await shards.connect()).query('PING');
+  await shards.sendMetadata(TWO_EACH, REPLICATED);
+  expect(await reply).toEqual(['1']);
+  for (let i = 0; i < 10; i++) await client.query(script);
+  const report = JSON.stringify(await shards.proxies[1]!.keyStats());
+  expect([C, D].filter((key) => report.includes(`"${key}"`))).toEqual([C, D]);
 });
 
 test('values above the limit are not copied, and stay where they are', async () => {

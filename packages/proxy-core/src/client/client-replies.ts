@@ -1,4 +1,5 @@
 import type { LostUnit } from '../backend/resend-rules.ts';
+import { isOutageError } from '../stats/error-classes.ts';
 import { type DueOutput, ReplyOrder } from './reply-order.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
@@ -242,9 +243,24 @@ export abstract class ClientReplies
     this.limitBuffered(order.bufferedBytes);
   }
 
+  #countError(
+    bytes: Buffer,
+    start: number,
+    end: number,
+    source: BackendConnection | null = null,
+  ): void {
+    const { operations } = this.session;
+    this.meter.countError(bytes, start, end, source);
+    if (
+      operations !== null &&
+      isOutageError(bytes.toString('latin1', start, Math.min(end, start + 128)))
+    )
+      operations.outageCount++;
+  }
+
   #recordError(error: Buffer): void {
     this.context.counters[this.session.isInternal ? INTERNAL_ERROR_REPLIES : ERROR_REPLIES]!++;
-    this.meter.countError(error, 0, error.length);
+    this.#countError(error, 0, error.length);
     // If this redirects another proxy, its later commands for the slot must be redirected too, to stay in order.
     recordRedirect(this.underlying, error);
   }
@@ -323,7 +339,7 @@ export abstract class ClientReplies
     if (bytes[start] === ERROR_MARKER && !(order === null ? this.#isCut : order.isCutAt(source))) {
       // A split command counts as one error, however many of its parts fail.
       const merger = order?.findMerger(source) ?? null;
-      if (merger?.hasFailed !== true) this.meter.countError(bytes, start, end, source);
+      if (merger?.hasFailed !== true) this.#countError(bytes, start, end, source);
       if (merger !== null) merger.hasFailed = true;
       // READONLY has the server's role checked, and NOSCRIPT has the scripts loaded again.
       checkForDemotion(this.context, source, bytes, start);

@@ -1,7 +1,7 @@
 // What the text of a script tells about it. Only the word check (see `UNSAFE_WORD`) is a security boundary: a script
 // that hides the name of a command gets a mirror that denies it. `mirror-rules.ts` explains mirrors.
 import type { Buffer } from 'node:buffer';
-import { COMMAND_NAMES } from '@undermoon/commands';
+import { COMMAND_FLAG, COMMAND_NAMES, hasFlag } from '@undermoon/commands';
 import { COPYING_READ } from '../protocol/copying-read.ts';
 import { getCommandGroups, GROUP } from './mirror-rules.ts';
 import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from './script-guard.ts';
@@ -23,6 +23,8 @@ export interface ScriptFacts {
   readonly mayForgeErrors: boolean;
   /** True if it names VADD, or SORT and STORE, and does not start with `EXACT_MARK`. */
   readonly namesInexactWrite: boolean;
+  /** False if the text shows that a server at `maxmemory` would let it run to its end. */
+  readonly mayNeedMemory: boolean;
   /** The bit set of `GROUP` for the commands that it may call. */
   readonly commandGroups: number;
 }
@@ -33,6 +35,7 @@ const UNKNOWN: ScriptFacts = {
   usesDeclaredKeysOnly: false,
   mayForgeErrors: true,
   namesInexactWrite: false,
+  mayNeedMemory: true,
   commandGroups: -1,
 };
 
@@ -80,6 +83,11 @@ const ERROR_SOURCE = new RegExp(
 const LUA_SHEBANG = /^#!lua\s/;
 
 const KNOWN_COMMANDS: ReadonlySet<string> = new Set(COMMAND_NAMES);
+const GROWING_COMMANDS: ReadonlySet<string> = new Set(
+  COMMAND_NAMES.flatMap((name, id) =>
+    hasFlag(id, COMMAND_FLAG.DENYOOM) ? name.split('|', 1) : [],
+  ),
+);
 
 /** Analyzes a script, or the code of a function library. */
 export function analyzeScript(body: Buffer): ScriptFacts {
@@ -93,11 +101,13 @@ export function analyzeScript(body: Buffer): ScriptFacts {
   const text = stripCommentsAndStrings(source);
   const names = new Set(listNames(text).map((name) => name.toLowerCase()));
   const isInexact = names.has('vadd') || (names.has('sort') && names.has('store'));
+  const isTransparent = usesDeclaredKeysOnly(body);
   return {
     passesWordCheck,
+    mayNeedMemory: !isTransparent || codeStart > 0 || !names.isDisjointFrom(GROWING_COMMANDS),
     namesInexactWrite: isInexact && !source.startsWith(EXACT_MARK),
     mayForgeErrors: !isLua || !passesWordCheck || ERROR_SOURCE.test(code),
-    usesDeclaredKeysOnly: usesDeclaredKeysOnly(body),
+    usesDeclaredKeysOnly: isTransparent,
     commandGroups: findCommandGroups(text),
   };
 }

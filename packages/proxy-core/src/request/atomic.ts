@@ -39,6 +39,8 @@ export interface Operation<Client> {
   readonly hasScripts: boolean;
   readonly user: ScriptUser | null;
   readonly watched: WatchedKeys | null;
+  /** Returns the error with which it must end instead of starting, or `null`. */
+  readonly findObstacle: () => Buffer | null;
   readonly finish: (result: OperationResult) => void;
 }
 

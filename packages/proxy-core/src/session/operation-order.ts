@@ -8,6 +8,8 @@
 export class OperationOrder {
   /** The number of operations without a reply. */
   count = 0;
+  /** The number of the client's replies that have said that a shard was unavailable. */
+  outageCount = 0;
   /** True from the end of a turn in which an operation could not start, until it does. */
   isOverdue = false;
   /** Resumes the client after such a wait. */

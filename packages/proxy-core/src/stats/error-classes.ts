@@ -26,6 +26,11 @@ export function classifyError(prefix: string): string {
   return ERROR_TYPES.includes(code) ? code : 'OTHER';
 }
 
+/** Checks whether an error reply says that the command has failed, or may have, because of an outage. */
+export function isOutageError(prefix: string): boolean {
+  return TYPES_BY_CLASS.unavailable.split(' ').includes(classifyError(prefix));
+}
+
 const EXECUTION_ERROR =
   /^(?:WRONGPASS|NOSCRIPT|WRONGTYPE|EXECABORT|NOGROUP|BUSY.+|NOPROTO|UNAVAILABLE|OTHER)$/;
 

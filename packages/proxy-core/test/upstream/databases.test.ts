@@ -54,7 +54,7 @@ test.each([1, 2])('runs FLUSHALL on %i servers only if they allow it', async (co
   const servers = await Promise.all(Array.from({ length: count }, () => useRedis()));
   const direct = await Promise.all(servers.map(useClient));
   const upstream = servers.map(({ address }) => `redis://${address}`);
-  const send = await useClient(await useProxy({ upstream }));
+  const send = await useClient(await useProxy({ upstream, upstreamSplitWrites: true }));
   const run = (lines: string[]) => Promise.all(lines.map((line) => send(...line.split(' '))));
   const runInEach = (line: string) => run([0, 1, 2].flatMap((i) => [`SELECT ${i}`, line]));
   for (const isAllowed of [true, false]) {

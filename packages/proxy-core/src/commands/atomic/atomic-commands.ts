@@ -13,10 +13,10 @@ import {
   decodeMessage,
   encodeMessage,
   LATER,
+  parseRequest,
   type Request,
   type Response,
   splitBulks,
-  VERBS,
 } from './messages.ts';
 import type { Operation } from './operation.ts';
 import { Participant } from './participant.ts';
@@ -69,7 +69,7 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
   }
 
   receive(client: Client, args: readonly Buffer[]): void {
-    const request = parseRequest(args);
+    const request = parseRequest(args.slice(2));
     if (request === null) return client.reply(INVALID);
     const due = this.#due.get(client) ?? [];
     this.#due.set(client, due);
@@ -179,13 +179,4 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
 
 function split({ buffer, byteOffset, length }: Uint8Array): Buffer[] {
   return splitBulks(Buffer.from(buffer, byteOffset, length));
-}
-
-function parseRequest(args: readonly Buffer[]): Request | null {
-  try {
-    const request = args.length === 6 ? decodeMessage('request', args) : null;
-    return request !== null && VERBS.includes(request.verb) ? request : null;
-  } catch {
-    return null;
-  }
 }

@@ -169,3 +169,13 @@ export function decodeMessage<Kind extends keyof Messages>(
 export function splitBulks(array: Buffer): Buffer[] {
   return splitElements(array).map(getBulkPayload);
 }
+
+/** Parses the arguments after `UMCTL COMMIT`. */
+export function parseRequest(args: readonly Buffer[]): Request | null {
+  try {
+    const request = args.length === 4 ? decodeMessage('request', args) : null;
+    return request !== null && VERBS.includes(request.verb) ? request : null;
+  } catch {
+    return null;
+  }
+}

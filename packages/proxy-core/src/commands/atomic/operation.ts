@@ -109,7 +109,7 @@ export function describeCommand(
       !isRead &&
       (id < 0
         ? discovered?.flags.has('denyoom') === true
-        : runsLua || hasFlag(id, COMMAND_FLAG.DENYOOM)),
+        : (runsLua && script?.facts.mayNeedMemory !== false) || hasFlag(id, COMMAND_FLAG.DENYOOM)),
   };
 }
 

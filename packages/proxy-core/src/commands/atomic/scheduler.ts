@@ -64,9 +64,15 @@ export class Scheduler implements TurnFlush {
   }
 
   flushTurn(): void {
-    const queue = this.#queue;
+    const all = this.#queue;
     this.#isScheduled = false;
     this.#queue = [];
+    const refused = all.flatMap((operation) => {
+      const error = operation.findObstacle();
+      return error === null ? [] : [[operation, error] as const];
+    });
+    const errors = new Map(refused);
+    const queue = errors.size === 0 ? all : all.filter((operation) => !errors.has(operation));
     const counts = new Map<Client, number>();
     for (const { client } of queue) counts.set(client, (counts.get(client) ?? 0) + 1);
     const formed: Batch[] = [];
@@ -95,6 +101,7 @@ export class Scheduler implements TurnFlush {
       this.#join(batch, operation, own);
     }
     for (const batch of formed) void this.#run(batch);
+    for (const [operation, error] of errors) operation.finish(error);
   }
 
   /** Checks whether an operation has waited for more than one batch. One that is stuck must not hold up further keys. */

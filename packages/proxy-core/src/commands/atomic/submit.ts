@@ -3,7 +3,8 @@ import { COMMAND_ID, SLOT_NONE } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { requireDefined } from '@undermoon/runtime';
 import { NO_SCRIPT } from '../../forwarding/prepare-scripts.ts';
-import { errorReply, REPLY_OK } from '../../protocol/replies.ts';
+import { SIGNALS } from '../../forwarding/signal-order.ts';
+import { errorReply, execAbortReply, REPLY_OK } from '../../protocol/replies.ts';
 import type { AtomicCommand, OperationResult } from '../../request/atomic.ts';
 import type { Client } from '../../request/context.ts';
 import { failClient } from '../../request/fail-client.ts';
@@ -14,6 +15,9 @@ import { splitBulks } from './messages.ts';
 import { describeCommand, type Operation } from './operation.ts';
 
 const REPLY_NO_SCRIPT = errorReply(NO_SCRIPT);
+const REPLY_AFTER_FAILURE = errorReply(
+  'CLUSTERDOWN the command was not executed, because an earlier one in its pipeline may have failed',
+);
 
 export interface Submission extends Partial<
   Pick<Operation, 'isTransaction' | 'hasScripts' | 'user' | 'watched'>
@@ -97,7 +101,8 @@ function createOperation(
   given: Omit<Submission, 'toReply'>,
   finish: Operation['finish'],
 ): Operation {
-  const { database, protocol } = client.session;
+  const { database, protocol, operations: order } = client.session;
+  const outageCount = order?.outageCount;
   const {
     commands: all,
     isTransaction = false,
@@ -111,8 +116,14 @@ function createOperation(
     else void addOwnReplies(client, all, result).then(finish);
   };
   const isRead = commands.every((command) => command.isRead);
+  // A signal must not run without the write that it has waited for.
+  const findObstacle = (): Buffer | null => {
+    if (order?.outageCount === outageCount || !all.some(({ id }) => SIGNALS[id] === 1)) return null;
+    return isTransaction ? execAbortReply(REPLY_AFTER_FAILURE) : REPLY_AFTER_FAILURE;
+  };
   return {
     client,
+    findObstacle,
     commands,
     database,
     protocol,
