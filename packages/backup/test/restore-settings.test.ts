@@ -11,7 +11,7 @@ it('reports a setting that the servers reject, and goes on with the others', asy
     return Promise.reject(new BrokerClientError('INVALID_CONFIG', 'rejected', detail));
   };
   const target = { broker: { ...client, changeClusterConfig }, cluster: 'demo' };
-  const changes = ['hz', 'save'].map((name) => ({ name, from: null, to: '1' }));
+  const changes = ['maxmemory', 'maxmemory-clients'].map((name) => ({ name, from: null, to: '1' }));
   const differences = await restoreSettings(target, changes);
-  expect(differences).toEqual(['rejects redis.hz', 'rejects redis.save']);
+  expect(differences).toEqual(['rejects redis.maxmemory', 'rejects redis.maxmemory-clients']);
 });

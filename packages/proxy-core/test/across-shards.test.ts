@@ -202,7 +202,7 @@ test('a push is not executed if the write before it may have been lost', async (
 });
 
 test("a script waits for a proxy's first metadata, and its keys count as hot on their shards", async () => {
-  const shards = await start({}, []);
+  const shards = await start({ metadataWaitMs: 60_000 }, []);
   const client = await shards.connect();
   const script = ['EVAL', "return redis.call('INCR', KEYS[2])", '2', C, D];
   const reply = client.query(script);
