@@ -1,4 +1,4 @@
-// Transfers between accounts on several shards never change their total, whoever adds them up and whenever.
+// Transfers between accounts on several shards never change their total, for any reader and at any instant.
 import { createReadStream, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';

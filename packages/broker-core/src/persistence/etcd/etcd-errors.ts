@@ -68,7 +68,7 @@ export function describeFailure(failure: unknown, endpoint: string): string {
   // With TLS 1.3, a server rejects a client certificate after the handshake, with an alert or by closing the connection.
   const isClosed =
     /^(?:UND_ERR_SOCKET|ECONNRESET|EPIPE|ERR_SSL_.*_ALERT_.*(?:CERTIFICATE|CA).*)$/.test(
-      String(getErrorCode(failure)),
+      getErrorCode(failure),
     );
   const isTlsClosed = isClosed && endpoint.startsWith('https:');
   const hint = ' (etcd may require a trusted client certificate)';
