@@ -9,7 +9,9 @@ import {
   isScript,
   SLOTS_DIFFER,
 } from '@undermoon/commands';
+import type { RequestScanner } from '@undermoon/resp';
 import { requireDefined } from '@undermoon/runtime';
+import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import { splitBulks } from '../commands/atomic/messages.ts';
 import { countReceivers } from '../commands/pubsub/publish-command.ts';
 import { isError } from '../protocol/replies.ts';
@@ -31,9 +33,9 @@ import { decompressReply, getValueUse } from '../protocol/compressed-arguments.t
 import { getSplitRule, lacksLastValue } from '../protocol/split-command.ts';
 import { replyBytesMax } from '../request/buffering-sink.ts';
 import type { Progress } from '../request/client.ts';
-import type { Client } from '../request/context.ts';
+import type { Client, ProxyContext } from '../request/context.ts';
 import { hasReadQueue, isInCluster } from '../request/routes.ts';
-import { hasOneShard } from '../routing/routing-table.ts';
+import { hasOneShard, type RoutingTable } from '../routing/routing-table.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import { Transaction } from '../session/transaction.ts';
 import { sendScript } from './send-script.ts';
@@ -63,11 +65,27 @@ export function needsCommit(
   // These check one key after the other, which copies nothing.
   const isPolled = isPop(id) || isStreamRead(id);
   if (!divides && !isPolled) return true;
+  const shard = findCommonShard(context, table, scanner, span.bytes);
+  if (shard === null) return divides && hasReadQueue(context);
+  return isPolled || hasOperations || (table.slots[shard] ?? -1) >= table.peerStart;
+}
+
+/** Returns a slot of the shard that has all keys in `context.keys`, or `null` if none has. Allocates nothing. */
+function findCommonShard(
+  { keys }: ProxyContext,
+  table: RoutingTable,
+  { argStart, argEnd }: RequestScanner,
+  bytes: Buffer,
+): number | null {
   const shards = getShards(table);
-  const [first = -1, ...others] = getKeySlots(context, scanner, span.bytes);
-  if (others.some((other) => shards[other] !== shards[first]))
-    return divides && hasReadQueue(context);
-  return isPolled || hasOperations || requireDefined(table.slots[first]) >= table.peerStart;
+  let first = -1;
+  for (let i = 0; i < keys.count; i++) {
+    const index = keys.indexes[i] ?? 0;
+    const slot = uncheckedKeySlot(bytes, argStart[index] ?? 0, argEnd[index] ?? 0);
+    if (i === 0) first = slot;
+    else if (shards[slot] !== shards[first]) return null;
+  }
+  return first;
 }
 
 /** Runs a command for which `needsCommit` holds. */

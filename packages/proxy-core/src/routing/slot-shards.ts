@@ -9,19 +9,22 @@ const SHARDS = new WeakMap<RoutingTable, Int16Array>();
  * known shard has -1.
  */
 export function getShards(table: RoutingTable): Int16Array {
-  return getOrCreate(SHARDS, table, () => {
-    const shards = indexShards(table.slots, table.peerShards);
-    const firstSlots = new Map<number, number>();
-    for (const { start, end, value } of getSlotRuns(table.slots)) {
-      if (isLocal(table, value))
-        shards.fill(
-          getOrCreate(firstSlots, value, () => start),
-          start,
-          end,
-        );
-    }
-    return shards;
-  });
+  return SHARDS.get(table) ?? nameShards(table);
+}
+
+function nameShards(table: RoutingTable): Int16Array {
+  const shards = indexShards(table.slots, table.peerShards);
+  const firstSlots = new Map<number, number>();
+  for (const { start, end, value } of getSlotRuns(table.slots)) {
+    if (isLocal(table, value))
+      shards.fill(
+        getOrCreate(firstSlots, value, () => start),
+        start,
+        end,
+      );
+  }
+  SHARDS.set(table, shards);
+  return shards;
 }
 
 export function isLocal({ peerStart }: RoutingTable, target: number): boolean {
