@@ -23,7 +23,10 @@ export async function describeLeftBehind(
   for (const server of servers) {
     await withClient(server.address, server, async (client) => {
       const info = parseInfo(await client.callText('INFO', 'memory'));
-      scriptCount = Math.max(scriptCount, Number(info.get('number_of_cached_scripts') ?? 0));
+      // Proxies run scripts of their own on a shard, but only with EVAL.
+      const calls = server.isShard === true ? await client.callText('INFO', 'commandstats') : null;
+      if (calls === null || /^cmdstat_(?:evalsha|script\|load)/m.test(calls))
+        scriptCount = Math.max(scriptCount, Number(info.get('number_of_cached_scripts') ?? 0));
       // The users of a cluster's servers are its proxies.
       if (server.isShard !== true) users.push(await fetchUsers(client));
     });
