@@ -448,8 +448,15 @@ describe('a migrating slot', () => {
     await call(client, 'RPUSH', tag, 'job');
     expect(await popped).toEqual([tag, 'job']);
     await subscriber.closed;
-    const again = await fixture.connect(proxy);
-    await call(again, 'SSUBSCRIBE', tag);
+    // Until the proxy knows the new owner, it disconnects each subscriber again.
+    const subscribe = async () => {
+      const next = await fixture.connect(proxy);
+      await call(next, 'SSUBSCRIBE', tag);
+      if ((await callNode(fixture.node(0), 'PUBSUB', 'SHARDNUMSUB', tag)) === `${tag},1`)
+        return next;
+      return next.closed.then(() => false as const);
+    };
+    const again = await until('a subscription reaches the new owner', subscribe, PATIENT);
     expect(await call(client, 'SPUBLISH', tag, 'hello')).toBe(1);
     expect(await readPush(again)).toEqual(['smessage', tag, 'hello']);
   });

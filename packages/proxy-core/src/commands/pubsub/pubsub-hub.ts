@@ -177,8 +177,11 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
     // The client is confirmed after the servers have confirmed, so that it gets what is published from then on.
     // `#confirm` pushes the confirmations, and the empty reply only ends the wait.
     const onConfirmed = (): void => {
+      // The server has turned a shard channel away, because its slot has just moved.
+      const isMissed = topics.some(({ owner }) => kind === 'shard' && owner === null);
       this.#confirm(client, kind, names, topics);
       client.replyDeferred(EMPTY);
+      if (isMissed && client.context.isStandalone && !client.isClosed) this.#disconnect([client]);
     };
     // Another proxy stops waiting at the same time, and has to disconnect only its new subscriber.
     const onLate = (): void =>
