@@ -373,8 +373,11 @@ it('exits with code 3 if a backup lacks data', async () => {
   const masters = (await cluster.brokerClient.cluster('demo'))!.nodes
     .filter(({ role }) => role === 'master')
     .map(({ address }) => new Redis(`redis://${address}`));
-  const delaySnapshots = (seconds: number): Promise<unknown> =>
-    Promise.all(masters.map((server) => server.config('SET', 'repl-diskless-sync-delay', seconds)));
+  // The proxy lifts the first delay when it syncs the replica again, so each key takes its time too.
+  const delaySnapshots = (seconds: number): Promise<unknown> => {
+    const delays = ['repl-diskless-sync-delay', seconds, 'rdb-key-save-delay', seconds * 1000];
+    return Promise.all(masters.map((server) => server.call('CONFIG', 'SET', ...delays)));
+  };
   onTestFinished(async () => {
     await delaySnapshots(0);
     for (const server of masters) server.disconnect();

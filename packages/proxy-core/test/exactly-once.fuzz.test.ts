@@ -58,6 +58,8 @@ const OPTIONS: ProxyServerOptions = {
 };
 /** Only for a silent shard, because SAVE on a busy disk can exceed them. */
 const SHORT_TIMEOUTS = { backendTimeoutMs: 300, backendConnectTimeoutMs: 1000 };
+/** A subscriber is disconnected if a backend confirms it only after the brief wait, as it can under this load. */
+const PATIENT = { internalLimits: { briefWaitMs: 30_000 } };
 const MEMBER = { standaloneAddress: '127.0.0.1:0', replicaAddress: '127.0.0.1:0' };
 
 type Shards = readonly [healthy: RedisServer, faulty: RedisServer];
@@ -141,7 +143,8 @@ describe.each(Object.entries(PORTS))('the %s port', (port, start) => {
       const [healthy, faulty] = shards;
       const docs = await fetchCommandDocs(healthy);
       const address =
-        (await start(shards, { ...OPTIONS, ...(state === 'silent' && SHORT_TIMEOUTS) })) ?? '';
+        (await start(shards, { ...OPTIONS, ...(state === 'silent' ? SHORT_TIMEOUTS : PATIENT) })) ??
+        '';
       for (const server of shards) {
         await using direct = await RawClient.connect(server.address);
         await direct.command('FUNCTION', 'LOAD', 'REPLACE', LIBRARY);
@@ -181,7 +184,11 @@ describe.each(Object.entries(PORTS))('the %s port', (port, start) => {
         for (const name of names.filter((each) => each.includes('flush') === isFlush))
           clients.set(await connect(address, port), name);
         await Promise.all(
-          [...clients].map(([client, name]) => within(name, check(client, name), CHECK_MS)),
+          [...clients].map(([client, name]) =>
+            within(name, check(client, name), CHECK_MS).catch((cause: unknown) => {
+              throw new Error(`${name} has failed`, { cause });
+            }),
+          ),
         );
       }
 

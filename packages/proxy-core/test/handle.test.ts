@@ -104,7 +104,8 @@ test('stops reading while a command waits, and resumes afterwards', async () => 
   const isValkey = getEngineKind() === 'valkey';
   onTestFinished(() => redis.kill('SIGCONT'));
   await (isValkey ? redis.kill('SIGSTOP') : direct.command('CLIENT', 'PAUSE', '60000', 'WRITE'));
-  const replies = exchange(client, 'INCR held\r\n'.repeat(30_000));
+  // This is more than the proxy reads ahead after a stall, to see whether the client has disconnected.
+  const replies = exchange(client, `${'INCR held'.padEnd(64)}\r\n`.repeat(30_000));
   await expect.poll(() => proxy.stats().backends[0]?.pendingCount, POLL).toBeGreaterThan(10);
   // Each exchange takes several event loop iterations, in which an unpaused stream would be read.
   for (let i = 0; i < 5; i++) await exchange(connect(proxy), 'ECHO x\r\n');

@@ -98,6 +98,8 @@ describe.each([0, 1])('through proxy %i', (index) => {
       ['101-16383', 0, 0],
     ]);
     expect(await popped).toEqual([expect.stringMatching(/^UNBLOCKED the cluster is adding/)]);
+    // That error may be the other proxy's. CLIENT LIST reaches each thread of this one after its new table.
+    await (await shards.connectToCluster(index)).query('CLIENT LIST');
     expect(await queued.query('EXEC')).toEqual([expect.stringMatching(/^EXECABORT/)]);
     expect(await watcher.query('MULTI', 'INCR other', 'EXEC')).toEqual(['OK', 'QUEUED', '(nil)']);
   });

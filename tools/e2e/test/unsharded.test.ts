@@ -53,15 +53,7 @@ it(
     expect(await spare.command('EVAL', WRITE, '2', 'a', 'b')).toHaveProperty('value', 5);
 
     await broker.changeClusterConfig(name, { sharding: true });
-    for (const client of [replica, spare]) {
-      await until(
-        'the error names the setting',
-        async () => {
-          const reply = await client.command('EVAL', READ, '2', 'a', 'b');
-          return reply.type === 'error' && reply.value.endsWith('sharding false');
-        },
-        WAIT,
-      );
-    }
+    for (const client of [replica, spare])
+      expect(await client.command('EVAL', WRITE, '2', 'a', 'b')).toHaveProperty('type', 'integer');
   },
 );

@@ -279,6 +279,15 @@ const COMPILE_ERROR: KnownDifference = {
   ],
 };
 
+const SORT_WITH_NUL: KnownDifference = {
+  name: 'an invalid option of SORT with a NUL byte',
+  reason: 'The server reads an option only up to that byte, so the keys count as ambiguous.',
+  request: /\] sort(?:_ro)? .*\\x00/i,
+  ours: /^-NOPERM .* one of the keys/,
+  theirs: /^-ERR (?:syntax error|value is not an integer)/,
+  example: [LOGIN, ['SORT', 'a', 'x\0']],
+};
+
 const USER_DIFFERENCES: Readonly<Record<User, readonly KnownDifference[]>> = {
   default: [],
   acl: [
@@ -289,19 +298,13 @@ const USER_DIFFERENCES: Readonly<Record<User, readonly KnownDifference[]>> = {
       name: "the digest in the error of a restricted user's script",
       example: [LOGIN, ...SCRIPT_DIGEST.example],
     },
-    {
-      name: 'an invalid option of SORT with a NUL byte',
-      reason: 'The server reads an option only up to that byte, so the keys count as ambiguous.',
-      request: /\] sort(?:_ro)? .*\\x00/i,
-      ours: /^-NOPERM .* one of the keys/,
-      theirs: /^-ERR (?:syntax error|value is not an integer)/,
-      example: [LOGIN, ['SORT', 'a', 'x\0']],
-    },
+    SORT_WITH_NUL,
   ],
   tenant: [
     DENIAL_WORDING,
     NOSCRIPT_WORDING,
     COMPILE_ERROR,
+    SORT_WITH_NUL,
     {
       name: 'a denied command that a transaction cannot contain',
       reason: 'The proxy checks permissions first. Both errors abort the transaction.',
