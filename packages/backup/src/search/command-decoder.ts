@@ -84,6 +84,8 @@ export class CommandDecoder {
       if (shard.transaction === null) shard.transactionId = undefined;
       else if (database === null && this.#scanner.argc > 2)
         this.#noteRecord(name, shard, writes, nextSlots);
+      shard.isDroppingCopies = this.#isDroppingCopies(name, shard);
+      if (shard.isDroppingCopies) continue;
       if (name === 'SET' && database === null && this.#readArg(1) === RECORD_KEY)
         applyRecord(shard, this.#readArg(2));
       if (spelling === TAGGED_COMMANDS.sweepKeys) this.#dropSweptSlots(shard, database, nextSlots);
@@ -108,6 +110,13 @@ export class CommandDecoder {
       });
     }
     return writes;
+  }
+
+  /** A home ends its step by deleting its list of copies, and then the copies, whose slots a mark may still give it. */
+  #isDroppingCopies(name: string, { transaction, isDroppingCopies }: Shard): boolean {
+    if (transaction === null) return false;
+    if (isDroppingCopies === true) return true;
+    return name === 'DEL' && isRecordKey(BOOKKEEPING_DATABASE, this.#readArg(1));
   }
 
   /** Recognizes the start of a prepared part, and the end of a home's step. */

@@ -39,6 +39,8 @@ export interface Shard {
   transaction: Stop | null;
   /** The ID of the transaction across shards whose part that is. */
   transactionId?: string | undefined;
+  /** True in the end of a home's step, which has no write of a client. */
+  isDroppingCopies?: boolean;
 }
 
 /** Returns the log of each timeline by its name, without what was archived before the sequence `since`, or why its header is unreadable. */
