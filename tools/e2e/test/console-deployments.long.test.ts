@@ -144,6 +144,12 @@ it.skipIf(findEtcd() === null)(
     const isServing = ({ shards }: Api.ClusterView): boolean =>
       shards.length === 2 && shards.every(({ health }) => health === 'ok');
     for (const { api } of [leader, second, third]) await api.waitFor('clusters/demo', isServing);
+    // A replica that catches up in between would change the plan, and so void the preview.
+    const isInSync = async (): Promise<boolean> => {
+      const { nodes } = (await leader.client.cluster('demo'))!;
+      return nodes.every(({ role, sync }) => role !== 'master' || sync?.inSync.length === 1);
+    };
+    await until('the replicas are in sync', isInSync, WAIT);
 
     // A load balancer can send the preview, its confirmation and the polls to different brokers.
     const [proxy = ''] = proxies;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { Action, ApiError, Operation, Overview, Preview } from '@undermoon/console/api-types';
+import type { Action, Operation, Overview, Preview } from '@undermoon/console/api-types';
 import { until } from '@undermoon/testkit';
 
 const WAIT = { timeoutMs: 120_000 };
@@ -26,7 +26,7 @@ export class ConsoleClient {
       ...(body !== undefined && { method: 'POST', body: JSON.stringify(body) }),
     });
     const json: unknown = await response.json();
-    if (!response.ok) throw new Error(`${path}: ${response.status} ${(json as ApiError).error}`);
+    if (!response.ok) throw new Error(`${path}: ${response.status} ${JSON.stringify(json)}`);
     return json as T;
   }
 
