@@ -1,6 +1,6 @@
 // For undermoon's own packages. These exports can change in any release.
 export { isBrokerUnavailable } from './client/broker-list.ts';
-export { isConnectFailure, toBrokerUrl } from './client/connection.ts';
+export { toBrokerUrl } from './client/connection.ts';
 export { isRetryable, pollBroker } from './client/poll.ts';
 export { isBrokerErrorCode, isRouteMissing } from './codes.ts';
 export { CONSOLE_TIME_HEADER } from './console.ts';

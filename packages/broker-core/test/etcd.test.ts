@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
 import { findEtcd, startEtcd, type EtcdCluster } from '@undermoon/testkit';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -303,6 +303,22 @@ describe.skipIf(findEtcd() === null)(
       await claimToLead(etcd, 'http://lost..invalid:7799');
       const { client } = await start(etcd, { internalLimits: { forwardTimeoutMs: 300 } });
       await expect(add(client, 1)).rejects.toMatchObject({ code: 'RETRY', status: 409 });
+    });
+
+    test('keep a change for the next leader if the last one was replaced while they connected', async () => {
+      const etcd = await createEtcd();
+      // It never answers the TLS handshake.
+      await using silent = createTcpServer((socket) =>
+        socket.on('error', () => undefined).resume(),
+      );
+      await once(silent.listen(0, '127.0.0.1'), 'listening');
+      await claimToLead(etcd, `https://127.0.0.1:${(silent.address() as AddressInfo).port}`);
+      const { client } = await start(etcd, { internalLimits: { forwardTimeoutMs: 1000 } });
+      const isConnecting = once(silent, 'connection');
+      const result = add(client, 1).catch((error: unknown) => error);
+      await isConnecting;
+      await claimToLead(etcd, 'http://127.0.0.1:1');
+      expect(await result).toMatchObject({ code: 'RETRY', status: 409 });
     });
 
     test('tolerate a slow etcd', async () => {

@@ -2,7 +2,6 @@ import { BROKER_ROUTES, type BrokerErrorCode, type BrokerMethod } from '@undermo
 import {
   CONSOLE_TIME_HEADER,
   errorBodySchema,
-  isConnectFailure,
   MASS_FAILURE_HEADER,
   parsePayloadText,
   REPORTER_HEADER,
@@ -13,7 +12,7 @@ import { createConnector } from '@undermoon/broker-api/internal/http';
 import { explainTlsError, type Clock, type Logger } from '@undermoon/runtime';
 import type { Secret, TlsContext } from '@undermoon/runtime/node';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { Agent, request as sendRequest } from 'undici';
+import { Agent, type Dispatcher, request as sendRequest } from 'undici';
 import type { Authorize } from '../authorize.ts';
 import { BrokerError } from '../errors.ts';
 import { isDiagnosticRead, tryRefresh } from './diagnostic-reads.ts';
@@ -43,7 +42,6 @@ type Access = 'local' | 'read' | 'timed' | 'write';
 type OtherWriter = Extract<Writer, { readonly kind: 'other' }>;
 
 const LEADER_WAIT_MS = 100;
-/** undici cannot abort a request while it connects, so this is how long a lost leader can delay the next one. */
 const CONNECT_TIMEOUT_MS = 1000;
 
 const FORWARDED_REQUEST_HEADERS = [
@@ -175,14 +173,17 @@ export class Forwarding {
     leader: OtherWriter,
   ): Promise<boolean> {
     let response: ForwardedResponse;
+    let isSent = false;
     try {
-      response = await this.#send(request, leader);
+      const dispatcher = this.#agent.compose(observeStart(() => (isSent = true)));
+      response = await this.#send(request, leader, dispatcher);
     } catch (cause) {
-      if (isConnectFailure(cause)) return false;
       const tlsProblem = explainTlsError(String(cause));
       if (tlsProblem !== null) {
         throw new BrokerError('EXTERNAL', `cannot connect to the leader: ${tlsProblem}`, { cause });
       }
+      // The connection has failed, or the leader has changed before there was one.
+      if (!isSent) return false;
       this.#options.logger.warn(
         { leader: leader.url, error: cause },
         'forwarded request to the leader failed',
@@ -205,7 +206,11 @@ export class Forwarding {
   }
 
   // Aborts when the leader changes: the old leader can no longer write and may never respond.
-  async #send(request: FastifyRequest, leader: OtherWriter): Promise<ForwardedResponse> {
+  async #send(
+    request: FastifyRequest,
+    leader: OtherWriter,
+    dispatcher: Dispatcher = this.#agent,
+  ): Promise<ForwardedResponse> {
     const { storage, forwardResponseTimeoutMs, tls } = this.#options;
     // This broker's mode decides on TLS, as for every other connection that it opens.
     const url = toBrokerUrl(leader.url.replace('http://', ''), tls);
@@ -219,7 +224,7 @@ export class Forwarding {
     try {
       const response = await sendRequest(`${url}${request.url}`, {
         method: getMethod(request),
-        dispatcher: this.#agent,
+        dispatcher,
         signal: AbortSignal.any([replaced.signal, AbortSignal.timeout(forwardResponseTimeoutMs)]),
         headers: {
           ...pickHeaders(request.headers, this.#listForwardedHeaders(request)),
@@ -234,6 +239,18 @@ export class Forwarding {
       done.abort();
     }
   }
+}
+
+/** Calls `onStart` when a request is about to be written. One that has failed before that never is. */
+function observeStart(onStart: () => void): Dispatcher.DispatcherComposeInterceptor {
+  return (dispatch) => (options, handler) => {
+    const start = handler.onRequestStart?.bind(handler);
+    handler.onRequestStart = (...args) => {
+      onStart();
+      start?.(...args);
+    };
+    return dispatch(options, handler);
+  };
 }
 
 interface ForwardedResponse {
