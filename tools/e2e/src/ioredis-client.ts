@@ -16,6 +16,28 @@ function dropTimedOutCommands(node: Redis): void {
     command.isSettled ? command.promise : send(command, stream);
 }
 
+interface ClusterInternals {
+  getInfoFromNode(...args: unknown[]): void;
+  readonly connectionPool: { reset(nodes: readonly object[]): void };
+}
+
+/**
+ * ioredis closes its connections to the nodes that a slot map omits, even if it has requested the map before a redirect
+ * named them. It then resends their commands in any order, which no server can prevent.
+ */
+function keepNodesDuringRefresh(cluster: Cluster): void {
+  const internals = cluster as unknown as ClusterInternals;
+  const { connectionPool: pool } = internals;
+  const [refresh, reset] = [internals.getInfoFromNode.bind(cluster), pool.reset.bind(pool)];
+  let added: object[] = [];
+  cluster.on('+node', ({ options: { host, port } }: Redis) => added.push({ host, port }));
+  internals.getInfoFromNode = (...args) => {
+    added = [];
+    refresh(...args);
+  };
+  pool.reset = (nodes) => reset([...added.splice(0), ...nodes]);
+}
+
 /** Connects an ioredis Cluster client with default options, apart from the slot refresh. */
 export async function openIoredis(options: StockClientOptions): Promise<StockClient> {
   const { nodes, protocol, password, ca, commandTimeoutMs, slotsTimeoutMs } = options;
@@ -38,6 +60,7 @@ export async function openIoredis(options: StockClientOptions): Promise<StockCli
   cluster.on('error', keep);
   cluster.on('node error', keep);
   await once(cluster, 'ready');
+  keepNodesDuringRefresh(cluster);
   return {
     name: `ioredis RESP${protocol}`,
     connectionErrors,

@@ -27,7 +27,8 @@ function findTopology(
   { isSingleNode }: ControlSession,
 ): Pick<ControlState, 'clusterReplies' | 'table'> {
   const address = isSingleNode === true ? state.options.announceSingleNodeAddress : null;
-  if (address === null || address === undefined) return state;
+  if (address === null || address === undefined)
+    return { clusterReplies: state.clusterReplies, table: state.newOwners.table };
   const clusterReplies = new ClusterReplies({ address, replicaAddress: null });
   return { clusterReplies, table: SINGLE_NODE_TABLE };
 }

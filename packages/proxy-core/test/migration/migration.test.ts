@@ -1,3 +1,5 @@
+import { format } from 'node:util';
+import type { RespValue } from '@undermoon/resp';
 import { stringKeySlot } from '@undermoon/slots';
 import { RawClient } from '@undermoon/testkit';
 import { afterEach, expect, test } from 'vitest';
@@ -8,6 +10,9 @@ afterEach(() => fixture.stop());
 
 const keys = Array.from({ length: 200 }, (_, i) => `key:${i}`);
 const moved = keys.filter((key) => stringKeySlot(key) > 8191);
+
+const getItems = (value?: RespValue): readonly RespValue[] =>
+  value?.type === 'array' ? value.items : [];
 
 test.each([1, 3])('migrates slots to another proxy with %i event loops', async (threads) => {
   fixture = await MigrationFixture.start(2, { threads });
@@ -34,6 +39,36 @@ test.each([1, 3])('migrates slots to another proxy with %i event loops', async (
     async () =>
       Number(getReplyValue(await source.command('DBSIZE'))) === keys.length - moved.length,
   );
+});
+
+test('lists a new proxy in CLUSTER SLOTS of every other, before the broker has committed', async () => {
+  fixture = await MigrationFixture.start(4);
+  await fixture.sendMetadata(['0-8191', '8192-16383', null, null]);
+  const listOwners = async (index: number): Promise<string[]> => {
+    const reply = await fixture.query(index, 'CLUSTER', 'SLOTS');
+    return getItems(reply).map((range) => {
+      const [start, end, node] = getItems(range);
+      const [host, port] = getItems(node);
+      return format(
+        '%s-%s %s:%s',
+        ...[start, end, host, port].map((each) => String(getReplyValue(each!))),
+      );
+    });
+  };
+  const [a, b, c, d] = fixture.proxies.map(({ address }) => address);
+  const moves = [
+    { range: '4096-8191', from: 0, to: 2, epoch: 2 },
+    { range: '12288-16383', from: 1, to: 3, epoch: 2 },
+  ];
+  // The last proxy does not know of its migration yet, so that one cannot begin.
+  await fixture.sendMetadata(['0-4095', '8192-12287', null, null], moves, [0, 1, 2]);
+  await pollUntil(async () => (await fixture.finished(2)).length > 0);
+  expect(await listOwners(1)).toEqual([`0-4095 ${a}`, `4096-8191 ${c}`, `8192-16383 ${b}`]);
+
+  await fixture.sendMetadata(['0-4095', '8192-12287', null, null], moves);
+  await pollUntil(async () => (await fixture.finished(3)).length > 0);
+  const all = [`0-4095 ${a}`, `4096-8191 ${c}`, `8192-12287 ${b}`, `12288-16383 ${d}`];
+  for (const index of [0, 1, 2, 3]) expect(await listOwners(index)).toEqual(all);
 });
 
 test('moves a database with its slot, there and back, and deletes the old copy', async () => {
