@@ -285,7 +285,7 @@ export abstract class ClientReplies
         fill(reply);
         this.#emit(order, 1);
         this.settle(1);
-        this.context.loop.output.flush();
+        this.context.loop.output.flushAfterPromises();
         if (!this.isReading) this.updateReading();
       },
     };

@@ -30,6 +30,12 @@ export class ClientOutput {
   /** The client that the bytes in the slab belong to, or `null` after a flush. */
   #target: OutputTarget | null = null;
 
+  #isFlushQueued = false;
+  readonly #flushQueued = (): void => {
+    this.#isFlushQueued = false;
+    this.flush();
+  };
+
   constructor(arena: Arena) {
     this.#arena = arena;
     this.#slab = arena.acquire();
@@ -61,6 +67,12 @@ export class ClientOutput {
       this.flush();
       target.send(bytes, null);
     } else this.append(target, bytes, 0, bytes.length);
+  }
+
+  /** Flushes before any further I/O, but after the promise callbacks that are due, whose replies can share the write. */
+  flushAfterPromises(): void {
+    if (!this.#isFlushQueued) process.nextTick(this.#flushQueued);
+    this.#isFlushQueued = true;
   }
 
   /** Writes the batch to its client. Must be called at the end of each read callback. */

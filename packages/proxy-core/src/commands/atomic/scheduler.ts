@@ -58,21 +58,24 @@ export class Scheduler implements TurnFlush {
   }
 
   #schedule(): void {
-    if (this.#isScheduled || this.#queue.length === 0) return;
+    if (this.#queue.length === 0) return;
+    // Much of the cost is per batch, so it grows for as long as those of the backend connections do.
+    this.#coordinator.context.loop.requests.add(this.#isScheduled ? null : this);
     this.#isScheduled = true;
-    this.#coordinator.context.loop.flushAtTurnEnd(this);
   }
 
   flushTurn(): void {
     const all = this.#queue;
+    const errors = all.map((operation) => operation.findObstacle());
     this.#isScheduled = false;
     this.#queue = [];
-    const refused = all.flatMap((operation) => {
-      const error = operation.findObstacle();
-      return error === null ? [] : [[operation, error] as const];
-    });
-    const errors = new Map(refused);
-    const queue = errors.size === 0 ? all : all.filter((operation) => !errors.has(operation));
+    for (const batch of this.#formBatches(all.filter((_, i) => errors[i] === null)))
+      void this.#run(batch);
+    errors.forEach((error, i) => error !== null && all[i]?.finish(error));
+  }
+
+  /** Returns the batches that can start now. The other operations go back into the queue. */
+  #formBatches(queue: readonly Operation[]): Batch[] {
     const counts = new Map<Client, number>();
     for (const { client } of queue) counts.set(client, (counts.get(client) ?? 0) + 1);
     const formed: Batch[] = [];
@@ -85,8 +88,8 @@ export class Scheduler implements TurnFlush {
       const { client } = operation;
       const own = this.#describe(operation);
       const related = waiting.has(client) ? 'wait' : this.#findRelated(operation, wanted);
-      const name =
-        counts.get(client) === 1 && related === null ? this.#nameShards(operation, own) : null;
+      const mayShare = queue.length > 1 && counts.get(client) === 1 && related === null;
+      const name = mayShare ? this.#nameShards(operation, own) : null;
       let batch = related ?? (name === null ? undefined : byShards.get(name));
       if (related === null && (batch === undefined || (batch !== 'wait' && !canJoin(batch, own)))) {
         formed.push((batch = { ...own, commandCount: 0, bytes: 0 }));
@@ -100,8 +103,7 @@ export class Scheduler implements TurnFlush {
       }
       this.#join(batch, operation, own);
     }
-    for (const batch of formed) void this.#run(batch);
-    for (const [operation, error] of errors) operation.finish(error);
+    return formed;
   }
 
   /** Checks whether an operation has waited for more than one batch. One that is stuck must not hold up further keys. */
@@ -126,10 +128,14 @@ export class Scheduler implements TurnFlush {
 
   #nameShards({ commands, isRead }: Operation, { kind, home }: Batch): string {
     const shards = getShards(this.#coordinator.context.table);
-    const used = new Set<number>();
-    for (const { slots } of commands)
-      for (const slot of slots) used.add(requireDefined(shards[slot]));
-    return `${kind} ${isRead} ${home} ${[...used].toSorted((a, b) => a - b).join()}`;
+    const used: number[] = [];
+    for (const { slots } of commands) {
+      for (const slot of slots) {
+        const shard = requireDefined(shards[slot]);
+        if (!used.includes(shard)) used.push(shard);
+      }
+    }
+    return `${kind} ${isRead} ${home} ${used.toSorted((a, b) => a - b).join()}`;
   }
 
   /** Returns the batch that has the operation's client or writes its keys, or `wait` if there are several. */
@@ -138,6 +144,7 @@ export class Scheduler implements TurnFlush {
     wanted: ReadonlySet<string>,
   ): Batch | 'wait' | null {
     let related = this.#current.get(client) ?? null;
+    if (this.#writers.size + wanted.size === 0) return related;
     for (const { keys } of commands) {
       for (const key of keys) {
         const writer = this.#writers.get(key);
