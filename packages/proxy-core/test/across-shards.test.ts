@@ -1,4 +1,6 @@
 // Commands across shards, with the default durability. The linearizability target adds failovers and migrations.
+import { EventEmitter, once } from 'node:events';
+import { setImmediate } from 'node:timers/promises';
 import { RawClient, type RedisServer, seededRandom, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
@@ -80,6 +82,8 @@ describe.each([1, 2])('with %i threads', (threads) => {
       () => `ZUNIONSTORE ${key()} 2 ${key()} ${key()}`,
       () => `SORT ${key()} STORE ${key()}`,
       () => `LRANGE ${key()} 0 -1`,
+      () => `LMPOP 3 ${key()} ${key()} ${key()} RIGHT COUNT 2`,
+      () => `ZMPOP 3 ${key()} ${key()} ${key()} MIN`,
       () => [
         'EVAL',
         "return {redis.call('TYPE', KEYS[1]).ok, redis.call('DEL', KEYS[2])}",
@@ -138,6 +142,72 @@ describe.each([1, 2])('with %i threads', (threads) => {
     expect([...totals]).toEqual([400]);
     expect(await clients[1]!.query(`MGET ${A} ${C}`)).toEqual([`[-80 ${100 + watchedCount}]`]);
     expect(shards.proxies[0]!.stats().transactions.conflictsTotal).toBeGreaterThan(0);
+  });
+});
+
+describe('while transactions write to several keys', () => {
+  const ROUNDS = 30;
+
+  /** Sends the transaction `ROUNDS` times, and repeats `read` meanwhile. # is the number of the round. */
+  async function race(prepare: readonly string[], write: readonly string[], read: string) {
+    const shards = await start({});
+    const [writer, reader] = [await shards.connect(0), await shards.connect(1)];
+    await writer.query(...prepare);
+    const [results, replies]: [string[], string[]] = [[], []];
+    const progress = new EventEmitter();
+    const reading = (async () => {
+      while (results.length < ROUNDS) {
+        replies.push(...(await reader.query(read)));
+        progress.emit('reply');
+      }
+    })();
+    for (let i = 1; i <= ROUNDS; i++) {
+      // The reader catches up in between, and is at another step of its command each time.
+      for (let count = 0; count < 2; count++) await once(progress, 'reply');
+      for (let count = 0; count < i; count++) await setImmediate();
+      const lines = write.map((line) => line.replaceAll('#', `${i}`));
+      results.push((await writer.query('MULTI', ...lines, 'EXEC')).at(-1)!);
+    }
+    await reading;
+    return { results, replies };
+  }
+
+  test.each([
+    [`BLPOP ${B} ${D} 1`, 'RPUSH', 'LLEN'],
+    [`BZPOPMIN ${B} ${D} 1`, 'ZADD', 'ZCARD'],
+    [`LMPOP 2 ${B} ${D} LEFT`, 'RPUSH', 'LLEN'],
+  ])('%s takes from the second key only while the first is empty', async (pop, add, count) => {
+    const SIZE = 5000;
+    const all = Array.from({ length: SIZE }, (_, i) => `${i} ${i}`).join(' ');
+    const { results, replies } = await race(
+      [`${add} ${D} ${all}`],
+      [`${add} ${B} ${add === 'ZADD' ? '# #' : '#'}`, `${count} ${D}`],
+      pop,
+    );
+    // The second key has the same size when an element enters the first, and when it leaves.
+    let size = add === 'ZADD' ? SIZE : 2 * SIZE;
+    const sizes: number[] = [];
+    for (const reply of replies) {
+      if (reply.startsWith(`[${B} `)) sizes.push(size);
+      else size--;
+    }
+    const expected = results.map((result) => Number(/(\d+)\]$/.exec(result)?.[1]));
+    expect(sizes).toEqual(expected.slice(0, sizes.length));
+    expect(sizes.length).toBeGreaterThan(0);
+  });
+
+  test.each([
+    `XREAD STREAMS {${B}}s {${D}}s 0 0`,
+    `XREADGROUP GROUP g c STREAMS {${B}}s {${D}}s > >`,
+  ])('%s shows each of them in all streams or in none', async (read) => {
+    const { replies } = await race(
+      [B, D].map((key) => `XGROUP CREATE {${key}}s g 0 MKSTREAM`),
+      [B, D].map((key) => `XADD {${key}}s #-0 field value`),
+      read,
+    );
+    const found = replies.filter((reply) => reply.startsWith('[['));
+    expect(found.filter((reply) => !/^\[\[\S+ (\S+)\] \[\S+ \1\]\]$/.test(reply))).toEqual([]);
+    expect(found.length).toBeGreaterThan(0);
   });
 });
 

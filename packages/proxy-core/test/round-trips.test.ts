@@ -75,8 +75,8 @@ const ROWS: Readonly<Record<string, readonly Operation[]>> = {
     after(`RPUSH ${B}list 1`, `LMOVE ${B}list ${C}moved LEFT LEFT`),
   ],
   '`BRPOP` of a remote list': [after(`RPUSH ${B}list 1`, `BRPOP ${B}list 5`)],
-  '`BRPOP`, `XREAD` across shards': [
-    after(`RPUSH ${B}list 1`, `BRPOP ${A}list ${C}list ${B}list 5`),
+  '`BRPOP` across shards': [after(`RPUSH ${B}list 1`, `BRPOP ${A}list ${C}list ${B}list 5`)],
+  '`XREAD` across shards': [
     after(`XADD ${B}stream * a 1`, `XREAD BLOCK 5000 STREAMS ${C}stream ${B}stream 0 0`),
   ],
   'Transaction on a remote shard': [

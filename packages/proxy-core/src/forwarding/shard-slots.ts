@@ -16,7 +16,7 @@ import { getSplitRule } from '../protocol/split-command.ts';
 import { REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';
 import { hasOneShard, SLOT_BLOCKED, SLOT_UNCOVERED } from '../routing/routing-table.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
-import type { Routes } from '../request/routes.ts';
+import { hasReadQueue, type Routes } from '../request/routes.ts';
 import { isPeerProxy } from './escaped-errors.ts';
 import { getBackendKind, getServerKind } from '../routing/backend-kind.ts';
 
@@ -155,6 +155,11 @@ export function mayCommit({ context, session }: Client): boolean {
   return (
     !session.isReader && !session.isReadonly && !session.skipsCommits && context.atomic.isAvailable
   );
+}
+
+/** Like `mayCommit`, for a command that is also correct on each shard without locks. With `async`, it takes none. */
+export function mayCommitParts(client: Client): boolean {
+  return hasReadQueue(client.context) && mayCommit(client);
 }
 
 /** Checks whether cross-shard transactions are enabled. They are incompatible with compression. */

@@ -113,7 +113,7 @@ for i = 2, #KEYS do
   if kind ~= 'none' and ARGV[i] == 'value' then
     ttl, at, payload = call('PTTL', key), call('PEXPIRETIME', key), call('DUMP', key)
     ttl = ttl < 0 and 0 or math.max(ttl, 1)
-  elseif kind ~= 'none' and kind ~= (ARGV[i] == 'SADD' and 'set' or 'list') then
+  elseif kind ~= 'none' and (ARGV[i] == 'absent' or kind ~= (ARGV[i] == 'SADD' and 'set' or 'list')) then
     payload = '-'
   end
   copies[#copies + 1] = string.format('%d', ttl)

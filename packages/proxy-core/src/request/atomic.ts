@@ -17,6 +17,8 @@ export interface AtomicCommand {
   /** True if it changes no key but the anchor, except by deleting it. */
   readonly writesAnchorOnly: boolean;
   readonly needsMemory: boolean;
+  /** True for a pop that may fail with WRONGTYPE if a key other than the anchor exists, which saves copying that. */
+  readonly expectsAnchorOnly?: boolean;
 }
 
 /** The keys that a client watches, and the check that consumes the watch. */

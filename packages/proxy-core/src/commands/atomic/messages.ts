@@ -7,8 +7,11 @@ import { getBulkPayload, splitElements } from '../../protocol/replies.ts';
 
 export const EMPTY: Buffer = Buffer.alloc(0);
 
-/** How a key is lent: as a whole, or as an empty collection whose new elements go back with this command. */
-export type LendMode = 'value' | 'LPUSH' | 'RPUSH' | 'SADD';
+/**
+ * How a key is lent: as a whole, or as an empty collection whose new elements go back with this command. A key that is
+ * expected to be `absent` is lent as an empty string if it exists, on which a pop fails.
+ */
+export type LendMode = 'value' | 'absent' | 'LPUSH' | 'RPUSH' | 'SADD';
 
 /** One shard's share of a transaction. */
 export interface Part extends TransactionInfo {

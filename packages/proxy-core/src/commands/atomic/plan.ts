@@ -145,7 +145,7 @@ function lendKeys(
   for (const [i, key] of keys.entries()) {
     const lender = getShare(requireDefined(shards[requireDefined(slots[i])]));
     if (lender === home) continue;
-    const mode = i === 1 ? findPushMode(command) : 'value';
+    const mode = findLendMode(command, i);
     const merged = (lender.lent.get(key) ?? mode) === mode ? mode : 'value';
     const mayGrow = !isRead && (!writesAnchorOnly || i === anchor);
     lender.lent.set(key, merged);
@@ -155,8 +155,10 @@ function lendKeys(
   return returnsValues;
 }
 
-/** Returns how a command adds an element to its second key, whose other elements it does not need. */
-function findPushMode({ id, bytes }: Command): LendMode {
+/** A move only adds an element to its second key, and does not need the others. */
+function findLendMode({ id, bytes, anchor, expectsAnchorOnly }: Command, index: number): LendMode {
+  if (expectsAnchorOnly === true && index !== anchor) return 'absent';
+  if (index !== 1) return 'value';
   if (id === COMMAND_ID.SMOVE) return 'SADD';
   if (id === COMMAND_ID.RPOPLPUSH || id === COMMAND_ID.BRPOPLPUSH) return 'LPUSH';
   if (id !== COMMAND_ID.LMOVE && id !== COMMAND_ID.BLMOVE) return 'value';

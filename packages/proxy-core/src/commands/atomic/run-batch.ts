@@ -156,7 +156,9 @@ class BatchRun {
       hasScripts,
       user,
       isRead: this.#isRead,
-      isTransaction: this.#operations.some(({ isTransaction }) => isTransaction),
+      isTransaction: this.#operations.some(
+        (each) => each.isTransaction || each.commands.length > 1,
+      ),
       lentBytesMax: plan.isHomeFree ? Math.min(borrowedBytesMax, sizedBytesMax) : borrowedBytesMax,
       patienceMs: PATIENCE_MS * Math.min(5, 1 + this.#attemptCount),
     };

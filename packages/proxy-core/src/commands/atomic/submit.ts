@@ -55,14 +55,19 @@ export function submit(client: Client, submission: Submission): void {
   if (tracked !== null) client.holdInput();
 }
 
-/** Runs one command at once, for a caller that keeps the client's other commands waiting. */
-export function runAtomically(client: Client, bytes: Buffer): Promise<Buffer> {
-  return new Promise((resolve) => {
-    const commands = [describeCommand(client, bytes)];
-    client.context.atomic.run(
-      createOperation(client, { commands }, (result) => resolve(getOnlyReply(result))),
-    );
-  });
+/**
+ * Runs commands at one instant, for a caller that keeps the client's other commands waiting. If they fail as a whole,
+ * the error is the only reply.
+ */
+export async function runAtomically(
+  client: Client,
+  commands: readonly AtomicCommand[],
+): Promise<readonly Buffer[]> {
+  if (client.tracking !== null) await trackReads(client, commands);
+  const result = await new Promise<OperationResult>((resolve) =>
+    client.context.atomic.run(createOperation(client, { commands }, resolve)),
+  );
+  return result === null || Buffer.isBuffer(result) ? [getOnlyReply(result)] : result;
 }
 
 export function getOnlyReply(result: OperationResult): Buffer {

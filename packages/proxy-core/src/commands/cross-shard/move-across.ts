@@ -31,6 +31,7 @@ import {
 } from '../fan-out/send-by-key.ts';
 import { replyAsync } from '../../request/reply-async.ts';
 import { mayCommit } from '../../forwarding/shard-slots.ts';
+import { describeCommand } from '../atomic/operation.ts';
 import { runAtomically } from '../atomic/submit.ts';
 import type { PollResult } from './polling-call.ts';
 import { pollAcross } from './pop-across.ts';
@@ -117,10 +118,10 @@ function moveElement(
     const [length = REPLY_SLOT_DOWN] = lengths;
     if (isNothing(length)) return 'empty';
     if (!isError(length) && mayCommit(client)) {
-      const moved = await runAtomically(
-        client,
-        encodeCommand(['LMOVE', source, destination, from, to ?? LEFT]),
-      );
+      const move = encodeCommand(['LMOVE', source, destination, from, to ?? LEFT]);
+      const [moved = REPLY_SLOT_DOWN] = await runAtomically(client, [
+        describeCommand(client, move),
+      ]);
       return isNothing(moved) ? 'empty' : moved;
     }
     // LLEN finds a destination of the wrong type before anything is popped.
