@@ -308,15 +308,14 @@ describe.skipIf(findEtcd() === null)(
     test('keep a change for the next leader if the last one was replaced while they connected', async () => {
       const etcd = await createEtcd();
       // It never answers the TLS handshake.
-      await using silent = createTcpServer((socket) =>
-        socket.on('error', () => undefined).resume(),
-      );
+      const silent = createTcpServer((socket) => socket.on('error', () => undefined).resume());
       await once(silent.listen(0, '127.0.0.1'), 'listening');
       await claimToLead(etcd, `https://127.0.0.1:${(silent.address() as AddressInfo).port}`);
       const { client } = await start(etcd, { internalLimits: { forwardTimeoutMs: 1000 } });
       const isConnecting = once(silent, 'connection');
       const result = add(client, 1).catch((error: unknown) => error);
       await isConnecting;
+      silent.close();
       await claimToLead(etcd, 'http://127.0.0.1:1');
       expect(await result).toMatchObject({ code: 'RETRY', status: 409 });
     });

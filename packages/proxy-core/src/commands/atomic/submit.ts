@@ -12,7 +12,7 @@ import { OperationOrder } from '../../session/operation-order.ts';
 import { SLOW_PATH } from '../../session/session.ts';
 import { fetchReplies } from '../fan-out/fan-out-call.ts';
 import { splitBulks } from './messages.ts';
-import { describeCommand, type Operation } from './operation.ts';
+import type { Operation } from './operation.ts';
 
 const REPLY_NO_SCRIPT = errorReply(NO_SCRIPT);
 const REPLY_AFTER_FAILURE = errorReply(
