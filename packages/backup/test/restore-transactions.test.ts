@@ -1,12 +1,13 @@
 // Scripted logs with transactions across shards, which a real server replays.
-import { TAGGED_COMMANDS } from '@undermoon/migration/internal';
-import { beforeEach, expect, it } from 'vitest';
+import { RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/cluster-meta';
+import { formatTime } from '@undermoon/runtime';
+import { beforeEach, describe, expect, it } from 'vitest';
 
 import { formatPartName } from '../src/archive/layout.ts';
 import type { ExportOptions } from '../src/index.ts';
 import { ScriptedArchive, type ScriptedTimeline } from './scripted-archive.ts';
 import { addShard, exportStrings, listWrites } from './scripted-shards.ts';
-import { createTransaction, type Participant } from './transaction-commands.ts';
+import { createTransaction, type Command, type Participant } from './transaction-commands.ts';
 
 const HOUR_MS = 3_600_000;
 let archive: ScriptedArchive;
@@ -211,4 +212,109 @@ it('leaves out a transaction that a flush has divided', async () => {
   expect(problems).toEqual([
     expect.stringContaining('shard 1 stops before an earlier transaction'),
   ]);
+});
+
+describe('before a write during a migration from A to C of the slot of d', () => {
+  const setRecord = (state: string): Command[] => [
+    'SELECT 15',
+    ['SET', RECORD_KEY, `${state} - - 10000-11999`],
+    'SELECT 0',
+  ];
+  /** The last point before the handover. */
+  let at: number;
+
+  beforeEach(async () => {
+    await archive.append(a, 'SET d 100');
+    at = archive.time;
+    await archive.mark(a, b, c);
+    // A transaction within one shard leaves no record.
+    await archive.append(a, 'MULTI', 'DECRBY a 1', 'INCRBY d 1', 'EXEC');
+    await archive.append(c, ...setRecord('staged'), 'SET d 101', ...setRecord('taken'));
+    [a.slots, c.slots] = [[[12_000, 16_383]], [[5000, 11_999]]];
+  });
+
+  it.each([
+    ['before the source has deleted the key', false],
+    ['after the source has deleted one of the keys', true],
+  ])('takes the slot from its new owner %s', async (_, isSwept) => {
+    await archive.append(c, 'SET {d}new 1');
+    await archive.mark(a, b, c);
+    const [onA, onC] = createTransfer('a', 'd', 10);
+    await archive.append(a, ...onA.prepare, ...onA.run());
+    await archive.append(c, ...onC.prepare, ...onC.run());
+    if (isSwept) await archive.append(a, `${TAGGED_COMMANDS.sweepKeys} d`);
+    await archive.append(a, 'APPEND a 0');
+    await archive.mark(a, b, c);
+    const { values } = await exportStrings(archive, { before: await findPosition('APPEND') });
+    expect(values).toEqual({ a: '89', b: '100', c: '100', d: '111', '{d}new': '1' });
+  });
+
+  it('undoes a flush with the keys that the new owner has created', async () => {
+    await archive.mark(a, b, c);
+    await archive.append(c, 'SET {d}new 1');
+    for (const shard of [a, b, c]) await archive.append(shard, TAGGED_COMMANDS.flushAll);
+    await archive.mark(a, b, c);
+    const before = await findPosition('FLUSHALL');
+    const { values } = await exportStrings(archive, { before, touched: true });
+    expect(values).toEqual({ a: '99', b: '100', c: '100', d: '101', '{d}new': '1' });
+  });
+
+  it('does not follow a transaction across the handover', async () => {
+    const [onB, onC] = createTransfer('b', 'd', 10);
+    await archive.append(b, ...onB.prepare, ...onB.run(), 'APPEND b 0');
+    await archive.append(c, ...onC.prepare, ...onC.run());
+    await archive.mark(a, b, c);
+    expect(await exportStrings(archive, { before: await findPosition('APPEND') })).toMatchObject({
+      values: { a: '100', b: '100', c: '100', d: '100' },
+      problems: expect.arrayContaining([
+        expect.stringContaining('shard 2 stops before an earlier'),
+      ]),
+    });
+  });
+
+  it.each(['source', 'destination'])(
+    'refuses a write on the %s that no point separates from the handover',
+    async (side) => {
+      await archive.append(a, `${TAGGED_COMMANDS.sweepKeys} d`);
+      const key = side === 'source' ? 'a' : 'd';
+      await archive.append(side === 'source' ? a : c, `APPEND ${key} 0`);
+      await archive.mark(a, b, c);
+      const before = await findPosition('APPEND');
+      await expect(exportStrings(archive, { before })).rejects.toMatchObject({
+        code: 'STALE',
+        message: expect.stringMatching(`migrated .* options.at ${formatTime(at)}`),
+      });
+      const { values } = await exportStrings(archive, { at });
+      expect(values).toEqual({ a: '100', b: '100', c: '100', d: '100' });
+      const undone = await exportStrings(archive, { before, touched: true });
+      expect(undone.values).toEqual(side === 'source' ? { a: '99' } : { d: '101' });
+      const { problems } = await exportStrings(archive, { before, allowStale: true });
+      expect(problems).toContainEqual(expect.stringContaining('half of a transaction'));
+    },
+  );
+});
+
+it('has whole transactions before a write while another shard has no marks', async () => {
+  const [onA, onB] = createTransfer('a', 'b', 1);
+  await archive.append(a, ...onA.prepare, ...onA.run(), ...onA.remove);
+  await archive.append(b, ...onB.prepare, ...onB.run(), ...onB.remove);
+  await archive.mark(a, c);
+  await archive.append(c, 'APPEND c 0');
+  await archive.mark(a, b, c);
+  const { values } = await exportStrings(archive, { before: await findPosition('APPEND') });
+  expect(values).toEqual({ a: '99', b: '101', c: '100' });
+});
+
+it('needs the log between the last point and a write, which a new snapshot replaces', async () => {
+  const [onA, onB] = createTransfer('a', 'b', 1);
+  await archive.append(a, ...onA.prepare, ...onA.run(), ...onA.remove);
+  await archive.append(b, ...onB.prepare, ...onB.run(), ...onB.remove);
+  const next = await addShard(archive, a.slots, { replicationId: a.replicationId, start: a.end });
+  await archive.append(next, 'APPEND a 0', 'SET a 1', 'INCR a');
+  await archive.mark(next, b, c);
+  const { values } = await exportStrings(archive, { before: await findPosition('APPEND') });
+  expect(values).toEqual({ a: '99', b: '101', c: '100' });
+  await expect(exportStrings(archive, { before: await findPosition('INCR') })).rejects.toThrow(
+    /shard 1 starts with a snapshot .* options.at/,
+  );
 });

@@ -68,6 +68,13 @@ async function expectWhole(point: Pick<ExportOptions, 'at' | 'before'>): Promise
   expect(await exportTotal(point)).toEqual(expected);
 }
 
+/** Right after a handover or a snapshot, a position is refused in favor of a time. */
+function expectWholeAtAdvice(error: unknown): Promise<void> {
+  const [, at] = /half of a transaction\. .* options\.at (\S+Z)/.exec(String(error)) ?? [];
+  if (at === undefined) throw error;
+  return expectWhole({ at: Date.parse(at) });
+}
+
 const PHASES: Record<string, () => Promise<unknown>> = {
   'steady transfers': () => bank.untilServed(),
   async 'the restart of a proxy'() {
@@ -103,7 +110,7 @@ it.each(Object.entries(PHASES))('keeps the total through %s', TIMEOUT, async (_,
   for (let left = EXPORTS; left > 0; left--) await expectWhole({ at: random.pick(times) });
   for (let left = EXPORTS / 2; left > 0; left--) {
     const { position, isDiscarded } = random.pick(writes);
-    if (!isDiscarded) await expectWhole({ before: position });
+    if (!isDiscarded) await expectWhole({ before: position }).catch(expectWholeAtAdvice);
   }
 });
 

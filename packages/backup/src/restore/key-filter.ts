@@ -1,9 +1,10 @@
 import { Buffer } from 'node:buffer';
 import { matchesGlob } from '@undermoon/acl/internal';
 
-import { unionRanges, type SlotRanges } from '@undermoon/slots';
+import { intersectRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
 import { getDatabaseSlot } from '@undermoon/slots/internal';
 
+import type { Mark } from '../archive/layout.ts';
 import { ALL_SLOTS } from '../archive/periods.ts';
 import { BackupError } from '../errors.ts';
 
@@ -51,6 +52,11 @@ export class KeyFilter {
 
   hasShard(id: number): boolean {
     return this.#shards?.includes(id) !== false;
+  }
+
+  /** Checks whether a mark can have selected keys. */
+  hasMark({ shard, slots }: Mark): boolean {
+    return this.hasShard(shard) && intersectRanges(slots, this.slots).length > 0;
   }
 
   hasDatabase(database: number): boolean {

@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer';
 
-import { hasSlot, intersectRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
+import { hasSlot, unionRanges, type SlotRanges } from '@undermoon/slots';
 import { databaseKeySlot } from '@undermoon/slots/internal';
 
 import { ignoreUnreadable, type Archive } from '../archive/archive.ts';
@@ -47,9 +47,7 @@ export async function selectData(archive: Archive, options: DataOptions): Promis
     const message = `options.shards: the point has the shards ${shards.toSorted((a, b) => a - b).join(', ')}, but not ${unknown}`;
     throw new BackupError('INVALID_ARGUMENT', message);
   }
-  const marks = selection.marks.filter(
-    ({ shard, slots }) => filter.hasShard(shard) && intersectRanges(slots, filter.slots).length > 0,
-  );
+  const marks = selection.marks.filter((mark) => filter.hasMark(mark));
   if (marks.length === 0)
     throw new BackupError('REFUSED', 'no keys are selected: the filters exclude all of them');
   const slots = marks.reduce<SlotRanges>((all, mark) => unionRanges(all, mark.slots), []);

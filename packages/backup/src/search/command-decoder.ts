@@ -35,6 +35,8 @@ export interface Write {
   readonly stop: Stop;
   /** The ID of the transaction across shards whose prepared part it belongs to, or `null`. */
   readonly transactionId: string | null;
+  /** The offset at which that part was stored, which is -1 if the scan began later, or `null`. */
+  readonly preparedAt: number | null;
   /** The slots that the shard had. */
   readonly slots: SlotRanges;
   readonly isDiscarded: boolean;
@@ -81,9 +83,10 @@ export class CommandDecoder {
       const database = toClientDatabase(selected);
       if (name === 'MULTI') shard.transaction = { timeline, offset };
       if (name === 'EXEC') shard.transaction = null;
-      if (shard.transaction === null) shard.transactionId = undefined;
+      if (shard.transaction === null) shard.part = undefined;
       else if (database === null && this.#scanner.argc > 2)
         this.#noteRecord(name, shard, writes, nextSlots);
+      if (database === null) this.#notePrepared(name, shard, offset);
       shard.isDroppingCopies = this.#isDroppingCopies(name, shard);
       if (shard.isDroppingCopies) continue;
       if (name === 'SET' && database === null && this.#readArg(1) === RECORD_KEY)
@@ -104,7 +107,8 @@ export class CommandDecoder {
         replicationId,
         offset,
         stop: shard.transaction ?? { timeline, offset },
-        transactionId: shard.transactionId ?? null,
+        transactionId: shard.part?.id ?? null,
+        preparedAt: shard.part?.preparedAt ?? null,
         slots: shard.clientSlots,
         isDiscarded: offset >= piece.discardedFrom,
       });
@@ -123,8 +127,15 @@ export class CommandDecoder {
   #noteRecord(name: string, shard: Shard, writes: Write[], nextSlots: SlotRanges): void {
     const [key, field] = [this.#readArg(1), this.#readArg(2)];
     if (!isRecordKey(BOOKKEEPING_DATABASE, key) || shard.transaction === null) return;
-    if (name === 'HDEL' && field === 'part') shard.transactionId = getTransactionId(key);
+    if (name === 'HDEL' && field === 'part')
+      shard.part = { id: getTransactionId(key), preparedAt: shard.prepared.get(key) ?? -1 };
     if (name === 'HSET' && field === 'info') dropBorrowedKeys(writes, shard.transaction, nextSlots);
+  }
+
+  #notePrepared(name: string, { prepared, transaction }: Shard, offset: number): void {
+    if (name === 'HDEL' || name === 'DEL') prepared.delete(this.#readArg(1));
+    else if (name === 'HSET' && this.#scanner.argc > 5 && this.#readArg(4) === 'part')
+      prepared.set(this.#readArg(1), transaction?.offset ?? offset);
   }
 
   /** @param database `null` in the proxies' own database. */

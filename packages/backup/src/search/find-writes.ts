@@ -31,6 +31,8 @@ export interface Surroundings {
   readonly missingSlots: SlotRanges;
   /** The slots with keys that were written in the round of the first write. */
   readonly writtenSlots: SlotRanges;
+  /** The points before the first write, oldest first. */
+  readonly points: readonly (readonly Mark[])[];
   /** The marks from the round of the first write on, oldest first. */
   readonly laterMarks: readonly Mark[];
   /** True if a failover has lost a selected write. */
@@ -115,6 +117,9 @@ class WriteFinder {
       first,
       missingSlots: unionRanges(missingSlots, unmarked),
       writtenSlots: toRanges(this.#writtenSlots.get(sequence) ?? []),
+      points: [...new Set(this.#ends.map(({ interval }) => interval.owners))].filter((marks) =>
+        marks.every((mark) => mark.sequence === marks[0]?.sequence && mark.sequence < sequence),
+      ),
       laterMarks: this.#ends
         .map(({ interval }) => interval.mark)
         .filter((mark) => mark.sequence >= sequence),

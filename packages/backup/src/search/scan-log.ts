@@ -7,7 +7,7 @@ import { selectMarks } from '../archive/select-point.ts';
 import { BackupError, type ObjectError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { CommandDecoder, type DecoderOptions, type Write } from './command-decoder.ts';
-import { openShardLogs, type ShardLog } from './shard-log.ts';
+import { openShardLogs, type Shard, type ShardLog } from './shard-log.ts';
 
 /** A shard's log between two marks. */
 export interface Interval {
@@ -80,6 +80,7 @@ export async function* scanLog(
       const previous =
         owners.findLast(({ slots }) => intersectRanges(slots, mark.slots).length > 0) ?? mark;
       yield* scanInterval({ owners, previous, mark });
+      dropHandedOverSlots(getLog(mark).shard, mark, nextOwners);
     }
     owners = nextOwners;
   }
@@ -138,6 +139,17 @@ function readIntactIndex(archive: Archive, { name }: IndexEntry): Promise<Index 
 function passMark(log: ShardLog, mark: Mark): void {
   log.skipTo(mark.offset);
   log.shard.clientSlots = unionRanges(log.shard.clientSlots, mark.slots);
+  log.shard.markedSlots = unionRanges(log.shard.markedSlots, mark.slots);
+}
+
+/** A source's log shows only the cleanup after a handover, which comes later, and never for a slot without keys. */
+function dropHandedOverSlots(shard: Shard, mark: Mark, owners: readonly Mark[]): void {
+  for (const owner of owners) {
+    const lost = owner.shard === mark.shard ? [] : intersectRanges(shard.markedSlots, owner.slots);
+    if (lost.length === 0) continue;
+    shard.markedSlots = subtractRanges(shard.markedSlots, lost);
+    shard.clientSlots = subtractRanges(shard.clientSlots, lost);
+  }
 }
 
 /** Yields the rounds after a sequence in order, although the indexes of two archivers can overlap. */

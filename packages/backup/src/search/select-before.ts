@@ -1,4 +1,5 @@
 import { formatDuration, formatTime } from '@undermoon/runtime';
+import { isDeepEqual } from '@undermoon/runtime/node';
 import {
   formatRanges,
   intersectRanges,
@@ -14,6 +15,7 @@ import { listMasterWarnings, type PointOptions, type Selection } from '../archiv
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { KeyFilter, type KeyFilterOptions } from '../restore/key-filter.ts';
+import { BasePoint } from './base-point.ts';
 import { findWrites, type Surroundings } from './find-writes.ts';
 import { parsePosition } from './position.ts';
 import { SlotStops, type FoundWrite } from './slot-stops.ts';
@@ -41,6 +43,8 @@ export interface PositionFacts {
   readonly transactionId: string | null;
   /** The marks that end at the write. */
   readonly stops: readonly Mark[];
+  /** How far back the replay of a mark may have to go for whole transactions. Default: its `settledOffset`. */
+  readonly baseOffsets: ReadonlyMap<Mark, number>;
   /** How far the replay of another mark may continue, to get the records of the transactions before the write. */
   readonly laterOffsets: ReadonlyMap<Mark, number>;
 }
@@ -86,13 +90,20 @@ export async function selectBefore(
       'a failover has lost the write, and perhaps some before it. The result includes those, although the cluster continued without them',
     );
   let marks = [...stops.createMarks(), ...rest];
+  let baseOffsets: ReadonlyMap<Mark, number> = new Map();
   if (undo !== null) {
     const flushed = isFlush(first) ? inexact : [];
     const database = first.write.command === 'FLUSHALL' ? null : first.write.database;
     for (const { slots } of flushed) undo.touched.addFlush(database, slots);
     marks = [...stops.createMarks(), ...flushed];
-  } else if (owners.length > 1 || rest.length > 0)
-    marks = [...stops.createMarks().map((mark) => unsettle(mark, owners)), ...rest];
+  } else if (owners.length > 1 || rest.length > 0) {
+    const base = new BasePoint(archive, surroundings);
+    const continued = await Promise.all(stops.createMarks().map((mark) => base.continueTo(mark)));
+    marks = [...continued.map((mark) => unsettle(mark, owners)), ...rest];
+    const located = await base.locate(marks, options);
+    baseOffsets = located.offsets;
+    warnings.push(...located.warnings);
+  }
   warnings.push(...listMasterWarnings(marks));
   const { sequence, time, config } = previous;
   const notes = { isMixed: false, newer: [], breaks: [], warnings };
@@ -100,16 +111,19 @@ export async function selectBefore(
     isUndo,
     transactionId: first.write.transactionId,
     stops: marks.filter(({ slots }) => intersectRanges(slots, stops.slots).length > 0),
+    baseOffsets,
     laterOffsets: new Map(rest.map((mark) => [mark, findLaterOffset(mark, surroundings)])),
   };
   return { sequence, time, config, marks, ...notes, touched: undo?.touched ?? null, position };
 }
 
-/** The write's round can have sampled another shard before the write, but the round after that has not. */
+/**
+ * The write's round can have sampled another shard before the write, but the round after that has not. A replay never
+ * continues across a handover, because the slots would be taken from their former owner.
+ */
 function findLaterOffset(mark: Mark, { laterMarks }: Surroundings): number {
   const continuing = laterMarks.filter(
-    ({ timeline, slots }) =>
-      timeline === mark.timeline && subtractRanges(mark.slots, slots).length === 0,
+    ({ timeline, slots }) => timeline === mark.timeline && isDeepEqual(mark.slots, slots),
   );
   return Math.max(mark.offset, ...continuing.slice(0, 2).map(({ offset }) => offset));
 }

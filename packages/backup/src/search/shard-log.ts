@@ -35,10 +35,14 @@ export interface LogPiece extends Stop {
 export interface Shard {
   /** The slots in which writes come from clients, and not from a slot migration. */
   clientSlots: SlotRanges;
+  /** The slots that its marks have had, and that no other shard's mark has had since. */
+  markedSlots: SlotRanges;
+  /** The offsets at which it stored the parts that it has yet to run, by the keys of their records. */
+  readonly prepared: Map<string, number>;
   /** The start of the transaction or script that the cursor is in. */
   transaction: Stop | null;
-  /** The ID of the transaction across shards whose part that is. */
-  transactionId?: string | undefined;
+  /** The transaction across shards whose part that is. */
+  part?: { readonly id: string; readonly preparedAt: number } | undefined;
   /** True in the end of a home's step, which has no write of a client. */
   isDroppingCopies?: boolean;
 }
@@ -77,7 +81,12 @@ function keepUnreadable(error: unknown): ObjectError {
 export class ShardLog {
   readonly #archive: Archive;
   readonly #timelines: readonly Timeline[];
-  readonly #shard: Shard = { clientSlots: [], transaction: null };
+  readonly #shard: Shard = {
+    clientSlots: [],
+    markedSlots: [],
+    prepared: new Map(),
+    transaction: null,
+  };
   readonly #segments: ListedSegment[] = [];
   #branch: { readonly parent: ShardLog; readonly offset: number } | null = null;
   readonly #successors = new Set<ShardLog>();

@@ -163,16 +163,13 @@ export class PointResolver {
     return this.#windows.get(mark) ?? null;
   }
 
-  #findBounds(mark: Mark, { root, segments }: History, highest: number): Bounds {
+  #findBounds(mark: Mark, { root }: History, highest: number): Bounds {
     const { isMixed, position } = this.#selection;
-    const { offset, settledOffset = offset, sequence } = mark;
+    const { offset, settledOffset = offset } = mark;
     // Shards from different times have no instant in common, and the caller wants the newest data of each.
     if (isMixed) return getExactBounds(offset);
-    const settled = Math.min(settledOffset, offset);
-    // Another shard can have run its part of the write's transaction before its mark.
-    const earlier = segments.findLast((segment) => segment.sequence < sequence - GAP_MS);
-    const lowest = position?.transactionId ? Math.min(earlier?.to ?? root.start, settled) : settled;
-    return { lowest: Math.max(lowest, root.start), settled, wanted: offset, highest };
+    const settled = position?.baseOffsets.get(mark) ?? Math.min(settledOffset, offset);
+    return { lowest: Math.max(settled, root.start), settled, wanted: offset, highest };
   }
 
   /** Damage to a shard that is not selected must not prevent the restore of the others. */
