@@ -30,7 +30,10 @@ it(
       const writing = writeUntilRejected(source);
       const args = ['import', 'demo', `redis://${second!.address}`, '--cut-over'];
       const { code, stderr } = await sandbox.run([...args, '--broker', sandbox.broker]);
-      expect([code, stderr]).toEqual([0, '']);
+      expect([code, stderr]).toEqual([
+        0,
+        expect.stringMatching(/^.*no configuration file\) restarts.*\n$/),
+      ]);
       const { written, rejection } = await writing;
       expect(rejection).toContain('NOREPLICAS');
       expect(await readWrittenNumbers(target)).toEqual(

@@ -5,7 +5,12 @@ import path from 'node:path';
 
 import { importData, type ImportOptions, type ImportReport } from '@undermoon/backup';
 import { EmbeddedCluster } from '@undermoon/embedded-cluster';
-import { freeClusterPort, startRedis, type RedisServerOptions } from '@undermoon/testkit';
+import {
+  freeClusterPort,
+  RawClient,
+  startRedis,
+  type RedisServerOptions,
+} from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 
@@ -183,7 +188,7 @@ it("fails as soon as keys expire by a source's clock that differs", async () => 
 });
 
 it('keeps a source that fails over from accepting writes, until the printed undo', async () => {
-  const login = { requirepass: 'secret', masterauth: 'secret' };
+  const login = { requirepass: 'secret', masterauth: 'secret', config: [] };
   const master = await startSource(login);
   const args = ['--min-replicas-to-write', '2', '--min-replicas-max-lag', '0'];
   const replica = await startSource({ ...login, args, replicaOf: master.server });
@@ -215,6 +220,34 @@ it('keeps a source that fails over from accepting writes, until the printed undo
     expect(await client.config('GET', 'min-replicas-to-write')).toContain(count);
     expect(await client.config('GET', 'min-replicas-max-lag')).toContain(lag);
   }
+});
+
+it('keeps a source that restarts from accepting writes, until the printed undo', async () => {
+  const { server, url } = await startSource({ config: ['min-replicas-max-lag 0'] });
+  const restartAndWrite = async (): Promise<unknown> => {
+    await server.restart();
+    await using client = await RawClient.connect(server.address);
+    return await client.command('SET', 'key', '1');
+  };
+  const { stdout, stderr } = await runImport(url, '--cut-over');
+  expect(stderr).toBe('');
+  expect(stdout).toContain(`until you run "undermoon import ${url} --undo-cut-over"\n`);
+  expect(JSON.stringify(await restartAndWrite())).toContain('NOREPLICAS');
+  expect(await runCommand(['import', url, '--undo-cut-over'])).toMatchObject({ code: 0 });
+  expect(await restartAndWrite()).toMatchObject({ value: 'OK' });
+});
+
+it('says that a restart ends the cut-over if the source denies CONFIG REWRITE', async () => {
+  const { client, url } = await startSource({ config: [] });
+  await client.acl('SETUSER', 'default', '-config|rewrite');
+  const { code, stdout, stderr } = await runImport(url, '--cut-over');
+  expect([code, stderr]).toEqual([0, expect.stringMatching(/writes again if .*NOPERM.* restarts/)]);
+  expect(stdout).toContain(
+    'until it restarts, or until you run "CONFIG SET min-replicas-to-write 0"',
+  );
+  await expect(client.set('key', 1)).rejects.toThrow('NOREPLICAS');
+  expect(await runCommand(['import', url, '--undo-cut-over'])).toMatchObject({ code: 0 });
+  expect(await client.set('key', 1)).toBe('OK');
 });
 
 it('does not cut over while a replica would stay writable, or reconfigure a stranger', async () => {

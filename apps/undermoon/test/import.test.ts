@@ -56,7 +56,7 @@ it(
   'imports a running server, including concurrent writes, and cuts over',
   { timeout: 180_000 },
   async () => {
-    await using server = await startRedis({ requirepass: 'secret' });
+    await using server = await startRedis({ requirepass: 'secret', config: [] });
     const source = new Redis({ host: server.host, port: server.port, password: 'secret' });
     await source.eval(FILL, 0);
     await source.script('FLUSH');
@@ -249,7 +249,10 @@ it(
       const { code, stdout, stderr } = await runCommand(['import', 'demo', url, '--cut-over'], {
         UNDERMOON_BROKER: sandbox.broker,
       });
-      expect([code, stderr]).toEqual([0, '']);
+      expect([code, stderr]).toEqual([
+        0,
+        expect.stringMatching(/^.*undermoon cluster\) restarts.*\n$/),
+      ]);
       const { written, rejection } = await writing;
       expect(rejection).toContain('NOREPLICAS');
       expect(await readWrittenNumbers(target)).toEqual(

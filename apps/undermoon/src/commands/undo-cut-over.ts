@@ -44,8 +44,9 @@ export function formatUndo(invocation: Invocation, fenced: readonly FencedServer
   const [command, ...others] = fenced.flatMap(({ undoCommands }) => undoCommands);
   // A proxy rejects CONFIG SET, and a Sentinel is not the server.
   const isServer = others.length === 0 && /^rediss?:/i.test(sources[0] ?? '');
+  const restart = fenced.every((one) => one.survivesRestart) ? '' : 'until it restarts, or ';
   if (isServer && command !== undefined)
-    return `The source rejects writes until you run "${command}"`;
+    return `The source rejects writes ${restart}until you run "${command}"`;
   const urls = sources.map(removePassword);
   const hasBrokerTls = sources.some((url) => /^https:/i.test(url));
   const flags = LOGIN_FLAGS.filter(
@@ -54,7 +55,7 @@ export function formatUndo(invocation: Invocation, fenced: readonly FencedServer
   const args = [...urls, '--undo-cut-over', ...flags].map(quoteForShell).join(' ');
   const hasPassword = urls.some((url, index) => url !== sources[index]);
   const login = hasPassword ? 'set UNDERMOON_SOURCE_PASSWORD and ' : '';
-  return `The source rejects writes until you ${login}run "undermoon import ${args}"`;
+  return `The source rejects writes ${restart}until you ${login}run "undermoon import ${args}"`;
 }
 
 function listSources({ args }: Invocation): readonly string[] {

@@ -46,7 +46,7 @@ import {
   waitForPrepared,
 } from './source-transactions.ts';
 import { findReplicasToFence } from './source-replicas.ts';
-import { SourceWrites, type FencedServer } from './source-writes.ts';
+import { saveFences, SourceWrites, type FencedServer } from './source-writes.ts';
 import { waitUntilReplicated } from './target-replicas.ts';
 import { getTargetDatabase, listOwners, TargetClients } from './target-clients.ts';
 
@@ -364,6 +364,7 @@ export class ImportSession {
         // After a source failover, the promoted replica accepts writes that no transfer replicates.
         await this.#checkTopology();
       });
+    let warning: string | null;
     try {
       // A replica still applies the writes of its master.
       for (const replica of replicas) await replica.reject();
@@ -377,6 +378,8 @@ export class ImportSession {
       await this.#resolveMoves();
       await waitUntilReplicated(this.#target, options.signal);
       await unlessAborted(options.signal, INTERRUPTED, () => this.#verify());
+      // This comes last, so that a rollback never has to change a file.
+      warning = await saveFences(writes);
       this.fenced = writes.map(({ fenced }) => fenced);
     } catch (error) {
       for (const { copy } of this.#transfers) copy.resume();
@@ -385,6 +388,7 @@ export class ImportSession {
     } finally {
       for (const source of writes) await source.close();
     }
+    if (warning !== null) options.onWarning(warning);
   }
 
   async stop(): Promise<void> {

@@ -1,7 +1,7 @@
 import { AdminError } from '@undermoon/admin';
 import type { NodeProbe } from '@undermoon/admin/internal';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { getReplyText } from '@undermoon/resp';
+import { getReplyText, parseInfo } from '@undermoon/resp';
 
 import { querySource, createProbe, type SourceReply, type SourceServer } from './source-server.ts';
 
@@ -15,12 +15,17 @@ const MAX_LAG = 'min-replicas-max-lag';
  * remembers its original settings. 0.1 always set 1000, which reads as an original value of 0.
  */
 const FENCE = 1000;
+/** It adds this too if the configuration file may have the fence, so that an undo rewrites no other file. */
+const SAVED = 2 * FENCE;
+const REWRITE = 'CONFIG REWRITE';
 
 /** A source server that rejects writes since a cut-over. */
 export interface FencedServer {
   readonly address: string;
   /** The commands that make it accept writes again. */
   readonly undoCommands: readonly string[];
+  /** True if its configuration file has the fence. Otherwise it accepts writes again once it restarts. */
+  readonly survivesRestart: boolean;
 }
 
 /** Blocks client writes on one source server during a cut-over: first pauses them, then rejects them. */
@@ -31,12 +36,17 @@ export class SourceWrites {
   readonly #originalValues = new Map<string, string>();
   /** The client ID of the connection on which a CONFIG SET got no reply. */
   #pendingClientId: string | null = null;
+  readonly #isShard: boolean;
   #fencedValue = 0;
+  #survivesRestart = false;
+  /** True while an undo has yet to rewrite the configuration file. */
+  #needsRewrite = false;
   #isPaused = false;
 
   constructor(server: SourceServer) {
     this.#name = server.address;
     this.#probe = createProbe(server);
+    this.#isShard = server.isShard === true;
   }
 
   /**
@@ -70,9 +80,33 @@ export class SourceWrites {
     this.#fencedValue = fenced;
   }
 
-  /** Its state after `reject`. */
+  /**
+   * Writes the result of `reject` to the server's configuration file. `allow` does not undo this.
+   * @returns Why that is not possible, or `null` on success.
+   */
+  async save(): Promise<string | null> {
+    // The file would also get the master and the users that its proxy has set.
+    if (this.#isShard) return 'it belongs to an undermoon cluster';
+    const value = this.#fencedValue;
+    try {
+      const info = parseInfo(getReplyText(await this.#query('INFO', 'server')) ?? '');
+      if (!info.get('config_file')) return 'it has no configuration file';
+      await this.#setFence(isSaved(value) ? value : value + SAVED);
+      await this.#query(...REWRITE.split(' '));
+      this.#survivesRestart = true;
+      return null;
+    } catch (error) {
+      if (!(error instanceof AdminError)) throw error;
+      // Either value rejects writes, so a failure to go back only costs the undo a needless rewrite.
+      if (isRejection(error)) await this.#setFence(value).catch(() => undefined);
+      return error.message;
+    }
+  }
+
+  /** Its state after `reject` and `save`. */
   get fenced(): FencedServer {
-    return { address: this.#name, undoCommands: formatCommands(decodeFence(this.#fencedValue)) };
+    const undoCommands = formatCommands(decodeFence(this.#fencedValue), isSaved(this.#fencedValue));
+    return { address: this.#name, undoCommands, survivesRestart: this.#survivesRestart };
   }
 
   /**
@@ -80,7 +114,9 @@ export class SourceWrites {
    * @returns `false` if none is in effect.
    */
   async adoptRejection(): Promise<boolean> {
-    const originals = decodeFence(await this.#get(MIN_REPLICAS));
+    const fence = await this.#get(MIN_REPLICAS);
+    const originals = decodeFence(fence);
+    this.#needsRewrite = isSaved(fence);
     for (const [name, value] of originals) this.#originalValues.set(name, value);
     return originals.size > 0;
   }
@@ -97,9 +133,12 @@ export class SourceWrites {
       );
       if (isRestored) this.#originalValues.delete(name);
     }
-    if (this.#originalValues.size === 0) return null;
-    const commands = formatCommands(this.#originalValues).map((command) => `"${command}"`);
-    return `the source ${this.#name} may reject all writes until you run ${commands.join(' and ')}`;
+    const isWritable = this.#originalValues.size === 0;
+    if (isWritable && this.#needsRewrite)
+      this.#needsRewrite = !(await this.#probe.query(...REWRITE.split(' '))).ok;
+    const commands = formatCommands(this.#originalValues, this.#needsRewrite);
+    if (commands.length === 0) return null;
+    return `the source ${this.#name} may reject all writes ${isWritable ? 'after a restart, unless' : 'until'} you run ${commands.map((command) => `"${command}"`).join(' and ')}`;
   }
 
   /** Unpauses clients, whose pending writes are then executed or rejected, and disconnects. */
@@ -114,6 +153,11 @@ export class SourceWrites {
     if (setting !== undefined) return Number(getReplyText(setting));
     const message = `the source ${this.#name} does not support ${name}, which a cut-over requires`;
     throw new AdminError('IMPORT', message);
+  }
+
+  async #setFence(value: number): Promise<void> {
+    await this.#set(MIN_REPLICAS, `${value}`);
+    this.#fencedValue = value;
   }
 
   async #change(name: string, from: number, to: number): Promise<void> {
@@ -140,15 +184,31 @@ export class SourceWrites {
   }
 }
 
+/** Makes the servers keep rejecting writes after a restart. Returns a warning about those that will not, or `null`. */
+export async function saveFences(servers: readonly SourceWrites[]): Promise<string | null> {
+  const reasons = await Promise.all(servers.map((server) => server.save()));
+  const unsaved = servers.flatMap(({ fenced }, i) =>
+    fenced.survivesRestart ? [] : `${fenced.address} (${reasons[i]})`,
+  );
+  if (unsaved.length === 0) return null;
+  return `the source accepts writes again if ${unsaved.join(' or ')} restarts. Once your clients have switched, stop it for good, or add "${MIN_REPLICAS} ${FENCE}" to the settings that it starts with`;
+}
+
 /** Returns the original settings that a value of `MIN_REPLICAS` stands for, or none if no cut-over has set it. */
 function decodeFence(value: number): Map<string, string> {
+  if (isSaved(value)) return decodeFence(value - SAVED);
   if (value < FENCE || value >= 3 * FENCE) return new Map();
   const originals = new Map([[MIN_REPLICAS, `${value % FENCE}`]]);
   return value < 2 * FENCE ? originals : originals.set(MAX_LAG, '0');
 }
 
-function formatCommands(settings: ReadonlyMap<string, string>): string[] {
-  return Array.from(settings, ([name, value]) => `CONFIG SET ${name} ${value}`);
+function isSaved(value: number): boolean {
+  return value >= FENCE + SAVED && value < 3 * FENCE + SAVED;
+}
+
+function formatCommands(settings: ReadonlyMap<string, string>, needsRewrite: boolean): string[] {
+  const commands = Array.from(settings, ([name, value]) => `CONFIG SET ${name} ${value}`);
+  return needsRewrite ? [...commands, REWRITE] : commands;
 }
 
 /** Checks whether `querySource` failed with a permanent error reply, so that the command was not executed. */

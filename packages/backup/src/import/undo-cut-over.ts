@@ -61,7 +61,7 @@ export async function undoCutOver(options: UndoCutOverOptions): Promise<UndoCutO
     }
   }
   if (failures.length > 0) throw new AdminError('IMPORT', failures.join('; '));
-  // A server that is not running has lost its settings anyway.
+  // Only a broker lists servers that are not running, and those have no saved fence.
   return { servers, unreachable: problems.filter((problem) => !problem.includes('ECONNREFUSED')) };
 }
 
