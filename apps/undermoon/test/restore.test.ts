@@ -167,7 +167,7 @@ it('merges and verifies running servers, with their databases swapped', async ()
   const args = [...urls, '--db', '0:1,1:0', '--verify'];
   expect(await runImport(...args, '--cut-over', '--on-conflict', 'skip')).toMatchObject({
     code: 0,
-    stderr: expect.stringMatching(/^.*no configuration file\) restarts.*\n$/),
+    stderr: expect.stringMatching(/^.*no configuration file\) restarts.*\n$/) as string,
   });
   expect([await db0!.mget('a', 'b'), await db1!.mget('a', 'b')]).toEqual([
     ['1', null],

@@ -268,7 +268,7 @@ describe('before a write during a migration from A to C of the slot of d', () =>
       values: { a: '100', b: '100', c: '100', d: '100' },
       problems: expect.arrayContaining([
         expect.stringContaining('shard 2 stops before an earlier'),
-      ]),
+      ]) as string[],
     });
   });
 
@@ -282,7 +282,7 @@ describe('before a write during a migration from A to C of the slot of d', () =>
       const before = await findPosition('APPEND');
       await expect(exportStrings(archive, { before })).rejects.toMatchObject({
         code: 'STALE',
-        message: expect.stringMatching(`migrated .* options.at ${formatTime(at)}`),
+        message: expect.stringMatching(`migrated .* options.at ${formatTime(at)}`) as string,
       });
       const { values } = await exportStrings(archive, { at });
       expect(values).toEqual({ a: '100', b: '100', c: '100', d: '100' });

@@ -6,6 +6,7 @@ import { quoteKey } from '@undermoon/migration/internal';
 import type { History } from '../archive/archive.ts';
 import type { Mark } from '../archive/layout.ts';
 import { CommandDecoder } from '../search/command-decoder.ts';
+import { createShard } from '../search/shard-log.ts';
 import type { KeySelection } from './select-data.ts';
 
 /** What all tags of a tenant's flush start with, so that other segments need not be decoded. */
@@ -32,7 +33,7 @@ export class LogWarnings {
     if (!bytes.includes(TENANT_TAG)) return;
     const serverDatabase = (segments[index - 1] ?? root).database ?? 0;
     const place = { timeline: '', replicationId: '', offset: 0, discardedFrom: Infinity };
-    const shard = { clientSlots: slots, transaction: null };
+    const shard = createShard(slots);
     const writes = this.#decoder.decode({ ...place, bytes, serverDatabase }, shard, slots);
     for (const { tenant, database, keys } of writes) {
       if (tenant === null || this.#flushedTenants.size > NAMED_MAX) continue;

@@ -47,6 +47,11 @@ export interface Shard {
   isDroppingCopies?: boolean;
 }
 
+/** Creates the state of a shard outside of any transaction. */
+export function createShard(clientSlots: SlotRanges = []): Shard {
+  return { clientSlots, markedSlots: [], prepared: new Map(), transaction: null };
+}
+
 /** Returns the log of each timeline by its name, without what was archived before the sequence `since`, or why its header is unreadable. */
 export async function openShardLogs(
   archive: Archive,
@@ -81,12 +86,7 @@ function keepUnreadable(error: unknown): ObjectError {
 export class ShardLog {
   readonly #archive: Archive;
   readonly #timelines: readonly Timeline[];
-  readonly #shard: Shard = {
-    clientSlots: [],
-    markedSlots: [],
-    prepared: new Map(),
-    transaction: null,
-  };
+  readonly #shard = createShard();
   readonly #segments: ListedSegment[] = [];
   #branch: { readonly parent: ShardLog; readonly offset: number } | null = null;
   readonly #successors = new Set<ShardLog>();
