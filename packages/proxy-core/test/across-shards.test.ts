@@ -296,6 +296,31 @@ test('values above the limit are not copied, and stay where they are', async () 
   ]);
 });
 
+test('a range of a value above the limit is stored on another shard', async () => {
+  const shards = await start({ internalLimits: { borrowedBytesMax: 1000 } });
+  const client = await shards.connect();
+  await client.query(`ZADD ${A} ${Array.from({ length: 2000 }, (_, i) => `${i} m${i}`).join(' ')}`);
+  expect(await client.query(`ZRANGESTORE ${D} ${A} 1 2`, `ZRANGE ${D} 0 -1`)).toEqual([
+    '2',
+    '[m1 m2]',
+  ]);
+});
+
+test('SORT finds weights and values on every shard, in several batches', async () => {
+  const numbers = Array.from({ length: 1200 }, (_, i) => i);
+  const weights = numbers.flatMap((i) => (i % 100 === 1 ? [] : `w${i} ${(i * 7919) % 10_007}`));
+  const lines = [
+    `RPUSH ${A} ${numbers.join(' ')}`,
+    `MSET ${weights.join(' ')}`,
+    'RPUSH w1 wrong type',
+    `SORT ${A} BY w* GET # GET w*`,
+    `SORT ${A} BY w* DESC LIMIT 0 5 GET w* STORE ${D}`,
+    `LRANGE ${D} 0 -1`,
+  ];
+  const client = await (await start({})).connect();
+  expect(await client.query(...lines)).toEqual(await ask(plain, ...lines));
+});
+
 describe('while a shard does not answer a transaction', () => {
   /** The first proxy only coordinates. */
   const ON_SECOND = TWO_EACH.map(([range, , server]): SlotAssignment => [range, 1, server]);

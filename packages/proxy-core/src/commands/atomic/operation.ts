@@ -24,18 +24,19 @@ import { splitBulks } from './messages.ts';
 
 export type Operation = OperationOf<Client>;
 
-/** The commands that write one key from others, with its index among their keys. They run where that key is. */
+/**
+ * The commands that write one key from others, with its index among their keys. They run where that key is. Those that
+ * store a range are missing, because a large source is better left in place.
+ */
 const DESTINATIONS: ReadonlyMap<number, number> = new Map([
   ...[
     COMMAND_ID.BITOP,
-    COMMAND_ID.GEOSEARCHSTORE,
     COMMAND_ID.PFMERGE,
     COMMAND_ID.SDIFFSTORE,
     COMMAND_ID.SINTERSTORE,
     COMMAND_ID.SUNIONSTORE,
     COMMAND_ID.ZDIFFSTORE,
     COMMAND_ID.ZINTERSTORE,
-    COMMAND_ID.ZRANGESTORE,
     COMMAND_ID.ZUNIONSTORE,
   ].map((id) => [id, 0] as const),
   ...[

@@ -88,7 +88,7 @@ export function isOutcomeUnknown(reply: Buffer): boolean {
 }
 
 /** Sending this many commands one by one takes a few milliseconds. */
-const BATCH_SIZE = 1000;
+export const BATCH_SIZE = 1000;
 
 /** Calls `send` for each item, and waits for the replies after each batch, so that other clients get their turn. */
 export async function sendInBatches<Item, Reply>(
