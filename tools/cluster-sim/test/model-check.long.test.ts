@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { explore } from './model-check/explore.ts';
 import { exploreReads, READ_SAFEGUARDS } from './model-check/read-model.ts';
+import { exploreReceipts, RECEIPT_SAFEGUARDS } from './model-check/receipt-model.ts';
 import { exploreRestarts, RESTART_SAFEGUARDS } from './model-check/restart-model.ts';
 import { SAFEGUARDS } from './model-check/shard-model.ts';
 
@@ -28,6 +29,18 @@ describe('the model of a master that restarts without its replica', () => {
 
   it.each(RESTART_SAFEGUARDS)('is unsafe without the rule "%s"', (without) => {
     expect(exploreRestarts(without).counterexample).not.toBeNull();
+  });
+});
+
+describe('the model of receipts', () => {
+  it.each([true, false])('acknowledges only what both replicas have (leases: %s)', (hasLeases) => {
+    const { acknowledgedCount, counterexample } = exploreReceipts(null, hasLeases);
+    expect(counterexample).toBeNull();
+    expect(acknowledgedCount).toBeGreaterThan(0);
+  });
+
+  it.each(RECEIPT_SAFEGUARDS)('is unsafe without the rule "%s"', (without) => {
+    expect(exploreReceipts(without).counterexample).not.toBeNull();
   });
 });
 

@@ -7,8 +7,8 @@ import { findPath } from './find-path.ts';
 export const READ_SAFEGUARDS = [
   'mark the key before the write is sent',
   'check the key when the reply arrives',
-  'wait for a probe that starts after the reply',
-  'keep the mark until a probe that starts after the reply to the write',
+  'wait for a receipt that is issued after the reply',
+  'keep the mark until a receipt that is issued after the reply to the write',
   'keep the mark of a write whose outcome is unknown',
   'mark every key after a restart of the proxy',
   'mark every key after a promotion',
@@ -24,13 +24,13 @@ const INITIAL = {
   /** The servers that have the write. */
   copies: 0,
   write: 'unsent' as 'unsent' | 'sent' | 'executed' | 'ended',
-  /** A mark is 'due' once its write has a reply or has been lost, and 'covered' once a probe has started since. */
+  /** A mark is 'due' once its write has a reply or has been lost, and 'covered' once a receipt has been issued since. */
   mark: 'none' as 'none' | 'set' | 'due' | 'covered',
   read: 'idle' as 'idle' | 'sent' | 'executed' | 'held' | 'covered',
   wasMarkedAtSend: false,
   showsWrite: false,
-  /** Whether the master's offset at the start of the probe in flight includes the write. */
-  probe: 'none' as 'none' | 'before' | 'after',
+  /** Whether the master has executed the receipt in flight before or after the write. See receipt-model.ts. */
+  receipt: 'none' as 'none' | 'before' | 'after',
   /** True once a client has seen the write. */
   isSeen: false,
 };
@@ -58,12 +58,12 @@ export function exploreReads(without: Safeguard | null): {
 function* listSteps(state: State, without: Safeguard | null): Steps {
   yield* listWriteSteps(state, without);
   yield* listReadSteps(state, without);
-  yield* listProbeSteps(state, without);
+  yield* listReceiptSteps(state, without);
   const { master, promotable, copies, write } = state;
   const reset = {
     write: write === 'unsent' ? write : 'ended',
     read: 'idle',
-    probe: 'none',
+    receipt: 'none',
   } as const;
   const markUnless = (rule: Safeguard): State['mark'] => (without === rule ? 'none' : 'due');
   yield [
@@ -105,32 +105,36 @@ function* listReadSteps(state: State, without: Safeguard | null): Steps {
   if (read !== 'executed') return;
   const isMarked =
     without === 'check the key when the reply arrives' ? state.wasMarkedAtSend : mark !== 'none';
-  const isHasty = without === 'wait for a probe that starts after the reply';
+  const isHasty = without === 'wait for a receipt that is issued after the reply';
   if (isMarked && promotable !== 0)
     yield ['hold its reply', { read: isHasty ? 'covered' : 'held' }];
   else yield ['deliver its reply', { read: 'idle', isSeen: state.isSeen || showsWrite }];
 }
 
-function* listProbeSteps(state: State, without: Safeguard | null): Steps {
-  const { probe, read, mark, master, promotable, copies, showsWrite } = state;
-  if (probe === 'none') {
-    yield [
-      'start a probe',
-      {
-        probe: copies & master ? 'after' : 'before',
-        mark: mark === 'due' ? 'covered' : mark,
-        read: read === 'held' ? 'covered' : read,
-      },
-    ];
-  } else if (probe === 'before' || (promotable & ~copies) === 0) {
+function* listReceiptSteps(state: State, without: Safeguard | null): Steps {
+  const { receipt, read, mark, master, promotable, copies, showsWrite } = state;
+  if (receipt === 'none') {
+    const issued = {
+      receipt: copies & master ? 'after' : 'before',
+      mark: mark === 'due' ? 'covered' : mark,
+      read: read === 'held' ? 'covered' : read,
+    } as const;
+    yield ['issue a receipt', issued];
+    // The reply to the write need not have arrived, because the master executes its batch in order.
+    if (state.write === 'executed')
+      yield [
+        "execute the receipt of the write's batch",
+        { ...issued, write: 'ended', mark: 'covered' },
+      ];
+  } else if (receipt === 'before' || (promotable & ~copies) === 0) {
     const isHasty =
       mark === 'due' &&
-      without === 'keep the mark until a probe that starts after the reply to the write';
+      without === 'keep the mark until a receipt that is issued after the reply to the write';
     const delivery =
       read === 'covered' ? ({ read: 'idle', isSeen: state.isSeen || showsWrite } as const) : {};
     yield [
-      'end the probe',
-      { probe: 'none', mark: mark === 'covered' || isHasty ? 'none' : mark, ...delivery },
+      'get it from all replicas',
+      { receipt: 'none', mark: mark === 'covered' || isHasty ? 'none' : mark, ...delivery },
     ];
   }
 }
