@@ -174,7 +174,7 @@ const LONG_SUITES = {
   // The seeds cover both replicated modes, each with one and two replicas, and with one and three threads.
   linearizability: [
     ...['1', '2', '3', '4', '7'].map((seed) => ['--seed', seed]),
-    ...['async', 'unchecked-reads', 'no-relock'].map((control) => [
+    ...['async', 'no-receipts', 'unchecked-reads', 'no-relock'].map((control) => [
       '--seed',
       '0',
       '--control',

@@ -24,5 +24,5 @@ export type { MigrationRecord, RecordEntry } from './protocol/migration-record.t
 export { hasSameElements, INTERNAL_KEYS_MAX, JOURNAL_BYTES_MAX } from './import/move-resolver.ts';
 export { buildRestorePayload, isPortableValue, readRdbFile } from './import/rdb-file.ts';
 export type { RdbFileItem } from './import/rdb-file.ts';
-export { isNoopWrite, NOOP_WRITE } from './ordering/stream-effect.ts';
+export { isNoopWrite } from './ordering/stream-effect.ts';
 export { MARK_CHANNEL_PREFIX, TAGGED_COMMANDS, WITNESS_PREFIX } from '@undermoon/cluster-meta';

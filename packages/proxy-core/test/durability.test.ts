@@ -100,7 +100,7 @@ test('fails a write that the replica does not acknowledge in time', async () => 
   await expect.poll(() => query(client, 'SET a 2')).toBe('OK');
 });
 
-/** Starts a shard that has had no strict write yet, and so no recent probe. */
+/** Starts a shard that has had no strict write yet, and so no recent receipt. */
 async function startStrict(options: ProxyServerOptions): Promise<Shard> {
   const shard = await startShard(replicated, 'replicated', options);
   shard.setDurability('replicated_strict');
@@ -193,22 +193,6 @@ test.each(['frozen', 'disconnected'])(
     expect(write.replies).toEqual([]);
     setPermit(SOLO);
     expect(await write.done).toBe('3');
-  },
-);
-
-test.each(['swapdb', 'wait', 'role'])(
-  'does not take a denied %s for an acknowledgement',
-  async (command) => {
-    const shard = await startShard(replicated, 'replicated');
-    const thaw = freeze(shard.replica);
-    await query(shard.direct, `ACL SETUSER default -${command}`);
-    const write = begin(shard.client, 'INCR a');
-    await awaitRetry(shard);
-    const early = [...write.replies];
-    await query(shard.direct, `ACL SETUSER default +${command}`);
-    expect(early).toEqual([]);
-    thaw();
-    expect(await write.done).toBe('1');
   },
 );
 

@@ -78,17 +78,17 @@ export function overridePermits(): (server: RedisServer, permit: ServerPermit) =
   // oxlint-disable-next-line typescript/unbound-method
   const { set } = ServerPermits.prototype;
   const latest = new Map<string, { permits: ServerPermits; permit: ServerPermit }>();
-  const overridden = new Set<string>();
+  const overrides = new Map<string, ServerPermit>();
   const spy = vi.spyOn(ServerPermits.prototype, 'set');
   spy.mockImplementation(function record(this: ServerPermits, node, permit) {
     latest.set(node, { permits: this, permit });
-    if (!overridden.has(node)) set.call(this, node, permit);
+    set.call(this, node, { ...permit, ...overrides.get(node) });
   });
   onTestFinished(() => spy.mockRestore());
   return ({ address }, permit) => {
     const { permits, permit: own } = latest.get(address)!;
-    overridden.add(address);
-    set.call(permits, parseNodeAddress(address)!, { ...own, isReplica: false, ...permit });
+    overrides.set(address, { isReplica: false, ...permit });
+    set.call(permits, parseNodeAddress(address)!, { ...own, ...overrides.get(address) });
   };
 }
 

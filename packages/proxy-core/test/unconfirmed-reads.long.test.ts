@@ -1,6 +1,6 @@
 import { chooseSeed, seededRandom } from '@undermoon/testkit';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { ReplicaAcks } from '../src/backend/replica-acks.ts';
+import { ReceiptSubscription } from '../src/backend/receipt-subscription.ts';
 import { begin, startShard } from './permits.ts';
 import { runAtInterval, runRandomPipelines } from './random-pipelines.ts';
 import { query, useReplicated } from './use-replicated.ts';
@@ -30,11 +30,11 @@ test('the order of writes does not make them take turns for a distant replica', 
   const roundTripMs = 130;
   const shard = await startShard(replicated, 'replicated');
   // oxlint-disable-next-line typescript/unbound-method
-  const { onReplyBytes } = ReplicaAcks.prototype;
-  const spy = vi.spyOn(ReplicaAcks.prototype, 'onReplyBytes');
-  spy.mockImplementation(function delay(this: ReplicaAcks, source, bytes, start, end, completed) {
-    const copy = Buffer.from(bytes.subarray(start, end));
-    setTimeout(() => onReplyBytes.call(this, source, copy, 0, copy.length, completed), roundTripMs);
+  const { onBytes } = ReceiptSubscription.prototype;
+  const spy = vi.spyOn(ReceiptSubscription.prototype, 'onBytes');
+  spy.mockImplementation(function delay(this: ReceiptSubscription, buffer, length) {
+    const copy = Buffer.from(buffer.subarray(0, length));
+    setTimeout(() => onBytes.call(this, copy, length), roundTripMs);
   });
   onTestFinished(() => spy.mockRestore());
   const latencies = await runAtInterval(240, 25, async (i) => {

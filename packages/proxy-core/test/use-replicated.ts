@@ -82,9 +82,9 @@ export async function put({ master }: Pair, key: string, value: string): Promise
   expect(await query(direct, 'WAIT 1 10000')).toBe('1');
 }
 
-/** Waits until the proxy has seen a probe of its master fail and has sent another. */
+/** Waits until the proxy has found a receipt overdue and has sent another. */
 export async function awaitRetry({ direct }: { readonly direct: RawClient }): Promise<void> {
   await direct.command('CONFIG', 'RESETSTAT');
-  const twice = /cmdstat_wait:.*calls=(?:[2-9]|\d\d)/;
+  const twice = /cmdstat_spublish:calls=(?:[2-9]|\d\d)/;
   await expect.poll(() => query(direct, 'INFO commandstats')).toMatch(twice);
 }

@@ -47,15 +47,14 @@ test('a cluster is replicated by default, and a reset gives replicated', async (
   expect(planSettings(config, { durability: null }).changes).toMatchObject([{ to: 'replicated' }]);
 });
 
-test.each([
-  ['SWAPDB', ['--rename-command', 'SWAPDB', 'other']],
-  ['WAIT', ['--user', 'default', 'on', 'nopass', '~*', '&*', '+@all', '-wait']],
-])('no request makes a server without %s wait for replicas', async (command, args) => {
+test('no request makes a server without a replication ID wait for replicas', async () => {
+  // Only Kvrocks lacks it. Here, INFO is a command that accepts the name of a section, and returns just that.
+  const args = ['--rename-command', 'INFO', 'other', '--rename-command', 'ECHO', 'INFO'];
   const { client } = await startSite(args);
   const error = {
     code: 'DURABILITY_UNSUPPORTED',
     field: 'durability',
-    explanation: expect.stringMatching(`${command}.*"durability" to "async"`) as string,
+    explanation: expect.stringMatching(/replication ID.*"durability" to "async"/) as string,
   };
   const preview = client.previewChange({ kind: 'createCluster', name: 'demo', shards: 1 });
   await expect(preview).rejects.toMatchObject(error);

@@ -81,7 +81,7 @@ describe.skipIf(kvrocks === null)('a cluster of Kvrocks', { timeout: 120_000 }, 
     for (const { address } of running().proxies.slice(-2))
       await assignProxy({ ...running().adminOptions, address, cluster: null });
     const creation = running().brokerClient.createCluster('other', { shards: 1 });
-    await expect(creation).rejects.toThrow(/SWAPDB.*"durability" to "async"/);
+    await expect(creation).rejects.toThrow(/replication ID.*"durability" to "async"/);
   });
 
   it('returns every key with SCAN', async () => {

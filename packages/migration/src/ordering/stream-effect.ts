@@ -40,11 +40,8 @@ export type StreamEffect =
   | 'keyspace'
   | 'unknown';
 
-/**
- * An encoded write that changes nothing. Proxies send it before WAIT to confirm that the replica has all earlier
- * writes.
- */
-export const NOOP_WRITE: Buffer = encodeCommand(['SWAPDB', '0', '0']);
+/** A write that changes nothing. Proxies of 0.1 send it after every round of writes, so their archives have it too. */
+const NOOP_WRITE = encodeCommand(['SWAPDB', '0', '0']);
 
 export function isNoopWrite(bytes: Buffer, start: number, end: number): boolean {
   return bytes.compare(NOOP_WRITE, 0, NOOP_WRITE.length, start, end) === 0;

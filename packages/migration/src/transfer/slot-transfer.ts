@@ -62,7 +62,7 @@ export interface SlotTransferOptions {
   readonly isAllowed?: () => Promise<boolean>;
   /**
    * With client tracking, restart if the source has executed any SWAPDB, because tracking does not report it. Disable
-   * this only if clients cannot run SWAPDB and the source receives `NOOP_WRITE`. Default: `true`.
+   * this only if clients can run no other than `SWAPDB 0 0`. Default: `true`.
    */
   readonly detectSwapDb?: boolean;
   readonly limits?: Partial<TransferLimits>;

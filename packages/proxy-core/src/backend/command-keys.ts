@@ -100,6 +100,8 @@ export class CommandKeys {
   lastScript = 0;
   /** For the statistics: the number of writes since the owner last reset it. */
   writeCount = 0;
+  /** True between MULTI and its EXEC or DISCARD. */
+  isInTransaction = false;
   readonly #marks: KeyMarks;
   readonly #sources: KeySources;
   #commandCount = 0;
@@ -210,6 +212,7 @@ export class CommandKeys {
     }
     this.#first = this.#unmarked = this.#end;
     this.lastWrite = this.lastScript = this.#lastWriteAtMulti = this.writeCount = 0;
+    this.isInTransaction = false;
     return marks;
   }
 
@@ -220,6 +223,8 @@ export class CommandKeys {
     const access = getAccess(id, bytes, scanner, this.#sources.discovered);
     this.#countAccess(access);
     if (id < 0 || isScript(id)) this.lastScript = this.#commandCount;
+    if (id === COMMAND_ID.MULTI) this.isInTransaction = true;
+    else if (id === COMMAND_ID.EXEC || id === COMMAND_ID.DISCARD) this.isInTransaction = false;
     if (access === NONE) this.#trackTransaction(id, bytes);
     else if (access !== ACKED) this.#addKeys(id, bytes, access === WRITE);
     return next < 0 ? end : next;

@@ -2,7 +2,6 @@
 // server has no permit, which is its time-limited right to act as a master. See `server-gate.ts`.
 
 import type { Durability } from '@undermoon/cluster-meta';
-import type { PermitView } from '../event-loop/server-permits.ts';
 import type { KeySources } from './command-keys.ts';
 import type { HeldReplies } from './held-replies.ts';
 import type { ServerRefusal } from './server-refusal.ts';
@@ -26,7 +25,7 @@ export interface GateWaiter {
 /** The part of `ServerGate` that a connection needs. */
 export interface ConnectionGate {
   /** Confirms that the replicas have received writes. */
-  readonly acks: AckSource & Pick<PermitView, 'isReplicated'>;
+  readonly acks: AckSource;
   /** The keys whose writes the replicas may lack. */
   readonly unconfirmed: UnconfirmedKeys;
   readonly keySources: KeySources;

@@ -20,23 +20,22 @@ interface Delivery<Sink> {
   readonly completed: number;
   readonly repliedCount: number;
   /**
-   * For a marked reply or a part of one, the first probe that covers it. It is 0 for replies that wait only for earlier
-   * ones of their client.
+   * For a marked reply or a part of one, the count of marked replies up to it. It is 0 for replies that wait only for
+   * earlier ones of their client.
    */
-  probeNumber: number;
+  position: number;
 }
 
 /** A long run is checked in steps, because its later replies may not have arrived. */
 const CHECKED_MAX = 256;
 
 /**
- * The replies on a shared connection that may show an unconfirmed write (see `unconfirmed-keys.ts`). They wait for the
- * next probe, and so do the later replies of the same client. Those of other clients pass them.
+ * The replies on a shared connection that may show an unconfirmed write (see `unconfirmed-keys.ts`). They wait for a
+ * receipt, and so do the later replies of the same client. Those of other clients pass them.
  */
 export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Source> & OrderedSink>
   implements AckWaiter, ReplyHolder<Sink>
 {
-  readonly isCheck = true;
   /** The delivery that is being made, or `null`. */
   current: Delivery<Sink> | null = null;
   /** The number of complete replies that are held. */
@@ -47,8 +46,8 @@ export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Sou
   /** The state of the last `watch`. */
   #demux: ReplyDemux<Source, Sink> | null = null;
   #isChecking = false;
-  /** The result of the last `limit`: the `probeNumber` of the next delivery, and whether that continues a reply. */
-  #probeNumber = 0;
+  /** The result of the last `limit`: the `position` of the next delivery, and whether that continues a reply. */
+  #position = 0;
   #isContinued = false;
   /** True if a marked reply has failed before all of it has arrived. */
   #isDropping = false;
@@ -57,10 +56,9 @@ export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Sou
   #bytes = 0;
   /** The number of held deliveries by the client, or else the sink, whose replies must stay in order. */
   readonly #owners = new Map<object, number>();
-  /** The number of probes that have started for this object. */
-  #probeCount = 0;
-  /** True if this object is registered for the next probe. Cleared by `seal`. */
-  #isCovered = false;
+  /** The positions of the last marked reply, and of the last that may be delivered. */
+  #markedCount = 0;
+  #releasedCount = 0;
 
   constructor(connection: Source, gate: ConnectionGate, keys: CommandKeys) {
     this.#connection = connection;
@@ -80,7 +78,7 @@ export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Sou
 
   /**
    * Prepares for the replies that `demux` is about to deliver.
-   * @param isConfirmed True if they need no check, because a probe has covered them or the server is a replica.
+   * @param isConfirmed True if they need no check, because a receipt has covered them or the server is a replica.
    */
   watch(demux: ReplyDemux<Source, Sink>, isConfirmed: boolean): void {
     this.#demux = demux;
@@ -93,20 +91,19 @@ export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Sou
     const { repliedCount, isCut } = this.#demux!;
     this.#isContinued = isCut;
     if (isCut) return 1;
-    this.#probeNumber = 0;
+    this.#position = 0;
     if (!this.#isChecking || sink.ignoresMarks === true) return count;
     this.#keys.settle(repliedCount);
     const last = repliedCount + Math.min(count, CHECKED_MAX);
     const unmarkedCount = Math.min(this.#keys.findMarkedRead(last) - 1, last) - repliedCount;
     if (unmarkedCount > 0) return unmarkedCount;
-    this.#probeNumber = this.#probeCount + 1;
-    if (!this.#isCovered) this.#gate.acks.cover(this);
-    this.#isCovered = true;
+    this.#position = ++this.#markedCount;
+    this.#gate.acks.cover(this, this.#position);
     return 1;
   }
 
   hold(sink: Sink, buffer: Buffer, start: number, end: number, completed: number): boolean {
-    if ((this.#probeNumber === 0 || this.#isContinued) && !this.delays(sink)) return false;
+    if ((this.#position === 0 || this.#isContinued) && !this.delays(sink)) return false;
     const { repliedCount, isError, isCut } = this.#demux!;
     const bytes = Buffer.from(buffer.subarray(start, end));
     const held = {
@@ -116,7 +113,7 @@ export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Sou
       isCut,
       completed,
       repliedCount,
-      probeNumber: this.#probeNumber,
+      position: this.#position,
     };
     this.#held.add(held);
     this.#account(held, 1);
@@ -129,15 +126,11 @@ export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Sou
     if (this.#held.size > 0 && (this.#isDropping || this.#gate.acks.refusesWrites)) this.#expire();
   }
 
-  seal(): void {
-    this.#isCovered = false;
-    this.#probeCount++;
-  }
-
-  /** Delivers the replies that the probe has covered, and those that waited only for them. */
-  release(isReplicated: boolean): void {
+  /** Delivers the marked replies up to `position`, and those that waited only for them. */
+  release(position: number, isReplicated: boolean): void {
     // Without the replicas, only the permit shows that no other server has become the master.
-    if (!isReplicated && !this.#gate.isOpen) return this.abort('lost');
+    if (!isReplicated && !this.#gate.isOpen) return this.abort(position, 'lost');
+    this.#releasedCount = position;
     this.#deliver();
   }
 
@@ -147,7 +140,7 @@ export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Sou
     // A sink may close the connection, which empties the set.
     for (const held of this.#held) {
       const owner = held.sink.owner ?? held.sink;
-      if (held.probeNumber > this.#probeCount) waiting.add(owner);
+      if (held.position > this.#releasedCount) waiting.add(owner);
       if (waiting.has(owner)) continue;
       this.#held.delete(held);
       this.#account(held, -1);
@@ -158,10 +151,10 @@ export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Sou
     this.#connection.onReleased();
   }
 
-  /** Ends a probe that has failed. If the master is lost, closing the connection has the reads sent again. */
-  abort(loss: 'lost' | 'timeout'): void {
+  /** Ends a wait that has failed. If the master is lost, closing the connection has the reads sent again. */
+  abort(position: number, loss: 'lost' | 'timeout'): void {
     const [oldest] = this.#held;
-    if (oldest === undefined || oldest.probeNumber > this.#probeCount) return;
+    if (oldest === undefined || oldest.position > position) return;
     if (loss === 'timeout') this.#expire();
     else this.#connection.abort(loss);
   }
@@ -170,13 +163,13 @@ export class HeldReads<Source extends Connection, Sink extends ReplyReceiver<Sou
   /** Replaces every marked reply with an error, and delivers all replies. */
   #expire(): void {
     for (const held of this.#held) {
-      if (held.probeNumber === 0) continue;
+      if (held.position === 0) continue;
       this.#account(held, -1);
       this.#isDropping = held.completed === 0;
       if (this.#isDropping) this.#held.delete(held);
       else
         this.#account(
-          Object.assign(held, { bytes: REPLY_UNCONFIRMED, isError: true, probeNumber: 0 }),
+          Object.assign(held, { bytes: REPLY_UNCONFIRMED, isError: true, position: 0 }),
           1,
         );
     }

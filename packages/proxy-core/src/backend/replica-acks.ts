@@ -1,80 +1,70 @@
-// Acknowledges writes only after every needed replica has them. A master's replies are buffered
-// until a probe that was sent after their arrival succeeds. One probe covers the replies of all connections to that
-// server, so concurrent writers share its cost:
+// Acknowledges writes only after every needed replica has them. A receipt is a message that the proxy publishes on the
+// master, which replicates it in order with the writes. The proxy subscribes to it on each replica, so its arrival
+// proves that this replica has executed all that the master had executed before it:
 //
-//   connection 1   -- reply a --- reply b ------------------------------ reply d --
-//   connection 2   ------- reply c ------------------------------------------------
-//   probe                              [ ROLE, SWAPDB 0 0, WAIT, ROLE ]    [ next …
-//   to clients                                                       a b c
+//   proxy -> master     [ SET a, SET b, receipt 7 ]
+//   master -> proxy          replies, which are buffered
+//   master -> replica        [ SET a, SET b, receipt 7 ]
+//   replica -> proxy                                    receipt 7
+//   proxy -> clients                                              replies
 //
-// Only the offsets decide: the first ROLE gives the master's, and the second must show that the needed replicas have
-// reached it. The result of WAIT proves nothing, because it counts any replica, such as one that is being moved in.
-// WAIT merely blocks until it is worth looking. SWAPDB 0 0 changes nothing, but it is replicated, which gives WAIT
-// on this connection an offset to wait for.
-//
-// If the master has an AOF, the probe begins with a commit marker (see commit-marker.ts). A solo master sends only the
-// marker, and its replies do not wait for it.
-//
-// With `replicated_strict`, a write is sent only if a probe has succeeded recently. Otherwise it waits for one at the
-// gate. If none succeeds for `commandWaitMs`, writes fail without being sent, and probes continue until the replica is
-// back.
+// Covering  Receipts are numbered as they are issued. One covers the commands in front of it on its own connection (a
+//           stream), and the replies that had arrived on any connection before it was issued.
+// Sending   A batch of writes on a shared connection ends with a receipt. All other replies that have to wait get one
+//           on a separate connection, after they have arrived.
+// Loss      A receipt is lost in a full sync, or while a subscription is down, so another is sent when one is overdue.
+// Process   Receipts count only from the replica's process, and only for replies of the master's process since its
+//           last promotion.
+// Leases    The leases also show how far the replicas are, only much later. They stand in for receipts that a server's
+//           ACL or the network does not allow, and are renewed more often meanwhile.
+// Markers   If the master has an AOF, a commit marker precedes each receipt (see commit-marker.ts). A solo master sends
+//           only the marker, and its replies do not wait for it.
+// Strict    With `replicated_strict`, a write is sent only if the replicas have confirmed something recently. Otherwise
+//           it waits for that at the gate. After `commandWaitMs`, writes fail without being sent, and receipts continue
+//           until the replicas are back.
 //
 // A needed replica is one that the master's permit lists (see `ServerPermit`). A master without any is solo. A strict
 // master is one with the durability `replicated_strict`.
-//
-// A round is the set of replies that one probe covers.
 
-import type { Durability, NodeAddress } from '@undermoon/cluster-meta';
-import { NOOP_WRITE } from '@undermoon/migration/internal';
-import { encodeCommand } from '@undermoon/resp';
+import type { Durability } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
-import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 import type { DataLoop } from '../event-loop/data-loop.ts';
-import type { ListedAck, PermitView } from '../event-loop/server-permits.ts';
+import { type PermitView, readUptimeMs } from '../event-loop/server-permits.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
-import { buildMarkerCommand } from '../protocol/commit-marker.ts';
+import { ReceiptChannel, STREAMS_MAX } from '../protocol/receipt.ts';
 import { SOLO_WRITES } from '../stats/loop-counters.ts';
-import type { BackendConnection, ReplySink } from './backend-connection.ts';
+import { AckQueue, NO_WAITER } from './ack-queue.ts';
+import type { AckSource, AckWaiter, EncodedCommands, ReceiptStream } from './ack-waiter.ts';
 import type { BackendTimeouts } from './backend-timeouts.ts';
 import type { BackendLoss } from './lost-replies.ts';
-import { checkDeadline } from './reply-deadline.ts';
-import type { AckSource, AckWaiter } from './ack-waiter.ts';
+import {
+  OWN_STREAM,
+  type PublisherListener,
+  type PublisherOptions,
+  ReceiptPublisher,
+} from './receipt-publisher.ts';
+import type { SubscriptionListener, SubscriptionOptions } from './receipt-subscription.ts';
+import { ReplicaReceipts } from './replica-receipts.ts';
 
-/** The timeout of one WAIT. It is short, because a WAIT whose replies were released solo delays the next probe. */
-const WAIT_MS = 100;
-/** How long a successful probe counts as recent. */
+/** A receipt is overdue after two ticks. No wait times out earlier. */
+const OVERDUE_MS = 150;
+/** How long a confirmation counts as recent for a strict master. */
 const CONFIRMED_MS = 1000;
-/** Takes the place of replies in a probe that only checks the replicas. */
-const NO_REPLIES: AckWaiter = { isCheck: true, seal() {}, release() {}, abort() {} };
-const ROLE = encodeCommand(['ROLE']);
-/** The number of commands in a probe, after the marker. */
-const PROBE_LENGTH = 4;
-const SELECT_INTERNAL = encodeCommand(['SELECT', `${BOOKKEEPING_DATABASE}`]);
-/** The start of a master's reply to ROLE, and one replica in it: host, port and acknowledged offset. */
-const MASTER_OFFSET = /^\*3\r\n\$6\r\nmaster\r\n:(\d+)\r\n/;
-const REPLICA = /\*3\r\n\$\d+\r\n(.*)\r\n\$\d+\r\n(\d+)\r\n\$\d+\r\n(\d+)\r\n/g;
-const IS_REPLICA = '*5\r\n$5\r\nslave\r\n';
-/** Probes bypass the gate, and fail with their socket instead of waiting for a new one. */
-const PROBE_CONNECTION = {
-  protocol: 2,
-  gate: null,
-  isDedicated: true,
-  mayWait: false,
-  resendBytesMax: 0,
-} as const;
+/** The leases of an idle master confirm its replicas twice within a second, each time up to the previous renewal. */
+const ALIVE_MS = 2500;
+/** For how long the leases are renewed more often after they have stood in for a receipt. */
+const HURRY_MS = 60_000;
 
-export interface ReplicaAcksOptions {
-  readonly address: NodeAddress;
+export interface ReplicaAcksOptions extends PublisherOptions, SubscriptionOptions {
   readonly timeouts: BackendTimeouts;
   readonly counters: Float64Array;
   readonly logger: Logger;
-  /** Opens a connection that is used only for probes. */
-  connect(options: typeof PROBE_CONNECTION): BackendConnection;
 }
 
 /** The part of `ServerGate` that the acknowledgements need. */
 interface Gate {
   readonly durability: Durability;
+  readonly isOpen: boolean;
   /** True for a while after a demotion. Replies may then be delivered only if the replicas confirm them. */
   readonly isInDemotionGrace: boolean;
   readonly isStrictMaster: boolean;
@@ -86,56 +76,54 @@ interface Gate {
   startPolling(): void;
 }
 
-/** Buffered replies that are released together. */
-interface Round {
-  readonly replies: AckWaiter[];
-  /** The `DataLoop.runningMs` at which the first of them arrived. */
-  sinceMs: number;
+/** A receipt that the master had executed, or denied, by this `readUptimeMs`. */
+interface SentReceipt {
+  number: number;
+  atMs: number;
 }
 
 /** Confirms the replication of writes to one master, on behalf of all of an event loop's connections to it. */
-export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
-  /** As the sink of the probes' replies, this object belongs to no client and stays out of the metrics. */
-  readonly owner = null;
-  readonly isInternal = true;
+export class ReplicaAcks implements AckSource, TurnFlush, PublisherListener, SubscriptionListener {
   readonly #loop: DataLoop;
   readonly #gate: Gate;
   readonly #permit: PermitView;
   readonly #options: ReplicaAcksOptions;
-  /** The connection for probes, or `null` until one is sent. */
-  #connection: BackendConnection | null = null;
-  /** The replies that the current probe covers, and those that arrived after it was sent. */
-  #covered: Round = { replies: [], sinceMs: 0 };
-  #next: Round = { replies: [], sinceMs: 0 };
-  /** The offset that the replica must reach for the covered replies, or `null` until the master has reported it. */
-  #offset: number | null = null;
+  readonly #publisher: ReceiptPublisher;
+  readonly #receipts: ReplicaReceipts;
+  /** The waits by stream, and the IDs of the streams that are closed. */
+  readonly #queues: AckQueue[] = [new AckQueue(OWN_STREAM)];
+  readonly #freeStreams: number[] = [];
+  /** The number of the last receipt that was issued. */
+  #issued = 0;
+  /** The highest number that has arrived from all needed replicas, or that their leases have confirmed. */
+  #confirmed = 0;
+  /** The waits whose `nextReceipt` is at most this began before a restart or a promotion, and can only fail. */
+  #voidUpTo = 0;
+  #promotionCount = 0;
+  /** The last receipt on the separate connection, and the one that the leases have to confirm next. */
+  readonly #lastSent: SentReceipt = { number: 0, atMs: 0 };
+  readonly #awaited: SentReceipt = { number: 0, atMs: 0 };
+  /** What has to be sent on that connection, and the `DataLoop.runningMs` at which a receipt last was. */
+  #isReceiptDue = false;
+  #isMarkerDue = false;
+  #sentAtMs = 0;
   /** True while a call of `flushTurn` is due. */
   #isScheduled = false;
-  /** For a strict master: the monotonic time at which the last successful probe ceases to be recent. */
+  /** For a strict master: the monotonic time at which the last confirmation ceases to be recent. */
   #confirmedUntilMs = -Infinity;
-  /** For a strict master: the `DataLoop.runningMs` since which probes have been sent without success, or -1. */
-  #probingSinceMs = -1;
-  /** True from a timeout until a probe succeeds, so that one outage is logged once. */
-  #hasWarned = false;
-  /** True if writes were acknowledged solo since the last commit marker was sent. */
-  #isMarkerDue = false;
-  /**
-   * Caches the encoded commands: the commit marker `alone`, and the marker followed by a `probe`. They are valid for
-   * one shard `version` (-1 if markers are off) and one `count` of replicas to WAIT for.
-   */
-  #commands = { version: -1, count: 0, alone: [] as Buffer[], probe: [] as Buffer[] };
-  /** The replies to the probe that is in flight: the last is ROLE, and the one before is WAIT. */
-  readonly #replies: string[] = [];
-  /** The part of the next reply that has arrived. */
-  #partialReply = '';
-  /** Number of replies that the probe or marker in flight still expects. A new one is sent only at 0. */
-  #pendingReplies = 0;
+  /** For a strict master: the `DataLoop.runningMs` since which it has waited without a confirmation, or -1. */
+  #waitingSinceMs = -1;
+  /** The warning that was last logged. It is not repeated until a receipt has arrived. */
+  #warning = '';
 
   constructor(loop: DataLoop, gate: Gate, permit: PermitView, options: ReplicaAcksOptions) {
     this.#loop = loop;
     this.#gate = gate;
     this.#permit = permit;
     this.#options = options;
+    const channel = new ReceiptChannel();
+    this.#publisher = new ReceiptPublisher(permit, channel, this, options);
+    this.#receipts = new ReplicaReceipts(loop, permit, channel, this, options);
   }
 
   /** True if replies to writes must wait for replicas: always if strict, and with `replicated` unless solo. */
@@ -144,253 +132,288 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     return durability === 'replicated' ? this.#permit.neededCount > 0 : durability !== 'async';
   }
 
-  /** True while writes wait unsent, because a strict master has had no recent successful probe. */
+  /** True while writes wait unsent, because a strict master has had no recent confirmation. */
   get holdsWrites(): boolean {
     return this.#gate.isStrictMaster && this.#loop.clock.monotonicMs() >= this.#confirmedUntilMs;
   }
 
-  /** True once the probes of a strict master have failed for so long that writes are rejected unsent. */
+  /** True once a strict master has been without a confirmation for so long that writes are rejected unsent. */
   get refusesWrites(): boolean {
-    if (this.#probingSinceMs < 0) return false;
+    if (this.#waitingSinceMs < 0) return false;
     return (
-      this.#loop.runningMs - this.#probingSinceMs >= this.#timeoutMs && this.#gate.isStrictMaster
+      this.#loop.runningMs - this.#waitingSinceMs >= this.#timeoutMs && this.#gate.isStrictMaster
     );
   }
 
-  /** True while a round is running or due. */
+  get areReplicasAlive(): boolean {
+    return readUptimeMs() - this.#permit.replicatedAtMs < ALIVE_MS;
+  }
+
   get isWaiting(): boolean {
-    return this.#covered.replies.length + this.#next.replies.length > 0;
+    return this.#findOldestMs() < Infinity;
   }
 
-  /** Checks whether every needed replica is among those that have reached the offset. */
-  isReplicated(replicas: readonly ListedAck[]): boolean {
-    return this.#permit.isReplicated(replicas);
-  }
-
-  /** Starts a probe, unless one is running or due. */
+  /** Sends a receipt, unless one is awaited. */
   checkReplicas(): void {
-    if (!this.isWaiting) this.cover(NO_REPLIES);
+    if (!this.isWaiting) this.cover(NO_WAITER, 0);
   }
 
-  /** Adds a connection's buffered replies to the next round, and schedules its probe. */
-  cover(unacked: AckWaiter): void {
-    if (this.#next.replies.push(unacked) === 1) this.#next.sinceMs = this.#loop.runningMs;
+  cover(waiter: AckWaiter, position: number, writeCount = 0): void {
+    this.#checkPromotion();
+    const next = this.#issued + 1;
+    this.#queues[OWN_STREAM]!.push(waiter, position, next, next, this.#loop.runningMs, writeCount);
     this.#gate.startPolling();
-    this.#schedule();
+    this.#requestReceipt();
+  }
+
+  useStream(stream: ReceiptStream | null): ReceiptStream | null {
+    if (!this.isRequired || this.holdsWrites || !this.#gate.isOpen) return null;
+    // The separate connection finds out which command the master accepts, and serves the leases.
+    if (this.#confirmed === 0 || this.#isImpeded) return null;
+    return stream ?? this.#openStream();
+  }
+
+  closeStream({ id }: ReceiptStream): void {
+    this.#queues[id]!.clear();
+    this.#freeStreams.push(id);
+  }
+
+  issueReceipt({ id }: ReceiptStream, database: number): EncodedCommands {
+    this.#receipts.open();
+    this.#queues[id]!.lastReceipt = ++this.#issued;
+    return this.#publisher.encode(id, this.#issued, database);
+  }
+
+  hasArrived({ id }: ReceiptStream): boolean {
+    return this.#receipts.getArrived(id) >= this.#queues[id]!.lastReceipt;
+  }
+
+  awaitReceipt(
+    { id }: ReceiptStream,
+    waiter: AckWaiter,
+    position: number,
+    writeCount: number,
+  ): void {
+    const queue = this.#queues[id]!;
+    const nowMs = this.#loop.runningMs;
+    this.#checkPromotion();
+    queue.push(waiter, position, queue.lastReceipt, this.#issued + 1, nowMs, writeCount);
+    this.#gate.startPolling();
   }
 
   /** Counts writes that were acknowledged solo, and schedules their commit marker if markers are enabled. */
   countUnreplicated(writeCount: number): void {
     if (this.#gate.durability === 'async') return;
-    const { counters } = this.#options;
-    counters[SOLO_WRITES] = (counters[SOLO_WRITES] ?? 0) + writeCount;
+    this.#options.counters[SOLO_WRITES]! += writeCount;
     if (this.#permit.markerVersion < 0) return;
     this.#isMarkerDue = true;
     this.#schedule();
   }
 
-  /** Starts the next round, or sends a commit marker that is due, unless the previous round is still running. */
+  /** Sends what is due on the separate connection. While the master has not replied there, the requests add up. */
   flushTurn(): void {
     this.#isScheduled = false;
-    if (this.#pendingReplies > 0 || this.#covered.replies.length > 0) return;
-    if (this.isWaiting) {
-      this.#beginRound();
-      this.#sendMarked('probe');
-    } else if (this.#isMarkerDue) this.#sendMarked('alone');
+    if (this.#publisher.isBusy || !(this.#isReceiptDue || this.#isMarkerDue)) return;
+    const receipt = this.#isReceiptDue ? ++this.#issued : 0;
+    this.#isReceiptDue = this.#isMarkerDue = false;
+    if (receipt > 0) {
+      this.#sentAtMs = this.#loop.runningMs;
+      this.#receipts.open();
+    }
+    this.#publisher.send(receipt);
+  }
+
+  onSent(receipt: number): void {
+    if (receipt > 0) {
+      this.#lastSent.number = receipt;
+      this.#lastSent.atMs = readUptimeMs();
+    }
+    if (this.#isReceiptDue || this.#isMarkerDue) this.#schedule();
+  }
+
+  onSubscribed(): void {
+    // The reply to a batch whose receipt it has missed may be on its way, and is then covered once it is overdue.
+    if (this.isWaiting) this.#requestReceipt();
+  }
+
+  onReceipts(): void {
+    const arrived = this.#receipts.getArrived();
+    if (arrived > this.#confirmed) this.#warning = '';
+    this.#confirm(arrived);
+  }
+
+  /** Fails all waits. A later receipt may pass through a restarted server, and would say nothing about them. */
+  onMasterLost(loss: BackendLoss): void {
+    this.#endAll(loss === 'timeout' ? 'timeout' : 'lost');
+  }
+
+  /** Like `onMasterLost`, but notifies no waiter during the call. */
+  onMasterChanged(): void {
+    this.#voidUpTo = ++this.#issued;
   }
 
   /**
-   * Called by the gate every few milliseconds. Tracks how long a strict master has been without a successful probe, and
-   * keeps probing until one succeeds.
+   * Called by the gate every few milliseconds. Tracks how long a strict master has been without a confirmation, and
+   * keeps sending receipts until it has one.
    */
   poll(isDemoted: boolean): void {
-    if (!this.#gate.isStrictMaster) this.#probingSinceMs = -1;
-    else if (this.isWaiting && this.#probingSinceMs < 0)
-      this.#probingSinceMs = this.#loop.runningMs;
-    if (this.isWaiting) this.#pollRounds(isDemoted);
-    if (this.#probingSinceMs >= 0) this.checkReplicas();
+    if (!this.#gate.isStrictMaster) this.#waitingSinceMs = -1;
+    else if (this.isWaiting && this.#waitingSinceMs < 0)
+      this.#waitingSinceMs = this.#loop.runningMs;
+    if (this.isWaiting) {
+      if (isDemoted) this.#endAll('lost');
+      // The master has become solo, or the durability `async`.
+      else if (!this.isRequired && !this.#gate.isInDemotionGrace) this.#endAll('unreplicated');
+      else this.#pollWaits();
+    }
+    if (this.#waitingSinceMs >= 0) this.checkReplicas();
   }
 
-  /**
-   * Ends the wait for reasons that a probe cannot see: the master was demoted, it has become solo, or the time is up.
-   * Otherwise repeats a probe that the server has rejected.
-   */
-  #pollRounds(isDemoted: boolean): void {
-    const oldest = this.#covered.replies.length > 0 ? this.#covered : this.#next;
-    if (isDemoted) this.#endAll((unacked) => unacked.abort('lost'));
-    // The master has become solo, or the durability `async`. `false` releases the replies as not replicated.
-    else if (!this.isRequired && !this.#gate.isInDemotionGrace)
-      this.#endAll((unacked) => unacked.release(false));
-    else if (this.#gate.measureWaitMs(oldest.sinceMs) >= this.#timeoutMs) {
-      const { address: node, logger } = this.#options;
-      if (!this.#hasWarned) logger.warn({ node }, 'replica did not acknowledge writes in time');
-      this.#hasWarned = true;
-      // Only the oldest round fails, and it must be the covered one for `#endRound`.
-      if (oldest === this.#next) this.#beginRound();
-      this.#endRound((unacked) => unacked.abort('timeout'));
-    } else if (oldest === this.#covered && this.#pendingReplies === 0) this.#sendMarked('probe');
-  }
-
-  get #timeoutMs(): number {
-    return Math.max(this.#options.timeouts.deadlines.commandWaitMs, WAIT_MS);
-  }
-
-  /** Closes the probe connection once it is no longer needed, and otherwise applies its timeout. */
+  /** Closes the connections once they are no longer needed, and otherwise applies their timeout. */
   tick(isMaster: boolean): void {
-    if (!isMaster && !this.isWaiting) this.destroy();
-    else if (this.#connection !== null) checkDeadline(this.#connection, WAIT_MS);
+    if (!isMaster && !this.isWaiting) return this.destroy();
+    this.#receipts.update();
+    this.#publisher.tick();
   }
 
   destroy(): void {
-    const connection = this.#connection;
-    this.#connection = null;
-    this.#isMarkerDue = false;
-    connection?.destroy();
+    this.#isReceiptDue = this.#isMarkerDue = false;
+    this.#receipts.close();
+    this.#publisher.close();
   }
 
-  /** Collects the replies to a probe, one at a time. `completed` is 0 until the last part of a reply. */
-  onReplyBytes(
-    _source: BackendConnection,
-    bytes: Buffer,
-    start: number,
-    end: number,
-    completed: number,
-  ): void {
-    this.#partialReply += bytes.toString('latin1', start, end);
-    if (completed === 0) return;
-    this.#replies.push(this.#partialReply);
-    this.#partialReply = '';
-    if (--this.#pendingReplies === 0) this.#onProbeReply();
+  /** True if receipts cannot be sent, or cannot arrive from some replica. */
+  get #isImpeded(): boolean {
+    return this.#publisher.denial !== null || this.#receipts.failed !== undefined;
   }
 
-  onReplyLoss(_source: BackendConnection, count: number, loss: BackendLoss): void {
-    this.#pendingReplies -= count;
-    if (this.#pendingReplies === 0) this.#onMasterLost(loss);
+  get #timeoutMs(): number {
+    return Math.max(this.#options.timeouts.deadlines.commandWaitMs, OVERDUE_MS);
+  }
+
+  /** Returns the `DataLoop.runningMs` at which the oldest wait began, or `Infinity` if there is none. */
+  #findOldestMs(): number {
+    let oldestMs = Infinity;
+    for (let id = 0; id < this.#queues.length; id++)
+      oldestMs = Math.min(oldestMs, this.#queues[id]!.oldest?.sinceMs ?? Infinity);
+    return oldestMs;
+  }
+
+  /** A server that has been a replica may have replaced its data. */
+  #checkPromotion(): void {
+    const { promotionCount } = this.#permit;
+    if (promotionCount !== this.#promotionCount) this.onMasterChanged();
+    this.#promotionCount = promotionCount;
+  }
+
+  #openStream(): ReceiptStream | null {
+    const id = this.#freeStreams.pop() ?? this.#queues.length;
+    return id < STREAMS_MAX ? (this.#queues[id] ??= new AckQueue(id)) : null;
+  }
+
+  #requestReceipt(): void {
+    this.#isReceiptDue = true;
+    this.#schedule();
   }
 
   #schedule(): void {
-    if (this.#pendingReplies > 0 || this.#isScheduled) return;
+    if (this.#publisher.isBusy || this.#isScheduled) return;
     this.#isScheduled = true;
     this.#loop.flushAtTurnEnd(this);
   }
 
-  /** Sends the commit marker, if markers are enabled, either alone or followed by a probe. */
-  #sendMarked(kind: 'probe' | 'alone'): void {
-    const version = this.#permit.markerVersion;
-    const count = Math.max(1, this.#permit.neededCount);
-    if (version !== this.#commands.version || count !== this.#commands.count) {
-      const command = buildMarkerCommand(this.#options.address, version);
-      const alone = version < 0 ? [] : [SELECT_INTERNAL, encodeCommand(command)];
-      const probe = [...alone, ROLE, NOOP_WRITE, encodeWait(count), ROLE];
-      this.#commands = { version, count, alone, probe };
+  /** Releases all that the receipts so far cover, and resumes the writes that were waiting for a confirmation. */
+  #confirm(number: number): void {
+    this.#checkPromotion();
+    const isNew = number > this.#confirmed;
+    const wasHolding = isNew && this.holdsWrites;
+    if (isNew) {
+      this.#confirmed = number;
+      this.#waitingSinceMs = -1;
+      if (this.#gate.isStrictMaster)
+        this.#confirmedUntilMs = this.#loop.clock.monotonicMs() + CONFIRMED_MS;
     }
-    this.#isMarkerDue = false;
-    this.#send(this.#commands[kind]);
-  }
-
-  #send(commands: readonly Buffer[]): void {
-    this.#replies.length = 0;
-    this.#partialReply = '';
-    this.#pendingReplies = commands.length;
-    const connection = (this.#connection ??= this.#connect());
-    for (const command of commands) {
-      if (!connection.send(this, command)) this.onReplyLoss(connection, 1, 'unreachable');
+    for (let id = 0; id < this.#queues.length; id++) {
+      const queue = this.#queues[id]!;
+      if (queue.oldest === null) continue;
+      const arrived = this.#receipts.getArrived(id);
+      for (let wait = queue.oldest; wait !== null; wait = queue.oldest) {
+        if (wait.nextReceipt <= this.#voidUpTo) queue.abort('lost');
+        else if (wait.receipt <= arrived || wait.nextReceipt <= this.#confirmed)
+          queue.release(true);
+        else break;
+      }
     }
-    connection.flushTurn();
-  }
-
-  #connect(): BackendConnection {
-    const connection = this.#options.connect(PROBE_CONNECTION);
-    connection.onLost = () => {
-      // With a probe in flight, `onReplyLoss` handles the loss.
-      if (this.#pendingReplies === 0) this.#onMasterLost('lost');
-    };
-    return connection;
-  }
-
-  /**
-   * Evaluates a complete probe. The round ends if the replicas have the offset, or if the server is no longer a master.
-   * After an error reply it stays open, and `poll` repeats the probe.
-   */
-  #onProbeReply(): void {
-    // No round waits for this reply: only a marker was sent, or the round has ended meanwhile.
-    if (this.#covered.replies.length === 0) {
-      this.#schedule();
-      return;
-    }
-    const replies = this.#replies;
-    const [role = '', wait = ''] = [replies.at(-1), replies.at(-2)];
-    // `undefined` if the first ROLE gave no offset, or if this is a follow-up with only WAIT and ROLE.
-    const offset = MASTER_OFFSET.exec(replies.at(-PROBE_LENGTH) ?? '')?.[1];
-    // Success shows that the replicas are alive. Even a frozen replica has the offset of an idle master, so without a
-    // client's write require one byte more, which means that it has received the probe's own write.
-    const isCheck =
-      this.#covered.replies[0]?.isCheck === true && MASTER_OFFSET.exec(role)?.[1] !== offset;
-    if (offset !== undefined) this.#offset ??= Number(offset) + Number(isCheck);
-    if (role.startsWith(IS_REPLICA)) this.#endAll((unacked) => unacked.abort('lost'));
-    else if (this.#offset === null) return;
-    else if (this.#permit.isReplicated(listAcks(role, this.#offset))) this.#onConfirmed();
-    else if (wait.startsWith(':')) {
-      // Wait for one more than the replicas that have the offset already, since a needed one is not among them.
-      this.#send([encodeWait(Number(wait.slice(1)) + 1), ROLE]);
-    }
-  }
-
-  /** Releases the covered replies, and resumes the writes that were waiting for a successful probe. */
-  #onConfirmed(): void {
-    const wasHolding = this.holdsWrites;
-    if (this.#gate.isStrictMaster)
-      this.#confirmedUntilMs = this.#loop.clock.monotonicMs() + CONFIRMED_MS;
-    this.#probingSinceMs = -1;
-    this.#hasWarned = false;
-    this.#endRound(releaseReplicated);
     if (wasHolding) this.#gate.wake();
   }
 
-  /**
-   * Fails all buffered replies. The next connection may reach a restarted server, whose offsets say nothing about them.
-   */
-  #onMasterLost(loss: BackendLoss): void {
-    this.#endAll((unacked) => unacked.abort(loss === 'timeout' ? 'timeout' : 'lost'));
+  // Cold path: once per poll.
+  /** Handles what no receipt announces: a replica that is no longer needed, a receipt that is lost, and the timeout. */
+  #pollWaits(): void {
+    this.#receipts.open();
+    this.onReceipts();
+    const nowMs = this.#loop.runningMs;
+    const oldestMs = this.#findOldestMs();
+    if (nowMs - oldestMs < OVERDUE_MS && !this.#isImpeded) return;
+    this.#confirmByLeases();
+    if (this.#gate.measureWaitMs(oldestMs) >= this.#timeoutMs) this.#expire();
+    if (nowMs - Math.max(oldestMs, this.#sentAtMs) < OVERDUE_MS || this.#publisher.isBusy) return;
+    if (this.#publisher.denial === null) this.#receipts.checkSilence();
+    this.#sentAtMs = nowMs;
+    this.#publisher.checkRole();
+    this.#requestReceipt();
   }
 
-  /** Makes the replies in `#next` the covered ones. `#covered` must be empty, and is reused as `#next`. */
-  #beginRound(): void {
-    [this.#covered, this.#next] = [this.#next, this.#covered];
-    this.#offset = null;
-    for (const unacked of this.#covered.replies) unacked.seal();
+  // Cold path: only while receipts are overdue or impeded.
+  /** Treats a receipt as arrived once the replicas have all that the master had after it. */
+  #confirmByLeases(): void {
+    const awaited = this.#awaited;
+    if (awaited.number <= this.#confirmed) Object.assign(awaited, this.#lastSent);
+    if (awaited.number <= this.#confirmed || this.#permit.replicatedAtMs <= awaited.atMs) return;
+    const { failed } = this.#receipts;
+    const reason = this.#publisher.denial ?? failed?.problem;
+    if (typeof reason === 'string') {
+      const fields = { replica: failed?.address, reason };
+      this.#warn('writes are slow, because receipts do not arrive', fields);
+      this.#permit.hurryUntil(readUptimeMs() + HURRY_MS);
+    }
+    this.#confirm(awaited.number);
   }
 
-  /** Applies `end`, which releases or aborts, to the covered replies, and schedules the next round. */
-  #endRound(end: (unacked: AckWaiter) => void): void {
-    const { replies } = this.#covered;
-    for (const unacked of replies) end(unacked);
-    replies.length = 0;
-    if (this.isWaiting) this.#schedule();
+  // Cold path: only while no replica responds.
+  #expire(): void {
+    const isLate = ({ oldest }: AckQueue): boolean =>
+      oldest !== null && this.#gate.measureWaitMs(oldest.sinceMs) >= this.#timeoutMs;
+    for (const queue of this.#queues) {
+      while (isLate(queue)) {
+        this.#warn('replica did not acknowledge writes in time');
+        queue.abort('timeout');
+      }
+    }
   }
 
-  /** Applies `end` to the replies of both the current and the next round. */
-  #endAll(end: (unacked: AckWaiter) => void): void {
-    this.#endRound(end);
-    this.#beginRound();
-    this.#endRound(end);
+  // Cold path: once per lost master or replica.
+  /** Ends the current waits, but not those that their waiters begin in response. */
+  #endAll(outcome: 'lost' | 'timeout' | 'unreplicated'): void {
+    const last = ++this.#issued;
+    for (const queue of this.#queues) {
+      for (
+        let wait = queue.oldest;
+        wait !== null && wait.nextReceipt <= last;
+        wait = queue.oldest
+      ) {
+        if (outcome === 'unreplicated') {
+          this.countUnreplicated(wait.writeCount);
+          queue.release(false);
+        } else queue.abort(outcome);
+      }
+    }
   }
-}
 
-/** Lists the replicas in a reply to ROLE. Slot transfers and archivers report no port, and are not replicas. */
-function listAcks(role: string, offset: number): ListedAck[] {
-  const acks: ListedAck[] = [];
-  for (const [, host = '', port, acknowledged] of role.matchAll(REPLICA)) {
-    if (port !== '0')
-      acks.push({ host, port: Number(port), hasReached: Number(acknowledged) >= offset });
+  // Cold path: only during a fault.
+  #warn(message: string, fields: object = {}): void {
+    const { address: node, logger } = this.#options;
+    if (message !== this.#warning) logger.warn({ node, ...fields }, message);
+    this.#warning = message;
   }
-  return acks;
-}
-
-function releaseReplicated(unacked: AckWaiter): void {
-  unacked.release(true);
-}
-
-function encodeWait(replicaCount: number): Buffer {
-  return encodeCommand(['WAIT', `${replicaCount}`, `${WAIT_MS}`]);
 }

@@ -75,7 +75,8 @@ export const NEVER_RESENT: CommandOwner<BackendConnection, ReplySink> = {
   },
 };
 
-const IGNORED: ReplySink = {
+/** Discards the replies to commands that are meaningful only on the current socket. */
+export const IGNORED: ReplySink = {
   owner: NEVER_RESENT,
   isInternal: true,
   onReplyBytes: ignore,

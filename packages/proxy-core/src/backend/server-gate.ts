@@ -2,8 +2,8 @@
 // permit with an expiry time (see `event-loop/server-permits.ts`), and the gate is open while that permit is valid. The
 // permit's term counts the server's changes of role, so the gate also notices a demotion that is already over.
 //
-// A demoted master has a grace period, in which it may still deliver the replies that its replicas confirm. A probe of
-// `acks` is a round trip that obtains such a confirmation. The listing is the server's role in the routing table.
+// A demoted master has a grace period, in which it may still deliver the replies that its replicas confirm (see
+// `replica-acks.ts`). The listing is the server's role in the routing table.
 import type { Durability, Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import { iterateSnapshot } from '@undermoon/runtime';
 import type { DataLoop } from '../event-loop/data-loop.ts';
@@ -79,6 +79,8 @@ export class ServerGate implements ConnectionGate {
   #needsRelock = false;
   /** The `run_id` that the routing table trusts. */
   #run: string | null | undefined;
+  /** The last `run_id` that any table has trusted. */
+  #lastRun: string | null = null;
   /** The term in which that process's prepared transactions have been locked, or -1. */
   #relockedTerm = -1;
   /** Cancels the next poll, or is `null` if none is scheduled. */
@@ -168,7 +170,7 @@ export class ServerGate implements ConnectionGate {
   wait(waiter: GateWaiter): void {
     if (this.#closedSinceMs < 0) this.#closedSinceMs = this.#loop.runningMs;
     this.#waiters.add(waiter);
-    // Its write may be sent only after a probe has shown that the replicas are alive, so start one.
+    // Its write may be sent only after a receipt has shown that the replicas are alive, so send one.
     if (waiter.needsReplica) this.acks.checkReplicas();
     this.startPolling();
   }
@@ -189,6 +191,7 @@ export class ServerGate implements ConnectionGate {
     this.#needsRelock = this.#mayHaveLocks && listing === 'master' && !hasOneShard(table);
     if (!this.#needsRelock || run !== this.#run) this.#relockedTerm = -1;
     this.#run = run;
+    if (typeof run === 'string') this.#useProcess(run);
     // The keys of a slot that has just arrived may have been written a moment ago.
     const { marks } = this.unconfirmed;
     marks.add(marks.everyKey);
@@ -207,7 +210,14 @@ export class ServerGate implements ConnectionGate {
     this.#listing = listing;
   }
 
-  /** Retires a server that has left the table once its gate has closed, and applies the timeout of the probes. */
+  /** Fails what waits for the replicas if the server has restarted. */
+  #useProcess(run: string): void {
+    const isRestarted = this.#lastRun !== null && run !== this.#lastRun;
+    this.#lastRun = run;
+    if (isRestarted) this.acks.onMasterChanged();
+  }
+
+  /** Retires a server that has left the table once its gate has closed, and applies the timeout of the receipts' connection. */
   tick(): void {
     this.#isRetired ||= this.#listing === 'none' && !this.isOpen;
     this.unconfirmed.tick(this.#listing === 'master');
@@ -275,7 +285,7 @@ export class ServerGate implements ConnectionGate {
       else if (this.#wasTimedOut) waiter.abort('timeout');
       else if (!isOpen) continue;
       else if (!waiter.needsReplica) waiter.resume();
-      // The gate is open, but a write waits for a live replica. Keep probing until that wait has run out.
+      // The gate is open, but a write waits for a live replica. Keep asking until that wait has run out.
       else if (this.acks.refusesWrites) waiter.abort('timeout');
       else this.acks.checkReplicas();
     }

@@ -2,8 +2,10 @@ import { scanReply } from '@undermoon/resp';
 import {
   type AckSource,
   type AckWaiter,
+  type EncodedCommands,
   type HoldingConnection,
   MAX_BUFFERED_BYTES,
+  type ReceiptStream,
 } from './ack-waiter.ts';
 import { CommandKeys } from './command-keys.ts';
 import type { ConnectionGate } from './connection-gate.ts';
@@ -19,6 +21,8 @@ interface Connection extends HoldingConnection {
   readonly options: { readonly isDedicated: boolean };
   /** Number of replies on the current socket that have passed this buffer and the permit. */
   readonly repliedCount: number;
+  /** Number of commands that have been written to that socket. */
+  readonly writtenCount: number;
   readonly isCut: boolean;
   readonly delimiters: { readonly pending: readonly unknown[] };
   /** @param isConfirmed True if the replicas have whatever the replies show. */
@@ -27,10 +31,7 @@ interface Connection extends HoldingConnection {
 
 /**
  * Buffers the replies of one connection until the replicas have acknowledged the corresponding writes.
- *
- * A probe (see `replica-acks.ts`) confirms only the replies that arrived before it was sent, so there are two buffers.
- * New replies collect in `#bytes`. When a probe starts, `seal` moves them to `#sealed`, and `release` delivers them
- * when it has succeeded.
+ * A position is the number of bytes that have been buffered so far. See `replica-acks.ts`.
  */
 export class UnackedReplies implements AckWaiter {
   /** The keys of the commands in flight. */
@@ -38,18 +39,18 @@ export class UnackedReplies implements AckWaiter {
   readonly #gate: ConnectionGate;
   readonly #acks: AckSource;
   readonly #connection: Connection;
-  /** For the statistics only: the writes that were sent before the last `seal`. */
-  #sealedWriteCount = 0;
-  /** The first `#length` bytes are the replies that wait for the next probe. */
+  /** The replies are `#bytes[#start, #end)`. */
   #bytes: Buffer = EMPTY;
-  #length = 0;
-  /** The first `#sealedLength` bytes are the replies that wait for the probe in flight. */
-  #sealed: Buffer = EMPTY;
-  #sealedLength = 0;
+  #start = 0;
+  #end = 0;
+  /** The position of the first of them. */
+  #position = 0;
+  /** The receipts on the current socket, or `null` before the first. */
+  #stream: ReceiptStream | null = null;
+  /** The number of commands on that socket up to the end of the last receipt, or -1. */
+  #receiptEnd = -1;
   /** True while reading from the server is paused because too much is buffered. */
   #isPaused = false;
-  /** True if this object is registered for the next probe. Cleared by `seal`. */
-  #isCovered = false;
   /** The calls of `whenBuffered`, oldest first. */
   #waiters: { readonly dueAt: number; readonly callback: () => void }[] = [];
 
@@ -61,17 +62,27 @@ export class UnackedReplies implements AckWaiter {
   }
 
   get isEmpty(): boolean {
-    return this.#length + this.#sealedLength === 0;
-  }
-
-  /** True if nothing but reads waits for the probe. */
-  get isCheck(): boolean {
-    return !this.hasPendingWrite;
+    return this.#start === this.#end;
   }
 
   /** True if a command that may write has no reply yet, or its reply is buffered. */
   get hasPendingWrite(): boolean {
     return this.keys.lastWrite > this.#connection.repliedCount;
+  }
+
+  /**
+   * Returns the commands with which a batch has to end, or `null`. They are valid until the next call.
+   * @param commandCount The number of commands on the socket so far.
+   */
+  issueReceipt(commandCount: number, database: number): EncodedCommands | null {
+    if (!this.hasPendingWrite || this.keys.isInTransaction) return null;
+    const stream = this.#acks.useStream(this.#stream);
+    if (stream === null) return null;
+    this.#stream = stream;
+    this.#gate.unconfirmed.joinReceipt();
+    const receipt = this.#acks.issueReceipt(stream, database);
+    this.#receiptEnd = commandCount + receipt.count;
+    return receipt;
   }
 
   /**
@@ -89,23 +100,39 @@ export class UnackedReplies implements AckWaiter {
         return false;
       }
     }
-    if (!this.#isCovered) {
-      this.#isCovered = true;
-      this.#acks.cover(this);
-      this.#gate.unconfirmed.joinProbe();
+    // The replies are not parsed here, so they may belong to any command that has been written.
+    const stream = this.#connection.writtenCount === this.#receiptEnd ? this.#stream : null;
+    const { writeCount } = this.keys;
+    this.keys.writeCount = 0;
+    const isConfirmed = stream !== null && this.#acks.hasArrived(stream);
+    if (isConfirmed && this.isEmpty) {
+      this.#connection.deliver(buffer, length, true);
+      return true;
     }
-    const needed = this.#length + length;
-    if (needed > this.#bytes.length) {
-      const larger = Buffer.allocUnsafe(Math.max(needed, this.#bytes.length * 2));
-      this.#bytes.copy(larger, 0, 0, this.#length);
-      this.#bytes = larger;
+    this.#append(buffer, length);
+    const position = this.#position + this.#end - this.#start;
+    if (isConfirmed) this.release(position, true);
+    else if (stream !== null) this.#acks.awaitReceipt(stream, this, position, writeCount);
+    else {
+      this.#gate.unconfirmed.joinReceipt();
+      this.#acks.cover(this, position, writeCount);
     }
-    buffer.copy(this.#bytes, this.#length, 0, length);
-    this.#length = needed;
-    // Also if it has paused already, because the backpressure of a slow client resumes the same socket.
-    if (needed > MAX_BUFFERED_BYTES) this.#pause(true);
     if (this.#waiters.length > 0) this.#wakeWaiters();
     return true;
+  }
+
+  #append(buffer: Buffer, length: number): void {
+    const size = this.#end - this.#start + length;
+    if (this.#end + length > this.#bytes.length) {
+      // Half of the buffer stays free, so that the replies are moved rarely.
+      const bytes = 2 * size > this.#bytes.length ? Buffer.allocUnsafe(2 * size) : this.#bytes;
+      this.#end = this.#bytes.copy(bytes, 0, this.#start, this.#end);
+      this.#start = 0;
+      this.#bytes = bytes;
+    }
+    this.#end += buffer.copy(this.#bytes, this.#end, 0, length);
+    // Also if it has paused already, because the backpressure of a slow client resumes the same socket.
+    if (size > MAX_BUFFERED_BYTES) this.#pause(true);
   }
 
   // Cold path: once per full pipeline window.
@@ -118,9 +145,8 @@ export class UnackedReplies implements AckWaiter {
   #wakeWaiters(): void {
     const { repliedCount, delimiters, isCut } = this.#connection;
     const waiters = this.#waiters.splice(0);
-    if (isCut || this.#sealedLength + this.#length > MAX_COUNTED_BYTES) return;
-    const sealed = this.#sealed.subarray(0, this.#sealedLength);
-    const bytes = Buffer.concat([sealed, this.#bytes.subarray(0, this.#length)]);
+    if (isCut || this.#end - this.#start > MAX_COUNTED_BYTES) return;
+    const bytes = this.#bytes.subarray(this.#start, this.#end);
     // The replies to delimiters belong to no command.
     let count = repliedCount - delimiters.pending.length;
     for (let pos = 0; (pos = scanReply(bytes, pos, bytes.length)) >= 0;) count++;
@@ -128,46 +154,42 @@ export class UnackedReplies implements AckWaiter {
     for (const { dueAt, callback } of waiters) if (dueAt <= count) callback();
   }
 
-  /** Marks the replies buffered so far as covered by the probe that is about to be sent. */
-  seal(): void {
-    this.#isCovered = false;
-    this.#sealedWriteCount = this.keys.writeCount;
-    this.keys.writeCount = 0;
-    const spare = this.#sealed;
-    this.#sealed = this.#bytes;
-    this.#sealedLength = this.#length;
-    this.#bytes = spare;
-    this.#length = 0;
-  }
-
-  /** Delivers the sealed replies, because the replica has their writes or is no longer required. */
-  release(isReplicated: boolean): void {
-    if (!isReplicated) this.#acks.countUnreplicated(this.#sealedWriteCount);
-    const bytes = this.#sealed;
-    const length = this.#sealedLength;
-    this.#sealedLength = 0;
-    if (bytes.length > MAX_REUSED_BYTES) this.#sealed = EMPTY;
-    if (this.#isPaused) this.#pause(false);
-    if (length > 0) this.#connection.deliver(bytes, length, isReplicated);
+  /** Delivers the replies up to `position`, because the replicas have their writes or are no longer required. */
+  release(position: number, isReplicated: boolean): void {
+    const length = position - this.#position;
+    if (length <= 0) return;
+    const bytes = this.#start === 0 ? this.#bytes : this.#bytes.subarray(this.#start);
+    this.#drop(length);
+    if (this.#isPaused && this.#end - this.#start <= MAX_BUFFERED_BYTES) this.#pause(false);
+    this.#connection.deliver(bytes, length, isReplicated);
   }
 
   /**
-   * Fails the connection because replication of the sealed writes cannot be confirmed. Clients are told that their
-   * commands may have been executed.
+   * Fails the connection because the replication of the writes up to `position` cannot be confirmed. Clients are told
+   * that their commands may have been executed.
    */
-  abort(loss: 'lost' | 'timeout'): void {
-    if (this.#sealedLength > 0) this.#connection.abort(loss);
+  abort(position: number, loss: 'lost' | 'timeout'): void {
+    if (position > this.#position) this.#connection.abort(loss);
   }
 
   // Cold path: once per lost connection.
   /** Discards all buffered replies. The keys of the writes stay marked, because they may have been executed. */
   clear(): void {
     for (const key of this.keys.takeMarks()) this.#gate.unconfirmed.adopt(key);
-    this.#length = 0;
-    this.#sealedLength = 0;
-    this.#sealedWriteCount = 0;
+    this.#drop(this.#end - this.#start);
+    if (this.#stream !== null) this.#acks.closeStream(this.#stream);
+    this.#stream = null;
+    this.#receiptEnd = -1;
     this.#waiters = [];
     this.#isPaused = false;
+  }
+
+  #drop(length: number): void {
+    this.#position += length;
+    this.#start += length;
+    if (!this.isEmpty) return;
+    this.#start = this.#end = 0;
+    if (this.#bytes.length > MAX_REUSED_BYTES) this.#bytes = EMPTY;
   }
 
   #pause(isPaused: boolean): void {

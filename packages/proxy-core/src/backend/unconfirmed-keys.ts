@@ -1,12 +1,12 @@
 // A read waits exactly when its data is unconfirmed, as in MemoryDB (Taleb et al., 2024). A write is unconfirmed from
-// when it is sent until a probe has shown that the needed replicas have it (see `replica-acks.ts`). Until then a failover
+// when it is sent until a receipt has shown that the needed replicas have it (see `replica-acks.ts`). Until then a failover
 // can take it back, so no client may see it.
 //
 // Mark     A write marks its keys before it is written to the socket, in memory that all threads share.
-// Unmark   The marks are removed when its reply is delivered, which happens only after a probe.
+// Unmark   The marks are removed when its reply is delivered, which happens only after a receipt.
 // Check    The keys of a read are checked when its reply arrives, because a later write may have overtaken it on another
-//          connection. If one is marked, the reply waits for the next probe, which covers whatever the read has seen.
-// Orphans  A mark whose write gets no reply stays until a later probe succeeds. A new master, or one whose proxy has
+//          connection. If one is marked, the reply waits for a new receipt, which covers whatever the read has seen.
+// Orphans  A mark whose write gets no reply stays until a later receipt arrives. A new master, or one whose proxy has
 //          restarted, may have any unconfirmed write, so it starts with such a mark on every key.
 //
 // Invariant: a key that has a write which a promotable replica lacks is marked.
@@ -24,7 +24,6 @@ interface Gate {
 
 /** The unconfirmed writes to one server. It owns the orphaned marks of one event loop. */
 export class UnconfirmedKeys implements AckWaiter {
-  readonly isCheck = true;
   readonly marks: KeyMarks;
   readonly #gate: Gate;
   readonly #permit: PermitView;
@@ -32,11 +31,11 @@ export class UnconfirmedKeys implements AckWaiter {
   #isTracked = false;
   /** The permit's term for which every key has been marked, or -1. */
   #term = -1;
-  /** Maps each orphaned mark to the value of `#probeCount` when it was last orphaned. */
+  /** Maps each orphaned mark to the value of `#receiptCount` when it was last orphaned. */
   readonly #orphans = new Map<number, number>();
-  /** The number of probes that have started for the orphans. */
-  #probeCount = 0;
-  /** True from `#confirmOrphans` until its probe ends. */
+  /** The number of receipts that have been requested for the orphans. */
+  #receiptCount = 0;
+  /** True from `#confirmOrphans` until its wait ends. */
   #isCovered = false;
 
   constructor(gate: Gate, permit: PermitView, marks: KeyMarks) {
@@ -54,8 +53,8 @@ export class UnconfirmedKeys implements AckWaiter {
     return true;
   }
 
-  /** Includes the orphans in the probe that a write has just requested, which saves them one of their own. */
-  joinProbe(): void {
+  /** Has the next receipt of a write cover the orphans too. */
+  joinReceipt(): void {
     if (!this.#isTracked) return;
     this.#markNewTerm();
     this.#confirmOrphans();
@@ -64,7 +63,7 @@ export class UnconfirmedKeys implements AckWaiter {
   /** Takes over the mark of a write whose outcome is unknown. */
   adopt(key: number): void {
     if (this.#orphans.has(key)) this.marks.remove(key);
-    this.#orphans.set(key, this.#probeCount);
+    this.#orphans.set(key, this.#receiptCount);
   }
 
   /** Applies a routing table. `isNewMaster` means that the previous one did not list the server as a master. */
@@ -82,23 +81,19 @@ export class UnconfirmedKeys implements AckWaiter {
     else if (isMaster) this.#confirmOrphans();
   }
 
-  seal(): void {
-    this.#probeCount++;
-  }
-
-  release(isReplicated: boolean): void {
+  release(receiptCount: number, isReplicated: boolean): void {
     this.#isCovered = false;
-    if (isReplicated) this.clear(this.#probeCount);
+    if (isReplicated) this.clear(receiptCount);
   }
 
   abort(): void {
     this.#isCovered = false;
   }
 
-  /** Removes the marks that were orphaned before the probe with this number started, by default all. */
-  clear(probeNumber: number = Infinity): void {
-    for (const [key, probeCount] of this.#orphans) {
-      if (probeCount >= probeNumber) continue;
+  /** Removes the marks that were orphaned before that many receipts had been requested, by default all. */
+  clear(receiptCount: number = Infinity): void {
+    for (const [key, orphanedAt] of this.#orphans) {
+      if (orphanedAt >= receiptCount) continue;
       this.#orphans.delete(key);
       this.marks.remove(key);
     }
@@ -123,6 +118,6 @@ export class UnconfirmedKeys implements AckWaiter {
   #confirmOrphans(): void {
     if (this.#isCovered || this.#orphans.size === 0 || !this.#gate.isOpen) return;
     this.#isCovered = true;
-    this.#gate.acks.cover(this);
+    this.#gate.acks.cover(this, ++this.#receiptCount);
   }
 }

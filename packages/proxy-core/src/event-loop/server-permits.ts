@@ -1,4 +1,4 @@
-import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 
 /** What the data path may do with a local server. */
 export interface ServerPermit {
@@ -17,10 +17,8 @@ export interface ServerPermit {
    * while it was a master fail at once.
    */
   readonly isReplica?: boolean;
-  /**
-   * The other servers of the shard, needed or not. They show whether a port alone identifies a replica. Default: none.
-   */
-  readonly peers?: readonly NodeAddress[];
+  /** What the leases have shown about the shard's replicas, needed or not. Default: nothing. */
+  readonly progress?: ReadonlyMap<NodeAddress, LeasedProgress>;
   /**
    * The shard's version, for the commit marker: a key that dates a server's data (see `protocol/commit-marker.ts`).
    * Default: `null`, which means that none is written.
@@ -28,11 +26,22 @@ export interface ServerPermit {
   readonly markerVersion?: number | null;
 }
 
-/** A replica as its master lists it in ROLE, and whether it has acknowledged the offset in question. */
-export interface ListedAck {
-  readonly host: string;
-  readonly port: number;
-  readonly hasReached: boolean;
+export interface LeasedProgress {
+  /** See `NeededReplica`. */
+  readonly runId: string | null;
+  /** The replica has all that the master had executed before this `readUptimeMs`. */
+  readonly reachedAtMs: number;
+}
+
+export interface NeededReplica {
+  readonly address: NodeAddress;
+  /** The process that its proxy has reported. If it is `null`, the server at the address only has to be a replica. */
+  readonly runId: string | null;
+}
+
+/** Returns a monotonic time that all threads share. */
+export function readUptimeMs(): number {
+  return process.uptime() * 1000;
 }
 
 /** The default limit of local servers, `localNodesMax`. */
@@ -51,20 +60,23 @@ const NEEDED_COUNT = 2;
 const TERM = 3;
 /** The version to put in commit markers, or -1 if none are written. */
 const MARKER_VERSION = 4;
+/** The earliest `reachedAtMs` of the needed replicas. */
+const REPLICATED_AT = 5;
+/** The only field that event loops write. See `PermitView.hurryUntil`. */
+const HURRY_UNTIL = 6;
+const PROMOTION_COUNT = 7;
 /**
- * The keys of the needed replicas (see `getReplicaKey`), with gaps. A key never moves, so a reader in another thread
- * sees at least the replicas that are needed both before and after a change. A key is negated if another server of the
- * shard has the same port.
+ * Two Int32: the version of the list of needed replicas, and its size in bytes. The version is a sequence lock, so it
+ * is odd while the list is being written.
  */
-const NEEDED = 5;
-const NEEDED_MAX = 8;
-const RECORD_LENGTH = NEEDED + NEEDED_MAX;
-const PORT_COUNT = 65_536;
-/** A key that matches no replica in any reply to ROLE. */
-const UNMATCHED = -1;
+const LIST_HEADER = 8;
+/** That list, as JSON. */
+const LIST = 9;
+const LIST_BYTES_MAX = 2048;
+const RECORD_LENGTH = LIST + LIST_BYTES_MAX / Float64Array.BYTES_PER_ELEMENT;
 /** The offset of the record for all servers that have no permit of their own. */
 const UNRESTRICTED = 1;
-/** The key of an unused record, or of an unused entry in `NEEDED`. */
+/** The key of an unused record. */
 const FREE = 0;
 
 /**
@@ -79,6 +91,8 @@ export class ServerPermits {
   readonly #fence = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   /** The offset of each server's record. Only the writing thread has entries. */
   readonly #records = new Map<NodeAddress, number>();
+  /** The list in each record, by its offset. */
+  readonly #lists = new Map<number, string>();
 
   constructor(memory: Float64Array = allocate(LOCAL_NODES_MAX)) {
     this.memory = memory;
@@ -87,7 +101,7 @@ export class ServerPermits {
   /** @throws RangeError if more than `LOCAL_NODES_MAX` servers would have a permit. */
   set(
     node: NodeAddress,
-    { until, neededReplicas, isReplica = false, peers = [], markerVersion }: ServerPermit,
+    { until, neededReplicas, isReplica = false, progress, markerVersion }: ServerPermit,
   ): void {
     const { memory } = this;
     const known = this.#records.get(node);
@@ -96,7 +110,13 @@ export class ServerPermits {
     const term = known === undefined ? 0 : (memory[record + TERM] ?? 0);
     // A reader between two writes must never see more rights than before or after.
     if (neededReplicas.length > 0) memory[record + NEEDED_COUNT] = neededReplicas.length;
-    writeNeeded(memory.subarray(record + NEEDED, record + RECORD_LENGTH), neededReplicas, peers);
+    const needed = neededReplicas.map((address) => ({
+      address,
+      runId: progress?.get(address)?.runId ?? null,
+    }));
+    this.#writeList(record, JSON.stringify(needed));
+    const reached = neededReplicas.map((each) => progress?.get(each)?.reachedAtMs ?? -Infinity);
+    memory[record + REPLICATED_AT] = reached.length === 0 ? -Infinity : Math.min(...reached);
     memory[record + MARKER_VERSION] = markerVersion ?? -1;
     memory[record + TERM] = term % 2 === Number(isReplica) ? term : term + 1;
     memory[record + UNTIL] = until;
@@ -117,9 +137,32 @@ export class ServerPermits {
     this.#flush();
   }
 
+  /** Must be called before a server is promoted. Unlike the term, this counts a role that was changed behind the proxy. */
+  countPromotion(node: NodeAddress): void {
+    const record = this.#records.get(node);
+    if (record !== undefined) this.memory[record + PROMOTION_COUNT]!++;
+    this.#flush();
+  }
+
+  /** Checks whether an event loop has asked for a server's leases to be renewed more often. */
+  isHurried(node: NodeAddress): boolean {
+    const record = this.#records.get(node);
+    return record !== undefined && readUptimeMs() < (this.memory[record + HURRY_UNTIL] ?? 0);
+  }
+
   /** Returns a live view of a server's permit. Reading it allocates nothing. */
   watch(node: NodeAddress): PermitView {
     return new PermitView(this.memory, hash(node));
+  }
+
+  #writeList(record: number, list: string): void {
+    if (list === this.#lists.get(record)) return;
+    this.#lists.set(record, list);
+    const { header, bytes } = viewList(this.memory, record);
+    Atomics.add(header, 0, 1);
+    // If the replicas do not fit, fail safe: no receipt counts.
+    header[1] = Buffer.byteLength(list) > LIST_BYTES_MAX ? 0 : bytes.write(list);
+    Atomics.add(header, 0, 1);
   }
 
   /** Publishes or frees a record. Readers see its fields before its key, and its key before the new version. */
@@ -144,12 +187,15 @@ export class PermitView {
   #version = -1;
   /** The offset of the server's record, or `UNRESTRICTED` if it has none. */
   #record = UNRESTRICTED;
-  /** By index in `NEEDED`, the key of a replica that the master has listed under its address in the metadata. */
-  readonly #listedKeys = new Float64Array(NEEDED_MAX);
+  /** The list of needed replicas in that record, and the version at which `#needed` was read from it, or -1. */
+  #list: ListView;
+  #listVersion = -1;
+  #needed: readonly NeededReplica[] = [];
 
   constructor(memory: Float64Array, key: number) {
     this.#memory = memory;
     this.#key = key;
+    this.#list = viewList(memory, UNRESTRICTED);
   }
 
   get until(): number {
@@ -175,53 +221,62 @@ export class PermitView {
     return this.#read(TERM);
   }
 
-  /**
-   * Checks whether a write is replicated: every needed replica has it, and there is at least one. For a server
-   * without a permit, any replica will do.
-   */
-  isReplicated(replicas: readonly ListedAck[]): boolean {
-    let isReplicated = false;
-    for (let index = 0; index < NEEDED_MAX; index++) {
-      const key = this.#read(NEEDED + index);
-      if (key === FREE) continue;
-      if (!this.#hasReached(index, key, replicas)) return false;
-      isReplicated = true;
-    }
-    if (this.#record !== UNRESTRICTED) return isReplicated;
-    return replicas.some(({ hasReached }) => hasReached);
+  /** Changes before the server is promoted. */
+  get promotionCount(): number {
+    return this.#read(PROMOTION_COUNT);
   }
 
-  /**
-   * Checks whether one needed replica has acknowledged the offset. If its proxy could not set `replica-announce-ip`, it
-   * may be listed under another host than in the metadata. It is then matched by its port, unless that is ambiguous or
-   * it was listed correctly before, and every replica with that port must have the offset.
-   */
-  #hasReached(index: number, signedKey: number, replicas: readonly ListedAck[]): boolean {
-    const key = Math.abs(signedKey);
-    let [candidates, reached] = [0, 0];
-    for (const { host, port, hasReached } of replicas) {
-      if (port !== key % PORT_COUNT) continue;
-      if (getReplicaKey(host, port) === key) {
-        this.#listedKeys[index] = key;
-        return hasReached;
-      }
-      candidates++;
-      if (hasReached) reached++;
+  /** The needed replicas. It is the same array for as long as they stay the same. */
+  get needed(): readonly NeededReplica[] {
+    this.#findRecord();
+    const { header, bytes } = this.#list;
+    for (let version = Atomics.load(header, 0); version !== this.#listVersion;) {
+      const text = bytes.toString('utf8', 0, header[1]);
+      const before = version;
+      version = Atomics.add(header, 0, 0);
+      if (version !== before || version % 2 !== 0) continue;
+      this.#listVersion = version;
+      this.#needed = text === '' ? [] : (JSON.parse(text) as NeededReplica[]);
     }
-    // A negative key means that another server of the shard has the same port.
-    const isPortEnough = signedKey > 0 && this.#listedKeys[index] !== key;
-    return isPortEnough && candidates > 0 && reached === candidates;
+    return this.#needed;
+  }
+
+  /** The leases have shown that the needed replicas have all that the master had executed before this `readUptimeMs`. */
+  get replicatedAtMs(): number {
+    return this.#read(REPLICATED_AT);
+  }
+
+  /** Asks the control plane to advance `replicatedAtMs` more often, until this `readUptimeMs`. */
+  hurryUntil(uptimeMs: number): void {
+    this.#memory[this.#findRecord() + HURRY_UNTIL] = uptimeMs;
   }
 
   #read(field: number): number {
-    const memory = this.#memory;
-    const version = memory[VERSION] ?? 0;
+    return this.#memory[this.#findRecord() + field] ?? 0;
+  }
+
+  #findRecord(): number {
+    const version = this.#memory[VERSION] ?? 0;
     if (version !== this.#version) {
       this.#version = version;
-      this.#record = findRecord(memory, this.#key);
+      this.#record = findRecord(this.#memory, this.#key);
+      this.#list = viewList(this.#memory, this.#record);
+      this.#listVersion = -1;
     }
-    return memory[this.#record + field] ?? 0;
+    return this.#record;
   }
+}
+
+interface ListView {
+  readonly header: Int32Array;
+  readonly bytes: Buffer;
+}
+
+function viewList({ buffer, BYTES_PER_ELEMENT: size }: Float64Array, record: number): ListView {
+  return {
+    header: new Int32Array(buffer, (record + LIST_HEADER) * size, 2),
+    bytes: Buffer.from(buffer, (record + LIST) * size, LIST_BYTES_MAX),
+  };
 }
 
 function allocate(serversMax: number): Float64Array {
@@ -229,35 +284,8 @@ function allocate(serversMax: number): Float64Array {
   const memory = new Float64Array(new SharedArrayBuffer(length * Float64Array.BYTES_PER_ELEMENT));
   memory[UNRESTRICTED + UNTIL] = Infinity;
   memory[UNRESTRICTED + MARKER_VERSION] = -1;
+  memory[UNRESTRICTED + REPLICATED_AT] = -Infinity;
   return memory;
-}
-
-/** Updates the `NEEDED` entries of a record in place. Replicas that stay needed keep their position. */
-function writeNeeded(
-  stored: Float64Array,
-  needed: readonly NodeAddress[],
-  peers: readonly NodeAddress[],
-): void {
-  const signedKeys = needed.map((replica) => {
-    const port = getAddressPort(replica);
-    const key = getReplicaKey(getAddressHost(replica), port);
-    const isPortShared = peers.some((peer) => peer !== replica && getAddressPort(peer) === port);
-    // A removed replica may stay connected for a while, so a port that was shared remains ambiguous.
-    return isPortShared || stored.includes(-key) ? -key : key;
-  });
-  // If the replicas do not fit, fail safe: no write counts as replicated.
-  const keys = signedKeys.length > NEEDED_MAX ? [UNMATCHED] : signedKeys;
-  for (const [index, before] of stored.entries())
-    stored[index] = keys.find((key) => Math.abs(key) === Math.abs(before)) ?? FREE;
-  for (const key of keys) if (!stored.includes(key)) stored[stored.indexOf(FREE)] = key;
-}
-
-/**
- * Packs 36 bits of the host's hash and the port into one number, so that both are written at once. Adding 1 keeps it
- * apart from `FREE` and `UNMATCHED`.
- */
-function getReplicaKey(host: string, port: number): number {
-  return ((hash(host) % 2 ** 36) + 1) * PORT_COUNT + port;
 }
 
 /** Returns the offset of the first record with this key, or `UNRESTRICTED` if there is none. */

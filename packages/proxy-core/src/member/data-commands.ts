@@ -12,6 +12,7 @@ import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { decodeArg, writeError } from '../control/command-args.ts';
 import type { ControlCall } from '../control/control-state.ts';
+import { findInfoField } from '../protocol/info-field.ts';
 import type { ControlState } from './member-state.ts';
 import { readInventory } from './replication/owner-mark.ts';
 import { toExistingData } from './replication/ownership.ts';
@@ -23,30 +24,26 @@ import { emptyServer } from './replication/server-reset.ts';
 const CHECK_TIMEOUT_MS = 400;
 const ERASE_TIMEOUT_MS = 4000;
 
-/** The commands with which replica-acks.ts waits for replicas. */
-const ACK_COMMANDS = [['SWAPDB', '0', '0'], ['WAIT', '1', '1'], ['ROLE']] as const;
-
 /**
  * Handles UMCTL CHECKACKS: says why one of the given servers supports only `async` durability, or returns an empty
  * string.
  */
 export function handleCheckAcks(state: ControlState, call: ControlCall): Promise<Buffer> | void {
-  return checkServers(state, call, findMissingCommand, ([reason = '']) => reason);
+  return checkServers(state, call, findAckObstacle, ([reason = '']) => reason);
 }
 
-/** Says which of `ACK_COMMANDS` a server rejects. Resolves to `undefined` if none, or if it cannot be asked. */
-async function findMissingCommand(
+/**
+ * Receipts and leases both rely on a replica having the whole stream of its master, which a replication ID ensures.
+ * Resolves to `undefined` if the server has one, or cannot be asked.
+ */
+async function findAckObstacle(
   server: NodeAddress,
   client: RedisControlClient,
 ): Promise<string | undefined> {
-  // The commands are only queued, so the server checks their names and permissions without running them.
-  if (!(await client.request(['MULTI'])).ok) return undefined;
-  const replies = await Promise.all(ACK_COMMANDS.map((command) => client.request(command)));
-  const index = replies.findIndex(
-    (reply) => !reply.ok && /^(?:ERR unknown command|NOPERM)/.test(reply.message),
-  );
-  const name = ACK_COMMANDS[index]?.[0];
-  return name && `server ${server} lacks or denies the command ${name}`;
+  const reply = await client.request(['INFO', 'replication']);
+  if (!reply.ok || findInfoField(getReplyText(reply.value) ?? '', 'master_replid'))
+    return undefined;
+  return `server ${server} does not replicate as Redis does: it has no replication ID`;
 }
 
 /**

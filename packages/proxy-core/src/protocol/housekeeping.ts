@@ -2,7 +2,7 @@
 
 /** What the cluster sends to manage servers and connections. A proxy times these itself if a client sends them. */
 const HOUSEKEEPING =
-  /^(?:acl|auth|client|cluster|command|config|dbsize|function|hello|info|latency|monitor|ping|psync|quit|replconf|replicaof|role|script|select|slaveof|slowlog|time|wait)$/i;
+  /^(?:acl|auth|client|cluster|command|config|dbsize|function|hello|info|latency|monitor|multi|ping|psync|quit|replconf|replicaof|role|script|select|slaveof|slowlog|time|wait)$/i;
 
 /** The client name of the connections that measure keys. */
 export const MEASURE_CLIENT_NAME = 'um-measure';

@@ -45,14 +45,16 @@ export class LoopBackends {
       counters,
       logger,
       keySources,
+      servers: parts.network.servers,
+      connectTimeoutMs: connection.connectTimeoutMs,
       mayHaveLocks: options.upstream === null && options.commitsAtomically !== 0,
       // An urgent connection can be opened even while a script blocks the server.
       ping: (callback) => sendTextCommand(this.dedicated.urgent(address), ['PING'], callback),
-      connect: (probe) =>
+      connect: (own) =>
         new BackendConnection(loop, {
           ...connection,
           ...connection.getEndpoint(address),
-          ...probe,
+          ...own,
           binding: DEFAULT_BINDING,
           address,
         }),

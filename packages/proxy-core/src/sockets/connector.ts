@@ -152,10 +152,15 @@ export class Connector {
     return socketPath === undefined ? endpoint : { ...endpoint, socketPath, tls: null };
   }
 
-  /** Returns the target for a connection of the data path, which reaches no other proxy's servers. */
+  /** Returns the target for a connection of the data path to another proxy, or to one of this proxy's own servers. */
   getTarget(address: NodeAddress, timeoutMs: number): ConnectTarget {
     const path = this.#findSocket(address);
     if (path !== undefined) return { address: { path }, timeoutMs, tls: null };
+    return this.getRemoteTarget(address, timeoutMs);
+  }
+
+  /** Like `getTarget`, but never a Unix socket. For another proxy's server, that would lead to one of our own. */
+  getRemoteTarget(address: NodeAddress, timeoutMs: number): ConnectTarget {
     const host = getAddressHost(address);
     const isDirect = this.#options.peers?.forwardsToClusterPort === true;
     const port = getAddressPort(isDirect ? address : this.#resolve(address).address);

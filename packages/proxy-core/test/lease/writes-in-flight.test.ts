@@ -155,7 +155,7 @@ describe('a demoted master', { timeout: 60_000 }, () => {
     await expect.poll(() => query(old, 'INFO clients'), POLL).toContain('blocked_clients:1');
     const thaw = freeze(servers[1]!);
     await demote(shard);
-    await expect.poll(() => query(old, 'CLIENT LIST'), POLL).toContain('cmd=wait');
+    await expect.poll(() => query(old, 'INFO clients'), POLL).toContain('blocked_clients:0');
     const yielded = await shard.call(
       shard.replica,
       'UMCTL',

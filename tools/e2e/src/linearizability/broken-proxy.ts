@@ -7,6 +7,8 @@ import { programFile } from '../programs.ts';
 const DEFECTS = {
   /** The method of `UnconfirmedKeys` that decides whether the replies to reads are checked. */
   'unchecked-reads': ['needsChecks() {', 'needsChecks() { return false;'],
+  /** The method of `ReplicaReceipts` that says which receipts have arrived. */
+  'no-receipts': ['getArrived(stream = -1) {', 'getArrived(stream = -1) { return Infinity;'],
   /** An internal limit, which the proxy has no setting for. */
   'no-relock': ['relocksTransactions: 1', 'relocksTransactions: 0'],
 } as const;

@@ -4,7 +4,7 @@ import { FAILURES, type FaultName, STALLS, type Target } from './faults.ts';
 import type { Scope } from './workload.ts';
 
 /** Setups that are not linearizable. They show that the faults and the checker can find a violation. */
-export const CONTROLS = ['async', 'unchecked-reads', 'no-relock'] as const;
+export const CONTROLS = ['async', 'no-receipts', 'unchecked-reads', 'no-relock'] as const;
 
 export interface Plan {
   readonly seed: number;
@@ -22,6 +22,7 @@ const LOSING_STEPS = (['kill', 'unplug'] as const).map((fault) => ({
 }));
 const CONTROL_STEPS: Readonly<Record<(typeof CONTROLS)[number], Plan['steps']>> = {
   async: LOSING_STEPS,
+  'no-receipts': LOSING_STEPS,
   'unchecked-reads': LOSING_STEPS,
   'no-relock': Array.from({ length: 3 }, () => ({ fault: 'kill-prepared', stall: 'delay' })),
 };

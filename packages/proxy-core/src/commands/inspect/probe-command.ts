@@ -3,7 +3,7 @@
 // The read is DBSIZE, which counts as neither a hit nor a miss. It goes over a connection of the clients, and so needs
 // the lease. The write is an empty SETRANGE, which passes the server's checks (OOM, MISCONF, NOREPLICAS, READONLY) and
 // does nothing. It goes over the control connection, because on a shared one the reads of clients would queue behind it
-// until a replica has acknowledged it. The replicas are judged by their periodic acknowledgements instead.
+// until a replica has acknowledged it. The replicas are judged by their leases instead.
 //
 // Anyone may send it, so all callers on an event loop share one result, and that contains no address.
 import { encodeProbeReply, PROBE_WAIT_MS, type ProbedBackend } from '@undermoon/cluster-meta';
@@ -25,9 +25,6 @@ import { SLOT_BLOCKED } from '../../routing/routing-table.ts';
 const CACHE_MS = 500;
 /** Limits the size of the reply. */
 const RANGES_MAX = 16;
-/** A replica acknowledges once per second. INFO gives the age of the last one in whole seconds. */
-const ACK_AGE_SECONDS_MAX = 2;
-const REPLICA_LINE = /^slave\d+:ip=([^,]*),port=([1-9]\d*),state=(\w+),offset=\d+,lag=(\d+)/gm;
 const WRITE = ['SETRANGE', `${RESERVED_KEY_PREFIX}probe`, '0', ''];
 const NO_REPLY = `no reply from the backend within ${PROBE_WAIT_MS} ms`;
 const PAUSED = 'commands wait for the end of CLIENT PAUSE';
@@ -143,15 +140,8 @@ async function probeWrite(
   if (control.hasFailedToConnect) return null;
   // The replicas matter only if the cluster's durability makes writes wait for their acknowledgement.
   if (error !== null || gate?.acks.isRequired !== true) return error;
-  const info = await send(control, ['INFO', 'replication']);
-  const replicas = Array.from(info.matchAll(REPLICA_LINE), ([, host = '', port, state, lag]) => ({
-    host,
-    port: Number(port),
-    hasReached: state === 'online' && Number(lag) <= ACK_AGE_SECONDS_MAX,
-  }));
-  // `isRequired` may have changed during INFO.
-  if (!gate.acks.isRequired || gate.acks.isReplicated(replicas)) return null;
-  return toError(info) ?? "no replica acknowledges writes, which the cluster's durability requires";
+  if (gate.acks.areReplicasAlive) return null;
+  return "no replica acknowledges writes, which the cluster's durability requires";
 }
 
 /** Sends a command at once, and never resends it. Resolves with its raw reply, or with an error in its place. */

@@ -28,6 +28,7 @@ it.each([
       probe: {},
       setPermit: vi.fn<() => void>(),
       isChangingRole: () => false,
+      isHurried: () => false,
     } as unknown as ShardServer,
     {
       clock: systemClock,

@@ -6,6 +6,7 @@
 // promotion or reset to the next.
 
 import {
+  getReplicaRunId,
   getSyncState,
   hasServerFailed,
   type Deadlines,
@@ -188,6 +189,8 @@ export interface ShardState {
    * command.
    */
   readonly isIdle: boolean;
+  /** True while writes get no receipts. The leases then confirm them, and are renewed much more often. */
+  readonly isHurried: boolean;
   /** The INFO request to the local server, and the request that the old master stop serving (UMCTL YIELD). */
   readonly calls: Readonly<Record<'sample' | 'yield', Call>>;
 }
@@ -251,6 +254,12 @@ export function expectsReplies(state: ShardState, server: ServerHealth, at: numb
   const { until } = getPermit(state, at);
   // The replies of a healthy server may be waiting for replicas, whose links may be silent for `linkSilentMs`.
   return server.problem === null && until < Infinity && at < until + deadlines.linkSilentMs;
+}
+
+/** Returns the process whose receipts count for a replica, or `null` if neither a lease nor the record names one. */
+export function getLeasedRunId({ assignment }: ShardState, replica: Replica): string | null {
+  const { intactRunId, runId, peer } = replica;
+  return intactRunId ?? runId ?? getReplicaRunId(assignment.sync, peer.nodeAddress) ?? null;
 }
 
 function listNodes(replicas: readonly Replica[]): NodeAddress[] {

@@ -93,6 +93,8 @@ const REJOIN_LAG_FRACTION = 0.5;
 const DRIFT_FACTOR = 1.05;
 /** A longer lease is renewed as often as this one, so that it does not delay adding a replica. */
 const PACED_LEASE_MS_MAX = 1000;
+/** The interval of samples and renewals while writes wait for them. */
+const HURRIED_ROUND_MS = 10;
 /** The longest intervals during a takeover. The one for leases also applies while a replica joins. */
 const TAKEOVER_POLL_MS = { position: 5, sample: 50, lease: 20, yield: 50 } as const;
 
@@ -127,6 +129,7 @@ export function createShard(
     request: null,
     requestedAt: -Infinity,
     isIdle: false,
+    isHurried: false,
     calls: { sample: IDLE, yield: IDLE },
   };
 }
@@ -562,7 +565,8 @@ function getRoundAfter(state: ShardState, at: number): number {
   const pace = state.isIdle ? 'idle' : 'steady';
   const rounds =
     ROUNDS_PER_LEASE[state.replicas.every((each) => isSteady(state, each)) ? pace : 'unsteady'];
-  const intervalMs = Math.min(getLeaseMs(state), PACED_LEASE_MS_MAX) / rounds;
+  const usualMs = Math.min(getLeaseMs(state), PACED_LEASE_MS_MAX) / rounds;
+  const intervalMs = state.isHurried ? Math.min(usualMs, HURRIED_ROUND_MS) : usualMs;
   // The microsecond keeps a rounding error from repeating the round that starts at `at`.
   return (Math.floor((at + 0.001) / intervalMs) + 1) * intervalMs;
 }

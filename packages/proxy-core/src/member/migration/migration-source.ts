@@ -340,7 +340,7 @@ export class MigrationSource {
     const { attempt } = this.#state;
     const taskId = this.#ticket;
     const transfer = startShardTransfer({
-      // The proxy rejects SWAPDB from clients, but sends `SWAPDB 0 0` itself to await the replica.
+      // The proxy rejects SWAPDB from clients.
       detectSwapDb: false,
       // A server that was restarted without its data has nothing to copy.
       source: {

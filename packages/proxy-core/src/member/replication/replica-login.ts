@@ -97,7 +97,7 @@ export class ReplicaLogin {
 
   /**
    * Makes the master list the replica under its address in the metadata, even behind NAT. That is how the master's
-   * proxy tells its acknowledgements from those of other replicas. See `ReplicaAcks`.
+   * proxy tells which of its replicas are connected.
    */
   async #announce(client: RedisControlClient, replica: NodeAddress): Promise<void> {
     const replies = await Promise.all([
