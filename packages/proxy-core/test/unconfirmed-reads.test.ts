@@ -1,6 +1,7 @@
 // A frozen replica keeps every write unconfirmed, while the master keeps its lease. A read that waits for the replica
 // never gets its reply.
 import { COPY_PREFIX, type Durability } from '@undermoon/cluster-meta';
+import { systemClock } from '@undermoon/runtime/node';
 import { RawClient } from '@undermoon/testkit';
 import { describe, expect, test } from 'vitest';
 import { PEER_USER } from '../src/auth/principal.ts';
@@ -333,4 +334,29 @@ test('reads use the connection of the writes while the server is at maxclients',
   } finally {
     await query(direct, 'CONFIG SET maxclients 10000');
   }
+});
+
+test("while the replica's clock is behind, a key is seen to expire only once the replica has deleted it", async () => {
+  let aheadMs = 5000;
+  const clock = { ...systemClock, now: () => systemClock.now() + aheadMs };
+  const shard = await startShard(replicated, 'replicated', { clock });
+  const { client, direct } = shard;
+  /** Writes nothing, so every receipt is that of a read. */
+  const isReadConfirmed = async (): Promise<boolean> => {
+    await query(direct, 'CONFIG RESETSTAT');
+    await query(client, 'GET first');
+    return (await query(direct, 'INFO commandstats')).includes('cmdstat_spublish');
+  };
+  await expect.poll(isReadConfirmed).toBe(true);
+  await query(client, 'SET lock 1');
+  const thaw = freeze(shard.replica);
+  await query(direct, 'PEXPIRE lock 1');
+  await expect.poll(() => query(direct, 'EXISTS lock')).toBe('0');
+  const read = begin(client, 'GET lock');
+  await awaitRetry(shard);
+  expect(read.replies).toEqual([]);
+  thaw();
+  expect(await read.done).toBe('null');
+  aheadMs = 0;
+  await expect.poll(isReadConfirmed).toBe(false);
 });

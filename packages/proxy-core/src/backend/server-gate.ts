@@ -240,7 +240,7 @@ export class ServerGate implements ConnectionGate {
 
   destroy(): void {
     this.acks.destroy();
-    this.unconfirmed.clear();
+    this.unconfirmed.destroy();
     this.#cancelPoll?.();
   }
 

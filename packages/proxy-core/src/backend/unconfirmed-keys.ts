@@ -8,6 +8,8 @@
 //          connection. If one is marked, the reply waits for a new receipt, which covers whatever the read has seen.
 // Orphans  A mark whose write gets no reply stays until a later receipt arrives. A new master, or one whose proxy has
 //          restarted, may have any unconfirmed write, so it starts with such a mark on every key.
+// Expiry   A key that expires is deleted without a mark. A replica that lacks the DEL still hides the key, unless its
+//          clock is behind. Every key is therefore marked while one is (see `member/lease/replica-clocks.ts`).
 //
 // Invariant: a key that has a write which a promotable replica lacks is marked.
 //
@@ -31,6 +33,8 @@ export class UnconfirmedKeys implements AckWaiter {
   #isTracked = false;
   /** The permit's term for which every key has been marked, or -1. */
   #term = -1;
+  /** True while every key is marked for the permit's `confirmsReads`. */
+  #hasClockMark = false;
   /** Maps each orphaned mark to the value of `#receiptCount` when it was last orphaned. */
   readonly #orphans = new Map<number, number>();
   /** The number of receipts that have been requested for the orphans. */
@@ -48,6 +52,7 @@ export class UnconfirmedKeys implements AckWaiter {
   needsChecks(): boolean {
     if (!this.#isTracked) return false;
     this.#markNewTerm();
+    this.#setClockMark(this.#permit.confirmsReads);
     if (!this.marks.has(this.marks.anyKey) || this.#isSolo) return false;
     this.#confirmOrphans();
     return true;
@@ -75,23 +80,29 @@ export class UnconfirmedKeys implements AckWaiter {
   /** Has the orphans confirmed even if no client needs them, so that they do not outlast a replica that is healthy now. */
   tick(isMaster: boolean): void {
     if (this.#isTracked && isMaster) this.#markNewTerm();
+    this.#setClockMark(this.#isTracked && this.#permit.confirmsReads);
     if (this.#orphans.size === 0) return;
     // A former master marks every key before it serves again.
-    if (!this.#isTracked || this.#isSolo || (!isMaster && !this.#gate.isOpen)) this.clear();
+    if (!this.#isTracked || this.#isSolo || (!isMaster && !this.#gate.isOpen)) this.#clear();
     else if (isMaster) this.#confirmOrphans();
   }
 
   release(receiptCount: number, isReplicated: boolean): void {
     this.#isCovered = false;
-    if (isReplicated) this.clear(receiptCount);
+    if (isReplicated) this.#clear(receiptCount);
   }
 
   abort(): void {
     this.#isCovered = false;
   }
 
+  destroy(): void {
+    this.#setClockMark(false);
+    this.#clear();
+  }
+
   /** Removes the marks that were orphaned before that many receipts had been requested, by default all. */
-  clear(receiptCount: number = Infinity): void {
+  #clear(receiptCount: number = Infinity): void {
     for (const [key, orphanedAt] of this.#orphans) {
       if (orphanedAt >= receiptCount) continue;
       this.#orphans.delete(key);
@@ -113,6 +124,13 @@ export class UnconfirmedKeys implements AckWaiter {
     this.#term = term;
     this.marks.add(this.marks.everyKey);
     this.adopt(this.marks.everyKey);
+  }
+
+  #setClockMark(isMarked: boolean): void {
+    if (isMarked === this.#hasClockMark) return;
+    this.#hasClockMark = isMarked;
+    if (isMarked) this.marks.add(this.marks.everyKey);
+    else this.marks.remove(this.marks.everyKey);
   }
 
   #confirmOrphans(): void {

@@ -17,6 +17,8 @@ export interface ServerPermit {
    * while it was a master fail at once.
    */
   readonly isReplica?: boolean;
+  /** True if every read must wait for the replicas, because an expired key could return. Default: `false`. */
+  readonly confirmsReads?: boolean;
   /** What the leases have shown about the shard's replicas, needed or not. Default: nothing. */
   readonly progress?: ReadonlyMap<NodeAddress, LeasedProgress>;
   /**
@@ -65,13 +67,14 @@ const REPLICATED_AT = 5;
 /** The only field that event loops write. See `PermitView.hurryUntil`. */
 const HURRY_UNTIL = 6;
 const PROMOTION_COUNT = 7;
+const CONFIRMS_READS = 8;
 /**
  * Two Int32: the version of the list of needed replicas, and its size in bytes. The version is a sequence lock, so it
  * is odd while the list is being written.
  */
-const LIST_HEADER = 8;
+const LIST_HEADER = 9;
 /** That list, as JSON. */
-const LIST = 9;
+const LIST = 10;
 const LIST_BYTES_MAX = 2048;
 const RECORD_LENGTH = LIST + LIST_BYTES_MAX / Float64Array.BYTES_PER_ELEMENT;
 /** The offset of the record for all servers that have no permit of their own. */
@@ -101,7 +104,14 @@ export class ServerPermits {
   /** @throws RangeError if more than `LOCAL_NODES_MAX` servers would have a permit. */
   set(
     node: NodeAddress,
-    { until, neededReplicas, isReplica = false, progress, markerVersion }: ServerPermit,
+    {
+      until,
+      neededReplicas,
+      isReplica = false,
+      progress,
+      confirmsReads,
+      markerVersion,
+    }: ServerPermit,
   ): void {
     const { memory } = this;
     const known = this.#records.get(node);
@@ -117,6 +127,7 @@ export class ServerPermits {
     this.#writeList(record, JSON.stringify(needed));
     const reached = neededReplicas.map((each) => progress?.get(each)?.reachedAtMs ?? -Infinity);
     memory[record + REPLICATED_AT] = reached.length === 0 ? -Infinity : Math.min(...reached);
+    memory[record + CONFIRMS_READS] = Number(confirmsReads === true);
     memory[record + MARKER_VERSION] = markerVersion ?? -1;
     memory[record + TERM] = term % 2 === Number(isReplica) ? term : term + 1;
     memory[record + UNTIL] = until;
@@ -219,6 +230,10 @@ export class PermitView {
   /** Incremented whenever the role changes. */
   get term(): number {
     return this.#read(TERM);
+  }
+
+  get confirmsReads(): boolean {
+    return this.#read(CONFIRMS_READS) === 1;
   }
 
   /** Changes before the server is promoted. */

@@ -153,14 +153,18 @@ export async function collectLeaseReplies(
     if (reply === null || reply === 'unavailable') writer.simple('NOLEASE');
     else if (typeof reply === 'string') writer.simple(reply.toUpperCase());
     else {
-      writer.array(4).integer(reply.leaseMs).bulk(reply.runId);
+      writer
+        .array(reply.wallMs === undefined ? 4 : 5)
+        .integer(reply.leaseMs)
+        .bulk(reply.runId);
       writer.bulk(reply.position.history).integer(reply.position.offset);
+      if (reply.wallMs !== undefined) writer.integer(reply.wallMs);
     }
   }
   return writer.take();
 }
 
-/** A grant is an array of lease duration, run ID, replication ID and offset. See `LeaseReply` for the rest. */
+/** A grant is an array of lease duration, run ID, replication ID, offset and optionally time. See `LeaseReply` for the rest. */
 function parseReply(reply: RespValue | undefined): BatchReply {
   if (reply?.type !== 'array') {
     const status = getReplyText(reply);
@@ -170,5 +174,7 @@ function parseReply(reply: RespValue | undefined): BatchReply {
   const [leaseMs, runId, ...rest] = reply.items;
   const position = parsePosition(rest);
   if (leaseMs?.type !== 'integer' || runId?.type !== 'bulk' || position === null) return null;
-  return { leaseMs: Number(leaseMs.value), runId: getReplyText(runId) ?? '', position };
+  const grant = { leaseMs: Number(leaseMs.value), runId: getReplyText(runId) ?? '', position };
+  const time = rest[2];
+  return time?.type === 'integer' ? { ...grant, wallMs: Number(time.value) } : grant;
 }

@@ -73,6 +73,8 @@ export interface LeaseGrant {
   readonly leaseMs: number;
   readonly runId: string;
   readonly position: Position;
+  /** The Unix time in milliseconds on the replica's host. A proxy of 0.1 sends none. */
+  readonly wallMs?: number;
 }
 
 /**
