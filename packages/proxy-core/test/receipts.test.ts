@@ -1,11 +1,10 @@
 // Receipts confirm writes. These tests lose, deny and misdirect them, and look for them as a client.
-import { DEFAULT_CLUSTER_CONFIG } from '@undermoon/cluster-meta';
 import { type Logger, silentLogger } from '@undermoon/runtime';
 import { RawClient, type RedisServer, startFaultRelay, startRedis } from '@undermoon/testkit';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Connector } from '../src/sockets/connector.ts';
+import { ManagedShard } from './lease/managed-shard.ts';
 import { begin, type Shard, SOLO, startShard } from './permits.ts';
-import { buildMetadata } from './replicated.ts';
 import { awaitRetry, formatReply, freeze, query, useReplicated } from './use-replicated.ts';
 
 const replicated = useReplicated({ standaloneAddress: '127.0.0.1:0' });
@@ -23,7 +22,6 @@ function watchReasons(): { logger: Logger; reasons: string[] } {
   const reasons: string[] = [];
   const logger: Logger = {
     ...silentLogger,
-    child: () => logger,
     warn(fields: object, message?: string) {
       if (message === SLOW && 'reason' in fields) reasons.push(String(fields.reason));
     },
@@ -208,10 +206,11 @@ test('with an AOF, the replica has a new marker before each reply, in any databa
   const proxyOptions = { backendPassword: 'secret', logger };
   const proxy = await replicated.startProxy(proxyOptions);
   const replicaProxy = await replicated.startProxy(proxyOptions);
-  const pair = { master, replica, proxy, replicaProxy, slots: [[0, 16_383]] } as const;
-  const clusterConfig = { ...DEFAULT_CLUSTER_CONFIG, durability: 'replicated_strict' } as const;
-  for (const each of [proxy, replicaProxy])
-    each.setMetadata({ ...buildMetadata(each, [pair], 1), clusterConfig });
+  await ManagedShard.start(
+    { proxy: proxy.address, server: master.address },
+    { proxy: replicaProxy.address, server: replica.address },
+    { durability: 'replicated_strict' },
+  );
   await using client = await RawClient.connect(proxy.standaloneAddress!);
   await using onReplica = await RawClient.connect(replica.address);
   await begin(onReplica, 'AUTH secret', 'SELECT 15').done;

@@ -1,6 +1,7 @@
 // A frozen replica keeps every write unconfirmed, while the master keeps its lease. A read that waits for the replica
 // never gets its reply.
 import { COPY_PREFIX, type Durability } from '@undermoon/cluster-meta';
+import type { Millis } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { RawClient } from '@undermoon/testkit';
 import { describe, expect, test } from 'vitest';
@@ -338,7 +339,7 @@ test('reads use the connection of the writes while the server is at maxclients',
 
 test("while the replica's clock is behind, a key is seen to expire only once the replica has deleted it", async () => {
   let aheadMs = 5000;
-  const clock = { ...systemClock, now: () => systemClock.now() + aheadMs };
+  const clock = { ...systemClock, now: () => (systemClock.now() + aheadMs) as Millis };
   const shard = await startShard(replicated, 'replicated', { clock });
   const { client, direct } = shard;
   /** Writes nothing, so every receipt is that of a read. */

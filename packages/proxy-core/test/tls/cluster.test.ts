@@ -1,4 +1,4 @@
-import { createTestTls, readTlsFiles, type TestTls } from '@undermoon/testkit';
+import { createTestTls, RawClient, readTlsFiles, type TestTls } from '@undermoon/testkit';
 import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { ManagedShard, POLL } from '../lease/managed-shard.ts';
 import { MigrationFixture } from '../migration/migration-fixture.ts';
@@ -34,6 +34,8 @@ test.each([1, 2])(
     await using before = await connectTo(first.proxy);
     await expect.poll(() => query(before, 'SET key 1'), POLL).toBe('OK');
     await expect.poll(() => query(before, 'INFO'), POLL).toContain('mode=lease,sync=in-sync');
+    await using replica = await RawClient.connectTls(second.side.server, readTlsFiles(tls.options));
+    await expect.poll(() => query(replica, 'PUBSUB SHARDCHANNELS'), POLL).toContain('__undermoon_');
 
     shard.promote();
     await shard.waitFor('in-sync');
