@@ -115,6 +115,8 @@ export class ReplicaAcks implements AckSource, TurnFlush, PublisherListener, Sub
   #waitingSinceMs = -1;
   /** The warning that was last logged. It is not repeated until a receipt has arrived. */
   #warning = '';
+  /** How often the leases have confirmed a wait since a receipt last has. */
+  #leasedCount = 0;
 
   constructor(loop: DataLoop, gate: Gate, permit: PermitView, options: ReplicaAcksOptions) {
     this.#loop = loop;
@@ -238,7 +240,10 @@ export class ReplicaAcks implements AckSource, TurnFlush, PublisherListener, Sub
 
   onReceipts(): void {
     const arrived = this.#receipts.getArrived();
-    if (arrived > this.#confirmed) this.#warning = '';
+    if (arrived > this.#confirmed) {
+      this.#warning = '';
+      this.#leasedCount = 0;
+    }
     this.#confirm(arrived);
   }
 
@@ -372,7 +377,8 @@ export class ReplicaAcks implements AckSource, TurnFlush, PublisherListener, Sub
     if (awaited.number <= this.#confirmed || this.#permit.replicatedAtMs <= awaited.atMs) return;
     const { failed } = this.#receipts;
     const reason = this.#publisher.denial ?? failed?.problem;
-    if (typeof reason === 'string') {
+    // The first time, a lease may only have been faster than the subscription on a replica that has come back.
+    if (this.#leasedCount++ > 0 && typeof reason === 'string') {
       const fields = { replica: failed?.address, reason };
       this.#warn('writes are slow, because receipts do not arrive', fields);
       this.#permit.hurryUntil(readUptimeMs() + HURRY_MS);
