@@ -5,7 +5,7 @@ import { LabRedis } from '@undermoon/e2e/chaos/data-host';
 import { initLab, isInLab } from '@undermoon/e2e/chaos/enter-lab';
 import type { HostProcess } from '@undermoon/e2e/chaos/host-process';
 import { findDistanceBlocker, Network, ZONE_ROUND_TRIP_MS } from '@undermoon/e2e/chaos/network';
-import { SKIPPED_EXIT_CODE, within } from '@undermoon/testkit';
+import { findRedis8, SKIPPED_EXIT_CODE, within } from '@undermoon/testkit';
 import type { MixCommand } from '../command-line.ts';
 import { enterLab, note } from '../failover/run-failover.ts';
 import { LatencyHistogram } from '../latency-histogram.ts';
@@ -48,25 +48,31 @@ export async function runApps(command: MixCommand): Promise<number> {
   if (!isInLab()) return enterLab(command);
   initLab();
   await using testbed = new Testbed({ ...command, isBuilt: false });
+  const redis8 = findRedis8();
   const network = new Network({ roundTripMs: ZONE_ROUND_TRIP_MS });
   const comparisons = [
     {
       title: `Applications on one server, and on three hosts with ${ZONE_ROUND_TRIP_MS} ms between them`,
       columns: ['one server', 'standalone port', 'ratio', 'with `async`', 'ratio'],
       apps: selected.filter((app) => APPLICATIONS.includes(app)),
-      start: startSubjects,
+      start: () => startSubjects(network, testbed),
     },
     {
       title: `One client next to a master whose replica is ${ZONE_ROUND_TRIP_MS} ms away`,
-      columns: ['plain server, with `WAIT`', 'standalone port', 'ratio'],
+      columns: [
+        'Valkey with `WAIT`',
+        'standalone port',
+        'ratio',
+        ...(redis8 ? ['Redis 8 with `WAIT`', 'ratio'] : []),
+      ],
       apps: selected.filter((app) => zoneApplications.includes(app)),
-      start: startZoneSubjects,
+      start: () => startZoneSubjects(network, testbed, redis8),
     },
   ];
   const sections: Section[] = [];
   for (const { title, columns, apps, start } of comparisons) {
     if (apps.length === 0) continue;
-    const rows = await measureRows(apps, await start(network, testbed), command);
+    const rows = await measureRows(apps, await start(), command);
     sections.push({ title, head: ['operation', 'in flight', 'figure', ...columns], rows });
   }
   testbed.print(sections, ['bullmq', 'ioredis'].map(describePackage));
@@ -111,10 +117,20 @@ async function startSubjects(network: Network, testbed: Testbed): Promise<Subjec
   return subjects;
 }
 
-/** Starts a plain master and one shard with default settings, each with a replica on another host. */
-async function startZoneSubjects(network: Network, testbed: Testbed): Promise<Subject[]> {
-  const plain = startServer(network, testbed, 'master');
-  startServer(network, testbed, 'replica', ['--replicaof', ...plain.address.split(':')]);
+/** Starts plain masters and one shard with default settings, each with a replica on another host. */
+async function startZoneSubjects(
+  network: Network,
+  testbed: Testbed,
+  redis8: string | null,
+): Promise<Subject[]> {
+  const startPair = (name: string, program?: string): Subject => {
+    const plain = startServer(network, testbed, `${name}-master`, { program });
+    const flags = ['--replicaof', ...plain.address.split(':')];
+    startServer(network, testbed, `${name}-replica`, { program, flags });
+    return toSubject(testbed, plain.address, [plain]);
+  };
+  const valkey = startPair('v');
+  const others = redis8 ? [startPair('r', redis8)] : [];
   const shape = { layout: 'shards', shards: 1, replicas: 1, hosts: [1, 1] } as const;
   const options = {
     ...shape,
@@ -125,19 +141,16 @@ async function startZoneSubjects(network: Network, testbed: Testbed): Promise<Su
   const cluster = testbed.track(new ChaosCluster(network, options));
   await cluster.start();
   const { master } = await cluster.locate('key');
-  return [
-    toSubject(testbed, plain.address, [plain]),
-    toSubject(testbed, master.standaloneAddress, master.processes),
-  ];
+  return [valkey, toSubject(testbed, master.standaloneAddress, master.processes), ...others];
 }
 
 function startServer(
   network: Network,
   testbed: Testbed,
   host: string,
-  flags: readonly string[] = [],
+  options: ConstructorParameters<typeof LabRedis>[3] = {},
 ): LabRedis {
-  const server = new LabRedis(network, network.host(host), HOST_PORTS.firstRedis, { flags });
+  const server = new LabRedis(network, network.host(host), HOST_PORTS.firstRedis, options);
   server.start();
   testbed.track({ stop: () => server.kill() });
   return server;
