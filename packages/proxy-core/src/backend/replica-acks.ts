@@ -72,7 +72,7 @@ interface Gate {
   measureWaitMs(sinceMs: number): number;
   /** Resumes the connections that wait at the gate, without waiting for its next poll. */
   wake(): void;
-  /** Calls `poll` every few milliseconds while `isWaiting` is true. */
+  /** Calls `poll` at short intervals while `isWaiting` is true. */
   startPolling(): void;
 }
 
@@ -147,6 +147,11 @@ export class ReplicaAcks implements AckSource, TurnFlush, PublisherListener, Sub
     );
   }
 
+  /** True if receipts cannot be sent, or cannot arrive from some replica. */
+  get isImpeded(): boolean {
+    return this.#publisher.denial !== null || this.#receipts.failed !== undefined;
+  }
+
   get areReplicasAlive(): boolean {
     return readUptimeMs() - this.#permit.replicatedAtMs < ALIVE_MS;
   }
@@ -171,7 +176,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, PublisherListener, Sub
   useStream(stream: ReceiptStream | null): ReceiptStream | null {
     if (!this.isRequired || this.holdsWrites || !this.#gate.isOpen) return null;
     // The separate connection finds out which command the master accepts, and serves the leases.
-    if (this.#confirmed === 0 || this.#isImpeded) return null;
+    if (this.#confirmed === 0 || this.isImpeded) return null;
     return stream ?? this.#openStream();
   }
 
@@ -258,7 +263,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, PublisherListener, Sub
   }
 
   /**
-   * Called by the gate every few milliseconds. Tracks how long a strict master has been without a confirmation, and
+   * Called by the gate at short intervals. Tracks how long a strict master has been without a confirmation, and
    * keeps sending receipts until it has one.
    */
   poll(isDemoted: boolean): void {
@@ -285,11 +290,6 @@ export class ReplicaAcks implements AckSource, TurnFlush, PublisherListener, Sub
     this.#isReceiptDue = this.#isMarkerDue = false;
     this.#receipts.close();
     this.#publisher.close();
-  }
-
-  /** True if receipts cannot be sent, or cannot arrive from some replica. */
-  get #isImpeded(): boolean {
-    return this.#publisher.denial !== null || this.#receipts.failed !== undefined;
   }
 
   get #timeoutMs(): number {
@@ -359,7 +359,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, PublisherListener, Sub
     this.onReceipts();
     const nowMs = this.#loop.runningMs;
     const oldestMs = this.#findOldestMs();
-    if (nowMs - oldestMs < OVERDUE_MS && !this.#isImpeded) return;
+    if (nowMs - oldestMs < OVERDUE_MS && !this.isImpeded) return;
     this.#confirmByLeases();
     if (this.#gate.measureWaitMs(oldestMs) >= this.#timeoutMs) this.#expire();
     if (nowMs - Math.max(oldestMs, this.#sentAtMs) < OVERDUE_MS || this.#publisher.isBusy) return;

@@ -20,6 +20,8 @@ import type { BackendTimeouts } from './backend-timeouts.ts';
 
 /** How often the permit is read while something waits for it. Changes arrive through shared memory. */
 const POLL_MS = 4;
+/** The same while only receipts are awaited, which arrive by themselves. Otherwise each write would wake the loop again. */
+const SLOW_POLL_MS = 25;
 /** A wait that lasts longer than this may be the fault of the server, which is then asked for its state. */
 const PROBE_AFTER_MS = 100;
 
@@ -85,6 +87,8 @@ export class ServerGate implements ConnectionGate {
   #relockedTerm = -1;
   /** Cancels the next poll, or is `null` if none is scheduled. */
   #cancelPoll: (() => void) | null = null;
+  /** The delay with which it was scheduled. */
+  #pollMs = 0;
 
   constructor(loop: DataLoop, options: ServerGateOptions) {
     this.#loop = loop;
@@ -226,9 +230,12 @@ export class ServerGate implements ConnectionGate {
 
   /** Polls the permit until nothing waits for it or for the replica. */
   startPolling(): void {
-    if (this.#cancelPoll !== null) return;
-    this.#term = this.#permit.term;
-    this.#cancelPoll = this.#loop.clock.after(POLL_MS, this.#poll);
+    const pollMs = this.#isAwaited || this.acks.isImpeded ? POLL_MS : SLOW_POLL_MS;
+    if (this.#cancelPoll === null) this.#term = this.#permit.term;
+    else if (pollMs < this.#pollMs) this.#cancelPoll();
+    else return;
+    this.#pollMs = pollMs;
+    this.#cancelPoll = this.#loop.clock.after(pollMs, this.#poll);
   }
 
   /** Resumes the waiting connections ahead of the next poll, because the permit or a replica has returned. */
