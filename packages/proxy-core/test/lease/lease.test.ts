@@ -92,7 +92,7 @@ test('only the assigned master gets a lease, in its term and for no longer than 
   const fetchEpoch = async () => (await shard.fetchHeartbeat(shard.replica))?.leaseEpoch;
   await expect.poll(fetchEpoch, POLL).toBe(shard.epoch);
   expect(await request(`${master} ${replica} 5000 0`)).toMatch(
-    /^\[\[1000 [0-9a-f]{40} [0-9a-f]{40} \d+\]\]$/,
+    /^\[\[1000 [0-9a-f]{40} [0-9a-f]{40} \d+ \d{13}\]\]$/,
   );
   expect(await request(`${master} ${replica} 1000 7`)).toMatch(/^\[\[0 /);
   expect(await request(`${other} ${replica} 1000 0`)).toMatch(/^\[\[0 /);
