@@ -17,6 +17,14 @@ export type {
   StoredBackup,
 } from './contract/backups.ts';
 export type {
+  PromotedShard,
+  RoleStatus,
+  StandbyReport,
+  StandbyShape,
+  StandbyShard,
+  StoredStandby,
+} from './contract/standby.ts';
+export type {
   BrokerConfig,
   ControlMember,
   ControlPlane,

@@ -2,6 +2,7 @@ import type { z } from 'zod';
 import { BROKER_STATUS, type BrokerErrorCode } from './codes.ts';
 import { AUDIT_ROUTES } from './contract/audit.ts';
 import { BACKUP_ROUTES } from './contract/backups.ts';
+import { STANDBY_ROUTES } from './contract/standby.ts';
 import { OPERATION_ROUTES } from './contract/broker.ts';
 import { CLUSTER_ROUTES } from './contract/clusters.ts';
 import { FAILURE_ROUTES } from './contract/failures.ts';
@@ -49,6 +50,7 @@ export type BrokerContract = typeof OPERATION_ROUTES &
   typeof REBALANCE_ROUTES &
   typeof USER_ROUTES &
   typeof BACKUP_ROUTES &
+  typeof STANDBY_ROUTES &
   typeof PROXY_ROUTES &
   typeof FAILURE_ROUTES &
   typeof LINK_ROUTES;
@@ -65,6 +67,7 @@ export const BROKER_ROUTES: BrokerContract = {
   ...REBALANCE_ROUTES,
   ...USER_ROUTES,
   ...BACKUP_ROUTES,
+  ...STANDBY_ROUTES,
   ...PROXY_ROUTES,
   ...FAILURE_ROUTES,
   ...LINK_ROUTES,

@@ -43,6 +43,7 @@ const READ_FILTERED: Routes = [
   'events',
   'problems',
   'backups',
+  'clusterRoles',
   'failures',
 ];
 const READ_ONE: Routes = [
@@ -86,6 +87,11 @@ const ADMIN_ONE: Routes = [
   'user',
   'setUser',
   'deleteUser',
+  'changeRole',
+  'shapeStandby',
+  'reportStandby',
+  'requestPromotion',
+  'promoteStandby',
 ];
 const LEGACY: Routes = [
   'clusterNames',

@@ -102,6 +102,26 @@ const USER_REQUEST = {
   remove: [],
 };
 
+const STANDBY_SHARD = { id: 1, slots: [[0, 16_383]] };
+const STANDBY_SHAPE = {
+  runner: 'r',
+  archive_id: 'a2',
+  location: '/backup',
+  shards: [STANDBY_SHARD],
+  replicas: 0,
+  lost_servers: [],
+  replaces_data: true,
+};
+const STANDBY_REPORT = {
+  runner: 'r',
+  phase: 'loading',
+  point_time: null,
+  is_final: false,
+  missing_replicas: 0,
+  error: null,
+  has_promotion_failed: false,
+};
+const PROMOTED_SHARD = { ...STANDBY_SHARD, servers: [{ address: '10.0.1.1:7001', run_id: 'run' }] };
 const BACKUP_REPORT = {
   archive_id: 'a1',
   location: '/backup',
@@ -303,6 +323,13 @@ const CALLS: readonly Call[] = [
   ['deleteCluster', 200, DEMO],
   ['createCluster', 200, DEMO, { node_number: 8, durability: 'replicated' }],
   ['shrinkCluster', 200, { ...DEMO, nodeNumber: 4 }],
+  ['shapeStandby', 409, DEMO, STANDBY_SHAPE],
+  ['changeRole', 200, DEMO, { from: 'primary', to: 'fenced' }],
+  ['shapeStandby', 200, DEMO, STANDBY_SHAPE],
+  ['reportStandby', 200, DEMO, STANDBY_REPORT],
+  ['requestPromotion', 200, DEMO, { mode: 'forced' }],
+  ['clusterRoles', 200],
+  ['promoteStandby', 200, DEMO, { runner: 'r', shards: [PROMOTED_SHARD] }],
 ];
 
 function createTask(epoch: number): unknown {

@@ -58,6 +58,8 @@ const BOOLEAN: Domain<boolean> = {
 /** The values of `durability`, from the weakest to the strongest. */
 export const DURABILITIES = ['async', 'replicated', 'replicated_strict'] as const;
 
+const ROLE = oneOf(['primary', 'fenced', 'demoted', 'standby']);
+
 const COMPRESSION_RISKS = {
   disabled: 'Clients will read existing compressed values as raw Zstandard frames.',
   set_get_only: 'Commands such as INCR and APPEND will fail, and scripts see compressed bytes.',
@@ -165,16 +167,32 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
     },
   },
   {
+    name: 'role',
+    doc: 'Whether the cluster takes writes. Only a primary does.',
+    expected: ROLE.expected,
+    jsonSchema: ROLE.jsonSchema,
+    managedBy: 'the commands "undermoon standby"',
+    // An unknown role must make the configuration unreadable.
+    findRisk: () => null,
+    getValue: ({ role }) => role ?? 'primary',
+    withValue: ({ role: _previous, ...config }, value) => {
+      const role = ROLE.parse(value);
+      if (role === null) return null;
+      return role === 'primary' ? config : { ...config, role };
+    },
+  },
+  {
     name: 'required_features',
     doc: 'Features in use that a release must support to read this configuration.',
     expected: 'a feature that this release supports',
     jsonSchema: { type: 'string' },
-    managedBy: 'the setting `sharding`',
+    managedBy: 'the settings `sharding` and `role`',
     // Like every field with a risk, it makes a configuration with an unknown value unreadable.
     findRisk: () => null,
-    getValue: ({ sharding }) => (sharding ? '' : 'no_sharding'),
+    getValue: ({ sharding, role }) =>
+      [...(sharding ? [] : ['no_sharding']), ...(role ? ['role'] : [])].join(),
     withValue: (config, value) =>
-      ['', '[]', 'no_sharding'].includes(String(value)) ? config : null,
+      ['', '[]', 'no_sharding', 'role', 'no_sharding,role'].includes(String(value)) ? config : null,
   },
 ];
 
@@ -321,7 +339,7 @@ export function parseValue(text: string): string | number | boolean {
 function field<
   K extends Exclude<
     keyof ClusterConfig,
-    'migration' | 'redis' | 'redisLocked' | 'backupArchiveId' | 'unknown'
+    'migration' | 'redis' | 'redisLocked' | 'backupArchiveId' | 'role' | 'unknown'
   >,
 >(
   name: string,

@@ -11,6 +11,14 @@ export type CompressionStrategy = 'disabled' | 'set_get_only' | 'allow_all';
  */
 export type Durability = 'async' | 'replicated' | 'replicated_strict';
 
+/**
+ * Why a cluster takes no writes. A primary has none of these roles.
+ * - `fenced`: its proxies are told to refuse writes.
+ * - `demoted`: all of them have confirmed that, so its data is final.
+ * - `standby`: its servers replay an archive, and its proxies neither manage them nor serve clients.
+ */
+export type ClusterRole = 'fenced' | 'demoted' | 'standby';
+
 /** Settings of one cluster, carried with its metadata. */
 export interface ClusterConfig {
   readonly compressionStrategy: CompressionStrategy;
@@ -51,6 +59,8 @@ export interface ClusterConfig {
   readonly redisLocked?: string;
   /** The ID of the cluster's backup archive. Absent if it has none. It is not sent to proxies. */
   readonly backupArchiveId?: string;
+  /** Absent for a primary. */
+  readonly role?: ClusterRole;
   /**
    * The settings of a newer release, by their flat names, such as `redis.some-parameter`. They are stored and relayed, but
    * never applied. Absent if there are none.

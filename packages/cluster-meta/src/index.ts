@@ -1,6 +1,7 @@
 export { DEFAULT_CLUSTER_CONFIG } from './cluster-config.ts';
 export type {
   ClusterConfig,
+  ClusterRole,
   CompressionStrategy,
   Durability,
   MigrationConfig,
@@ -11,6 +12,7 @@ export {
   clusterConfigFields,
   DURABILITIES,
   findConfigField,
+  resetConfigField,
 } from './cluster-config-fields.ts';
 export type { ConfigField } from './cluster-config-fields.ts';
 export { parseClusterName } from './cluster-name.ts';
@@ -156,6 +158,7 @@ export {
   RECORD_KEY,
   RESERVED_KEY_PREFIX,
   RESET_KEY,
+  STANDBY_KEY,
   TAGGED_COMMANDS,
   UNFINISHED_IMPORTS_KEY,
   WITNESS_PREFIX,

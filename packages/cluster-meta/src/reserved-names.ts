@@ -25,6 +25,9 @@ export const RECORD_KEY = 'undermoon:migrations';
 /** Bookkeeping, written by imports: a hash with the keys that they have written. */
 export const IMPORT_RECORDS_KEY = 'undermoon:imported';
 
+/** Bookkeeping, written by a standby: how much of its archive the server has replayed. */
+export const STANDBY_KEY = 'undermoon:standby';
+
 /** All keys of the bookkeeping database. */
 export const BOOKKEEPING_KEYS: readonly string[] = [
   OWNER_KEY,
@@ -32,6 +35,7 @@ export const BOOKKEEPING_KEYS: readonly string[] = [
   COMMIT_KEY,
   RECORD_KEY,
   IMPORT_RECORDS_KEY,
+  STANDBY_KEY,
 ];
 
 /** Database 0, written by imports: a set of the running sources whose import has started but not finished. */

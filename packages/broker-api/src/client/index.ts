@@ -28,6 +28,13 @@ export type {
   BackupStatus,
   BackupVerification,
 } from '../contract/backups.ts';
+export type {
+  PromotedShard,
+  RoleStatus,
+  StandbyReport,
+  StandbyShape,
+  StandbyShard,
+} from '../contract/standby.ts';
 export type { ControlMember, ControlPlane, RunningBroker } from '../contract/broker.ts';
 export type { ClusterInfo, SlowCommand } from '../contract/clusters.ts';
 export type {

@@ -4,6 +4,7 @@ import { clusterNameSchema, countSchema } from '../payloads/primitives.ts';
 import { storedObject, wireObject } from '../payloads/wire-object.ts';
 import { CLUSTER_CODES } from './clusters.ts';
 import { defineRoutes } from './route.ts';
+import { storedStandbySchema, type StoredStandby } from './standby.ts';
 
 const PERIODS_MAX = 100;
 const KEY_COUNTS_MAX = 100;
@@ -41,6 +42,12 @@ const backupReportSchema = wireObject({
     .array(typed<{ readonly time: number; readonly keys: number }>(keyCountSchema))
     .max(KEY_COUNTS_MAX)
     .optional(),
+  /** The cluster's role at the newest point. Absent for a primary. */
+  role: z.enum(['fenced', 'demoted']).optional(),
+  /** An epoch at which it had that role. The archiver has looked for a promotion since it stored that point. */
+  roleEpoch: countSchema.optional(),
+  /** True if a standby of the archive has been promoted. The broker then fences the cluster. */
+  isSuperseded: z.boolean().optional(),
   /** Why the archiver is failing, or `null`. */
   error: textSchema.nullable(),
 });
@@ -106,6 +113,10 @@ export const storedBackupSchema = storedObject({
   checks: typed<BackupFindings>(findingsSchema).optional(),
   /** The newest restorable point on the broker's clock, in Unix milliseconds; `null` if none was reported. */
   restorableAt: z.number().nullable(),
+  /** True once an archiver has seen that a standby of the archive was promoted. */
+  isSuperseded: z.boolean().optional(),
+  /** Present while the cluster is a standby. */
+  standby: typed<StoredStandby>(storedStandbySchema).optional(),
 });
 
 /** The merged reports of a cluster's archivers. */

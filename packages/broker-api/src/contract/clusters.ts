@@ -98,7 +98,12 @@ export const ALLOCATION_CODES = [
   'PROXY_RESOURCE_OUT_OF_ORDER',
 ] as const;
 
-const SCALE_CODES = [...CLUSTER_CODES, 'MIGRATION_RUNNING', 'NODE_NUMBER_CHANGING'] as const;
+const SCALE_CODES = [
+  ...CLUSTER_CODES,
+  'MIGRATION_RUNNING',
+  'NODE_NUMBER_CHANGING',
+  'ROLE_MISMATCH',
+] as const;
 
 export const MIGRATE_CODES = [...SCALE_CODES, 'MIGRATION_UNSUPPORTED'] as const;
 
@@ -239,6 +244,7 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
       ...CLUSTER_CODES,
       'MIGRATION_RUNNING',
       'INVALID_CONFIG',
+      'ROLE_MISMATCH',
       'INVALID_SHAPE',
       'DURABILITY_UNSUPPORTED',
     ],
@@ -250,7 +256,7 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
     scope: 'cluster',
     summary: 'Moves each master back to its preferred server, if that is healthy and in sync.',
     query: wireObject({ isForced: flagSchema, skipDamped: flagSchema }, { isForced: 'force' }),
-    codes: [...CLUSTER_CODES, 'PROXY_NOT_SYNC', 'VERSIONS_DIFFER'],
+    codes: [...CLUSTER_CODES, 'PROXY_NOT_SYNC', 'ROLE_MISMATCH', 'VERSIONS_DIFFER'],
     isLongRunning: true,
   },
   addNodes: {

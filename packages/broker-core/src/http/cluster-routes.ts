@@ -14,6 +14,7 @@ import { formatBytes, ok } from '@undermoon/runtime';
 import { listBackups } from '../core/operations/backup-ops.ts';
 import { changeConfig } from '../core/operations/cluster-ops.ts';
 import { listProxiesToCheckForBalance } from '../core/operations/drain-ops.ts';
+import { listRoles } from '../core/operations/role-ops.ts';
 import { listMembers } from '../core/placement/proxy-pool.ts';
 import type { StoreError } from '../core/state/command.ts';
 import { clusterInfo, clusterView, paginate } from '../core/state/query.ts';
@@ -142,6 +143,32 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
     const receivedAt = context.options.clock.now();
     return mutate(context, { kind: 'report-backup-check', name, check, receivedAt });
   },
+
+  clusterRoles: ({ caller, runner, options }) =>
+    ok({ roles: listRoles(getVisibleState(caller, runner.state), options.clock.now()) }),
+
+  changeRole: (context, { params, body }) =>
+    mutate(context, { kind: 'change-role', ...params, ...body }),
+
+  shapeStandby(context, { params: { name }, body }) {
+    const shape = { ...body, location: sanitize(body.location) };
+    const receivedAt = context.options.clock.now();
+    return mutate(context, { kind: 'shape-standby', name, id: randomUUID(), shape, receivedAt });
+  },
+
+  reportStandby(context, { params: { name }, body }) {
+    const report = { ...body, error: body.error && toOneLine(body.error) };
+    const receivedAt = context.options.clock.now();
+    return mutate(context, { kind: 'report-standby', name, report, receivedAt });
+  },
+
+  requestPromotion(context, { params: { name }, body: { mode } }) {
+    const receivedAt = context.options.clock.now();
+    return mutate(context, { kind: 'request-promotion', name, mode, receivedAt });
+  },
+
+  promoteStandby: (context, { params, body }) =>
+    mutate(context, { kind: 'promote-standby', ...params, ...body }),
 
   balanceCluster: (context, { params: { name }, query }) =>
     switchOver(context, {

@@ -9,6 +9,7 @@ import type {
 import type { MetricDefinition, MetricSample } from '@undermoon/runtime';
 import { listBackups } from '../core/operations/backup-ops.ts';
 import { listBlockedFailovers } from '../core/operations/blocked-failover.ts';
+import { listRoles } from '../core/operations/role-ops.ts';
 import { isUnusable } from '../core/state/client-outage.ts';
 import { countProxies, countShards } from '../core/state/counts.ts';
 import type { StoreState } from '../core/state/model.ts';
@@ -119,6 +120,33 @@ export const BROKER_GAUGES: readonly Gauge[] = [
     ['cluster'],
     '1 while slot migrations are paused.',
     perCluster(({ isPaused }) => Number(isPaused)),
+  ),
+  leaderGauge(
+    'cluster_role',
+    ['cluster', 'role'],
+    '1 for a cluster that is not a primary: standby, fenced or demoted.',
+    ({ state, time }) => listRoles(state, time).map(({ cluster, role }) => [[cluster, role], 1]),
+  ),
+  leaderGauge(
+    'standby_ready',
+    ['cluster'],
+    "1 if the standby's process is running, has a point to promote, and reports no error.",
+    ({ state, time }) =>
+      listRoles(state, time).flatMap(
+        ({ cluster, role, isRunning, lagMs, report }): MetricSample[] => {
+          const isReady = isRunning && lagMs !== null && report?.error === null;
+          return role === 'standby' ? [[[cluster], Number(isReady)]] : [];
+        },
+      ),
+  ),
+  leaderGauge(
+    'standby_lag_seconds',
+    ['cluster'],
+    'Age of the point that a standby would be promoted at, unless it was told to stop there.',
+    ({ state, time }) =>
+      listRoles(state, time).flatMap(({ cluster, lagMs, report }): MetricSample[] =>
+        lagMs === null || report?.phase === 'holding' ? [] : [[[cluster], lagMs / 1000]],
+      ),
   ),
   leaderGauge(
     'backup_configured',

@@ -135,7 +135,9 @@ export class AuditLog {
     const { command, events = [] } = mutation;
     // Archivers and the monitor report every few seconds, even while they are rejected.
     if (command.kind === 'report-backup' || command.kind === 'report-backup-check') return;
-    if (command.kind === 'record-problems') return;
+    if (command.kind === 'record-problems' || command.kind === 'report-standby') return;
+    // A standby repeats this request for as long as it lacks servers.
+    if (command.kind === 'shape-standby' && events.length === 0) return;
     // The timeline has the broker's own steps.
     if (command.kind === 'reconcile') return;
     // Every coordinator relays the same requests until they are confirmed, so only the applied ones are logged.

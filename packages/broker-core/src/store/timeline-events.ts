@@ -326,6 +326,7 @@ function describeClusterEvent(event: ClusterEvent, { command }: PendingChange): 
     case 'nodes-removed':
       return { kind, message: `${event.nodeNumber} nodes were removed from cluster ${name}.` };
     case 'config-changed': {
+      if (event.role) return { kind, message: `The role of cluster ${name} is now ${event.role}.` };
       // These were accepted, so they are settings that any token of the cluster can read.
       const changes = command.kind === 'change-config' ? command.changes : [];
       const list = changes.map(([key, value]) => `${key}=${value}`).join(', ');

@@ -23,17 +23,18 @@ export function buildSetCluster(meta: ProxyMeta, options: CommandOptions = {}): 
   const { users, members } = meta;
   if (users === 'redacted')
     throw new RangeError('users: redacted. Read the metadata with an admin token');
+  const { peers, replicas } = isStandby(meta) ? { peers: [], replicas: null } : meta;
   return {
     epoch: meta.epoch,
     force: options.force ?? false,
     recipient: getRecipient(meta),
     bootId: options.bootId,
     clusterName: meta.clusterName,
-    local: meta.nodes
+    local: listManaged(meta)
       .filter(({ role }) => role === 'master')
       .map(({ address, slots }) => ({ address, slots })),
-    peers: meta.peers.map(({ proxyAddress, slots }) => ({ address: proxyAddress, slots })),
-    replicas: meta.replicas,
+    peers: peers.map(({ proxyAddress, slots }) => ({ address: proxyAddress, slots })),
+    replicas,
     // A proxy of undermoon 0.6.2 has neither a boot ID nor a replica address.
     ...(members && (options.bootId ?? meta.replicaAddress) !== null && { members }),
     ...(users === undefined ? {} : { users }),
@@ -63,7 +64,7 @@ export function buildSetRepl(meta: ProxyMeta, options: CommandOptions = {}): Set
       ...(isExtended && shard !== undefined && { shard }),
     };
   };
-  const entries = meta.nodes.map((node) =>
+  const entries = listManaged(meta).map((node) =>
     leaseMs === undefined ? entry(node) : { ...entry(node), sync: node.sync ?? UNTRACKED },
   );
   return {
@@ -77,6 +78,15 @@ export function buildSetRepl(meta: ProxyMeta, options: CommandOptions = {}): Set
       ...entries.filter(({ role }) => role === 'replica'),
     ],
   };
+}
+
+function isStandby({ clusterConfig }: ProxyMeta): boolean {
+  return clusterConfig?.role === 'standby';
+}
+
+/** The shards of a standby replicate from `undermoon standby run`, so their proxies must leave them alone. */
+function listManaged(meta: ProxyMeta): readonly NodeMeta[] {
+  return isStandby(meta) ? meta.nodes.filter(({ shard }) => shard === undefined) : meta.nodes;
 }
 
 /**

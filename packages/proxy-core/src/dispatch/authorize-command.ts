@@ -8,6 +8,8 @@
 // `SLOW_PATH.AUTHORIZE` is set), the command has a single key, that key is not reserved, and the user's rules allow the
 // command on that key with any arguments.
 //
+// In a cluster that is not a primary, `SLOW_PATH.ROLE` sends every command here.
+//
 // A client that shares the upstream's login has no rules here. See `serving/inherited-login.ts`.
 //
 // A reserved key is one of the proxy's internal keys. `session.acl` is `null` if there are no rules to enforce.
@@ -49,6 +51,7 @@ import type { Client } from '../request/context.ts';
 import { checkDatabaseSelected } from '../request/refused-select.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import type { Transaction } from '../session/transaction.ts';
+import { checkClusterRole } from './cluster-role.ts';
 import { checkReaderCommand } from './reader-port.ts';
 
 const RULES_CHANGED = errorReply(
@@ -160,7 +163,7 @@ function mayWait(id: number): boolean {
 }
 
 /**
- * Checks the principal's permissions, the user's ACL rules and the restrictions of the port, in that order.
+ * Checks the principal's permissions, the user's ACL rules, the cluster's role and the restrictions of the port, in that order.
  * @param isAgain True if the command has been authorized before, and is now queued or waiting.
  * @returns The error reply, or `null` if the command is allowed.
  */
@@ -191,6 +194,8 @@ function findError(
     if (denial !== null) return recordDenial(client, denial, bytes, scanner);
     // A server may quote the shebang in an error, where a line break would forge replies on a shared connection.
     if (hasUnsafeShebang(id, bytes, scanner)) return UNSAFE_SHEBANG;
+    const roleError = checkClusterRole(client, id, scanner, bytes);
+    if (roleError !== null) return roleError;
     const readerError = session.isReader ? checkReaderCommand(client, id, scanner, bytes) : null;
     if (readerError !== null) return readerError;
     // `checkDatabaseSelected` rejects data commands after a SELECT that the proxy has refused.

@@ -77,6 +77,8 @@ export const SLOW_PATH = {
   LOCKS_AWAITED: 2_097_152,
   /** The next command has waited for a locked key since `lockedSinceMs`. */
   LOCKED: 4_194_304,
+  /** The cluster is not a primary. See `cluster-role.ts`. */
+  ROLE: 8_388_608,
 } as const;
 
 const NO_PREFIX = Buffer.alloc(0);

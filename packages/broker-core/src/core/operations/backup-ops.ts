@@ -1,5 +1,5 @@
 // Reports are part of the stored state, so that every broker has them, also after a restart. They change no epoch,
-// because no proxy or coordinator has to learn about them.
+// because no proxy or coordinator has to learn about them, unless they fence the cluster.
 import type {
   BackupFindings,
   BackupStatus,
@@ -11,6 +11,7 @@ import type { ClusterName } from '@undermoon/cluster-meta';
 import { done, rejected, type StoreCommands, type StoreStep } from '../state/command.ts';
 import { withBackup, type StoreState } from '../state/model.ts';
 import { clusterNotFound } from './cluster-ops.ts';
+import { changeRole } from './role-ops.ts';
 
 type ReportCommand = StoreCommands['report-backup'];
 type Progress = StoredBackup & { readonly report: ReportCommand['report'] };
@@ -24,10 +25,17 @@ const NO_FINDINGS: BackupFindings = {
 
 /** Merges an archiver's report into the record of its cluster. */
 export function reportBackup(state: StoreState, command: ReportCommand): StoreStep {
-  return updateBackup(state, command.name, command.report.archiveId, (previous) => {
+  const { name, report } = command;
+  const step = updateBackup(state, name, report.archiveId, (stored) => {
+    const isNews = report.isSuperseded === true && stored.isSuperseded !== true;
+    const previous = isNews ? { ...stored, isSuperseded: true } : stored;
     const merged = mergeReports(previous, toBrokerTime(command));
     return merged === previous ? previous : { ...previous, ...merged };
   });
+  const isPrimary = state.clusters.get(name)?.config.role === undefined;
+  return step.outcome.ok && report.isSuperseded === true && isPrimary
+    ? changeRole(step.state, { name, from: 'primary', to: 'fenced' })
+    : step;
 }
 
 /** Merges the result of a verification or of the retention into the record of its cluster. */

@@ -92,7 +92,8 @@ export function deleteCluster(state: StoreState, name: ClusterName): StoreStep {
   return done(next, [{ kind: 'cluster-deleted', name }]);
 }
 
-const PAUSE_FIELD = 'migration_paused';
+/** Proxies receive these as config fields, but only their own commands may change them. */
+const MANAGED_FIELDS: readonly string[] = ['migration_paused', 'role'];
 
 /** Redis settings can always change, because a migration may be waiting for a higher `maxmemory`. */
 function canChangeDuringMigration(key: string): boolean {
@@ -119,8 +120,7 @@ export function changeConfig(
   }
   let config = cluster.config;
   for (const [key, value] of changes) {
-    // Proxies receive the pause flag as a config field, but only `pause` and `resume` may change it.
-    const isSettable = key.toLowerCase() !== PAUSE_FIELD;
+    const isSettable = !MANAGED_FIELDS.includes(key.toLowerCase());
     const changed = isSettable ? applyConfigField(config, key, value) : err('FIELD_NOT_FOUND', '');
     if (!changed.ok) {
       // undermoon 0.6.2 has the other two codes, and sends them as the message.
@@ -142,6 +142,10 @@ export function changeConfig(
   const version = nextEpoch(state.globalEpoch);
   const updated = isStricter ? endLagging(cluster, version) : cluster;
   const isSameArchive = config.backupArchiveId === cluster.config.backupArchiveId;
+  if (!isSameArchive && config.role === 'standby') {
+    const message = `cluster ${name} is a standby; promote it before you back it up`;
+    return rejected(state, 'ROLE_MISMATCH', message);
+  }
   const next = isSameArchive ? state : withBackup(state, name, null);
   return done(bumpCluster(next, { ...updated, config }), [{ kind: 'config-changed', name }]);
 }

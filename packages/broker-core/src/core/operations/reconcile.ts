@@ -51,7 +51,7 @@ export function listProxiesToCheckForReconcile(
   state: StoreState,
   cluster: StoredCluster,
 ): NodeAddress[] {
-  if (cluster.layout !== 'shards') return [];
+  if (cluster.layout !== 'shards' || cluster.config.role === 'standby') return [];
   // A new master's clients are waiting, and its shard cannot be repaired before it has reported.
   const isDegraded = (shard: Shard): boolean =>
     !isPromoting(shard) &&

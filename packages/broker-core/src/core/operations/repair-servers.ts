@@ -30,6 +30,8 @@ export function repairServers(
   context: ApplyContext,
 ): RepairStep {
   const isQuiet = state.failedProxies.size === 0 && statuses.length === 0;
+  // The process of a standby asks for the replacement of its servers, because only it watches them.
+  if (cluster.config.role === 'standby') return done(state, []);
   if (state.enableOrderedProxy || (isQuiet && !lacksReplicas(cluster))) return done(state, []);
   const shards = new Map(listShards(cluster).map((shard) => [shard.id, shard]));
   const planned = cluster.plannedShards ?? cluster.shards;

@@ -139,6 +139,28 @@ export function placeRepair(
   return result;
 }
 
+/**
+ * Plans all shards after some are added, which come last, or says what is missing. It moves servers of the others only
+ * if there is no other way.
+ */
+export function placeAdditions(
+  state: StoreState,
+  cluster: StoredCluster,
+  count: number,
+  context: ApplyContext,
+): PlannedShard[] | StoreError {
+  const shape = { shards: cluster.shards.length + count, replicas: cluster.replicas };
+  const pool = new ClusterPool(state, cluster, context);
+  const { shards, shortage } = pool.place({
+    shards: listShards(cluster).map((shard) => toExisting(state, shard, shape.replicas)),
+    shardCount: shape.shards,
+    replicas: shape.replicas,
+    canMove: false,
+    isSuitable: (_server, id) => !pool.shards.has(id),
+  });
+  return shortage === null ? shards : placeShape(state, cluster, { ...shape, vacate: [] }, context);
+}
+
 /** Lists the members and the free proxies that a cluster may use, even if they have a former replica. */
 export function listUsableProxies(
   state: StoreState,

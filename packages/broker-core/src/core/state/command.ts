@@ -1,6 +1,10 @@
 import type {
   BackupCheck,
   BackupReport,
+  PromotedShard,
+  RoleStatus,
+  StandbyReport,
+  StandbyShape,
   BrokerErrorCode,
   ClientOutage,
   ConfigChanges,
@@ -150,9 +154,20 @@ export interface StoreCommands {
   /** `sentAt` is on the report's clock and `receivedAt` on the broker's, in Unix milliseconds. */
   'report-backup': { name: ClusterName; report: BackupReport; sentAt: number; receivedAt: number };
   'report-backup-check': { name: ClusterName; check: BackupCheck; receivedAt: number };
+  'shape-standby': { name: ClusterName; id: string; shape: StandbyShape; receivedAt: number };
+  'report-standby': { name: ClusterName; report: StandbyReport; receivedAt: number };
+  'request-promotion': {
+    name: ClusterName;
+    mode: NonNullable<RoleStatus['promotion']> | null;
+    receivedAt: number;
+  };
+  'promote-standby': { name: ClusterName; runner: string; shards: readonly PromotedShard[] };
+  'change-role': { name: ClusterName; from: WritableRole; to: WritableRole };
   /** Changes only the timeline. */
   'record-problems': { events: readonly ProblemEvent[] };
 }
+
+type WritableRole = 'primary' | 'fenced' | 'demoted';
 
 /** The inputs of a command that promotes replicas. */
 export interface PromotionInput {
@@ -216,7 +231,8 @@ export interface StoreEvents {
   'proxy-undrained': { address: NodeAddress };
   'cluster-created': { name: ClusterName; nodeNumber: number };
   'cluster-deleted': { name: ClusterName };
-  'config-changed': { name: ClusterName };
+  /** `role` is set if that is what has changed. */
+  'config-changed': { name: ClusterName; role?: string };
   'user-set': { name: ClusterName; user: string };
   'user-deleted': { name: ClusterName; user: string };
   'cluster-balanced': { name: ClusterName };

@@ -34,6 +34,8 @@ export function listShards(cluster: StoredCluster): Shard[] {
 export function findMember(state: StoreState, address: NodeAddress): Member | null {
   const cluster = findProxyCluster(state, address);
   if (cluster === null) return null;
+  // Neither a failover nor a drain concerns the shards of a standby, which its proxies do not manage.
+  if (cluster.config.role === 'standby') return { address, cluster, shards: [] };
   const own = cluster.shards.filter(({ servers }) =>
     servers.some(({ proxy }) => proxy === address),
   );

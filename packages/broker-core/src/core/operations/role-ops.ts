@@ -1,0 +1,62 @@
+// The roles of a cluster that has its own data: primary ⇄ fenced ⇄ demoted. standby-ops.ts has the standby.
+import type { RoleStatus, StoredStandby } from '@undermoon/broker-api';
+import { done, rejected, type StoreCommands, type StoreStep } from '../state/command.ts';
+import { bumpCluster } from '../state/epoch.ts';
+import type { StoreState } from '../state/model.ts';
+import { clusterNotFound } from './cluster-ops.ts';
+
+/** How long the process of a standby may be silent before another may take its place. */
+const RUNNER_LEASE_MS = 5000;
+/** A request that nobody waits for any more must not promote a standby whose process returns later. */
+const PROMOTION_REQUEST_MS = 60_000;
+
+/** Changes the role if it is still `from`. The caller has checked what the step needs at the proxies and in the archive. */
+export function changeRole(
+  state: StoreState,
+  { name, from, to }: StoreCommands['change-role'],
+): StoreStep {
+  const cluster = state.clusters.get(name);
+  if (cluster === undefined) return clusterNotFound(state, name);
+  const { role = 'primary', ...rest } = cluster.config;
+  if (role === to) return done(state, []);
+  if (role !== from || (from !== 'fenced' && to !== 'fenced')) {
+    const message = `cluster ${name} has the role ${role}, and cannot go from ${from} to ${to}`;
+    return rejected(state, 'ROLE_MISMATCH', message);
+  }
+  if (to === 'primary' && state.backups?.get(name)?.isSuperseded === true) {
+    const message = `a standby of cluster ${name} has been promoted, so both would take writes`;
+    return rejected(state, 'ROLE_MISMATCH', message);
+  }
+  const config = to === 'primary' ? rest : { ...rest, role: to };
+  const event = { kind: 'config-changed', name, role: to } as const;
+  return done(bumpCluster(state, { ...cluster, config }), [event]);
+}
+
+export function isRunning({ seenAt, report }: StoredStandby, nowMs: number): boolean {
+  return report?.phase !== 'stopped' && Math.abs(nowMs - seenAt) < RUNNER_LEASE_MS;
+}
+
+/** Returns the status of each cluster that is not a primary. */
+export function listRoles(state: StoreState, nowMs: number): RoleStatus[] {
+  return [...state.clusters.values()].flatMap(({ name: cluster, config: { role } }) => {
+    if (role === undefined) return [];
+    const { standby, isSuperseded = false } = state.backups?.get(cluster) ?? {};
+    const { archiveId = null, location = null, report = null } = standby ?? {};
+    const isAlive = standby !== undefined && isRunning(standby, nowMs);
+    const pointTime = report?.pointTime ?? null;
+    const time = isAlive ? standby.seenAt : nowMs;
+    const isRequested = standby && Math.abs(nowMs - standby.requestedAt) < PROMOTION_REQUEST_MS;
+    return {
+      cluster,
+      role,
+      isSuperseded,
+      archiveId,
+      location,
+      report,
+      isRunning: isAlive,
+      lagMs: pointTime === null ? null : Math.max(0, Math.round(time - pointTime)),
+      promotion: isRequested ? standby.promotion : null,
+      promotionError: standby?.promotionError ?? null,
+    };
+  });
+}

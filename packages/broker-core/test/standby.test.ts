@@ -1,0 +1,121 @@
+import type { StandbyReport, StandbyShape } from '@undermoon/broker-api';
+import { buildSetCluster, buildSetRepl, clusterConfigFields } from '@undermoon/cluster-meta';
+import { expect, test } from 'vitest';
+import { addProxies, BACKUP_REPORT, startBroker } from './http-fixture.ts';
+import { DEMO } from './store-fixture.ts';
+
+const params = { name: DEMO };
+const HALVES = [
+  { id: 3, slots: [[0, 8191]] },
+  { id: 7, slots: [[8192, 16_383]] },
+] as const;
+const SHAPE: StandbyShape = {
+  runner: 'first',
+  archiveId: 'a1',
+  location: '/backup',
+  shards: HALVES,
+  replicas: 1,
+  lostServers: [],
+  replacesData: false,
+};
+const REPORT: StandbyReport = {
+  runner: 'first',
+  phase: 'following',
+  pointTime: null,
+  isFinal: false,
+  missingReplicas: 0,
+  error: null,
+  hasPromotionFailed: false,
+};
+
+async function setUp() {
+  const running = await startBroker();
+  const { client, broker } = running;
+  await addProxies(client, 3);
+  return {
+    ...running,
+    shape: (change: Partial<StandbyShape> = {}) =>
+      client.call('shapeStandby', { params, body: { ...SHAPE, ...change } }),
+    report: (change: Partial<StandbyReport> = {}) =>
+      client.call('reportStandby', { params, body: { ...REPORT, ...change } }),
+    getRole: async () => (await client.call('clusterRoles')).roles[0],
+    getShards: () => broker.state().clusters.get(DEMO)!.shards,
+  };
+}
+
+test('a standby keeps its data while it grows, and its proxies get no roles for them', async () => {
+  const { client, shape, getShards } = await setUp();
+  await shape();
+  const before = getShards();
+  const add = (...ids: number[]) =>
+    shape({ shards: [...HALVES, ...ids.map((id) => ({ id, slots: [] }))] });
+  await expect(add(8, 9)).rejects.toThrow('need 2 more servers');
+  await expect(shape({ shards: [HALVES[0]] })).rejects.toThrow('slot 8192 has no owner');
+  await expect(client.changeShape(DEMO, { shards: 1 })).rejects.toMatchObject({
+    code: 'ROLE_MISMATCH',
+  });
+  expect(getShards()).toEqual(before);
+  await add(8);
+  const after = getShards();
+  expect(after.map(({ id, servers }) => [id, servers.length])).toEqual([
+    [3, 2],
+    [7, 2],
+    [8, 2],
+  ]);
+  // The free servers are on one host, so one other must move. Every shard keeps a copy.
+  const countKept = ({ servers }: (typeof before)[number], i: number): number =>
+    servers.filter(({ address }) => after[i]!.servers.some((each) => each.address === address))
+      .length;
+  expect(before.map(countKept).toSorted((a, b) => a - b)).toEqual([1, 2]);
+
+  const [server] = after[0]!.servers;
+  const meta = (await client.proxy(server!.proxy))!;
+  expect(buildSetRepl(meta).entries.map(({ nodeAddress }) => nodeAddress)).not.toContain(
+    server!.address,
+  );
+  const { local, peers, config } = buildSetCluster(meta);
+  expect([...local, ...peers].flatMap(({ slots }) => slots)).toEqual([]);
+  // An earlier release must refuse the cluster, instead of serving it.
+  expect(clusterConfigFields(config)).toContainEqual(['required_features', 'role']);
+});
+
+test('one process runs a standby at a time, and a request for its promotion expires', async () => {
+  const { client, clock, shape, report, getRole } = await setUp();
+  await shape();
+  await report({ pointTime: Math.floor(clock.now()) - 2000 });
+  expect(await client.call('metrics')).toMatch(
+    /standby_ready\{cluster="demo"\} 1\n[^]*standby_lag_seconds\{cluster="demo"\} 2/,
+  );
+  await expect(report({ runner: 'second' })).rejects.toMatchObject({ code: 'IN_USE' });
+  await expect(shape({ runner: 'second' })).rejects.toMatchObject({ code: 'IN_USE' });
+  await client.call('requestPromotion', { params, body: { mode: 'forced' } });
+  expect(await getRole()).toMatchObject({ isRunning: true, promotion: 'forced' });
+  clock.pass(61);
+  expect(await getRole()).toMatchObject({
+    isRunning: false,
+    promotion: null,
+    lagMs: expect.closeTo(63_000, -4) as number,
+  });
+  await report({ runner: 'second' });
+  const promoting = client.call('promoteStandby', {
+    params,
+    body: { runner: 'first', shards: [] },
+  });
+  await expect(promoting).rejects.toMatchObject({ code: 'IN_USE' });
+});
+
+test('a cluster whose standby was promoted is fenced, and loses its data only with consent', async () => {
+  const { client, shape, getRole } = await setUp();
+  await client.createCluster(DEMO, { shards: 2 });
+  await client.changeClusterConfig(DEMO, { backup_archive_id: 'a1' });
+  await expect(shape({ replacesData: true })).rejects.toThrow('demote it first');
+  await client.reportBackup(DEMO, { ...BACKUP_REPORT, isSuperseded: true });
+  await client.reportBackup(DEMO, BACKUP_REPORT);
+  expect(await getRole()).toMatchObject({ role: 'fenced', isSuperseded: true });
+  const resuming = client.call('changeRole', { params, body: { from: 'fenced', to: 'primary' } });
+  await expect(resuming).rejects.toThrow('both would take writes');
+  await expect(shape()).rejects.toThrow('has data that is not from this archive');
+  await shape({ archiveId: 'a2', replacesData: true });
+  expect(await getRole()).toMatchObject({ role: 'standby', isSuperseded: false });
+  expect(await client.backups()).toEqual([]);
+});
