@@ -12,6 +12,9 @@ export {
   type ClusterAccess,
   type ClusterEndpoints,
 } from './clusters/endpoints.ts';
+export { findServiceObstacle } from './clusters/service-obstacle.ts';
+export { formatRole } from './status/judge/roles.ts';
+export { waitForProxies } from './clusters/wait-for-proxies.ts';
 export { fetchCluster } from './clusters/fetch-cluster.ts';
 export {
   checkNonNegative,

@@ -18,6 +18,7 @@ import { withProbe, type NodeAccess } from '../node-probe.ts';
 import { waitForHandover } from '../proxies/role-changes.ts';
 import { withMonitor, type ClusterMonitor } from '../monitor/cluster-monitor.ts';
 import { findBlocker, MAINTENANCE_EXEMPTIONS } from '../status/judge/health.ts';
+import { isStandby } from '../status/judge/roles.ts';
 import {
   isUnresponsive,
   isUnused,
@@ -132,7 +133,11 @@ export function upgradeCluster(options: UpgradeOptions): Promise<readonly string
           report('unreachable');
           continue;
         }
-        if (undrainable.some((each) => each.address === address)) {
+        // A standby serves nothing, so it needs no drain.
+        if (
+          isStandby(snapshot, proxy.cluster) ||
+          undrainable.some((each) => each.address === address)
+        ) {
           await restartProxy(upgrade, proxy, await fetchRunIds(upgrade, proxy), restart, report);
         } else await upgradeProxy(upgrade, proxy, restart, report);
         restarted.push(address);
@@ -181,7 +186,7 @@ async function findUndrainable(
   const undrainable: ProxyStatus[] = [];
   for (const proxy of proxies) {
     const { address, cluster: name, nodes } = proxy;
-    if (name === null || !nodes.some(isShardMaster)) continue;
+    if (name === null || isStandby(snapshot, name) || !nodes.some(isShardMaster)) continue;
     const members = snapshot.proxies.filter(({ cluster }) => cluster === name);
     if (members.some((each) => each.nodes.some(({ role }) => role === 'replica'))) continue;
     const canMove = await poll(upgrade, address, async () => {
@@ -283,6 +288,14 @@ function ignoreMixedVersions(error: unknown): void {
   if (!(error instanceof BrokerClientError && error.code === 'VERSIONS_DIFFER')) throw error;
 }
 
+/** The next restart must not take the only copy of a shard, which would then have to be loaded again. */
+function findStandbyBlocker({ roles }: Snapshot, { cluster, epoch }: ProxyStatus): string | null {
+  if (epoch === null) return 'it is unreachable';
+  const { isRunning, lagMs, report } = roles?.find((each) => each.cluster === cluster) ?? {};
+  const isComplete = lagMs !== null && report?.missingReplicas === 0;
+  return isRunning === true && !isComplete ? 'not all servers of the standby follow yet' : null;
+}
+
 function isDown({ epoch, requiresAuth, nodes }: ProxyStatus): boolean {
   return (epoch === null && !requiresAuth) || nodes.some(isUnresponsive);
 }
@@ -306,6 +319,7 @@ function waitUntilAvailable(
     const view = await upgrade.monitor.next();
     const { snapshot } = view;
     const proxy = requireProxy(snapshot.proxies, address);
+    if (isStandby(snapshot, proxy.cluster)) return findStandbyBlocker(snapshot, proxy) ?? proxy;
     const members = snapshot.proxies.filter(({ cluster }) => cluster && cluster === proxy.cluster);
     const isExempt =
       mayBeDown && (proxy.cluster === null || (proxy.isDrained && !hasMasters(proxy)));

@@ -11,6 +11,7 @@ import { formatDuration, groupBy } from '@undermoon/runtime';
 
 import { findCostlyTransactions } from './costly-transactions.ts';
 import { describeBareCluster } from '../status/judge/margin.ts';
+import { isStandby } from '../status/judge/roles.ts';
 import { sum } from '../status/collect/rates.ts';
 import type { CheckName, ProblemCode, SeverityOf } from '../status/problem-codes.ts';
 import { createFinding, nameFirst, type Finding, type FindingDetails } from '../status/problem.ts';
@@ -198,6 +199,7 @@ function checkBackup(evidence: Evidence): Outcome {
   const { clusters, backups = [] } = evidence.snapshot;
   const missing = clusters
     .filter((name) => backups.every(({ cluster }) => cluster !== name))
+    .filter((name) => !isStandby(evidence.snapshot, name))
     .map((cluster) => {
       const own = evidence.servers.filter((server) => server.cluster === cluster);
       const isCache = own.some(({ evictionPolicy }) => evictionPolicy.startsWith('allkeys-'));

@@ -1,4 +1,4 @@
-import type { BackupStatus, RunningBroker } from '@undermoon/broker-api/client';
+import type { BackupStatus, RoleStatus, RunningBroker } from '@undermoon/broker-api/client';
 
 import { checkNonNegative, runAbortable, type AdminOptions } from '../context.ts';
 import type { ClusterView } from './view.ts';
@@ -29,6 +29,8 @@ export interface ClusterStatus extends ClusterView {
   readonly blocker: string | null;
   /** `null` if the cluster has no archive. A stale backup does not affect `isHealthy`. */
   readonly backup: BackupStatus | null;
+  /** Present if the cluster is not a primary. For a standby, it has the lag. */
+  readonly role?: RoleStatus;
 }
 
 /** The result of `getStatus`. */
@@ -70,7 +72,9 @@ export function getStatus(options: StatusOptions): Promise<Status> {
       const isChanging = summary.shape?.plannedShardCount !== null;
       const info = isChanging ? await broker.clusterInfo(name).catch(ignoreDeletedCluster) : null;
       const blocker = info?.shape?.blocker ?? null;
-      return { ...summary, health, isHealthy: health === 'healthy', problems, blocker, backup };
+      const role = snapshot.roles?.find(({ cluster }) => cluster === name);
+      const isHealthy = health === 'healthy';
+      return { ...summary, health, isHealthy, problems, blocker, backup, ...(role && { role }) };
     });
     return {
       brokerVersion,

@@ -248,6 +248,12 @@ const GROUPS = {
       occursInRoleChange: true,
       text: 'A [transaction across shards](../guides/guarantees.md#across-shards) keeps keys locked, because one of its shards does not answer.',
     },
+    STANDBY_BEHIND: {
+      severities: ['warning'],
+      isIndependent: true,
+      allowsMaintenance: true,
+      text: 'A [standby](../guides/standby.md) is loading, failing, stopped or more than 30 s behind, or lacks a replica.',
+    },
     SLOTS_UNASSIGNED: { severities: ['critical'], text: 'Some slots have no owner.' },
     ACCESS_DENIED: {
       severities: ['warning'],
@@ -262,6 +268,15 @@ const GROUPS = {
     RECENT_DATA_LOSS: {
       severities: ['warning', 'info'],
       text: 'A cluster [may have lost writes](#recent-data-loss) in the last hour.',
+    },
+    CLUSTER_STANDBY: {
+      severities: ['info'],
+      text: 'A cluster is a [standby](../guides/standby.md), and serves no clients. The message has its lag.',
+    },
+    CLUSTER_DEMOTED: {
+      severities: ['warning'],
+      isIndependent: true,
+      text: 'A cluster refuses writes, because it was [demoted](../guides/standby.md#switch-over) or its standby was promoted.',
     },
     BACKUP_STALE: {
       severities: ['warning'],

@@ -1,5 +1,6 @@
 import type {
   BackupStatus,
+  RoleStatus,
   AwaitedServer,
   BlockedFailover,
   ClientOutage,
@@ -169,6 +170,8 @@ export interface Snapshot {
   readonly plannedWork?: readonly PlannedWork[] | undefined;
   /** The backups of the clusters that have an archive. */
   readonly backups?: readonly BackupStatus[] | undefined;
+  /** The clusters that are not primaries. */
+  readonly roles?: readonly RoleStatus[] | undefined;
   /** Absent if the token is limited to clusters. */
   readonly controlPlane?: ControlPlane | undefined;
   /** The broker's `installation` setting, which decides the commands in fixes. Absent if it was set up by hand. */

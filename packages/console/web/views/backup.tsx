@@ -32,7 +32,10 @@ const CONFLICT_OPTIONS = [
 export function BackupView({ cluster: { name } }: ClusterProps) {
   const details = usePoll('GET api/clusters/:name', { name });
   const backup = details.data?.backup;
-  const problems = details.data?.problems.filter(({ code }) => code.startsWith('BACKUP_'));
+  const problems = details.data?.problems.filter(({ code }) =>
+    /BACKUP_|STANDBY|DEMOTED/.test(code),
+  );
+  const isStandby = problems?.some(({ code }) => code.includes('STANDBY')) === true;
   return (
     <>
       {problems?.map(({ code, message, fix }) => (
@@ -45,6 +48,10 @@ export function BackupView({ cluster: { name } }: ClusterProps) {
           {() =>
             backup ? (
               <Periods backup={backup} />
+            ) : isStandby ? (
+              <Empty icon="copy" title="A standby has no backup of its own">
+                Start one after its promotion.
+              </Empty>
             ) : (
               <Empty icon="copy" title="This cluster has no backup">
                 Replicas do not protect against deleted keys or the loss of all hosts.

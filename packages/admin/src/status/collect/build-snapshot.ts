@@ -55,6 +55,7 @@ export function buildSnapshot(sources: SnapshotSources): Snapshot {
     massFailures,
     differences,
     backups: failures.backups,
+    roles: failures.roles,
     controlPlane: failures.controlPlane,
     installation: failures.installation,
     clustersWithMaxmemory: [...layout.clusters].flatMap(([name, { config }]) =>

@@ -4,7 +4,7 @@ import {
   type ControlPlane,
   type StoredCluster,
 } from '@undermoon/broker-api/client';
-import { isIdle, TIMELINE_EVENTS_MAX } from '@undermoon/broker-api/internal';
+import { isIdle, isRouteMissing, TIMELINE_EVENTS_MAX } from '@undermoon/broker-api/internal';
 import {
   getReplicaState,
   type ClusterMeta,
@@ -53,6 +53,7 @@ export interface Failures extends Pick<
   | 'massFailures'
   | 'differences'
   | 'backups'
+  | 'roles'
   | 'controlPlane'
   | 'installation'
 > {
@@ -121,12 +122,13 @@ function toFreeNode(address: NodeAddress, proxyAddress: NodeAddress): NodeMeta {
 
 /** Fetches the failed and reported proxies, the blocked failovers, the backups and the broker's own state. */
 export async function fetchFailures(broker: BrokerClient): Promise<Failures> {
-  const [failed, reported, failovers, unreadiness, backups, members] = await Promise.all([
+  const [failed, reported, failovers, unreadiness, backups, roles, members] = await Promise.all([
     broker.failedProxies(),
     broker.failures(),
     broker.failovers(),
     broker.unreadiness(),
     broker.backups(),
+    fetchRoles(broker),
     fetchMembers(broker),
   ]);
   return {
@@ -134,9 +136,20 @@ export async function fetchFailures(broker: BrokerClient): Promise<Failures> {
     reported: new Set(reported),
     unreadiness,
     backups,
+    roles,
     ...members,
     ...failovers,
   };
+}
+
+/** An upgrade reads the status before the brokers have this route. They then have only primaries. */
+async function fetchRoles(broker: BrokerClient): Promise<Failures['roles']> {
+  try {
+    return (await broker.call('clusterRoles')).roles;
+  } catch (error) {
+    if (error instanceof BrokerClientError && isRouteMissing(error.code)) return [];
+    throw error;
+  }
 }
 
 /** Fetches the control plane and the kind of installation. */

@@ -78,6 +78,8 @@ export interface FixDetails {
   /** The variable for the missing password, or `null` if TLS fails. */
   ACCESS_DENIED: { variable: string | null };
   CLIENT_PORTS_UNREACHABLE: { vantage: string };
+  STANDBY_BEHIND: { isRunning: boolean; location: string | null };
+  CLUSTER_DEMOTED: { isSuperseded: boolean };
   BACKUP_STALE: Pick<BackupStatus, 'report'>;
   BACKUP_DAMAGED: Pick<BackupStatus, 'report'> & { needsReplay: boolean };
   CLIENTS_WAITING: { waitsFor: 'server' | 'link' | 'routes' };

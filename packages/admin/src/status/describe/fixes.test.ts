@@ -45,6 +45,8 @@ const DATA = { server: 'node1:7001', kind: 'unreleased' } as FixDetails['SERVER_
 
 /** The other details, with a variant for each command that a fix can name. */
 const VARIANTS: Record<string, readonly object[]> = {
+  STANDBY_BEHIND: [{ isRunning: true }, { location: 's3://backups/demo' }],
+  CLUSTER_DEMOTED: [{}, { isSuperseded: true }],
   METADATA_LOST: [{}, { hasConflicts: true }],
   BROKER_CUT_OFF: [{ broker: 'the broker' }],
   FAILOVER_BLOCKED: [FORCE],

@@ -1,5 +1,4 @@
 // The fix of every problem code. Commands come from `Instructions`, so that they work in the reader's installation.
-import type { BackupStatus } from '@undermoon/broker-api/client';
 import { adviseOnExistingData, getAddressPort, getControlAddress } from '@undermoon/cluster-meta';
 import { nameSome, quoteForShell } from '@undermoon/runtime';
 
@@ -71,7 +70,7 @@ function movePod(proxy: string, how: Instructions): string {
 }
 
 /** Returns the location of a backup if it is safe to paste into a shell. It comes from an archiver. */
-function formatLocation(report: BackupStatus['report']): string {
+function formatLocation(report: { readonly location: string } | null): string {
   return report && /^[\w/][\w/:.@-]*$/.test(report.location) ? report.location : '<location>';
 }
 
@@ -213,6 +212,19 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     `Open the proxies' cluster ports to ${vantage}, or run "${cli} status" where the clients are`,
   RECENT_DATA_LOSS: ({ cluster }, { cli }) =>
     `See "${cli} events --cluster ${cluster} --since 1h", and check the data. This is shown for an hour`,
+  CLUSTER_STANDBY: ({ cluster }, { cli }) =>
+    `To make it the primary, run "${cli} standby promote ${cluster}"`,
+  STANDBY_BEHIND: ({ cluster, isRunning, location }, { kind, cli }) => {
+    const isService = kind === 'machines';
+    const log = isService ? 'log with "journalctl -u undermoon-standby"' : 'log';
+    if (isRunning || isService) return `Check the standby's ${log}, and the backup of the primary`;
+    const archive = formatLocation(location === null ? null : { location });
+    return `Start "${cli} standby run ${cluster} ${archive} --key-file <file>"`;
+  },
+  CLUSTER_DEMOTED: ({ cluster, isSuperseded }, { cli }) =>
+    isSuperseded
+      ? `Send clients to the new primary. To follow that, run "${cli} standby run ${cluster} <its archive> --key-file <file>"`
+      : `Promote its standby, or run "${cli} standby demote ${cluster} --undo"`,
   BACKUP_STALE: ({ cluster, report }, { kind, log, start }) => {
     if (kind !== 'manual' && kind !== 'up')
       return `Check the archiver's log${log('backup')}. If it is not running, start it${start('backup')}`;

@@ -2,6 +2,7 @@
 import { getProblemKind, PROBLEM_KINDS, type ProblemCode } from '../problem-codes.ts';
 import type { Problem } from '../problem.ts';
 import { explainRejection } from './rejections.ts';
+import { isStandby } from './roles.ts';
 import type { Snapshot } from '../snapshot.ts';
 
 /**
@@ -65,6 +66,7 @@ export function findBlocker(
     .find(({ code, subject }) => !codes.includes(code) && !subjects.includes(subject));
   if (cause !== undefined) return cause.message;
   const service = snapshot.service?.clusters.find((each) => each.cluster === cluster);
+  if (isStandby(snapshot, cluster)) return null;
   if (service === undefined || codes.includes('SHARD_UNAVAILABLE')) return null;
   const failure = [...service.failures, ...service.unconfirmed].find(({ port, error }) => {
     // A failure without a port comes from the error counts of clients, not from a probe.

@@ -23,6 +23,7 @@ import {
   type Problem,
 } from '../problem.ts';
 import { findLeaseWarnings, findMemberWarnings, findRedundancyWarnings } from './redundancy.ts';
+import { applyRoles } from './roles.ts';
 import { findServiceProblems } from './service-problems.ts';
 import { findSettingWarnings } from './setting-warnings.ts';
 import { findUnfinishedChange } from './shard-problems.ts';
@@ -105,7 +106,7 @@ export function findProblems(snapshot: Snapshot, brokerError: string | null = nu
   ];
   const causes = addLinkProblems(snapshot, problems);
   const effects = findServiceProblems(snapshot, causes);
-  const findings = markProgress(snapshot, [...effects, ...causes]);
+  const findings = markProgress(snapshot, applyRoles(snapshot, [...effects, ...causes]));
   return addFixes(sortBySeverity(findings), getInstructions(snapshot));
 }
 
