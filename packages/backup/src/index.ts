@@ -67,3 +67,12 @@ export type {
   VerifyImportOptions,
   VerifyImportReport,
 } from './import/verify-import.ts';
+export { runStandby } from './standby/run-standby.ts';
+export type { RunStandbyOptions, StandbyResult } from './standby/run-standby.ts';
+export { getStandby, promoteStandby } from './standby/promote.ts';
+export type { PromoteOptions } from './standby/promote.ts';
+export type { WaitOptions } from './standby/wait-until.ts';
+export { demoteCluster, undoDemotion } from './standby/demote.ts';
+export type { DemoteOptions } from './standby/demote.ts';
+export { previewFailback } from './standby/failback.ts';
+export type { FailbackOptions, FailbackPreview } from './standby/failback.ts';

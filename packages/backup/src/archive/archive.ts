@@ -8,9 +8,10 @@ import { BackupError, ObjectError } from '../errors.ts';
 import type { ObjectStore } from '../store/object-store.ts';
 import { openStore } from '../store/open-store.ts';
 import { outlastOutages } from '../store/outlast-outages.ts';
-import { decrypt, encrypt, loadKeys } from './encryption.ts';
+import { decrypt, encrypt, findKey, loadKeys } from './encryption.ts';
 import {
   FORMAT,
+  formatLogPartName,
   formatManifest,
   formatPartName,
   formatSegmentPattern,
@@ -21,11 +22,13 @@ import {
   parseIndexName,
   parseNameSequence,
   parseSegmentName,
+  PROMOTION_NAME,
   type ArchivedConfig,
   type Bound,
   type Index,
   type IndexEntry,
   type Manifest,
+  type Promotion,
   type Segment,
   type Timeline,
 } from './layout.ts';
@@ -178,8 +181,9 @@ export class Archive {
   }
 
   /** Names are not authenticated. One with `..`, or behind a symbolic link, could lead retention out of the archive. */
-  async list(folder: string): Promise<string[]> {
-    return (await this.store.list(folder, this.signal)).filter(isObjectName);
+  async list(folder: string, after?: string): Promise<string[]> {
+    const names = await this.store.list(folder, this.signal, after);
+    return names.filter((name) => name > (after ?? '') && isObjectName(name));
   }
 
   /** Returns the names of the timelines, oldest first. */
@@ -188,14 +192,16 @@ export class Archive {
     return names.map((name) => name.slice('timelines/'.length));
   }
 
-  /** Sorted by offset. */
-  async listSegments(timeline: string): Promise<Segment[]> {
-    return (await this.list(`logs/${timeline}/`)).flatMap((name) => parseSegmentName(name) ?? []);
+  /** Sorted by offset. With `from`, only those that start there or later. */
+  async listSegments(timeline: string, from?: number): Promise<Segment[]> {
+    const after = from === undefined ? undefined : formatLogPartName(timeline, from);
+    const names = await this.list(`logs/${timeline}/`, after);
+    return names.flatMap((name) => parseSegmentName(name) ?? []);
   }
 
-  /** Sorted by `last`. Those of different archivers can overlap. */
-  async listIndexes(): Promise<IndexEntry[]> {
-    return (await this.list('index/')).flatMap((name) => parseIndexName(name) ?? []);
+  /** Sorted by `last`. Those of different archivers can overlap. With `after`, only those that sort after that name. */
+  async listIndexes(after?: string): Promise<IndexEntry[]> {
+    return (await this.list('index/', after)).flatMap((name) => parseIndexName(name) ?? []);
   }
 
   readTimeline(timeline: string): Promise<Timeline> {
@@ -215,6 +221,25 @@ export class Archive {
     const parsed = parseConfigFields(Object.entries(config.settings));
     if (!parsed.ok) throw createTooNewError(this.store, parsed.message);
     return config;
+  }
+
+  /**
+   * Marks the archive. The archiver must be able to read that, whichever key this site has first.
+   * @param recent The name of an object that it has written lately.
+   */
+  async writePromotion(promotion: Promotion, recent: string): Promise<void> {
+    const header = formatManifest(this.manifest);
+    const model = await this.store.get(recent, this.signal);
+    const current = model && findKey(this.#keys, header, model);
+    if (!current) throw this.createMissingError(recent);
+    const bytes = Buffer.from(JSON.stringify(promotion));
+    const encrypted = await encrypt({ current }, header, PROMOTION_NAME, bytes);
+    await this.store.put(PROMOTION_NAME, encrypted, this.signal);
+  }
+
+  /** Returns `null` unless a standby of this archive has been promoted. */
+  async readPromotion(): Promise<Promotion | null> {
+    return (await this.has(PROMOTION_NAME)) ? this.#readJson(PROMOTION_NAME) : null;
   }
 
   /** Proves that the key is the archive's, by reading its newest configuration. */

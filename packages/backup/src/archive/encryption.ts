@@ -40,7 +40,7 @@ export function loadKeys(source: SecretSource): Secret {
 
 /** Compresses and encrypts with the first key. */
 export async function encrypt(
-  keys: Secret,
+  keys: Pick<Secret, 'current'>,
   header: Buffer,
   name: string,
   bytes: Uint8Array,
@@ -66,11 +66,13 @@ export async function decrypt(
   const bytes = object.subarray(header.length);
   if (bytes.length <= BODY_AT || !header.equals(object.subarray(0, header.length)))
     return 'DAMAGED';
-  const key = keys.all
-    .map((text) => Buffer.from(text, 'hex'))
-    .find((candidate) => getKeyId(candidate).equals(bytes.subarray(0, NONCE_AT)));
+  const key = findKey(keys, header, object);
   if (key === undefined) return 'WRONG_KEY';
-  const cipher = createDecipheriv('aes-256-gcm', key, bytes.subarray(NONCE_AT, TAG_AT));
+  const cipher = createDecipheriv(
+    'aes-256-gcm',
+    Buffer.from(key, 'hex'),
+    bytes.subarray(NONCE_AT, TAG_AT),
+  );
   cipher.setAAD(header).setAAD(Buffer.from(name)).setAuthTag(bytes.subarray(TAG_AT, BODY_AT));
   const compressed = cipher.update(bytes.subarray(BODY_AT));
   try {
@@ -79,6 +81,12 @@ export async function decrypt(
     return 'DAMAGED';
   }
   return await decompress(compressed, { chunkSize: getChunkSize(8 * compressed.length) });
+}
+
+/** Returns the key that an object names. */
+export function findKey(keys: Secret, header: Buffer, object: Buffer): string | undefined {
+  const id = object.subarray(header.length, header.length + NONCE_AT);
+  return keys.all.find((key) => getKeyId(Buffer.from(key, 'hex')).equals(id));
 }
 
 function getKeyId(key: Buffer): Buffer {

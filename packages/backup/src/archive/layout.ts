@@ -8,8 +8,9 @@
 //   index/<sequence>-<time>-…                      Index, stored after everything that its marks need; see IndexEntry
 //   config/<sequence>-<random>                     ArchivedConfig
 //   bounds/newest, bounds/oldest                   Bound
+//   promotion                                      Promotion
 //
-// Other than the bounds, objects never change, and each name has one writer, so two archivers need no lock.
+// Other than the bounds and the promotion, objects never change, and each name has one writer, so two archivers need no lock.
 // Everything is ordered by sequence (see archiver/sequence.ts), never by time. Times are milliseconds since the Unix
 // epoch on the servers' clocks. Numbers are padded, so that names sort by them.
 //
@@ -23,6 +24,7 @@ import type { SlotRanges } from '@undermoon/slots';
 import type { Trend } from './breaks.ts';
 
 export const MANIFEST_NAME = 'archive.json';
+export const PROMOTION_NAME = 'promotion';
 export const FORMAT = 1;
 /** The maximum size of an object of the log. */
 export const LOG_PART_BYTES: number = 4.5 * 1024 * 1024;
@@ -107,6 +109,21 @@ export interface ArchivedConfig {
   /** As from `clusterConfigFields`, which omits most defaults. */
   readonly settings: Readonly<Record<string, string>>;
   readonly users: UserList['users'];
+  /** Absent for a primary. With `demoted`, a point has every write that the cluster has acknowledged. */
+  readonly role?: 'fenced' | 'demoted';
+  /** The cluster's ID and its number of replicas per shard, unless an earlier release has written this. */
+  readonly clusterId?: string | undefined;
+  readonly replicas?: number;
+}
+
+/** Says that a standby has taken over. An archiver that sees it has its cluster fenced. */
+export interface Promotion {
+  /** The ID of the standby's cluster. */
+  readonly clusterId: string;
+  /** The standby has every write from before this time. */
+  readonly time: number;
+  /** True if it has all that were ever acknowledged. */
+  readonly isFinal: boolean;
 }
 
 /** What the name of an index says about it. */

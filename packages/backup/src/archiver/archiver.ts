@@ -1,10 +1,10 @@
 import { explainServerTlsFailure, type Context } from '@undermoon/admin/internal';
 import { BrokerClientError, type BackupReport } from '@undermoon/broker-api/client';
-import { clusterConfigFields, type ClusterMeta } from '@undermoon/cluster-meta';
+import { clusterConfigFields, resetConfigField, type ClusterMeta } from '@undermoon/cluster-meta';
 import { getErrorMessage, type Logger } from '@undermoon/runtime';
 
 import { isDeepEqual } from '@undermoon/runtime/node';
-import { readManifest, type Archive } from '../archive/archive.ts';
+import { isUnreadable, readManifest, type Archive } from '../archive/archive.ts';
 import {
   MANIFEST_NAME,
   parseTimeline,
@@ -32,6 +32,7 @@ import {
   hasHandover,
   getServerTime,
 } from './round.ts';
+import { RoleWatch } from './role-watch.ts';
 import { Servers, type Survey } from './servers.ts';
 import { Uploader } from './uploader.ts';
 
@@ -59,9 +60,12 @@ export class Archiver {
   readonly follower: Follower;
   readonly uploader: Uploader;
   readonly monitor: DamageMonitor;
+  /** True if the last round overlapped a change of the metadata or a handover. The next one can follow at once. */
+  isRoundDiscarded = false;
   readonly #options: ArchiverOptions;
   readonly #servers: Servers;
   readonly #index: IndexWriter;
+  readonly #role = new RoleWatch();
   #config: ArchivedConfig = { settings: {}, users: [] };
   #configEpoch = -1;
   #indexes: readonly IndexEntry[] = [];
@@ -69,6 +73,7 @@ export class Archiver {
   #rejectedCounts: ReadonlyMap<string, number> = new Map();
   #roundError: string | null = null;
   #maintenanceError: string | null = null;
+  #promotionError: string | null = null;
   #lastRound = 0;
   #isClosed = false;
 
@@ -105,6 +110,7 @@ export class Archiver {
       this.uploader.error ??
       this.#roundError ??
       this.follower.error ??
+      this.#promotionError ??
       this.#maintenanceError ??
       this.#index.error ??
       this.monitor.error
@@ -132,6 +138,7 @@ export class Archiver {
 
   /** Samples the masters, and adjusts the streams. Throws only if waiting cannot help. */
   async mark(): Promise<void> {
+    this.isRoundDiscarded = false;
     try {
       const cluster = await this.#readCluster();
       if (this.#isClosed) return;
@@ -145,7 +152,9 @@ export class Archiver {
       const reference = this.#readClocks(survey);
       const sequence = this.uploader.sequence.next();
       const after = await getCluster(this.#options.broker, cluster.name);
-      if (mayHaveMovedData(cluster, after) || hasHandover(earliest, survey.samples)) return;
+      this.isRoundDiscarded =
+        mayHaveMovedData(cluster, after) || hasHandover(earliest, survey.samples);
+      if (this.isRoundDiscarded) return;
       this.#rejectedCounts = updateRejectedCounts(
         this.#rejectedCounts,
         cluster.nodes,
@@ -162,6 +171,7 @@ export class Archiver {
           rejectedCounts: this.#rejectedCounts,
         };
         this.#lastRound = sequence;
+        this.#role.addRound(sequence, this.#config.role, cluster.epoch);
         this.#index.add(createMarks(cluster, survey.samples, round), this.#config);
       }
       const { failures } = survey;
@@ -179,15 +189,34 @@ export class Archiver {
   /**
    * Resolves once the log and the rounds so far are stored, however long the store is down.
    * @param isLast Does not keep back the rounds that wait for their bytes.
+   * @param isBrief Neither checks the manifest nor updates the bound, which saves two of four round trips.
    */
-  async upload(isLast = false): Promise<void> {
+  async upload(isLast = false, isBrief = false): Promise<void> {
     const { archive } = this.#options;
-    // Writes to a volume that was unmounted or emptied would succeed, but nothing could be restored.
-    const manifest = await this.uploader.retry(MANIFEST_NAME, () =>
-      readManifest(archive.store, archive.signal),
-    );
-    if (manifest?.id !== archive.manifest.id) throw archive.createMissingError(MANIFEST_NAME);
-    await this.#index.store(this.follower.flush(), isLast);
+    if (!isBrief) {
+      // Writes to a volume that was unmounted or emptied would succeed, but nothing could be restored.
+      const manifest = await this.uploader.retry(MANIFEST_NAME, () =>
+        readManifest(archive.store, archive.signal),
+      );
+      if (manifest?.id !== archive.manifest.id) throw archive.createMissingError(MANIFEST_NAME);
+    }
+    await this.#index.store(this.follower.flush(), isLast, isBrief);
+  }
+
+  /** Looks whether a standby has been promoted. Returns true if the next report has news about that or the cluster's role. */
+  async checkPromotion(): Promise<boolean> {
+    const isPromoted = async (): Promise<boolean> =>
+      (await this.#options.archive.readPromotion()) !== null;
+    try {
+      const hasNews = await this.#role.check(this.#index.newest?.last ?? -1, isPromoted);
+      this.#promotionError = null;
+      return hasNews;
+    } catch (error) {
+      // An outage of the store shows in the uploads. Without the key, nobody can fence the cluster.
+      if (isUnreadable(error))
+        this.#promotionError = `cannot tell whether a standby was promoted: ${error.message}`;
+      return false;
+    }
   }
 
   /** Applies the retention, and tells the broker how that went. Returns false after a failure, which shows in `error`. */
@@ -225,6 +254,7 @@ export class Archiver {
         maxAgeMs,
         periods: listPeriods([...this.#indexes, ...stored]),
         keyCounts: listKeyCounts(keySamples, this.#indexes[0]?.first),
+        ...this.#role.fields,
         error,
       },
       now,
@@ -263,7 +293,16 @@ export class Archiver {
     checkArchiveId(archive, cluster);
     if (cluster.epoch === this.#configEpoch) return cluster;
     const { users } = await broker.users(cluster.name);
-    const config = { settings: Object.fromEntries(clusterConfigFields(cluster.config)), users };
+    const { role } = cluster.config;
+    const owners = cluster.nodes.filter(({ slots }) => slots.length > 0);
+    const config = {
+      // A restore must not apply the role.
+      settings: Object.fromEntries(clusterConfigFields(resetConfigField(cluster.config, 'role'))),
+      users,
+      ...(role !== undefined && role !== 'standby' && { role }),
+      clusterId: cluster.id,
+      replicas: Math.min(...owners.map(({ peers }) => peers.length)),
+    };
     if (!isDeepEqual(config, this.#config)) this.#config = config;
     this.#configEpoch = cluster.epoch;
     return cluster;

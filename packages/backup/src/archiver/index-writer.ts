@@ -79,6 +79,7 @@ export class IndexWriter {
   #ordinal = 0;
   #trend = EMPTY_TREND;
   #hasNewBreak = false;
+  #isBoundBehind = false;
 
   constructor(uploader: Uploader) {
     this.#uploader = uploader;
@@ -129,8 +130,9 @@ export class IndexWriter {
   /**
    * Waits for the timelines' uploads, then stores the rounds that need not wait for more. Calls must not overlap.
    * @param isLast Stores all rounds, without the marks whose bytes have not arrived.
+   * @param keepsBound Leaves `bounds/newest` to a later call.
    */
-  async store(timelines: readonly Parent[], isLast: boolean): Promise<void> {
+  async store(timelines: readonly Parent[], isLast: boolean, keepsBound = false): Promise<void> {
     for (const round of this.#pending) cover(round, timelines);
     // Bytes arrive in order, so a round before a point has nothing to wait for.
     const lastPoint = this.#pending.findLastIndex(isPoint);
@@ -142,6 +144,7 @@ export class IndexWriter {
     );
     await Promise.all(timelines.flatMap(({ uploads }) => uploads ?? []));
     for (const batch of batches) await this.#storeIndex(batch);
+    if (this.#isBoundBehind && !keepsBound) await this.#storeBound();
   }
 
   /** Starts a new index wherever its name could not describe the rounds. */
@@ -191,11 +194,12 @@ export class IndexWriter {
     const entry = parseIndexName(name);
     if (entry !== null) this.stored.push(entry);
     if (fields.isFull) this.newest = entry;
-    await this.#storeBound();
+    this.#isBoundBehind = true;
   }
 
   /** An outdated bound is still true, so a store that forbids overwriting does not stop the backup. */
   async #storeBound(): Promise<void> {
+    this.#isBoundBehind = false;
     const writing = this.#uploader.archive.write(NEWEST_BOUND, { index: this.#previous });
     this.error = await writing.then(() => null, getErrorMessage);
   }

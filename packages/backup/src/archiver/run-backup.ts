@@ -20,6 +20,10 @@ const REPORT_INTERVAL_MS = 10_000;
 const STALE_AFTER_MS = 60_000;
 /** The pace until the first restorable point. */
 const STARTUP_INTERVAL_MS = 500;
+/** However frequent the uploads are, the manifest, the bound and the promotion get one request in this time. */
+const CHECK_INTERVAL_MS = 1000;
+/** Scaling discards several rounds in a row, which would otherwise each delay the points by a whole interval. */
+const ROUND_RETRY_MS = 25;
 const SAMPLE_INTERVAL_MS = 10_000;
 const RETENTION_RETRY_MS = 60_000;
 /** How long the uploads of an exit may take. */
@@ -46,7 +50,7 @@ export interface BackupOptions extends ClusterOptions, ArchiveOptions {
 export interface RunBackupOptions extends BackupOptions {
   /** The time between snapshots of a shard, which limits the log that a restore replays. Default: 24 hours. */
   readonly snapshotIntervalMs?: number | undefined;
-  /** The time between restorable points, at most 2,000. Default: 1,000. */
+  /** The time between restorable points, at most 2,000. Default: 1,000, or `uploadIntervalMs` if that is less. */
   readonly markIntervalMs?: number | undefined;
   /** The time between uploads, and so about what a disaster loses, at most 30,000. Default: 10,000. */
   readonly uploadIntervalMs?: number | undefined;
@@ -63,15 +67,17 @@ export interface SnapshotOptions extends BackupOptions {
 /**
  * Archives a cluster continuously until `signal` aborts, then uploads what it has and resolves. It keeps no local state.
  * Once it has started, it outlasts failures of the store, the broker and the servers, and reports them to the broker.
- * It also verifies samples of the archive, and takes new snapshots after damage. Every exit, even with an error, spends
+ * It also verifies samples of the archive, and takes new snapshots after damage. If a standby is promoted, it has the
+ * cluster fenced. Every exit, even with an error, spends
  * up to ten seconds on uploads first.
  * @throws BackupError NO_ARCHIVE, WRONG_ARCHIVE, WRONG_KEY, REFUSED, DAMAGED if the archive is deleted, or STORE at the
  * start or if the last uploads fail
  */
 export async function runBackup(options: RunBackupOptions): Promise<void> {
-  const { markIntervalMs = 1000, uploadIntervalMs = 10_000, logger = silentLogger } = options;
-  checkDuration('markIntervalMs', markIntervalMs, 2000);
+  const { uploadIntervalMs = 10_000, logger = silentLogger } = options;
   checkDuration('uploadIntervalMs', uploadIntervalMs, STALE_AFTER_MS / 2);
+  const { markIntervalMs = Math.min(1000, uploadIntervalMs) } = options;
+  checkDuration('markIntervalMs', markIntervalMs, 2000);
   const names = [
     'snapshotIntervalMs',
     'markIntervalMs',
@@ -86,14 +92,7 @@ export async function runBackup(options: RunBackupOptions): Promise<void> {
       await archiver.mark();
       if (archiver.follower.progress) options.onProgress?.(archiver.follower.progress);
     };
-    const upload = async (isLast = false): Promise<void> => {
-      const before = archiver.newestTime;
-      await archiver.upload(isLast);
-      const time = archiver.newestTime;
-      if (time === null || time === before) return;
-      if (before === null && !stopping.aborted) await report();
-      options.onRestorable?.(time);
-    };
+    const upload = createUploader(archiver, { ...options, uploadIntervalMs }, stopping, report);
     const startupEndsAt = performance.now() + uploadIntervalMs;
     const getUploadPace = (): number => {
       const isStarting = archiver.newestTime === null && performance.now() < startupEndsAt;
@@ -105,10 +104,17 @@ export async function runBackup(options: RunBackupOptions): Promise<void> {
       stop();
     };
     const run = (step: () => Promise<number>): Promise<void> => repeat(step, stopping).catch(fail);
-    const marking = run(() => mark().then(() => markIntervalMs));
+    const marking = run(async () => {
+      await mark();
+      return Math.min(markIntervalMs, archiver.isRoundDiscarded ? ROUND_RETRY_MS : Infinity);
+    });
     const uploading = run(() => upload().then(getUploadPace));
     const others = Promise.all([
       run(() => report().then(() => REPORT_INTERVAL_MS)),
+      run(async () => {
+        if (await archiver.checkPromotion()) await report();
+        return Math.max(CHECK_INTERVAL_MS, uploadIntervalMs);
+      }),
       run(async () => Math.max(SAMPLE_INTERVAL_MS, await archiver.monitor.check(stopping))),
       run(async () => ((await archiver.maintain()) ? HOUR_MS : RETENTION_RETRY_MS)),
     ]);
@@ -250,6 +256,27 @@ function withArchiver<
       stopped.abort();
     }
   });
+}
+
+/** Returns a function that uploads, and announces a new point. */
+function createUploader(
+  archiver: Archiver,
+  { uploadIntervalMs, onRestorable }: RunBackupOptions & { readonly uploadIntervalMs: number },
+  stopping: AbortSignal,
+  report: () => Promise<void>,
+): (isLast?: boolean) => Promise<void> {
+  let checkedAt = -Infinity;
+  return async (isLast = false) => {
+    const before = archiver.newestTime;
+    const isFrequent = uploadIntervalMs < CHECK_INTERVAL_MS && before !== null && !stopping.aborted;
+    const isBrief = isFrequent && performance.now() - checkedAt < CHECK_INTERVAL_MS;
+    if (!isBrief) checkedAt = performance.now();
+    await archiver.upload(isLast, isBrief);
+    const time = archiver.newestTime;
+    if (time === null || time === before) return;
+    if (before === null && !stopping.aborted) await report();
+    onRestorable?.(time);
+  };
 }
 
 /** Runs `step` repeatedly, without overlap. It returns the time from its start to the next. */

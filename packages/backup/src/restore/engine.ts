@@ -31,11 +31,12 @@ export async function selectEngine(
 export function checkEngine(
   histories: readonly History[],
   info: ReadonlyMap<string, string>,
+  subject = 'the scratch server',
 ): void {
   const valkey = info.get('valkey_version');
   const version = valkey === undefined ? `Redis ${info.get('redis_version')}` : `Valkey ${valkey}`;
   if (!canReplay(histories, version))
-    throw createEngineError(histories, `the scratch server is ${version}`);
+    throw createEngineError(histories, `${subject} is ${version}`);
 }
 
 /** There are several if the cluster was upgraded after a snapshot. */

@@ -1,12 +1,10 @@
 // This process acts as the master of the scratch server. A replica expires nothing and skips the commands that
 // fail, so it ends up with the data that a replica of the archived server had.
 import assert from 'node:assert/strict';
-import { Buffer } from 'node:buffer';
-import { randomBytes, timingSafeEqual } from 'node:crypto';
+import type { Buffer } from 'node:buffer';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import net from 'node:net';
-
-import { encodeCommand, readCommands, type Command } from '@undermoon/resp';
 
 import type { Archive, History } from '../archive/archive.ts';
 import {
@@ -15,6 +13,7 @@ import {
   type LogSender,
   type Rejections,
 } from './rejected-commands.ts';
+import { acceptReplica, type ReplicaLink } from './replica-link.ts';
 import { rewriteLog } from './rewrite-log.ts';
 import {
   ScratchError,
@@ -32,12 +31,6 @@ interface ReplayOptions extends ScratchOptions {
   readonly onSegment?: ((index: number, bytes: Buffer) => void) | undefined;
 }
 
-/** A connection on which the scratch server has sent PSYNC. */
-interface Link {
-  readonly socket: net.Socket;
-  readonly commands: AsyncIterator<Command, void>;
-}
-
 const SETTINGS = {
   'repl-diskless-load': 'swapdb',
   'repl-diskless-sync': 'yes',
@@ -48,8 +41,6 @@ const SETTINGS = {
   'client-query-buffer-limit': '8gb',
 };
 const CONNECT_TIMEOUT_MS = 60_000;
-const HANDSHAKE_BYTES_MAX = 4096;
-const GET_ACK = encodeCommand(['REPLCONF', 'GETACK', '*']);
 const STOPPED =
   "stopped during the replay. Check that it has the memory for one shard, and the cluster's modules";
 
@@ -100,7 +91,7 @@ async function replay<T>(
   const disconnect = (): void => sockets.forEach((socket) => socket.destroy());
   const master = net.createServer({ noDelay: true }, (socket) => {
     sockets.add(socket.on('close', () => sockets.delete(socket)));
-    void answerHandshake(socket, password)
+    void acceptReplica(socket, password, () => new ScratchError(STOPPED))
       .catch(() => null)
       .then((link) => (link !== null && master.emit('link', link)) || socket.destroy());
   });
@@ -126,40 +117,25 @@ async function replay<T>(
   }
 }
 
-/** Returns `null` unless the peer gives the password and then sends PSYNC. */
-async function answerHandshake(socket: net.Socket, password: string): Promise<Link | null> {
-  const commands = readCommands(socket, { commandBytesMax: HANDSHAKE_BYTES_MAX });
-  let isAuthenticated = false;
-  for (;;) {
-    const { done, value } = await commands.next();
-    if (done === true || socket.bytesRead > HANDSHAKE_BYTES_MAX) return null;
-    if (value.name === 'PSYNC') return isAuthenticated ? { socket, commands } : null;
-    const [given] = value.args;
-    if (value.name === 'AUTH' && given?.length === password.length)
-      isAuthenticated = timingSafeEqual(given, Buffer.from(password));
-    socket.write(value.name === 'PING' ? '+PONG\r\n' : '+OK\r\n');
-  }
-}
-
 function connectReplica(
   master: net.Server,
   server: ScratchServer,
   signal?: AbortSignal,
-): Promise<Link> {
+): Promise<ReplicaLink> {
   const bound = master.address();
   assert(typeof bound === 'object' && bound !== null);
   const { address, port } = bound;
   let timer: NodeJS.Timeout;
-  return new Promise<Link>((resolve, reject) => {
+  return new Promise<ReplicaLink>((resolve, reject) => {
     const problem = `did not connect to ${address}:${port}. It must share this network namespace`;
     timer = setTimeout(() => reject(new ScratchError(problem)), CONNECT_TIMEOUT_MS);
-    once(master, 'link', { signal }).then(([link]: Link[]) => link && resolve(link), reject);
+    once(master, 'link', { signal }).then(([link]: ReplicaLink[]) => link && resolve(link), reject);
     server.call('REPLICAOF', address, `${port}`).catch(reject);
   }).finally(() => clearTimeout(timer));
 }
 
 async function sendHistory(
-  link: Link,
+  log: ReplicaLink,
   archive: Archive,
   { root, segments, settledOffset = Infinity }: History,
   {
@@ -169,31 +145,7 @@ async function sendHistory(
     server,
   }: ReplayOptions & { sender: LogSender; server: ScratchServer },
 ): Promise<LogLink> {
-  const send = (bytes: string | Buffer): Promise<void> =>
-    new Promise((resolve, reject) => {
-      link.socket.write(bytes, (error) => (error ? reject(new ScratchError(STOPPED)) : resolve()));
-    });
-  const id = randomBytes(20).toString('hex');
-  await send(`+FULLRESYNC ${id} 0\r\n$EOF:${id}\r\n`);
-  for await (const part of archive.readSnapshot(root)) {
-    await send(part);
-    onBytes?.(part.length);
-  }
-  await send(id);
-  // A replica discards what it reads beyond the end of the snapshot.
-  await waitForAck(link, 0);
-  let offset = 0;
-  const log: LogLink = {
-    send(commands) {
-      offset += commands.length;
-      return send(commands);
-    },
-    async drain() {
-      const awaited = offset;
-      await log.send(GET_ACK);
-      await waitForAck(link, awaited);
-    },
-  };
+  await log.sendSnapshot(randomBytes(20).toString('hex'), archive.readSnapshot(root), onBytes);
   let [segmentStart, index] = [root.start, 0];
   for await (const segment of archive.readLog(segments)) {
     await sender.send(rewriteLog(segment, settledOffset - segmentStart), log, server);
@@ -203,13 +155,4 @@ async function sendHistory(
   }
   await log.drain();
   return log;
-}
-
-async function waitForAck({ commands }: Link, offset: number): Promise<void> {
-  for (;;) {
-    const next = await commands.next().catch(() => null);
-    if (next === null || next.done === true) throw new ScratchError(STOPPED);
-    const [option, value] = next.value.args.map(String);
-    if (option === 'ACK' && Number(value) >= offset) return;
-  }
 }

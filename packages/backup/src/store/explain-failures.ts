@@ -28,8 +28,8 @@ export function explainFailures(
     put: (name, bytes, signal) =>
       run(`write ${name}`, signal, () => store.put(name, bytes, signal)),
     get: (name, signal) => run(`read ${name}`, signal, () => store.get(name, signal)),
-    list: (folder, signal) =>
-      run(`list ${folder || 'objects'}`, signal, () => store.list(folder, signal)),
+    list: (folder, signal, after) =>
+      run(`list ${folder || 'objects'}`, signal, () => store.list(folder, signal, after)),
     delete: (name, signal) => run(`delete ${name}`, signal, () => store.delete(name, signal)),
   };
 }

@@ -11,8 +11,11 @@ export interface ObjectStore {
   put(name: string, bytes: Uint8Array, signal?: AbortSignal): Promise<void>;
   /** Returns an object, or `null` if it does not exist. */
   get(name: string, signal?: AbortSignal): Promise<Buffer | null>;
-  /** Returns the full names of all objects below a folder, sorted. `folder` is empty or ends with a slash. */
-  list(folder: string, signal?: AbortSignal): Promise<string[]>;
+  /**
+   * Returns the full names of all objects below a folder, sorted. `folder` is empty or ends with a slash.
+   * @param after The store may leave out the names up to this one. A standby polls with it.
+   */
+  list(folder: string, signal?: AbortSignal, after?: string): Promise<string[]>;
   /** Deletes an object if it exists. */
   delete(name: string, signal?: AbortSignal): Promise<void>;
 }

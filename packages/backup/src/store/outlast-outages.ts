@@ -58,7 +58,7 @@ export function outlastOutages(
     location: store.location,
     put: (name, bytes, signal) => retry(signal, () => store.put(name, bytes, signal)),
     get: (name, signal) => retry(signal, () => store.get(name, signal)),
-    list: (folder, signal) => retry(signal, () => store.list(folder, signal)),
+    list: (folder, signal, after) => retry(signal, () => store.list(folder, signal, after)),
     delete: (name, signal) => retry(signal, () => store.delete(name, signal)),
   };
 }

@@ -74,8 +74,9 @@ export function createS3Store(options: S3StoreOptions): ObjectStore {
     },
     get: (name, signal) =>
       sendRequest(connection, { method: 'GET', url: toUrl(name), signal }).catch(ignoreMissing),
-    async list(folder, signal) {
-      const keys = await listKeys(connection, bucketUrl, prefix + folder, signal);
+    async list(folder, signal, after) {
+      const range = { prefix: prefix + folder, after: after && prefix + after };
+      const keys = await listKeys(connection, bucketUrl, range, signal);
       return keys.map((key) => key.slice(prefix.length)).toSorted();
     },
     async delete(name, signal) {
@@ -104,10 +105,11 @@ function buildBucketUrl(bucket: string, region: string, endpoint?: string): stri
 async function listKeys(
   connection: S3Connection,
   bucketUrl: string,
-  prefix: string,
+  { prefix, after }: { readonly prefix: string; readonly after: string | undefined },
   signal?: AbortSignal,
 ): Promise<string[]> {
-  const firstPage = `${bucketUrl}?list-type=2&prefix=${encodeURIComponent(prefix)}`;
+  const start = after ? `&start-after=${encodeURIComponent(after)}` : '';
+  const firstPage = `${bucketUrl}?list-type=2&prefix=${encodeURIComponent(prefix)}${start}`;
   const keys: string[] = [];
   for (let url = firstPage; ;) {
     const xml = String(await sendRequest(connection, { method: 'GET', url, signal }));

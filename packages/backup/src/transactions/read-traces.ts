@@ -30,10 +30,17 @@ interface Entry {
   readonly to: number;
 }
 
+/** What is needed of an archive and a history. A standby has its own, in memory. */
+type LogSource = Pick<Archive, 'readLog'>;
+interface Log<Root = Pick<History['root'], 'start' | 'database'>> {
+  readonly root: Root;
+  readonly segments: History['segments'];
+}
+
 /** Returns the IDs of the transactions whose records are written or deleted from an offset on. */
 export async function listRecentIds(
-  archive: Archive,
-  history: History,
+  archive: LogSource,
+  history: Log,
   offset: number,
 ): Promise<Set<string>> {
   const ids = new Set<string>();
@@ -48,9 +55,9 @@ export async function listRecentIds(
  * @param ids The transactions whose deleted records are kept.
  * @returns As `takenAt`, the offset from which the server has all of `slots`, or 0 if it has had them from the start.
  */
-export async function readTraces(
-  archive: Archive,
-  history: History,
+export async function readTraces<Root extends Log['root']>(
+  archive: LogSource & { readSnapshot(root: Root): AsyncIterable<Buffer> },
+  history: Log<Root>,
   { ids, slots }: { readonly ids: ReadonlySet<string>; readonly slots: SlotRanges },
 ): Promise<{ traces: Map<string, Trace>; takenAt: number }> {
   const traces = new Map<string, Trace>();
@@ -145,8 +152,8 @@ function store(
 
 /** Starts with the segment that has `start`. */
 async function visitEntries(
-  archive: Archive,
-  { root, segments }: History,
+  archive: LogSource,
+  { root, segments }: Log,
   start: number,
   onEntry: (entry: Entry) => void,
 ): Promise<void> {

@@ -1,0 +1,111 @@
+import type { ClusterOptions } from '@undermoon/admin';
+import { runOperation, waitForProxies, type Context } from '@undermoon/admin/internal';
+import type { BackupReport, BrokerClient } from '@undermoon/broker-api/client';
+import { nameSome } from '@undermoon/runtime';
+
+import { getCluster } from '../archiver/cluster-archive.ts';
+import { BackupError } from '../errors.ts';
+import { waitUntil, type WaitOptions } from './wait-until.ts';
+
+const OPTION_NAMES = ['cluster', 'timeoutMs', 'onWait'] as const;
+
+/** Options of `demoteCluster` and `undoDemotion`. They need an `admin` token. */
+export interface DemoteOptions extends ClusterOptions, WaitOptions {}
+
+/**
+ * Makes a cluster refuse writes, and resolves once its archive has every write that it has acknowledged. Its clients are
+ * disconnected once, and can then still read. It can be repeated. After a failure, the cluster may refuse writes already.
+ * @returns The time of a final point, in milliseconds since the Unix epoch.
+ * @throws BackupError REFUSED if the cluster is a standby or has no running backup, TIMEOUT or INTERRUPTED
+ */
+export function demoteCluster(options: DemoteOptions): Promise<{ readonly time: number }> {
+  return runOperation(options, OPTION_NAMES, async (context) => {
+    const { broker } = context;
+    const { cluster } = options;
+    const role = await readRole(broker, cluster);
+    if (role === 'primary') {
+      const backup = (await broker.backups()).find((each) => each.cluster === cluster);
+      if (backup?.report?.mode !== 'continuous' || backup.isStale) {
+        const message = `cluster ${cluster} has no running backup, so no standby could get its last writes. Start "undermoon backup run"`;
+        throw new BackupError('REFUSED', message);
+      }
+      await changeRole(broker, cluster, 'primary', 'fenced');
+    }
+    if (role !== 'demoted') await waitUntil(options, () => findLateProxies(context, cluster));
+    const epoch = await changeRole(broker, cluster, 'fenced', 'demoted');
+    const { newestTime } = await waitForArchiver(broker, options, 'demoted', epoch);
+    return { time: newestTime ?? 0 };
+  });
+}
+
+/**
+ * Lets a demoted cluster take writes again, once its archiver has confirmed that no standby has been promoted.
+ * @throws BackupError REFUSED if one has, TIMEOUT or INTERRUPTED
+ */
+export function undoDemotion(options: DemoteOptions): Promise<void> {
+  return runOperation(options, OPTION_NAMES, async (context) => {
+    const { broker } = context;
+    const { cluster } = options;
+    if ((await readRole(broker, cluster)) !== 'primary') {
+      const epoch = await changeRole(broker, cluster, 'demoted', 'fenced');
+      const hasArchive = (await getCluster(broker, cluster)).config.backupArchiveId !== undefined;
+      const report = hasArchive ? await waitForArchiver(broker, options, 'fenced', epoch) : null;
+      if (report?.isSuperseded === true) {
+        const message = `a standby of cluster ${cluster} has been promoted, so this one stays fenced. Make it a standby of the new primary. If that is gone for good, start a new archive with "undermoon backup init --force", and try again`;
+        throw new BackupError('REFUSED', message);
+      }
+      await changeRole(broker, cluster, 'fenced', 'primary');
+    }
+    await waitUntil(options, () => findLateProxies(context, cluster));
+  });
+}
+
+async function readRole(
+  broker: BrokerClient,
+  cluster: string,
+): Promise<'primary' | 'fenced' | 'demoted'> {
+  const { role = 'primary' } = (await getCluster(broker, cluster)).config;
+  if (role !== 'standby') return role;
+  throw new BackupError(
+    'REFUSED',
+    `cluster ${cluster} is a standby. Run this at the primary's site`,
+  );
+}
+
+/** Returns an epoch at which the cluster has the new role. */
+async function changeRole(
+  broker: BrokerClient,
+  name: string,
+  from: 'primary' | 'fenced' | 'demoted',
+  to: typeof from,
+): Promise<number> {
+  await broker.call('changeRole', { params: { name }, body: { from, to } });
+  return (await getCluster(broker, name)).epoch;
+}
+
+/** A proxy that was failed over has no master, and the others refuse what it forwards. */
+async function findLateProxies(context: Context, cluster: string): Promise<string | null> {
+  const { pending } = await waitForProxies(
+    context,
+    (proxy) => proxy.cluster === cluster && !proxy.isFailed && { ...proxy, settingProblems: [] },
+  );
+  if (pending.length === 0) return null;
+  return `the new role of cluster ${cluster} is not in effect yet at ${nameSome(pending.map(({ address }) => address))}`;
+}
+
+async function waitForArchiver(
+  broker: BrokerClient,
+  options: DemoteOptions,
+  role: BackupReport['role'],
+  epoch: number,
+): Promise<Partial<BackupReport>> {
+  let report: Partial<BackupReport> = {};
+  await waitUntil(options, async () => {
+    report =
+      (await broker.backups()).find(({ cluster }) => cluster === options.cluster)?.report ?? {};
+    if (report.role === role && (report.roleEpoch ?? 0) >= epoch) return null;
+    const cause = report.error ?? 'Check that "undermoon backup run" of this release is running';
+    return `cluster ${options.cluster} refuses writes, but its archiver has not stored a point since. ${cause}`;
+  });
+  return report;
+}
