@@ -17,6 +17,16 @@ export function readDuration(invocation: Invocation, flag: string, min = '1s'): 
 }
 
 /**
+ * Reads `--upload-interval`, in milliseconds.
+ * @throws CommandError USAGE unless it is from 100 ms to 30 s
+ */
+export function readUploadInterval(invocation: Invocation): number | undefined {
+  const intervalMs = readDuration(invocation, 'upload-interval', '100ms');
+  if ((intervalMs ?? 0) > 30_000) throw usage('--upload-interval: expected at most 30s');
+  return intervalMs;
+}
+
+/**
  * Reads an ISO 8601 time or a duration ago, in milliseconds since the Unix epoch.
  * @throws CommandError USAGE if it is malformed
  */

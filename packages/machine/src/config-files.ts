@@ -69,7 +69,7 @@ function renderCliDefaults(state: MachineState): string {
     backup_key_file: PATHS.backupKey,
     engine: state.engine.file,
   });
-  return own + formatVariables('', state.backup?.env ?? {});
+  return own + formatVariables('', (state.backup ?? state.standby)?.env ?? {});
 }
 
 /** The files that the services read when they start. */

@@ -16,7 +16,7 @@ export const RESTART_OWNER = 'machine-restart';
 export interface Membership {
   readonly proxy: StoredProxy | undefined;
   readonly isStrict: boolean;
-  /** The shards in which it has a server, unless the cluster has no replicas. */
+  /** The shards in which it has a server, unless the cluster has no replicas or is a standby. */
   readonly shards: readonly (StoredShard & { readonly own: StoredShard['master'] })[];
 }
 
@@ -80,7 +80,9 @@ export async function fetchMembership(machine: Machine): Promise<Membership> {
   const { proxies, clusters } = await machine.withBroker((broker) => broker.topology());
   const proxy = [...proxies.values()].find((each) => each.proxyAddress === machine.proxyAddress);
   const shards = [...clusters.values()]
-    .flatMap((cluster) => (cluster.replicas === 0 ? [] : cluster.shards))
+    .flatMap((cluster) =>
+      cluster.replicas === 0 || cluster.config.role === 'standby' ? [] : cluster.shards,
+    )
     .flatMap((shard) => {
       const own = shard.servers.find((each) => each.proxy === machine.proxyAddress);
       return own === undefined ? [] : { ...shard, own: own.address };

@@ -105,7 +105,7 @@ async function requireQuorumWithSelf(machine: Machine): Promise<void> {
 
 async function finishChange(machine: Machine): Promise<void> {
   const { host } = machine;
-  const { size, backup } = machine.state;
+  const { size, backup, standby } = machine.state;
   const isControl = host.exists(PATHS.etcdData);
   await machine.configure();
   if (isControl) {
@@ -120,6 +120,7 @@ async function finishChange(machine: Machine): Promise<void> {
   // The boot hook does not run without the machine's address.
   await endOwnDrain(machine);
   if (backup !== undefined) await host.systemctl('try-restart', 'undermoon-backup');
+  if (standby !== undefined) await host.systemctl('try-restart', 'undermoon-standby');
   const findProblem = async (): Promise<string | null> =>
     (await findOwnProblem(machine)) ?? findClusterProblem(machine);
   await host.retry('wait until the cluster is in sync', findProblem, LONG_WAIT_MS);

@@ -35,7 +35,7 @@ SystemCallFilter=~@privileged`;
 export const HIDDEN_PATH: RegExp = /^\/(?:tmp|var\/tmp|home|root|run\/user)\//;
 
 /**
- * For the archiver. It runs as root, but without Unix sockets it cannot reach systemd. A home directory may hold an
+ * For the archiver and the standby. It runs as root, but without Unix sockets it cannot reach systemd. A home directory may hold an
  * AWS profile.
  */
 export const BACKUP_SANDBOX: string = `${COMMON}

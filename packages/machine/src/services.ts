@@ -8,7 +8,7 @@ import { LONG_WAIT_MS, succeeds, type Host, type MachineOptions } from './host.t
 import { PATHS } from './layout.ts';
 import { openMachine, runOnHost, type Machine } from './machine.ts';
 import { getCommand } from './release.ts';
-import type { BackupService } from './state.ts';
+import type { BackupService, StandbyService } from './state.ts';
 
 /** At boot, the services wait for `syncMachine`. This allows for two control machines that do not respond. */
 const ETCD_WAIT_MS = 5000;
@@ -18,6 +18,9 @@ export interface BackupServiceOptions extends MachineOptions, BackupService {
   /** Switches from another archive, which stays restorable. Default: false. */
   readonly force?: boolean | undefined;
 }
+
+/** Options of `installStandbyService`. */
+export interface StandbyServiceOptions extends MachineOptions, StandbyService {}
 
 /**
  * Renews the certificates that expire within 31 days, which needs no other machine, and fetches the cluster's DNS names
@@ -44,30 +47,24 @@ export function syncMachine(options: MachineOptions = {}): Promise<void> {
  * @throws MachineError REFUSED while a master is down, or FAILED if the location is unusable, or the cluster has another archive
  */
 export function installBackupService(options: BackupServiceOptions): Promise<void> {
-  return runOnHost(options, ['location', 'keep', 'snapshotFrom', 'env', 'force'], async (host) => {
-    const { location, keep, snapshotFrom, env = {} } = options;
-    const variables = Object.entries(env).map(([name, value]) => `${name}=${value}`);
-    if (
-      !/^(?:\/|s3:\/\/)/.test(location) ||
-      !variables.every((each) => /^AWS_\w+=[^'\n]*$/.test(each))
-    ) {
-      throw new MachineError(
-        'INVALID_OPTION',
-        'expected an absolute directory or s3://bucket/prefix, and AWS_* variables without quotes',
-      );
-    }
+  const names = ['location', 'keep', 'snapshotFrom', 'uploadInterval', 'env', 'force'] as const;
+  return runOnHost(options, names, async (host) => {
+    const { location, keep, snapshotFrom, uploadInterval } = options;
+    checkArchiveOptions(options);
     const machine = await openMachine(host, { lock: true });
     await checkBackup(machine, location);
-    const { release, bundle, backup } = machine.state;
+    const { release, bundle } = machine.state;
     const [node, script] = getCommand(release, 'undermoon');
     const flags = options.force === true ? ['--force'] : [];
-    const kept = variables.length > 0 ? env : (backup?.env ?? {});
+    const kept = chooseVariables(machine, options);
     // In the service's environment, so that what succeeds here also works there.
     await host.step(`create the archive ${location}`, () =>
       host.system.run(node, [script, 'backup', 'init', bundle.cluster, location, ...flags], kept),
     );
     const stored = { ...kept, ...(await copyCaBundle(host, kept['AWS_CA_BUNDLE'])) };
-    await machine.configure({ backup: { location, keep, snapshotFrom, env: stored } });
+    await removeService(machine, 'standby');
+    const backup = { location, keep, snapshotFrom, uploadInterval, env: stored };
+    await machine.configure({ backup, standby: undefined });
     await host.systemctl('enable', 'undermoon-backup');
     await host.systemctl('restart', 'undermoon-backup');
     await host.unlock();
@@ -80,6 +77,71 @@ export function installBackupService(options: BackupServiceOptions): Promise<voi
     };
     await host.retry('wait for a restorable point', findProblem, LONG_WAIT_MS);
   });
+}
+
+/**
+ * Runs `undermoon standby run` as a service, in place of this machine's backup service, and waits until the standby can
+ * be promoted. The machine's key file must have the archive's key. The service never discards writes of a demoted cluster.
+ * @throws MachineError REFUSED if the cluster is a primary, or FAILED if the archive cannot be read
+ */
+export function installStandbyService(options: StandbyServiceOptions): Promise<void> {
+  return runOnHost(options, ['location', 'env'], async (host) => {
+    const { location } = options;
+    checkArchiveOptions(options);
+    const machine = await openMachine(host, { lock: true });
+    const { release, bundle } = machine.state;
+    const { cluster } = bundle;
+    const meta = await machine.withBroker((broker) => broker.cluster(cluster));
+    if (meta !== null && meta.config.role === undefined)
+      refuse(
+        `cluster ${cluster} is a primary. If it is new and empty, run "undermoon cluster delete ${cluster}". For a failback, run "undermoon standby demote ${cluster}"`,
+      );
+    const [node, script] = getCommand(release, 'undermoon');
+    const kept = chooseVariables(machine, options);
+    await host.step(`read the archive ${location}`, () =>
+      host.system.run(node, [script, 'backup', 'list', location], kept),
+    );
+    const env = { ...kept, ...(await copyCaBundle(host, kept['AWS_CA_BUNDLE'])) };
+    await removeService(machine, 'backup');
+    await machine.configure({ backup: undefined, standby: { location, env } });
+    await host.systemctl('enable', 'undermoon-standby');
+    await host.systemctl('restart', 'undermoon-standby');
+    await host.unlock();
+    const findProblem = async (): Promise<string | null> => {
+      const { roles } = await machine.withBroker((broker) => broker.call('clusterRoles'));
+      const status = roles.find((each) => each.cluster === cluster);
+      const isOwn = status?.isRunning === true && status.location === location;
+      if (isOwn && status.report?.phase === 'following') return null;
+      return status?.report?.error ?? '"journalctl -u undermoon-standby" shows the progress';
+    };
+    await host.retry('wait until the standby can be promoted', findProblem, LONG_WAIT_MS);
+  });
+}
+
+function checkArchiveOptions({ location, env = {} }: StandbyService): void {
+  const variables = Object.entries(env).map(([name, value]) => `${name}=${value}`);
+  const areValid = variables.every((each) => /^AWS_\w+=[^'\n]*$/.test(each));
+  if (areValid && /^(?:\/|s3:\/\/)/.test(location)) return;
+  throw new MachineError(
+    'INVALID_OPTION',
+    'expected an absolute directory or s3://bucket/prefix, and AWS_* variables without quotes',
+  );
+}
+
+/** Without new variables, those of the current service stay. */
+function chooseVariables(
+  { state }: Machine,
+  { env = {} }: StandbyService,
+): Readonly<Record<string, string>> {
+  return Object.keys(env).length > 0 ? env : ((state.backup ?? state.standby)?.env ?? {});
+}
+
+/** A cluster is either backed up or a standby, so the other service could only fail. */
+async function removeService({ host, state }: Machine, name: 'backup' | 'standby'): Promise<void> {
+  const path = `${PATHS.units}/undermoon-${name}.service`;
+  if (state[name] === undefined || !host.exists(path)) return;
+  await host.systemctl('disable', '--now', `undermoon-${name}`);
+  await host.step(`delete ${path}`, () => host.delete(path));
 }
 
 /** The service's sandbox hides home and temporary directories. Returns the variable that names the copy. */

@@ -44,9 +44,14 @@ export interface BackupService {
   readonly keep?: string | undefined;
   /** The value of `--snapshot-from`. Default: `auto`. */
   readonly snapshotFrom?: 'auto' | 'master' | 'replica' | undefined;
+  /** The time between uploads, such as `200ms` for a standby. Default: `10s`. */
+  readonly uploadInterval?: string | undefined;
   /** The `AWS_*` variables for S3. The file that `AWS_CA_BUNDLE` names is copied. */
   readonly env?: Readonly<Record<string, string>> | undefined;
 }
+
+/** The arguments of the standby service. `location` is the archive of the primary. */
+export interface StandbyService extends Pick<BackupService, 'location' | 'env'> {}
 
 export interface Programs {
   /** The directory in /opt/undermoon that the units run. */
@@ -88,6 +93,7 @@ export interface MachineState extends Programs {
   /** The release that ran before the last upgrade to another. It is kept, and older ones are deleted. */
   readonly previousRelease?: string | undefined;
   readonly backup?: BackupService | undefined;
+  readonly standby?: StandbyService | undefined;
   readonly rotation?: Rotation | undefined;
 }
 

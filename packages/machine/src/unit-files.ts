@@ -17,6 +17,8 @@ const ORDER = `Wants=network-online.target
 After=network-online.target undermoon-sync.service
 StartLimitIntervalSec=0`;
 const SUPERVISED = 'Restart=always\nRestartSec=1\nLimitNOFILE=65536';
+/** Where the Redis servers of a standby replicate from its service. */
+const STANDBY_PORT = 6007;
 const CONTROL_GROUPS = 'undermoon undermoon-control';
 
 export function renderUnits(state: MachineState): ManagedFile[] {
@@ -53,6 +55,7 @@ ${SUPERVISED}`;
     ...renderRebootUnits(cli),
     ...(state.etcdPeers === undefined ? [] : renderControlUnits(state)),
     ...renderBackupUnit(state, cli),
+    ...renderStandbyUnit(state, cli),
   ];
 }
 
@@ -118,12 +121,13 @@ Type=notify`;
 /** It runs as root in a sandbox, so that it shares a directory and the credentials with root's own backup commands. */
 function renderBackupUnit({ backup, bundle }: MachineState, cli: string): ManagedFile[] {
   if (backup === undefined) return [];
-  const { location, keep, snapshotFrom } = backup;
+  const { location, keep, snapshotFrom, uploadInterval } = backup;
   const args = quote(
     bundle.cluster,
     location,
     ...(keep === undefined ? [] : ['--keep', keep]),
     ...(snapshotFrom === undefined ? [] : ['--snapshot-from', snapshotFrom]),
+    ...(uploadInterval === undefined ? [] : ['--upload-interval', uploadInterval]),
   );
   const directory = location.startsWith('/') ? quote(location) : '';
   // The colon turns off the expansion of variables.
@@ -132,6 +136,20 @@ ${BACKUP_SANDBOX}
 ReadWritePaths=${directory}
 ${SUPERVISED}`;
   return [toUnit('backup', 'backup', service, `${ORDER}\nAfter=remote-fs.target`)];
+}
+
+/** It ends with the promotion, and writes its mark into the archive then. */
+function renderStandbyUnit({ standby, bundle, address }: MachineState, cli: string): ManagedFile[] {
+  if (standby === undefined) return [];
+  const { location } = standby;
+  const tls = ['--tls-cert-file', PATHS.certificate, '--tls-key-file', PATHS.certificate];
+  const listen = ['--listen-host', address, '--listen-port', `${STANDBY_PORT}`];
+  const service = `ExecStart=:${cli} standby run ${quote(bundle.cluster, location, ...tls, ...listen)}
+${BACKUP_SANDBOX}
+ReadWritePaths=${location.startsWith('/') ? quote(location) : ''}
+Restart=on-failure
+RestartSec=3`;
+  return [toUnit('standby', 'standby', service, `${ORDER}\nAfter=remote-fs.target`)];
 }
 
 function runProgram({ release }: MachineState, name: string, groups: string): string {

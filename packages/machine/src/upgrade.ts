@@ -74,7 +74,7 @@ export async function restartMachine(
   await withRestartLock(machine, programs && LONG_WAIT_MS, async (lock) => {
     await machine.configure({ ...programs, isRestarting: true });
     if (programs !== undefined) await linkCommand(host, programs.release);
-    const { address, controlMachines, backup } = machine.state;
+    const { address, controlMachines, backup, standby } = machine.state;
     for (const service of controlMachines.includes(address) ? CONTROL_SERVICES : []) {
       await lock.confirm();
       await machine.startService(service, 'restart');
@@ -87,6 +87,7 @@ export async function restartMachine(
       // A restart in place does not undrain, but an earlier attempt may have drained.
       await endOwnDrain(machine);
       if (backup !== undefined) await host.systemctl('try-restart', 'undermoon-backup');
+      if (standby !== undefined) await host.systemctl('try-restart', 'undermoon-standby');
     }
     await machine.save({ isRestarting: undefined });
   });

@@ -1,7 +1,13 @@
 import { writeFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 
-import { installBackupService, PATHS, syncMachine, upgradeMachine } from '../src/index.ts';
+import {
+  installBackupService,
+  installStandbyService,
+  PATHS,
+  syncMachine,
+  upgradeMachine,
+} from '../src/index.ts';
 import type { BackupServiceOptions } from '../src/index.ts';
 import { createCluster } from './fake/site.ts';
 
@@ -64,4 +70,42 @@ it('installs and upgrades a backup service, and renews certificates', async () =
   expect(site.changes).toContain('10.0.0.1: CONFIG on port 7002');
   expect(site.changes.join()).not.toContain('systemctl');
   expect(first.files.get(PATHS.backupKey)).toBe('new\nold\n');
+});
+
+it('runs a standby as a service, but never in place of a primary', async () => {
+  const [site, first] = await createCluster();
+  const { client } = site.cluster.broker;
+  const location = 's3://backups/demo';
+  const install = () =>
+    site.start(first, (options) => installStandbyService({ ...options, location }));
+  await expect(site.finish(install())).rejects.toThrow('cluster demo is a primary');
+  expect(first.services.get('standby')).toBeUndefined();
+
+  await client.deleteCluster('demo');
+  const installing = install();
+  await site.scheduler.runFor(3000);
+  expect([installing.result, first.isLocked]).toEqual([null, false]);
+  expect(first.services.get('standby')?.unit).toMatch(/standby run demo s3:\S+ --tls-cert-file /);
+  const [params, runner] = [{ name: 'demo' }, 'runner'];
+  const shards = [{ id: 1, slots: [[0, 16_383]] as const }];
+  const shape = {
+    runner,
+    archiveId: 'a',
+    location,
+    shards,
+    replicas: 1,
+    lostServers: [],
+    replacesData: false,
+  };
+  await client.call('shapeStandby', { params, body: shape });
+  const report = {
+    runner,
+    pointTime: 1,
+    isFinal: false,
+    missingReplicas: 0,
+    error: null,
+    hasPromotionFailed: false,
+  };
+  await client.call('reportStandby', { params, body: { ...report, phase: 'following' } });
+  await site.finish(installing);
 });

@@ -1,5 +1,5 @@
 // What the commands of commands/backup.ts do. Each function returns the exit code.
-import type { AdminOptions, ClusterOptions } from '@undermoon/admin';
+import type { AdminOptions } from '@undermoon/admin';
 import * as backup from '@undermoon/backup';
 import {
   formatBytes,
@@ -24,26 +24,16 @@ import {
 import { readSnapshotSource } from '../commands/snapshot-source.ts';
 import { CommandError } from '../errors.ts';
 import { formatAmount } from '../output/units.ts';
-import { withStopSignals } from '../stop-signals.ts';
-import { readDuration, readTime } from '../time-flags.ts';
+import { readDuration, readTime, readUploadInterval } from '../time-flags.ts';
 import { formatList } from './list.ts';
 import { printMasterComparison } from './master-comparison.ts';
-import { BackupOutput, createLogger, explainBackupError } from './output.ts';
+import { createLogger, createServiceLogger, type BackupOutput } from './output.ts';
 import { describeDanger, formatPlan } from './plan.ts';
+import { runWithArchive, runWithCluster, type Archive } from './run-with-archive.ts';
 import { formatEntry, LOG_HEADER, readDatabasesAndShards, listUndoAdvice } from './undo.ts';
 
 const NO_BACKUPS =
   'nothing to restore yet. Use "undermoon backup run" or "undermoon backup snapshot"';
-
-interface Archive {
-  readonly location: string;
-  readonly key: { readonly file: string };
-  readonly signal: AbortSignal;
-  readonly onWarning: (message: string) => void;
-}
-
-/** Resolves with the exit code, which defaults to 0. */
-type Task<Options> = (options: Options, output: BackupOutput) => Promise<number | void>;
 
 /** `undermoon backup init`. */
 export function init(invocation: Invocation): Promise<number> {
@@ -64,11 +54,10 @@ export function init(invocation: Invocation): Promise<number> {
 export function run(invocation: Invocation): Promise<number> {
   const keepMs = readKeep(invocation);
   const snapshotIntervalMs = readDuration(invocation, 'snapshot-interval');
+  const uploadIntervalMs = readUploadInterval(invocation);
   const snapshotFrom = readSnapshotSource(invocation);
   return runWithCluster(invocation, async (options, output) => {
-    const logger = createLogger((text, record) =>
-      output.print(record, `${record.time}  ${record.level.padEnd(5)}  ${text}`),
-    );
+    const logger = createServiceLogger(output);
     let newest: string | undefined;
     const onRestorable = (time: number): void => {
       output.clearProgress();
@@ -80,6 +69,7 @@ export function run(invocation: Invocation): Promise<number> {
       ...options,
       keepMs,
       snapshotIntervalMs,
+      uploadIntervalMs,
       snapshotFrom,
       logger,
       onProgress,
@@ -339,35 +329,6 @@ async function recordVerification(
     if (target.chosenBy !== 'the default')
       output.onWarning(`the broker has not recorded the result: ${getErrorMessage(error)}`);
   }
-}
-
-/** Runs a command whose arguments are a cluster and a location. */
-function runWithCluster(
-  invocation: Invocation,
-  task: Task<Archive & ClusterOptions>,
-): Promise<number> {
-  return runWithBroker(invocation, (call) => {
-    const options = { ...call.admin, cluster: readClusterName(call.invocation) };
-    const rest = { ...invocation, args: call.invocation.args.slice(1) };
-    return runWithArchive(rest, (archive, output) => task({ ...options, ...archive }, output));
-  });
-}
-
-/** Runs a command whose first argument is a location. The first signal aborts it, and the second exits at once. */
-async function runWithArchive(invocation: Invocation, task: Task<Archive>): Promise<number> {
-  const file = invocation.text('key-file') ?? invocation.env['UNDERMOON_BACKUP_KEY_FILE'];
-  if (!file)
-    throw usage(
-      'backups are encrypted: pass --key-file <path>, or set UNDERMOON_BACKUP_KEY_FILE. "backup init" generates the file',
-    );
-  const output = new BackupOutput(invocation.has('json'));
-  const exitCode = await withStopSignals(({ signal, forceSignal }) => {
-    forceSignal.addEventListener('abort', () => process.exit(1));
-    const [location = ''] = invocation.args;
-    const running = task({ location, key: { file }, signal, onWarning: output.onWarning }, output);
-    return running.catch(explainBackupError).finally(() => output.clearProgress());
-  });
-  return exitCode ?? 0;
 }
 
 /** The minimum rejects `6m` from someone who means months. */

@@ -88,6 +88,13 @@ export function createLogger(
   return { debug: () => undefined, info: log('info'), warn: log('warn'), error: log('error') };
 }
 
+/** Creates the logger of a command that runs until it is stopped. */
+export function createServiceLogger(output: BackupOutput): Logger {
+  return createLogger((text, record) =>
+    output.print(record, `${record.time}  ${record.level.padEnd(5)}  ${nameFlags(text)}`),
+  );
+}
+
 /** Rethrows an expected failure of the library as a `CommandError` that names flags instead of options. */
 export function explainBackupError(cause: unknown): never {
   if (!(cause instanceof BackupError || cause instanceof AdminError)) throw cause;

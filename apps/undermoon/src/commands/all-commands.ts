@@ -18,6 +18,7 @@ const MODULES: readonly (readonly [words: readonly string[], load: Loader])[] = 
   [['user'], async () => (await import('./user.ts')).USER_COMMANDS],
   [['import'], async () => (await import('./import.ts')).IMPORT_COMMAND],
   [['backup'], async () => (await import('./backup.ts')).BACKUP_COMMANDS],
+  [['standby'], async () => (await import('./standby.ts')).STANDBY_COMMANDS],
   [['proxy'], async () => (await import('./proxy.ts')).PROXY_COMMANDS],
   [
     ['proxy', 'forget', 'recover'],

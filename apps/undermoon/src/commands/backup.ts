@@ -6,7 +6,7 @@ import { DRY_RUN } from './run-action.ts';
 import { startsWithLocation } from './only-cluster.ts';
 import { SNAPSHOT_FROM_FLAG } from './snapshot-source.ts';
 
-const KEY_FLAG: Flag = {
+export const KEY_FLAG: Flag = {
   name: 'key-file',
   value: 'path',
   doc: 'File with the encryption key (default: $UNDERMOON_BACKUP_KEY_FILE)',
@@ -15,6 +15,11 @@ export const KEEP_FLAG: Flag = {
   name: 'keep',
   value: 'duration',
   doc: 'Delete older backups, as in 48h or 7d (default: delete nothing)',
+};
+export const UPLOAD_INTERVAL_FLAG: Flag = {
+  name: 'upload-interval',
+  value: 'duration',
+  doc: 'Time between uploads, such as 200ms for a standby (default: 10s)',
 };
 export const SWITCH_FLAG: Flag = {
   name: 'force',
@@ -97,6 +102,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
         value: 'duration',
         doc: 'Time between snapshots (default: 24h)',
       },
+      UPLOAD_INTERVAL_FLAG,
       ...BROKER_FLAGS,
     ],
     examples: ['undermoon backup run demo s3://backups/demo --keep 7d'],

@@ -1,6 +1,6 @@
 import type { Command, Flag } from '../command-line.ts';
 import type * as Actions from '../machine/actions.ts';
-import { KEEP_FLAG, SWITCH_FLAG } from './backup.ts';
+import { KEEP_FLAG, SWITCH_FLAG, UPLOAD_INTERVAL_FLAG } from './backup.ts';
 import { JSON_FLAG } from './broker-target.ts';
 import { YES_FLAG } from './confirm.ts';
 import { NO_SHARDING_FLAG } from './shape-flags.ts';
@@ -131,9 +131,19 @@ export const MACHINE_COMMANDS: readonly Command[] = [
     summary: 'Run a continuous backup as a service on this machine.',
     details:
       'The location is a directory or s3://bucket/prefix. The AWS_* variables are stored for the service.',
-    flags: [KEEP_FLAG, SNAPSHOT_FROM_FLAG, SWITCH_FLAG, DRY_RUN_FLAG],
+    flags: [KEEP_FLAG, SNAPSHOT_FROM_FLAG, UPLOAD_INTERVAL_FLAG, SWITCH_FLAG, DRY_RUN_FLAG],
     examples: ['undermoon machine backup s3://backups/demo --keep 7d'],
     run: runLazily('backup'),
+  },
+  {
+    name: 'machine standby',
+    args: ['location'],
+    summary: "Follow another site's archive as a service on this machine.",
+    details:
+      "Add the archive's key to /etc/undermoon/backup.key first. The AWS_* variables are stored for the service.",
+    flags: [DRY_RUN_FLAG],
+    examples: ['undermoon machine standby s3://backups/demo'],
+    run: runLazily('standby'),
   },
   {
     name: 'machine remove',

@@ -11,6 +11,7 @@ import {
   getCompletedFraction,
   getProxyHealth,
   nameShards,
+  formatRole,
 } from '@undermoon/admin/internal';
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import { formatShape, isBrokerUnavailable } from '@undermoon/broker-api/internal';
@@ -151,6 +152,7 @@ function formatStatus(url: string, status: Status, style: TextStyle): string {
     ...status.clusters.flatMap((cluster) => [
       [
         ...formatCluster(cluster, status, style),
+        ...(cluster.role ? wrap('role     ', formatRoleLine(cluster.role), style.columns) : []),
         ...wrap('backup   ', formatBackup(cluster), style.columns),
       ],
       formatShardTable(cluster.shards, COLUMNS, style),
@@ -189,6 +191,10 @@ function formatCertificates({ certificates }: Status): string[] {
   if (first === undefined) return [];
   const date = new Date(first.expiresAt * 1000).toISOString().slice(0, 10);
   return [`tls      the first certificate expires on ${date} (${first.kind} ${first.address})`];
+}
+
+function formatRoleLine(role: NonNullable<ClusterStatus['role']>): string {
+  return `${formatRole(role)}${role.location === null ? '' : `, from ${role.location}`}`;
 }
 
 function formatBackup({ backup }: ClusterStatus): string {

@@ -32,6 +32,8 @@ const DEFAULTS = {
   brokerPort: HOST_PORTS.broker,
   dir: './.undermoon',
 } as const;
+/** These leave the first site its own. */
+const STANDBY_DEFAULTS = { port: 7201, brokerPort: 7899, dir: './.undermoon-standby' } as const;
 /** The tour needs two hosts to scale out, and one to replace the killed host. */
 const TOUR_SPARE = 3;
 const LIMITS = { shards: 200, nodes: 400 };
@@ -106,6 +108,11 @@ const UP_COMMAND: Command = {
       name: 'backup',
       value: 'path',
       doc: 'Back up continuously to a new archive in this directory',
+    },
+    {
+      name: 'standby',
+      value: 'archive',
+      doc: `Run a second site, as a standby of this archive from --backup. The defaults are then --port ${STANDBY_DEFAULTS.port}, --broker-port ${STANDBY_DEFAULTS.brokerPort} and --dir ${STANDBY_DEFAULTS.dir}`,
     },
     {
       name: 'tour',
@@ -205,6 +212,10 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
   }
   if (invocation.has('keep') && (isTour || invocation.has('backup')))
     throw usage('--keep cannot be combined with --tour or --backup, which need a new cluster');
+  const standbyLocation = invocation.text('standby');
+  if (standbyLocation !== null && (isTour || invocation.has('keep') || invocation.has('backup')))
+    throw usage('--standby cannot be combined with --tour, --keep or --backup');
+  const site = standbyLocation === null ? DEFAULTS : STANDBY_DEFAULTS;
   const hostsPerSpare = nodes === undefined ? 1 : 2;
   const spares = readInteger(invocation, 'spare', {
     min: 0,
@@ -225,15 +236,15 @@ function readUpRequest(invocation: Invocation, self: string): UpRequest {
     modules,
     host: invocation.text('host') ?? undefined,
     secure: invocation.has('secure'),
-    port: port('port', DEFAULTS.port),
-    brokerPort: port('broker-port', DEFAULTS.brokerPort),
-    directory: invocation.text('dir') ?? DEFAULTS.dir,
+    port: port('port', site.port),
+    brokerPort: port('broker-port', site.brokerPort),
+    directory: invocation.text('dir') ?? site.dir,
     keepData: invocation.has('keep'),
     engine: invocation.text('engine') ?? undefined,
     env: invocation.env,
   };
   const backupDirectory = readBackupDirectory(invocation, options.directory);
-  return { options, isTour, backupDirectory, self };
+  return { options, isTour, backupDirectory, standbyLocation, self };
 }
 
 function readBackupDirectory(invocation: Invocation, runDirectory: string): string | null {

@@ -14,7 +14,7 @@ import { readSnapshotSource } from '../commands/snapshot-source.ts';
 import { CommandError } from '../errors.ts';
 import { formatWarning, printText, toPrintable } from '../output/print.ts';
 import { readSecretsFromStdin } from '../commands/read-password.ts';
-import { readDuration } from '../time-flags.ts';
+import { readDuration, readUploadInterval } from '../time-flags.ts';
 import { delegateUpgrade } from './delegate-upgrade.ts';
 import {
   formatJoinResult,
@@ -132,19 +132,33 @@ export const upgrade: Action = async (invocation, options) => {
   return 'This machine runs the installed versions. "undermoon machine list" shows the others.';
 };
 
-export const backup: Action = async (invocation, options) => {
+function readArchive(invocation: Invocation): machine.StandbyService {
   const [given = ''] = invocation.args;
-  const location = given.includes('://') ? given : path.resolve(given);
-  // The service would otherwise be the first to reject it.
-  readDuration(invocation, 'keep', '1h');
   const variables = Object.entries(invocation.env).filter(([name]) => name.startsWith('AWS_'));
-  const env = Object.fromEntries(variables.map(([name, value = '']) => [name, value]));
+  return {
+    location: given.includes('://') ? given : path.resolve(given),
+    env: Object.fromEntries(variables.map(([name, value = '']) => [name, value])),
+  };
+}
+
+export const standby: Action = async (invocation, options) => {
+  const archive = readArchive(invocation);
+  await machine.installStandbyService({ ...options, ...archive });
+  return `The service undermoon-standby follows ${archive.location}. "undermoon status" shows its lag.`;
+};
+
+export const backup: Action = async (invocation, options) => {
+  const { location, env } = readArchive(invocation);
+  // The service would otherwise be the first to reject them.
+  readDuration(invocation, 'keep', '1h');
+  readUploadInterval(invocation);
   const keep = invocation.text('keep') ?? undefined;
   await machine.installBackupService({
     ...options,
     location,
     keep,
     snapshotFrom: readSnapshotSource(invocation),
+    uploadInterval: invocation.text('upload-interval') ?? undefined,
     env,
     force: invocation.has('force'),
   });

@@ -52,6 +52,8 @@ export interface ReadyInfo {
   /** `null` if the cluster needs no credentials. */
   readonly connect: ConnectInfo | null;
   readonly backup: BackupInfo | null;
+  /** With `--standby`, the absolute path or the URL of the archive. */
+  readonly standbyOf?: string;
   readonly engine: string;
   readonly engineFile: string;
   readonly dir: string;
@@ -156,6 +158,7 @@ export function formatReadyMessage(
 }
 
 function formatNextSteps(info: ReadyInfo, seed: string, self: string): string[] {
+  if (info.standbyOf !== undefined) return formatStandbySteps(info, self);
   const [host, port] = seed.split(':');
   const target = host === '127.0.0.1' ? `-p ${port}` : `-h ${host} -p ${port}`;
   // redis-benchmark rejects a cluster with one master, which is on the seed.
@@ -177,6 +180,21 @@ function formatNextSteps(info: ReadyInfo, seed: string, self: string): string[] 
     ...formatExperiments(info, seed, self),
     ...formatBackupHints(info, self),
     ...(self === 'undermoon' ? [] : [ALIAS_HINT, formatAlias(self), '']),
+    'Press Ctrl-C to stop.',
+  ];
+}
+
+function formatStandbySteps(
+  { standbyOf, cluster, broker, connect }: ReadyInfo,
+  self: string,
+): string[] {
+  return [
+    '',
+    `It is a standby of ${standbyOf}, and serves no clients yet. Watch its lag, stop the primary, and promote it:`,
+    ...(connect === null ? [] : [`  . ${quoteForShell(connect.envFile)}`]),
+    `  ${self} status --broker ${broker}`,
+    `  ${self} standby promote ${cluster} --force --broker ${broker}`,
+    '',
     'Press Ctrl-C to stop.',
   ];
 }

@@ -25,6 +25,8 @@ export interface UpRequest {
   readonly isTour: boolean;
   /** Where to keep the backup archives and their key, if anywhere. */
   readonly backupDirectory: string | null;
+  /** The archive to be a standby of, if any. */
+  readonly standbyLocation: string | null;
   /** The command that runs this CLI. */
   readonly self: string;
 }
@@ -51,12 +53,16 @@ const FLAGS: Readonly<Record<string, string>> = {
 
 /** Runs a local cluster until a signal or the end of the tour, and returns the exit code. */
 export async function runUp(request: UpRequest, reporter: Reporter): Promise<number> {
-  const { options, isTour, backupDirectory, self } = request;
+  const { options, isTour, backupDirectory, standbyLocation, self } = request;
   const startedAt = Date.now();
   const backup =
     backupDirectory === null
       ? null
       : new (await import('./local-backup.ts')).LocalBackup(backupDirectory);
+  const standby =
+    standbyLocation === null
+      ? null
+      : new (await import('./local-standby.ts')).LocalStandby(standbyLocation, options.env);
   return withStopSignals(async ({ signal, forceSignal }) => {
     let cluster: LocalCluster | undefined;
     let launcher: Server | undefined;
@@ -76,6 +82,7 @@ export async function runUp(request: UpRequest, reporter: Reporter): Promise<num
       cluster = running;
       launcher = await serveLauncher(cluster, reporter.note);
       await backup?.start(cluster, reporter, signal);
+      await standby?.start(cluster, reporter, signal);
       if (signal.aborted) return 0;
       const [proxies, size] = await running.retryTimeouts(() =>
         Promise.all([running.getMembers(), fetchShape(running)]),
@@ -86,7 +93,7 @@ export async function runUp(request: UpRequest, reporter: Reporter): Promise<num
       const elapsedMs = Date.now() - startedAt;
       const shape = { ...size, keepsData: options.keepData ?? false, isHealthy };
       const info = createReadyInfo(cluster, shape, connect, backup?.info ?? null, elapsedMs);
-      reporter.ready(info, members);
+      reporter.ready(standby ? { ...info, standbyOf: standby.location } : info, members);
       const report = await watch(cluster, isTour, reporter, signal);
       const reason = report === null ? String(signal.reason) : 'tour finished';
       reporter.event({ event: 'stopping', reason });
@@ -103,6 +110,7 @@ export async function runUp(request: UpRequest, reporter: Reporter): Promise<num
     } finally {
       launcher?.close();
       await backup?.stop();
+      await standby?.stop();
       await cluster?.stop();
       reporter.close();
     }

@@ -109,7 +109,7 @@ export class FakeMachine {
     else if (verb === 'restart' || verb === 'try-restart') {
       const selected = names.filter((name) => verb === 'restart' || this.services.has(name));
       for (const name of selected) this.stop(name);
-      this.isRestarting = selected.some((name) => name !== 'rotate' && name !== 'backup');
+      this.isRestarting = selected.some((name) => !['rotate', 'backup', 'standby'].includes(name));
       await pause().finally(() => (this.isRestarting = false));
       for (const name of selected) this.start(name);
     } else if (verb === 'is-active') {

@@ -252,7 +252,7 @@ export class Site {
   #onStop(machine: FakeMachine, name: string): void {
     const { address } = machine;
     if (name === 'rotate') this.#rotations.get(machine)?.process.kill();
-    if (name === 'rotate' || name === 'backup') return;
+    if (['rotate', 'backup', 'standby'].includes(name)) return;
     const other = [...this.machines.values()].find((each) => each !== machine && each.isRestarting);
     assert.ok(!other, `${address} stops ${name} while ${other?.address} is restarting`);
     const hasMasters = this.cluster

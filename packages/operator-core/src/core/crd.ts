@@ -274,6 +274,10 @@ const backupSchemas = (): Schema => ({
       'Servers to take snapshots from. If unset, auto: a replica unless vector sets are used.',
       { enum: ['auto', 'master', 'replica'] },
     ),
+    uploadInterval: stringField(
+      'Time between uploads, such as 200ms for a standby. If unset, 10s. Needs an image of 0.2 or later.',
+      { pattern: '^([1-9][0-9]{2}ms|[1-9]s|[12][0-9]s|30s)$' },
+    ),
   }),
   restore: archiveSchema('Fills a new cluster from a backup. An existing cluster ignores it.', {
     at: stringField(

@@ -83,6 +83,7 @@ const backupSchema = archiveSchema.extend({
   keep: z.string(),
   /** The servers to take snapshots from: `auto` (the default), `master` or `replica`. */
   snapshotFrom: z.string().optional(),
+  uploadInterval: z.string().optional(),
 });
 
 const restoreSchema = archiveSchema.extend({

@@ -793,3 +793,27 @@ tests:
         exp_samples:
           - { labels: '{alertname="UndermoonBackupMissing"}', value: 1 }
       - { expr: *firing, eval_time: 61m }
+
+  - name: a standby serves nothing and has no backup, falls behind, and then stops
+    interval: 1m
+    input_series:
+      - *broker
+      - *leader
+      - *storage
+      - { series: 'undermoon_broker_cluster_role{cluster="a",role="standby"}', values: 1x90 }
+      - { series: 'undermoon_broker_backup_configured{cluster="a"}', values: 0x90 }
+      - { series: 'undermoon_broker_shard_available{cluster="a",shard="1"}', values: 0x90 }
+      - { series: 'undermoon_proxy_slots_unavailable{cluster="a"}', values: 16384x90 }
+      - { series: 'undermoon_broker_standby_lag_seconds{cluster="a"}', values: 1x64 99x9 1x15 }
+      - { series: 'undermoon_broker_standby_ready{cluster="a"}', values: 1x79 0x10 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 64m }
+      - expr: *firing
+        eval_time: 72m
+        exp_samples:
+          - { labels: '{alertname="UndermoonStandbyBehind"}', value: 1 }
+      - { expr: *firing, eval_time: 78m }
+      - expr: *firing
+        eval_time: 88m
+        exp_samples:
+          - { labels: '{alertname="UndermoonStandbyBehind"}', value: 1 }

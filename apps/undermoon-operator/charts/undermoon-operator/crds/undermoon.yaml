@@ -328,6 +328,11 @@
                           "master",
                           "replica"
                         ]
+                      },
+                      "uploadInterval": {
+                        "type": "string",
+                        "description": "Time between uploads, such as 200ms for a standby. If unset, 10s. Needs an image of 0.2 or later.",
+                        "pattern": "^([1-9][0-9]{2}ms|[1-9]s|[12][0-9]s|30s)$"
                       }
                     },
                     "x-kubernetes-validations": [

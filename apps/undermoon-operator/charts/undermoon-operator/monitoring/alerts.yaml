@@ -19,6 +19,7 @@ groups:
               max by (namespace, installation, cluster, shard, access) (undermoon_broker_shard_available)
             ) == 0
           )
+          unless on (namespace, installation, cluster) undermoon_broker_cluster_role{role="standby"}
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -81,6 +82,7 @@ groups:
               and on (namespace, installation) undermoon_coordinator_proxies{state="down"} > 0
           )
           unless on (namespace, installation, cluster) ALERTS{alertname=~"Undermoon(ShardUnavailable|FailoverBlocked|MasterBusy)"}
+          unless on (namespace, installation, cluster) undermoon_broker_cluster_role{role="standby"}
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -370,6 +372,18 @@ groups:
             The backup of cluster {{ $labels.cluster }} has no recent restorable point.
           runbook_url: docs/operations/runbook.md#undermoonbackupstale
 
+      - alert: UndermoonStandbyBehind
+        expr: |
+          max by (namespace, installation, cluster) (undermoon_broker_standby_lag_seconds) > 30
+          or max by (namespace, installation, cluster) (undermoon_broker_standby_ready) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A standby does not follow its primary.
+          description: >-
+            The standby {{ $labels.cluster }} is more than 30 seconds behind, is failing or cannot be promoted.
+          runbook_url: docs/operations/runbook.md#undermoonstandbybehind
+
       - alert: UndermoonBackupDamaged
         expr: |
           max by (namespace, installation, cluster) (undermoon_broker_backup_damaged_objects) > 0
@@ -395,6 +409,7 @@ groups:
       - alert: UndermoonBackupMissing
         expr: |
           max by (namespace, installation, cluster) (undermoon_broker_backup_configured) == 0
+          unless on (namespace, installation, cluster) undermoon_broker_cluster_role{role="standby"}
         for: 1h
         labels: { severity: warning }
         annotations:

@@ -50,9 +50,11 @@ export function buildArchiver(resource: Undermoon, backup: BackupSpec): Kubernet
     command: ['sh', '-euc', INIT_SCRIPT, 'init', ...target],
   };
   const source = backup.snapshotFrom === undefined ? [] : ['--snapshot-from', backup.snapshotFrom];
+  const { keep, uploadInterval } = backup;
+  const pace = uploadInterval === undefined ? [] : ['--upload-interval', uploadInterval];
   const archiver = {
     ...buildCliContainer(resource, backup, 'archiver'),
-    command: ['undermoon', 'backup', 'run', ...target, '--keep', backup.keep, ...source],
+    command: ['undermoon', 'backup', 'run', ...target, '--keep', keep, ...source, ...pace],
   };
   const metadata = ownedMeta(resource, getObjectNames(resource).backup, 'backup');
   return buildObject('apps/v1', 'Deployment', metadata, {

@@ -179,6 +179,11 @@ test('passes the source of snapshots to the archiver', () => {
   expect(JSON.stringify(objects['Deployment um-backup'])).toContain('"--snapshot-from","master"]');
 });
 
+test('passes the time between uploads to the archiver', () => {
+  const objects = build({ backup: { ...ARCHIVE, uploadInterval: '200ms' } });
+  expect(JSON.stringify(objects['Deployment um-backup'])).toContain('"--upload-interval","200ms"]');
+});
+
 test("gives the archiver's containers the certificate authority of S3", () => {
   const { spec } = (
     build({ backup: { ...ARCHIVE, caSecret: 'minio' } })['Deployment um-backup'] as {

@@ -1,0 +1,91 @@
+import type * as Actions from '../backup/standby-actions.ts';
+import type { Command, Flag } from '../command-line.ts';
+import { KEY_FLAG } from './backup.ts';
+import { BROKER_FLAGS } from './broker-target.ts';
+import { YES_FLAG } from './confirm.ts';
+
+const TIMEOUT_FLAG: Flag = {
+  name: 'timeout',
+  value: 'duration',
+  doc: 'Time limit of each step (default: 1m)',
+};
+
+/** Loads the backup library only when a command runs, not for help or completion. */
+function runLazily(action: keyof typeof Actions): Command['run'] {
+  return async (invocation) => (await import('../backup/standby-actions.ts'))[action](invocation);
+}
+
+/** `undermoon standby …`. */
+export const STANDBY_COMMANDS: readonly Command[] = [
+  {
+    name: 'standby run',
+    args: ['name', 'location'],
+    summary: "Follow another site's backup archive, until promoted or stopped.",
+    details:
+      'It creates the cluster from free servers, or turns a demoted cluster into the standby.\n' +
+      'With logins, it needs an admin token and UNDERMOON_BACKEND_PASSWORD. The Redis servers connect to this process.',
+    flags: [
+      KEY_FLAG,
+      { name: 'at', value: 'time', doc: 'Stop at this ISO 8601 time with a zone, or duration ago' },
+      { name: 'replicas', value: 'number', doc: "Replicas per shard (default: the primary's)" },
+      { name: 'discard', doc: 'Give up writes of a demoted cluster that the archive lacks' },
+      {
+        name: 'previous-location',
+        value: 'location',
+        doc: "A demoted cluster's own archive (default: as its archiver reported)",
+        isAdvanced: true,
+      },
+      {
+        name: 'accept-breaks',
+        doc: 'Also follow a shard that has restarted empty',
+        isAdvanced: true,
+      },
+      {
+        name: 'listen-host',
+        value: 'ip',
+        doc: 'Address for the Redis servers (default: the one that reaches them)',
+        isAdvanced: true,
+      },
+      {
+        name: 'listen-port',
+        value: 'port',
+        doc: 'Port for the Redis servers (default: a free one)',
+      },
+      ...BROKER_FLAGS,
+    ],
+    examples: [
+      'undermoon standby run demo s3://backups/demo',
+      'undermoon standby run rehearsal s3://backups/demo --at 1h',
+    ],
+    run: runLazily('run'),
+  },
+  {
+    name: 'standby demote',
+    args: ['name'],
+    summary: 'Make a primary refuse writes, and archive its final point.',
+    flags: [
+      { name: 'undo', doc: 'Take writes again, unless a standby has been promoted' },
+      TIMEOUT_FLAG,
+      ...BROKER_FLAGS,
+    ],
+    examples: ['undermoon standby demote demo'],
+    run: runLazily('demote'),
+  },
+  {
+    name: 'standby promote',
+    args: ['name'],
+    summary: 'Make a standby the primary.',
+    details:
+      'It waits for the final point of the demoted primary, and "standby run" must be running.\n' +
+      'It marks the archive, so that the old primary refuses writes once its archiver sees that.',
+    flags: [
+      { name: 'force', doc: 'The primary is lost: accept the newest point, after a prompt' },
+      { name: 'unfenced', doc: 'The archive is lost too: do not mark it' },
+      YES_FLAG,
+      TIMEOUT_FLAG,
+      ...BROKER_FLAGS,
+    ],
+    examples: ['undermoon standby promote demo', 'undermoon standby promote demo --force'],
+    run: runLazily('promote'),
+  },
+];
