@@ -204,6 +204,11 @@ const LONG_SUITES = {
       repeatFault('drain', 3, 20, '--replicas', replicas, '--durability', 'async'),
     ]),
   ],
+  standby: {
+    title: 'switchovers and disasters between two sites',
+    args: ['exec', 'env', 'E2E_DISASTERS=20', 'vitest', 'run', 'test/standby-disasters'],
+    tier: 'long',
+  },
   migration: vitestStep('full,long', 'slot migration under faults', 'test/migration-schedules'),
   maintenance: { title: 'clients during maintenance', args: ['run', 'e2e', 'maintenance'] },
   'maintenance-balanced': {

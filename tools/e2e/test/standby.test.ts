@@ -1,0 +1,72 @@
+// The other scenarios are in standby-*.long.test.ts.
+import { setUser } from '@undermoon/admin';
+import { demoteCluster, getStandby, promoteStandby, undoDemotion } from '@undermoon/backup';
+import { until } from '@undermoon/testkit';
+import { expect, it } from 'vitest';
+import { MemoryArchive } from '../src/backup/memory-archive.ts';
+import { startEmptySite, startSite, WAIT } from '../src/standby/site.ts';
+
+it(
+  'follows a primary, and switches over without losing a write',
+  { timeout: 180_000 },
+  async () => {
+    const [primary, second] = await Promise.all([startSite(), startEmptySite()]);
+    const { location } = new MemoryArchive().connect();
+    await primary.use((client) => client.mset({ a: 'old', b: 'old' }));
+    await setUser({ ...primary.options, user: 'app', rules: ['on', '>secret', '~*', '+@all'] });
+    await expect(demoteCluster(primary.options)).rejects.toThrow('has no running backup');
+    await primary.startArchiver(location);
+    const first = second.startStandby(location);
+    await first.reachNow();
+    await expect(second.use((client) => client.get('a'))).rejects.toThrow(
+      /^CLUSTERDOWN .* standby/,
+    );
+
+    await first.stop();
+    await primary.use(async (client) => {
+      await client.set('b', 'new');
+      await client.select(3);
+      await client.set('other', 'database');
+    });
+    const standby = second.startStandby(location);
+    await standby.reachNow();
+    await until(
+      'the replicas follow',
+      async () => (await getStandby(second.options)).report?.missingReplicas === 0,
+      WAIT,
+    );
+    expect(await second.listProblems()).toEqual([
+      expect.stringMatching(/^CLUSTER_STANDBY.* behind$/),
+    ]);
+    await expect(promoteStandby({ ...second.options, timeoutMs: 0 })).rejects.toThrow(
+      'final point',
+    );
+
+    let acknowledged = 0;
+    const writing = primary.use(async (client) => {
+      for (;;) acknowledged = await client.incr('counter');
+    });
+    writing.catch(() => undefined);
+    await until('some writes', () => acknowledged > 10, WAIT);
+    await demoteCluster(primary.options);
+    await expect(primary.use((client) => client.set('a', 'late'))).rejects.toThrow(
+      /^READONLY .* demoted/,
+    );
+    expect(await primary.use((client) => client.get('a'))).toBe('old');
+    await promoteStandby(second.options);
+
+    const strings = await second.readStrings();
+    expect(strings).toEqual({ a: 'old', b: 'new', counter: expect.any(String) as string });
+    expect([acknowledged, acknowledged + 1]).toContain(Number(strings['counter']));
+    await second.use(async (client) => {
+      await client.auth('app', 'secret');
+      await client.select(3);
+      expect(await client.getset('other', 'written')).toBe('database');
+    });
+    expect(standby.countLogged('loading a snapshot')).toBe(0);
+    await expect(undoDemotion(primary.options)).rejects.toThrow('has been promoted');
+
+    await second.local.killHost({ key: 'b' });
+    expect(await second.use((client) => client.get('b'))).toBe('new');
+  },
+);
