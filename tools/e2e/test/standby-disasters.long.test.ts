@@ -2,7 +2,6 @@
 import { createReadStream, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { setTimeout as wait } from 'node:timers/promises';
 import { demoteCluster, exportBackup, getStandby, promoteStandby } from '@undermoon/backup';
 import { readRdbBatches } from '@undermoon/replication-stream';
 import {
@@ -138,7 +137,8 @@ describe.skipIf(findSeaweedFs() === null)('two sites', () => {
         await Promise.all([untilReplicasFollow(second), bank.untilServed()]);
         await start(primary);
         const delayMs = random.int(withinMs);
-        await wait(delayMs);
+        const instant = Date.now() + delayMs;
+        await until('the instant of the disaster', () => Date.now() >= instant, WAIT);
         archive.far.cutOff();
         const lostAt = Date.now();
         await primary.crash();

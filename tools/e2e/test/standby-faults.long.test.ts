@@ -1,5 +1,4 @@
 // What a standby outlasts, and what it refuses. standby-disasters.long.test.ts has the random campaign.
-import { setTimeout as wait } from 'node:timers/promises';
 import { changeSettings, deleteUser, setUser, upgradeCluster } from '@undermoon/admin';
 import {
   demoteCluster,
@@ -157,11 +156,12 @@ it('replays functions, streams and flushes, also through a rolling restart of it
 it('outlasts the loss of its servers, proxies and broker, and expires nothing by itself', async () => {
   const { primary, second, location } = await startPair({}, { spareProxies: 1 });
   await primary.use((client) => client.set('session', 'alive', 'PX', 4000));
+  const expiresBy = Date.now() + 4000;
   const first = second.startStandby(location);
   await until('a point', () => first.time > 0, WAIT);
   await primary.use((client) => client.pexpire('session', 600_000));
   await first.stop();
-  await wait(4000);
+  await until('the first TTL has passed', () => Date.now() > expiresBy, WAIT);
   const standby = second.startStandby(location);
   await standby.reachNow();
   await untilSettled(second);

@@ -3,7 +3,6 @@
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { setTimeout as wait } from 'node:timers/promises';
 import { getStandby, initBackup, promoteStandby } from '@undermoon/backup';
 import { findSeaweedFs, startProgram, until } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';
@@ -87,7 +86,7 @@ it.skipIf(findSeaweedFs() === null)(
         await stopArchiver();
         stopArchiver = await startArchiver(interval);
         writes.latenciesMs.length = 0;
-        await wait(3000);
+        await writes.untilAcknowledged(9000);
         p99s[interval].push(getQuantile(writes.latenciesMs, 0.99));
       }
     }
@@ -122,12 +121,12 @@ it.skipIf(findSeaweedFs() === null)(
         `${name}: median / worst loss ${ages}, lag ${lags}; per day: archiver ${perDay[0]}, standby ${perDay[1]}`,
       );
     };
-    await measure('steady', () => wait(15_000));
+    await measure('steady', () => writes.untilAcknowledged(45_000));
     if (ROUNDS > 0) {
       for (const shards of [4, 3])
         await measure(`scaling to ${shards}`, () => primary.local.scale({ shards }));
       await stopStandby();
-      await wait(3000);
+      await writes.untilAcknowledged(9000);
       await startCommand(second, archive.near, 'standby');
       await until('the standby is complete', isComplete, WAIT);
     }

@@ -1,4 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises';
+import { until } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 
 const TICK_MS = 10;
@@ -31,6 +32,12 @@ export class NumberedWrites {
   findPauseMs(since: number): number {
     const times = [...this.acknowledgedAt.values()].filter((time) => time >= since);
     return times.reduce((max, time, i) => Math.max(max, time - (times[i - 1] ?? since)), 0);
+  }
+
+  /** Waits until this many further writes have succeeded. */
+  async untilAcknowledged(count: number): Promise<void> {
+    const total = this.acknowledgedAt.size + count;
+    await until(`${count} writes`, () => this.acknowledgedAt.size >= total, { timeoutMs: 120_000 });
   }
 
   findLoss(strings: Readonly<Record<string, unknown>>): Loss {
