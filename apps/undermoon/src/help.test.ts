@@ -4,6 +4,7 @@ import { expect, it, vi } from 'vitest';
 import type { Topic } from './command-line.ts';
 import { loadCommands } from './commands/all-commands.ts';
 import { buildHelp } from './help.ts';
+import { JSON_FIELDS } from './json-fields.ts';
 
 const COMMANDS = await loadCommands();
 
@@ -26,4 +27,9 @@ it('fits every --help page on a screen', () => {
 it('shows the TLS options only with --help-all', () => {
   expect(render('cluster', false)).not.toContain('--tls-ca-file');
   expect(render('cluster', true)).toContain('--tls-ca-file');
+});
+
+it('lists the JSON fields with --help-all', () => {
+  const described = COMMANDS.filter((command) => render(command, true).includes('With --json, it'));
+  expect(described.map(({ name }) => name).toSorted()).toEqual(Object.keys(JSON_FIELDS).toSorted());
 });

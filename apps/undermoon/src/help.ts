@@ -1,6 +1,7 @@
 import { COMMON_FLAGS, formatUsage, type HelpPage } from '@undermoon/settings/cli';
 
 import { listSubcommands, type Command, type Topic } from './command-line.ts';
+import { JSON_FIELDS } from './json-fields.ts';
 
 const FIRST_STEPS = ['undermoon up', 'undermoon help cluster scale'];
 
@@ -29,12 +30,14 @@ function describeTopic(all: readonly Command[], topic: Topic, isFull: boolean): 
   }
   if (typeof topic !== 'string') {
     const { summary, details = '', flags, examples } = topic;
+    const fields = JSON_FIELDS[topic.name];
     const note = topic.args[0] === '[cluster]' ? ' The only cluster need not be named.' : '';
     return {
       description: `${summary}\n${(details + note).trim()}`,
       usage: formatUsage(topic),
       flags,
       examples,
+      ...(isFull && fields !== undefined && { notes: `With --json, it prints ${fields}.` }),
     };
   }
   const members = all.filter(({ name }) => name.startsWith(`${topic} `));

@@ -1,31 +1,56 @@
 /** An invariant. All of them are checked in every run. */
 export type Rule =
-  /** At no instant can two servers serve the same slot. */
+  /**
+   * At no instant can two servers serve the same slot. There is no grace period, and a frozen process counts as
+   * serving.
+   */
   | 'single-master'
   /**
-   * A master has every acknowledged write, unless a crash destroyed its last copy. With `async`, it may also lack
-   * those of the last 2.5 leases, or under a broker lease those of `failover_max_loss` plus that lease. In every
-   * mode, a replica stays lagging only while it has the writes that are older than `failover_max_loss`, and no
-   * replica can be promoted that lacks a write of a replicated mode.
+   * A master has every acknowledged write, unless a crash destroyed its last copy. With `async` it may also lack 2.5
+   * leases of writes, or `failover_max_loss` plus one broker lease of those acknowledged under it. A replica stays
+   * lagging only while it has all older writes, and none can be promoted that lacks a write of a replicated mode.
    */
   | 'durability'
-  /** A transaction writes all of its keys once or none, nothing else writes a locked key, and every lock ends. */
+  /**
+   * A transaction across shards writes all of its keys once, or none if it was not acknowledged. Nothing else writes a
+   * locked key, and no lock or record outlasts the faults. Its scenarios lose no data.
+   */
   | 'atomicity'
-  /** A shard is served again soon, as long as an in-sync or lagging replica, a coordinator and the broker reach each other. */
+  /**
+   * While an in-sync or lagging replica, the coordinators and the broker reach each other, the shard is served within
+   * the failure timeout plus 6.8 s and two leases. A lagging replica adds a broker lease, and a frozen master or a
+   * replica that is catching up three failure timeouts.
+   */
   | 'failover'
-  /** A healthy shard survives the loss of as many hosts as it has replicas, or of one that degrades first. See tolerance.ts. */
+  /**
+   * A healthy shard is served within 8 s plus five leases after it loses as many hosts as it has replicas, together or
+   * in turn, or one host that degrades first. It then acknowledges writes, unless it is a `replicated_strict` master
+   * without a replica.
+   */
   | 'tolerance'
-  /** Once all faults have ended, the cluster becomes healthy and reaches its desired shape without an operator. */
+  /**
+   * Within two minutes after the last fault, every shard is served and in sync, every migration has ended, and the
+   * cluster has the last shape that the broker accepted.
+   */
   | 'self-healing'
-  /** At the end, every server of every host is registered, and is a member of a cluster or a usable spare of the one that it left. */
+  /**
+   * At the end of a run, every server of every host is registered, and is a member of a cluster or a usable spare of
+   * the cluster that it left, if any. No operator helps.
+   */
   | 'convergence'
-  /** A server that serves one cluster has no key of another, and a proxy changes its cluster only if an operator asks. */
+  /**
+   * A server that serves one cluster has no key of another. A proxy joins another cluster only after a release, or
+   * through a request by node count.
+   */
   | 'isolation'
   /** Replicas are announced only at replica addresses, and never on a proxy that is announced as failed. */
   | 'addresses'
-  /** Epochs and record versions only increase, and epochs increase whenever a document changes. */
+  /** Epochs and the versions of shard records only increase, and a document never changes without its epoch. */
   | 'epochs'
-  /** Coordinators move no master back to a host that has just been failed over. */
+  /**
+   * Coordinators move no master to a host within five replacement delays of its failover, unless it was undrained or
+   * the broker was restored or its clock has jumped.
+   */
   | 'calm';
 
 export interface Violation {

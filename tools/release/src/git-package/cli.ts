@@ -1,5 +1,17 @@
 // The last step of an installation from git: lays out the built packages and their dependencies in dist/node_modules,
-// which npm then packs. tools/release/README.md explains how they reach the project.
+// which npm then packs.
+//
+// The root's manifest is written for npm, which installs it from a git URL:
+//
+// - prepare: Installs from the lockfile, builds, and copies the packages with their dependencies to
+//   `dist/node_modules`.
+// - devDependencies: `file:catalog` is an empty link for npm, which would otherwise fetch every tool without a
+//   lockfile. pnpm reads it as `catalog:`.
+// - dependencies: npm puts a link to each library into the project's `node_modules`. pnpm ignores them.
+// - bin: The commands, and a link to `dist/node_modules`. The libraries' links go through it, because npm crashes when
+//   it upgrades a package that links into itself.
+// - prepack: Only pnpm and Yarn run it. It fails, and names the forms that work. So does that of a package that is not
+//   built.
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { planPackageTree } from '../archives/package-tree.ts';

@@ -1,3 +1,18 @@
+// The rehearsal first installs the working tree from a local git URL in an empty folder, upgrades it, and runs a
+// cluster and an embedded proxy (`--only git`). It also installs one library from the tarballs, with npm and pnpm
+// (`--only tarball`).
+//
+// Then it publishes to a Verdaccio on loopback, which never looks up this project's names elsewhere. From an empty
+// directory and cache, it starts each command with `npx`, and compiles and runs each library's README examples. (The
+// operator only prints its settings, and the example of `machine` is only compiled.) It fails if an installation
+// exceeds its limit of packages or megabytes.
+//
+// One step uses the libraries with other tools: Jest, TypeScript 5 in a CommonJS project, winston, Nest's logger and
+// node-redis 6. Jest runs a second time with `/proc` hidden, if `unshare` can create a mount namespace. With `--only`,
+// this step runs if you select `proxy-core`.
+//
+// It also runs `undermoon up --tour` and `startCluster()` with no server in `PATH`. If you start it as root, these run
+// as `nobody`.
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
