@@ -41,6 +41,6 @@ jobs:
         with:
           node-version: 26
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
-      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-tools llvm
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends redis-tools llvm valgrind
       # Root lets the tests create network namespaces and small disks.
       - run: sudo --preserve-env env "PATH=$PATH" npm run ${{ matrix.step }} --campaign --no-cache

@@ -199,7 +199,9 @@ pnpm bench compare --base REF [--json] [--quick] [--rounds N] [--only NAME]... [
   Exits with 0 for no regression, 1 for a regression, and 3 if the result is inconclusive.
 
 pnpm bench guard [--only NAME]...
-  A short comparison with the commit in tools/bench/baseline.json, or the one in UNDERMOON_BENCH_BASE.
+  Counts the proxy's instructions and system calls per request with valgrind, also on a busy machine, and compares
+  them with those of the commit in tools/bench/baseline.json, or in UNDERMOON_BENCH_BASE.
+  --only NAME  workloads with this name or prefix, such as cluster, standalone or upstream-get (repeatable)
   Exits with 0 for no regression, 1 for a regression, and 77 (skipped) if it could not judge.
 
 pnpm bench allocation [--json] [--quick] [--only NAME]... [--where] [--no-build]

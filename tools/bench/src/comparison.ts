@@ -21,27 +21,21 @@ const TOLERANCE: Readonly<Partial<Record<Metric, number>>> = { proxyCpuUs: 0.03,
 /** "No loss" must rule out a loss of this size. Otherwise enough noise would hide any regression. */
 const UNDETECTED_LOSS_MAX = 0.1;
 
-/** Default false positive rate per metric, for interactive comparisons. */
+/** Maximum false positive rate per metric. The tolerance makes the actual rate much lower. */
 const ERROR_PROBABILITY = 0.02;
 
 /**
  * Compares base and head round by round. The two samples of a round are taken back to back with fresh processes, so
  * the variation between rounds captures all noise, including that between processes.
- * @param errorProbability Maximum false positive rate per metric. The tolerance makes the actual rate much lower.
  */
-export function compareRows(
-  rows: readonly Row[],
-  errorProbability: number = ERROR_PROBABILITY,
-): readonly Comparison[] {
+export function compareRows(rows: readonly Row[]): readonly Comparison[] {
   return rows
     .filter(({ target }) => TARGETS[target].program === 'undermoon')
     .flatMap((head) => {
       const base = rows.find(
         (row) => TARGETS[row.target].program === 'base' && row.workload === head.workload,
       );
-      return (['proxyCpuUs', 'rps'] as const).map((metric) => {
-        return compareRow(metric, head, base, errorProbability);
-      });
+      return (['proxyCpuUs', 'rps'] as const).map((metric) => compareRow(metric, head, base));
     });
 }
 
@@ -51,12 +45,7 @@ export function compareExitCode(comparisons: readonly Comparison[]): 0 | 1 | 3 {
   return comparisons.some(({ outcome }) => outcome === 'unknown') ? 3 : 0;
 }
 
-function compareRow(
-  metric: Metric,
-  head: Row,
-  base: Row | undefined,
-  errorProbability: number,
-): Comparison {
+function compareRow(metric: Metric, head: Row, base: Row | undefined): Comparison {
   const losses = cleanSamples(head).flatMap((sample) => {
     const baseSamples = base === undefined ? [] : cleanSamples(base);
     const other = baseSamples.find(({ round }) => round === sample.round)?.figures[metric];
@@ -64,7 +53,7 @@ function compareRow(
     if (own === undefined || other === undefined) return [];
     return metric === 'rps' ? other / own - 1 : own / other - 1;
   });
-  const interval = medianInterval(losses, errorProbability);
+  const interval = medianInterval(losses, ERROR_PROBABILITY);
   return {
     workload: head.workload,
     metric,

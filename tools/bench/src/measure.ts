@@ -15,8 +15,6 @@ export interface Pace {
   readonly sampleMs: number;
   /** A fixed request count to use instead of calibrating one from `sampleMs`. */
   readonly requests: number | null;
-  /** Fraction of the usual warm-up requests that a new process gets. Default: 1. */
-  readonly warmUpShare?: number;
   /** Warm-up time for each slice of a fixed-rate sample. */
   readonly rateWarmUpMs: number;
   readonly rateMs: number;
@@ -63,7 +61,7 @@ const WARM_UP: readonly (readonly [requests: number, part: LoadPart])[] = [
 /** Warms up a new process until its hot paths are JIT-compiled. */
 export async function warmUp(endpoint: Endpoint, { pace }: MeasureContext): Promise<void> {
   for (const [requests, part] of WARM_UP) {
-    await flood([part], pace.requests ?? requests * (pace.warmUpShare ?? 1), endpoint);
+    await flood([part], pace.requests ?? requests, endpoint);
   }
 }
 

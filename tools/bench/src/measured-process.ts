@@ -13,6 +13,8 @@ export interface ProcessPlan {
   /** Core list in `taskset -c` syntax. */
   readonly cores: string;
   readonly cwd?: string;
+  /** Additional environment variables. */
+  readonly env?: Readonly<Record<string, string>> | undefined;
   /** Opens an IPC channel to a Node.js process. */
   readonly hasChannel?: boolean;
 }
@@ -36,7 +38,7 @@ export function startProcess(plan: ProcessPlan): MeasuredProcess {
     ['-c', `${limit}; exec taskset -c "$0" "$@"`, cores, command, ...args],
     {
       stdio: ['pipe', 'pipe', 'pipe', ...(hasChannel ? ['ipc' as const] : [])],
-      env: withoutSettings(process.env),
+      env: { ...withoutSettings(process.env), ...plan.env },
       ...(cwd === undefined ? {} : { cwd }),
     },
   );

@@ -26,6 +26,11 @@ export function parseProcessCpu(statText: string): { ownUs: number; endedChildre
   return { ownUs: at(14) + at(15), endedChildrenUs: at(16) + at(17) };
 }
 
+/** Parses the state from /proc/<pid>/stat, such as R for running, S for sleeping or T for stopped. */
+export function parseProcessState(statText: string): string {
+  return statText.charAt(statText.lastIndexOf(')') + 2);
+}
+
 /** Parses a thread's CPU time from /proc/<pid>/task/<tid>/schedstat, in µs. More precise than the ticks in `stat`. */
 export function parseSchedstat(text: string): number {
   return Number(text.split(' ')[0]) / 1000;

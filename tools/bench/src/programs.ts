@@ -11,6 +11,13 @@ export function buildProxy(checkout: string): string {
   return buildApp(checkout, 'undermoon-proxy');
 }
 
+/** Like `buildProxy`. For a cluster, it also builds the broker and the coordinator. */
+export function buildPrograms(checkout: string, hasCluster: boolean): string {
+  if (hasCluster)
+    for (const name of ['undermoon-broker', 'undermoon-coordinator']) buildApp(checkout, name);
+  return buildProxy(checkout);
+}
+
 /** Builds an app in a checkout and returns the file to run. */
 export function buildApp(checkout: string, name: string): string {
   const app = path.join(checkout, 'apps', name);

@@ -50,6 +50,10 @@ export interface ProxyPlan extends Pick<
   readonly controlPassword?: string;
   /** A command that succeeds once undermoon-proxy is ready. Default: a GET of PROBE_KEY. */
   readonly probe?: readonly string[];
+  /** Additional environment variables for undermoon-proxy. */
+  readonly env?: Readonly<Record<string, string>>;
+  /** How long undermoon-proxy may take to serve in upstream mode. Default: 15 seconds. */
+  readonly readyTimeoutMs?: number;
   /** See `ProcessPlan`; default: false. */
   readonly hasChannel?: boolean;
 }
@@ -86,9 +90,13 @@ export async function startUndermoon(plan: ProxyPlan): Promise<ProxyInstance> {
       args,
       cores,
       cwd: folder,
+      env: plan.env,
       hasChannel,
     });
-    if (plan.isUpstream === true) return server;
+    if (plan.isUpstream === true) {
+      await waitForReply(port, server, ['PING'], undefined, plan.readyTimeoutMs);
+      return server;
+    }
     const metadataArgs = encodeSetCluster(buildMetadata(plan.redisPorts), { compress: false });
     const setCluster = ['UMCTL', 'SETCLUSTER', ...metadataArgs];
     const login = controlPassword === undefined ? null : ['AUTH', 'undermoon', controlPassword];

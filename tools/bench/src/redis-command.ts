@@ -40,7 +40,8 @@ export async function sendAll(
     await send(commands.slice(i, i + BATCH_SIZE));
 }
 
-function hasValue(reply: RespValue): boolean {
+/** Checks that a reply has neither an error nor a null, and no empty array. */
+export function hasValue(reply: RespValue): boolean {
   if (reply.type === 'array') return reply.items.length > 0 && reply.items.every(hasValue);
   return reply.type !== 'error' && reply.type !== 'null';
 }
@@ -51,8 +52,9 @@ export async function waitForReply(
   server: MeasuredProcess,
   args: readonly string[],
   isReady: (text: string) => boolean = () => true,
+  timeoutMs: number = READY_TIMEOUT_MS,
 ): Promise<void> {
-  const deadline = performance.now() + READY_TIMEOUT_MS;
+  const deadline = performance.now() + timeoutMs;
   for (;;) {
     try {
       if (isReady(getReplyText(await sendRedisCommand(port, ...args)) ?? '')) return;

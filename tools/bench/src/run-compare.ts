@@ -5,7 +5,7 @@ import { describeMachine } from './machine.ts';
 import type { Pace } from './measure.ts';
 import { createPart, getPreloadedPart, MIX_SHARDS } from './mix/mix-rows.ts';
 import { printFailure, progressPrinter } from './progress.ts';
-import { buildApp, buildProxy, proxyFile, REPOSITORY } from './programs.ts';
+import { buildPrograms, proxyFile, REPOSITORY } from './programs.ts';
 import { KEY_COUNT, type LoadPart } from './redis-benchmark.ts';
 import { renderMarkdown } from './render.ts';
 import type { Section } from './report.ts';
@@ -70,13 +70,11 @@ const SHARD_WORKLOADS = COMPARED_DURABILITIES.flatMap((durability) =>
 );
 
 /** Builds the programs that these workloads need in a checkout, and returns the file of the proxy. */
-export function buildCompared(checkout: string, selected: readonly Workload[]): string {
+function buildCompared(checkout: string, selected: readonly Workload[]): string {
   const hasCluster = selected.some(({ targets }) =>
     targets.some((name) => TARGETS[name].durability),
   );
-  if (hasCluster)
-    for (const name of ['undermoon-broker', 'undermoon-coordinator']) buildApp(checkout, name);
-  return buildProxy(checkout);
+  return buildPrograms(checkout, hasCluster);
 }
 
 /** Runs `bench compare` and returns its exit code. */
@@ -116,7 +114,7 @@ export async function runCompare(
 }
 
 /** Returns the named full-speed workloads with base and head as their targets. */
-export function comparedWorkloads(names: readonly string[]): readonly Workload[] {
+function comparedWorkloads(names: readonly string[]): readonly Workload[] {
   const floods = workloads().filter(({ load }) => load.kind === 'flood');
   const compared = floods.map((workload): Workload => ({
     ...workload,
@@ -127,7 +125,7 @@ export function comparedWorkloads(names: readonly string[]): readonly Workload[]
 }
 
 /** Formats comparisons as a table. */
-export function comparisonSection(base: string, comparisons: readonly Comparison[]): Section {
+function comparisonSection(base: string, comparisons: readonly Comparison[]): Section {
   const percent = (share: number): string => `${(share * 100).toFixed(1)} %`;
   return {
     title: `Regression against ${base} (negative values are improvements)`,

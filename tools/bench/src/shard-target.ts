@@ -3,6 +3,7 @@ import { pathToFileURL } from 'node:url';
 import { requestBroker } from '@undermoon/e2e/broker-http';
 import type * as ClusterState from '@undermoon/e2e/cluster-state';
 import type * as TestCluster from '@undermoon/e2e/test-cluster';
+import type * as LocalClusters from '@undermoon/local-cluster';
 import type { LocalCluster, LocalProcess, LocalProxy } from '@undermoon/local-cluster';
 import { requireDefined } from '@undermoon/runtime';
 import { type Cores, pinProcess } from './machine.ts';
@@ -20,19 +21,28 @@ export interface ReplicatedShard {
   readonly server: LocalProcess;
 }
 
-/**
- * Starts a cluster whose programs all come from the checkout of `proxyFile`, because the protocols between them can
- * differ between commits. The master's proxy gets a core of its own.
- */
+/** Imports the functions that start a checkout's own programs, because their protocols can differ between commits. */
+export async function importClusterTools(
+  checkout: string,
+): Promise<typeof LocalClusters & typeof TestCluster & typeof ClusterState> {
+  const load = (file: string): Promise<unknown> =>
+    import(pathToFileURL(path.join(checkout, file)).href);
+  return {
+    ...((await load('packages/local-cluster/src/index.ts')) as typeof LocalClusters),
+    ...((await load('tools/e2e/src/test-cluster.ts')) as typeof TestCluster),
+    ...((await load('tools/e2e/src/cluster-state.ts')) as typeof ClusterState),
+  };
+}
+
+/** Starts a cluster from the checkout of `proxyFile`. The master's proxy gets a core of its own. */
 export async function startReplicatedShard(
   proxyFile: string,
   durability: ComparedDurability,
   { cores, keyCount }: { readonly cores: Cores; readonly keyCount: number },
 ): Promise<ReplicatedShard> {
-  const load = (name: string): Promise<unknown> =>
-    import(pathToFileURL(path.join(proxyFile, '../../../../tools/e2e/src', name)).href);
-  const { startIdleCluster } = (await load('test-cluster.ts')) as typeof TestCluster;
-  const { untilHealthy } = (await load('cluster-state.ts')) as typeof ClusterState;
+  const { startIdleCluster, untilHealthy } = await importClusterTools(
+    path.join(proxyFile, '../../../..'),
+  );
   const shape = { shards: 1, replicas: 1, spareProxies: 0 };
   const cluster = await startIdleCluster({ ...shape, preset: 'production', coordinators: 1 });
   try {

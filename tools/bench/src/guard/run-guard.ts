@@ -1,121 +1,97 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import path from 'node:path';
+import { text } from 'node:stream/consumers';
 import { getErrorMessage } from '@undermoon/runtime';
+import { onProcessExit } from '@undermoon/testkit';
 import { checkOut } from '../base-checkout.ts';
-import { compareRows, type Comparison } from '../comparison.ts';
-import { findBenchmark, findInPath, findSequenceBenchmark } from '../find-program.ts';
-import { assignCores } from '../machine.ts';
-import { MIX_KEY_COUNT } from '../mix/mix-rows.ts';
-import { printFailure } from '../progress.ts';
-import { REPOSITORY } from '../programs.ts';
+import { findInPath } from '../find-program.ts';
+import { buildPrograms, REPOSITORY } from '../programs.ts';
 import { renderMarkdown } from '../render.ts';
-import { measureRounds } from '../rounds.ts';
-import { buildCompared, comparedWorkloads, comparisonSection } from '../run-compare.ts';
-import type { Workload } from '../workloads.ts';
+import type { Section } from '../report.ts';
+import { selectByName } from '../workloads.ts';
+import { withCostCache } from './cost-cache.ts';
 import { findBase } from './guard-base.ts';
 import {
   EXIT_CODES,
-  FIRST_STAGE,
-  GUARDED,
-  judgeStages,
-  SECOND_STAGE,
-  findSuspects,
+  judgeCosts,
+  type Cost,
+  type Costs,
   type GuardResult,
-  type Stage,
-} from './guard-stages.ts';
+} from './guard-verdict.ts';
+import { GUARD_WORKLOADS, type GuardWorkload } from './guard-workloads.ts';
 
 /** Runs `bench guard` and returns its exit code: 0 for no regression, 1 for a regression, 77 if it could not judge. */
 export async function runGuard(only: readonly string[]): Promise<number> {
-  const { outcome, reason } = await compareWithBaseline(only.length > 0 ? only : GUARDED);
+  const { outcome, reason } = await compareWithBaseline(selectByName(GUARD_WORKLOADS, only));
   process.stdout.write(`speed guard ${outcome.toUpperCase()}: ${reason}\n`);
   return EXIT_CODES[outcome];
 }
 
-async function compareWithBaseline(names: readonly string[]): Promise<GuardResult> {
+async function compareWithBaseline(workloads: readonly GuardWorkload[]): Promise<GuardResult> {
   const base = findBase(REPOSITORY, process.env['UNDERMOON_BENCH_BASE']);
   if (base.kind === 'unavailable') return { outcome: 'skipped', reason: base.reason };
   const name = `baseline ${base.ref.slice(0, 10)}`;
   if (!base.hasChanges) return { outcome: 'passed', reason: `the proxy is identical to ${name}` };
-  const skipReason = findSkipReason();
-  if (skipReason !== null) return { outcome: 'skipped', reason: skipReason };
-  const builds = build(base.ref, comparedWorkloads(names));
-  if (builds === null) return { outcome: 'skipped', reason: `${name} could not be built` };
+  if (process.platform !== 'linux') return { outcome: 'skipped', reason: 'it needs Linux' };
+  if (['valgrind', 'taskset'].some((program) => findInPath(program) === null))
+    return { outcome: 'skipped', reason: 'it needs the Debian packages valgrind and util-linux' };
+  let before: Costs;
   try {
-    const first = await runStage(FIRST_STAGE, names, builds);
-    print(name, first);
-    const again = findSuspects(first);
-    const second = again.length === 0 ? [] : await runStage(SECOND_STAGE, again, builds);
-    if (again.length > 0) print(`${name}, second stage`, second);
-    return judgeStages(first, second);
+    before = await withCostCache(base.ref, workloads, () => measureCommit(base.ref, workloads));
+  } catch (error) {
+    return { outcome: 'skipped', reason: `cannot measure ${name}: ${getErrorMessage(error)}` };
+  }
+  const after = await measureCheckout(REPOSITORY, workloads);
+  process.stdout.write(renderMarkdown([createSection(name, before, after)]));
+  return judgeCosts(before, after);
+}
+
+async function measureCommit(ref: string, workloads: readonly GuardWorkload[]): Promise<Costs> {
+  const checkout = checkOut(ref);
+  try {
+    return await measureCheckout(checkout.folder, workloads);
   } finally {
-    builds.remove();
+    checkout.remove();
   }
 }
 
-interface Builds {
-  readonly head: string;
-  readonly base: string;
-  remove(): void;
+/** Measures the subjects at the same time, since neither disturbs the counts of the other. */
+async function measureCheckout(
+  folder: string,
+  workloads: readonly GuardWorkload[],
+): Promise<Costs> {
+  const subjects = Map.groupBy(workloads, ({ subject }) => subject);
+  buildPrograms(folder, subjects.has('cluster'));
+  const measuring = Array.from(subjects.values(), (own) => runWorker(folder, own));
+  await Promise.allSettled(measuring);
+  return Object.fromEntries((await Promise.all(measuring)).flatMap((one) => Object.entries(one)));
 }
 
-/** Returns the reason this machine cannot run the guard, or `null` if it can. */
-function findSkipReason(): string | null {
-  if (process.platform !== 'linux') return 'it needs Linux';
-  if (findInPath('taskset') === null) return 'taskset is not in PATH (Debian: util-linux)';
-  try {
-    findBenchmark();
-    findSequenceBenchmark();
-    assignCores('pinned');
-    return null;
-  } catch (error) {
-    return getErrorMessage(error);
-  }
-}
-
-/**
- * Builds head and base. Returns `null` if base fails to build, for example because its dependencies cannot be
- * fetched.
- */
-function build(ref: string, selected: readonly Workload[]): Builds | null {
-  const head = buildCompared(REPOSITORY, selected);
-  try {
-    const checkout = checkOut(ref);
-    try {
-      const base = buildCompared(checkout.folder, selected);
-      return { head, base, remove: () => checkout.remove() };
-    } catch (error) {
-      checkout.remove();
-      throw error;
-    }
-  } catch (error) {
-    process.stderr.write(`${getErrorMessage(error)}\n`);
-    return null;
-  }
-}
-
-async function runStage(
-  { rounds, extraRounds, pace, errorProbability }: Stage,
-  names: readonly string[],
-  { head, base }: Builds,
-): Promise<readonly Comparison[]> {
-  const rows = await measureRounds({
-    workloads: comparedWorkloads(names).map(limitKeyCount),
-    rounds,
-    extraRounds,
-    pace,
-    programs: { undermoon: head, base },
-    keyCount: MIX_KEY_COUNT,
-    onProgress: () => undefined,
-    onFailure: printFailure,
+async function runWorker(folder: string, workloads: readonly GuardWorkload[]): Promise<Costs> {
+  const names = workloads.map(({ name }) => name);
+  const args = [path.join(import.meta.dirname, 'cost-worker.ts'), folder, ...names];
+  const worker = spawn(process.execPath, [...process.execArgv, ...args], {
+    stdio: ['ignore', 'pipe', 'inherit'],
   });
-  return compareRows(rows, errorProbability);
+  const unregister = onProcessExit(() => worker.kill());
+  const [output] = await Promise.all([text(worker.stdout), once(worker, 'close')]);
+  unregister();
+  if (worker.exitCode !== 0) throw new Error(`the measurement of ${names.join(', ')} has failed`);
+  return JSON.parse(output) as Costs;
 }
 
-/** Every round preloads four new servers, which would take seconds with the usual number of keys. */
-function limitKeyCount(workload: Workload): Workload {
-  if (workload.load.kind !== 'flood') return workload;
-  const parts = workload.load.parts.map((part) => ({ ...part, keyCount: MIX_KEY_COUNT }));
-  return { ...workload, load: { kind: 'flood', parts } };
-}
-
-function print(base: string, comparisons: readonly Comparison[]): void {
-  process.stdout.write(renderMarkdown([comparisonSection(base, comparisons)]));
+function createSection(base: string, before: Costs, after: Costs): Section {
+  const format = (name: string, metric: keyof Cost, digits: number): string[] => {
+    const [old, now] = [before[name]?.[metric], after[name]?.[metric]];
+    const change = old && now ? `${((now / old - 1) * 100).toFixed(1)} %` : '';
+    return [old?.toFixed(digits) ?? '', now?.toFixed(digits) ?? '', change];
+  };
+  return {
+    title: `Cost per request, against ${base}`,
+    head: ['workload', 'instructions', 'now', 'change', 'system calls', 'now', 'change'],
+    rows: Object.keys(after).map((name) =>
+      [name].concat(format(name, 'instructions', 0), format(name, 'systemCalls', 3)),
+    ),
+  };
 }
