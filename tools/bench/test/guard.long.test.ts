@@ -58,14 +58,8 @@ describe.skipIf(!HAS_VALGRIND)('in upstream mode', () => {
   });
 });
 
-it.skipIf(!HAS_VALGRIND)(
-  'finds the same cost twice for a master with a replica',
-  OPTIONS,
-  async () => {
-    const [mixed] = selectByName(GUARD_WORKLOADS, ['cluster-mixed-p16']);
-    const costs = await measureCosts(REPOSITORY, [mixed!, { ...mixed!, name: 'again' }]);
-    const [first = null, again = null] = Object.values(costs);
-    expect(judgeCosts({ mixed: first }, { mixed: again }).outcome).toBe('passed');
-    expect(judgeCosts({ mixed: again }, { mixed: first }).outcome).toBe('passed');
-  },
-);
+it.skipIf(!HAS_VALGRIND)('finds a steady cost for every workload', OPTIONS, async () => {
+  const costs = await measureCosts(REPOSITORY, GUARD_WORKLOADS);
+  process.stderr.write(`${JSON.stringify(costs)}\n`);
+  expect(GUARD_WORKLOADS.filter(({ name }) => !costs[name])).toEqual([]);
+});

@@ -3,11 +3,16 @@ import { findSteadyCost, judgeCosts, type Cost } from './guard-verdict.ts';
 
 const cost = (instructions: number, systemCalls = 1): Cost => ({ instructions, systemCalls });
 
-it('takes the median of the latest windows, once they agree', () => {
+it('takes the mean of the latest windows, once they agree', () => {
   const windows = [9000, 1100, 1002, 5000, 1000, 1004].map((count) => cost(count));
   expect(findSteadyCost(windows)).toBeNull();
-  expect(findSteadyCost([...windows, cost(1001)])).toEqual(cost(1002));
+  expect(findSteadyCost([...windows, cost(1003)])).toEqual(cost(1003));
   expect(findSteadyCost([cost(1000), cost(1000), cost(1000), cost(1000)])).toBeNull();
+});
+
+it('accepts windows that alternate', () => {
+  const windows = [3994, 3934, 3993, 3947, 3992].map((count) => cost(count));
+  expect(findSteadyCost(windows)?.instructions).toBeCloseTo(3977, 0);
 });
 
 it.each([

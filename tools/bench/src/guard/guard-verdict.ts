@@ -19,17 +19,25 @@ export const EXIT_CODES = { passed: 0, failed: 1, skipped: 77 } as const;
 
 /** A cost that has grown by more than this is a regression. */
 const LOSS_MAX = 0.02;
-const MEDIAN_WINDOWS = 5;
-/** The windows on either side of the median must be this close to each other. */
-const SPREAD_MAX = 0.01;
+const LATEST_WINDOWS = 5;
+/** Work that recurs less than once per batch makes steady windows alternate, by up to 1.6% as measured. */
+const SPREAD_MAX = 0.025;
 
-/** Returns the median of the latest windows, unless they differ, as they do while V8 still compiles. */
+/**
+ * Returns the mean of the latest windows without the cheapest and the dearest, unless they differ, as they do while V8
+ * still compiles.
+ */
 export function findSteadyCost(windows: readonly Cost[]): Cost | null {
-  if (windows.length < MEDIAN_WINDOWS) return null;
-  const latest = windows.slice(-MEDIAN_WINDOWS);
-  const [, low, median, high] = latest.toSorted((a, b) => a.instructions - b.instructions);
-  if (low === undefined || median === undefined || high === undefined) return null;
-  return high.instructions / low.instructions - 1 <= SPREAD_MAX ? median : null;
+  if (windows.length < LATEST_WINDOWS) return null;
+  const middle = windows
+    .slice(-LATEST_WINDOWS)
+    .toSorted((a, b) => a.instructions - b.instructions)
+    .slice(1, -1);
+  const counts = middle.map(({ instructions }) => instructions);
+  if (Math.max(...counts) / Math.min(...counts) - 1 > SPREAD_MAX) return null;
+  const getMean = (metric: keyof Cost): number =>
+    middle.reduce((sum, cost) => sum + cost[metric], 0) / middle.length;
+  return { instructions: getMean('instructions'), systemCalls: getMean('systemCalls') };
 }
 
 /** Fails if any cost has grown. Passes only if every workload of `head` could be compared. */

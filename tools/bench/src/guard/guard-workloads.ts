@@ -13,7 +13,7 @@ export interface GuardWorkload {
 }
 
 export const KEY = '$key';
-export const VALUE: string = 'v'.repeat(64);
+const VALUE = 'v'.repeat(64);
 
 const repeat = <T>(count: number, ...items: T[]): T[] =>
   Array.from({ length: count }, () => items).flat();

@@ -15,7 +15,7 @@ export interface MixRow {
 }
 
 export const MIX_SHARDS = 4;
-export const MIX_KEY_COUNT = 10_000;
+const MIX_KEY_COUNT = 10_000;
 const LARGE_KEY_COUNT = 16;
 const STANDALONE_GOAL = 1.6;
 
