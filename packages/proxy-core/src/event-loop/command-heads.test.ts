@@ -4,15 +4,20 @@ import { expect, test } from 'vitest';
 import { CommandHeads } from './command-heads.ts';
 
 const GET = '*2\r\n$3\r\nGET\r\n';
+const INPUT = Buffer.alloc(128).subarray(3);
 
 function createHeads(...heads: readonly (readonly [head: string, argc: number])[]): CommandHeads {
-  const cache = new CommandHeads();
+  const cache = new CommandHeads(INPUT);
   heads.forEach(([head, argc], id) => cache.add(Buffer.from(head), 0, head.length, argc, id));
   return cache;
 }
 
+/** Searches in the input buffer and in another one, which must agree. */
 function find(cache: CommandHeads, text: string, pos = 0, end = text.length): number {
-  return cache.find(Buffer.from(text), pos, end);
+  INPUT.write(text);
+  const rest = cache.find(INPUT, pos, end);
+  expect(cache.find(Buffer.from(text), pos, end)).toBe(rest);
+  return rest;
 }
 
 test('recognizes a command with a cached head', () => {
@@ -32,6 +37,11 @@ test.each([
   ['an inline command', 'GET key and more'],
 ])('does not match %s', (_, text) => {
   expect(find(createHeads([GET, 2]), text)).toBe(-1);
+});
+
+test('does not match a head that differs in any byte', () => {
+  for (let i = 0; i < GET.length; i++)
+    expect(find(createHeads([GET, 2]), `${GET.slice(0, i)}?${GET.slice(i + 1)}`)).toBe(-1);
 });
 
 test('does not match an incomplete head', () => {
@@ -59,7 +69,7 @@ test('finds the same frame end as a full scan', async () => {
   const arg = fc.string({ maxLength: 12 });
   await fc.assert(
     fc.property(fc.array(fc.array(arg, { minLength: 2, maxLength: 4 })), (commands) => {
-      const cache = new CommandHeads();
+      const cache = new CommandHeads(INPUT);
       const chunk = Buffer.concat(commands.map((args) => encodeCommand(args)));
       let pos = 0;
       for (const args of commands) {

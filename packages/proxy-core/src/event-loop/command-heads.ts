@@ -17,12 +17,21 @@ const HEADS_MAX = 32;
 export class CommandHeads {
   /** The cached heads, `HEAD_BYTES_MAX` apart. All arrays are indexed by `hashHead`, and a collision overwrites. */
   readonly #bytes = new Uint8Array(HEADS_MAX * HEAD_BYTES_MAX);
+  readonly #words = new DataView(this.#bytes.buffer);
+  readonly #input: Uint8Array;
+  readonly #inputWords: DataView;
   /** Length of each head, or 0 for an empty entry. */
   readonly #lengths = new Uint8Array(HEADS_MAX);
   readonly #argsLeft = new Int32Array(HEADS_MAX);
   readonly #ids = new Int32Array(HEADS_MAX);
   /** Index of the last match. */
   #found = 0;
+
+  /** @param input The buffer into which most commands are read. Those are compared four bytes at a time. */
+  constructor(input: Uint8Array) {
+    this.#input = input;
+    this.#inputWords = new DataView(input.buffer, input.byteOffset, input.length);
+  }
 
   /** Number of arguments of the last matched command, excluding its name. */
   get argsLeft(): number {
@@ -41,9 +50,12 @@ export class CommandHeads {
     const length = this.#lengths[index]!;
     const stop = pos + length;
     if (length === 0 || stop > end) return -1;
-    const cached = this.#bytes;
-    let at = index * HEAD_BYTES_MAX;
-    for (let i = pos; i < stop; i++) if (bytes[i] !== cached[at++]) return -1;
+    const at = index * HEAD_BYTES_MAX;
+    const isEqual =
+      bytes === this.#input
+        ? haveEqualWords(this.#inputWords, pos, this.#words, at, length)
+        : haveEqualBytes(bytes, pos, this.#bytes, at, length);
+    if (!isEqual) return -1;
     this.#found = index;
     return stop;
   }
@@ -62,6 +74,31 @@ export class CommandHeads {
     this.#argsLeft[index] = argc - 1;
     this.#ids[index] = id;
   }
+}
+
+/** The last word may overlap the one before it, so `length` need only be 4 or more. */
+function haveEqualWords(
+  a: DataView,
+  aAt: number,
+  b: DataView,
+  bAt: number,
+  length: number,
+): boolean {
+  const last = length - 4;
+  for (let i = 0; i < last; i += 4)
+    if (a.getInt32(aAt + i, true) !== b.getInt32(bAt + i, true)) return false;
+  return a.getInt32(aAt + last, true) === b.getInt32(bAt + last, true);
+}
+
+function haveEqualBytes(
+  a: Uint8Array,
+  aAt: number,
+  b: Uint8Array,
+  bAt: number,
+  length: number,
+): boolean {
+  for (let i = 0; i < length; i++) if (a[aAt + i] !== b[bAt + i]) return false;
+  return true;
 }
 
 /** Hashes the argument count and the first two letters of the name, which separates the common commands. */
