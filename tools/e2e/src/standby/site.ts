@@ -33,7 +33,7 @@ return found`;
 type Location = string | ObjectStore;
 
 /** An archiver or a standby that runs in this process. */
-export class Task<Result> {
+class Task<Result> {
   readonly ended: Promise<Result>;
   readonly log: string[] = [];
   /** The time of the newest point that it has stored or applied. */
@@ -130,6 +130,8 @@ export class Site {
       ...this.local.clientOptions,
       retryStrategy: () => null,
     });
+    // The commands fail with it too.
+    client.on('error', () => undefined);
     try {
       return await work(client);
     } finally {
