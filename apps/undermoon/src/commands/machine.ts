@@ -137,6 +137,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
   },
   {
     name: 'machine standby',
+    isAdvanced: true,
     args: ['location'],
     summary: "Follow another site's archive as a service on this machine.",
     details:

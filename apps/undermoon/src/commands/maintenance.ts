@@ -76,6 +76,7 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
   },
   {
     name: 'forget',
+    isAdvanced: true,
     args: ['member'],
     summary: 'Stop reporting a broker or coordinator that was removed on purpose.',
     flags: BROKER_FLAGS,

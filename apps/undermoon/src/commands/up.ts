@@ -111,6 +111,7 @@ const UP_COMMAND: Command = {
     },
     {
       name: 'standby',
+      isAdvanced: true,
       value: 'archive',
       doc: `Run a second site, as a standby of this archive from --backup. The defaults are then --port ${STANDBY_DEFAULTS.port}, --broker-port ${STANDBY_DEFAULTS.brokerPort} and --dir ${STANDBY_DEFAULTS.dir}`,
     },

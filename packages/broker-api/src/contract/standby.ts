@@ -1,3 +1,4 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import * as z from 'zod';
 import { listOf, pairOf, typed } from '../payloads/codecs.ts';
@@ -105,12 +106,14 @@ const roleStatusSchema = wireObject({
 /** A cluster that is not a primary. */
 export interface RoleStatus extends z.output<typeof roleStatusSchema> {}
 
+const promotedServerSchema = wireObject({ address: nodeAddressSchema, runId: idSchema });
+
 const promotedShardSchema = wireObject({
   id: shardIdSchema,
   slots: slotsSchema,
   /** The master, followed by the replicas that have all of its data. */
   servers: z
-    .array(wireObject({ address: nodeAddressSchema, runId: idSchema }))
+    .array(typed<{ readonly address: NodeAddress; readonly runId: string }>(promotedServerSchema))
     .min(1)
     .max(SHARD_SERVERS_MAX),
 });

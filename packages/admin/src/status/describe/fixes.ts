@@ -223,7 +223,7 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
   },
   CLUSTER_DEMOTED: ({ cluster, isSuperseded }, { cli }) =>
     isSuperseded
-      ? `Send clients to the new primary. To follow that, run "${cli} standby run ${cluster} <its archive> --key-file <file>"`
+      ? `Send clients to the new primary. To follow its archive, run "${cli} standby run ${cluster} <location> --key-file <file>"`
       : `Promote its standby, or run "${cli} standby demote ${cluster} --undo"`,
   BACKUP_STALE: ({ cluster, report }, { kind, log, start }) => {
     if (kind !== 'manual' && kind !== 'up')

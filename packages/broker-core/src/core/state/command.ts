@@ -162,12 +162,14 @@ export interface StoreCommands {
     receivedAt: number;
   };
   'promote-standby': { name: ClusterName; runner: string; shards: readonly PromotedShard[] };
-  'change-role': { name: ClusterName; from: WritableRole; to: WritableRole };
+  'change-role': {
+    name: ClusterName;
+    from: 'primary' | 'fenced' | 'demoted';
+    to: 'primary' | 'fenced' | 'demoted';
+  };
   /** Changes only the timeline. */
   'record-problems': { events: readonly ProblemEvent[] };
 }
-
-type WritableRole = 'primary' | 'fenced' | 'demoted';
 
 /** The inputs of a command that promotes replicas. */
 export interface PromotionInput {
