@@ -26,6 +26,7 @@
 // A needed replica is one that the master's permit lists (see `ServerPermit`). A master without any is solo. A strict
 // master is one with the durability `replicated_strict`.
 
+import { randomBytes } from 'node:crypto';
 import type { Durability } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 import type { DataLoop } from '../event-loop/data-loop.ts';
@@ -123,7 +124,7 @@ export class ReplicaAcks implements AckSource, TurnFlush, PublisherListener, Sub
     this.#gate = gate;
     this.#permit = permit;
     this.#options = options;
-    const channel = new ReceiptChannel();
+    const channel = new ReceiptChannel(randomBytes(9).toString('base64url'));
     this.#publisher = new ReceiptPublisher(permit, channel, this, options);
     this.#receipts = new ReplicaReceipts(loop, permit, channel, this, options);
   }

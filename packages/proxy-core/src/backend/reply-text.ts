@@ -75,8 +75,7 @@ export const NEVER_RESENT: CommandOwner<BackendConnection, ReplySink> = {
   },
 };
 
-/** Discards the replies to commands that are meaningful only on the current socket. */
-export const IGNORED: ReplySink = {
+const IGNORED: ReplySink = {
   owner: NEVER_RESENT,
   isInternal: true,
   onReplyBytes: ignore,

@@ -2,11 +2,14 @@ import { scanReply } from '@undermoon/resp';
 import {
   type AckSource,
   type AckWaiter,
-  type EncodedCommands,
   type HoldingConnection,
   MAX_BUFFERED_BYTES,
   type ReceiptStream,
 } from './ack-waiter.ts';
+import type { Binding } from '../protocol/binding.ts';
+import type { Transport } from '../sockets/transport.ts';
+import type { ArrivalOrder } from './arrival-order.ts';
+import type { BackendOutput } from './backend-output.ts';
 import { CommandKeys } from './command-keys.ts';
 import type { ConnectionGate } from './connection-gate.ts';
 
@@ -17,12 +20,25 @@ const MAX_REUSED_BYTES = 1_048_576;
 /** Replies are counted only up to this size. That bounds the work, and what a pipeline can add before its next wait. */
 const MAX_COUNTED_BYTES = 262_144;
 
+/** Discards the replies to a receipt. After a lost connection, it is not sent again. */
+const RECEIPT_SINK = {
+  owner: { resendLost(): void {} },
+  isInternal: true,
+  onReplyBytes(): void {},
+  onReplyLoss(): void {},
+};
+
+interface ReplyQueue {
+  push(sink: typeof RECEIPT_SINK, count: number, canMerge: boolean): void;
+}
+
 interface Connection extends HoldingConnection {
   readonly options: { readonly isDedicated: boolean };
   /** Number of replies on the current socket that have passed this buffer and the permit. */
   readonly repliedCount: number;
-  /** Number of commands that have been written to that socket. */
-  readonly writtenCount: number;
+  readonly binding: Binding;
+  readonly order: ArrivalOrder | null;
+  readonly isHeld: boolean;
   readonly isCut: boolean;
   readonly delimiters: { readonly pending: readonly unknown[] };
   /** @param isConfirmed True if the replicas have whatever the replies show. */
@@ -39,6 +55,7 @@ export class UnackedReplies implements AckWaiter {
   readonly #gate: ConnectionGate;
   readonly #acks: AckSource;
   readonly #connection: Connection;
+  readonly #output: BackendOutput;
   /** The replies are `#bytes[#start, #end)`. */
   #bytes: Buffer = EMPTY;
   #start = 0;
@@ -54,7 +71,8 @@ export class UnackedReplies implements AckWaiter {
   /** The calls of `whenBuffered`, oldest first. */
   #waiters: { readonly dueAt: number; readonly callback: () => void }[] = [];
 
-  constructor(gate: ConnectionGate, connection: Connection) {
+  constructor(gate: ConnectionGate, connection: Connection, output: BackendOutput) {
+    this.#output = output;
     this.keys = new CommandKeys(gate.unconfirmed.marks, gate.keySources);
     this.#gate = gate;
     this.#acks = gate.acks;
@@ -71,18 +89,22 @@ export class UnackedReplies implements AckWaiter {
   }
 
   /**
-   * Returns the commands with which a batch has to end, or `null`. They are valid until the next call.
-   * @param commandCount The number of commands on the socket so far.
+   * Ends a batch of writes with a receipt. A dedicated connection may block or be inside a transaction, and a mirror may
+   * not publish it, so their replies get one after they have arrived.
    */
-  issueReceipt(commandCount: number, database: number): EncodedCommands | null {
-    if (!this.hasPendingWrite || this.keys.isInTransaction) return null;
+  endBatch(transport: Transport, queue: ReplyQueue): void {
+    if (!this.hasPendingWrite || this.keys.isInTransaction || this.#output.isBetweenBatches) return;
+    const { options, binding, order, isHeld } = this.#connection;
+    if (options.isDedicated || binding.mirror !== null || isHeld || this.#gate.isReplica) return;
     const stream = this.#acks.useStream(this.#stream);
-    if (stream === null) return null;
+    if (stream === null) return;
     this.#stream = stream;
     this.#gate.unconfirmed.joinReceipt();
-    const receipt = this.#acks.issueReceipt(stream, database);
-    this.#receiptEnd = commandCount + receipt.count;
-    return receipt;
+    const { bytes, count } = this.#acks.issueReceipt(stream, binding.database);
+    this.#receiptEnd = this.#output.commandCount + count;
+    queue.push(RECEIPT_SINK, count, false);
+    order?.add(count, false);
+    this.#output.append(transport, bytes, 0, bytes.length, count, -1, false);
   }
 
   /**
@@ -101,7 +123,8 @@ export class UnackedReplies implements AckWaiter {
       }
     }
     // The replies are not parsed here, so they may belong to any command that has been written.
-    const stream = this.#connection.writtenCount === this.#receiptEnd ? this.#stream : null;
+    const writtenCount = this.#output.commandCount - this.#output.unsentCount;
+    const stream = writtenCount === this.#receiptEnd ? this.#stream : null;
     const { writeCount } = this.keys;
     this.keys.writeCount = 0;
     const isConfirmed = stream !== null && this.#acks.hasArrived(stream);

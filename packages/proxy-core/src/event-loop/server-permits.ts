@@ -151,7 +151,8 @@ export class ServerPermits {
   /** Must be called before a server is promoted. Unlike the term, this counts a role that was changed behind the proxy. */
   countPromotion(node: NodeAddress): void {
     const record = this.#records.get(node);
-    if (record !== undefined) this.memory[record + PROMOTION_COUNT]!++;
+    if (record === undefined) return;
+    this.memory[record + PROMOTION_COUNT] = (this.memory[record + PROMOTION_COUNT] ?? 0) + 1;
     this.#flush();
   }
 
@@ -251,6 +252,7 @@ export class PermitView {
       version = Atomics.add(header, 0, 0);
       if (version !== before || version % 2 !== 0) continue;
       this.#listVersion = version;
+      // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- only `ServerPermits` writes the list
       this.#needed = text === '' ? [] : (JSON.parse(text) as NeededReplica[]);
     }
     return this.#needed;

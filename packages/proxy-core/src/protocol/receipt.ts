@@ -3,7 +3,6 @@
 //
 // The channel is a shard channel, which no pattern matches. So no client's PSUBSCRIBE gets a receipt, through whichever
 // proxy, and the servers compare it with no patterns. Redis 6 has only ordinary channels.
-import { randomBytes } from 'node:crypto';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand } from '@undermoon/resp';
 import { BOOKKEEPING_DATABASE, toServerDatabase } from '@undermoon/slots/internal';
@@ -24,11 +23,18 @@ const AFTER_STREAM = AFTER_NUMBER + NUMBER_DIGITS;
 
 export const STREAMS_MAX: number = BASE ** STREAM_DIGITS;
 
-/** The channel of one event loop's receipts from one master. Its name is random, so no other has the same. */
+/** The channel of one event loop's receipts from one master. */
 export class ReceiptChannel {
-  readonly name: string = RESERVED_CHANNEL_PREFIX + randomBytes(9).toString('base64url');
-  readonly #shardMessage = encodeCommand(['smessage', this.name, PLACEHOLDER]);
-  readonly #message = encodeCommand(['message', this.name, PLACEHOLDER]);
+  readonly name: string;
+  readonly #shardMessage: Buffer;
+  readonly #message: Buffer;
+
+  /** @param id Must be random, so that no other channel has the same name. */
+  constructor(id: string) {
+    this.name = RESERVED_CHANNEL_PREFIX + id;
+    this.#shardMessage = encodeCommand(['smessage', this.name, PLACEHOLDER]);
+    this.#message = encodeCommand(['message', this.name, PLACEHOLDER]);
+  }
 
   /** Returns the command that publishes a receipt. `writeReceipt` fills it in. */
   encode(command: PublishCommand): Buffer {
@@ -83,6 +89,6 @@ function writeDigits(bytes: Buffer, end: number, count: number, value: number): 
 
 function readDigits(bytes: Buffer, end: number, count: number): number {
   let value = 0;
-  for (let at = end - count; at < end; at++) value = value * BASE + bytes[at]! - ZERO;
+  for (let at = end - count; at < end; at++) value = value * BASE + (bytes[at] ?? ZERO) - ZERO;
   return value;
 }
