@@ -1,6 +1,5 @@
 // Commands across shards, with the default durability. The linearizability target adds failovers and migrations.
 import { EventEmitter, once } from 'node:events';
-import { setImmediate } from 'node:timers/promises';
 import { RawClient, type RedisServer, seededRandom, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
@@ -164,7 +163,7 @@ describe('while transactions write to several keys', () => {
     for (let i = 1; i <= ROUNDS; i++) {
       // The reader catches up in between, and is at another step of its command each time.
       for (let count = 0; count < 2; count++) await once(progress, 'reply');
-      for (let count = 0; count < i; count++) await setImmediate();
+      for (let count = 0; count < i % 12; count++) await writer.query('PING');
       const lines = write.map((line) => line.replaceAll('#', `${i}`));
       results.push((await writer.query('MULTI', ...lines, 'EXEC')).at(-1)!);
     }
