@@ -93,7 +93,8 @@ describe('a proxy with only replicas', () => {
     await low.master.kill('SIGKILL');
     await expect.poll(() => query(client, `GET ${LOW}`)).toMatch(/^MASTERDOWN/);
     await direct.command('CONFIG', 'SET', 'replica-serve-stale-data', 'yes');
-    expect(await query(client, `GET ${LOW}`)).toBe('low');
+    // An inspection that was under way turns it off, and then on again.
+    await expect.poll(() => query(client, `GET ${LOW}`)).toBe('low');
     await low.master.restart();
   });
 

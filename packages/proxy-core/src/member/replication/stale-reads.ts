@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { encodeCommand } from '@undermoon/resp';
+import { encodeCommand, getReplyText } from '@undermoon/resp';
 import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
 
 type Command = readonly string[];
@@ -25,7 +25,12 @@ export async function requestEvenIfStale(
 ): Promise<ControlResult[]> {
   const replies = await Promise.all(commands.map((command) => client.request(command)));
   if (!replies.some((reply) => !reply.ok && reply.message.startsWith('MASTERDOWN'))) return replies;
-  const all = [['CONFIG', 'SET', SETTING, 'yes'], ...commands, ['CONFIG', 'SET', SETTING, 'no']];
+  const allow = ['CONFIG', 'SET', SETTING, 'yes'];
+  const all = [['CONFIG', 'GET', SETTING], allow, ...commands, ['CONFIG', 'SET', SETTING, 'no']];
   const bytes = Buffer.concat(all.map((command) => encodeCommand(command)));
-  return (await client.requestAll(bytes, all.length)).slice(1, -1);
+  const [before, , ...results] = await client.requestAll(bytes, all.length);
+  const value = before?.ok && before.value.type === 'array' ? before.value.items[1] : undefined;
+  // An administrator has changed the setting since the first attempt.
+  if (value !== undefined && getReplyText(value) === 'yes') await client.request(allow);
+  return results.slice(0, -1);
 }
