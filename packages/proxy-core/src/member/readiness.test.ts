@@ -18,7 +18,7 @@ it.each([
     options: { clock: { monotonicMs: () => NOW_MS } },
     deadlines: { current: deriveDeadlines() },
     replication: { statuses: () => [{ ...server, desired: { peers: [{}] } }] },
-    table: { clusterName: 'demo' },
+    table: { clusterName: 'demo', config: {} },
   };
   expect(acceptsClients(state as unknown as ControlState)).toBe(expected);
 });
