@@ -152,6 +152,8 @@ test.each([
   misdirect(replica!, replicated.servers[index]!.port);
   const { logger, reasons } = watchReasons();
   const shard = await startShard(replicated, 'replicated', { logger });
+  // Only a lease can confirm this. It names the replica's process, which these unmanaged roles do not.
+  await query(shard.client, 'SET leased 1');
   const other = await shard.connect(replicated.servers[2]!.address);
   await query(other, 'CONFIG SET masteruser default masterauth any');
   await query(other, `REPLICAOF 127.0.0.1 ${master!.port}`);
