@@ -67,8 +67,9 @@ describe('slow clients', () => {
       internalLimits: { headerBytesMax: 1024 * 1024 },
     });
     const peer = new Peer(running);
-    peer.socket.write(`GET /api/v3/epoch HTTP/1.1\r\n${HEAD}`);
-    await peer.trickle('x-a: b\r\n');
+    peer.socket.write(`GET /api/v3/epoch HTTP/1.1\r\n${HEAD}x-a: `);
+    // One long header, because a fast machine would reach the limit on their number first.
+    await peer.trickle('b');
     expect(peer.text).toMatch(/^HTTP\/1\.1 408 /);
     expect(peer.text).toContain('"error":"REQUEST_TIMEOUT"');
     await expect.poll(() => running.ask('GET', '/healthz')).toMatchObject({ status: 200 });
