@@ -111,6 +111,12 @@ it(
     const shards = [];
     for (const first of [0, SHARD_SLOTS, 2 * SHARD_SLOTS])
       shards.push(await addShard(archive, [[first, Math.min(first + SHARD_SLOTS - 1, 16_383)]]));
+    // A write is refused as a position if its transaction began before the first point.
+    for (const [index, shard] of shards.entries()) {
+      await archive.append(shard, ...bank.logs[index]!.splice(0));
+      shard.settledOffset = shard.end;
+    }
+    await archive.mark(...shards);
     const times: number[] = [];
     for (let round = 0; round < ROUNDS; round++) {
       for (const isFirstPass of [true, false]) {
