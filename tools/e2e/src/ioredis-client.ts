@@ -35,7 +35,8 @@ function keepNodesDuringRefresh(cluster: Cluster): void {
     added = [];
     refresh(...args);
   };
-  pool.reset = (nodes) => reset([...added.splice(0), ...nodes]);
+  // `disconnect` resets the pool to no nodes, and the client ends only when the pool is empty.
+  pool.reset = (nodes) => reset(nodes.length === 0 ? nodes : [...added.splice(0), ...nodes]);
 }
 
 /** Connects an ioredis Cluster client with default options, apart from the slot refresh. */
