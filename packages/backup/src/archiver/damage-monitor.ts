@@ -2,6 +2,7 @@ import type { BackupDamage, BrokerClient } from '@undermoon/broker-api/client';
 import { getErrorMessage, type Logger } from '@undermoon/runtime';
 
 import type { Archive } from '../archive/archive.ts';
+import { findBackup } from '../find-backup.ts';
 import { sampleArchive } from '../verify/sample-archive.ts';
 
 /** The maximum number of findings that wait to be reported. It exceeds the number that the broker records. */
@@ -35,7 +36,7 @@ export class DamageMonitor {
   /** Fetches the findings that the broker has. */
   async load(): Promise<void> {
     const { broker, cluster } = this.#options;
-    this.#recorded = (await broker.backups()).find((one) => one.cluster === cluster)?.damage ?? [];
+    this.#recorded = (await findBackup(broker, cluster))?.damage ?? [];
     this.#avoid(this.#recorded.map(({ object }) => object));
   }
 

@@ -5,6 +5,7 @@ import { nameSome } from '@undermoon/runtime';
 
 import { getCluster } from '../archiver/cluster-archive.ts';
 import { BackupError } from '../errors.ts';
+import { findBackup } from '../find-backup.ts';
 import { waitUntil, type WaitOptions } from './wait-until.ts';
 
 const OPTION_NAMES = ['cluster', 'timeoutMs', 'onWait'] as const;
@@ -24,7 +25,7 @@ export function demoteCluster(options: DemoteOptions): Promise<{ readonly time: 
     const { cluster } = options;
     const role = await readRole(broker, cluster);
     if (role === 'primary') {
-      const backup = (await broker.backups()).find((each) => each.cluster === cluster);
+      const backup = await findBackup(broker, cluster);
       if (backup?.report?.mode !== 'continuous' || backup.isStale) {
         const message = `cluster ${cluster} has no running backup, so no standby could get its last writes. Start "undermoon backup run"`;
         throw new BackupError('REFUSED', message);
@@ -101,8 +102,7 @@ async function waitForArchiver(
 ): Promise<Partial<BackupReport>> {
   let report: Partial<BackupReport> = {};
   await waitUntil(options, async () => {
-    report =
-      (await broker.backups()).find(({ cluster }) => cluster === options.cluster)?.report ?? {};
+    report = (await findBackup(broker, options.cluster))?.report ?? {};
     if (report.role === role && (report.roleEpoch ?? 0) >= epoch) return null;
     const cause = report.error ?? 'Check that "undermoon backup run" of this release is running';
     return `cluster ${options.cluster} refuses writes, but its archiver has not stored a point since. ${cause}`;

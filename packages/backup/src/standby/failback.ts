@@ -6,6 +6,7 @@ import { formatTime, getErrorMessage } from '@undermoon/runtime';
 import { openArchive, type Archive, type ArchiveOptions } from '../archive/archive.ts';
 import { selectNewest } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
+import { findBackup } from '../find-backup.ts';
 import { searchLog, type LogEntry } from '../search/search-log.ts';
 import { findRole } from './promote.ts';
 
@@ -94,7 +95,7 @@ async function preview(
   { cluster, key, previousLocation }: FailbackOptions,
 ): Promise<FailbackPreview> {
   const { clusterId } = await archive.readConfig((await selectNewest(archive)).config);
-  const backup = (await broker.backups()).find((each) => each.cluster === cluster);
+  const backup = await findBackup(broker, cluster);
   const location = previousLocation ?? backup?.report?.location;
   const name = typeof location === 'object' ? location.location : (location ?? null);
   const result = {

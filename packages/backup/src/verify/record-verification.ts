@@ -3,6 +3,7 @@ import { runOperation } from '@undermoon/admin/internal';
 import { groupBy } from '@undermoon/runtime';
 
 import { parseTimeline } from '../archive/layout.ts';
+import { findBackup } from '../find-backup.ts';
 import type { VerifyReport } from './verify-backup.ts';
 
 /** Options of {@link recordVerification}. The token needs the role `backup`. */
@@ -22,7 +23,7 @@ export function recordVerification(options: RecordVerificationOptions): Promise<
   return runOperation(options, ['report'], async ({ broker }) => {
     const { cluster, archiveId, location, problems, replays } = options.report;
     if (problems.some(({ needsKey }) => needsKey)) return false;
-    const current = (await broker.backups()).find((one) => one.cluster === cluster)?.report;
+    const current = (await findBackup(broker, cluster))?.report;
     if (current?.archiveId !== archiveId || current.location !== location) return false;
     // The broker keeps only the first ones, and an archiver needs one for each of its timelines.
     const newestFirst = problems.toSorted((a, b) => b.neededUntil - a.neededUntil);
