@@ -189,8 +189,24 @@ async function expectCorrect(
       .listMarks()
       .flatMap(({ time, sequence }) => (time <= at ? sequence : []));
     expect(Math.max(...marks.map(({ sequence }) => sequence))).toBe(Math.max(...rounds));
-  } else expect(new Set(marks.map(({ time }) => time))).toEqual(new Set([pointTime]));
+    return marks;
+  }
+  // The default point is the one with the most data, which need not be the last if there are two archivers.
+  const last = archive.listMarks().filter(({ time }) => time === pointTime);
+  const hasAsMuch = at === undefined && (isAhead(marks, last) || !isAhead(last, marks));
+  const expected = hasAsMuch ? marks[0]?.time : pointTime;
+  expect(new Set(marks.map(({ time }) => time))).toEqual(new Set([expected]));
   return marks;
+}
+
+/** Checks whether a point has a shard whose log goes further than in another point. */
+function isAhead(point: readonly Mark[], other: readonly Mark[]): boolean {
+  return point.some(({ replicationId, offset }) =>
+    other.some(
+      (mark) =>
+        mark.replicationId === replicationId && offset > mark.offset + (mark.idleBytes ?? 0),
+    ),
+  );
 }
 
 /** Sends the log to a master as a client would, and returns the resulting RDB file. */
