@@ -46,6 +46,7 @@ const ACCESS = Uint8Array.from(COMMAND_NAMES, (name, id) => {
   if (hasFlag(id, COMMAND_FLAG.WRITE) || isWritingScript(name) || name === 'debug') return WRITE;
   return UNREPLICATED.test(name) ? NONE : ACKED;
 });
+const SCRIPTS = Uint8Array.from(COMMAND_NAMES, (_, id) => Number(isScript(id)));
 
 const INITIAL_CAPACITY = 64;
 const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
@@ -138,8 +139,10 @@ export class CommandKeys {
         position = this.#recordCommand(bytes, position, end);
         continue;
       }
-      const access = ACCESS[run.ids[i]!]!;
+      const id = run.ids[i]!;
+      const access = ACCESS[id]!;
       this.#countAccess(access);
+      if (SCRIPTS[id] === 1) this.lastScript = this.#commandCount;
       const key = this.#marks.hash(bytes, run.keyStarts[i]!, run.keyEnds[i]!);
       this.#add(access === WRITE ? ~key : key);
       position = run.ends[i]!;
@@ -222,11 +225,9 @@ export class CommandKeys {
     const id = resolveCommand(bytes, scanner);
     const access = getAccess(id, bytes, scanner, this.#sources.discovered);
     this.#countAccess(access);
-    if (id < 0 || isScript(id)) this.lastScript = this.#commandCount;
-    if (id === COMMAND_ID.MULTI) this.isInTransaction = true;
-    else if (id === COMMAND_ID.EXEC || id === COMMAND_ID.DISCARD) this.isInTransaction = false;
-    if (access === NONE) this.#trackTransaction(id, bytes);
-    else if (access !== ACKED) this.#addKeys(id, bytes, access === WRITE);
+    if (id < 0 || SCRIPTS[id] === 1) this.lastScript = this.#commandCount;
+    if (access === NONE || access === ACKED) this.#trackTransaction(id, bytes);
+    else this.#addKeys(id, bytes, access === WRITE);
     return next < 0 ? end : next;
   }
 
@@ -264,10 +265,13 @@ export class CommandKeys {
         this.#add(key);
       }
     } else if (id === COMMAND_ID.UNWATCH) this.#watched.length = 0;
+    else if (id === COMMAND_ID.DISCARD) this.isInTransaction = false;
     else if (id === COMMAND_ID.MULTI) {
+      this.isInTransaction = true;
       this.#queued = this.#end;
       this.#lastWriteAtMulti = this.lastWrite;
     } else if (id === COMMAND_ID.EXEC) {
+      this.isInTransaction = false;
       if (this.lastWrite > this.#lastWriteAtMulti) this.lastWrite = this.#commandCount;
       // An aborted transaction shows that a watched key has changed.
       if (this.#watched.length > 0) {

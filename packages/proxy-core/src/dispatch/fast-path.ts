@@ -51,7 +51,7 @@ import type { Client } from '../request/context.ts';
 import { logHttpRequest } from '../request/log-http-request.ts';
 import { parkForLogin } from '../request/login-delay.ts';
 import { findReadonlyTarget } from '../forwarding/readonly-mode.ts';
-import { chooseScriptPath } from '../commands/scripts/script-calls.ts';
+import { chooseScriptPath, chosenScript } from '../commands/scripts/script-calls.ts';
 import { STEP_COST } from '../event-loop/turn-budget.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';
@@ -316,7 +316,12 @@ function findLocalTarget(
   routed.slot = slot;
   routed.keyStart = -1;
   // The result is 'unchanged' except for a script that must be looked up, wrapped or run as another user.
-  return chooseScriptPath(client, id, scanner, bytes, target) === 'unchanged' ? target : -1;
+  if (chooseScriptPath(client, id, scanner, bytes, target) !== 'unchanged') return -1;
+  if (keys.count === 1 && isScript(id) && chosenScript.usesDeclaredKeysOnly) {
+    routed.keyStart = scanner.argStart[keys.indexes[0]!]!;
+    routed.keyEnd = scanner.argEnd[keys.indexes[0]!]!;
+  }
+  return target;
 }
 
 /** Returns the offset of the length header of the first argument after the command name. */

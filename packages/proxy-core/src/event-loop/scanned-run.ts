@@ -11,7 +11,7 @@ export class ScannedRun {
   bytes: Buffer | null = null;
   start = 0;
   readonly ids: Int32Array = new Int32Array(COMMANDS_MAX);
-  /** The offset of each command's only key, or -1 if it has another number of keys. */
+  /** The offset of each command's only key, or -1 if it may access another number of keys. */
   readonly keyStarts: Int32Array = new Int32Array(COMMANDS_MAX);
   readonly keyEnds: Int32Array = new Int32Array(COMMANDS_MAX);
   /** The offset after each command. */

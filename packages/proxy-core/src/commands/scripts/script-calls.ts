@@ -46,6 +46,9 @@ export function findMirrorKind(client: Client, facts: ScriptFacts | null): Mirro
   return needsMirror(client) ? chooseMirror(facts, getRemovedCommands(acl, tenant)) : null;
 }
 
+/** What the last call of `chooseScriptPath` for a script has found. Returning it would allocate. */
+export const chosenScript = { usesDeclaredKeysOnly: false };
+
 /**
  * Returns how the fast path can forward a command to server `target`. It is left to the slow path if its script is
  * unknown, needs a wrapper there, or cannot use the client's current binding.
@@ -80,6 +83,8 @@ export function chooseScriptPath(
     } else if (group.scripts.has(name)) facts = scripts.peek(name)?.facts ?? null;
     else return 'slow';
   }
+  // A function's library can be replaced at any time.
+  chosenScript.usesDeclaredKeysOnly = facts?.usesDeclaredKeysOnly === true && !isFunctionCall(id);
   const kind = findMirrorKind(client, facts);
   if (!isBoundFor(session, kind)) return 'slow';
   const guard = getGuardMode(context, getGuardSlots(client, session.binding, target));
