@@ -210,6 +210,39 @@ describe('while transactions write to several keys', () => {
   });
 });
 
+describe.each([0, 1])('a read of a client that does not pipeline, on proxy %i', (proxy) => {
+  test('is repeated if a key is written while a shard has not replied', async () => {
+    const shards = await start({});
+    const [reader, first] = [await shards.connect(proxy), await shards.connect(0)];
+    const second = await shards.connect(1);
+    await first.query(`MSET ${A} 0 ${D} 0`, `GET ${A}`);
+    await second.query(`SET ${D} 0`);
+    await expectNoRecords();
+    expect(await reader.query(`MGET ${A} ${D}`)).toEqual(['[0 0]']);
+    await ask(servers[0]!, 'CONFIG RESETSTAT');
+    const thaw = freeze(servers[3]!);
+    onTestFinished(thaw);
+    const read = reader.query(`MGET ${A} ${D}`);
+    await expect.poll(() => ask(servers[0]!, 'INFO commandstats').then(String)).toMatch('_mget:');
+    const written = second.query(`SET ${D} 1`);
+    await first.query(`SET ${A} 1`);
+    thaw();
+    expect(await Promise.all([read, written])).toEqual([['[1 1]'], ['OK']]);
+  });
+
+  test('gets large and missing values in the order of its keys', async () => {
+    const shards = await start({});
+    const [reader, writer] = [await shards.connect(proxy), await shards.connect(proxy)];
+    const [a, d] = ['a'.repeat(300_000), 'd'.repeat(200_000)];
+    for (const line of [`SET ${A} ${a}`, `SET ${C} c`, `SET ${D} ${d}`, `RPUSH ${B} list`])
+      await Promise.all([writer.query(line), ask(plain, line)]);
+    for (const name of ['MGET', 'EXISTS']) {
+      const line = `${name} ${D} ${A} missing ${B} ${C} ${D}`;
+      expect(await reader.query(line)).toEqual(await ask(plain, line));
+    }
+  });
+});
+
 test('a full server rejects a command as a whole, but not one that frees memory', async () => {
   const client = await (await start({})).connect();
   await client.query(`MSET ${A} 1 ${D} 1`, `GET ${D}`);

@@ -57,6 +57,7 @@ const SUBCOMMANDS = {
   FENCE: { permission: 'PEER', runsOn: 'loop' },
   JOURNALS: { permission: 'PEER', runsOn: 'loop' },
   PUBSUB: { permission: 'PEER', runsOn: 'loop' },
+  READ: { permission: 'PEER', runsOn: 'loop' },
   REDIRECT: { permission: 'PEER', runsOn: 'loop' },
   SCRIPT: { permission: 'PEER', runsOn: 'loop' },
   TRANSACTION: { permission: 'PEER', runsOn: 'loop' },

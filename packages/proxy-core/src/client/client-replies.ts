@@ -15,6 +15,7 @@ import type { BackendLoss, FailedReply } from '../backend/lost-replies.ts';
 import type { ReservedReply } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
+import { Block } from '../protocol/block-pool.ts';
 import type { ReplyMerger } from '../protocol/command-splitter.ts';
 import { replyBytesMax, tooLargeReply } from '../request/buffering-sink.ts';
 import type { PendingInput } from './pending-input.ts';
@@ -278,14 +279,16 @@ export abstract class ClientReplies
         this.limitBuffered((order.bufferedBytes += bytes));
       },
       fill: (reply) => {
-        if (this.isClosed) return;
-        if (reply[0] === ERROR_MARKER) this.#recordError(reply);
-        this.session.window.replyBytes += reply.length;
+        const isBlock = reply instanceof Block;
+        const { arena, output } = this.context.loop;
+        if (this.isClosed) return isBlock ? arena.blocks.release(reply) : undefined;
+        if (!isBlock && reply[0] === ERROR_MARKER) this.#recordError(reply);
+        this.session.window.replyBytes += isBlock ? reply.end - reply.start : reply.length;
         order.bufferedBytes -= heldBytes;
         fill(reply);
         this.#emit(order, 1);
         this.settle(1);
-        this.context.loop.output.flushAfterPromises();
+        if (!isBlock) output.flushAfterPromises();
         if (!this.isReading) this.updateReading();
       },
     };

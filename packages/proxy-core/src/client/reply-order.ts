@@ -162,13 +162,14 @@ export class ReplyOrder<Source> {
   }
 
   // Cold path: only for replies that the proxy assembles.
-  /** Keeps a place for a reply of the proxy. Returns the function that fills it, which retains the bytes. */
-  reserve(): (bytes: Uint8Array) => void {
+  /** Keeps a place for a reply of the proxy. Returns the function that fills it, which takes over the reply. */
+  reserve(): (reply: Uint8Array | Block) => void {
     const segment = this.#insertAfter(this.#tail, null);
     segment.left = 1;
-    return (bytes) => {
+    return (reply) => {
       segment.left = 0;
-      this.#retain(segment, bytes);
+      if (reply instanceof Block) this.#store(segment, reply);
+      else this.#retain(segment, reply);
     };
   }
 

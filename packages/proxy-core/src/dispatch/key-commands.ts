@@ -18,6 +18,7 @@ import {
   SLOTS_DIFFER,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
+import { readSnapshot } from '../commands/atomic/snapshot-read.ts';
 import { chooseScriptPath } from '../commands/scripts/script-calls.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { mayReplicateInexactly } from '../forwarding/exact-writes.ts';
@@ -121,19 +122,16 @@ export function forwardKeyCommand(
   }
   // Only the slow path can switch back from the ACL user of an earlier script, or mark a scan cursor with its server.
   if (!mayStayBound(session, id) || hasCursor(id)) return false;
-  if (
-    slot === SLOTS_DIFFER
-      ? !isDedicated(id) && needsCommit(client, { scanner, span, id }, slot)
-      : mayHaveToWait(client, id)
-  )
-    return false;
   if (slot === SLOTS_DIFFER) {
+    if (!isDedicated(id) && needsCommit(client, { scanner, span, id }, slot))
+      return readSnapshot(client, scanner, span, id);
     const rule = maySplitCommands(client) ? getSplitRule(id, bytes, scanner) : null;
     // An MSET whose last key has no value passes the arity check, but must not run in part.
     if (rule === null || lacksLastValue(id, scanner)) return false;
     forwardSplit(client, scanner, span, rule);
     return true;
   }
+  if (mayHaveToWait(client, id)) return false;
   const target = slots[slot]!;
   // 'slow' is for a script that must be looked up, wrapped or run as another user. Other commands are 'unchanged'.
   const path = target < 0 ? 'slow' : chooseScriptPath(client, id, scanner, bytes, target);

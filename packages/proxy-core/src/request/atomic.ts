@@ -30,6 +30,14 @@ export interface WatchedKeys {
 /** The reply to each command, or the error if the operation has failed as a whole. `null`: a watched key has changed. */
 export type OperationResult = readonly Buffer[] | Buffer | null;
 
+/** What is known from an attempt at a read that has failed before it became an operation. */
+export interface EarlierAttempt {
+  /** True if a key had just been written. */
+  readonly needsLocks: boolean;
+  /** The `DataLoop.runningMs` from which its client has waited. */
+  readonly startMs: number;
+}
+
 /** A command or transaction that takes effect at one instant. */
 export interface Operation<Client> {
   readonly client: Client;
@@ -41,6 +49,7 @@ export interface Operation<Client> {
   readonly hasScripts: boolean;
   readonly user: ScriptUser | null;
   readonly watched: WatchedKeys | null;
+  readonly earlier: EarlierAttempt | null;
   /** Returns the error with which it must end instead of starting, or `null`. */
   readonly findObstacle: () => Buffer | null;
   readonly finish: (result: OperationResult) => void;

@@ -1,6 +1,7 @@
 // The interfaces through which command handlers use a client connection. `client/` implements them.
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { Block } from '../protocol/block-pool.ts';
 import type { ReplyMerger } from '../protocol/command-splitter.ts';
 import type { PluginCall } from '../plugins/plugin-call.ts';
 import type { ReplyTap } from '../plugins/reply-tap.ts';
@@ -50,8 +51,11 @@ export interface Blocking {
 export interface ReservedReply {
   /** Counts memory that is kept for the reply toward the client's output limits, which may close the client. */
   hold(bytes: number): void;
-  /** Supplies the reply, which must not be modified afterwards. */
-  fill(reply: Buffer): void;
+  /**
+   * Supplies the reply, which must not be modified afterwards. A block is taken over. It must be no error, and be
+   * supplied while a backend delivers a reply, after which the output is written.
+   */
+  fill(reply: Buffer | Block): void;
 }
 
 /** A client's WATCH state and its dedicated connection. */

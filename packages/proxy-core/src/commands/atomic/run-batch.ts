@@ -74,8 +74,14 @@ class BatchRun {
         ? this.#first.commands
         : operations.flatMap(({ commands }) => commands);
     this.#isRead = operations.every(({ isRead }) => isRead);
-    this.#needsLocks = !this.#isRead || this.#first.hasScripts || !hasReadQueue(context);
-    this.#untilMs = context.loop.runningMs + context.timeouts.deadlines.commandWaitMs;
+    this.#needsLocks =
+      !this.#isRead ||
+      this.#first.hasScripts ||
+      !hasReadQueue(context) ||
+      operations.some(({ earlier }) => earlier?.needsLocks === true);
+    const earlier = operations.length === 1 ? this.#first.earlier : null;
+    const startMs = earlier?.startMs ?? context.loop.runningMs;
+    this.#untilMs = startMs + context.timeouts.deadlines.commandWaitMs;
   }
 
   /** Returns `false` if nothing has run, and the operations must be tried one by one. */

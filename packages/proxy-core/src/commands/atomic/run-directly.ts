@@ -1,11 +1,7 @@
 // Runs commands whose keys share a local server, or a shard's share of a read. They need no lock of their own, so any
 // event loop sends them, on the connections that clients share.
-import { requireDefined } from '@undermoon/runtime';
-import type { BackendConnection } from '../../backend/backend-connection.ts';
-import { readMicroseconds } from '../../event-loop/key-marks.ts';
-import { getBinding } from '../../protocol/binding.ts';
-import type { ProxyContext } from '../../request/context.ts';
 import { hasReadQueue } from '../../request/routes.ts';
+import { measureAgeUs, pickConnection } from './aged-read.ts';
 import { EXEC, exchange, findError, MULTI, readExec } from './exchange.ts';
 import { hashKeys } from './hash-keys.ts';
 import { LOCK_WAIT_MS, type LoopServers } from './holds.ts';
@@ -51,46 +47,21 @@ async function send(
   hashes: readonly number[],
 ): Promise<Response> {
   const { context, group } = server;
+  const [slot = -1] = part.slots;
+  const queue = group.getQueue(slot, part.isRead && hasReadQueue(context));
   const { connection, commands } =
     part.hasScripts === true
       ? confineScripts(server, part, body)
-      : { connection: connect(server, part), commands: body };
+      : { connection: pickConnection(group, queue, part), commands: body };
   const all = await (part.isTransaction
     ? exchange(context, connection, [MULTI, commands, EXEC], part.count + 2)
     : exchange(context, connection, [commands], part.count));
   if (!Array.isArray(all)) return all;
   const replies = part.isTransaction ? readExec(all) : all;
   if (replies === null) return failWith('rejected', findError(all) ?? EMPTY);
-  const { marks } = requireDefined(group.gate ?? undefined).unconfirmed;
-  const nowUs = readMicroseconds();
-  let ageUs = hasValidMarks(context, server, part) ? 2 ** 30 : 0;
-  for (const hash of hashes) ageUs = Math.min(ageUs, marks.measureAgeUs(hash, nowUs));
   return {
     status: 'done',
     body: replies.length === 1 ? replies[0] : Buffer.concat(replies),
-    ageUs,
+    ageUs: measureAgeUs(context, group, slot, hashes),
   };
-}
-
-/** Writes leave no marks with `async`, or once the slot has another master. */
-function hasValidMarks(
-  context: ProxyContext,
-  { group }: Server,
-  { slots: [slot = -1] }: DirectPart,
-): boolean {
-  return hasReadQueue(context) && findLocalServer(context, slot) === group;
-}
-
-function connect(
-  { context, group }: Server,
-  { protocol, database, isRead, slots: [slot = -1] }: DirectPart,
-): BackendConnection {
-  const binding = getBinding(database);
-  const queue = group.getQueue(slot, isRead && hasReadQueue(context));
-  const { reader, hasFailedToConnect } = group.connection(protocol, 0, binding, queue);
-  const index =
-    reader.isCongested || hasFailedToConnect
-      ? group.findBetterIndex(protocol, 0, binding, queue)
-      : 0;
-  return group.connection(protocol, index, binding, queue);
 }

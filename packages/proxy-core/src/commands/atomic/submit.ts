@@ -20,7 +20,7 @@ const REPLY_AFTER_FAILURE = errorReply(
 );
 
 export interface Submission extends Partial<
-  Pick<Operation, 'isTransaction' | 'hasScripts' | 'user' | 'watched'>
+  Pick<Operation, 'isTransaction' | 'hasScripts' | 'user' | 'watched' | 'earlier'>
 > {
   readonly commands: readonly AtomicCommand[];
   /** Builds the client's reply. */
@@ -62,10 +62,11 @@ export function submit(client: Client, submission: Submission): void {
 export async function runAtomically(
   client: Client,
   commands: readonly AtomicCommand[],
+  earlier: Operation['earlier'] = null,
 ): Promise<readonly Buffer[]> {
   if (client.tracking !== null) await trackReads(client, commands);
   const result = await new Promise<OperationResult>((resolve) =>
-    client.context.atomic.run(createOperation(client, { commands }, resolve)),
+    client.context.atomic.run(createOperation(client, { commands, earlier }, resolve)),
   );
   return result === null || Buffer.isBuffer(result) ? [getOnlyReply(result)] : result;
 }
@@ -114,6 +115,7 @@ function createOperation(
     hasScripts = false,
     user = null,
     watched = null,
+    earlier = null,
   } = given;
   const commands = all.filter((command) => findOwnReply(command) === undefined);
   const complete = (result: OperationResult): void => {
@@ -137,6 +139,7 @@ function createOperation(
     hasScripts,
     user,
     watched,
+    earlier,
     finish: commands.length === all.length ? finish : complete,
   };
 }
