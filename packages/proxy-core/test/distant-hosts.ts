@@ -18,6 +18,7 @@ import type { Clock } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { expect, onTestFinished } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
+import { findInfoField } from '../src/protocol/info-field.ts';
 import { LEASE, overridePermits } from './permits.ts';
 import { connectTo, startServerFor } from './program-proxy.ts';
 import { buildMetadata, type Pair } from './replicated.ts';
@@ -85,7 +86,11 @@ export async function startDistantHosts(tls: TestTls | null): Promise<DistantHos
     const polling = { timeout: 30_000 };
     await expect.poll(() => query(servers[2 * i]!, 'INFO replication'), polling).toMatch(/=online/);
     const { proxy, replica } = hosts[(i + 1) % hosts.length]!;
-    setPermit(master, { until: LEASE.until, neededReplicas: [toAddress(replica)] });
+    // The hosts know a master by different addresses, so no lease names the replica's process.
+    const info = await query(servers[2 * ((i + 1) % hosts.length) + 1]!, 'INFO server');
+    const leased = { runId: findInfoField(info, 'run_id')!, reachedAtMs: -Infinity };
+    const progress = new Map([[toAddress(replica), leased]]);
+    setPermit(master, { until: LEASE.until, neededReplicas: [toAddress(replica)], progress });
     await using reader = await connectTo(proxy);
     await query(reader, 'READONLY');
     await expect.poll(() => query(reader, `EXISTS ${KEYS[i]}`), polling).toBe('0');

@@ -1,11 +1,15 @@
 // Receipts confirm writes. These tests lose, deny and misdirect them, and look for them as a client.
+import { DEFAULT_CLUSTER_CONFIG } from '@undermoon/cluster-meta';
 import { type Logger, silentLogger } from '@undermoon/runtime';
 import { RawClient, type RedisServer, startFaultRelay, startRedis } from '@undermoon/testkit';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { ProxyServer } from '../src/index.ts';
 import { Connector } from '../src/sockets/connector.ts';
+import { SHORTEST_HOLD } from './fixture.ts';
 import { ManagedShard } from './lease/managed-shard.ts';
 import { begin, type Shard, SOLO, startShard } from './permits.ts';
-import { awaitRetry, formatReply, freeze, query, useReplicated } from './use-replicated.ts';
+import { buildMetadata, type Pair } from './replicated.ts';
+import { awaitRetry, formatReply, freeze, put, query, useReplicated } from './use-replicated.ts';
 
 const replicated = useReplicated({ standaloneAddress: '127.0.0.1:0' });
 
@@ -160,6 +164,28 @@ test.each([
   await expect.poll(() => query(other, 'GET first'), POLL).toBe('1');
   await expectDurable(shard, 'a');
   expect(reasons).toContainEqual(expect.stringContaining('another process'));
+});
+
+test('without leases, a strict master trusts no replica whose proxy is silent', async () => {
+  const [master, replica] = [replicated.servers[0]!, replicated.servers[1]!];
+  const [proxy, replicaProxy] = [
+    await replicated.startProxy(SHORTEST_HOLD),
+    await replicated.startProxy(),
+  ];
+  const pair: Pair = { master, replica, proxy, replicaProxy, slots: [[0, 16_383]] };
+  const clusterConfig = { ...DEFAULT_CLUSTER_CONFIG, durability: 'replicated_strict' } as const;
+  const assign = (each: ProxyServer) =>
+    each.setMetadata({ ...buildMetadata(each, [pair], 1), clusterConfig });
+  await using onReplica = await RawClient.connect(replica.address);
+  await query(onReplica, 'CONFIG SET masteruser default masterauth any');
+  await query(onReplica, `REPLICAOF 127.0.0.1 ${master.port}`);
+  await put(pair, 'first', '1');
+  assign(proxy);
+  await using client = await RawClient.connect(proxy.address);
+  await expect.poll(() => query(client, 'GET first'), POLL).toBe('1');
+  expect(await query(client, 'SET a 1')).toMatch(/none of its replicas responds/);
+  assign(replicaProxy);
+  await expect.poll(() => query(client, 'SET a 1'), POLL).toBe('OK');
 });
 
 test.each([

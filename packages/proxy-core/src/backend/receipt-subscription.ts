@@ -41,7 +41,7 @@ export class ReceiptSubscription implements ConnectHandler {
   readonly #options: SubscriptionOptions;
   #transport: Transport | null = null;
   /** The process whose receipts count. See `NeededReplica`. */
-  #expectedRunId: string | null = null;
+  #expectedRunId = '';
   /** The replies of the handshake so far. It is over once this has `#handshakeLength` entries. */
   #replies: string[] = [];
   #handshakeLength = Infinity;
@@ -69,9 +69,9 @@ export class ReceiptSubscription implements ConnectHandler {
   }
 
   /** Discards the receipts of any other process. */
-  expectRun(runId: string | null): void {
+  expectRun(runId: string): void {
     this.#expectedRunId = runId;
-    if (runId !== null && this.#runId !== null && this.#runId !== runId) this.close();
+    if (this.#runId !== null && this.#runId !== runId) this.close();
   }
 
   /** Connects, unless it is connected or has failed too recently. */
@@ -102,7 +102,7 @@ export class ReceiptSubscription implements ConnectHandler {
   }
 
   // Cold path: once per connection.
-  /** Sends the whole handshake at once. `#endHandshake` reads its last four replies. */
+  /** Sends the whole handshake at once. `#endHandshake` reads its last three replies. */
   onConnect(transport: Transport): void {
     if (this.#transport !== transport) return;
     const login = this.#options.servers.credentials;
@@ -111,7 +111,6 @@ export class ReceiptSubscription implements ConnectHandler {
       ...(login === null ? [] : [['AUTH', ...user, login.password]]),
       ['CLIENT', 'NO-EVICT', 'ON'],
       ['INFO', 'server'],
-      ['INFO', 'replication'],
       ['SSUBSCRIBE', this.#channel.name],
       ['SUBSCRIBE', this.#channel.name],
     ];
@@ -166,15 +165,12 @@ export class ReceiptSubscription implements ConnectHandler {
   // Cold path: once per connection.
   /** Accepts only the expected process. The address could also lead to another replica, or to the master itself. */
   #endHandshake(): void {
-    const [server = '', replication = '', ...subscriptions] = this.#replies.slice(-4);
+    const [server = '', ...subscriptions] = this.#replies.slice(-3);
     const runId = findInfoField(server, 'run_id');
     if (runId === undefined) return this.#fail(findError([server]) ?? 'the server has no run_id');
     if (subscriptions.every(isError)) return this.#fail(findError(subscriptions.toReversed())!);
-    const isExpected =
-      this.#expectedRunId === null
-        ? findInfoField(replication, 'role') === 'slave'
-        : runId === this.#expectedRunId;
-    if (!isExpected) return this.#fail("the address leads to another process than the replica's");
+    if (runId !== this.#expectedRunId)
+      return this.#fail("the address leads to another process than the replica's");
     this.#runId = runId;
     this.#failureCount = 0;
     this.problem = null;

@@ -76,11 +76,14 @@ export class ReplicaReceipts {
   #use(needed: readonly NeededReplica[]): void {
     const before = this.#subscriptions;
     // A permit names the master itself to keep anything from being confirmed. It would get every receipt at once.
-    const isBlocked = needed.some(({ address }) => address === this.#master);
+    // Without a run ID, nothing shows that an address leads to the replica.
+    const isBlocked = needed.some(
+      ({ address, runId }) => address === this.#master || runId === null,
+    );
     this.#needed = needed;
     this.#subscriptions = (isBlocked ? [] : needed).map(({ address, runId }) => {
       const kept = before.find((each) => each.address === address) ?? this.#subscribe(address);
-      kept.expectRun(runId);
+      kept.expectRun(runId!);
       return kept;
     });
     for (const each of before) if (!this.#subscriptions.includes(each)) each.close();

@@ -37,7 +37,7 @@ export interface LeasedProgress {
 
 export interface NeededReplica {
   readonly address: NodeAddress;
-  /** The process that its proxy has reported. If it is `null`, the server at the address only has to be a replica. */
+  /** The process that its proxy has reported. While it is `null`, no receipt counts. */
   readonly runId: string | null;
 }
 

@@ -216,13 +216,10 @@ export function getLeaseMs({ assignment }: ShardState): number {
 
 /** Returns the permit at this time. It must reach the data path before the effects of the same step are started. */
 export function getPermit(state: ShardState, at: number): Permit {
-  const { role, leaseMs, durability, sync } = state.assignment;
+  const { role, leaseMs, sync } = state.assignment;
   if (leaseMs === null) {
-    // A proxy of undermoon 0.6.2 grants no leases, but its replica still acknowledges writes.
-    const isStrict = durability === 'replicated_strict';
     const leased = state.replicas.filter(({ leaseUntil }) => at < leaseUntil);
-    const replicas = listNodes(isStrict && leased.length === 0 ? state.replicas : leased);
-    return { until: Infinity, isSolo: leased.length === 0, replicas };
+    return { until: Infinity, isSolo: leased.length === 0, replicas: listNodes(leased) };
   }
   const needed = state.replicas.filter(({ isNeeded }) => isNeeded);
   const isSolo = needed.length === 0;
