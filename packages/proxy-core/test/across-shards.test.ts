@@ -283,6 +283,23 @@ test('WATCH across shards can be repeated after it has lost a connection', async
   expect(replies).toEqual(['OK', 'OK', 'QUEUED', '(nil)']);
 });
 
+test.each([
+  ['all shards', [0, 1, 2, 3]],
+  ['a shard of another proxy', [3]],
+])('WATCH of many slots on %s is one command per server', async (_, indexes) => {
+  const shards = await start({});
+  const [client, other] = [await shards.connect(), await shards.connect()];
+  const keys = indexes.flatMap((index) => keysIn(TWO_EACH[index]![0], 20));
+  const watch = ['WATCH', ...keys];
+  await ask(servers[3]!, 'CONFIG RESETSTAT');
+  await client.query(watch);
+  expect(String(await ask(servers[3]!, 'INFO commandstats'))).toContain('cmdstat_watch:calls=1,');
+  expect((await client.query('MULTI', `SET ${D} 1`, 'EXEC')).at(-1)).toBe('[OK]');
+  await client.query(watch);
+  await other.query(`SET ${keys.at(-1)} 1`);
+  expect((await client.query('MULTI', `SET ${D} 2`, 'EXEC')).at(-1)).toBe('(nil)');
+});
+
 test('a push is not executed if the write before it may have been lost', async () => {
   const client = await (await start({})).connect();
   await client.query(`SET ${A} 0`, `SET ${D} 0`);

@@ -172,9 +172,7 @@ describe('with split_transactions off', () => {
     const lines = ['MULTI', `SET ${a} 1`, `SET ${b} 2`, 'EXEC', `EXISTS ${a} ${b}`];
     const rejection = `EXECABORT Transaction discarded because of: ${APART}`;
     expect(await client.query(...lines)).toEqual(['OK', 'QUEUED', 'QUEUED', rejection, '0']);
-    expect(await client.query(`WATCH ${a} ${b}`)).toEqual([
-      "CROSSSLOT Keys in request don't hash to the same slot",
-    ]);
+    expect(await client.query(`WATCH ${a} ${b}`)).toEqual([APART]);
   });
 });
 

@@ -63,11 +63,12 @@ export function mayIgnoreSlots(client: Client): boolean {
 
 /**
  * Checks whether a command's keys may span any slots of one server, which the standalone port allows for
- * transactions and WATCH.
+ * transactions and WATCH. Another proxy may pass on such a WATCH.
  */
-export function isForShard({ context, session }: Client, id: number): boolean {
+export function isForShard(client: Client, id: number): boolean {
+  const { context, session } = client;
   if (session.transaction !== null) return session.transaction.scope === 'shard';
-  return context.isStandalone && id === COMMAND_ID.WATCH;
+  return id === COMMAND_ID.WATCH && (context.isStandalone || isPeerProxy(client));
 }
 
 /** Returns the slot of the key `bytes[start, end)` in the session's database. */

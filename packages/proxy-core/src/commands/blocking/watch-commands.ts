@@ -211,12 +211,15 @@ class Watch implements Watching, DedicatedConnectionHolder {
     const { groups, table } = this.#client.context;
     const sent: Promise<unknown>[] = [];
     let reply = REPLY_OK;
-    for (const [slot, own] of groupBy(keys, (key) => keySlot(key, 0, key.length))) {
+    const located = keys.map((key) => ({ key, slot: keySlot(key, 0, key.length) }));
+    for (const [shard, members] of groupBy(located, ({ slot }) => shards[slot])) {
+      const [{ slot }] = members;
+      const own = members.map(({ key }) => key);
       let each = [this, ...this.#others].find(
-        ({ slots: [other = slot] }) => shards[other] === shards[slot],
+        ({ slots: [other = slot] }) => shards[other] === shard,
       );
       if (each === undefined) this.#others.push((each = new Watch(this.#client, this)));
-      each.slots.add(slot);
+      for (const member of members) each.slots.add(member.slot);
       for (const key of own) this.keys.push(key.toString('latin1'));
       if (
         each.#reservation === null &&
@@ -259,8 +262,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
       // The client's next commands need to know which node watches the keys.
       this.#client.afterReplies(() => undefined);
       this.#addAtNode(connection, keys, isFirst);
-    } else if (connection.options.kind.redirects)
-      this.#addAtPeer(connection, slots.size > 1 ? groupKeysBySlot(keys) : [keys]);
+    } else if (connection.options.kind.redirects) this.#addAtPeer(connection, keys, slots.size > 1);
     else {
       const command = encodeCommand(['WATCH', ...keys]);
       // `1, false`: one command, which runs no Lua. It returns `false` if the server is unreachable.
@@ -271,14 +273,18 @@ class Watch implements Watching, DedicatedConnectionHolder {
   }
 
   /**
-   * Watches keys on another proxy, which accepts only one slot per command. The client gets a single reply: the
-   * first error, or OK.
+   * Watches keys on another proxy. One that lacks the commit protocol accepts only one slot per command. The client gets
+   * a single reply: the first error, or OK.
    */
-  #addAtPeer(connection: BackendConnection, parts: readonly (readonly Buffer[])[]): void {
+  #addAtPeer(connection: BackendConnection, keys: readonly Buffer[], spansSlots: boolean): void {
+    const isWhole = spansSlots && maySpanShards(this.#client);
+    const parts = spansSlots && !isWhole ? groupKeysBySlot(keys) : [keys];
     let remaining = parts.length;
     const failures: (string | null)[] = [];
     const onReply = (text: string | null): void => {
-      if (this.#recordPeerReply(text)) failures.push(text);
+      // The keys share a shard in this proxy's table, so this error means that one of the slots has moved.
+      if (isWhole && text?.startsWith('-CROSSSLOT') === true) this.#isOutdated = true;
+      else if (this.#recordPeerReply(text)) failures.push(text);
       if (--remaining === 0)
         this.#replyToClient(connection, failures.length === 0 ? '+OK' : failures[0]);
     };
