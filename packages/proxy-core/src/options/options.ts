@@ -332,11 +332,13 @@ function resolveDatabases({
   );
 }
 
+const LIMIT_SETTINGS = listSettings(PROXY_OPTIONS).filter(({ entry }) => 'isLimit' in entry);
+
 /** Lists the configured limits by setting name, for INFO. */
 export function listLimits(options: ProxyOptions): readonly (readonly [string, number])[] {
-  return listSettings(PROXY_OPTIONS).flatMap(({ setting, option, entry }) => {
+  return LIMIT_SETTINGS.flatMap(({ setting, option }) => {
     const value = options[option];
-    return 'isLimit' in entry && typeof value === 'number' ? [[setting, value] as const] : [];
+    return typeof value === 'number' ? [[setting, value] as const] : [];
   });
 }
 

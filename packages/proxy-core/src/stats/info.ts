@@ -30,6 +30,7 @@ import {
   getSyncState,
   type ReplEntry,
 } from '@undermoon/cluster-meta';
+import { getOrCreate } from '@undermoon/runtime';
 import {
   type CommandSection,
   listCommandStats,
@@ -127,6 +128,9 @@ const SERVER_SECTIONS: ReadonlySet<string> = new Set([
   FRESHNESS,
 ]);
 
+/** The collected fields of a reply, which each of its sections would otherwise search. */
+const BY_SECTION = new WeakMap<Fields, ReadonlyMap<string, Fields>>();
+
 /**
  * Renders the INFO reply. No sections, or `default`, selects all except `ONLY_IN_ALL`. `all` and `everything`
  * select every section.
@@ -138,10 +142,9 @@ export function renderInfo(info: InfoSnapshot, sections: readonly string[]): str
   return SECTIONS.flatMap(({ title, fields }) => {
     const isNamed = title === FRESHNESS || requested.has(title.toLowerCase());
     if (!isNamed && !isAll && (!isDefault || ONLY_IN_ALL.has(title))) return [];
-    const lines = fields(info).map(([name, value]) => `${name}:${value}\r\n`);
-    return lines.length === 0 && SERVER_SECTIONS.has(title)
-      ? []
-      : `# ${title}\r\n${lines.join('')}`;
+    let lines = '';
+    for (const [name, value] of fields(info)) lines += `${name}:${value}\r\n`;
+    return lines === '' && SERVER_SECTIONS.has(title) ? [] : `# ${title}\r\n${lines}`;
   }).join('\r\n');
 }
 
@@ -157,7 +160,7 @@ function createCommandSection(title: string, list: CommandSection): Section {
 function serverFields(info: InfoSnapshot): Fields {
   const { mode, expiresAt } = info.tls;
   return [
-    ['redis_version', new Map(info.collected).get('Server.redis_version') ?? REDIS_VERSION],
+    ['redis_version', findField(info.collected, 'Server.redis_version') ?? REDIS_VERSION],
     ['redis_mode', info.isClusterMode ? 'cluster' : 'standalone'],
     ['os', info.process.os],
     ['arch_bits', 64],
@@ -188,11 +191,26 @@ function clientFields({ stats }: InfoSnapshot): Fields {
   ];
 }
 
+function findField(collected: Fields, name: string): string | number | undefined {
+  return collected.findLast((field) => field[0] === name)?.[1];
+}
+
 function getSectionFields(collected: Fields, section: string): Fields {
-  const start = `${section}.`;
-  return collected.flatMap(([name, value]) =>
-    name.startsWith(start) ? [[name.slice(start.length), value] as const] : [],
-  );
+  return getOrCreate(BY_SECTION, collected, () => groupBySection(collected)).get(section) ?? [];
+}
+
+function groupBySection(collected: Fields): ReadonlyMap<string, Fields> {
+  const sections = new Map<string, Fields[number][]>();
+  let start = '';
+  let fields: Fields[number][] = [];
+  for (const [name, value] of collected) {
+    if (start === '' || !name.startsWith(start)) {
+      start = name.slice(0, name.indexOf('.') + 1);
+      fields = getOrCreate(sections, start.slice(0, -1), () => []);
+    }
+    fields.push([name.slice(start.length), value]);
+  }
+  return sections;
 }
 
 /** Lists the databases in ascending order, as Redis does. */
@@ -240,11 +258,10 @@ function persistenceFields({ collected }: InfoSnapshot): Fields {
 }
 
 function statsFields({ stats, collected, probedServers = [] }: InfoSnapshot): Fields {
-  const byName = new Map(collected);
   const { pubsub, calls } = stats;
   // The servers also count the keys that the proxy looks up for itself, so those are subtracted.
   const lookups = (['hits', 'misses'] as const).flatMap((kind): Fields => {
-    const reported = byName.get(`Stats.keyspace_${kind}`);
+    const reported = findField(collected, `Stats.keyspace_${kind}`);
     if (reported === undefined) return [];
     const own = probedServers.reduce((sum, server) => sum + stats.countOwnLookups(server)[kind], 0);
     return [[`keyspace_${kind}`, Math.max(0, Number(reported) - own)]];
@@ -266,9 +283,12 @@ function statsFields({ stats, collected, probedServers = [] }: InfoSnapshot): Fi
     ['acl_access_denied_channel', stats.count(CHANNELS_DENIED)],
     ['client_query_buffer_limit_disconnections', stats.count(CLIENTS_OVER_INPUT)],
     ['client_output_buffer_limit_disconnections', stats.count(CLIENTS_OVER_OUTPUT)],
-    ['pubsub_channels', byName.get('pubsub_channels') ?? pubsub.channelCount],
-    ['pubsub_patterns', byName.get('pubsub_patterns') ?? pubsub.patternCount],
-    ['pubsubshard_channels', byName.get('pubsubshard_channels') ?? pubsub.shardChannelCount],
+    ['pubsub_channels', findField(collected, 'pubsub_channels') ?? pubsub.channelCount],
+    ['pubsub_patterns', findField(collected, 'pubsub_patterns') ?? pubsub.patternCount],
+    [
+      'pubsubshard_channels',
+      findField(collected, 'pubsubshard_channels') ?? pubsub.shardChannelCount,
+    ],
   ];
   // The proxy counts client activity, and the servers count keyspace activity.
   const names = new Set(own.map(([name]) => name));

@@ -11,7 +11,7 @@ import { isRejected } from '../../sockets/is-rejected.ts';
 import { FRESHNESS } from '../../stats/info.ts';
 import type { Fields } from '../../stats/proxy-stats.ts';
 import { toClientInfo } from './keyspace-info.ts';
-import { mergeInfo } from './server-info.ts';
+import { InfoMerger } from './server-info.ts';
 import { addShardField } from './replication-info.ts';
 
 /** The reply to INFO KEYSPACE if nothing is known about the keys of some server. */
@@ -36,8 +36,8 @@ type Send = (callback: (info: Buffer | null) => void) => void;
 class InfoSnapshot {
   /** Another proxy's last reply to a bare INFO, and the monotonic time at which it was requested. */
   last: { readonly info: Buffer; readonly sentMs: number } | null = null;
-  /** The last text of each section, by its name in upper case. */
-  readonly #sections = new Map<string, { readonly text: string; readonly atMs: number }>();
+  /** The last reply for each argument of INFO. */
+  readonly #replies = new Map<string, { readonly info: Buffer; readonly atMs: number }>();
   /** For each argument of an INFO in flight, the callers that wait for the next one. */
   readonly #waiting = new Map<string, ((info: Buffer | null) => void)[]>();
 
@@ -62,21 +62,27 @@ class InfoSnapshot {
   /**
    * Keeps a reply that arrived at the monotonic time `atMs`, unless it is another proxy's and itself has stale data.
    */
-  store(info: Buffer, atMs: number): void {
+  store(section: string, info: Buffer, atMs: number): void {
     if (isOutdated(info)) return;
-    for (const text of info.toString('latin1').split(/^(?=# )/m)) {
-      const [, name] = /^# (\w+)/.exec(text) ?? [];
-      if (name !== undefined) this.#sections.set(name.toUpperCase(), { text, atMs });
-    }
+    // The order of the entries is that of their arrival.
+    this.#replies.delete(section);
+    this.#replies.set(section, { info, atMs });
   }
 
   /** Returns the last text for an argument of INFO, with a section that gives its age. */
   recall(section: string, nowMs: number): Buffer {
+    const sections = new Map<string, { readonly text: string; readonly atMs: number }>();
+    for (const { info, atMs } of this.#replies.values()) {
+      for (const text of info.toString('latin1').split(/^(?=# )/m)) {
+        const [, name] = /^# (\w+)/.exec(text) ?? [];
+        if (name !== undefined) sections.set(name.toUpperCase(), { text, atMs });
+      }
+    }
     const isSeveral = section === 'DEFAULT' || section === 'ALL';
     // Both DEFAULT and ALL include Keyspace, so its age stands for that of the whole text.
-    const main = this.#sections.get(isSeveral ? 'KEYSPACE' : section);
+    const main = sections.get(isSeveral ? 'KEYSPACE' : section);
     if (main === undefined) return MISSING;
-    const texts = (isSeveral ? [...this.#sections.values()] : [main]).map(({ text }) => text);
+    const texts = (isSeveral ? [...sections.values()] : [main]).map(({ text }) => text);
     const seconds = Math.ceil((nowMs - main.atMs) / 1000);
     const age = `stale_servers:1\r\nmissing_servers:0\r\nstale_max_sec:${seconds}\r\n`;
     return Buffer.from([...texts, FRESHNESS_HEADER + age].join('\r\n'), 'latin1');
@@ -84,8 +90,8 @@ class InfoSnapshot {
 }
 
 const SNAPSHOTS = new WeakMap<BackendGroup, InfoSnapshot>();
-/** The last merge for each port, which the requests that share a refresh also share. */
-const MERGED = new WeakMap<ProxyContext, { infos: readonly Buffer[]; fields: Fields }>();
+/** For each port, by the argument of INFO. */
+const MERGERS = new WeakMap<ProxyContext, Map<string, InfoMerger>>();
 
 /**
  * Resolves with the merged INFO fields of a port's servers. Never rejects.
@@ -113,12 +119,8 @@ export async function fetchServerFields(
       return (await fresh) ?? snapshot.recall(section, clock.monotonicMs());
     }),
   );
-  const last = MERGED.get(context);
-  if (last?.infos.length === infos.length && last.infos.every((info, i) => infos[i]?.equals(info)))
-    return last.fields;
-  const fields = mergeInfo(infos);
-  MERGED.set(context, { infos, fields });
-  return fields;
+  const mergers = getOrCreate(MERGERS, context, () => new Map<string, InfoMerger>());
+  return getOrCreate(mergers, section, () => new InfoMerger()).merge(infos);
 }
 
 /** Checks whether a proxy's reply to INFO lacks the current data of some server. */
@@ -148,7 +150,7 @@ function createSender(
       // Add a master's slots and replication offsets, and use the clients' database numbers. Proxies have done both.
       const full = group.isProxy ? text : addShardField(context.owners, group.address, text);
       const info = toClientInfo({ options, table }, target, Buffer.from(full, 'latin1'));
-      snapshot.store(info, clock.monotonicMs());
+      snapshot.store(section, info, clock.monotonicMs());
       if (group.isProxy && section === 'DEFAULT') snapshot.last = { info, sentMs };
       callback(info);
     });

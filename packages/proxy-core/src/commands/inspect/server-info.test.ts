@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { mergeInfo } from './server-info.ts';
+import { InfoMerger } from './server-info.ts';
 
 function reply(lines: string): Buffer {
   const text = `# Test\r\n${lines.replaceAll(' ', '\r\n')}\r\n`;
@@ -37,6 +38,27 @@ test.each([
   ['used_memory_human:1M used_memory:1048576', 'used_memory_human:1M used_memory:1048576', '2.00M'],
   ['db0:keys=3,expires=1,avg_ttl=1000', '', 'keys=3,expires=1,avg_ttl=1000'],
 ])('%s and %s', (first, second, expected) => {
-  const [field] = mergeInfo([reply(first), Buffer.from('-ERR no\r\n'), reply(second)]);
+  const [field] = new InfoMerger().merge([reply(first), Buffer.from('-ERR no\r\n'), reply(second)]);
   expect(field).toEqual([`Test.${first.slice(0, first.indexOf(':'))}`, expected]);
+});
+
+test('a merge does not depend on the earlier ones', async () => {
+  const line = fc.oneof(
+    fc.constantFrom('# One', '# Two', '', '-ERR no'),
+    fc
+      .tuple(fc.constantFrom('a', 'b', 'a_human'), fc.constantFrom('0', '1', '2097152'))
+      .map((parts) => parts.join(':')),
+  );
+  const text = fc.array(line, { maxLength: 5 }).map((lines) => ['# One', ...lines].join('\r\n'));
+  const replies = fc.array(
+    text.map((each) => Buffer.from(each)),
+    { maxLength: 3 },
+  );
+  await fc.assert(
+    fc.property(fc.array(replies, { minLength: 10 }), (rounds) => {
+      const merger = new InfoMerger();
+      for (const round of rounds)
+        expect(merger.merge(round)).toEqual(new InfoMerger().merge(round));
+    }),
+  );
 });
