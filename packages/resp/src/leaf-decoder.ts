@@ -1,3 +1,4 @@
+import { copyBytes } from './copy-bytes.ts';
 import { LF, VERBATIM_PREFIX } from './reply-grammar.ts';
 import type { RespValue } from './resp-value.ts';
 
@@ -43,7 +44,9 @@ export function isNull(buf: Uint8Array, at: number): boolean {
 }
 
 function copyPayload(buf: Buffer, at: number, next: number): Buffer {
-  return Buffer.from(buf.subarray(buf.indexOf(LF, at) + 1, next - 2));
+  let lineEnd = at;
+  while (buf[lineEnd] !== LF) lineEnd++;
+  return copyBytes(buf, lineEnd + 1, next - 2);
 }
 
 function parseInteger(text: string): number | bigint {

@@ -1,4 +1,6 @@
 import { invalidArgument } from './arguments.ts';
+import { byteAt } from './byte-at.ts';
+import { copyBytes } from './copy-bytes.ts';
 import { RespProtocolError } from './errors.ts';
 import { isHttpCommand, splitInline } from './inline.ts';
 import { InputBuffer } from './input-buffer.ts';
@@ -106,17 +108,19 @@ function copyCommand(
   start: number,
   stop: number,
 ): Command | null {
-  const args = isInline
-    ? splitInline(bytes, start, stop)
-    : Array.from({ length: argc }, (_item, i) =>
-        Buffer.from(bytes.subarray(argStart[i], argEnd[i])),
-      );
+  const args = isInline ? splitInline(bytes, start, stop) : [];
   if (args === null) throw new RespProtocolError('INVALID_REQUEST', UNBALANCED_QUOTES_TEXT);
+  if (!isInline)
+    for (let i = 0; i < argc; i++) args.push(copyBytes(bytes, argStart[i] ?? 0, argEnd[i] ?? 0));
   const name = args.shift();
   if (name === undefined) return null;
   if (isHttpCommand(name)) {
     throw new RespProtocolError('INVALID_REQUEST', 'Protocol error: this port does not serve HTTP');
   }
   // Like Redis, folds only ASCII letters.
-  return { name: name.toString().replace(/[a-z]+/g, (text) => text.toUpperCase()), args };
+  for (let i = 0; i < name.length; i++) {
+    const byte = byteAt(name, i);
+    if (byte >= 0x61 && byte <= 0x7a) name[i] = byte - 0x20;
+  }
+  return { name: name.toString(), args };
 }
