@@ -22,7 +22,13 @@ import { getStreamOptions } from '../archiver/servers.ts';
 import { BackupError } from '../errors.ts';
 import type { KeyDigest } from '../import/key-digest.ts';
 import { ScratchError, type ScratchServer } from '../restore/scratch-server.ts';
-import { KeyReader, sampleKeys, type KeySample, type SampledKey } from './key-sample.ts';
+import {
+  CONCURRENT_KEYS_MAX,
+  KeyReader,
+  sampleKeys,
+  type KeySample,
+  type SampledKey,
+} from './key-sample.ts';
 import { WrittenKeys } from './written-keys.ts';
 
 /** A key that a master has changed without replicating the write. */
@@ -125,7 +131,11 @@ export class MasterComparer {
       const reader = new KeyReader(client);
       for (const [database, keys] of sample.databases) {
         await reader.call('SELECT', `${database}`);
-        for (const key of keys.values()) await this.#compareKey(reader, database, key, written);
+        const rest = [...keys.values()];
+        while (rest.length > 0) {
+          const batch = rest.splice(0, CONCURRENT_KEYS_MAX);
+          await Promise.all(batch.map((key) => this.#compareKey(reader, database, key, written)));
+        }
       }
       if (sample.isComplete) await this.#findExtraKeys(reader, sample, written);
       else this.report.isPartial = true;

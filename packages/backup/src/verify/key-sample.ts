@@ -1,11 +1,18 @@
 import { Buffer } from 'node:buffer';
 import { randomInt } from 'node:crypto';
+import { setImmediate } from 'node:timers/promises';
 
 import { hasVectorWrites } from '@undermoon/cluster-meta';
 import { isInternalKey } from '@undermoon/migration/internal';
-import { getReplyItems, getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
-import type { RedisControlClient } from '@undermoon/resp/node';
-import { getErrorMessage } from '@undermoon/runtime';
+import {
+  encodeCommand,
+  getReplyItems,
+  getReplyText,
+  parseInfo,
+  type RespValue,
+} from '@undermoon/resp';
+import type { ControlResult, RedisControlClient } from '@undermoon/resp/node';
+import { getErrorMessage, requireDefined } from '@undermoon/runtime';
 import { parseKeyCounts, toClientDatabase } from '@undermoon/slots/internal';
 
 import { digestKey, type KeyDigest, scanPages } from '../import/key-digest.ts';
@@ -17,7 +24,7 @@ const LIMITS = {
   vectorElements: 1000,
   ms: 20_000,
 };
-const CONCURRENT_KEYS_MAX = 16;
+export const CONCURRENT_KEYS_MAX = 64;
 /** The types whose values are compared. The DUMP of any other type can differ between equal values. */
 const COMPARABLE_TYPE = /^(?:string|list|set|zset|hash|stream|vectorset)$/;
 
@@ -38,10 +45,16 @@ export interface KeySample {
   readonly isComplete: boolean;
 }
 
+interface Batch {
+  readonly commands: Buffer[];
+  readonly replies: Promise<readonly ControlResult[]>;
+}
+
 /** Reads keys from a master or the scratch server. Its methods throw if there is an error reply or none. */
 export class KeyReader {
   readonly #client: RedisControlClient;
   #hasFieldExpiry: Promise<boolean> | null = null;
+  #batch: Batch | null = null;
 
   /** @param client Must be connected. It is never reconnected, which would undo SELECT. */
   constructor(client: RedisControlClient) {
@@ -49,9 +62,22 @@ export class KeyReader {
   }
 
   async call(name: string, ...args: (string | Uint8Array)[]): Promise<RespValue> {
-    const reply = await this.#client.request([name, ...args]);
+    const command = encodeCommand([name, ...args]);
+    const batch = (this.#batch ??= this.#startBatch());
+    const index = batch.commands.push(command) - 1;
+    const reply = requireDefined((await batch.replies)[index]);
     if (reply.ok) return reply.value;
     throw new Error(`${name} failed: ${reply.message}`);
+  }
+
+  /** Concurrent reads share one write and one timer, which cost more than their commands. */
+  #startBatch(): Batch {
+    const commands: Buffer[] = [];
+    const replies = setImmediate().then(() => {
+      this.#batch = null;
+      return this.#client.requestAll(Buffer.concat(commands), commands.length);
+    });
+    return { commands, replies };
   }
 
   async fetchInfo(...sections: string[]): Promise<ReadonlyMap<string, string>> {
