@@ -249,7 +249,9 @@ export class RdbLoader {
       return pipeline;
     let problem: string | null = null;
     if (mode === 'dry-run') {
-      if (isTrusted && isRead && isPortableValue(item.entry)) return pipeline;
+      // A plain string has no structure that a server could reject.
+      const isSafe = isRead && (isTrusted || item.entry.plainStringStart !== -1);
+      if (isSafe && isPortableValue(item.entry)) return pipeline;
       const payload = isRead ? item.entry.dump() : item.payload;
       problem = pipeline.addRestore(item, payload, this.#scratchKey, 1, false);
     } else if (rejected === null || rejected.size === 0 || !rejected.has(formatId(item))) {
