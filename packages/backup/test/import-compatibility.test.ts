@@ -229,6 +229,42 @@ it('compares expiry times on a source without PEXPIRETIME', async () => {
   expect(differences).toEqual([{ database: 0, key: 'key', reason: 'expiry' }]);
 });
 
+it.each([
+  ['may', []],
+  ['may not', ['--rename-command', 'DUMP', '']],
+])('finds each kind of difference if the source %s dump keys', async (_, args) => {
+  const source = await startServer(findEngine().path, ...args);
+  const copy = await startServer();
+  const large = 'x'.repeat(100_000);
+  const fill = "for i = 1, 2500 do redis.call('SET', i, i) end";
+  for (const { client } of [source, copy])
+    await client.pipeline().eval(fill, 0).set('large', large).set('changed', large).exec();
+  await source.client.hset('order', 'a', 1, 'b', 2);
+  await copy.client
+    .pipeline()
+    .hset('order', 'b', 2, 'a', 1)
+    .setrange('changed', 99_999, 'y')
+    .set('1', '2')
+    .pexpireat('2', FUTURE)
+    .del('3', '4')
+    .sadd('4', '4')
+    .set('other', '1')
+    .config('RESETSTAT')
+    .exec();
+  const report = await compare(`redis://${source.address}`, await createTarget(copy));
+  expect(report.keys).toBe(2503);
+  expect(report.differences.map(({ key, reason }) => `${key} ${reason}`).toSorted()).toEqual([
+    '1 value',
+    '2 expiry',
+    '3 missing',
+    '4 type',
+    'changed value',
+    'other extra',
+  ]);
+  // Neither of the large values was dumped.
+  expect(await copy.client.info('commandstats')).toContain('cmdstat_dump:calls=2500,');
+});
+
 it('imports with the user that the guide documents', async () => {
   const guide = readFileSync(new URL('../../../docs/guides/import.md', import.meta.url), 'utf8');
   const [source, target] = [await startServer(), await startServer()];

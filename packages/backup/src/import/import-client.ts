@@ -115,13 +115,22 @@ export class ImportClient {
     command: readonly string[],
     keys: readonly Uint8Array[],
   ): Promise<SourceReply[]> {
-    const commands = keys.map((key) => encodeCommand([...command, key]));
-    let end = 0;
-    const ends = commands.map(({ length }) => (end += length));
-    return (await this.tryCallAll(Buffer.concat(commands), ends)).map((reply) => {
+    return (await this.tryCallForKeys(command, keys)).map((reply) => {
       if (reply.ok) return reply.value;
       throw new AdminError('IMPORT', describeError(command.join(' '), this.address, reply.message));
     });
+  }
+
+  /** Like `callForKeys`, but returns error replies as failures. */
+  tryCallForKeys(
+    command: readonly string[],
+    keys: readonly Uint8Array[],
+  ): Promise<ControlResult[]> {
+    const words = command.map((word) => Buffer.from(word));
+    const commands = keys.map((key) => encodeCommand([...words, key]));
+    let end = 0;
+    const ends = commands.map(({ length }) => (end += length));
+    return this.tryCallAll(Buffer.concat(commands), ends);
   }
 
   async #open(): Promise<ControlResult<null>> {

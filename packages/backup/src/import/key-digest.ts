@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { createHash } from 'node:crypto';
+import { createHash, hash as hashOnce } from 'node:crypto';
 
 import { AdminError } from '@undermoon/admin';
 import { getReplyText, type RespValue } from '@undermoon/resp';
@@ -37,7 +37,7 @@ export interface KeyDigest {
 /** Values are read in pages, so that neither server blocks for long. */
 const PAGE_ITEMS = 256;
 const PAGE_BYTES = 256 * 1024;
-const DUMP_FOOTER_BYTES = 10;
+export const DUMP_FOOTER_BYTES = 10;
 const SCAN_COMMANDS = { set: 'SSCAN', hash: 'HSCAN', zset: 'ZSCAN' } as const;
 
 /** Reads a key. The result is meaningful only if the key is not modified meanwhile. */
@@ -52,7 +52,7 @@ export async function digestKey(
     features.hasExpireTime ? 0 : fetchTimeMs(client),
   ]);
   const hash = createHash('sha256');
-  const expiresAt = clampTime(Number(ttl) < 0 ? -1 : now + Number(ttl));
+  const expiresAt = toExpiresAt(Number(ttl), now);
   let firstExpiryAt = Infinity;
   const onExpiry = (time: number): void => {
     if (time >= 0) firstExpiryAt = Math.min(firstExpiryAt, time);
@@ -72,6 +72,11 @@ async function fetchText(client: DigestClient, ...command: Command): Promise<str
 export async function fetchTimeMs(client: DigestClient): Promise<number> {
   const [seconds, micros] = getItems(await client.call('TIME'));
   return Number(getBytes(seconds).toString()) * 1000 + Number(getBytes(micros).toString()) / 1000;
+}
+
+/** Converts the reply to PTTL at the server's time `nowMs`, or with 0 the reply to PEXPIRETIME. */
+export function toExpiresAt(ttl: number, nowMs: number): number {
+  return clampTime(ttl < 0 ? -1 : nowMs + ttl);
 }
 
 /** An import shortens later times to this one. */
@@ -96,18 +101,20 @@ interface ScanOptions {
   readonly from?: number;
   /** Further arguments, such as `TYPE hash`. */
   readonly filter?: readonly string[];
+  /** The approximate number of elements that each call examines. */
+  readonly count?: number;
 }
 
 /** Calls SCAN or one of its relatives until the cursor is 0. A page may repeat elements of an earlier one. */
 export async function* scanPages(
   client: DigestClient,
   command: Command,
-  { from = 0, filter = [] }: ScanOptions = {},
+  { from = 0, filter = [], count = PAGE_ITEMS }: ScanOptions = {},
 ): AsyncGenerator<Buffer[]> {
   let cursor = `${from}`;
   do {
     const [next, page] = getItems(
-      await client.call(...command, cursor, 'COUNT', `${PAGE_ITEMS}`, ...filter),
+      await client.call(...command, cursor, 'COUNT', `${count}`, ...filter),
     );
     cursor = getBytes(next).toString();
     yield getItems(page).map(getBytes);
@@ -178,7 +185,7 @@ async function digestElements(
       // -2: the field has expired since the scan.
       onExpiry(expiresAt === -2 ? 0 : expiresAt);
       const element = [name.toString('latin1'), value, expiresAt];
-      digests.add(createHash('sha256').update(JSON.stringify(element)).digest('base64'));
+      digests.add(hashOnce('sha256', JSON.stringify(element), 'base64'));
     }
   }
   return [...digests].toSorted();

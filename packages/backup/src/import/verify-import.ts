@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer';
 
 import { runOperation, throwIfAborted, toClusterName } from '@undermoon/admin/internal';
+import { RESERVED_KEY_PREFIX } from '@undermoon/cluster-meta';
 import type { ResolvedKey } from '@undermoon/migration';
 import {
   classifyInternalKey,
@@ -8,6 +9,7 @@ import {
   INTERNAL_KEYS_MAX,
   isInternalKey,
 } from '@undermoon/migration/internal';
+import { getReplyText } from '@undermoon/resp';
 import { keySlot, type SlotRanges } from '@undermoon/slots';
 
 import { ImportClient } from './import-client.ts';
@@ -15,6 +17,7 @@ import { resolveSource, SOURCE_OPTIONS, type ImportOptions } from './import-data
 import { checkTargetOwners } from './import-session.ts';
 import type { ImportTarget } from './import-target.ts';
 import { digestKey, fetchLibraries, scanPages, type DigestFeatures } from './key-digest.ts';
+import { fetchDumps, isSameDump } from './key-dumps.ts';
 import { fetchValue, resolveSourceMoves, toKeyBytes, type FoundKey } from './source-moves.ts';
 import {
   listDatabases,
@@ -63,6 +66,7 @@ const DIFFERENCES_MAX = 20;
 const EXPIRY_TOLERANCE_MS = 1000;
 /** Bounds the memory for pages of large values. */
 const CONCURRENT_KEYS_MAX = 64;
+const SCAN_KEYS = 1000;
 
 /**
  * Compares the type, value and expiry of every key in a source and a cluster, as well as the source's function
@@ -156,8 +160,7 @@ class Comparison {
     const found: FoundKey[] = [];
     for (const { client, database, slots } of this.#sources) {
       const names = new Set<string>();
-      for await (const page of scanPages(client, ['SCAN'])) {
-        throwIfAborted(this.#signal);
+      for await (const page of this.#scan(client, ['MATCH', `${RESERVED_KEY_PREFIX}*`])) {
         for (const bytes of page) {
           const key = bytes.toString('latin1');
           if (!isInternalKey(key) || !ownsKey(slots, bytes)) continue;
@@ -176,7 +179,7 @@ class Comparison {
   async #compareResolved({ origin, key: name, payload }: ResolvedKey): Promise<void> {
     const key = toKeyBytes(name);
     const from = this.#sources.find((one) => one.server.address === origin && one.database === 0);
-    if (from !== undefined && (await this.#isOutranked(from, key))) return;
+    if (from && (await listAbsent(this.#listOutranking(from), [key])).length === 0) return;
     this.#resolved.add(name);
     this.report.keys += 1;
     const actual = await fetchValue(this.#locate(0, key), key);
@@ -191,30 +194,58 @@ class Comparison {
     return !isInternalKey(name) && ownsKey(slots, key);
   }
 
-  /** Checks whether a source that takes precedence has the key too. */
-  async #isOutranked({ database, rank }: SourceDatabase, key: Buffer): Promise<boolean> {
-    if (this.#cluster.onDuplicate !== 'first') return false;
+  /** Lists the sources whose keys take precedence over those of this one. */
+  #listOutranking({ database, rank }: SourceDatabase): OpenSource[] {
+    if (this.#cluster.onDuplicate !== 'first') return [];
     const to = getTargetDatabase(this.#cluster, database);
-    for (const other of this.#sources.slice(0, rank)) {
-      if (getTargetDatabase(this.#cluster, other.database) !== to) continue;
-      if (ownsKey(other.slots, key) && (await other.client.callText('TYPE', key)) !== 'none')
-        return true;
-    }
-    return false;
+    return this.#sources
+      .slice(0, rank)
+      .filter((other) => getTargetDatabase(this.#cluster, other.database) === to);
   }
 
   /** Compares each key of a source database with the target. */
   async findChanged(from: OpenSource): Promise<void> {
     const { client: source, database } = from;
-    await this.#forEachKey(source, async (key) => {
-      if (!this.#isCopied(from, key) || (await this.#isOutranked(from, key))) return;
-      this.report.keys += 1;
-      const compare = (): Promise<KeyDifference['reason'] | null> =>
-        this.#compare(source, database, key);
-      // The key or one of its fields may have expired between the two reads.
-      const reason = (await compare()) && (await compare());
-      if (reason !== null) this.#add(database, key, reason);
+    for await (const page of this.#scan(source)) {
+      const copied = page.filter((key) => this.#isCopied(from, key));
+      const keys = await listAbsent(this.#listOutranking(from), copied);
+      this.report.keys += keys.length;
+      const doubtful = await this.#listDoubtful(from, keys);
+      const compareTwice = async (key: Buffer): Promise<void> => {
+        const compare = (): Promise<KeyDifference['reason'] | null> =>
+          this.#compare(source, database, key);
+        // The key or one of its fields may have expired between the two reads.
+        const reason = (await compare()) && (await compare());
+        if (reason !== null) this.#add(database, key, reason);
+      };
+      while (doubtful.length > 0) {
+        throwIfAborted(this.#signal);
+        await Promise.all(doubtful.splice(0, CONCURRENT_KEYS_MAX).map(compareTwice));
+      }
+    }
+  }
+
+  /** Lists the keys whose dumps do not show that they are the same on both sides. */
+  async #listDoubtful(
+    { client: source, database }: OpenSource,
+    keys: readonly Buffer[],
+  ): Promise<Buffer[]> {
+    const from = await this.#getFeatures(source);
+    const byTarget = Map.groupBy(keys, (key) => this.#locate(database, key));
+    const lists = [...byTarget].map(async ([target, own]) => {
+      const to = await this.#getFeatures(target);
+      const [originals, copies] = await Promise.all([
+        fetchDumps(source, own, from),
+        fetchDumps(target, own, to),
+      ]);
+      return own.filter((key) => {
+        const [expected, actual] = [originals.get(key), copies.get(key)];
+        if (expected === undefined || actual === undefined) return true;
+        if (!isSameDump(expected.payload, actual.payload)) return true;
+        return !isSameExpiry(expected.expiresAt, actual.expiresAt, from, to);
+      });
     });
+    return (await Promise.all(lists)).flat();
   }
 
   /** Finds the keys of the target that a source should have, but none does. */
@@ -226,17 +257,17 @@ class Comparison {
       // Without a selection, a database that is not among the sources is empty in them.
       if (mapped.length === 0 && this.#cluster.databases !== undefined) continue;
       for (const master of this.target.list(database)) {
-        await this.#forEachKey(master, async (key) => {
-          const candidates = mapped.filter((source) => this.#isCopied(source, key));
-          const isCompared =
-            mapped.length === 0 ? !isInternalKey(key.toString('latin1')) : candidates.length > 0;
-          const types = await Promise.all(
-            candidates.map(({ client }) => client.callText('TYPE', key)),
+        for await (const page of this.#scan(master)) {
+          const findSource = (key: Buffer): OpenSource | undefined =>
+            mapped.find((source) => this.#isCopied(source, key));
+          const compared = page.filter((key) =>
+            mapped.length === 0
+              ? !isInternalKey(key.toString('latin1'))
+              : findSource(key) !== undefined,
           );
-          if (!isCompared || types.some((type) => type !== 'none')) return;
-          if ((await master.callText('TYPE', key)) !== 'none')
-            this.#add(candidates[0]?.database ?? database, key, 'extra');
-        });
+          for (const key of await listExisting(master, await listAbsent(mapped, compared)))
+            this.#add(findSource(key)?.database ?? database, key, 'extra');
+        }
       }
     }
   }
@@ -257,8 +288,7 @@ class Comparison {
     if (actual.type === 'none') return 'missing';
     if (expected.type !== actual.type) return 'type';
     if (expected.value !== actual.value) return 'value';
-    const toleranceMs = from.hasExpireTime && to.hasExpireTime ? 0 : EXPIRY_TOLERANCE_MS;
-    return Math.abs(expected.expiresAt - actual.expiresAt) > toleranceMs ? 'expiry' : null;
+    return isSameExpiry(expected.expiresAt, actual.expiresAt, from, to) ? null : 'expiry';
   }
 
   #locate(sourceDatabase: number, key: Buffer): ImportClient {
@@ -271,10 +301,10 @@ class Comparison {
     return features;
   }
 
-  async #forEachKey(client: ImportClient, callback: (key: Buffer) => Promise<void>): Promise<void> {
-    for await (const keys of scanPages(client, ['SCAN'])) {
+  async *#scan(client: ImportClient, filter: readonly string[] = []): AsyncGenerator<Buffer[]> {
+    for await (const keys of scanPages(client, ['SCAN'], { filter, count: SCAN_KEYS })) {
       throwIfAborted(this.#signal);
-      while (keys.length > 0) await Promise.all(keys.splice(0, CONCURRENT_KEYS_MAX).map(callback));
+      yield keys;
     }
   }
 
@@ -284,6 +314,30 @@ class Comparison {
     if (report.differences.length < DIFFERENCES_MAX)
       report.differences.push({ database, key: formatKey(key), reason });
   }
+}
+
+function isSameExpiry(a: number, b: number, from: DigestFeatures, to: DigestFeatures): boolean {
+  return Math.abs(a - b) <= (from.hasExpireTime && to.hasExpireTime ? 0 : EXPIRY_TOLERANCE_MS);
+}
+
+async function listExisting(client: ImportClient, keys: readonly Buffer[]): Promise<Buffer[]> {
+  const types = await client.callForKeys(['TYPE'], keys);
+  return keys.filter((_, i) => getReplyText(types[i]) !== 'none');
+}
+
+/** Lists the keys that none of the sources has in its own slots. */
+async function listAbsent(
+  sources: readonly OpenSource[],
+  keys: readonly Buffer[],
+): Promise<Buffer[]> {
+  const lists = sources.map(({ client, slots }) =>
+    listExisting(
+      client,
+      keys.filter((key) => ownsKey(slots, key)),
+    ),
+  );
+  const existing = new Set((await Promise.all(lists)).flat());
+  return keys.filter((key) => !existing.has(key));
 }
 
 function ownsKey(slots: SlotRanges, key: Buffer): boolean {
