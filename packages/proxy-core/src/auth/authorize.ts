@@ -87,7 +87,7 @@ export function findDenial(principal: Principal, required: number): Buffer | nul
   return hasPermissions(principal, required & ~INTERNAL) ? RESERVED_NAME : NOT_CONTROL;
 }
 
-// Cold path: UMCTL comes from the control plane, or carries a whole transaction.
+// Cold path: UMCTL comes from the control plane, or carries a part of a command across shards.
 function getUmctlPermissions(bytes: Buffer, frame: CommandFrame): number {
   if (frame.argc < 2) return CONTROL;
   return getSubcommandPermission(readLowerCaseArg(bytes, frame, 1));

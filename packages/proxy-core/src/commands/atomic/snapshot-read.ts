@@ -161,6 +161,7 @@ class SnapshotRead {
     void this.#commit(command, { needsLocks, startMs: this.#startMs });
   }
 
+  // Cold path: only for `#abandon`.
   async #commit(command: Buffer, earlier: EarlierAttempt): Promise<void> {
     const client = this.#client;
     try {
