@@ -139,8 +139,9 @@ describe('a running cluster', () => {
     const refused = await cli('cluster', 'create', 'two', '--shards', '2');
     expect(refused.stderr).toContain('undermoon proxy assign');
     expect((await cli('proxy', 'release', at(0))).stderr).toContain('in use by cluster demo');
-    await cli('proxy', 'release', at(3));
-    await cli('proxy', 'assign', at(2), 'two');
+    expect((await cli('proxy', 'release', at(3))).stderr).toContain('user set demo default off');
+    await cli('proxy', 'release', at(3), '--force');
+    await cli('proxy', 'assign', at(2), 'two', '--force');
     expect((await cli('proxy', 'list')).stdout).toMatch(/\(spare of two\).*\n.*\(spare\)/);
     const first = await cli('cluster', 'create', 'two', '--shards', '2', '--json');
     expect(JSON.parse(first.stdout)).toEqual({

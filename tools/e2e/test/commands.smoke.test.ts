@@ -131,7 +131,7 @@ describe('undermoon commands against a running cluster', { timeout: 180_000 }, (
     const waitForClusters = await startIdleMonitor();
     await waitForClusters('demo');
     const spares = up.ready.proxies.slice(2).map(({ address }) => address);
-    await Promise.all(spares.map((address) => json('proxy', 'release', address)));
+    await Promise.all(spares.map((address) => json('proxy', 'release', address, '--force')));
     const created = await json('cluster', 'create', 'second', '--shards', '2');
     await waitForClusters('demo,second');
     expect(created).toEqual({

@@ -79,7 +79,7 @@ describe.skipIf(kvrocks === null)('a cluster of Kvrocks', { timeout: 120_000 }, 
 
   it('refuses the default durability, and names the option', async () => {
     for (const { address } of running().proxies.slice(-2))
-      await assignProxy({ ...running().adminOptions, address, cluster: null });
+      await assignProxy({ ...running().adminOptions, address, cluster: null, force: true });
     const creation = running().brokerClient.createCluster('other', { shards: 1 });
     await expect(creation).rejects.toThrow(/replication ID.*"durability" to "async"/);
   });

@@ -1,4 +1,11 @@
-import { assignProxy, listProxies, registerProxy, removeProxy } from '@undermoon/admin';
+import {
+  assignProxy,
+  createCluster,
+  listProxies,
+  registerProxy,
+  removeProxy,
+  setUser,
+} from '@undermoon/admin';
 import { EmbeddedCluster } from '@undermoon/embedded-cluster';
 import { RawClient } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
@@ -46,10 +53,33 @@ it('a spare serves its cluster until it is released or the cluster is deleted', 
     expect.objectContaining({ address: spare.address, assignedTo: cluster.name }),
   );
 
-  await expectClosed([spare], () => assignProxy({ ...options, cluster: null }));
+  for (const next of [null, 'other'])
+    await expect(assignProxy({ ...options, cluster: next })).rejects.toMatchObject({
+      code: 'REFUSED',
+      message: expect.stringContaining('default off'),
+    });
+  await expectClosed([spare], () => assignProxy({ ...options, cluster: null, force: true }));
   expect(await write(spare.standaloneAddress)).toBe('error');
 
   await assignProxy({ ...options, cluster: cluster.name });
   await expect.poll(() => write(spare.standaloneAddress), SOON).toBe('simple');
   await expectClosed(cluster.proxies, () => cluster.brokerClient.deleteCluster(cluster.name));
+});
+
+it("a spare leaves a cluster with its own users, whose clients cannot log in to the spare's next one", async () => {
+  await using cluster = await EmbeddedCluster.start({ spareProxies: 1 });
+  const { address, standaloneAddress } = cluster.proxies[2]!;
+  const own = { ...cluster.adminOptions, cluster: cluster.name };
+  await setUser({ ...own, user: 'app', rules: ['on', '>secret', '~*', '+@all'] });
+  await setUser({ ...own, user: 'default', rules: ['off'] });
+  const logIn = async (): Promise<unknown> => {
+    await using client = await RawClient.connect(standaloneAddress);
+    return await client.command('AUTH', 'app', 'secret');
+  };
+  await expect.poll(logIn, SOON).toMatchObject({ value: 'OK' });
+
+  const other = { ...own, cluster: 'other' };
+  await assignProxy({ ...other, address });
+  await createCluster({ ...other, shards: 1, replicas: 0 });
+  expect(JSON.stringify(await logIn())).toContain('WRONGPASS');
 });

@@ -22,6 +22,10 @@ import { printResult } from './run-action.ts';
 const WEIGHT_MAX = 1000;
 const WEIGHT_DEFAULT = 100;
 const INDEX_MAX = 999_999_999;
+const ASSIGN_FLAGS = [
+  { name: 'force', doc: 'No client or load balancer of its former cluster has its address' },
+  ...BROKER_FLAGS,
+];
 
 /** `undermoon proxy …`. */
 export const PROXY_COMMANDS: readonly Command[] = [
@@ -84,8 +88,8 @@ export const PROXY_COMMANDS: readonly Command[] = [
     args: ['address', 'name'],
     summary: 'Reserve a spare proxy for one cluster.',
     details:
-      "The spare serves that cluster's clients, and repairs no other cluster. The cluster need not exist yet. If the spare belongs to another cluster, first remove its address from that cluster's clients: it disconnects them, and those that reconnect reach the new cluster.",
-    flags: BROKER_FLAGS,
+      "The spare serves that cluster's clients, and repairs no other cluster. The cluster need not exist yet. Taking it from another cluster is refused while that has its default user on, whose clients could then reach the new one.",
+    flags: ASSIGN_FLAGS,
     examples: ['undermoon proxy assign 10.0.1.1:6001 shop'],
     run: (invocation) => runWithBroker(invocation, assign),
   },
@@ -94,8 +98,8 @@ export const PROXY_COMMANDS: readonly Command[] = [
     args: ['address'],
     summary: 'Let any cluster use a spare proxy.',
     details:
-      'The spare disconnects its clients, and serves none until a cluster takes it. First remove its address from all clients, or they may reach another cluster later.',
-    flags: BROKER_FLAGS,
+      'The spare disconnects its clients, and serves none until a cluster takes it. This is refused while its cluster has the default user on, whose clients could later reach another one.',
+    flags: ASSIGN_FLAGS,
     examples: ['undermoon proxy release 10.0.1.1:6001'],
     run: (invocation) => runWithBroker(invocation, assign),
   },
@@ -210,7 +214,7 @@ async function assign({ admin, broker, invocation }: Call): Promise<number> {
   const address = readProxyAddress(invocation);
   const cluster = invocation.args[1] ?? null;
   const epochBefore = await broker.epoch();
-  await assignProxy({ ...admin, address, cluster });
+  await assignProxy({ ...admin, address, cluster, force: invocation.has('force') });
   const message = `proxy ${address} is ${cluster === null ? 'released' : `assigned to cluster ${cluster}`}`;
   const stored = { message, details: { address, assignedTo: cluster } };
   const result = await confirmResult(admin, stored, (proxy) => proxy.address === address, {

@@ -134,18 +134,20 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
 
 /**
  * Makes a proxy a spare of `cluster`, which need not exist yet, or with `null`, releases it for any cluster. It
- * disconnects the clients of its former cluster, so remove its address from their configuration first.
- * @throws AdminError REFUSED if one of its servers is in a shard of another cluster
+ * disconnects the clients of its former cluster. Set `force` to declare that none of them has its address any more.
+ * @throws AdminError REFUSED if one of its servers is in a shard of another cluster, or without `force`, if that
+ * cluster has its `default` user on, whose login any cluster accepts
  */
 export function assignProxy(
-  options: ProxyOptions & { readonly cluster: string | null },
+  options: ProxyOptions & { readonly cluster: string | null; readonly force?: boolean },
 ): Promise<void> {
-  return runOperation(options, ['address', 'cluster'], async ({ broker }) => {
+  return runOperation(options, ['address', 'cluster', 'force'], async ({ broker }) => {
     const address = toAddress(options.address);
     const cluster = options.cluster === null ? null : toClusterName(options.cluster);
     const proxy = (await broker.topology()).proxies.get(address) ?? null;
+    const query = { isForced: options.force === true };
     await broker
-      .call('assignProxy', { params: { address }, body: { cluster } })
+      .call('assignProxy', { params: { address }, query, body: { cluster } })
       .catch((error: unknown) => explainInUse(error, address, proxy));
   });
 }
@@ -167,6 +169,8 @@ export function removeProxy(options: ProxyOptions): Promise<StoredProxy | null> 
 }
 
 function explainInUse(error: unknown, address: NodeAddress, proxy: StoredProxy | null): never {
+  if (error instanceof BrokerClientError && error.code === 'SHARED_LOGIN')
+    throw new AdminError('REFUSED', error.explanation ?? error.message, { cause: error });
   if (!(error instanceof BrokerClientError && error.code === 'IN_USE')) throw error;
   throw new AdminError(
     'REFUSED',

@@ -5,6 +5,7 @@ import {
   addressesSchema,
   clusterNameSchema,
   countSchema,
+  forceSchema,
   limitUpTo,
   nodeAddressSchema,
   pageSchema,
@@ -217,9 +218,10 @@ export const PROXY_ROUTES = defineRoutes('proxies', {
     path: '/api/v3/proxies/assignment/:address',
     role: 'admin',
     summary:
-      'Makes a proxy whose servers are in no shard a spare of one cluster, or with null, releases it for any cluster. It closes the connections of its former clients.',
+      'Makes a proxy whose servers are in no shard a spare of one cluster, or with null, releases it for any cluster. It closes the connections of its former clients. Unless it is forced, it refuses while their cluster has its default user on.',
+    query: forceSchema,
     body: wireObject({ cluster: clusterNameSchema.nullable() }),
-    codes: ['PROXY_NOT_FOUND', 'IN_USE'],
+    codes: ['PROXY_NOT_FOUND', 'IN_USE', 'SHARED_LOGIN'],
   },
   locateProxy: {
     method: 'PUT',

@@ -15,6 +15,7 @@ import { collectStatuses } from '../proxies/fetch-status.ts';
 import { canSeeProxy, getVisibleState } from './access-policy.ts';
 import { checkIdentities, checkNewServers, eraseServers } from './new-servers.ts';
 import { mutate, type RouteHandlers } from './route-definition.ts';
+import { checkSharedLogin } from './shared-login.ts';
 import { switchOver, takeTurn } from './switch-over.ts';
 
 const UNREGISTERED = err('PROXY_NOT_FOUND', 'address: not a registered proxy');
@@ -95,7 +96,8 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
 
   removeProxy: (context, { params }) => mutate(context, { kind: 'remove-proxy', ...params }),
 
-  assignProxy: (context, { params, body }) =>
+  assignProxy: (context, { params, body, query }) =>
+    (query.isForced ? null : checkSharedLogin(context.runner.state, { ...params, ...body })) ??
     mutate(context, { kind: 'assign-proxy', ...params, ...body }),
 
   locateProxy: (context, { params, body }) =>

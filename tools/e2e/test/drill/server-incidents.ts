@@ -130,7 +130,7 @@ export const SERVER_INCIDENTS: readonly Incident[] = [
       const assignSpares = (cluster: string | null) =>
         Promise.all(
           spares.map(({ proxy }) =>
-            assignProxy({ ...site.admin, address: proxy.address, cluster }),
+            assignProxy({ ...site.admin, address: proxy.address, cluster, force: true }),
           ),
         );
       await assignSpares(null);

@@ -30,7 +30,7 @@ it('names the components that cannot read a cluster, and still fails over the ot
   await using cluster = await EmbeddedCluster.start({ spareProxies: 2 });
   const { adminOptions, brokerClient, proxies } = cluster;
   const other = { ...adminOptions, cluster: 'other' };
-  for (const { address } of proxies.slice(2)) await assignProxy({ ...other, address });
+  for (const { address } of proxies.slice(2)) await assignProxy({ ...other, address, force: true });
   await createCluster({ ...other, shards: 1, durability: 'replicated_strict' });
   const newerBroker = await startNewerBroker(cluster.brokerUrl);
   await cluster.enableFailover(newerBroker);

@@ -301,7 +301,7 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
       ? `Start the proxy and its Redis servers${start('host', subject)}, or ${remove(subject)}`
       : `Start it${start('redis', subject)}, so that it can replace a server that fails`,
   SPARES_RESERVED: ({ subject, neededBy }, { cli, addSpare }) =>
-    `Remove its address from all clients and run "${cli} proxy assign ${subject} ${neededBy}", or ${addSpare(neededBy)}`,
+    `Remove its address from all clients and run "${cli} proxy assign ${subject} ${neededBy} --force", or ${addSpare(neededBy)}`,
   SPARE_UNUSABLE: ({ subject, chunkCluster }, { kind, cli, remove }) =>
     chunkCluster === null || kind === 'kubernetes'
       ? `Restart its Redis servers with the version and memory of the cluster's${kind === 'machines' ? ' with "undermoon machine upgrade"' : ''}, or ${remove(subject)}`

@@ -65,7 +65,7 @@ it('names the command if only a spare of another cluster could repair a shard', 
       ({ code }) => code === 'SPARES_RESERVED',
     )?.fix;
   const failed = { ...DEAD, isFailed: true };
-  expect(findFix([2, 2, 2, 2], failed)).toMatch(/"undermoon proxy assign \S+ demo"/);
+  expect(findFix([2, 2, 2, 2], failed)).toMatch(/"undermoon proxy assign \S+ demo --force"/);
   expect(findFix([2, 2, 2, 2], {})).toBeUndefined();
   expect(findFix([2, 2, 2, 2, 2], failed)).toBeUndefined();
   expect(listExposed(observe({ ...RING, servers: [2, 2, 2, 2] }, { 4: blog }))).toHaveLength(3);
