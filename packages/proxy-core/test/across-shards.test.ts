@@ -1,8 +1,10 @@
 // Commands across shards, with the default durability. The linearizability target adds failovers and migrations.
 import { EventEmitter, once } from 'node:events';
+import { encodeCommand } from '@undermoon/resp';
 import { RawClient, type RedisServer, seededRandom, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
+import { read } from './plugins/plugin-fixture.ts';
 import { keysIn, Shards, type SlotAssignment, TextClient, TWO_EACH } from './shards.ts';
 import { freeze } from './use-replicated.ts';
 
@@ -413,6 +415,86 @@ describe('while a shard does not answer a transaction', () => {
     await expectNoRecords();
   });
 });
+
+describe('behind a lock', () => {
+  /** Keeps the keys locked, by a transaction whose last shard is frozen. */
+  async function lock(shards: Shards, ...keys: string[]): Promise<() => void> {
+    const client = await shards.connect(0);
+    await client.query(`MSET ${B} 0 ${D} 0`);
+    await expectNoRecords();
+    const thaw = freeze(servers[3]!);
+    onTestFinished(thaw);
+    client
+      .query('MULTI', ...[...keys, D].map((key) => `SET ${key} 1`), 'EXEC')
+      .catch(() => undefined);
+    await expect.poll(() => listRecords(servers[0]!)).not.toBe('[]');
+    return thaw;
+  }
+
+  test.each([
+    [0, `MSET ${A} old ${C} old`],
+    [1, `MSET ${A} old ${C} old`],
+    [1, `RENAME ${A} ${C}`],
+  ])(
+    'a write that times out on proxy %i does not overwrite a later one: %s',
+    async (index, line) => {
+      const shards = await start({});
+      const thaw = await lock(shards, A);
+      const [first, second] = [await shards.connect(index), await shards.connect(0)];
+      await first.client.send(encodeCommand(line.split(' ')));
+      await first.client.timeOut(500);
+      first.client.end();
+      await first.client.timeOut(20);
+      expect(await second.query(`SET ${C} new`)).toEqual(['OK']);
+      thaw();
+      expect(await read(first.client, 1)).toEqual([expect.stringContaining('was not executed')]);
+      expect(await second.query(`MGET ${A} ${C}`)).toEqual(['[1 new]']);
+    },
+  );
+});
+
+test('COPY to another database takes effect at one instant', async () => {
+  const shards = await start({});
+  const [copier, writer, reader] = [
+    await shards.connect(0),
+    await shards.connect(1),
+    await shards.connect(1),
+  ];
+  await reader.query('SELECT 1');
+  for (const key of [A, B, C, D]) {
+    await writer.query(`SET ${key} 0 EX 1000`);
+    for (let round = 1; round <= 40; round++) {
+      const copied = copier.query(`COPY ${key} ${key} DB 1 REPLACE`);
+      for (let i = 0; i < round % 4; i++) await writer.query('PING');
+      await writer.query(`SET ${key} ${round} KEEPTTL`);
+      const [seen] = await reader.query(`GET ${key}`);
+      expect(await copied).toEqual(['1']);
+      // If the reader has missed the copy, then that came after the write.
+      expect([seen, `${round}`]).toContain((await reader.query(`GET ${key}`))[0]);
+      await reader.query(`DEL ${key}`);
+    }
+    expect(await copier.query(`COPY ${key} to DB 1 REPLACE`)).toEqual(['1']);
+    expect(await reader.query('PEXPIRETIME to')).toEqual(await writer.query(`PEXPIRETIME ${key}`));
+  }
+  expect(
+    await reader.query(`COPY to ${A} DB 0`, `COPY none ${A} DB 0 REPLACE`, 'COPY to new DB 0'),
+  ).toEqual(['0', '0', '1']);
+  await expectNoRecords();
+});
+
+test.each(['FLUSHDB', 'FLUSHALL'])(
+  'a %s that one shard rejects says that it has run in part',
+  async (line) => {
+    const client = await (await start({})).connect(0);
+    await ask(servers[3]!, 'CONFIG SET min-replicas-to-write 1');
+    onTestFinished(async () => void (await ask(servers[3]!, 'CONFIG SET min-replicas-to-write 0')));
+    expect(await client.query(line)).toEqual([
+      expect.stringMatching(
+        /ERR the flush may have been executed in part, so repeat it: NOREPLICAS/,
+      ),
+    ]);
+  },
+);
 
 test('no command starves or times out on keys that are locked again and again', async () => {
   // Commands may wait for 2 s, which this load outlasts.

@@ -123,6 +123,14 @@ end
 return copies`,
 );
 
+/** Returns the payload and the expiry time of `KEYS[1]` in the database `ARGV[1]`. It has no record. */
+export const DUMP_WITH_EXPIRY: Buffer = define(
+  true,
+  `
+call('SELECT', ARGV[1])
+return { call('DUMP', KEYS[1]), call('PEXPIRETIME', KEYS[1]) }`,
+);
+
 /** Precedes the MULTI of a home, which must not run after a refusal, or without its copies. `ARGV` is from `LEND`. */
 export const GUARD_HOME: Buffer = define(
   false,

@@ -27,6 +27,16 @@ export interface WatchedKeys {
   readonly isUnchanged: () => Promise<boolean>;
 }
 
+/** Reads on which the commands of an operation depend. They run while the keys of both are locked. */
+export interface Inputs {
+  readonly reads: readonly AtomicCommand[];
+  /**
+   * Returns what replaces the bytes of the operation's commands, whose keys must be on one shard. With `null`, nothing
+   * runs, and the result is `null`.
+   */
+  readonly derive: (replies: readonly Buffer[]) => readonly Buffer[] | null;
+}
+
 /** The reply to each command, or the error if the operation has failed as a whole. `null`: a watched key has changed. */
 export type OperationResult = readonly Buffer[] | Buffer | null;
 
@@ -50,6 +60,7 @@ export interface Operation<Client> {
   readonly user: ScriptUser | null;
   readonly watched: WatchedKeys | null;
   readonly earlier: EarlierAttempt | null;
+  readonly inputs: Inputs | null;
   /** Returns the error with which it must end instead of starting, or `null`. */
   readonly findObstacle: () => Buffer | null;
   readonly finish: (result: OperationResult) => void;

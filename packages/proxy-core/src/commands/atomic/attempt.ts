@@ -51,7 +51,11 @@ export interface AttemptOptions {
   /** The shards whose locks are waited for, one after the other. */
   readonly contended: ReadonlySet<number>;
   readonly watched: WatchedKeys | null;
+  /** The plan of the operation's `Inputs`, and the step that completes `plan` from its replies, or returns `false`. */
+  readonly inputs: { readonly plan: Plan; readonly apply: () => boolean } | null;
   readonly isOver: () => boolean;
+  /** True once a client has timed out. It may have written again since, to a key that is not locked yet. */
+  readonly isAbandoned: () => boolean;
   /** Called with a key that had to be waited for. */
   readonly onContended: (key: string) => void;
   /** Called once the commands are committed and have their replies, which can be before all have run. */
@@ -132,14 +136,15 @@ export class Attempt {
 
   /** Takes the contended locks. With WATCH it takes all, because only then can the watched keys no longer change. */
   async #lock(): Promise<Outcome | null> {
-    const { contended, watched } = this.#options;
+    const { contended, watched, inputs, isAbandoned } = this.#options;
     for (const share of this.#shares) {
       if (!contended.has(share.shard)) continue;
       const response = await this.#sendPart('lock', share, { mayWait: true });
       if (response.status !== 'done') return [{ share, response: withoutEffect(response) }];
       if (response.key !== undefined) this.#options.onContended(response.key);
+      if (isAbandoned()) return [{ share, response: LATER }];
     }
-    if (watched === null) return null;
+    if (watched === null && inputs === null) return null;
     const others = this.#shares.filter(({ shard }) => !contended.has(shard));
     const failures = listFailures(
       others,
@@ -148,7 +153,37 @@ export class Attempt {
     );
     if (failures.length > 0) return failures;
     this.hasUsedWatch = true;
-    return (await watched.isUnchanged()) ? null : 'changed';
+    if (inputs !== null) return this.#readInputs(inputs);
+    return (await watched?.isUnchanged()) === true ? null : 'changed';
+  }
+
+  async #readInputs({
+    plan,
+    apply,
+  }: NonNullable<AttemptOptions['inputs']>): Promise<Outcome | null> {
+    const shares = plan.shares.map(({ shard }) =>
+      requireDefined(this.#shares.find((share) => share.shard === shard)),
+    );
+    const responses = await Promise.all(
+      plan.shares.map(({ commands }, i) =>
+        this.#sendPart(
+          'read',
+          requireDefined(shares[i]),
+          { body: join(commands) },
+          { count: commands.length },
+        ),
+      ),
+    );
+    // A reply that is too large would be so again.
+    const results = responses.map((each): Response =>
+      each.status === 'unknown' && each.size !== undefined
+        ? { ...each, status: 'rejected' }
+        : withoutEffect(each),
+    );
+    const failures = listFailures(shares, results, 'done');
+    if (failures.length > 0) return failures;
+    plan.shares.forEach((share, i) => deliver(share, responses[i]?.body));
+    return apply() ? null : 'changed';
   }
 
   async #read(): Promise<Outcome> {
@@ -179,6 +214,7 @@ export class Attempt {
       (home !== null || failures.some(({ response }) => response.status !== 'unknown'))
     )
       return failures.map(({ share, response }) => ({ share, response: withoutEffect(response) }));
+    if (home !== null && this.#options.isAbandoned()) return [{ share: home, response: LATER }];
     const atHome = home === null ? null : await this.#sendToHome('prepare', home, responses);
     if (home !== null && atHome !== null) failures = listFailures([home], [atHome], 'committed');
     const [failure] = failures;

@@ -7,11 +7,11 @@ import {
   REPLY_LOCKED,
   REPLY_SLOT_DOWN,
 } from '../../protocol/replies.ts';
-import type { AtomicCommand } from '../../request/atomic.ts';
+import type { AtomicCommand, Inputs } from '../../request/atomic.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import { hasReadQueue } from '../../request/routes.ts';
 import { addToCounter, ATOMIC_CONFLICTS } from '../../stats/loop-counters.ts';
-import { Attempt, type Failure, type Outcome } from './attempt.ts';
+import { Attempt, type AttemptOptions, type Failure, type Outcome } from './attempt.ts';
 import type { Operation } from './operation.ts';
 import { type Plan, planShares } from './plan.ts';
 import { runUnlocked } from './run-unlocked.ts';
@@ -25,6 +25,9 @@ const DELAY_MS_MAX = 50;
 /** For how long a key that was found locked is waited for at the first attempt. */
 const HOT_MS = 1000;
 const HOT_KEYS_MAX = 10_000;
+const REPLY_ABANDONED = errorReply(
+  'ERR the command was not executed, because the client closed its side of the connection while it waited',
+);
 
 /** What the batches of one event loop share. */
 export interface Coordinator {
@@ -88,12 +91,14 @@ class BatchRun {
   async run(): Promise<boolean> {
     const { context } = this.#coordinator;
     for (; ; this.#attemptCount++) {
+      if (this.#isAbandoned())
+        return this.#operations.length === 1 && this.#reject(REPLY_ABANDONED);
       const plan = this.#plan();
       const attempt = plan && this.#createAttempt(plan);
       let outcome: Outcome = [];
       if (plan !== null && attempt !== null) {
         const isDirect =
-          this.#first.watched === null &&
+          (this.#first.watched ?? this.#first.inputs) === null &&
           (plan.shares.length <= 1 || (!this.#needsLocks && plan.home === null));
         outcome = await (isDirect ? attempt.runDirectly() : attempt.runWithLocks());
       }
@@ -106,10 +111,9 @@ class BatchRun {
       if (fatal === 'unsupported') return runUnlocked(context, this.#operations).then(() => true);
       if (fatal?.mayHaveRun === true) return this.#finishAll(fatal.error);
       if (fatal) return this.#operations.length === 1 && this.#reject(fatal.error);
-      if (attempt?.hasUsedWatch === true) return this.#finishAll(null);
-      if (this.#isOver() || this.#operations.every(({ client }) => client.hasGivenUp))
-        return this.#finishAll(this.#error);
-      if (this.#operations.some(({ client }) => client.hasGivenUp)) return false;
+      if (attempt?.hasUsedWatch === true && this.#first.inputs === null)
+        return this.#finishAll(null);
+      if (this.#isOver()) return this.#finishAll(this.#error);
       const isInformed =
         outcome.length > 0 &&
         outcome.every(
@@ -123,13 +127,28 @@ class BatchRun {
   readonly #isOver = (): boolean =>
     this.#coordinator.isStopped || this.#coordinator.context.loop.runningMs >= this.#untilMs;
 
+  /** See `backend/abandoned-writes.ts`. A read overwrites nothing, so it always gets one attempt. */
+  readonly #isAbandoned = (): boolean =>
+    (!this.#isRead || this.#attemptCount > 0) &&
+    this.#operations.some(({ client }) => client.hasGivenUp);
+
+  #getShards(): Int16Array {
+    const { table } = this.#coordinator.context;
+    const shards = this.#spread.size === 0 ? getShards(table) : getShards(table).slice();
+    for (const slot of this.#spread) shards[slot] = slot;
+    return shards;
+  }
+
   /** Returns `null` while a slot has no owner. */
   #plan(): Plan | null {
-    const { context } = this.#coordinator;
-    const shards =
-      this.#spread.size === 0 ? getShards(context.table) : getShards(context.table).slice();
-    for (const slot of this.#spread) shards[slot] = slot;
-    const locked = this.#first.watched?.keys.map((key) => [key, latin1KeySlot(key)] as const) ?? [];
+    const shards = this.#getShards();
+    const { watched, inputs } = this.#first;
+    const locked =
+      inputs?.reads.flatMap(({ keys, slots }) =>
+        keys.map((key, i) => [key, requireDefined(slots[i])] as const),
+      ) ??
+      watched?.keys.map((key) => [key, latin1KeySlot(key)] as const) ??
+      [];
     const isCovered = (slot: number): boolean => requireDefined(shards[slot]) >= 0;
     if (
       !this.#commands.every(({ slots }) => slots.every(isCovered)) ||
@@ -146,9 +165,25 @@ class BatchRun {
     });
   }
 
+  #planInputs({ shares }: Plan, { reads, derive }: Inputs): AttemptOptions['inputs'] {
+    const replies: Buffer[] = [];
+    const onReply = (index: number, reply: Buffer): void => void (replies[index] = reply);
+    const { commands } = requireDefined(shares.find((share) => share.commands.length > 0));
+    const apply = (): boolean => {
+      const derived = derive(replies);
+      if (derived !== null) commands.splice(0, commands.length, ...derived);
+      return derived !== null;
+    };
+    const shards = this.#getShards();
+    return {
+      plan: planShares({ commands: reads, locked: [], shards, largest: null, onReply }),
+      apply,
+    };
+  }
+
   #createAttempt(plan: Plan): Attempt {
     const { context, links, hotKeys } = this.#coordinator;
-    const { database, protocol, hasScripts, user, watched } = this.#first;
+    const { database, protocol, hasScripts, user, watched, inputs } = this.#first;
     const { borrowedBytesMax } = context.options;
     const isHot = (key: string): boolean => (hotKeys.get(key) ?? 0) > context.loop.nowMs;
     // Whoever has the first of several hot locks rarely has to wait for the others.
@@ -177,7 +212,9 @@ class BatchRun {
       common,
       contended: this.#contended,
       watched,
+      inputs: inputs && this.#planInputs(plan, inputs),
       isOver: this.#isOver,
+      isAbandoned: this.#isAbandoned,
       onContended,
       onReplies,
     });

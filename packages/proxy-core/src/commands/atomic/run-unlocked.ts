@@ -11,9 +11,10 @@ export async function runUnlocked(
   operations: readonly Operation[],
 ): Promise<void> {
   for (const operation of operations) {
-    const { commands, isTransaction, watched, finish } = operation;
-    if (watched !== null || commands.length === 0) {
-      finish(watched === null ? [] : null);
+    const { commands, isTransaction, watched, inputs, finish } = operation;
+    const needsLocks = (watched ?? inputs) !== null;
+    if (needsLocks || commands.length === 0) {
+      finish(needsLocks ? null : []);
       continue;
     }
     const bodies = commands.map(({ bytes }) => bytes);

@@ -112,13 +112,16 @@ export class Scheduler implements TurnFlush {
     return getOrCreate(this.#firstAwaited, operation, () => related) !== related;
   }
 
-  #describe({ commands, database, protocol, hasScripts, user, watched }: Operation): Batch {
+  #describe(operation: Operation): Batch {
+    const { commands, database, protocol, hasScripts, user, watched, inputs } = operation;
     const shards = getShards(this.#coordinator.context.table);
     const whole = commands.find((command) => needsHome(command, shards));
     return {
       operations: [],
       kind:
-        watched === null ? `${database} ${protocol} ${hasScripts && JSON.stringify(user)}` : null,
+        (watched ?? inputs) === null
+          ? `${database} ${protocol} ${hasScripts && JSON.stringify(user)}`
+          : null,
       home: whole === undefined ? -1 : requireDefined(shards[findHomeSlot(whole)]),
       commandCount: commands.length,
       bytes: commands.reduce((sum, { bytes }) => sum + bytes.length, 0),

@@ -5,7 +5,7 @@ import { requireDefined } from '@undermoon/runtime';
 import { NO_SCRIPT } from '../../forwarding/prepare-scripts.ts';
 import { SIGNALS } from '../../forwarding/signal-order.ts';
 import { errorReply, execAbortReply, REPLY_OK } from '../../protocol/replies.ts';
-import type { AtomicCommand, OperationResult } from '../../request/atomic.ts';
+import type { AtomicCommand, Inputs, OperationResult } from '../../request/atomic.ts';
 import type { Client } from '../../request/context.ts';
 import { failClient } from '../../request/fail-client.ts';
 import { OperationOrder } from '../../session/operation-order.ts';
@@ -69,6 +69,22 @@ export async function runAtomically(
     client.context.atomic.run(createOperation(client, { commands, earlier }, resolve)),
   );
   return result === null || Buffer.isBuffer(result) ? [getOnlyReply(result)] : result;
+}
+
+/** Like `runAtomically`, for commands in `database` that depend on reads. */
+export function runWithInputs(
+  client: Client,
+  database: number,
+  commands: readonly AtomicCommand[],
+  inputs: Inputs,
+): Promise<OperationResult> {
+  return new Promise((resolve) =>
+    client.context.atomic.run({
+      ...createOperation(client, { commands }, resolve),
+      database,
+      inputs,
+    }),
+  );
 }
 
 export function getOnlyReply(result: OperationResult): Buffer {
@@ -140,6 +156,7 @@ function createOperation(
     user,
     watched,
     earlier,
+    inputs: null,
     finish: commands.length === all.length ? finish : complete,
   };
 }

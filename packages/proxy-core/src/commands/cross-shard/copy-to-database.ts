@@ -1,11 +1,19 @@
-// Emulates COPY … DB with DUMP and RESTORE, because the two databases may be on different servers.
+// Emulates COPY … DB with DUMP and RESTORE, because the two databases may be on different servers. Both keys stay locked
+// in between.
 import { Buffer } from 'node:buffer';
 import { readKeyword } from '@undermoon/commands';
-import { REPLY_SYNTAX } from '../../protocol/replies.ts';
+import { encodeCommand } from '@undermoon/resp';
+import { toServerDatabase } from '@undermoon/slots/internal';
+import { mayCommit } from '../../forwarding/shard-slots.ts';
+import { DUMP_WITH_EXPIRY } from '../../protocol/commit-scripts.ts';
+import { getBulkPayload, isError, REPLY_SYNTAX, splitElements } from '../../protocol/replies.ts';
 import type { Client } from '../../request/context.ts';
 import { parseDatabase } from '../../request/parse-database.ts';
 import { replyAsync } from '../../request/reply-async.ts';
-import { copyValue } from './move-across.ts';
+import { describeCommand } from '../atomic/operation.ts';
+import { getOnlyReply, runWithInputs } from '../atomic/submit.ts';
+import { isNothing } from '../fan-out/send-by-key.ts';
+import { copyValue, toCopyReply } from './move-across.ts';
 
 const EMPTY = Buffer.alloc(0);
 
@@ -39,5 +47,56 @@ export function copyToDatabase(
 ): void {
   // A client without a socket, which sends RESTORE in the destination database.
   const writer = client.context.createInternalClient(database);
-  replyAsync(client, copyValue(client, { source, destination }, { isReplacing, writer }));
+  replyAsync(client, copy(client, { source, destination, isReplacing, writer }));
+}
+
+interface Copy {
+  readonly source: Buffer;
+  readonly destination: Buffer;
+  readonly isReplacing: boolean;
+  readonly writer: Client;
+}
+
+async function copy(client: Client, options: Copy): Promise<Buffer> {
+  const reply = mayCommit(client) ? await copyUnderLocks(client, options) : null;
+  return reply ?? copyValue(client, options, options);
+}
+
+/** Resolves with `null` if a proxy turns out to lack the commit protocol. */
+async function copyUnderLocks(
+  client: Client,
+  { source, destination, isReplacing, writer }: Copy,
+): Promise<Buffer | null> {
+  const read = {
+    ...describeCommand(client, encodeCommand(['DUMP', source])),
+    bytes: encodeCommand([
+      'EVAL',
+      DUMP_WITH_EXPIRY,
+      1,
+      source,
+      toServerDatabase(client.session.database),
+    ]),
+  };
+  const encodeRestore = (expiresAt: number, payload: Buffer): Buffer =>
+    encodeCommand([
+      'RESTORE',
+      destination,
+      expiresAt,
+      payload,
+      'ABSTTL',
+      ...(isReplacing ? ['REPLACE'] : []),
+    ]);
+  let earlyReply: Buffer | null = null;
+  const derive = ([reply = EMPTY]: readonly Buffer[]): Buffer[] | null => {
+    const [dump = reply, expiry = EMPTY] = isError(reply) ? [] : splitElements(reply);
+    earlyReply = isError(dump) || isNothing(dump) ? toCopyReply(dump) : null;
+    if (earlyReply !== null) return null;
+    return [encodeRestore(Math.max(0, Number(expiry.toString('latin1', 1))), getBulkPayload(dump))];
+  };
+  const commands = [describeCommand(writer, encodeRestore(0, EMPTY))];
+  const result = await runWithInputs(client, writer.session.database, commands, {
+    reads: [read],
+    derive,
+  });
+  return result === null ? earlyReply : toCopyReply(getOnlyReply(result));
 }

@@ -22,7 +22,7 @@ import { isInCluster } from '../../request/routes.ts';
 import { sendEachByKey } from '../fan-out/send-by-key.ts';
 import { replyAsync } from '../../request/reply-async.ts';
 import { planOnAll } from './fan-out-commands.ts';
-import { hasValidFlushMode } from '../fan-out/server-commands.ts';
+import { hasValidFlushMode, mergeFlushReplies } from '../fan-out/server-commands.ts';
 import { fetchReplies } from '../fan-out/fan-out-call.ts';
 import { isOutdated, KEYS_UNKNOWN } from '../inspect/info-snapshots.ts';
 import { listDatabases, toClientInfo } from '../inspect/keyspace-info.ts';
@@ -89,7 +89,8 @@ export async function flushOtherDatabases(
     await sleep(context.clock, OUTDATED_RETRY_MS);
     used = await fetchUsedDatabases(client);
   }
-  if (Buffer.isBuffer(used)) return used;
+  // The client's own database is empty already.
+  if (Buffer.isBuffer(used)) return mergeFlushReplies([REPLY_OK, used]);
   // An upstream may have more databases than the proxy serves. Those are left alone.
   const others = [...used].filter(
     (database) => database !== session.database && (upstream === null || database < databases),
@@ -97,7 +98,7 @@ export async function flushOtherDatabases(
   const replies = await Promise.all(
     others.map((database) => flushDatabase(client, context.createInternalClient(database), args)),
   );
-  return replies.find((reply) => isError(reply)) ?? REPLY_OK;
+  return mergeFlushReplies([REPLY_OK, ...replies]);
 }
 
 /**
@@ -140,12 +141,14 @@ async function flushDatabase(
   // The tag tells a backup how many segments the tenant's prefix has.
   const tags = TAGGED_COMMANDS.flushTenantKeys;
   const name = tags[Math.min(segments, tags.length) - 1] ?? tags[0];
-  const error = await scanPages(sender, keyPrefix, (keys) =>
-    unlink(sender, name, keys.map(getBulkPayload)),
-  );
+  const steps: Buffer[] = [];
+  const error = await scanPages(sender, keyPrefix, (keys) => {
+    if (keys.length > 0) steps[0] = REPLY_OK;
+    return unlink(sender, name, keys.map(getBulkPayload));
+  });
   // NOLOOP hides these deletions from the client, but does not apply to a flush. `onGap` invalidates its whole cache.
   if (sender.tracking?.options.isNoLoop === true) sender.tracking.onGap(null);
-  return error ?? REPLY_OK;
+  return mergeFlushReplies([...steps, error ?? REPLY_OK]);
 }
 
 async function countKeys(client: Client): Promise<Buffer> {

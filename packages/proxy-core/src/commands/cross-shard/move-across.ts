@@ -195,7 +195,11 @@ export async function copyValue(
   { source, destination }: Pick<Move, 'source' | 'destination'>,
   options: RestoreOptions,
 ): Promise<Buffer> {
-  const stored = await restoreFrom(client, source, destination, options);
+  return toCopyReply(await restoreFrom(client, source, destination, options));
+}
+
+/** Turns the reply to RESTORE, or that to the DUMP of a missing key, into the reply to COPY. */
+export function toCopyReply(stored: Buffer): Buffer {
   if (stored.equals(REPLY_OK)) return ONE;
   // COPY replies 0 if the destination exists, or if the source does not, which gives a null reply here.
   return hasErrorCode(stored, 'BUSYKEY') || !isError(stored) ? ZERO : stored;

@@ -18,6 +18,7 @@ import { isHiddenKey } from '../../request/internal-keys.ts';
 import { fetchReplies } from '../fan-out/fan-out-call.ts';
 import { isNothing } from '../fan-out/send-by-key.ts';
 import { isScannedForTenant } from '../fan-out/server-commands.ts';
+import { mergeFlushReplies } from '../fan-out/server-commands.ts';
 import { flushAll, sendToAll } from './database-commands.ts';
 import { formatCursor, parseCursor } from './scan-cursor.ts';
 
@@ -73,6 +74,7 @@ export function runWithNewProxies(
     if (isError(reply) || (id === RANDOMKEY && !isNothing(reply))) return reply;
     if (id === SCAN) return continueScan(client, reply, proxies.length, true);
     const others = await Promise.all(proxies.map((proxy) => runOn(client, proxy, args)));
+    if (id === FLUSHALL || id === COMMAND_ID.FLUSHDB) return mergeFlushReplies([reply, ...others]);
     const error = others.find((each) => isError(each));
     if (error !== undefined) return error;
     if (id === KEYS) return filterKeys(client, concatReplies([], [reply, ...others]));

@@ -1,4 +1,5 @@
 // Decides where the commands run that concern a whole database.
+import { errorReply, isError, REPLY_OK } from '../../protocol/replies.ts';
 import type { Buffer } from 'node:buffer';
 import { COMMAND_ID } from '@undermoon/commands';
 import { usesDatabase } from '../../protocol/binding.ts';
@@ -23,4 +24,14 @@ export function isScannedForTenant({ session }: Client, id: number): boolean {
 /** Checks the arguments of FLUSHDB or FLUSHALL. */
 export function hasValidFlushMode(args: readonly Buffer[]): boolean {
   return args.length === 1 || (args.length === 2 && /^a?sync$/i.test(String(args[1])));
+}
+
+const PARTIAL_FLUSH = 'ERR the flush may have been executed in part, so repeat it: ';
+
+/** Merges the replies to the steps of a flush. If only some have failed, their error must not say that nothing ran. */
+export function mergeFlushReplies(replies: readonly Buffer[]): Buffer {
+  const error = replies.find((reply) => isError(reply));
+  if (error === undefined || replies.every((reply) => isError(reply))) return error ?? REPLY_OK;
+  const text = error.toString('latin1', 1, error.length - 2);
+  return text.startsWith(PARTIAL_FLUSH) ? error : errorReply(PARTIAL_FLUSH + text);
 }
