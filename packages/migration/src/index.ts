@@ -11,7 +11,7 @@ export { MoveResolver } from './import/move-resolver.ts';
 export type { DumpedValue, InternalKey, Resolution, ResolvedKey } from './import/move-resolver.ts';
 export type { TransferEndpoint } from './protocol/server-link.ts';
 export { startShardTransfer } from './transfer/shard-transfer.ts';
-export type { ShardTransferOptions } from './transfer/shard-transfer.ts';
+export type { ShardTransfer, ShardTransferOptions } from './transfer/shard-transfer.ts';
 export { SharedSource } from './source/shared-source.ts';
 export { startSlotTransfer } from './transfer/slot-transfer.ts';
 export type { SlotTransfer, SlotTransferOptions } from './transfer/slot-transfer.ts';

@@ -51,8 +51,13 @@ export function createProxyServer(options: ProxyServerOptions): ProxyServer {
 export function startServerFor(
   options: ProxyServerOptions,
   unixSocket = false,
+  args: readonly string[] = [],
 ): Promise<RedisServer> {
-  return startRedis({ tls: options.backendTls === true ? options.tls : undefined, unixSocket });
+  return startRedis({
+    tls: options.backendTls === true ? options.tls : undefined,
+    unixSocket,
+    args,
+  });
 }
 
 /** Connects to a port of the proxy, with its own certificate if it has one. */

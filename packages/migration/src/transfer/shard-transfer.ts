@@ -2,12 +2,18 @@
 // those databases gets a transfer of its own once the source has keys in it. `finish` runs while writes are blocked and
 // lists them again, so a database that has no transfer by then is empty, whatever the proxies let clients select.
 import { parseInfo } from '@undermoon/resp';
-import { err, ok, sleep, type Clock, type Outcome } from '@undermoon/runtime';
+import { err, ok, sleep, withDeadline, type Clock, type Outcome } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { hasSlot, SLOT_COUNT } from '@undermoon/slots';
-import { listDatabasesInSlots, toServerDatabase } from '@undermoon/slots/internal';
+import {
+  latin1KeySlot,
+  listDatabasesInSlots,
+  toClientDatabase,
+  toServerDatabase,
+} from '@undermoon/slots/internal';
 import { findUnresponsive, ServerLink } from '../protocol/server-link.ts';
 import { SharedSource } from '../source/shared-source.ts';
+import { ExpiryEvents } from './expiry-events.ts';
 import {
   NO_PROGRESS,
   startSlotTransfer,
@@ -25,8 +31,17 @@ import {
 /** Options of `startShardTransfer`. */
 export type ShardTransferOptions = Omit<
   SlotTransferOptions,
-  'database' | 'destinationDatabase' | 'owner'
+  'database' | 'destinationDatabase' | 'owner' | 'expiries'
 >;
+
+/** A transfer between two servers of an undermoon cluster. */
+export interface ShardTransfer extends SlotTransfer {
+  /**
+   * Makes the source publish the `expired` events of the keys that have so far expired only on the destination. Call it
+   * after the handover, while the source's events still reach subscribers. It gives up after `timeoutMs`.
+   */
+  publishExpiries(timeoutMs: number): Promise<void>;
+}
 
 type Result = Outcome<void, TransferErrorCode>;
 
@@ -39,17 +54,18 @@ const PHASES = ['ended', 'connecting', 'copying', 'following'] as const;
  * Like `startSlotTransfer`, between two servers of an undermoon cluster: it also transfers the client databases that
  * belong to the slots. The destination must have no keys in those, and a failure in any of them ends the transfer.
  */
-export function startShardTransfer(options: ShardTransferOptions): SlotTransfer {
-  return new ShardTransfer(options);
+export function startShardTransfer(options: ShardTransferOptions): ShardTransfer {
+  return new DatabaseTransfers(options);
 }
 
-class ShardTransfer implements SlotTransfer {
+class DatabaseTransfers implements ShardTransfer {
   readonly ready: Promise<Result>;
   readonly #options: ShardTransferOptions;
   readonly #clock: Clock;
   readonly #shared: SharedSource;
   /** It never reconnects, so it lists the databases of the process that the transfers read. */
   readonly #link: ServerLink;
+  readonly #expiries: ExpiryEvents;
   /** By client database. */
   readonly #transfers = new Map<number, SlotTransfer>();
   /** The transfers that are not ready yet. */
@@ -68,14 +84,21 @@ class ShardTransfer implements SlotTransfer {
     this.#shared = options.shared ?? new SharedSource(() => 1);
     this.ready = new Promise((resolve) => (this.#settleReady = resolve));
     this.#ended = new Promise((resolve) => (this.#settleEnded = resolve));
+    const common = { ...DEFAULT_TRANSFER_LIMITS, ...limits, name: `um-read-${taskId}`, clock };
     this.#link = new ServerLink({
-      ...DEFAULT_TRANSFER_LIMITS,
-      ...limits,
+      ...common,
       server,
-      name: `um-read-${taskId}`,
-      clock,
       onDown: (reason, isRejected) =>
         this.#endWith(err(isRejected ? 'SOURCE_REFUSED' : 'SOURCE_LOST', reason)),
+    });
+    this.#expiries = new ExpiryEvents({
+      ...common,
+      server: options.destination,
+      source: this.#link,
+      isMoving: (database, key) =>
+        database === 0
+          ? hasSlot(options.slots, latin1KeySlot(key))
+          : this.#transfers.has(toClientDatabase(database) ?? -1),
     });
     void this.#run();
   }
@@ -136,6 +159,11 @@ class ShardTransfer implements SlotTransfer {
     return this.#end ?? failure;
   }
 
+  async publishExpiries(timeoutMs: number): Promise<void> {
+    if (this.#end === null && this.#expiries.isEnabled)
+      await withDeadline(this.#clock, timeoutMs, this.#expiries.settle(), () => undefined);
+  }
+
   pause(): void {
     this.#isPaused = true;
     for (const transfer of this.#transfers.values()) transfer.pause();
@@ -170,6 +198,7 @@ class ShardTransfer implements SlotTransfer {
         err(opened.code === 'REFUSED' ? 'SOURCE_REFUSED' : 'SOURCE_LOST', opened.message),
       );
     while (this.#end === null) {
+      await this.#expiries.refresh();
       await this.#addDatabases();
       await sleep(this.#clock, LIST_INTERVAL_MS);
       // A transfer that has failed since it became ready reveals that only when it is asked to finish.
@@ -193,6 +222,7 @@ class ShardTransfer implements SlotTransfer {
     const transfer = startSlotTransfer({
       ...this.#options,
       shared: this.#shared,
+      expiries: this.#expiries,
       database: toServerDatabase(database),
       ...(database !== 0 && { slots: [[0, SLOT_COUNT - 1]], isDestinationSwept: true }),
     });
@@ -212,6 +242,7 @@ class ShardTransfer implements SlotTransfer {
     if (this.#end !== null) return;
     this.#end = end;
     this.#link.destroy();
+    this.#expiries.close();
     this.#shared.extraTransferCount -= Math.max(0, this.#transfers.size - 1);
     for (const transfer of this.#transfers.values()) void transfer.stop();
     this.#settleReady(end);

@@ -65,6 +65,11 @@ export interface SlotTransferOptions {
    * this only if clients can run no other than `SWAPDB 0 0`. Default: `true`.
    */
   readonly detectSwapDb?: boolean;
+  /** While `isEnabled` is set, `check` gets the keys that may have expired on their way, once they have arrived. */
+  readonly expiries?: {
+    readonly isEnabled: boolean;
+    check(database: number, keys: Iterable<string>): void;
+  };
   readonly limits?: Partial<TransferLimits>;
 }
 
@@ -104,6 +109,7 @@ const OPTION_NAMES = {
   onRestart: 0,
   isAllowed: 0,
   detectSwapDb: 0,
+  expiries: 0,
   limits: 0,
 } satisfies Record<keyof SlotTransferOptions, 0>;
 
@@ -254,6 +260,7 @@ class Transfer implements SlotTransfer {
       clock,
       limits: this.#limits,
       detectSwapDb: this.#options.detectSwapDb ?? true,
+      expiries: this.#options.expiries,
       isAllowed: this.#options.isAllowed ?? (() => Promise.resolve(true)),
       onLibraryReplaced: (library) =>
         logger.warn({ taskId, library }, "replaced a function library with the source's version"),

@@ -35,6 +35,7 @@ import { SourceReader } from '../source/source-reader.ts';
 import { fetchSourceInfo, type SourceInfo } from '../source/source-info.ts';
 import { WriteTranslator } from '../destination/write-translator.ts';
 import { selectDatabase } from '../protocol/select-database.ts';
+import type { ExpiryEvents } from './expiry-events.ts';
 
 export interface AttemptOptions {
   readonly source: TransferEndpoint;
@@ -53,6 +54,7 @@ export interface AttemptOptions {
   readonly clock: Clock;
   readonly limits: TransferLimits;
   readonly detectSwapDb: boolean;
+  readonly expiries: Pick<ExpiryEvents, 'isEnabled' | 'check'> | undefined;
   readonly isAllowed: () => Promise<boolean>;
   readonly onLibraryReplaced: (library: string) => void;
 }
@@ -141,6 +143,8 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
   #isSealed = false;
   #isStepDue = false;
   #finishing: Finishing | null = null;
+  /** The keys that may expire before the destination gets their last write. Empty unless `expiries` wants them. */
+  #expiring = new Set<string>();
 
   #clientId = '';
   #sourceOffset = 0;
@@ -322,6 +326,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
 
   forward(frame: Buffer, keys: readonly string[], isChecked: boolean): void {
     const recopied = this.#owned?.admitCommand(frame, keys) ?? null;
+    this.#noteExpiring(keys);
     if (recopied === null) this.#writer.forward(frame, keys, isChecked);
     else this.#sequencer?.onFailedWrite(recopied);
   }
@@ -336,6 +341,13 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
 
   replace(batch: Batch, values: BatchValues | ValuePart): void {
     if ('copier' in values) return this.#writePart(batch, values);
+    const { expiries, clock, limits } = this.#options;
+    if (expiries?.isEnabled === true) {
+      const arrivesBy = clock.now() + limits.replyTimeoutMs;
+      values.expiries?.forEach(
+        (at, i) => at >= 0 && at < arrivesBy && this.#expiring.add(values.frames.key(i)),
+      );
+    }
     const write = writeBatch(
       values,
       (size) => this.#writer.buffer(size),
@@ -349,7 +361,20 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     this.#sequencer?.onFailedWrite(write.otherKeys);
   }
 
+  #noteExpiring(keys: readonly string[]): void {
+    if (this.#options.expiries?.isEnabled === true) for (const key of keys) this.#expiring.add(key);
+  }
+
+  /** Returns the function to call once the destination has executed all writes so far. */
+  #takeExpiring(): () => void {
+    const keys = this.#expiring;
+    if (keys.size === 0) return () => undefined;
+    this.#expiring = new Set();
+    return () => this.#options.expiries?.check(this.#options.database, keys);
+  }
+
   #writePart(batch: Batch, part: ValuePart): void {
+    this.#noteExpiring(batch.keys);
     try {
       for (const frame of this.#reader?.large.buildWrites(part) ?? []) {
         if (this.#owned?.admit(part.copier.name, 'value') === false) return;
@@ -442,6 +467,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     if (sequencer.isExact) this.#reader?.large.recountGroups(finishing.offset);
     if (!sequencer.isExact || !this.#writer.isIdle || !this.#functions.isIdle) return;
     this.#isSealed = true;
+    this.#takeExpiring()();
     this.#applyBackpressure();
     this.#evictions.check(finishing.settle);
   }
@@ -535,7 +561,9 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
   #checkDestination(): void {
     const { isReady } = this;
     const onIntact = (): unknown => isReady && !this.#isEnded && this.#settleReady();
+    const checkExpiring = this.#takeExpiring();
     this.#destination.send(encodeCommand(['PING']), () => {
+      checkExpiring();
       this.#evictions.check(onIntact);
       // This may be the first reply after the destination was busy.
       this.#step();

@@ -6,6 +6,7 @@ import {
 import {
   type TransferErrorCode,
   type TransferSpeed,
+  type ShardTransfer,
   type SlotTransfer,
   startShardTransfer,
 } from '@undermoon/migration';
@@ -46,6 +47,8 @@ const SHORT_HANDOVERS = 5;
 const LONG_HANDOVER_BACKOFF = 10;
 /** Closing a transfer's connections takes milliseconds, so it is delayed until clients have resumed. */
 const STOP_DELAY_MS = 100;
+/** How much longer a handover may block clients for the sake of `expired` events. */
+const EXPIRIES_TIMEOUT_MS = 100;
 /** A stall is over once a transfer has run for this long. One that fails sooner must not make the status flap. */
 const RECOVERY_MS = 2000;
 
@@ -66,7 +69,7 @@ export class MigrationSource {
   readonly #peer: RedisControlClient;
   #state: SourceTask;
   /** The latest transfer, or `null` before the first and after one has failed or was cancelled. */
-  #transfer: SlotTransfer | null = null;
+  #transfer: ShardTransfer | null = null;
   #speed: TransferSpeed = {};
   /** Issued by the destination, and presented to it at the handover. */
   #ticket = '';
@@ -294,6 +297,8 @@ export class MigrationSource {
       ? this.#prepare()
       : this.#request(verb));
     if (problem !== '') this.#reportStall(problem);
+    // Once the routes change, subscribers no longer get this server's events for the slots.
+    if (status === 'taken') await this.#transfer?.publishExpiries(EXPIRIES_TIMEOUT_MS);
     const isAwaited =
       this.#state.phase === stateAtCall.phase && this.#state.attempt === stateAtCall.attempt;
     // The state has changed in the meantime, so this reply is stale.
