@@ -432,6 +432,7 @@ describe('behind a lock', () => {
   }
 
   test.each([
+    [0, `SET ${A} old`],
     [0, `MSET ${A} old ${C} old`],
     [1, `MSET ${A} old ${C} old`],
     [1, `RENAME ${A} ${C}`],
@@ -444,13 +445,42 @@ describe('behind a lock', () => {
       await first.client.send(encodeCommand(line.split(' ')));
       await first.client.timeOut(500);
       first.client.end();
-      await first.client.timeOut(20);
       expect(await second.query(`SET ${C} new`)).toEqual(['OK']);
       thaw();
       expect(await read(first.client, 1)).toEqual([expect.stringContaining('was not executed')]);
       expect(await second.query(`MGET ${A} ${C}`)).toEqual(['[1 new]']);
     },
   );
+});
+
+test('SORT with patterns reads and stores at one instant', async () => {
+  const shards = await start({});
+  const [writer, sorter] = [await shards.connect(0), await shards.connect(1)];
+  const state = { isDone: false };
+  /** Replaces the only element, and with it the keys that the patterns refer to. */
+  const replace = (n: number): Promise<string[]> =>
+    writer.query(
+      'MULTI',
+      `DEL list w${(n + 2) % 3} h${(n + 2) % 3}`,
+      `RPUSH list ${n % 3}`,
+      `SET w${n % 3} ${n}`,
+      `HSET h${n % 3} f ${n}`,
+      'EXEC',
+    );
+  await replace(0);
+  const writing = (async () => {
+    for (let n = 1; !state.isDone; n++) {
+      await replace(n);
+      for (let i = 0; i < 3; i++) await writer.query(`EXISTS ${A} ${D}`);
+    }
+  })();
+  const line = 'SORT list BY w* GET w* GET h*->f';
+  const seen: string[] = [];
+  for (let i = 0; i < 40; i++)
+    seen.push(...(await sorter.query(line, `${line} STORE out`, 'LRANGE out 0 -1')));
+  state.isDone = true;
+  await writing;
+  expect(seen.filter((reply) => !/^(?:\[(\d+) \1\]|2)$/.test(reply))).toEqual([]);
 });
 
 test('COPY to another database takes effect at one instant', async () => {

@@ -251,6 +251,23 @@ test('delays no write to another shard, and none for a blocked client', async ()
     expect(await run(await open(owner.address), 'set a 1')).toEqual(['OK']);
 });
 
+test('tells a client that half-closes in a stalled pipeline where that has ended', async () => {
+  const { server, addresses } = await startPair({});
+  const client = await open(addresses[0]!);
+  const thaw = freeze(server);
+  await client.send(encodeLines(repeat('incr b', 1000)));
+  await client.timeOut(TIMEOUT_MS);
+  client.end();
+  await client.timeOut(20);
+  thaw();
+  const replies: string[] = [];
+  do replies.push(...(await read(client, 1)));
+  while (/^\d+$/.test(replies.at(-1)!));
+  expect(replies.pop()).toContain('the command was not executed');
+  await client.closed;
+  expect(await run(await open(server.address), 'get b')).toEqual([`${replies.length}`]);
+});
+
 test('replies to a client that half-closes long after its command was sent', async () => {
   const { server, addresses } = await startPair({});
   const client = await open(addresses[1]!);

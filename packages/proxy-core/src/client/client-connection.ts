@@ -33,6 +33,7 @@ import { endPluginCalls } from '../dispatch/plugin-path.ts';
 import { parkReadForTurn, parkForTurn } from '../dispatch/park-for-turn.ts';
 import { STEP_COST } from '../event-loop/turn-budget.ts';
 import type { PluginCall } from '../plugins/plugin-call.ts';
+import { REPLY_ABANDONED } from '../protocol/replies.ts';
 import { QueryBuffer } from './query-buffer.ts';
 import { ReadAhead } from './read-ahead.ts';
 import {
@@ -372,11 +373,23 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   onEnd(): void {
     this.#noteEnd();
     const hasInput = this.#queryBuffer !== null || this.#readAhead?.hasInput === true;
-    if (this.hasGivenUp && (this.#isParked || (hasInput && !this.isReading))) return this.destroy();
-    if (this.#readAhead?.isHolding === true) this.#readAhead.addEnd();
+    if (this.hasGivenUp && (this.#isParked || (hasInput && !this.isReading))) this.#dropInput();
+    else if (this.#readAhead?.isHolding === true) this.#readAhead.addEnd();
     else this.#handleLocked('ended');
     // The client may be gone or may wait for its replies. It is served until another one needs its place.
     if (!this.isClosed) this.context.directory.addHalfClosed(this);
+  }
+
+  // Cold path: the client has timed out, or has half-closed after a pause, which looks the same.
+  /** Rejects the first command that waits in the input, and ends the connection there. One that has begun gets no reply. */
+  #dropInput(): void {
+    const isWaitingForInput = this.#isParked || (this.#afterReplies ?? endHold) === endHold;
+    const hasBegun = (this.#afterPark ?? this.pluginCall ?? this.blocked) !== null;
+    if (!isWaitingForInput || hasBegun) return this.destroy();
+    if (this.#isEnding) return;
+    this.#isParked = this.#cancelsOnDisconnect = false;
+    this.reply(REPLY_ABANDONED);
+    this.endAfterReplies();
   }
 
   /** Only the first report counts, because an EOF that was read ahead is reported again later. */

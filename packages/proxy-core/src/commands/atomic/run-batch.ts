@@ -4,6 +4,7 @@ import { latin1KeySlot } from '@undermoon/slots/internal';
 import {
   errorReply,
   execAbortReply,
+  REPLY_ABANDONED,
   REPLY_LOCKED,
   REPLY_SLOT_DOWN,
 } from '../../protocol/replies.ts';
@@ -25,9 +26,6 @@ const DELAY_MS_MAX = 50;
 /** For how long a key that was found locked is waited for at the first attempt. */
 const HOT_MS = 1000;
 const HOT_KEYS_MAX = 10_000;
-const REPLY_ABANDONED = errorReply(
-  'ERR the command was not executed, because the client closed its side of the connection while it waited',
-);
 
 /** What the batches of one event loop share. */
 export interface Coordinator {
