@@ -13,6 +13,7 @@ import type { RequestScanner } from '@undermoon/resp';
 import { requireDefined } from '@undermoon/runtime';
 import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import { splitBulks } from '../commands/atomic/messages.ts';
+import { followsTransaction } from '../commands/pubsub/message-order.ts';
 import { countReceivers } from '../commands/pubsub/publish-command.ts';
 import { isError } from '../protocol/replies.ts';
 import { describeCommand } from '../commands/atomic/operation.ts';
@@ -141,9 +142,12 @@ export function isLateMessage(
   slot: number,
 ): boolean {
   const { context, session, pendingReplies } = client;
-  if (SIGNALS[id] !== 1 || pendingReplies === 0 || session.transaction !== null) return false;
-  if ((session.slowPath & SLOW_PATH.OPERATIONS) !== 0) return true;
+  if (SIGNALS[id] !== 1 || session.transaction !== null) return false;
+  if (pendingReplies === 0 && session.sentMessages === null) return false;
   const channel = span.bytes.subarray(scanner.argStart[1], scanner.argEnd[1]);
+  if (slot < 0 && followsTransaction(client, channel) && mayCommit(client)) return true;
+  if (pendingReplies === 0) return false;
+  if ((session.slowPath & SLOW_PATH.OPERATIONS) !== 0) return true;
   const group =
     slot < 0
       ? context.pubsub.findPublisher(channel)

@@ -17,7 +17,8 @@ export type ClientQueryKind =
   | 'pause'
   | 'unpause'
   | 'topics'
-  | 'subscribers';
+  | 'subscribers'
+  | 'flush';
 export type ClientQuery<Kind extends ClientQueryKind = ClientQueryKind> = LoopRequest<Kind>;
 
 /** For each kind of query, encodes the arguments that follow its name. */
@@ -29,6 +30,7 @@ const ARGUMENTS: { [Kind in ClientQueryKind]: (query: ClientQuery<Kind>) => read
   unpause: () => [],
   topics: ({ of, pattern }) => (pattern === null ? [of] : [of, pattern]),
   subscribers: ({ of, names }) => [of, ...names],
+  flush: ({ proxies }) => proxies,
 };
 
 /** The four elements of every reply. Those that a query does not use are empty. */
@@ -53,6 +55,7 @@ const RESULTS: { [Kind in ClientQueryKind]: ResultCodec<LoopResponse<Kind>> } = 
   unpause: { toWire: () => ({}), fromWire: () => undefined },
   topics: { toWire: (topics) => ({ topics }), fromWire: ({ topics }) => topics },
   subscribers: { toWire: (counts) => ({ counts }), fromWire: ({ counts }) => counts },
+  flush: { toWire: () => ({}), fromWire: () => undefined },
 };
 
 /** The caller's id in a query from another proxy. It matches no client, because ids start at 1. */
@@ -103,6 +106,8 @@ export function parseClientQuery([name = '', ...args]: readonly string[]): Clien
       return isTopicKind(first)
         ? { kind: 'subscribers', of: first, names: rest, port: null }
         : null;
+    case 'flush':
+      return { kind: 'flush', proxies: args };
     default:
       return null;
   }

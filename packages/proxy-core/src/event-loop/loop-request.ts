@@ -120,6 +120,8 @@ const KINDS = {
   topics: union as ListQuery<string, OnPort<{ of: TopicKind; pattern: string | null }>>,
   /** PUBSUB NUMSUB and SHARDNUMSUB: returns the number of subscribers for each name. */
   subscribers: sumByIndex as ListQuery<number, OnPort<{ of: TopicKind; names: readonly string[] }>>,
+  /** Waits until the subscribers have the messages that the servers of these proxies have published. */
+  flush: ignore as Action<{ proxies: readonly string[] }>,
 };
 
 export type LoopKind = keyof typeof KINDS;

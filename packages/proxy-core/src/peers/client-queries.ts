@@ -70,7 +70,7 @@ function includesCaller(result: LoopResponse<ClientQueryKind>): boolean {
 }
 
 /** Sends `query` to every other proxy, and merges their results with `own`. `callback` may be called synchronously. */
-function queryPeers<Kind extends ClientQueryKind>(
+export function queryPeers<Kind extends ClientQueryKind>(
   client: Client,
   query: ClientQuery<Kind>,
   own: LoopResponse<Kind>,

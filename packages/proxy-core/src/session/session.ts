@@ -19,6 +19,7 @@ import { ClientDetails } from './client-details.ts';
 import { Login } from './login.ts';
 import { Maintenance, type Notification } from './maintenance.ts';
 import type { OperationOrder } from './operation-order.ts';
+import type { SentMessages } from './sent-messages.ts';
 import type { Subscriptions } from './subscriptions.ts';
 import type { Transaction } from './transaction.ts';
 import { type Binding, DEFAULT_BINDING, getBinding, type ScriptUser } from '../protocol/binding.ts';
@@ -96,6 +97,10 @@ export class Session {
   writeCount = 0;
   /** `null` until the client's first operation of the commit protocol. */
   operations: OperationOrder | null = null;
+  /** `null` until a transaction has published on another server than PUBLISH does. See `message-order.ts`. */
+  sentMessages: SentMessages | null = null;
+  /** True if a message may be on its way from the server that takes PUBLISH. */
+  hasPublished = false;
   /** With `SLOW_PATH.LOCKED`, the `DataLoop.runningMs` at which the wait began. */
   lockedSinceMs = 0;
   /** Set for the commands that `run-unlocked.ts` dispatches again. */

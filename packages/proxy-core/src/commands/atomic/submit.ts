@@ -11,6 +11,7 @@ import { failClient } from '../../request/fail-client.ts';
 import { OperationOrder } from '../../session/operation-order.ts';
 import { SLOW_PATH } from '../../session/session.ts';
 import { fetchReplies } from '../fan-out/fan-out-call.ts';
+import { flushTransactionMessages } from '../pubsub/message-order.ts';
 import { splitBulks } from './messages.ts';
 import type { Operation } from './operation.ts';
 
@@ -167,6 +168,7 @@ async function addOwnReplies(
   commands: readonly AtomicCommand[],
   replies: readonly Buffer[],
 ): Promise<Buffer[]> {
+  if (commands.some(({ id }) => id === COMMAND_ID.PUBLISH)) await flushTransactionMessages(client);
   const { groups, pubsub } = client.context;
   const parts = commands
     .filter(({ id }) => id === COMMAND_ID.PUBLISH)

@@ -34,6 +34,7 @@ export function publish(client: Client, span: Span, channel: Buffer, slot: numbe
   // Never forward a second time: two proxies that each consider the other the owner would loop.
   if (isRelayed && isPeerProxy(client))
     return client.reply(checkSlotServed(context, getSlot(channel), true) ?? REPLY_SLOT_DOWN);
+  client.session.hasPublished ||= !destination.isSharded;
   const backend = connectionFor(client, group, slot);
   const reply = new PublishReply(client, destination, isRelayed);
   // `1, false`: one command, whose reply is not merged with others.

@@ -225,6 +225,11 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
     this.#updateClientCount(client, subscriptions);
   }
 
+  flush(proxies: readonly string[], done: () => void): void {
+    if (this.#clientCount === 0) done();
+    else void this.#links.flush(proxies).then(done);
+  }
+
   tick(): void {
     this.#links.tick();
     // Any local master can carry messages, so one that is down must not stop them all.

@@ -3,9 +3,11 @@
 //
 // Invariant: a subscriber gets every message of an active link, or is told of the gap when that has ended. To avoid gaps
 // in planned work, a link opens before it becomes active, and is flushed afterwards.
+import { randomUUID } from 'node:crypto';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { latin1KeySlot } from '@undermoon/slots/internal';
 import type { ProxyOptions } from '../../options/options.ts';
+import { RESERVED_CHANNEL_PREFIX } from '../../protocol/reserved-names.ts';
 import { toPeerIndex, type RoutingTable, SLOT_UNCOVERED } from '../../routing/routing-table.ts';
 import { getSlotRuns } from '../../routing/slot-runs.ts';
 import type { Topic, TopicRegistry } from '../../session/topic-registry.ts';
@@ -226,6 +228,30 @@ export class SubscriberLinks<S> implements LinkOwner {
         end = startBriefWait(this.#loop.clock, link, waitMs, onConfirmed);
     }
     return remaining > 0;
+  }
+
+  /**
+   * Resolves once the messages that the servers of these proxies have published have arrived. An address without a link
+   * is taken for this proxy's own. A proxy answers PING itself, but confirms a new subscription only after its servers.
+   */
+  async flush(proxies: readonly string[]): Promise<void> {
+    const all = [...this.#links.values()];
+    const ofPeers = all.filter(({ options }) => proxies.includes(options.address));
+    const own =
+      ofPeers.length < proxies.length ? all.filter(({ options }) => !options.kind.isProxy) : [];
+    const topic = {
+      kind: 'channel',
+      name: `${RESERVED_CHANNEL_PREFIX}flush:${randomUUID()}`,
+    } as const;
+    const waitMs = this.#options.briefWaitMs * LONGER_WAIT_FACTOR;
+    const flushLink = (link: SubscriberLink): Promise<void> =>
+      new Promise((resolve) => {
+        link.setSubscribed(topic, true);
+        const end = startBriefWait(this.#loop.clock, link, waitMs, resolve);
+        if (!link.awaitConfirmations(end)) end();
+        link.setSubscribed(topic, false);
+      });
+    await Promise.all([...ofPeers, ...own].filter(({ isReady }) => isReady).map(flushLink));
   }
 
   /** Runs the links' timeouts, closes unused links, and retries the shard channels that have no owner. */

@@ -42,6 +42,7 @@ import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { recordRedirectedSlots } from '../../forwarding/sticky-redirects.ts';
 import { getCompression } from '../../forwarding/compressed-values.ts';
 import { endWatch } from '../blocking/watch-commands.ts';
+import { flushMessages, mayPassMessages, recordMessages } from '../pubsub/message-order.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import { getBackendKind } from '../../routing/backend-kind.ts';
@@ -136,7 +137,9 @@ export function exec(client: Client): void {
       : (mayBeRedirected(client, transaction) && !canPipeline(client, transaction, kind)) ||
         (transaction.canBeSplit && client.watching !== null);
     const mustFollow =
-      (session.slowPath & SLOW_PATH.OPERATIONS) !== 0 || mayOvertakeWrites(client, transaction);
+      (session.slowPath & SLOW_PATH.OPERATIONS) !== 0 ||
+      mayOvertakeWrites(client, transaction) ||
+      mayPassMessages(client, transaction);
     if (!mayReorder && !mustFollow && isBoundFor(session, transaction.mirrorKind))
       return routeExec(client, transaction);
     // The transaction runs as the user that it was authorized for, even if that is deleted while it waits.
@@ -161,6 +164,11 @@ function execLate(client: Client, transaction: Transaction, user: ScriptUser | n
     return execAtomically(client, transaction, startExecTimer(client));
   const error = checkExec(client, transaction);
   if (error !== null) return rejectExec(client, transaction, error);
+  if (mayPassMessages(client, transaction)) {
+    client.park();
+    client.whenUnparked(() => execLate(client, transaction, user));
+    return void flushMessages(client, transaction).then(() => client.unpark());
+  }
   // Switch to the backend connections of the server user as which the transaction's scripts must run.
   bindToUser(client, user);
   // If the client's rules have changed since `user` was determined, its next command must leave these connections.
@@ -210,6 +218,7 @@ function isSplit(client: Client, transaction: Transaction): boolean {
 
 /** Sends a transaction that has passed `checkExec`, whole or in parts. */
 function routeExec(client: Client, transaction: Transaction): void {
+  recordMessages(client, transaction);
   if (client.watching !== null) execWatched(client, transaction, client.watching);
   else if (isSplit(client, transaction)) runSplitExec(client, transaction);
   else execOnServer(client, transaction);

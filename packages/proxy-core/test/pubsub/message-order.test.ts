@@ -1,0 +1,63 @@
+// A client's messages to a channel stay in order, although its transactions publish on their own shards.
+import { type RedisServer, startFaultRelay, startRedis } from '@undermoon/testkit';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { keysIn, Shards, TWO_EACH } from '../shards.ts';
+import { textOf } from './pubsub-fixture.ts';
+
+/** One key on each of the four shards. The first takes the PUBLISH of the first proxy. */
+const KEYS = TWO_EACH.flatMap(([range]) => keysIn(range, 1));
+const DELAY_MS = 40;
+let servers: RedisServer[];
+
+beforeAll(async () => void (servers = await Promise.all(KEYS.map(() => startRedis()))));
+afterAll(() => Promise.all(servers.map((server) => server.stop())));
+
+/** Starts proxies whose servers are late with every message that says `slow`. */
+async function start(): Promise<Shards> {
+  const relays = await Promise.all(
+    servers.map((target) =>
+      startFaultRelay({
+        target,
+        intercept: () => (bytes, direction) => ({
+          bytes,
+          delayMs: direction === 'down' && bytes.includes('slow-') ? DELAY_MS : 0,
+        }),
+      }),
+    ),
+  );
+  // Only the addresses are read.
+  const shards = await Shards.startProxies(relays as never, { briefWaitMs: 5000 });
+  onTestFinished(async () => {
+    await shards.closeClients();
+    for (const proxy of shards.proxies) proxy.destroy();
+    await Promise.all(relays.map((relay) => relay.close()));
+  });
+  await shards.sendMetadata(TWO_EACH, { config: [['durability', 'replicated']] });
+  return shards;
+}
+
+test.each(['pipelined', 'one by one'])(
+  'messages that are sent %s arrive in order',
+  async (mode) => {
+    const shards = await start();
+    const subscribers = [await shards.connect(0), await shards.connect(1)];
+    for (const subscriber of subscribers) await subscriber.query('SUBSCRIBE news');
+    const publisher = await shards.connect(0);
+    const publish = (key: string | null, text: string): string[] =>
+      key === null
+        ? [`PUBLISH news ${text}`]
+        : ['MULTI', `SET ${key} x`, `PUBLISH news ${text}`, 'EXEC'];
+    const places = [null, ...KEYS];
+    for (const first of places) {
+      for (const second of places.filter((each) => each !== first)) {
+        const received = subscribers.map(({ client }) => client.replies(2));
+        const texts = [`slow-${first}`, `fast-${second}`] as const;
+        const steps = [publish(first, texts[0]), publish(second, texts[1])];
+        for (const lines of mode === 'pipelined' ? [steps.flat()] : steps)
+          await publisher.query(...lines);
+        for (const messages of await Promise.all(received))
+          expect(messages.map(textOf)).toEqual(texts.map((text) => `message news ${text}`));
+      }
+    }
+  },
+);
