@@ -417,6 +417,8 @@ describe('while a shard does not answer a transaction', () => {
 });
 
 describe('behind a lock', () => {
+  const [, NEXT_TO_A = ''] = keysIn(TWO_EACH[0]![0], 2);
+
   /** Keeps the keys locked, by a transaction whose last shard is frozen. */
   async function lock(shards: Shards, ...keys: string[]): Promise<() => void> {
     const client = await shards.connect(0);
@@ -432,25 +434,46 @@ describe('behind a lock', () => {
   }
 
   test.each([
-    [0, `SET ${A} old`],
-    [0, `MSET ${A} old ${C} old`],
-    [1, `MSET ${A} old ${C} old`],
-    [1, `RENAME ${A} ${C}`],
+    [0, `SET ${A} old`, C],
+    [0, `MSET ${A} old ${C} old`, C],
+    [1, `MSET ${A} old ${C} old`, C],
+    [1, `MSET ${A} old ${NEXT_TO_A} old`, NEXT_TO_A],
+    [1, `RENAME ${A} ${C}`, C],
   ])(
     'a write that times out on proxy %i does not overwrite a later one: %s',
-    async (index, line) => {
+    async (index, line, other) => {
       const shards = await start({});
       const thaw = await lock(shards, A);
       const [first, second] = [await shards.connect(index), await shards.connect(0)];
       await first.client.send(encodeCommand(line.split(' ')));
       await first.client.timeOut(500);
       first.client.end();
-      expect(await second.query(`SET ${C} new`)).toEqual(['OK']);
+      expect(await second.query(`SET ${other} new`)).toEqual(['OK']);
       thaw();
       expect(await read(first.client, 1)).toEqual([expect.stringContaining('was not executed')]);
-      expect(await second.query(`MGET ${A} ${C}`)).toEqual(['[1 new]']);
+      expect(await second.query(`MGET ${A} ${other}`)).toEqual(['[1 new]']);
     },
   );
+
+  test('a write to several slots of a shard outlasts a long wait', async () => {
+    const shards = await start({});
+    const thaw = await lock(shards, A);
+    const client = await shards.connect(1);
+    const script = "redis.call('SET', KEYS[2], 'x') return redis.call('INCR', KEYS[1])";
+    const lines = [
+      ['EVAL', script, '2', A, NEXT_TO_A],
+      ['MULTI'],
+      ['INCR', A],
+      ['GET', NEXT_TO_A],
+      ['EXEC'],
+    ];
+    await client.client.send(Buffer.concat(lines.map((line) => encodeCommand(line))));
+    await client.client.timeOut(500);
+    thaw();
+    expect((await read(client.client, 5))[0]).toBe('2');
+    expect(await client.query(`MGET ${A} ${NEXT_TO_A}`)).toEqual(['[3 x]']);
+    await expectNoRecords();
+  });
 });
 
 test('SORT with patterns reads and stores at one instant', async () => {

@@ -61,6 +61,8 @@ class BatchRun {
   readonly #spread = new Set<number>();
   #largest: { readonly shard: number; readonly size: number } | null = null;
   #needsLocks: boolean;
+  /** True once a lock has outlasted a wait. A write then takes its own locks, and so can still be dropped. */
+  #wasBusy = false;
   #attemptCount = 0;
   /** The reply if time runs out. */
   #error = REPLY_SLOT_DOWN;
@@ -97,6 +99,7 @@ class BatchRun {
       if (plan !== null && attempt !== null) {
         const isDirect =
           (this.#first.watched ?? this.#first.inputs) === null &&
+          (this.#isRead || !this.#wasBusy) &&
           (plan.shares.length <= 1 || (!this.#needsLocks && plan.home === null));
         outcome = await (isDirect ? attempt.runDirectly() : attempt.runWithLocks());
       }
@@ -239,7 +242,7 @@ class BatchRun {
     } else if (status === 'spread') for (const slot of share.slots) this.#spread.add(slot);
     else if (status === 'busy') {
       this.#error = REPLY_LOCKED;
-      this.#needsLocks = true;
+      this.#needsLocks = this.#wasBusy = true;
       this.#contended.add(share.shard);
       this.#noteConflict(key);
     } else {

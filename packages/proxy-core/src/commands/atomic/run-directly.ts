@@ -1,5 +1,6 @@
 // Runs commands whose keys share a local server, or a shard's share of a read. They need no lock of their own, so any
 // event loop sends them, on the connections that clients share.
+import { GIVE_UP_SILENCE_MS } from '../../backend/abandoned-writes.ts';
 import { hasReadQueue } from '../../request/routes.ts';
 import { measureAgeUs, pickConnection } from './aged-read.ts';
 import { EXEC, exchange, findError, MULTI, readExec } from './exchange.ts';
@@ -32,7 +33,9 @@ export function runDirectly(
   const hashes = hashKeys(group.gate.unconfirmed.marks, part.keys);
   const locked = keyLocks.hasAny ? hashes.findIndex((hash) => keyLocks.has(hash)) : -1;
   if (locked < 0) return send({ context, group }, part, body, hashes);
-  if (request.mayWait !== true || runningMs - sinceMs >= LOCK_WAIT_MS)
+  // Only the coordinator knows whether the client of a write has timed out since.
+  const waitMs = part.isRead ? LOCK_WAIT_MS : GIVE_UP_SILENCE_MS;
+  if (request.mayWait !== true || runningMs - sinceMs >= waitMs)
     return Promise.resolve({ status: 'busy', key: part.keys[locked] });
   // It must be sent during the wake-up, before the next transaction takes the key.
   return new Promise((resolve) =>
