@@ -4,7 +4,7 @@ import { encodeCommand } from '@undermoon/resp';
 import { RawClient, type RedisServer, seededRandom, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
-import { read } from './plugins/plugin-fixture.ts';
+import { read as readReplies } from './plugins/plugin-fixture.ts';
 import { keysIn, Shards, type SlotAssignment, TextClient, TWO_EACH } from './shards.ts';
 import { freeze } from './use-replicated.ts';
 
@@ -450,7 +450,9 @@ describe('behind a lock', () => {
       first.client.end();
       expect(await second.query(`SET ${other} new`)).toEqual(['OK']);
       thaw();
-      expect(await read(first.client, 1)).toEqual([expect.stringContaining('was not executed')]);
+      expect(await readReplies(first.client, 1)).toEqual([
+        expect.stringContaining('was not executed'),
+      ]);
       expect(await second.query(`MGET ${A} ${other}`)).toEqual(['[1 new]']);
     },
   );
@@ -470,7 +472,7 @@ describe('behind a lock', () => {
     await client.client.send(Buffer.concat(lines.map((line) => encodeCommand(line))));
     await client.client.timeOut(500);
     thaw();
-    expect((await read(client.client, 5))[0]).toBe('2');
+    expect((await readReplies(client.client, 5))[0]).toBe('2');
     expect(await client.query(`MGET ${A} ${NEXT_TO_A}`)).toEqual(['[3 x]']);
     await expectNoRecords();
   });

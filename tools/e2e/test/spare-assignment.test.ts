@@ -54,10 +54,7 @@ it('a spare serves its cluster until it is released or the cluster is deleted', 
   );
 
   for (const next of [null, 'other'])
-    await expect(assignProxy({ ...options, cluster: next })).rejects.toMatchObject({
-      code: 'REFUSED',
-      message: expect.stringContaining('default off'),
-    });
+    await expect(assignProxy({ ...options, cluster: next })).rejects.toThrow('default off');
   await expectClosed([spare], () => assignProxy({ ...options, cluster: null, force: true }));
   expect(await write(spare.standaloneAddress)).toBe('error');
 

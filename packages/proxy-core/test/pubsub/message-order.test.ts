@@ -26,7 +26,7 @@ async function start(): Promise<Shards> {
     ),
   );
   // Only the addresses are read.
-  const shards = await Shards.startProxies(relays as never, { briefWaitMs: 5000 });
+  const shards = await Shards.startProxies(relays as never, {});
   onTestFinished(async () => {
     await shards.closeClients();
     for (const proxy of shards.proxies) proxy.destroy();
