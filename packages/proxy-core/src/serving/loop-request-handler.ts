@@ -100,7 +100,7 @@ function createHandlers(parts: LoopParts): Handlers {
     subscribers: sync(({ of, names, port }, { pubsub }) =>
       names.map((name) => pubsub.book.memberCount(of, name, createPortFilter(port))),
     ),
-    flush: ({ proxies }, respond) => getContext().pubsub.flush(proxies, respond),
+    flush: ({ proxies }, respond) => void getContext().pubsub.flush(proxies).then(respond),
   };
 }
 

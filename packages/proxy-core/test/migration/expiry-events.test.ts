@@ -1,5 +1,6 @@
 import { RawClient } from '@undermoon/testkit';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { LoopAtomicCommands } from '../../src/commands/atomic/atomic-commands.ts';
 import { getReplyValue, MigrationFixture, pollUntil } from './migration-fixture.ts';
 
 const [KEY, LATE] = ['key:3', '{key:3}late'];
@@ -20,23 +21,26 @@ test.each([
   const received = subscriber.replies(2);
   // Like a server with many keys that expire later, of which it samples only a few.
   await source.command('DEBUG', 'SET-ACTIVE-EXPIRE', '0');
+  await client.command('MSET', KEY, 'x', LATE, 'x');
+  // The handover starts once all keys are copied, and fails for as long as this reports a transaction.
+  const handover = vi
+    .spyOn(LoopAtomicCommands.prototype, 'awaitHandover')
+    .mockImplementation((server, callback) => callback(server === null));
+  onTestFinished(() => handover.mockRestore());
   const migration = { range: '8192-16383', from: 0, to: 1, epoch: fixture.epoch + 1 };
-  fixture.config = ['migration_paused', 'true'];
   await fixture.sendMetadata(['0-8191', null], [migration]);
   const isCopied = async (): Promise<boolean> =>
     getReplyValue(await destination.command('EXISTS', KEY, LATE)) === 2;
-  await pollUntil(async () => {
-    await client.command('MSET', KEY, 'x', LATE, 'x');
-    return isCopied();
-  });
+  await pollUntil(
+    async () => handover.mock.calls.some(([server]) => server !== null) && (await isCopied()),
+  );
 
-  await client.command('PEXPIRE', KEY, '600');
+  await client.command('PEXPIRE', KEY, '200');
   await pollUntil(async () => !(await isCopied()));
   // This expiry time arrives after it has passed, which deletes the copy without an `expired` event.
   await destination.command('CLIENT', 'PAUSE', '50', 'WRITE');
   await client.command('PEXPIRE', LATE, '5');
-  fixture.config = [];
-  await fixture.sendMetadata(['0-8191', null], [migration]);
+  handover.mockRestore();
   await pollUntil(async () => (await fixture.finished(1)).length > 0);
 
   const events = (await received).map((message) =>

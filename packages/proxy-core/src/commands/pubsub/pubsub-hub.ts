@@ -225,9 +225,8 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
     this.#updateClientCount(client, subscriptions);
   }
 
-  flush(proxies: readonly string[], done: () => void): void {
-    if (this.#clientCount === 0) done();
-    else void this.#links.flush(proxies).then(done);
+  async flush(proxies: readonly string[]): Promise<void> {
+    if (this.#clientCount > 0) await this.#links.flush(proxies);
   }
 
   tick(): void {
