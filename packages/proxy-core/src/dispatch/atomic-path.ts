@@ -13,7 +13,7 @@ import type { RequestScanner } from '@undermoon/resp';
 import { requireDefined } from '@undermoon/runtime';
 import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import { splitBulks } from '../commands/atomic/messages.ts';
-import { followsTransaction } from '../commands/pubsub/message-order.ts';
+import { followsTransaction } from '../peers/message-order.ts';
 import { countReceivers } from '../commands/pubsub/publish-command.ts';
 import { isError } from '../protocol/replies.ts';
 import { describeCommand } from '../commands/atomic/operation.ts';

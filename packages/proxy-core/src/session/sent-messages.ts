@@ -5,7 +5,7 @@ export interface MessageSource {
   readonly proxy: string;
 }
 
-/** The messages of a client's transactions that may still be on their way. See `commands/pubsub/message-order.ts`. */
+/** The messages of a client's transactions that may still be on their way. See `peers/message-order.ts`. */
 export class SentMessages {
   /** By the slot of their channel. Those on the server that takes the proxy's PUBLISH are left out. */
   readonly sources: Map<number, MessageSource> = new Map();

@@ -11,7 +11,7 @@ import { failClient } from '../../request/fail-client.ts';
 import { OperationOrder } from '../../session/operation-order.ts';
 import { SLOW_PATH } from '../../session/session.ts';
 import { fetchReplies } from '../fan-out/fan-out-call.ts';
-import { flushTransactionMessages } from '../pubsub/message-order.ts';
+import { flushTransactionMessages } from '../../peers/message-order.ts';
 import { splitBulks } from './messages.ts';
 import type { Operation } from './operation.ts';
 

@@ -42,7 +42,7 @@ import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { recordRedirectedSlots } from '../../forwarding/sticky-redirects.ts';
 import { getCompression } from '../../forwarding/compressed-values.ts';
 import { endWatch } from '../blocking/watch-commands.ts';
-import { flushMessages, mayPassMessages, recordMessages } from '../pubsub/message-order.ts';
+import { flushMessages, mayPassMessages, recordMessages } from '../../peers/message-order.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import { getBackendKind } from '../../routing/backend-kind.ts';

@@ -2,15 +2,15 @@
 // of its writes, and subscribers get each server's messages on another link. So a message for another server than the
 // one before it waits until the subscribers' proxies have flushed their links to that one.
 import { keySlot } from '@undermoon/slots';
-import { LONGER_WAIT_FACTOR, waitBriefly } from '../../backend/brief-wait.ts';
-import type { BackendGroup } from '../../backend/backend-pool.ts';
-import { mayCommit } from '../../forwarding/shard-slots.ts';
-import { queryPeers } from '../../peers/client-queries.ts';
-import type { Client } from '../../request/context.ts';
-import { hasOneShard } from '../../routing/routing-table.ts';
-import { getShards } from '../../routing/slot-shards.ts';
-import { type MessageSource, SentMessages } from '../../session/sent-messages.ts';
-import type { Transaction } from '../../session/transaction.ts';
+import { LONGER_WAIT_FACTOR, waitBriefly } from '../backend/brief-wait.ts';
+import type { BackendGroup } from '../backend/backend-pool.ts';
+import { mayCommit } from '../forwarding/shard-slots.ts';
+import { queryPeers } from './client-queries.ts';
+import type { Client } from '../request/context.ts';
+import { hasOneShard } from '../routing/routing-table.ts';
+import { getShards } from '../routing/slot-shards.ts';
+import { type MessageSource, SentMessages } from '../session/sent-messages.ts';
+import type { Transaction } from '../session/transaction.ts';
 
 /** A client that has used this many channels flushes, so that they can be forgotten. */
 const CHANNELS_MAX = 256;
