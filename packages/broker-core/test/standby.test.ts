@@ -2,7 +2,7 @@ import type { StandbyReport, StandbyShape } from '@undermoon/broker-api';
 import { buildSetCluster, buildSetRepl, clusterConfigFields } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
 import { addProxies, BACKUP_REPORT, startBroker } from './http-fixture.ts';
-import { DEMO } from './store-fixture.ts';
+import { address, DEMO } from './store-fixture.ts';
 
 const params = { name: DEMO };
 const HALVES = [
@@ -77,6 +77,34 @@ test('a standby keeps its data while it grows, and its proxies get no roles for 
   expect([...local, ...peers].flatMap(({ slots }) => slots)).toEqual([]);
   // An earlier release must refuse the cluster, instead of serving it.
   expect(clusterConfigFields(config)).toContainEqual(['required_features', 'role']);
+});
+
+test('in ordered mode, the shards of a standby have the servers of their positions', async () => {
+  const { client, broker } = await startBroker({ enableOrderedProxy: true });
+  for (const index of [0, 1, 3, 4, 6, 7]) {
+    const host = `10.0.0.${index}`;
+    await client.addProxy({
+      proxyAddress: `${host}:6001`,
+      nodes: [address(`${host}:7001`)],
+      index,
+    });
+  }
+  const shape = async (ids: number[], replicas = 1): Promise<string[]> => {
+    const shards = ids.map((id, i) => ({ id, slots: i === 0 ? [[0, 16_383] as const] : [] }));
+    await client.call('shapeStandby', { params, body: { ...SHAPE, shards, replicas } });
+    const { clusters, proxies } = broker.state();
+    return clusters
+      .get(DEMO)!
+      .shards.map(
+        ({ id, servers }) =>
+          `${id}: ${servers.map(({ proxy }) => proxies.get(proxy)!.index).join()}`,
+      );
+  };
+  expect(await shape([3, 7])).toEqual(['3: 0,1', '7: 4,3']);
+  expect(await shape([3, 7, 8])).toEqual(['3: 0,1', '7: 4,3', '8: 6,7']);
+  await expect(shape([3, 7, 8, 9])).rejects.toThrow('raise spec.shards');
+  expect(await shape([7, 8])).toEqual(['8: 0,1', '7: 4,3']);
+  expect(await shape([7, 8], 0)).toEqual(['8: 0', '7: 3']);
 });
 
 test('one process runs a standby at a time, and a request for its promotion expires', async () => {

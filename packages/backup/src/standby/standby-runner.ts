@@ -27,7 +27,6 @@ const FINAL_CODES: readonly string[] = [
   'FORBIDDEN',
   'ROLE_MISMATCH',
   'CLUSTER_NOT_FOUND',
-  'ORDERED_PROXY_ENABLED',
 ];
 
 type Mode = NonNullable<RoleStatus['promotion']>;

@@ -156,7 +156,6 @@ export const STANDBY_ROUTES = defineRoutes('clusters', {
       'INVALID_SHAPE',
       'NO_AVAILABLE_RESOURCE',
       'SERVER_NOT_EMPTY',
-      'ORDERED_PROXY_ENABLED',
       'DURABILITY_UNSUPPORTED',
     ],
   },

@@ -8,9 +8,11 @@ import type {
   StoredShard,
   StoredStandby,
 } from '@undermoon/broker-api';
+import { formatShape } from '@undermoon/broker-api/internal';
 import { nextEpoch, UNTRACKED, type ClusterName, type Epoch } from '@undermoon/cluster-meta';
 import { requireDefined } from '@undermoon/runtime';
-import { placeAdditions, placeRepair } from '../placement/place-shards.ts';
+import { placeAdditions, placeOrderedShards, placeRepair } from '../placement/place-shards.ts';
+import { noResource } from '../placement/proxy-pool.ts';
 import {
   done,
   failed,
@@ -56,8 +58,6 @@ export function shapeStandby(
   { name, id, shape, receivedAt }: StoreCommands['shape-standby'],
   context: ApplyContext,
 ): StoreStep {
-  if (state.enableOrderedProxy)
-    return rejected(state, 'ORDERED_PROXY_ENABLED', 'ordered mode (Kubernetes) has no standby');
   const existing = state.clusters.get(name);
   const record = state.backups?.get(name)?.standby;
   const isSameArchive = record?.archiveId === shape.archiveId;
@@ -67,7 +67,7 @@ export function shapeStandby(
   if (refusal !== null) return failed(state, refusal);
   const before = existing ?? createEmptyCluster(name, context.defaultClusterConfig);
   const start = existing && isSameArchive ? existing : toStandby(before, id);
-  const cluster = placeShards(state, start, shape, context);
+  const cluster = withShards(state, start, shape, context);
   if ('code' in cluster) return failed(state, cluster);
   const { archiveId, location, runner } = shape;
   const kept = isSameArchive && record.runner === runner && record;
@@ -164,36 +164,79 @@ function toStandby(cluster: StoredCluster, id: string): StoredCluster {
   };
 }
 
+function withShards(
+  state: StoreState,
+  cluster: StoredCluster,
+  shape: StandbyShape,
+  context: ApplyContext,
+): StoredCluster | StoreError {
+  const { replicas } = shape;
+  const slotsById = new Map(shape.shards.map(({ id, slots }) => [id, slots]));
+  const ids = [...slotsById.keys()];
+  const nextShardId = Math.max(cluster.nextShardId, ...ids.map((id) => id + 1));
+  const base = { ...cluster, replicas, nextShardId };
+  const planned = state.enableOrderedProxy
+    ? placeByIndex(state, base, ids)
+    : placeShards(state, base, ids, shape, context);
+  if ('code' in planned) return planned;
+  const shards = planned.map((each) => ({
+    ...createShard(each),
+    slots: slotsById.get(each.id) ?? [],
+  }));
+  const config = { ...cluster.config, sharding: cluster.config.sharding || shards.length > 1 };
+  return { ...base, shards, config };
+}
+
+/**
+ * In ordered mode, a shard's position decides its servers, and there can be no gaps. So if the primary removes a shard
+ * other than the last, as one outside Kubernetes can, the last takes its place and is loaded again.
+ */
+function placeByIndex(
+  state: StoreState,
+  cluster: StoredCluster,
+  wanted: readonly number[],
+): PlannedShard[] | StoreError {
+  const current = cluster.shards.slice(0, wanted.length).map(({ id }) => id);
+  const unplaced = wanted.filter((id) => !current.includes(id));
+  const ids = wanted.map((_, n) => {
+    const id = current[n];
+    return id !== undefined && wanted.includes(id) ? id : requireDefined(unplaced.shift());
+  });
+  const planned = placeOrderedShards(state, cluster, ids, cluster.replicas);
+  if (!('code' in planned)) return planned;
+  const shape = formatShape({ shards: ids.length, replicas: cluster.replicas });
+  return noResource(
+    `the standby needs ${shape}, but ${planned.message}. On Kubernetes, raise spec.shards`,
+  );
+}
+
 function placeShards(
   state: StoreState,
   cluster: StoredCluster,
-  { shards: wanted, replicas, lostServers }: StandbyShape,
+  wanted: readonly number[],
+  { replicas, lostServers }: StandbyShape,
   context: ApplyContext,
-): StoredCluster | StoreError {
-  const slotsById = new Map(wanted.map(({ id, slots }) => [id, slots]));
+): PlannedShard[] | StoreError {
   const kept = cluster.shards
-    .filter(({ id }) => slotsById.has(id))
+    .filter(({ id }) => wanted.includes(id))
     .map(({ id, servers }) => {
       const live = servers.filter(({ address }) => !lostServers.includes(address));
       const isTooMany = servers.length > replicas + 1;
       const best = [...new Set([...live, ...servers])].slice(0, replicas + 1);
       return createShard({ id, servers: isTooMany ? best : servers });
     });
-  const nextShardId = Math.max(cluster.nextShardId, ...wanted.map(({ id }) => id + 1));
-  const base = { ...cluster, replicas, nextShardId, shards: kept };
-  const ids = [...slotsById.keys()].filter((id) => !kept.some((shard) => shard.id === id));
+  const base = { ...cluster, shards: kept };
+  const ids = wanted.filter((id) => !kept.some((shard) => shard.id === id));
   const departing = new Map(lostServers.map((address) => [address, 'leaving'] as const));
   const isIncomplete = departing.size > 0 || kept.some(({ servers }) => servers.length <= replicas);
   let planned: readonly PlannedShard[] | StoreError = [];
   if (ids.length > 0) planned = placeAdditions(state, base, ids.length, context);
   else if (isIncomplete) planned = placeRepair(state, base, departing, context).shards;
   if ('code' in planned) return planned;
-  const shards = [...kept.map(({ id }) => id), ...ids].map((id, i) => ({
-    ...createShard({ id, servers: requireDefined(planned[i] ?? kept[i]).servers }),
-    slots: slotsById.get(id) ?? [],
+  return [...kept.map(({ id }) => id), ...ids].map((id, i) => ({
+    id,
+    servers: requireDefined(planned[i] ?? kept[i]).servers,
   }));
-  const config = { ...cluster.config, sharding: cluster.config.sharding || shards.length > 1 };
-  return { ...base, shards, config };
 }
 
 function formatShards({ replicas, shards }: StoredCluster): string {

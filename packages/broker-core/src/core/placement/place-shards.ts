@@ -200,16 +200,29 @@ function toExisting(
   return { id: shard.id, servers, master, outOfSync };
 }
 
-/** The proxy with index 3n + k holds copy k of the nth shard, and the preferred masters alternate between the copies. */
 function placeOrdered(
   state: StoreState,
   cluster: StoredCluster,
   { shards: length, replicas, vacate }: Shape,
 ): PlannedShard[] | StoreError {
   if (vacate.length > 0) return noResource('servers cannot be moved in ordered mode');
+  const ids = Array.from(
+    { length },
+    (_, n) => cluster.shards[n]?.id ?? cluster.nextShardId + n - cluster.shards.length,
+  );
+  return placeOrderedShards(state, cluster, ids, replicas);
+}
+
+/** The proxy with index 3n + k holds copy k of the nth shard, and the preferred masters alternate between the copies. */
+export function placeOrderedShards(
+  state: StoreState,
+  cluster: StoredCluster,
+  ids: readonly number[],
+  replicas: number,
+): PlannedShard[] | StoreError {
   const copies = replicas + 1;
   const indexes = Array.from(
-    { length: length * copies },
+    { length: ids.length * copies },
     (_, at) => INDEXES_PER_SHARD * Math.floor(at / copies) + (at % copies),
   );
   const proxies = findOrderedProxies(
@@ -230,12 +243,9 @@ function placeOrdered(
   if (new Set(servers.map(({ address }) => address)).size < servers.length) {
     return noResource('two proxies are registered with the same server');
   }
-  return Array.from({ length }, (_, n) => {
+  return ids.map((id, n) => {
     const own = servers.slice(n * copies, (n + 1) * copies);
-    return {
-      id: cluster.shards[n]?.id ?? cluster.nextShardId + n - cluster.shards.length,
-      servers: [...own.slice(n % copies), ...own.slice(0, n % copies)],
-    };
+    return { id, servers: [...own.slice(n % copies), ...own.slice(0, n % copies)] };
   });
 }
 
