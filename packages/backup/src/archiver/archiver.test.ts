@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import type { NodeMeta } from '@undermoon/cluster-meta';
+import type { ClusterMeta, NodeMeta } from '@undermoon/cluster-meta';
 import { describe, expect, it } from 'vitest';
 
 import {
@@ -15,7 +15,7 @@ import {
 import type { Archive } from '../archive/archive.ts';
 import { createName, formatPartName, type IndexEntry } from '../archive/layout.ts';
 import { ALL_SLOTS } from '../archive/periods.ts';
-import { findResumeOffset, isSnapshotContended } from './decisions.ts';
+import { findResumeOffset, isSnapshotContended, mayHaveMovedData } from './decisions.ts';
 import { IndexWriter } from './index-writer.ts';
 import { findOwnedSlots } from './owned-slots.ts';
 import { deleteExpired, findOldestKept } from './retention.ts';
@@ -76,6 +76,32 @@ it.for([
   const sample = taken && { address: 'destination', info: new Map(), taken, repliedAt: 0 };
   const samples = new Map(sample === null ? [] : [[sample.address, sample]]);
   expect(nodes.map((node) => findOwnedSlots(node, samples))).toEqual(expected);
+});
+
+describe('a round that overlaps a change of the metadata', () => {
+  const toSlots = (ranges: unknown) => [{ ranges, tag: { kind: 'none' } }];
+  const owner = { address: 'a', slots: toSlots(ALL_SLOTS) };
+  const added = { address: 'b', slots: [] };
+
+  it.for([
+    ['is kept if a shard without slots is added', { nodes: [owner, added] }, false],
+    ['is discarded if a master is replaced', { nodes: [{ ...owner, address: 'c' }] }, true],
+    [
+      'is discarded if slots move',
+      {
+        nodes: [
+          { ...owner, slots: toSlots(LOW) },
+          { ...added, slots: toSlots(HIGH) },
+        ],
+      },
+      true,
+    ],
+    ['is discarded if the role changes', { config: { role: 'fenced' } }, true],
+  ] as const)('%s', ([, change, expected]) => {
+    const before = { epoch: 1, config: {}, nodes: [owner] } as unknown as ClusterMeta;
+    const after = { ...before, epoch: 2, ...change } as unknown as ClusterMeta;
+    expect(mayHaveMovedData(before, after)).toBe(expected);
+  });
 });
 
 describe('a mark', () => {

@@ -39,13 +39,16 @@ export interface Extent {
 
 /**
  * Checks whether a master may have been replaced, or may have deleted the keys of migrated slots, between two reads of
- * the metadata. Renewals of a broker lease do not count: they raise the epoch every second for as long as a replica
- * lags, and a round that waits for an unreachable replica takes that long.
+ * the metadata. Other changes raise the epoch too, and must not count, or slow rounds would all be discarded: a broker
+ * lease is renewed every second for as long as a replica lags, and scaling takes many steps with shards that have no slots.
  */
 export function mayHaveMovedData(before: ClusterMeta, after: ClusterMeta): boolean {
   if (after.epoch === before.epoch) return false;
-  if (!before.nodes.some(({ sync }) => getSyncState(sync) === 'lagging')) return true;
-  return !isDeepEqual(before.nodes.map(withoutRenewal), after.nodes.map(withoutRenewal));
+  return !isDeepEqual(describeOwners(before), describeOwners(after));
+}
+
+function describeOwners({ id, config, nodes }: ClusterMeta): object {
+  return { id, config, owners: nodes.filter(({ slots }) => slots.length > 0).map(withoutRenewal) };
 }
 
 function withoutRenewal(node: NodeMeta): object {
