@@ -1,9 +1,6 @@
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
 
-import { findProgram } from '@undermoon/testkit';
+import { compileModule, findProgram, SEARCH_MODULE } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished } from 'vitest';
 
@@ -26,49 +23,6 @@ int RedisModule_OnLoad(void **context, void *argv, int argc) {
   return create(context, "tiny.count", run, "write", 1, 1, 1);
 }`;
 
-/** Like a search module, it keeps its one index outside the keyspace, in memory and in snapshots. It finds all keys. */
-const SEARCH_MODULE = `
-static int (*get)(const char *, void *), (*integer)(void *, long long), (*array)(void *, long);
-static int (*simple)(void *, const char *), (*error)(void *, const char *), (*replicate)(void *);
-static unsigned long long (*size)(void *), (*load)(void *), exists;
-static void (*save)(void *, unsigned long long);
-static int add(void *context) { exists = 1; replicate(context); return simple(context, "OK"); }
-static int drop(void *context) { exists = 0; replicate(context); return simple(context, "OK"); }
-static int list(void *context) { array(context, exists); return exists ? simple(context, "notes") : 0; }
-static int search(void *context) { return exists ? integer(context, size(context)) : error(context, "no such index"); }
-static int loadIndex(void *io) { exists = load(io); return 0; }
-static void saveIndex(void *io) { save(io, exists); }
-int RedisModule_OnLoad(void **context) {
-  static struct { unsigned long long version; void *ofKeys[6], *load, *save; int when; } type = { 2, { 0 }, loadIndex, saveIndex, 1 };
-  void (*describe)(void *, const char *, int, int), *(*define)(void *, const char *, int, void *);
-  int (*create)(void *, const char *, void *, const char *, int, int, int);
-  get = context[0];
-  get("RedisModule_SetModuleAttribs", &describe);
-  get("RedisModule_CreateDataType", &define);
-  get("RedisModule_CreateCommand", &create);
-  get("RedisModule_ReplyWithLongLong", &integer);
-  get("RedisModule_ReplyWithArray", &array);
-  get("RedisModule_ReplyWithSimpleString", &simple);
-  get("RedisModule_ReplyWithError", &error);
-  get("RedisModule_ReplicateVerbatim", &replicate);
-  get("RedisModule_DbSize", &size);
-  get("RedisModule_LoadUnsigned", &load);
-  get("RedisModule_SaveUnsigned", &save);
-  describe(context, "search", 1, 1);
-  return !define(context, "ft_index0", 0, &type) || create(context, "FT.CREATE", add, "write", 0, 0, 0) ||
-    create(context, "FT.DROPINDEX", drop, "write", 0, 0, 0) || create(context, "FT._LIST", list, "readonly", 0, 0, 0) ||
-    create(context, "FT.SEARCH", search, "readonly", 0, 0, 0);
-}`;
-
-/** Returns the path of the module, in a temporary folder. */
-function compile(source: string): string {
-  const folder = mkdtempSync(path.join(tmpdir(), 'undermoon modules-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const file = path.join(folder, 'tiny.so');
-  execFileSync('cc', ['-shared', '-fPIC', '-o', file, '-xc', '-'], { input: source });
-  return file;
-}
-
 async function count(address: string): Promise<unknown> {
   const client = new Redis(address);
   return client.call('TINY.COUNT', 'key').finally(() => client.disconnect());
@@ -78,7 +32,7 @@ it.runIf(findProgram('cc'))(
   'loads modules on every server, also after a resume',
   { timeout: 90_000 },
   async () => {
-    const file = compile(MODULE);
+    const file = compileModule(MODULE);
     const options = {
       directory: path.join(path.dirname(file), 'run'),
       keepData: true,
@@ -103,7 +57,7 @@ it.runIf(findProgram('cc'))(
   'searches one shard through a failover, and keeps it from being split',
   { timeout: 90_000 },
   async () => {
-    const modules = [compile(SEARCH_MODULE)];
+    const modules = [compileModule(SEARCH_MODULE)];
     await using cluster = await startCluster({ shards: 1, replicas: 1, spareProxies: 2, modules });
     const { nodes = [] } = (await cluster.brokerClient.cluster(cluster.name)) ?? {};
     const owner = cluster.proxies.findIndex(({ address }) =>

@@ -8,10 +8,10 @@ import {
   undoDemotion,
 } from '@undermoon/backup';
 import type { LocalClusterOptions, LocalProcess } from '@undermoon/local-cluster';
-import { until } from '@undermoon/testkit';
+import { compileModule, findProgram, SEARCH_MODULE, until } from '@undermoon/testkit';
 import { expect, it, vi } from 'vitest';
 import { MemoryArchive } from '../src/backup/memory-archive.ts';
-import { queryFields } from '../src/query-node.ts';
+import { queryFields, queryText } from '../src/query-node.ts';
 import { KEY, startEmptySite, startSite, WAIT, type Site } from '../src/standby/site.ts';
 import { getProxy, killAll, reviveAll } from '../src/test-cluster.ts';
 
@@ -291,6 +291,36 @@ it('stops at a time, and its promotion leaves the primary alone', async () => {
   expect(await clone.ended).toEqual({ promotedTime: at });
   expect(await second.readStrings()).toEqual(DATA);
   expect(await location.get('promotion')).toBeNull();
+});
+
+it.runIf(findProgram('cc')).each([
+  ['the snapshot', 'a standby'],
+  ['the log', 'a standby'],
+  ['the snapshot', 'a clone'],
+  ['the log', 'a clone'],
+])('keeps a search index from %s as %s, on every server', async (source, kind) => {
+  const shape = { shards: 1, modules: [compileModule(SEARCH_MODULE)] };
+  const [primary, second] = await Promise.all([startSite(shape), startEmptySite(shape)]);
+  const { location } = new MemoryArchive().connect();
+  const createIndex = () => primary.use((client) => client.call('FT.CREATE', 'notes'));
+  if (source === 'the snapshot') await createIndex();
+  const archiver = await primary.startArchiver(location);
+  if (source === 'the log') await createIndex();
+  await primary.use((client) => client.hset('note', 'kind', 'memo'));
+  await archiver.reachNow();
+  const at = kind === 'a clone' ? archiver.time : undefined;
+  if (at === undefined) await demoteCluster(primary.options);
+  else await primary.use((client) => client.call('FT.DROPINDEX', 'notes'));
+  await archiver.reachNow();
+
+  second.startStandby(location, { at });
+  await untilSettled(second);
+  await promoteStandby(second.options);
+  expect(await second.use((client) => client.call('FT.SEARCH', 'notes', '*'))).toBe(1);
+  const { nodes } = (await second.local.brokerClient.cluster(second.local.name))!;
+  const servers = await listServers(second, nodes.find(({ slots }) => slots.length > 0)!.shard!);
+  const counts = servers.map(({ address }) => queryText(address, 'FT.SEARCH', 'notes', '*'));
+  expect(await Promise.all(counts)).toEqual(['1', '1']);
 });
 
 it('is promoted without the store only if told so, with TLS and the latest users and settings', async () => {
