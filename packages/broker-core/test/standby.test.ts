@@ -2,7 +2,7 @@ import type { StandbyReport, StandbyShape } from '@undermoon/broker-api';
 import { buildSetCluster, buildSetRepl, clusterConfigFields } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
 import { addProxies, BACKUP_REPORT, startBroker } from './http-fixture.ts';
-import { address, DEMO } from './store-fixture.ts';
+import { address as toAddress, DEMO } from './store-fixture.ts';
 
 const params = { name: DEMO };
 const HALVES = [
@@ -85,7 +85,7 @@ test('in ordered mode, the shards of a standby have the servers of their positio
     const host = `10.0.0.${index}`;
     await client.addProxy({
       proxyAddress: `${host}:6001`,
-      nodes: [address(`${host}:7001`)],
+      nodes: [toAddress(`${host}:7001`)],
       index,
     });
   }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { metaStoreSchema, type MetaStore } from '@undermoon/broker-api';
 import { planBackup } from '../src/core/plan/backup.ts';
 import type { ObservedPod, ObservedState } from '../src/core/plan/observed-state.ts';
+import { planStandby } from '../src/core/plan/standby.ts';
 import { computeStatus, type UndermoonStatus } from '../src/core/plan/status.ts';
 import { planSteps } from '../src/core/plan/steps.ts';
 import { parseUndermoon, type Undermoon } from '../src/core/resource.ts';
@@ -158,6 +159,7 @@ export function createState(more: Partial<ObservedState>): ObservedState {
     secretProblem: null,
     creationFailure: null,
     memory: null,
+    standby: null,
     imageSupport: 'supported',
     problems: [],
     store: createStore({ chunks: 1, known: TWO }),
@@ -173,7 +175,12 @@ export function getStatus(state: ObservedState): UndermoonStatus {
   const actions = { stepError: null, rejection: null, hasChanged: false, tooSmall: null, users };
   return computeStatus(
     state,
-    { ...actions, volumes: null, backup: planBackup(state, [], new Map()) },
+    {
+      ...actions,
+      volumes: null,
+      backup: planBackup(state, [], new Map()),
+      standby: planStandby(state, [], new Map()),
+    },
     'now',
   );
 }

@@ -28,6 +28,8 @@ cluster:
   # backup: { location: s3://bucket/my-cluster, keySecret: backup-key, credentialsSecret: s3, keep: 7d }
   # Fills a new cluster from the backup of another one.
   # restore: { location: s3://bucket/old-cluster, keySecret: backup-key, credentialsSecret: s3 }
+  # Follows the backup of a cluster at another site, until it is promoted.
+  # standby: { location: s3://bucket/primary, keySecret: backup-key, credentialsSecret: s3 }
   # Who may scrape the metrics port. Defaults to pods with the label app.kubernetes.io/name=prometheus.
   # metrics:
   #   allowFrom: [{ namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } } }]

@@ -5,7 +5,7 @@ import {
 } from '@undermoon/kubernetes-client';
 import { formatTime, sleep, type Clock, type Logger } from '@undermoon/runtime';
 import { isSubset } from '../core/objects/desired.ts';
-import { computeInvalidStatus, type UndermoonStatus } from '../core/plan/status.ts';
+import { computeInvalidStatus, isReadyPhase, type UndermoonStatus } from '../core/plan/status.ts';
 import { parseUndermoon, UNDERMOON, type Undermoon } from '../core/resource.ts';
 import type { OperatorStats } from './metrics.ts';
 import { Reconciler } from './reconciler.ts';
@@ -122,9 +122,9 @@ export class ClusterWorker {
     await addFinalizer(kubernetes, resource, object);
     try {
       const { status, hasActed } = await this.#reconciler.run(resource, clock.now());
-      this.#isReady = status.phase === 'Ready';
+      this.#isReady = isReadyPhase(status.phase);
       await this.#updateStatus(resource, status);
-      return hasActed || status.phase !== 'Ready' ? BUSY_INTERVAL_MS : IDLE_INTERVAL_MS;
+      return hasActed || !this.#isReady ? BUSY_INTERVAL_MS : IDLE_INTERVAL_MS;
     } catch (error) {
       if (!(error instanceof ConflictError)) throw error;
       await this.#markInvalid(object, error.message);

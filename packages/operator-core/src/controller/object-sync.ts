@@ -153,7 +153,7 @@ export async function applyClaims(
   return rejections[0] ?? null;
 }
 
-/** Deletes the disruption budgets that are no longer needed, and the external Service and the archiver once they are disabled. */
+/** Deletes the disruption budgets that are no longer needed, and the objects of features that are turned off. */
 export async function removeSurplus(
   kubernetes: KubernetesClient,
   resource: Undermoon,
@@ -161,7 +161,12 @@ export async function removeSurplus(
   owned: OwnedObjects,
 ): Promise<void> {
   const kept = new OwnedObjects(desired);
-  for (const kind of [KINDS.podDisruptionBudget, KINDS.service, KINDS.deployment]) {
+  for (const kind of [
+    KINDS.podDisruptionBudget,
+    KINDS.service,
+    KINDS.deployment,
+    KINDS.networkPolicy,
+  ]) {
     for (const object of owned.of(kind)) {
       // Labels are not proof of ownership: a user may have copied them to a Service of their own.
       if (kept.find(object) !== null || !isControlledBy(object, resource)) continue;

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import type { ClusterMemory, MetaStore } from '@undermoon/broker-api';
+import type { ClusterMemory, MetaStore, RoleStatus } from '@undermoon/broker-api';
 import {
   type BrokerClient,
   BrokerClientError,
@@ -45,8 +45,9 @@ import {
 import { holdTemplates } from '../core/plan/image-support.ts';
 import { findLayoutChange } from '../core/plan/layout-change.ts';
 import { listControlMembers } from '../core/plan/locations.ts';
-import { listMembers } from '../core/plan/members.ts';
+import { getRole, listMembers } from '../core/plan/members.ts';
 import { listColocatedPods, parseAvailableNode } from '../core/plan/separation.ts';
+import { planStandby } from '../core/plan/standby.ts';
 import { computeStatus, type UndermoonStatus } from '../core/plan/status.ts';
 import { type ReconcileStep, planSteps, computeSetSizes } from '../core/plan/steps.ts';
 import { listManagedUsers } from '../core/plan/users.ts';
@@ -109,15 +110,14 @@ export class Reconciler {
     const layoutChange = findLayoutChange(initial, owned.all);
     if (layoutChange !== null) throw new ConflictError(layoutChange);
     const backup = planBackup(initial, owned.all, secrets);
+    const standby = planStandby(initial, owned.all, secrets);
     if (resource.spec.paused) {
       const managed = listManagedUsers(resource);
       const users = { reason: 'Pending', message: 'reconciliation is paused', managed } as const;
       const volumes = checkVolumes(resource, owned.all, null);
-      const actions = { ...NO_ACTIONS, users, backup, volumes };
-      return {
-        status: computeStatus(initial, actions, formatTime(now, 'seconds')),
-        hasActed: false,
-      };
+      const actions = { ...NO_ACTIONS, users, backup, standby, volumes };
+      const status = computeStatus(initial, actions, formatTime(now, 'seconds'));
+      return { status, hasActed: false };
     }
     const tooSmall = findShrinkBlocker(initial);
     const state = tooSmall === null ? initial : { ...initial, resource: tooSmall.resource };
@@ -125,7 +125,7 @@ export class Reconciler {
     const desired = buildDesiredObjects(
       state.resource,
       sizes,
-      backup,
+      { ...backup, ...standby },
       listControlMembers(state),
       listInSyncPods(state),
     );
@@ -158,6 +158,7 @@ export class Reconciler {
     const actions = {
       users,
       backup,
+      standby,
       volumes,
       stepError,
       rejection,
@@ -215,11 +216,13 @@ export class Reconciler {
       secretProblem: findSecretProblem(resource, secrets),
       problems: (store && (await this.#ask((one) => one.call('problems')))?.problems) ?? [],
       memory: null,
+      standby: null,
     };
     const memory = isShrinking(state) ? await this.#fetchMemory(resource) : null;
     const isColocated = listColocatedPods(state).length > 0;
     const availableNodes = isColocated ? await this.#fetchAvailableNodes(resource) : [];
-    return { state: { ...state, memory, availableNodes }, owned, secrets };
+    const standby = getRole(state) === 'standby' ? await this.#fetchStandby(resource) : null;
+    return { state: { ...state, memory, availableNodes, standby }, owned, secrets };
   }
 
   async #fetchCreationFailure(
@@ -297,6 +300,11 @@ export class Reconciler {
   async #fetchMemory({ spec }: Undermoon): Promise<ClusterMemory | null> {
     const name = parseClusterName(spec.clusterName);
     return name === null ? null : this.#ask((broker) => broker.clusterMemory(name));
+  }
+
+  async #fetchStandby({ spec }: Undermoon): Promise<RoleStatus | null> {
+    const reply = await this.#ask((broker) => broker.call('clusterRoles'));
+    return reply?.roles.find(({ cluster }) => cluster === spec.clusterName) ?? null;
   }
 
   /** Returns `null` if the brokers do not answer. */
@@ -456,9 +464,9 @@ function getTlsOptions(resource: Undermoon, secrets: SecretValues): TlsOptions |
   return { ca, serverName: serviceHost(resource, getObjectNames(resource).broker) };
 }
 
-/** A failing archiver or restore must not hold up rollouts and repairs, so only `planBackup` sees them. */
+/** A failing archiver, restore or standby must not hold up rollouts and repairs, so only their own plans see them. */
 const isEssential = ({ metadata }: KubernetesObject): boolean =>
-  !['backup', 'restore'].includes(getComponent(metadata));
+  !['backup', 'restore', 'standby'].includes(getComponent(metadata));
 
 const parsePods = (owned: OwnedObjects): readonly ObservedPod[] =>
   owned

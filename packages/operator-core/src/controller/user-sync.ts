@@ -2,7 +2,7 @@ import { type BrokerClient, BrokerClientError } from '@undermoon/broker-api/clie
 import { parseClusterName } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 import type { SecretValues } from '../core/objects/secrets.ts';
-import { findCluster } from '../core/plan/members.ts';
+import { findCluster, getRole } from '../core/plan/members.ts';
 import type { ObservedState } from '../core/plan/observed-state.ts';
 import type { UserReport } from '../core/plan/status.ts';
 import { listManagedUsers, planUsers } from '../core/plan/users.ts';
@@ -41,6 +41,11 @@ export async function syncUsers(
   const recorded = listManagedUsers(resource);
   if (resource.spec.users.length === 0 && recorded.length === 0) {
     return { reason: 'Synced', message: '', managed: [] };
+  }
+  if (getRole(state) === 'standby') {
+    const message =
+      'a standby has the users of its primary; spec.users applies once it is promoted';
+    return { reason: 'Synced', message, managed: recorded };
   }
   const cluster = findCluster(state)?.name;
   if (broker === null || cluster === undefined) {

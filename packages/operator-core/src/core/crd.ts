@@ -9,24 +9,21 @@ import {
   VALKEY_IMAGE,
 } from '@undermoon/cluster-meta';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
+import { ARCHIVE_RULES, backupSchemas } from './crd-archives.ts';
+import {
+  arrayField,
+  integerField,
+  nameField,
+  objectField,
+  opaqueField,
+  type Schema,
+  stringField,
+  stringMapField,
+} from './crd-fields.ts';
 import { MIXED_LAYOUTS, UNDERMOON } from './resource.ts';
-
-/** An OpenAPI schema object. */
-export type Schema = Readonly<Record<string, unknown>>;
 
 const SIZE_RANGE = { minimum: 1, maximum: 256 };
 
-const stringField = (description: string, extra: Schema = {}): Schema => ({
-  type: 'string',
-  description,
-  ...extra,
-});
-const integerField = (description: string, extra: Schema): Schema => ({
-  type: 'integer',
-  format: 'int32',
-  description,
-  ...extra,
-});
 const settingsField = (component: string): Schema => ({
   ...stringMapField(`Settings for undermoon-${component}.`),
   'x-kubernetes-validations': [
@@ -37,28 +34,6 @@ const settingsField = (component: string): Schema => ({
     },
   ],
 });
-
-const stringMapField = (description: string): Schema => ({
-  type: 'object',
-  description,
-  additionalProperties: { type: 'string' },
-});
-/** Schema for a built-in Kubernetes type. The API server validates it when the pod is created. */
-const opaqueField = (description: string): Schema => ({
-  type: 'object',
-  description,
-  'x-kubernetes-preserve-unknown-fields': true,
-});
-
-const nameField = (description: string): Schema => stringField(description, { minLength: 1 });
-
-function objectField(description: string, properties: Schema): Schema {
-  return { type: 'object', description, properties };
-}
-
-function arrayField(description: string, items: Schema): Schema {
-  return { type: 'array', description, items };
-}
 
 const immutableRule = (field: string): Schema => ({
   rule: 'self == oldSelf',
@@ -100,11 +75,7 @@ function specSchema(more: Schema = {}): Schema {
         rule: 'has(self.tls) == has(oldSelf.tls)',
         message: 'tls cannot be added or removed: create a new cluster and import the data',
       },
-      {
-        rule: '!has(self.backup) || !has(self.restore) || self.backup.location != self.restore.location',
-        message:
-          'backup.location must differ from restore.location: clusters cannot share a backup',
-      },
+      ...ARCHIVE_RULES,
     ],
   };
 }
@@ -267,56 +238,6 @@ const userSchema = (): Schema => ({
   },
 });
 
-const backupSchemas = (): Schema => ({
-  backup: archiveSchema('Backs up the cluster continuously. Requires Redis 7 or Valkey.', {
-    keep: stringField('Retention period.', { pattern: '^[1-9][0-9]*[hd]$', default: '7d' }),
-    snapshotFrom: stringField(
-      'Servers to take snapshots from. If unset, auto: a replica unless vector sets are used.',
-      { enum: ['auto', 'master', 'replica'] },
-    ),
-    uploadInterval: stringField(
-      'Time between uploads, such as 200ms for a standby. If unset, 10s. Needs an image of 0.2 or later.',
-      { pattern: '^([1-9][0-9]{2}ms|[1-9]s|[12][0-9]s|30s)$' },
-    ),
-  }),
-  restore: archiveSchema('Fills a new cluster from a backup. An existing cluster ignores it.', {
-    at: stringField(
-      'Time to restore. If unset, the newest point, unless a shard has just lost its keys.',
-      { format: 'date-time' },
-    ),
-    allowStale: {
-      type: 'boolean',
-      description: 'Takes the newest data of each shard, even from different times.',
-    },
-    settings: { type: 'boolean', description: "Also restores the cluster's settings." },
-  }),
-});
-
-const archiveSchema = (description: string, properties: Schema): Schema => ({
-  type: 'object',
-  description,
-  required: ['location', 'keySecret'],
-  properties: {
-    location: stringField('s3://bucket/prefix, or a directory on the volume of claimName.', {
-      pattern: String.raw`^(s3://.+|\w[-.\w]*(/\w[-.\w]*)*)$`,
-    }),
-    keySecret: nameField('Name of a Secret whose "key" holds the encryption key.'),
-    claimName: stringField('Name of a PersistentVolumeClaim to use instead of S3.'),
-    credentialsSecret: stringField('Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.'),
-    serviceAccountName: stringField('Service account with an IAM role for the bucket.'),
-    endpoint: stringField('URL of an S3-compatible service. If unset, AWS is used.'),
-    caSecret: nameField('Name of a Secret whose "ca.crt" holds the CA of that service.'),
-    region: stringField('Region of the bucket.'),
-    ...properties,
-  },
-  'x-kubernetes-validations': [
-    {
-      rule: "self.location.startsWith('s3://') != has(self.claimName)",
-      message: 'set either an s3:// location, or claimName and a directory',
-    },
-  ],
-});
-
 const programSchemas = (): Schema => ({
   settings: objectField(
     'Additional settings for each component, by the keys in docs/reference/configuration.md.',
@@ -397,7 +318,7 @@ const placementSchemas = (): Schema => ({
       redis: opaqueField('Resources of each Redis server.'),
       broker: opaqueField('Resources of each broker.'),
       coordinator: opaqueField('Resources of each coordinator.'),
-      backup: opaqueField('Resources of the archiver and of the restore command.'),
+      backup: opaqueField('Resources of the archiver, the standby and the restore command.'),
     },
   ),
   nodeSelector: stringMapField('Node selector for all pods.'),
@@ -472,6 +393,9 @@ const STATUS: Schema = {
     scale: { type: 'integer', format: 'int32' },
     readyPods: { type: 'string' },
     restore: { type: 'string' },
+    role: { type: 'string' },
+    standbyLocation: { type: 'string' },
+    standbyLag: { type: 'string' },
     created: { type: 'boolean' },
     users: { type: 'array', items: { type: 'string' } },
     conditions: {
@@ -537,6 +461,7 @@ export function buildCrd(): KubernetesObject {
             column('Shards', '.status.shards', 'integer'),
             column('Replicas', '.status.replicasPerShard', 'integer'),
             column('Pods', '.status.readyPods'),
+            column('Lag', '.status.standbyLag', 'string', 1),
             column('Message', '.status.message'),
             column('Age', '.metadata.creationTimestamp', 'date'),
           ],

@@ -8,7 +8,7 @@ export type Side = 'a' | 'b' | 'c';
 export const SIDES: readonly Side[] = ['a', 'b', 'c'];
 
 /** Value of a pod's `app.kubernetes.io/component` label. */
-export type Component = 'storage' | 'broker' | 'coordinator' | 'backup' | 'restore';
+export type Component = 'storage' | 'broker' | 'coordinator' | 'backup' | 'restore' | 'standby';
 
 /** Value of the `app.kubernetes.io/managed-by` label of every object that the operator creates. */
 const MANAGER = 'undermoon-operator';
@@ -24,6 +24,7 @@ export interface Names {
   readonly coordinator: string;
   readonly backup: string;
   readonly restore: string;
+  readonly standby: string;
   readonly metadata: string;
   readonly passwords: string;
 }
@@ -38,6 +39,7 @@ export function getObjectNames({ name }: Pick<Undermoon, 'name'>): Names {
     coordinator: `${name}-coordinator`,
     backup: `${name}-backup`,
     restore: `${name}-restore`,
+    standby: `${name}-standby`,
     metadata: `${name}-metadata`,
     passwords: `${name}-passwords`,
   };
@@ -88,11 +90,11 @@ export function hasClusterName(
     case 'StatefulSet':
       return matches(name, /^-(?:[abc]|broker)$/);
     case 'Deployment':
-      return matches(name, /^-(?:coordinator|backup)$/);
+      return matches(name, /^-(?:coordinator|backup|standby)$/);
     case 'Job':
       return matches(name, /^-restore$/);
     case 'Pod':
-      return matches(name, /^-(?:(?:[abc]|broker)-\d+$|(?:coordinator|backup|restore)-)/);
+      return matches(name, /^-(?:(?:[abc]|broker)-\d+$|(?:coordinator|backup|restore|standby)-)/);
     case 'PersistentVolumeClaim':
       return matches(`${DATA_VOLUME}-${name}`, /^-[abc]-\d+$/);
     default:

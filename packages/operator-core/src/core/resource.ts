@@ -31,6 +31,9 @@ export interface BackupSpec extends Parsed<typeof backupSchema> {}
 /** The backup that a new cluster starts with. */
 export interface RestoreSpec extends Parsed<typeof restoreSchema> {}
 
+/** The archive that the cluster follows as a standby. */
+export interface StandbySpec extends Parsed<typeof standbySchema> {}
+
 /** The desired state of a cluster. The API server fills in defaults from the CRD. */
 export interface UndermoonSpec extends Parsed<typeof specSchema> {}
 
@@ -95,6 +98,15 @@ const restoreSchema = archiveSchema.extend({
   settings: z.boolean().optional(),
 });
 
+const standbySchema = archiveSchema.extend({
+  /** An RFC 3339 time to stop at. Without it, the standby follows the newest point. */
+  at: z.string().optional(),
+  /** Also follows a shard that has restarted empty. */
+  acceptBreaks: z.boolean().optional(),
+  /** The cluster's current ID, to give up data that the archive lacks. */
+  discard: z.string().optional(),
+});
+
 const specSchema = z.object({
   clusterName: z.string(),
   /** The number of chunks. Excludes `shards`, and defaults to 1 without it. */
@@ -135,6 +147,7 @@ const specSchema = z.object({
   users: z.array(userSchema).default([]),
   backup: backupSchema.optional(),
   restore: restoreSchema.optional(),
+  standby: standbySchema.optional(),
   /** Additional settings for `proxy`, `broker` and `coordinator`, by setting key. */
   settings: z.record(z.string(), stringMapSchema).default({}),
   /** Additional command-line arguments for the Redis servers. */

@@ -22,6 +22,9 @@ export const REDIS_PORTS: readonly number[] = [HOST_PORTS.firstRedis, HOST_PORTS
 /** Where a proxy serves cluster clients from outside Kubernetes. */
 export const SINGLE_NODE_PORT = 6007;
 
+/** Where the Redis servers of a standby replicate from its pod. */
+export const STANDBY_PORT = 6007;
+
 const LAYOUTS: Readonly<Record<Layout['name'], Layout>> = {
   chunks: { name: 'chunks', field: 'chunkNumber', sides: ['a', 'b'], redisPorts: REDIS_PORTS },
   shards: { name: 'shards', field: 'shards', sides: SIDES, redisPorts: [HOST_PORTS.firstRedis] },

@@ -16,6 +16,7 @@ import { PLANNED } from './scenarios/planned.ts';
 import { PREVIOUS_RELEASE } from './scenarios/previous-release.ts';
 import { REPLICAS } from './scenarios/replicas.ts';
 import { SECURITY } from './scenarios/security.ts';
+import { STANDBY } from './scenarios/standby.ts';
 import { UNPLANNED } from './scenarios/unplanned.ts';
 import { VOLUMES } from './scenarios/volumes.ts';
 import { stubTarget } from './stub/stub-world.ts';
@@ -41,6 +42,7 @@ const all = [
   ...OBJECTS,
   ...SECURITY,
   ...BACKUP,
+  ...STANDBY,
   ...INSTALLED,
   PREVIOUS_RELEASE,
   ...VOLUMES,

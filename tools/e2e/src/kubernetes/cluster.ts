@@ -20,6 +20,9 @@ const statusSchema: z.ZodType<UndermoonStatus> = z.looseObject({
   readyPods: z.string(),
   created: z.boolean(),
   restore: z.enum(['None', 'Pending', 'Completed']),
+  role: z.string(),
+  standbyLocation: z.string(),
+  standbyLag: z.string(),
   users: z.array(z.string()),
   conditions: z.array(
     z.object({

@@ -214,17 +214,23 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     `See "${cli} events --cluster ${cluster} --since 1h", and check the data. This is shown for an hour`,
   CLUSTER_STANDBY: ({ cluster }, { cli }) =>
     `To make it the primary, run "${cli} standby promote ${cluster}"`,
-  STANDBY_BEHIND: ({ cluster, isRunning, location }, { kind, cli }) => {
-    const isService = kind === 'machines';
-    const log = isService ? 'log with "journalctl -u undermoon-standby"' : 'log';
-    if (isRunning || isService) return `Check the standby's ${log}, and the backup of the primary`;
+  STANDBY_BEHIND: ({ cluster, isRunning, location }, { kind, cli, log }) => {
+    const isService = kind === 'machines' || kind === 'kubernetes';
+    if (isRunning || isService)
+      return `Check the standby's log${isService ? log('standby') : ''}, and the backup of the primary`;
     const archive = formatLocation(location === null ? null : { location });
     return `Start "${cli} standby run ${cluster} ${archive} --key-file <file>"`;
   },
-  CLUSTER_DEMOTED: ({ cluster, isSuperseded }, { cli }) =>
-    isSuperseded
-      ? `Send clients to the new primary. To follow its archive, run "${cli} standby run ${cluster} <location> --key-file <file>"`
-      : `Promote its standby, or run "${cli} standby demote ${cluster} --undo"`,
+  CLUSTER_DEMOTED: ({ cluster, isSuperseded }, how) => {
+    const demote = `${how.cli} standby demote ${cluster}`;
+    if (!isSuperseded) return `Promote its standby, or run "${demote} --undo"`;
+    const usual = `run "${how.cli} standby run ${cluster} <location> --key-file <file>"`;
+    const follow = select(how, usual, {
+      machines: 'run "undermoon machine standby <location>"',
+      kubernetes: `run "${demote}", and set spec.standby${how.edit}`,
+    });
+    return `Send clients to the new primary. To follow its archive, ${follow}`;
+  },
   BACKUP_STALE: ({ cluster, report }, { kind, log, start }) => {
     if (kind !== 'manual' && kind !== 'up')
       return `Check the archiver's log${log('backup')}. If it is not running, start it${start('backup')}`;

@@ -6,7 +6,15 @@ import { quoteForShell } from '@undermoon/runtime';
 import type { Snapshot } from '../snapshot.ts';
 
 /** Something that runs. `host` is a proxy together with its Redis servers. */
-type Component = 'host' | 'proxy' | 'redis' | 'broker' | 'coordinator' | 'etcd' | 'backup';
+type Component =
+  | 'host'
+  | 'proxy'
+  | 'redis'
+  | 'broker'
+  | 'coordinator'
+  | 'etcd'
+  | 'backup'
+  | 'standby';
 
 /** Returns the end of a sentence, as in ` with "docker compose start proxy-a"`, or `''` if no command is known. */
 type Suffix = (component: Component, address?: string) => string;

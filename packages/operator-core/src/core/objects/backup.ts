@@ -7,8 +7,8 @@ import {
   ownedMeta,
   proxyHost,
 } from '../names.ts';
-import type { ArchiveSpec, BackupSpec, RestoreSpec, Undermoon } from '../resource.ts';
-import { getLayout, getSetSizes, listStoragePods } from '../shape.ts';
+import type { ArchiveSpec, BackupSpec, RestoreSpec, StandbySpec, Undermoon } from '../resource.ts';
+import { getLayout, getSetSizes, getShape, listStoragePods, STANDBY_PORT } from '../shape.ts';
 import { buildContainerDefaults, buildPodDefaults, buildPodMetadata } from './containers.ts';
 import { brokerAddresses, FAST_EVICTION_TOLERATIONS } from './control.ts';
 import {
@@ -56,17 +56,46 @@ export function buildArchiver(resource: Undermoon, backup: BackupSpec): Kubernet
     ...buildCliContainer(resource, backup, 'archiver'),
     command: ['undermoon', 'backup', 'run', ...target, '--keep', keep, ...source, ...pace],
   };
-  const metadata = ownedMeta(resource, getObjectNames(resource).backup, 'backup');
+  const containers = { initContainers: [init], containers: [archiver] };
+  return buildDeployment(resource, backup, 'backup', containers);
+}
+
+/** Builds the Deployment that replays an archive into the cluster. `planStandby` decides when it runs. */
+export function buildStandby(
+  resource: Undermoon,
+  standby: StandbySpec,
+  discards: boolean,
+): KubernetesObject {
+  const container = {
+    ...buildCliContainer(resource, standby, 'standby'),
+    command: ['undermoon', 'standby', 'run', resource.spec.clusterName, getLocation(standby)],
+    args: [
+      `--listen-port=${STANDBY_PORT}`,
+      `--replicas=${getShape(resource).replicas}`,
+      ...(standby.at === undefined ? [] : [`--at=${standby.at}`]),
+      ...(standby.acceptBreaks === true ? ['--accept-breaks'] : []),
+      ...(discards ? ['--discard'] : []),
+    ],
+  };
+  return buildDeployment(resource, standby, 'standby', { containers: [container] });
+}
+
+function buildDeployment(
+  resource: Undermoon,
+  archive: ArchiveSpec,
+  component: 'backup' | 'standby',
+  containers: Json,
+): KubernetesObject {
+  const metadata = ownedMeta(resource, getObjectNames(resource)[component], component);
   return buildObject('apps/v1', 'Deployment', metadata, {
     spec: {
       replicas: 1,
-      // The old pod must upload the rest of its log before the new one revokes its token or takes its volume.
+      // The old pod must finish before the new one takes its volume, an archiver's token or a standby's lease.
       strategy: { type: 'Recreate' },
       selector: { matchLabels: metadata.labels },
-      template: buildTemplate(resource, backup, 'backup', {
+      template: buildTemplate(resource, archive, component, {
         tolerations: [...resource.spec.tolerations, ...FAST_EVICTION_TOLERATIONS],
-        initContainers: [init],
-        containers: [archiver],
+        ...containers,
       }),
     },
   });
@@ -174,7 +203,7 @@ const getLocation = ({ location, claimName }: ArchiveSpec): string =>
 function buildCliContainer(
   resource: Undermoon,
   { caSecret, claimName, credentialsSecret, endpoint, region }: ArchiveSpec,
-  name: 'init' | 'archiver' | 'restore',
+  name: 'init' | 'archiver' | 'restore' | 'standby',
 ): Json {
   const isAdmin = name !== 'archiver';
   const hasTls = resource.spec.tls !== undefined;
@@ -211,7 +240,7 @@ function buildCliContainer(
 function buildTemplate(
   resource: Undermoon,
   { keySecret, caSecret, claimName, serviceAccountName = 'default' }: ArchiveSpec,
-  component: 'backup' | 'restore',
+  component: 'backup' | 'restore' | 'standby',
   fields: Json,
 ): Json {
   const key = { secret: { name: keySecret, items: [{ key: 'key', path: 'key' }] } };

@@ -11,9 +11,9 @@ import {
 } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 import { getLayout, getSetSizes, listStoragePods, type SetSizes } from '../shape.ts';
-import { buildArchiver, buildRestoreJob } from './backup.ts';
+import { buildArchiver, buildRestoreJob, buildStandby } from './backup.ts';
 import { buildControlObjects } from './control.ts';
-import { buildProtectionObjects } from './protection.ts';
+import { buildProtectionObjects, type StandbyPlan } from './protection.ts';
 import { buildClientServices, buildStorageObjects } from './storage.ts';
 
 /** How far the restore of `spec.restore` has got. It stays `None` for a cluster that existed before. */
@@ -29,6 +29,16 @@ export interface BackupPlan {
   readonly hasArchiver: boolean;
 }
 
+const RUNNING: BackupPlan & StandbyPlan = {
+  stage: 'None',
+  isRestoring: false,
+  createsJob: false,
+  hasArchiver: true,
+  isStandby: false,
+  hasRunner: false,
+  discards: false,
+};
+
 /**
  * Builds every object of a cluster except the Secret with its credentials. By default, these are the objects of a
  * running cluster that has the shape of its spec.
@@ -36,11 +46,12 @@ export interface BackupPlan {
 export function buildDesiredObjects(
   resource: Undermoon,
   sizes: SetSizes = getSetSizes(resource),
-  plan: BackupPlan = { stage: 'None', isRestoring: false, createsJob: false, hasArchiver: true },
+  changes: Partial<BackupPlan & StandbyPlan> = {},
   members: readonly ControlMember[] = [],
   inSyncPods: readonly string[] = listStoragePods(resource, sizes),
 ): readonly KubernetesObject[] {
-  const { backup, restore } = resource.spec;
+  const { backup, restore, standby } = resource.spec;
+  const plan = { ...RUNNING, ...changes };
   const metadata = {
     ...retainedMeta(resource, getObjectNames(resource).metadata),
     annotations: {
@@ -55,9 +66,12 @@ export function buildDesiredObjects(
     ...buildControlObjects(resource),
     ...buildStorageObjects(resource, sizes),
     ...(plan.isRestoring ? [] : buildClientServices(resource)),
-    ...buildProtectionObjects(resource, sizes, inSyncPods),
+    ...buildProtectionObjects(resource, sizes, inSyncPods, plan),
     ...(backup !== undefined && plan.hasArchiver ? [buildArchiver(resource, backup)] : []),
     ...(restore !== undefined && plan.createsJob ? [buildRestoreJob(resource, restore)] : []),
+    ...(standby !== undefined && plan.hasRunner
+      ? [buildStandby(resource, standby, plan.discards)]
+      : []),
   ];
 }
 

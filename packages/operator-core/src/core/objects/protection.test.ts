@@ -9,7 +9,8 @@ test.each([
 ])(
   'a disruption budget waits until all pods are in sync: %j',
   (pods, minAvailable, unhealthyPodEvictionPolicy) => {
-    const budget = buildProtectionObjects(createState({}).resource, [1, 1], pods).at(-1);
+    const plan = { isStandby: false, hasRunner: false, discards: false };
+    const budget = buildProtectionObjects(createState({}).resource, [1, 1], pods, plan).at(-1);
     const selector = { matchLabels: expect.anything() as unknown };
     expect(budget?.['spec']).toEqual({ minAvailable, selector, unhealthyPodEvictionPolicy });
   },

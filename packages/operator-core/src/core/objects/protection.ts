@@ -2,7 +2,22 @@ import { CLIENT_PORTS, getControlPort, HOST_PORTS } from '@undermoon/cluster-met
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import { buildObject, getObjectNames, getSelector, ownedMeta, type Component } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
-import { getLayout, listStoragePods, type SetSizes, SINGLE_NODE_PORT } from '../shape.ts';
+import {
+  getLayout,
+  listStoragePods,
+  type SetSizes,
+  SINGLE_NODE_PORT,
+  STANDBY_PORT,
+} from '../shape.ts';
+
+/** The objects for `spec.standby` that are due, which depends on the role of the cluster. */
+export interface StandbyPlan {
+  readonly isStandby: boolean;
+  /** True if the pod that replays the archive should run. */
+  readonly hasRunner: boolean;
+  /** True if that may replace data which the archive lacks. */
+  readonly discards: boolean;
+}
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -14,27 +29,32 @@ export function buildProtectionObjects(
   resource: Undermoon,
   sizes: SetSizes,
   inSyncPods: readonly string[],
+  { isStandby, hasRunner }: StandbyPlan,
 ): KubernetesObject[] {
   const { redisPorts } = getLayout(resource);
   const { port } = resource.spec;
-  const controlPlane = [
-    ...COMPONENTS.map((component) => selectPods(resource, component)),
-    OPERATOR,
-  ];
+  const select = (components: readonly Component[]): Json[] =>
+    [...components, ...(hasRunner ? (['standby'] as const) : [])].map((component) =>
+      selectPods(resource, component),
+    );
+  const controlPlane = [...select(COMPONENTS), OPERATOR];
+  const replication = { from: [selectPods(resource, 'storage')], ports: [tcp(STANDBY_PORT)] };
   const clientPorts = CLIENT_PORTS.map((name) => HOST_PORTS[name]);
   return [
     buildNetworkPolicy(resource, 'storage', [
       { ports: [port, ...clientPorts, SINGLE_NODE_PORT].map(tcp) },
       { from: controlPlane, ports: [tcp(getControlPort(port))] },
-      { from: REDIS_CLIENTS.map((one) => selectPods(resource, one)), ports: redisPorts.map(tcp) },
+      { from: select(REDIS_CLIENTS), ports: redisPorts.map(tcp) },
     ]),
     buildNetworkPolicy(resource, 'broker', [
       { from: [...controlPlane, selectPods(resource, 'backup')], ports: [tcp(HOST_PORTS.broker)] },
     ]),
     buildNetworkPolicy(resource, 'coordinator', []),
+    ...(hasRunner ? [buildNetworkPolicy(resource, 'standby', [replication])] : []),
     buildDisruptionBudget(resource, 'broker'),
     buildDisruptionBudget(resource, 'coordinator'),
-    ...buildStorageBudgets(resource, sizes, inSyncPods),
+    // The pods of a standby are never ready, so a budget would block every eviction. The archive has their data.
+    ...(isStandby ? [] : buildStorageBudgets(resource, sizes, inSyncPods)),
   ];
 }
 

@@ -53,7 +53,7 @@ function listMountedKeys(resource: Undermoon, credentials: readonly Credential[]
 export function listSecretNames(resource: Undermoon): readonly string[] {
   const users = resource.spec.users.map(({ passwordSecret }) => passwordSecret);
   const names = [...listMountedKeys(resource, CREDENTIALS), ...users].map(({ name }) => name);
-  const keys = [resource.spec.backup, resource.spec.restore]
+  const keys = [resource.spec.backup, resource.spec.restore, resource.spec.standby]
     .flatMap((one) => [one?.keySecret, one?.caSecret])
     .filter((name) => name !== undefined);
   return [...new Set([...names, ...keys])];

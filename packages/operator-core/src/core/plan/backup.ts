@@ -8,15 +8,15 @@
 
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import * as z from 'zod';
-import { ARCHIVER_TOKEN, findMetadataMap, getComponent, RESTORE_ANNOTATION } from '../names.ts';
+import { ARCHIVER_TOKEN, findMetadataMap, RESTORE_ANNOTATION } from '../names.ts';
 import { FINAL_EXIT_CODES, getRevision, REVISION_ANNOTATION } from '../objects/backup.ts';
 import type { BackupPlan, RestoreStage } from '../objects/desired.ts';
-import { findKeyProblem, type SecretValues } from '../objects/secrets.ts';
-import type { ArchiveSpec } from '../resource.ts';
+import type { SecretValues } from '../objects/secrets.ts';
 import { countPods, getShape } from '../shape.ts';
+import { findProblem, select } from './archive-pods.ts';
 import { findCreationFailure } from './creation-failure.ts';
-import { isShapeReached, listMembers } from './members.ts';
-import { findLastError, hasFinished, type ObservedState, parsePod } from './observed-state.ts';
+import { getRole, isShapeReached, listMembers } from './members.ts';
+import { hasFinished, type ObservedState, parsePod } from './observed-state.ts';
 import { hasRedisSettings } from './redis-settings.ts';
 import type { BackupProgress } from './status.ts';
 import { type ReconcileStep, wasCreated } from './steps.ts';
@@ -41,9 +41,6 @@ const hasCondition = (job: KubernetesObject | undefined, name: string): boolean 
     .parse(job?.['status'])
     .conditions.some(({ type, status }) => type === name && status === 'True');
 
-const select = (objects: Objects, component: string, kind: string): Objects =>
-  objects.filter((one) => one.kind === kind && getComponent(one.metadata) === component);
-
 /** Decides about the archiver and the restore Job. `objects` are all objects of the resource. */
 export function planBackup(
   state: ObservedState,
@@ -60,6 +57,11 @@ export function planBackup(
     const isGone = deployment === undefined && pods.every(hasFinished);
     const steps = isLeftOver && isGone ? [{ kind: 'end-backup' } as const] : [];
     return { ...restore, hasArchiver: false, steps: [...restore.steps, ...steps] };
+  }
+  if (getRole(state) === 'standby') {
+    const waiting = { is: false, phase: 'Waiting', message: 'waiting for the promotion' };
+    const conditions = [...restore.conditions, { type: 'ArchiverRunning', ...waiting }];
+    return { ...restore, hasArchiver: false, conditions };
   }
   const hasArchiver = wasCreated(state) && !restore.isRestoring;
   const is = pods.some((pod) => parsePod(pod, () => 0).isReady);
@@ -148,16 +150,4 @@ function describeFinalExit({ metadata, status }: KubernetesObject): string | nul
     `${outcome} (exit code ${code}) and is not retried; read "kubectl logs -n ${metadata.namespace} job/${metadata.name}", ` +
     'then remove spec.restore to serve the data as it is, or change the spec to restore again'
   );
-}
-
-/** Explains why the newest pod with a problem does not start, or why it exited. */
-function findProblem(archive: ArchiveSpec, pods: Objects, secrets: SecretValues): string | null {
-  const getTime = ({ metadata }: KubernetesObject): string => metadata.creationTimestamp ?? '';
-  const [newest = null] = pods
-    .toSorted((a, b) => getTime(b).localeCompare(getTime(a)))
-    .flatMap((pod) => findLastError(pod) ?? parsePod(pod, () => 0).problem ?? []);
-  const { keySecret, caSecret } = archive;
-  const caProblem =
-    caSecret === undefined ? null : findKeyProblem(secrets, { name: caSecret, key: 'ca.crt' });
-  return findKeyProblem(secrets, { name: keySecret, key: 'key' }) ?? caProblem ?? newest;
 }

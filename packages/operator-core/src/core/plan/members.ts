@@ -6,6 +6,7 @@ import {
   parseNodeAddress,
   type SyncState,
 } from '@undermoon/cluster-meta';
+import * as z from 'zod';
 import { proxyHost, storageSetName } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 import { getLayout, getShape, type Shape } from '../shape.ts';
@@ -21,6 +22,8 @@ export interface Member {
   readonly index: number;
   /** The broker's record, or `null` if the proxy is not registered or no broker responded. */
   readonly proxy: StoredProxy | null;
+  /** True if the pod is ready. Those of a standby never are, because they take no clients, so they only have to run. */
+  readonly isReady: boolean;
   /** True if the proxy hosts masters, or `null` if no broker responded. */
   readonly hasMasters: boolean | null;
   /** True if the pod is ready and its replicas are in sync, so that it can stand in for its partners. */
@@ -37,7 +40,28 @@ function getProxyAddress(resource: Undermoon, pod: string): NodeAddress {
 }
 
 /** Lists the storage pods, ordered by proxy index. */
-export function listMembers({ resource, pods, store }: ObservedState): readonly Member[] {
+export function listMembers(state: ObservedState): readonly Member[] {
+  const members = listPods(state);
+  return getRole(state) === 'standby' ? members.map((one) => toStandby(state, one)) : members;
+}
+
+/** A standby's servers are managed by its own process, and the broker's records say nothing about them. */
+function toStandby({ store, standby }: ObservedState, member: Member): Member {
+  const { pod, address } = member;
+  const isReady = pod.isRunning && pod.problem === null;
+  const report = standby?.isRunning === true ? standby.report : null;
+  const isComplete =
+    report?.missingReplicas === 0 && report.pointTime !== null && report.error === null;
+  return {
+    ...member,
+    isReady,
+    hasMasters: store === null ? null : false,
+    isInSync: isReady && isComplete && store?.failures.has(address) === false,
+    isOutOfSync: false,
+  };
+}
+
+function listPods({ resource, pods, store }: ObservedState): readonly Member[] {
   const { sides } = getLayout(resource);
   const listSet = (set: string, copy: number): Member[] =>
     pods
@@ -51,6 +75,7 @@ export function listMembers({ resource, pods, store }: ObservedState): readonly 
           set,
           index: sides.length * pod.ordinal + copy,
           proxy: store?.proxies.get(address) ?? null,
+          isReady: pod.isReady,
           hasMasters: store === null ? null : hasMasters(store, address),
           isInSync:
             pod.isReady &&
@@ -81,6 +106,15 @@ export function findCluster({ resource, store }: ObservedState): StoredCluster |
   return found.find(({ name }) => name === resource.spec.clusterName) ?? null;
 }
 
+const roleSchema = z.enum(['primary', 'fenced', 'demoted', 'standby']);
+
+/** Returns the role of the cluster, or `null` if it does not exist. Without a broker, that is the role in the status. */
+export function getRole(state: ObservedState): z.output<typeof roleSchema> | null {
+  if (state.store === null) return roleSchema.safeParse(state.resource.status['role']).data ?? null;
+  const cluster = findCluster(state);
+  return cluster === null ? null : (cluster.config.role ?? 'primary');
+}
+
 /** Checks whether any slot migration is running or queued. */
 export const isMigrating = ({ migrations }: StoredCluster): boolean => migrations.length > 0;
 
@@ -99,9 +133,10 @@ export function getCurrentShape(state: ObservedState): Shape {
   return { size, replicas: size === 0 ? 0 : Math.min(...copies) - 1 };
 }
 
-/** Checks whether the cluster has the shape of the spec, and no change is in progress. */
+/** Checks whether the cluster has the shape of the spec, and no change is in progress. A standby has that of its primary. */
 export function isShapeReached(state: ObservedState): boolean {
   const cluster = findCluster(state);
+  if (cluster?.config.role === 'standby') return true;
   if (cluster === null || isChanging(cluster) || hasIdleShards(cluster)) return false;
   const { size, replicas } = getShape(state.resource);
   return (

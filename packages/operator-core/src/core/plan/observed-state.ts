@@ -1,4 +1,4 @@
-import type { ClusterMemory, MetaStore, ReportedProblem } from '@undermoon/broker-api';
+import type { ClusterMemory, MetaStore, ReportedProblem, RoleStatus } from '@undermoon/broker-api';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import * as z from 'zod';
 import { readMaxMemory } from '../objects/storage.ts';
@@ -87,6 +87,8 @@ export interface ObservedState {
   /** Broker metadata, fetched before the pods were listed, or `null` if no broker responded. */
   readonly store: MetaStore | null;
   readonly imageSupport: ImageSupport;
+  /** The progress of the cluster as a standby, or `null` if it is none or that is unknown. */
+  readonly standby: RoleStatus | null;
   /** What the broker's monitor reports, as in `undermoon status`. Empty if unknown. */
   readonly problems: readonly Pick<ReportedProblem, 'code' | 'subject' | 'message'>[];
   /** Memory usage of the masters, or `null` if unknown. Fetched only while the cluster is shrinking. */

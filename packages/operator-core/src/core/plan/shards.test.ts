@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import {
   type MetaStore,
+  type StandbyReport,
   type StoredCluster,
   type StoredProxy,
   type StoredShard,
@@ -22,6 +23,7 @@ import { parseUndermoon } from '../resource.ts';
 import { findShrinkBlocker } from './capacity.ts';
 import { findLayoutChange } from './layout-change.ts';
 import type { ObservedPod, ObservedState } from './observed-state.ts';
+import { planStandby } from './standby.ts';
 import { computeSetSizes, planSteps } from './steps.ts';
 
 type Shape = readonly [shards: number, replicas: number];
@@ -36,6 +38,7 @@ interface Options {
   readonly planned?: Shape;
   /** The broker's setting. */
   readonly sharding?: boolean;
+  readonly role?: StoredCluster['config']['role'];
 }
 
 const listShardPods = ([shards, replicas]: Shape): string[][] =>
@@ -47,7 +50,7 @@ const listPods = (shape: Shape): string[] => listShardPods(shape).flat();
 function createShardStore(
   current: Shape,
   known: readonly string[],
-  { planned, drained, sharding = true }: Options,
+  { planned, drained, sharding = true, role }: Options,
 ): MetaStore {
   const base = createStore({ chunks: 1, known: TWO });
   const [[cluster], [proxy]] = [[...base.clusters.values()], [...base.proxies.values()]];
@@ -66,7 +69,7 @@ function createShardStore(
   const members = [...new Set([...listPods(current), ...listPods(planned ?? current)])];
   const shaped: StoredCluster = {
     ...cluster,
-    config: { ...cluster.config, sharding },
+    config: { ...cluster.config, sharding, ...(role && { role }) },
     layout: 'shards',
     replicas: (planned ?? current)[1],
     shards: toShards(current),
@@ -258,4 +261,108 @@ test('refuses a spec with both layouts, or with another one than its data', () =
   ]) {
     expect(problem).toContain('was created with chunkNumber');
   }
+});
+
+describe('a standby', () => {
+  const spec = { standby: { location: 's3://backups/demo', keySecret: 'key' } };
+
+  /** Its primary has one shard, and none of its pods is ready. */
+  function observeStandby(
+    change: Partial<StandbyReport> = {},
+    options: Options = {},
+  ): ObservedState {
+    const pods = listPods([2, 1]);
+    const state = observe([1, 1], [2, 1], { spec, pods, role: 'standby', ...options });
+    const progress = { phase: 'following', pointTime: 1, missingReplicas: 0, error: null } as const;
+    const report = {
+      runner: 'r',
+      isFinal: false,
+      hasPromotionFailed: false,
+      ...progress,
+      ...change,
+    };
+    const rest = { archiveId: 'a', location: '', promotion: null, promotionError: null };
+    const cluster = [...state.store!.clusters.keys()][0]!;
+    return {
+      ...state,
+      pods: state.pods.map((pod) => ({ ...pod, isReady: false })),
+      standby: {
+        cluster,
+        role: 'standby',
+        isSuperseded: false,
+        isRunning: true,
+        lagMs: 400,
+        report,
+        ...rest,
+      },
+    };
+  }
+
+  test('is not created by the operator, and never in place of lost metadata', () => {
+    const state = observe([0, 0], [1, 1], { spec, pods: listPods([1, 1]) });
+    expect(planSteps(state)).toEqual([]);
+    expect(planStandby(state, [], new Map()).hasRunner).toBe(true);
+    const resource = { ...state.resource, status: { created: true } };
+    expect(planStandby({ ...state, resource }, [], new Map()).hasRunner).toBe(false);
+  });
+
+  test('needs an image that can run it', () => {
+    const state = observe([0, 0], [1, 1], { spec, pods: listPods([1, 1]) });
+    const old = { ...state, imageSupport: 'too-old' } as const;
+    expect(planStandby(old, [], new Map()).hasRunner).toBe(false);
+    expect(getStatus(old).message).toContain('undermoon 0.2 or later');
+  });
+
+  test('keeps the shape of its primary, and is ready but not available', () => {
+    const state = observeStandby();
+    expect(planSteps(state)).toEqual([]);
+    const { conditions, ...status } = getStatus(state);
+    expect(status).toMatchObject({ phase: 'Standby', standbyLag: '1s', readyPods: '4/4' });
+    expect(conditions.slice(0, 2)).toMatchObject([
+      { type: 'Ready', status: 'True' },
+      { type: 'Available', status: 'False' },
+    ]);
+    expect(getStatus(observeStandby({ error: 'no store' })).message).toBe('no store');
+  });
+
+  test('has its pods replaced one at a time, while every shard has its replicas', () => {
+    expect(planStepKinds(observeStandby({}, { outdated: true }))).toEqual(['drain']);
+    const drained = { outdated: true, drained: 'um-b-0' };
+    expect(planSteps(observeStandby({}, drained))).toMatchObject([{ name: 'um-b-0' }]);
+    expect(planSteps(observeStandby({ missingReplicas: 1 }, drained))).toEqual([]);
+  });
+
+  test('has a pod that it does not use replaced without a drain', () => {
+    const state = observeStandby();
+    const pods = state.pods.map((pod) => ({ ...pod, revision: pod.ordinal === 1 ? 'old' : 'new' }));
+    expect(planSteps({ ...state, pods })).toMatchObject([{ kind: 'delete-pod', name: 'um-a-1' }]);
+  });
+
+  test('is reachable through the network policies, and does not block evictions', () => {
+    const state = observeStandby();
+    const plan = planStandby(state, [], new Map());
+    const objects = buildDesiredObjects(state.resource, [2, 2, 0], plan);
+    const list = (kind: string, text = ''): string[] =>
+      objects
+        .filter((one) => one.kind === kind && JSON.stringify(one['spec']).includes(text))
+        .map(({ metadata }) => metadata.name);
+    expect(list('NetworkPolicy', '"standby"')).toEqual(['um-storage', 'um-broker', 'um-standby']);
+    expect(list('PodDisruptionBudget')).toEqual(['um-broker', 'um-coordinator']);
+  });
+
+  test('keeps its pod while no broker responds', () => {
+    const state = observeStandby();
+    const resource = { ...state.resource, status: { ...getStatus(state) } };
+    const blind = { ...state, resource, store: null, standby: null };
+    expect(planStandby(blind, [], new Map()).hasRunner).toBe(true);
+  });
+
+  test.each([
+    [undefined, false],
+    ['fenced', false],
+    ['demoted', true],
+  ] as const)('replaces a cluster with the role %s: %s', (role, hasRunner) => {
+    const state = observe([1, 1], [1, 1], { spec, role });
+    expect(planStandby(state, [], new Map())).toMatchObject({ hasRunner, discards: false });
+  });
 });

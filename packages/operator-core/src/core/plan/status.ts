@@ -8,6 +8,7 @@ import { countPods, getLayout, getShape, type Shape } from '../shape.ts';
 import {
   findCluster,
   getCurrentShape,
+  getRole,
   isMigrating,
   isOutdated,
   isShapeReached,
@@ -46,6 +47,12 @@ export interface UndermoonStatus {
   readonly readyPods: string;
   readonly created: boolean;
   readonly restore: RestoreStage;
+  /** `primary`, `fenced`, `demoted` or `standby`. Empty until the cluster exists. */
+  readonly role: string;
+  /** The value of `spec.standby.location` once the cluster has been its standby, and otherwise empty. */
+  readonly standbyLocation: string;
+  /** The age of a standby's point in whole seconds, such as `1s`, or empty if it has none. */
+  readonly standbyLag: string;
   /** The ACL users that the operator manages. */
   readonly users: readonly string[];
   readonly conditions: readonly Condition[];
@@ -79,6 +86,14 @@ export interface BackupProgress extends Pick<BackupPlan, 'stage' | 'isRestoring'
   readonly conditions: readonly Finding[];
 }
 
+/** The state of `spec.standby`. */
+export interface StandbyProgress {
+  /** The new value of `status.standbyLocation`. */
+  readonly followed: string;
+  /** `StandbyReady`, or `null` if the cluster neither is a standby nor has that field. */
+  readonly condition: Finding | null;
+}
+
 /** The outcome of the actions taken in a reconcile pass. */
 export interface ReconcileActions {
   /** Error message of the step that failed, or `null` if none did. */
@@ -91,9 +106,13 @@ export interface ReconcileActions {
   readonly tooSmall: string | null;
   readonly users: UserReport;
   readonly backup: BackupProgress;
+  readonly standby: StandbyProgress;
   /** `VolumesSized`, which does not affect the phase. `null` without persistence. */
   readonly volumes: Finding | null;
 }
+
+/** Checks whether a phase is one in which the cluster is as its spec says. */
+export const isReadyPhase = (phase: string): boolean => phase === 'Ready' || phase === 'Standby';
 
 /** Computes the status of a resource. `time` is the current time as an RFC 3339 timestamp. */
 export function computeStatus(
@@ -112,10 +131,10 @@ export function computeStatus(
   const isStarting = ['Starting', undefined].some((phase) => phase === resource.status['phase']);
   const summary =
     isStarting && found.phase === 'Degraded' ? { ...found, phase: 'Starting' } : found;
-  const isReady = summary.phase === 'Ready';
+  const lagMs = state.standby?.lagMs ?? null;
   const { reason, message } = actions.users;
   const phases: readonly [string, boolean][] = [
-    ['Ready', isReady],
+    ['Ready', isReadyPhase(summary.phase)],
     ['Available', isServing(state) && !isRestoring(state, actions)],
     ['Progressing', ['Starting', 'Restoring', 'Scaling', 'Upgrading'].includes(summary.phase)],
     ['Degraded', summary.phase === 'Degraded'],
@@ -133,6 +152,9 @@ export function computeStatus(
     readyPods: `${ready}/${Math.max(members.length, countPods(getShape(resource)))}`,
     created: wasCreated(state) || cluster !== null,
     restore: actions.backup.stage,
+    role: getRole(state) ?? '',
+    standbyLocation: actions.standby.followed,
+    standbyLag: lagMs === null ? '' : `${Math.ceil(lagMs / 1000)}s`,
     users: actions.users.managed,
     conditions: [
       ...phases.map(([type, is]) => ({ type, is, ...summary })),
@@ -142,6 +164,7 @@ export function computeStatus(
       { type: 'UsersSynced', is: reason === 'Synced', phase: reason, message },
       ...(actions.volumes === null ? [] : [actions.volumes]),
       ...actions.backup.conditions,
+      ...(actions.standby.condition === null ? [] : [actions.standby.condition]),
     ].map((finding) => buildCondition(resource, finding, time)),
   };
 }
@@ -180,8 +203,8 @@ function checkRedundancy(state: ObservedState): Finding {
 }
 
 /** The broker learns of a dead node within seconds, whereas Kubernetes calls its pods ready for most of a minute. */
-const isResponding = ({ store }: ObservedState, { pod, address }: Member): boolean =>
-  pod.isReady && !store?.failures.has(address) && !store?.failedProxies.has(address);
+const isResponding = ({ store }: ObservedState, { isReady, address }: Member): boolean =>
+  isReady && !store?.failures.has(address) && !store?.failedProxies.has(address);
 
 /** Kubernetes also calls a terminating pod ready. It serves until it has handed over its masters, but is about to go. */
 const isUp = (state: ObservedState, member: Member): boolean =>
@@ -193,6 +216,7 @@ const findOutage = ({ problems }: ObservedState): string | undefined =>
 
 /** Checks whether all slots are served, for which every pod that hosts masters must be up. Without broker metadata, all pods must be. */
 function isServing(state: ObservedState): boolean {
+  if (getRole(state) === 'standby') return false;
   const shards = findCluster(state)?.shards ?? [];
   const ready = listMembers(state).filter((member) => isResponding(state, member));
   if (state.store === null) {
@@ -246,9 +270,9 @@ function describeProblem(state: ObservedState, pod: ObservedPod): string {
 
 function describeUnready(state: ObservedState, member: Member | undefined): string {
   if (member === undefined) return 'a storage pod is not ready';
-  const { name, isReady, isWaitingForSidecar, deletionDeadline } = member.pod;
+  const { name, isWaitingForSidecar, deletionDeadline } = member.pod;
   if (deletionDeadline !== null) return `${name} is terminating`;
-  if (!isReady) return `${isWaitingForSidecar ? 'a sidecar of ' : ''}${name} is not ready`;
+  if (!member.isReady) return `${isWaitingForSidecar ? 'a sidecar of ' : ''}${name} is not ready`;
   return `${name} is ${isUp(state, member) ? 'not in sync' : 'reported as down'}`;
 }
 
@@ -258,12 +282,12 @@ const isRestoring = ({ resource }: ObservedState, { backup, users }: ReconcileAc
   (resource.status['phase'] === 'Restoring' && ['Pending', 'BrokerError'].includes(users.reason));
 
 function summarize(state: ObservedState, actions: ReconcileActions): Summary {
-  const { stepError, rejection, hasChanged, tooSmall, backup } = actions;
+  const { stepError, rejection, hasChanged, backup } = actions;
   const { resource, store, pods, secretProblem } = state;
   const { paused } = resource.spec;
   const members = listMembers(state);
   const cluster = findCluster(state);
-  const errorSuffix = stepError === null ? '' : `: ${stepError}`;
+  const errorSuffix = formatSuffix(stepError);
   if (resource.isDeleted) return { phase: 'Deleting', message: 'waiting for pods to terminate' };
   if (paused) return { phase: 'Paused', message: 'reconciliation is paused' };
   const rejected = rejection ?? state.creationFailure;
@@ -275,10 +299,14 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
   }
   if (store === null)
     return { phase: 'Degraded', message: problem ?? `no broker is reachable${errorSuffix}` };
+  const { condition: standby } = actions.standby;
+  // Without this image, the standby cannot start, which would hide the reason.
+  if (resource.spec.standby !== undefined && state.imageSupport === 'too-old')
+    return describeOldImage(resource);
   if (cluster === null) {
     const waiting = wasCreated(state)
       ? 'metadata was lost; the broker will rebuild it once all proxies respond'
-      : 'waiting for pods to start';
+      : (standby?.message ?? 'waiting for pods to start');
     return { phase: 'Degraded', message: problem ?? `${waiting}${errorSuffix}` };
   }
   const blocked = [...store.failures].find(([, failure]) => failure.blocked.length > 0);
@@ -294,6 +322,11 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
   }
   const outdated = members.filter((member) => isOutdated(state, member));
   const held = describeHeldRollout(state, outdated);
+  if (cluster.config.role === 'standby' && standby?.is === false) {
+    const isPlanned = outdated.length > 0 && state.standby?.isRunning === true;
+    const message = `${standby.message}${errorSuffix}`;
+    return { phase: isPlanned ? 'Upgrading' : 'Degraded', message };
+  }
   if (!isShapeReached(state)) {
     return { phase: 'Scaling', message: `${describeScaling(state, cluster)}${held}${errorSuffix}` };
   }
@@ -315,19 +348,42 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
   if (unready !== undefined || members.length < countPods(getShape(resource))) {
     return { phase: 'Degraded', message: `${describeUnready(state, unready)}${errorSuffix}` };
   }
+  return summarizeSettled(state, actions);
+}
+
+/** Summarizes a cluster whose pods are all up and current. */
+function summarizeSettled(state: ObservedState, actions: ReconcileActions): Summary {
+  const {
+    stepError,
+    tooSmall,
+    standby: { condition: standby },
+  } = actions;
+  const { resource } = state;
+  const role = findCluster(state)?.config.role;
+  const errorSuffix = formatSuffix(stepError);
   if (!hasRedisSettings(state))
     return { phase: 'Upgrading', message: `updating Redis settings${errorSuffix}` };
   const { image } = resource.spec;
   if (state.imageSupport === 'unknown')
     return { phase: 'Upgrading', message: `waiting for the brokers to run ${image}${errorSuffix}` };
-  if (state.imageSupport === 'too-old') {
-    const message = `${image} is too old for this operator, so pods keep their templates; set spec.image to undermoon 0.1 or later, or remove it`;
-    return { phase: 'ImageTooOld', message };
-  }
+  if (state.imageSupport === 'too-old') return describeOldImage(resource);
   if (tooSmall !== null) return { phase: 'TooSmall', message: tooSmall };
+  if (role === 'standby') return { phase: 'Standby', message: stepError ?? '' };
+  if (role !== undefined) {
+    const message = `the cluster refuses writes${standby === null ? '' : `; ${standby.message}`}`;
+    return { phase: role === 'fenced' ? 'Fenced' : 'Demoted', message };
+  }
   const outage = findOutage(state);
   if (outage !== undefined) return { phase: 'Degraded', message: outage };
   return { phase: 'Ready', message: stepError ?? '' };
+}
+
+const formatSuffix = (error: string | null): string => (error === null ? '' : `: ${error}`);
+
+function describeOldImage({ spec: { image, standby } }: Undermoon): Summary {
+  const [user, release] = standby ? ['spec.standby', '0.2'] : ['this operator', '0.1'];
+  const message = `${image} is too old for ${user}, so pods keep their templates; set spec.image to undermoon ${release} or later, or remove it`;
+  return { phase: 'ImageTooOld', message };
 }
 
 function buildCondition(

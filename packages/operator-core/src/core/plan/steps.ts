@@ -195,11 +195,13 @@ function planScaling(state: ObservedState, members: readonly Member[]): readonly
   const isComplete = hasAllProxies(state, members);
   if (cluster === null) {
     // Never recreate a cluster: the broker rebuilds lost metadata from the proxies once they are registered.
-    if (!isComplete || wasCreated(state)) return [];
+    if (!isComplete || wasCreated(state) || resource.spec.standby !== undefined) return [];
     return [{ kind: 'create-cluster', size: isChunked ? { nodeNumber: nodes } : shape }];
   }
   const fields = planRedisSettings(state);
   if (fields.length > 0) return [{ kind: 'configure', changes: Object.fromEntries(fields) }];
+  // Until the promotion, the other settings and the shape are those of the primary.
+  if (cluster.config.role === 'standby') return [];
   if (seconds !== undefined && seconds !== cluster.config.failoverMaxLoss)
     return [{ kind: 'configure', changes: { failover_max_loss: `${seconds}` } }];
   if (isMigrating(cluster)) return [];
@@ -225,7 +227,7 @@ const isPlanned = ({ plannedShards, replicas }: StoredCluster, shape: ClusterSha
   plannedShards?.length === shape.shards && replicas === shape.replicas;
 
 /** Checks whether the broker can use every proxy that the spec needs. */
-function hasAllProxies({ resource }: ObservedState, members: readonly Member[]): boolean {
+export function hasAllProxies({ resource }: ObservedState, members: readonly Member[]): boolean {
   const needed = new Set(listStoragePods(resource, getSetSizes(resource)));
   const usable = members.filter(
     ({ pod, proxy }) =>
@@ -278,10 +280,11 @@ function planUpgrade(state: ObservedState, members: readonly Member[]): readonly
   const free = outdated.filter(
     ({ pod, hasMasters }) => pod.deletionDeadline === null && hasMasters === false,
   );
-  const broken = free.find(
-    (member) => (!member.pod.isReady || member.isOutOfSync) && !mayHoldOnlyCopy(state, member),
-  );
-  if (broken !== undefined) return [replacePod(broken)];
+  // A pod that the cluster does not use cannot be drained first, because its registration would undo that.
+  const isUseless = ({ isReady, isOutOfSync, proxy }: Member): boolean =>
+    !isReady || isOutOfSync || (cluster !== null && proxy?.cluster === null);
+  const useless = free.find((member) => isUseless(member) && !mayHoldOnlyCopy(state, member));
+  if (useless !== undefined) return [replacePod(useless)];
   // The new template may be the fix for an old sidecar, whereas a new one that is not ready must stop the rollout.
   const isUp = (member: Member): boolean =>
     member.isInSync ||
