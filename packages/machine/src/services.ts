@@ -9,6 +9,7 @@ import { PATHS } from './layout.ts';
 import { openMachine, runOnHost, type Machine } from './machine.ts';
 import { getCommand } from './release.ts';
 import type { BackupService, StandbyService } from './state.ts';
+import { STANDBY_TLS_FLAGS } from './unit-files.ts';
 
 /** At boot, the services wait for `syncMachine`. This allows for two control machines that do not respond. */
 const ETCD_WAIT_MS = 5000;
@@ -20,7 +21,10 @@ export interface BackupServiceOptions extends MachineOptions, BackupService {
 }
 
 /** Options of `installStandbyService`. */
-export interface StandbyServiceOptions extends MachineOptions, StandbyService {}
+export interface StandbyServiceOptions extends MachineOptions, StandbyService {
+  /** Replaces the data of a demoted cluster even if the archive may lack some of it. Default: false. */
+  readonly discard?: boolean | undefined;
+}
 
 /**
  * Renews the certificates that expire within 31 days, which needs no other machine, and fetches the cluster's DNS names
@@ -81,12 +85,13 @@ export function installBackupService(options: BackupServiceOptions): Promise<voi
 
 /**
  * Runs `undermoon standby run` as a service, in place of this machine's backup service, and waits until the standby can
- * be promoted. The machine's key file must have the archive's key. The service never discards writes of a demoted cluster.
- * @throws MachineError REFUSED if the cluster is a primary, or FAILED if the archive cannot be read
+ * be promoted. The machine's key file must have the archive's key. The service itself never discards writes.
+ * @throws MachineError REFUSED if the cluster is a primary, or FAILED if the archive cannot be read, servers are
+ * missing, or the cluster would lose writes
  */
 export function installStandbyService(options: StandbyServiceOptions): Promise<void> {
-  return runOnHost(options, ['location', 'env'], async (host) => {
-    const { location } = options;
+  return runOnHost(options, ['location', 'env', 'discard'], async (host) => {
+    const { location, discard = false } = options;
     checkArchiveOptions(options);
     const machine = await openMachine(host, { lock: true });
     const { release, bundle } = machine.state;
@@ -98,8 +103,11 @@ export function installStandbyService(options: StandbyServiceOptions): Promise<v
       );
     const [node, script] = getCommand(release, 'undermoon');
     const kept = chooseVariables(machine, options);
-    await host.step(`read the archive ${location}`, () =>
-      host.system.run(node, [script, 'backup', 'list', location], kept),
+    // The standby of another archive would keep its lease.
+    if (discard) await removeService(machine, 'standby');
+    const flags = ['--prepare-only', ...STANDBY_TLS_FLAGS, ...(discard ? ['--discard'] : [])];
+    await host.step(`make the cluster a standby of ${location}`, () =>
+      host.system.run(node, [script, 'standby', 'run', cluster, location, ...flags], kept),
     );
     const env = { ...kept, ...(await copyCaBundle(host, kept['AWS_CA_BUNDLE'])) };
     await removeService(machine, 'backup');

@@ -19,6 +19,13 @@ StartLimitIntervalSec=0`;
 const SUPERVISED = 'Restart=always\nRestartSec=1\nLimitNOFILE=65536';
 /** Where the Redis servers of a standby replicate from its service. */
 const STANDBY_PORT = 6007;
+/** The certificate that those servers expect of `standby run`. */
+export const STANDBY_TLS_FLAGS: readonly string[] = [
+  '--tls-cert-file',
+  PATHS.certificate,
+  '--tls-key-file',
+  PATHS.certificate,
+];
 const CONTROL_GROUPS = 'undermoon undermoon-control';
 
 export function renderUnits(state: MachineState): ManagedFile[] {
@@ -142,9 +149,8 @@ ${SUPERVISED}`;
 function renderStandbyUnit({ standby, bundle, address }: MachineState, cli: string): ManagedFile[] {
   if (standby === undefined) return [];
   const { location } = standby;
-  const tls = ['--tls-cert-file', PATHS.certificate, '--tls-key-file', PATHS.certificate];
   const listen = ['--listen-host', address, '--listen-port', `${STANDBY_PORT}`];
-  const service = `ExecStart=:${cli} standby run ${quote(bundle.cluster, location, ...tls, ...listen)}
+  const service = `ExecStart=:${cli} standby run ${quote(bundle.cluster, location, ...STANDBY_TLS_FLAGS, ...listen)}
 ${BACKUP_SANDBOX}
 ReadWritePaths=${location.startsWith('/') ? quote(location) : ''}
 Restart=on-failure

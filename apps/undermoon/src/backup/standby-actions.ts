@@ -21,6 +21,7 @@ export function run(invocation: Invocation): Promise<number> {
     at: readTime(invocation, 'at', { needsZone: true }),
     replicas: readNumber('replicas', 2),
     discard: invocation.has('discard'),
+    prepareOnly: invocation.has('prepare-only'),
     acceptBreaks: invocation.has('accept-breaks'),
     listenHost: invocation.text('listen-host') ?? undefined,
     listenPort: readNumber('listen-port', 65_535),
@@ -37,7 +38,8 @@ export function run(invocation: Invocation): Promise<number> {
       hasPoint = true;
     };
     const { promotedTime } = await backup.runStandby({ ...options, ...own, logger, onPoint });
-    if (promotedTime === null) logger.info({}, 'stopped; the servers keep their data');
+    if (own.prepareOnly) logger.info({}, 'the cluster is a standby of the archive');
+    else if (promotedTime === null) logger.info({}, 'stopped; the servers keep their data');
     else logger.info({ at: formatTime(promotedTime) }, 'the standby has been promoted');
   });
 }
@@ -63,7 +65,8 @@ function showDiscarded(
     "To export this cluster's data, now or for as long as you keep its archive:",
     `${format('export')} former-primary.rdb\n`,
   ];
-  output.announce(lines.join('\n'));
+  // It explains a refusal, so it goes where the error does.
+  output.onWarning(lines.join('\n'));
 }
 
 /** `undermoon standby demote`. */

@@ -5,6 +5,7 @@ import { JSON_FLAG } from './broker-target.ts';
 import { YES_FLAG } from './confirm.ts';
 import { NO_SHARDING_FLAG } from './shape-flags.ts';
 import { SNAPSHOT_FROM_FLAG } from './snapshot-source.ts';
+import { DISCARD_FLAG } from './standby.ts';
 
 const DRY_RUN_FLAG: Flag = {
   name: 'dry-run',
@@ -137,12 +138,11 @@ export const MACHINE_COMMANDS: readonly Command[] = [
   },
   {
     name: 'machine standby',
-    isAdvanced: true,
     args: ['location'],
     summary: "Follow another site's archive as a service on this machine.",
     details:
       "Add the archive's key to /etc/undermoon/backup.key first. The AWS_* variables are stored for the service.",
-    flags: [DRY_RUN_FLAG],
+    flags: [DISCARD_FLAG, DRY_RUN_FLAG],
     examples: ['undermoon machine standby s3://backups/demo'],
     run: runLazily('standby'),
   },
@@ -157,6 +157,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
   },
   {
     name: 'machine readdress',
+    isAdvanced: true,
     args: [],
     summary: "Continue with the data after this machine's address changed.",
     flags: [ADDRESS_FLAG, { name: 'skip-check', doc: 'Even if a port is blocked' }, DRY_RUN_FLAG],

@@ -23,7 +23,7 @@ export const RECREATE_FLAG: Flag = {
 /** The setting `sharding` of a new cluster. */
 export const NO_SHARDING_FLAG: Flag = {
   name: 'no-sharding',
-  doc: 'Limit the cluster to one shard, whose database 0 behaves as on a single server',
+  doc: 'Use one shard, whose database 0 behaves as on a single server',
 };
 
 export const DURABILITY_FLAG: Flag = {

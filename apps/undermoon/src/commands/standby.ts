@@ -10,6 +10,11 @@ const TIMEOUT_FLAG: Flag = {
   doc: 'Time limit of each step (default: 1m)',
 };
 
+export const DISCARD_FLAG: Flag = {
+  name: 'discard',
+  doc: 'Give up writes of a demoted cluster that the archive lacks',
+};
+
 /** Loads the backup library only when a command runs, not for help or completion. */
 function runLazily(action: keyof typeof Actions): Command['run'] {
   return async (invocation) => (await import('../backup/standby-actions.ts'))[action](invocation);
@@ -28,7 +33,12 @@ export const STANDBY_COMMANDS: readonly Command[] = [
       KEY_FLAG,
       { name: 'at', value: 'time', doc: 'Stop at this ISO 8601 time with a zone, or duration ago' },
       { name: 'replicas', value: 'number', doc: "Replicas per shard (default: the primary's)" },
-      { name: 'discard', doc: 'Give up writes of a demoted cluster that the archive lacks' },
+      DISCARD_FLAG,
+      {
+        name: 'prepare-only',
+        doc: 'Exit once the cluster is a standby of the archive, without loading it',
+        isAdvanced: true,
+      },
       {
         name: 'previous-location',
         value: 'location',

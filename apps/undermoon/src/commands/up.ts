@@ -73,7 +73,7 @@ const UP_COMMAND: Command = {
     { name: 'cluster', value: 'name', doc: 'Cluster name (default: demo)' },
     {
       name: 'secure',
-      doc: 'Generate a CA and credentials, require TLS on every connection, and print how to connect',
+      doc: 'Generate a CA and credentials, and require TLS on every connection',
     },
     {
       name: 'host',
@@ -111,7 +111,6 @@ const UP_COMMAND: Command = {
     },
     {
       name: 'standby',
-      isAdvanced: true,
       value: 'archive',
       doc: `Run a second site, as a standby of this archive from --backup. The defaults are then --port ${STANDBY_DEFAULTS.port}, --broker-port ${STANDBY_DEFAULTS.brokerPort} and --dir ${STANDBY_DEFAULTS.dir}`,
     },

@@ -143,7 +143,11 @@ function readArchive(invocation: Invocation): machine.StandbyService {
 
 export const standby: Action = async (invocation, options) => {
   const archive = readArchive(invocation);
-  await machine.installStandbyService({ ...options, ...archive });
+  await machine.installStandbyService({
+    ...options,
+    ...archive,
+    discard: invocation.has('discard'),
+  });
   return `The service undermoon-standby follows ${archive.location}. "undermoon status" shows its lag.`;
 };
 

@@ -28,6 +28,8 @@ export interface RunStandbyOptions extends ClusterOptions, ArchiveOptions {
   readonly acceptBreaks?: boolean | undefined;
   /** Replaces the data of a demoted cluster even if the archive may lack some of it. See `previewFailback`. Default: false. */
   readonly discard?: boolean | undefined;
+  /** Resolves once the cluster is a standby of the archive, and leaves the loading to a later call. Default: false. */
+  readonly prepareOnly?: boolean | undefined;
   /** See `FailbackOptions`. */
   readonly previousLocation?: ArchiveOptions['location'] | undefined;
   /** The address at which the Redis servers reach this process. Default: the one that it connects to them from. */
@@ -42,7 +44,7 @@ export interface RunStandbyOptions extends ClusterOptions, ArchiveOptions {
 
 /** The result of `runStandby`. */
 export interface StandbyResult {
-  /** The time of the point at which the cluster was promoted, or `null` if `signal` has stopped the standby. */
+  /** The time of the point at which the cluster was promoted, or `null` if it is still a standby. */
   readonly promotedTime: number | null;
 }
 
@@ -55,6 +57,7 @@ const OPTION_NAMES = [
   'replicas',
   'acceptBreaks',
   'discard',
+  'prepareOnly',
   'previousLocation',
   'listenHost',
   'listenPort',
@@ -111,6 +114,10 @@ export function runStandby(options: RunStandbyOptions): Promise<StandbyResult> {
       acceptsBreaks,
     });
     try {
+      if (options.prepareOnly === true) {
+        if (state !== 'resumed') await standby.reserve(archive);
+        return { promotedTime: null };
+      }
       const promotedTime = await new StandbyRunner({
         ...target,
         runner,

@@ -90,6 +90,14 @@ export class Standby {
     await settle([...this.#options.layout.shards.values()].map((shard) => shard.check()));
   }
 
+  /** Has the broker provide the servers for the newest point. */
+  async reserve(archive: Archive): Promise<void> {
+    for await (const [{ marks, config }] of this.#options.points.list(archive)) {
+      const replicas = this.#getReplicas(await this.#readConfig(archive, config));
+      return await this.#options.layout.request(marks, replicas, false);
+    }
+  }
+
   /** Goes to the newest point, or towards it. */
   async advance(archive: Archive): Promise<void> {
     const { layout, points } = this.#options;

@@ -47,6 +47,12 @@ export class Machine {
     return this.#container !== null;
   }
 
+  /** Mounts a directory of the host, from the next boot on. Both are created if necessary. */
+  mount(source: string, target: string): void {
+    for (const each of [source, this.resolve(target)]) mkdirSync(each, { recursive: true });
+    execFileSync('mount', ['--bind', source, this.resolve(target)]);
+  }
+
   /** Resolves once systemd accepts commands. Its services may still be starting. */
   async boot(): Promise<void> {
     this.#plugIn?.();

@@ -13,6 +13,9 @@ import type { Workspace } from './workspace.ts';
 /** How to poll for anything that the machines do by themselves. */
 export const PATIENTLY = { timeoutMs: 120_000, intervalMs: 500 };
 
+/** A directory that several machines can have in common, as with NFS. */
+export const SHARE = '/var/backups/share';
+
 type Three = readonly [Machine, Machine, Machine];
 
 /** Part of the output of `undermoon status --json`. */
@@ -26,16 +29,23 @@ interface Status {
 
 /** The machines of the cluster `demo`, and their network. */
 export class Site {
-  readonly network: Network = new Network();
+  readonly network: Network;
   readonly missedTargets: string[] = [];
   /** The machines that have joined and have not been removed, oldest first. */
   machines: Machine[] = [];
   controlMachines = 3;
   readonly #workspace: Workspace;
-  readonly #created: Machine[] = [];
+  readonly #created: Machine[];
 
-  constructor(workspace: Workspace) {
+  constructor(workspace: Workspace, network: Network = new Network(), created: Machine[] = []) {
     this.#workspace = workspace;
+    this.network = network;
+    this.#created = created;
+  }
+
+  /** Returns a second site on the same network. Logs and `clear` cover the machines of both. */
+  createPeer(): Site {
+    return new Site(this.#workspace, this.network, this.#created);
   }
 
   /** The oldest running machine, on which commands for the whole cluster run. */
@@ -48,21 +58,23 @@ export class Site {
     return this.#created.flatMap(({ history }) => history);
   }
 
-  /** Boots a new machine, and stops the servers that Debian's packages start. */
-  async boot(): Promise<Machine> {
+  /** Boots a new machine, and stops the servers that Debian's packages start. With `hasShare`, it mounts `SHARE`. */
+  async boot({ hasShare = false } = {}): Promise<Machine> {
     const machine = new Machine(
       this.network,
       this.#workspace,
       `machine${this.#created.length + 1}`,
     );
     this.#created.push(machine);
+    if (hasShare) machine.mount(path.join(this.#workspace.directory, 'share'), SHARE);
     await machine.boot();
     await machine.run('systemctl disable --now etcd redis-server');
     return machine;
   }
 
-  bootThree(): Promise<Three> {
-    return Promise.all([this.boot(), this.boot(), this.boot()]);
+  bootThree({ hasShare = false } = {}): Promise<Three> {
+    const boot = (): Promise<Machine> => this.boot({ hasShare });
+    return Promise.all([boot(), boot(), boot()]);
   }
 
   /** Runs the three commands. */

@@ -25,7 +25,7 @@ import { upgradeFromPreviousRelease } from './scenarios/previous-release.ts';
 import { exceedGracePeriod, rebootAll, rebootInTurn } from './scenarios/reboots.ts';
 import { joinConcurrently, killJoins, runThreeCommands } from './scenarios/setup.ts';
 import { loseTwoOfFive, runWithoutReplicas } from './scenarios/shapes.ts';
-import { promoteStandby } from './scenarios/standby.ts';
+import { followStandbyGuide } from './scenarios/standby.ts';
 import { killUpgrade, upgradeAndRollBack, upgradeRedis } from './scenarios/upgrades.ts';
 import { Site } from './site.ts';
 import type { Workspace } from './workspace.ts';
@@ -54,7 +54,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   reboot: { run: rebootInTurn },
   grace: { run: exceedGracePeriod },
   shutdown: { run: rebootAll },
-  standby: { run: promoteStandby, startsEmpty: true },
+  standby: { run: followStandbyGuide, startsEmpty: true },
   balancer: { run: writeThroughBalancer, startsEmpty: true },
   'concurrent-joins': { run: joinConcurrently, startsEmpty: true },
   expired: { run: bootWithExpiredCertificates },
