@@ -58,6 +58,12 @@
             "priority": 0
           },
           {
+            "name": "Lag",
+            "jsonPath": ".status.standbyLag",
+            "type": "string",
+            "priority": 1
+          },
+          {
             "name": "Message",
             "jsonPath": ".status.message",
             "type": "string",
@@ -406,6 +412,70 @@
                       }
                     ]
                   },
+                  "standby": {
+                    "type": "object",
+                    "description": "Makes a new or demoted cluster a standby that follows the backup of another one, until it is promoted. shards must be at least the primary's. Needs an image of 0.2 or later.",
+                    "required": [
+                      "location",
+                      "keySecret"
+                    ],
+                    "properties": {
+                      "location": {
+                        "type": "string",
+                        "description": "s3://bucket/prefix, or a directory on the volume of claimName.",
+                        "pattern": "^(s3://.+|\\w[-.\\w]*(/\\w[-.\\w]*)*)$"
+                      },
+                      "keySecret": {
+                        "type": "string",
+                        "description": "Name of a Secret whose \"key\" holds the encryption key.",
+                        "minLength": 1
+                      },
+                      "claimName": {
+                        "type": "string",
+                        "description": "Name of a PersistentVolumeClaim to use instead of S3."
+                      },
+                      "credentialsSecret": {
+                        "type": "string",
+                        "description": "Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY."
+                      },
+                      "serviceAccountName": {
+                        "type": "string",
+                        "description": "Service account with an IAM role for the bucket."
+                      },
+                      "endpoint": {
+                        "type": "string",
+                        "description": "URL of an S3-compatible service. If unset, AWS is used."
+                      },
+                      "caSecret": {
+                        "type": "string",
+                        "description": "Name of a Secret whose \"ca.crt\" holds the CA of that service.",
+                        "minLength": 1
+                      },
+                      "region": {
+                        "type": "string",
+                        "description": "Region of the bucket."
+                      },
+                      "at": {
+                        "type": "string",
+                        "description": "Time to stop at, for a copy whose promotion does not affect the primary.",
+                        "format": "date-time"
+                      },
+                      "acceptBreaks": {
+                        "type": "boolean",
+                        "description": "Also follows a shard that has restarted empty at the primary."
+                      },
+                      "discard": {
+                        "type": "string",
+                        "description": "Gives up writes of this cluster that the archive lacks. The condition StandbyReady names the value, which works only once."
+                      }
+                    },
+                    "x-kubernetes-validations": [
+                      {
+                        "rule": "self.location.startsWith('s3://') != has(self.claimName)",
+                        "message": "set either an s3:// location, or claimName and a directory"
+                      }
+                    ]
+                  },
                   "image": {
                     "type": "string",
                     "description": "Container image for proxies, brokers and coordinators. If unset, the cluster uses the operator's image and is upgraded with the operator.",
@@ -492,7 +562,7 @@
                       },
                       "backup": {
                         "type": "object",
-                        "description": "Resources of the archiver and of the restore command.",
+                        "description": "Resources of the archiver, the standby and the restore command.",
                         "x-kubernetes-preserve-unknown-fields": true
                       }
                     }
@@ -778,6 +848,14 @@
                   {
                     "rule": "!has(self.backup) || !has(self.restore) || self.backup.location != self.restore.location",
                     "message": "backup.location must differ from restore.location: clusters cannot share a backup"
+                  },
+                  {
+                    "rule": "!has(self.standby) || has(self.shards) && !has(self.restore)",
+                    "message": "standby needs shards instead of chunkNumber, and excludes restore"
+                  },
+                  {
+                    "rule": "!has(self.backup) || !has(self.standby) || self.backup.location != self.standby.location",
+                    "message": "backup.location must differ from standby.location: clusters cannot share a backup"
                   }
                 ]
               },
@@ -816,6 +894,15 @@
                     "type": "string"
                   },
                   "restore": {
+                    "type": "string"
+                  },
+                  "role": {
+                    "type": "string"
+                  },
+                  "standbyLocation": {
+                    "type": "string"
+                  },
+                  "standbyLag": {
                     "type": "string"
                   },
                   "created": {
