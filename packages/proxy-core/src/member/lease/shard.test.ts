@@ -15,6 +15,7 @@ import { systemClock } from '@undermoon/runtime/node';
 import { describe, expect, it } from 'vitest';
 import { ShardLog } from './shard-log.ts';
 import {
+  getLeasedRunId,
   getPermit,
   getServingMode,
   getShardLagMs,
@@ -518,6 +519,18 @@ describe('a master with two replicas', () => {
       until: master.at + LEASE_MS,
       replicas: [B.node, C.node],
     });
+  });
+
+  it("still knows its successor's process, whose receipts confirm the writes in flight", () => {
+    const master = start();
+    const listRunIds = () =>
+      master.state.replicas.map((each) => getLeasedRunId(master.state, each));
+    expect(listRunIds()).toEqual(['b1', 'c1']);
+    const promotion = { ...createPromotion(2), inSync: [] };
+    for (const sync of [promotion, { ...promotion, requestId: 'reported' }]) {
+      master.assign({ role: 'replica', peers: [PEER], sync });
+      expect(listRunIds()).toEqual(['b1', 'c1']);
+    }
   });
 
   it('has a grace period without a lease only while an in-sync successor takes over', () => {

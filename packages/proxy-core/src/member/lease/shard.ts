@@ -32,6 +32,7 @@ import type { Position } from './position.ts';
 import { chooseProposal, getGraceEndsAt, getSlowUntil, isSameProposal } from './proposal.ts';
 import { addPosition, dropReached } from './replica-lag.ts';
 import {
+  getLeasedRunId,
   getLeaseMs,
   getPermit,
   IDLE,
@@ -328,9 +329,11 @@ function onAssigned(state: ShardState, assignment: ShardAssignment, at: number):
 function keepForGrace(state: ShardState, { sync }: ShardAssignment, at: number): Replica[] {
   const { until } = getPermit(state, at);
   const hasGrace = at < until || (getSyncState(sync) === 'promoting' && sync.brokerLeaseMs === 0);
-  return state.replicas.map(({ peer, isNeeded, leaseUntil }) => ({
-    ...createReplica(peer, isNeeded),
-    leaseUntil: hasGrace ? Math.min(leaseUntil, until) : -Infinity,
+  return state.replicas.map((replica) => ({
+    ...createReplica(replica.peer, replica.isNeeded),
+    leaseUntil: hasGrace ? Math.min(replica.leaseUntil, until) : -Infinity,
+    // Its receipts count only with this, and the new record no longer lists the successor as a replica.
+    runId: getLeasedRunId(state, replica),
   }));
 }
 
