@@ -1,4 +1,4 @@
-// A client's messages to a channel stay in order, although its transactions publish on their own shards.
+// Messages and subscriptions that meet on their way between proxies. A client's transactions publish on their own shards.
 import { type RedisServer, startFaultRelay, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { keysIn, Shards, TWO_EACH } from '../shards.ts';
@@ -61,3 +61,22 @@ test.each(['pipelined', 'one by one'])(
     }
   },
 );
+
+test('clients of two proxies that subscribe to a channel at the same moment stay connected', async () => {
+  const shards = await start();
+  const subscribers = [await shards.connect(0), await shards.connect(1)];
+  // Each proxy's own subscription is still pending when the other's arrives.
+  for (const [i, channel] of ['slow-a', 'slow-b', 'slow-c'].entries()) {
+    const replies = await Promise.all(
+      subscribers.map((each) => each.query(`SUBSCRIBE ${channel}`)),
+    );
+    expect(replies.flat()).toEqual(subscribers.map(() => `[subscribe ${channel} ${i + 1}]`));
+  }
+});
+
+test("a node's subscriber to keyspace events stays connected when another needs the whole cluster's", async () => {
+  const shards = await start();
+  const [ofNode, ofCluster] = [await shards.connectToCluster(0), await shards.connect(0)];
+  for (const each of [ofNode, ofCluster]) await each.query('SUBSCRIBE __keyevent@0__:del');
+  expect(await ofNode.query('SUBSCRIBE news')).toEqual(['[subscribe news 2]']);
+});

@@ -186,7 +186,8 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
     // Another proxy stops waiting at the same time, and has to disconnect only its new subscriber.
     const onLate = (): void =>
       this.#disconnect(client.session.isPeerLink || client.isClosed ? [] : [client]);
-    const isWaiting = this.#links.awaitConfirmations(topics, onConfirmed, onLate);
+    const needsPeers = added.some((name) => needsClusterScope(client, kind, name));
+    const isWaiting = this.#links.awaitConfirmations(topics, needsPeers, onConfirmed, onLate);
     if (isWaiting) client.deferReply();
     else this.#confirm(client, kind, names, topics);
   }
@@ -309,11 +310,11 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
     includesShards: boolean,
   ): ReadonlySet<Client> {
     const topics = [...this.book.all('channel'), ...this.book.all('pattern')];
-    const clients = topics.flatMap(({ name, members, links, isSubscribedOnPeers }) => {
+    const clients = topics.flatMap(({ kind, name, members, links }) => {
       // The other nodes of a Redis Cluster have delivered the published messages.
       if (options.kind.sharesMessages && !isKeyspaceChannel(name)) return [];
       if (!options.kind.isProxy) return [...members, ...links];
-      return isSubscribedOnPeers ? [...members] : [];
+      return [...members].filter((client) => needsClusterScope(client, kind, name));
     });
     const shards = includesShards ? [...this.book.all('shard')] : [];
     const ofShards = shards

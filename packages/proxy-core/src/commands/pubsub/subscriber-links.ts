@@ -196,12 +196,17 @@ export class SubscriberLinks<S> implements LinkOwner {
   /**
    * Calls `done` asynchronously once all reachable servers have confirmed these subscriptions. One of several servers
    * is awaited only briefly, unless it owns a shard channel: its link subscribes as soon as it can.
+   * @param needsPeers False for a subscriber that gets nothing from other proxies. Two proxies would wait for each other.
    * @param onLate Called when such a server has confirmed after all, so that its first messages may be missing.
    * @returns `false`, without calling `done`, if they already have.
    */
-  awaitConfirmations(topics: readonly Topic<S>[], done: () => void, onLate: () => void): boolean {
+  awaitConfirmations(
+    topics: readonly Topic<S>[],
+    needsPeers: boolean,
+    done: () => void,
+    onLate: () => void,
+  ): boolean {
     const isSubscribedLocally = topics.some((topic) => topic.isSubscribedLocally);
-    const isSubscribedOnPeers = topics.some((topic) => topic.isSubscribedOnPeers);
     // Only a shard channel has an `owner`: the address of the one link that subscribes to it.
     const owners = new Set(topics.map(({ owner }) => owner));
     const waitMs = this.#options.briefWaitMs * LONGER_WAIT_FACTOR;
@@ -213,7 +218,7 @@ export class SubscriberLinks<S> implements LinkOwner {
     for (const [address, link] of this.#links) {
       const isInvolved =
         owners.has(address) ||
-        (link.isActive && (link.options.kind.isProxy ? isSubscribedOnPeers : isSubscribedLocally));
+        (link.isActive && (link.options.kind.isProxy ? needsPeers : isSubscribedLocally));
       // With a single upstream server, no other link can deliver the messages, so skip the reconnect backoff.
       if (isInvolved && this.#table?.isSingleServer === true) link.retryNow();
       // If the wait gets a time limit below, `end` is replaced by the function that ends that limited wait.
