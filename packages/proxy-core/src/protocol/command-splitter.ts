@@ -255,8 +255,12 @@ export class ReplyMerger {
     const out = pool.acquire(LINE_BYTES_MAX + end - start);
     out.appendLine(marker, total);
     for (let key = 0; key < elementCount; key++) {
-      const at = 2 * positions[key]!;
-      out.append(bytes, spans[at]!, spans[at + 1]!);
+      const from = spans[2 * positions[key]!]!;
+      let to = spans[2 * positions[key]! + 1]!;
+      // Neighbors from the same reply take one copy.
+      while (key + 1 < elementCount && spans[2 * positions[key + 1]!] === to)
+        to = spans[2 * positions[++key]! + 1]!;
+      out.append(bytes, from, to);
     }
     return out;
   }

@@ -9,7 +9,7 @@ import type { BackendConnection, ReplySink } from '../../backend/backend-connect
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { NEVER_RESENT } from '../../backend/reply-text.ts';
 import { readMicroseconds } from '../../event-loop/key-marks.ts';
-import { getBinding } from '../../protocol/binding.ts';
+import { DEFAULT_BINDING, getBinding } from '../../protocol/binding.ts';
 import { type Block, type BlockPool, LINE_BYTES_MAX } from '../../protocol/block-pool.ts';
 import type { ReplyBudget } from '../../protocol/buffered-reply.ts';
 import { createReplyBudget } from '../../request/buffering-sink.ts';
@@ -23,7 +23,7 @@ const ARRAY_MARKER = 0x2a;
 const INTEGER_MARKER = 0x3a;
 const MINUS = 0x2d;
 const REPLY_DECLINED = Buffer.from(':0\r\n');
-export const AGE_US_MAX: number = 2 ** 30 - 1;
+const AGE_US_MAX = 2 ** 30 - 1;
 const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
 
 export function isAgedRead(id: number): boolean {
@@ -36,10 +36,10 @@ export function measureAgeUs(
   group: BackendGroup,
   slot: number,
   hashes: readonly number[],
+  nowUs: number = readMicroseconds(),
 ): number {
   if (!hasReadQueue(context) || findLocalServer(context, slot) !== group) return 0;
   const { marks } = group.gate!.unconfirmed;
-  const nowUs = readMicroseconds();
   let ageUs = AGE_US_MAX;
   for (let i = 0; i < hashes.length; i++)
     ageUs = Math.min(ageUs, marks.measureAgeUs(hashes[i]!, nowUs));
@@ -52,7 +52,7 @@ export function pickConnection(
   queue: number,
   { protocol, database }: Pick<DirectPart, 'protocol' | 'database'>,
 ): BackendConnection {
-  const binding = getBinding(database);
+  const binding = database === 0 ? DEFAULT_BINDING : getBinding(database);
   const first = group.connection(protocol, 0, binding, queue);
   if (!first.reader.isCongested && !first.hasFailedToConnect) return first;
   const index = group.findBetterIndex(protocol, 0, binding, queue);
@@ -83,25 +83,19 @@ export abstract class AgedRead implements ReplySink {
   /** Called once, with `false` if the reply is lost, an error or too large. */
   protected abstract onEnd(hasReply: boolean): void;
 
-  /** Returns `false`, and sends nothing, unless one local master serves all keys and none is locked. */
-  sendToServer(bytes: Buffer, start: number, end: number): boolean {
+  /** Returns `false`, and sends nothing, if the slot that stands for the keys is not local, or a key is locked. */
+  sendToServer(slot: number, bytes: Buffer, start: number, end: number): boolean {
     const { context } = this.client;
     const { keyLocks } = context.loop;
-    if (scanner.scan(bytes, start, end) !== end || scanner.argc < 2) return false;
-    const { argc, argStart, argEnd } = scanner;
-    if (scanner.isInline || !isAgedRead(lookupCommand(bytes, argStart[0]!, argEnd[0]!)))
-      return false;
-    const slot = uncheckedKeySlot(bytes, argStart[1]!, argEnd[1]!);
     const group = findLocalServer(context, slot);
     if (!group?.gate) return false;
+    scanner.scan(bytes, start, end);
+    const { argc, argStart, argEnd } = scanner;
     const { marks } = group.gate.unconfirmed;
-    const { slots } = context;
     const hashes: number[] = [];
     for (let i = 1; i < argc; i++) {
       const hash = marks.hash(bytes, argStart[i]!, argEnd[i]!);
-      const isElsewhere =
-        i > 1 && slots[uncheckedKeySlot(bytes, argStart[i]!, argEnd[i]!)] !== slots[slot];
-      if (isElsewhere || (keyLocks.hasAny && keyLocks.has(hash))) return false;
+      if (keyLocks.hasAny && keyLocks.has(hash)) return false;
       hashes.push(hash);
     }
     this.#group = group;
@@ -118,9 +112,9 @@ export abstract class AgedRead implements ReplySink {
     return connection.request(this, 1, false, bytes, start, end, false);
   }
 
-  /** For a read at a local server, once its reply has arrived. */
-  measureAgeUs(): number {
-    return measureAgeUs(this.client.context, this.#group!, this.#slot, this.#hashes!);
+  /** For a read at a local server, at any time after its reply has arrived. */
+  measureAgeUs(nowUs: number): number {
+    return measureAgeUs(this.client.context, this.#group!, this.#slot, this.#hashes!, nowUs);
   }
 
   onReplyBytes(_: unknown, bytes: Buffer, start: number, end: number, completed: number): void {
@@ -168,16 +162,29 @@ class PeerRead extends AgedRead {
     this.#budget.end();
     const reply = hasReply ? this.blocks.acquire(2 * LINE_BYTES_MAX + this.size) : null;
     reply?.appendLine(ARRAY_MARKER, 2);
-    reply?.appendLine(INTEGER_MARKER, this.measureAgeUs());
+    reply?.appendLine(INTEGER_MARKER, this.measureAgeUs(readMicroseconds()));
     this.moveReply(reply);
     this.#reserved.fill(reply ?? REPLY_DECLINED);
   }
 }
 
+/** Returns a slot of the backend that has all keys of a command, or -1 if none has, or it is no such read. */
+function findReadSlot({ slots }: ProxyContext, bytes: Buffer, start: number, end: number): number {
+  if (scanner.scan(bytes, start, end) !== end || scanner.argc < 2 || scanner.isInline) return -1;
+  const { argc, argStart, argEnd } = scanner;
+  if (!isAgedRead(lookupCommand(bytes, argStart[0]!, argEnd[0]!))) return -1;
+  const slot = uncheckedKeySlot(bytes, argStart[1]!, argEnd[1]!);
+  for (let i = 2; i < argc; i++)
+    if (slots[uncheckedKeySlot(bytes, argStart[i]!, argEnd[i]!)] !== slots[slot]) return -1;
+  return slot;
+}
+
 /** Handles `UMCTL READ command`. */
 export function handlePeerRead(client: Client, frame: RequestScanner, { bytes }: Span): Progress {
+  const start = frame.argStart[2]!;
+  const end = frame.argEnd[2]!;
+  const slot = frame.argc === 3 ? findReadSlot(client.context, bytes, start, end) : -1;
   const read = new PeerRead(client);
-  const isSent = frame.argc === 3 && read.sendToServer(bytes, frame.argStart[2]!, frame.argEnd[2]!);
-  if (!isSent) read.onEnd(false);
+  if (slot < 0 || !read.sendToServer(slot, bytes, start, end)) read.onEnd(false);
   return 'done';
 }

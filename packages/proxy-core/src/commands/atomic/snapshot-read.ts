@@ -15,7 +15,7 @@ import type { ReservedReply, Span } from '../../request/client.ts';
 import type { Client, ProxyContext } from '../../request/context.ts';
 import { failClient } from '../../request/fail-client.ts';
 import { addToCounter, ATOMIC_COMMANDS } from '../../stats/loop-counters.ts';
-import { AGE_US_MAX, AgedRead, isAgedRead } from './aged-read.ts';
+import { AgedRead, isAgedRead } from './aged-read.ts';
 import { describeCommand } from './operation.ts';
 import { runAtomically } from './submit.ts';
 
@@ -73,8 +73,6 @@ class SnapshotRead {
   readonly #startUs = readMicroseconds();
   readonly #startMs: number;
   #pendingCount = 0;
-  /** The lowest age of the parts so far. */
-  #ageUs = AGE_US_MAX;
   /** True once the commit protocol has taken over. */
   #isAbandoned = false;
 
@@ -103,7 +101,7 @@ class SnapshotRead {
       const { target, slot, end } = part;
       const read = new Part(this.#client, this, target >= by.table.peerStart);
       if (target < 0) isSent = false;
-      else if (!read.isRemote) isSent = read.sendToServer(block.bytes, start, end);
+      else if (!read.isRemote) isSent = read.sendToServer(slot, block.bytes, start, end);
       else {
         const request = blocks.acquire(REQUEST_HEAD.length + LINE_BYTES_MAX + end - start + 2);
         request.append(REQUEST_HEAD, 0, REQUEST_HEAD.length);
@@ -121,16 +119,21 @@ class SnapshotRead {
     if (!isSent) this.#abandon(false);
   }
 
-  /** @param ageUs Negative if the part has failed. */
-  onPart(ageUs: number): void {
+  onPart(hasReply: boolean): void {
     this.#pendingCount--;
-    this.#ageUs = Math.min(this.#ageUs, ageUs);
     if (this.#isAbandoned) this.#dropIfIdle();
-    else if (ageUs < 0) this.#abandon(false);
+    else if (!hasReply) this.#abandon(false);
     else if (this.#pendingCount > 0) return;
-    else if (this.#parts.length === 1 || this.#ageUs > ((readMicroseconds() - this.#startUs) | 0))
-      this.#reply();
+    else if (this.#parts.length === 1 || this.#isSnapshot()) this.#reply();
     else this.#abandon(true);
+  }
+
+  #isSnapshot(): boolean {
+    const nowUs = readMicroseconds();
+    const elapsedUs = (nowUs - this.#startUs) | 0;
+    for (let i = 0; i < this.#parts.length; i++)
+      if (this.#parts[i]!.measureAgeUs(nowUs) <= elapsedUs) return false;
+    return true;
   }
 
   #reply(): void {
@@ -185,6 +188,7 @@ class Part extends AgedRead {
   readonly #read: SnapshotRead;
   /** The number of bytes of another proxy's reply that have been read in front of the command's, or -1 after them. */
   #headBytes: number;
+  /** The age in that reply, or -1 if it has none. */
   #ageUs = 0;
 
   constructor(client: Client, read: SnapshotRead, isRemote: boolean) {
@@ -207,7 +211,11 @@ class Part extends AgedRead {
     if (start < end) super.onReplyBytes(_, bytes, start, end, count);
   }
 
+  override measureAgeUs(nowUs: number): number {
+    return this.isRemote ? this.#ageUs : super.measureAgeUs(nowUs);
+  }
+
   protected onEnd(hasReply: boolean): void {
-    this.#read.onPart(!hasReply ? -1 : this.isRemote ? this.#ageUs : this.measureAgeUs());
+    this.#read.onPart(hasReply && this.#ageUs >= 0);
   }
 }
