@@ -337,8 +337,9 @@ function assign(proxy: ProxyState | undefined, assignment: Assignment): ProxySta
   return proxy;
 }
 
-function describeRoles({ cluster, nodes }: Assignment): string {
-  return [cluster, ...nodes.flatMap(({ role, peers }) => [role, peers[0]?.nodeAddress])].join(' ');
+function describeRoles({ cluster, isStandby, nodes }: Assignment): string {
+  const roles = nodes.flatMap(({ role, peers }) => [role, peers[0]?.nodeAddress]);
+  return [cluster, isStandby, ...roles].join(' ');
 }
 
 function isSuspect({ assignment, observation, expectedEpoch }: ProxyState): boolean {

@@ -62,6 +62,8 @@ export interface NodeStatus {
   readonly isFull: boolean;
   /** It is a replica that may lack acknowledged writes. The broker would not promote it, unless it is lagging. */
   readonly isOutOfSync: boolean;
+  /** Present in a standby. Its proxy does not manage it, and even the future master of its shard is a replica. */
+  readonly isStandby?: true;
   /** Present for a replica that is being moved in. Its shard has all its replicas without it, so its sync is no problem. */
   readonly isIncoming?: true;
   /** Present for a replica that is in a full sync, or queued for one. */
@@ -107,6 +109,8 @@ export interface ProxyStatus {
   /** `null` if it has no replica address, or if that was not checked. */
   readonly isReplicaAddressUp: boolean | null;
   readonly cluster: ClusterName | null;
+  /** Present if its cluster is a standby, in which it serves no slots. */
+  readonly isStandby?: true;
   /** The epoch of its metadata at the broker. `ClusterMonitor.run` lets it trail by one poll. */
   readonly desiredEpoch: number;
   /** The epoch that it reports; `null` if it did not reply. */

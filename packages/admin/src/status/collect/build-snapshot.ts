@@ -1,3 +1,4 @@
+import type { RoleStatus } from '@undermoon/broker-api/client';
 import {
   type ClusterConfig,
   getLaggingLossSeconds,
@@ -69,13 +70,14 @@ export function buildSnapshot(sources: SnapshotSources): Snapshot {
 /** The part of the sources that describes proxies. */
 interface ProxySources extends Pick<SnapshotSources, 'proxies' | 'isReplicaPortUp'> {
   readonly layout: Pick<Layout, 'clusters' | 'shapes'>;
-  readonly failures: Pick<Failures, 'failed' | 'reported'>;
+  readonly failures: Pick<Failures, 'failed' | 'reported' | 'roles'>;
 }
 
 /** Combines a proxy's assignment with its report. */
 export function buildProxy(assignment: Assignment, sources: ProxySources): ProxyStatus {
   const { address, cluster, nodes } = assignment;
   const config = cluster === null ? undefined : sources.layout.clusters.get(cluster)?.config;
+  const role = sources.failures.roles?.find((each) => each.cluster === cluster);
   const observation = sources.proxies.get(address) ?? NO_REPLY;
   const { report } = observation;
   const settingProblems = report?.settingProblems ?? [];
@@ -93,7 +95,7 @@ export function buildProxy(assignment: Assignment, sources: ProxySources): Proxy
     isReported: sources.failures.reported.has(address),
     // V8 is several times slower at a literal that starts with a spread.
     ...assignment,
-    nodes: nodes.map((node) => buildNode(node, config, observation, sources)),
+    nodes: nodes.map((node) => buildNode(node, config, role, observation, sources)),
     progress: report?.migrations ?? [],
     ...(settingProblems.length === 0 ? {} : { settingProblems }),
     ...(report === null ? {} : { report }),
@@ -104,12 +106,14 @@ export function buildProxy(assignment: Assignment, sources: ProxySources): Proxy
 function buildNode(
   node: NodeMeta,
   config: ClusterConfig | undefined,
+  clusterRole: RoleStatus | undefined,
   proxy: Observation,
   sources: ProxySources,
 ): NodeStatus {
   const { address, role, peers } = node;
   const master = role === 'replica' ? peers[0] : undefined;
   const shard = node.shard ?? null;
+  const isStandby = config?.role === 'standby' && shard !== null;
   const isIncoming = sources.layout.shapes?.some(({ incomingServers }) =>
     incomingServers.includes(address),
   );
@@ -128,7 +132,8 @@ function buildNode(
   const isRefused =
     existingData &&
     (own.state === 'not-reset' || isOccupied(existingData, sources.layout.clusters));
-  const replication = direct === undefined ? inferReplication(node, proxy) : direct.replication;
+  const inferred = isStandby ? inferInStandby(proxy, clusterRole) : inferReplication(node, proxy);
+  const replication = direct === undefined ? inferred : direct.replication;
   const mode = isUnmanaged(own) ? 'unmanaged' : (own?.mode ?? null);
   return {
     address,
@@ -142,7 +147,9 @@ function buildNode(
     replication,
     requiresAuth: direct?.requiresAuth ?? false,
     tlsProblem: direct?.tlsProblem ?? null,
-    isOutOfSync: role === 'replica' && isOutOfSync(node, own, other),
+    // The broker has no record of a standby's replicas until the promotion.
+    isOutOfSync: role === 'replica' && !isStandby && isOutOfSync(node, own, other),
+    ...(isStandby && { isStandby }),
     ...(isLagging &&
       config && { lagging: { maxLossSeconds: getLaggingLossSeconds(config, node.sync) } }),
     ...(isIncoming === true && role === 'replica' && { isIncoming }),
@@ -178,4 +185,10 @@ function inferReplication(
   // The proxy does not monitor this server, so there is no evidence of a problem.
   const isReplica = role === 'replica';
   return { role, masterAddress: isReplica ? peer : null, isLinkUp: isReplica };
+}
+
+/** A proxy does not report the servers of a standby, and the standby's process only counts those that do not follow. */
+function inferInStandby(proxy: Observation, role: RoleStatus | undefined): Replication | null {
+  if (proxy.epoch === null) return null;
+  return { role: 'replica', masterAddress: null, isLinkUp: role?.report?.missingReplicas === 0 };
 }

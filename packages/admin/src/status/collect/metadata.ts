@@ -26,6 +26,7 @@ export interface Assignment extends Pick<
   | 'zone'
   | 'replicaAddress'
   | 'cluster'
+  | 'isStandby'
   | 'assignedTo'
   | 'desiredEpoch'
   | 'isDrained'
@@ -101,6 +102,7 @@ export async function fetchLayout(
       ...(clientOutage && clientOutage.phase !== 'over' && { clientOutage }),
       ...(proxy.damping && { damping: proxy.damping }),
       cluster: member?.cluster.name ?? null,
+      ...(member?.cluster.config.role === 'standby' && { isStandby: true }),
       ...(proxy.assignedTo && !member && { assignedTo: proxy.assignedTo }),
       desiredEpoch: member?.cluster.epoch ?? store.globalEpoch,
       nodes: member?.nodes ?? proxy.nodeAddresses.map((node) => toFreeNode(node, address)),

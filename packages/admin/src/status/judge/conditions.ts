@@ -2,7 +2,13 @@
 import { SLOT_COUNT } from '@undermoon/slots';
 
 import { describeFullSync } from '../describe/full-sync.ts';
-import { isUnresponsive, isUnused, type NodeStatus, type ProxyStatus } from '../snapshot.ts';
+import {
+  isUnresponsive,
+  isUnused,
+  type NodeStatus,
+  type ProxyStatus,
+  type Replication,
+} from '../snapshot.ts';
 
 /** A short summary of the health of a proxy. */
 export type ProxyHealth =
@@ -67,7 +73,8 @@ function getCondition(proxy: ProxyStatus): ProxyHealth {
   if (blocked !== undefined)
     return blocked === 'denied' ? 'Redis denies login' : `Redis ${blocked}`;
   if (nodes.some(({ limitedBy }) => limitedBy === 'maxclients')) return 'Redis at maxclients';
-  if (proxy.coveredSlots !== SLOT_COUNT || nodes.some(isWaiting)) return 'not serving';
+  const lacksSlots = !proxy.isStandby && proxy.coveredSlots !== SLOT_COUNT;
+  if (lacksSlots || nodes.some(isWaiting)) return 'not serving';
   if (nodes.some(isUnresponsive)) return 'Redis down';
   if (proxy.isReplicaAddressUp === false) return 'replica port down';
   if (nodes.some(({ requiresAuth }) => requiresAuth)) return 'auth required';
@@ -92,6 +99,7 @@ export function isWaiting({ mode, replication, slotCount }: NodeStatus): boolean
 export function findReplicationProblem(node: NodeStatus): string | null {
   const actual = node.replication;
   if (actual === null) return 'is unreachable';
+  if (node.isStandby) return isFollowing(node, actual) ? null : 'does not follow its shard yet';
   const [master = null] = node.peers;
   if (node.fullSync) return describeFullSync(node.fullSync, master);
   if (actual.role !== node.role) return `is still a ${actual.role}, not a ${node.role}`;
@@ -104,4 +112,12 @@ export function findReplicationProblem(node: NodeStatus): string | null {
   return node.isOutOfSync
     ? `is out of sync with ${master} and cannot be promoted until it has caught up`
     : null;
+}
+
+/**
+ * Any server of a standby's shard can be the one that replicates from the standby's process. Normally it is the future
+ * master, which keeps its data while that process is stopped.
+ */
+function isFollowing({ role }: NodeStatus, actual: Replication): boolean {
+  return actual.role === 'replica' && (actual.isLinkUp || role === 'master');
 }

@@ -15,8 +15,12 @@ const STANDBY_CODES: ReadonlySet<ProblemCode> = new Set([
   'ACCESS_DENIED',
 ]);
 
-export function isStandby({ roles = [] }: Pick<Snapshot, 'roles'>, name: string | null): boolean {
-  return roles.some(({ cluster, role }) => cluster === name && role === 'standby');
+/** The roles and the proxies are fetched separately, so around a change of role only one of them may show it. */
+export function isStandby({ roles = [], proxies }: Snapshot, name: string | null): boolean {
+  return (
+    roles.some(({ cluster, role }) => cluster === name && role === 'standby') ||
+    proxies.some((proxy) => proxy.isStandby && proxy.cluster === name)
+  );
 }
 
 /** Adds the findings about roles. A standby has no masters and serves no slots, so most others do not apply to it. */

@@ -106,7 +106,7 @@ export class ServiceTracker {
   }
 
   /**
-   * Judges the shards of these proxies by the recorded probes.
+   * Judges the shards of these proxies by the recorded probes. A standby is left out, because it is not meant to serve.
    * @param findClientErrors Returns the failures that the clients of a cluster's proxies have had.
    */
   evaluate<Member extends ServiceMember>(
@@ -114,7 +114,7 @@ export class ServiceTracker {
     time: number,
     findClientErrors?: (members: readonly Member[], known: readonly Symptom[]) => Symptom[],
   ): Service {
-    const members = proxies.filter(({ cluster }) => cluster !== null);
+    const members = proxies.filter(({ cluster, isStandby }) => cluster !== null && !isStandby);
     this.#members = members;
     this.#probes = new Map(
       members.flatMap(({ address }) => {

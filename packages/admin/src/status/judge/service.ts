@@ -57,6 +57,7 @@ export interface ServiceMember {
   readonly tlsProblem?: string | null;
   readonly isFailed?: boolean;
   readonly isDrained?: boolean;
+  readonly isStandby?: boolean;
   readonly report?: Pick<ProxyReport, 'standaloneAddress'>;
   readonly nodes: readonly {
     readonly shard?: number | null;
