@@ -81,6 +81,15 @@ function startArchiver(options: RunBackupOptions) {
   return { ended, stop, reachNow };
 }
 
+it('says that its end is expected when the cluster becomes a standby', async () => {
+  const { cluster, options } = await startCluster();
+  await initBackup(options);
+  const archiver = startArchiver(options);
+  await archiver.reachNow();
+  cluster.config = { ...DEFAULT_CLUSTER_CONFIG, role: 'standby' };
+  expect(String(await archiver.ended)).toMatch(/has become a standby.* as expected in a failback/);
+});
+
 it('an archive belongs to one cluster and one key', async () => {
   const { cluster, reports, options } = await startCluster();
   const other = createMemoryStore();

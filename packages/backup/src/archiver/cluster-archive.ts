@@ -87,6 +87,10 @@ export async function getCluster(broker: BrokerClient, name: string): Promise<Cl
 /** @throws BackupError WRONG_ARCHIVE */
 export function checkArchiveId({ manifest, store }: Archive, { name, config }: ClusterMeta): void {
   if (config.backupArchiveId === manifest.id) return;
+  if (config.role === 'standby') {
+    const message = `cluster ${name} has become a standby, so its backup in ${store.location} has ended, as expected in a failback. That archive stays restorable. After a promotion, start a backup in a new location`;
+    throw new BackupError('WRONG_ARCHIVE', message);
+  }
   const reattach = `undermoon cluster config set ${name} backup_archive_id ${manifest.id}`;
   throw new BackupError(
     'WRONG_ARCHIVE',

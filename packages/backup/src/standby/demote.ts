@@ -16,10 +16,12 @@ export interface DemoteOptions extends ClusterOptions, WaitOptions {}
 /**
  * Makes a cluster refuse writes, and resolves once its archive has every write that it has acknowledged. Its clients are
  * disconnected once, and can then still read. It can be repeated. After a failure, the cluster may refuse writes already.
- * @returns The time of a final point, in milliseconds since the Unix epoch.
+ * @returns The time of a final point, in milliseconds since the Unix epoch, and whether a standby has been promoted already.
  * @throws BackupError REFUSED if the cluster is a standby or has no running backup, TIMEOUT or INTERRUPTED
  */
-export function demoteCluster(options: DemoteOptions): Promise<{ readonly time: number }> {
+export function demoteCluster(
+  options: DemoteOptions,
+): Promise<{ readonly time: number; readonly isSuperseded: boolean }> {
   return runOperation(options, OPTION_NAMES, async (context) => {
     const { broker } = context;
     const { cluster } = options;
@@ -34,8 +36,13 @@ export function demoteCluster(options: DemoteOptions): Promise<{ readonly time: 
     }
     if (role !== 'demoted') await waitUntil(options, () => findLateProxies(context, cluster));
     const epoch = await changeRole(broker, cluster, 'fenced', 'demoted');
-    const { newestTime } = await waitForArchiver(broker, options, 'demoted', epoch);
-    return { time: newestTime ?? 0 };
+    const { newestTime, isSuperseded = false } = await waitForArchiver(
+      broker,
+      options,
+      'demoted',
+      epoch,
+    );
+    return { time: newestTime ?? 0, isSuperseded };
   });
 }
 
@@ -101,11 +108,13 @@ async function waitForArchiver(
   epoch: number,
 ): Promise<Partial<BackupReport>> {
   let report: Partial<BackupReport> = {};
-  await waitUntil(options, async () => {
+  const findObstacle = async (): Promise<string | null> => {
     report = (await findBackup(broker, options.cluster))?.report ?? {};
     if (report.role === role && (report.roleEpoch ?? 0) >= epoch) return null;
-    const cause = report.error ?? 'Check that "undermoon backup run" of this release is running';
-    return `cluster ${options.cluster} refuses writes, but its archiver has not stored a point since. ${cause}`;
-  });
+    const cause = report.error ? `: ${report.error.replace(/\.$/, '')}` : '';
+    return `cluster ${options.cluster} refuses writes, but its archiver has not stored a point since${cause}`;
+  };
+  const advice = 'Check that "undermoon backup run" of this release is running';
+  await waitUntil(options, findObstacle, advice);
   return report;
 }

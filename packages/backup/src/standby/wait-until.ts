@@ -17,6 +17,7 @@ export interface WaitOptions {
 
 /**
  * Polls until `findObstacle` returns `null`.
+ * @param advice What to do after a timeout. It would be a false alarm during a normal wait.
  * @throws BackupError TIMEOUT with the last obstacle, or INTERRUPTED
  */
 export async function waitUntil(
@@ -26,13 +27,15 @@ export async function waitUntil(
     signal,
   }: WaitOptions & { readonly signal?: AbortSignal | undefined },
   findObstacle: () => Promise<string | null>,
+  advice?: string,
 ): Promise<void> {
   const deadline = performance.now() + timeoutMs;
   for (let last: string | null = null; ; await sleep(systemClock, POLL_MS, signal)) {
     const obstacle = await findObstacle();
     if (obstacle === null) return;
     if (signal?.aborted === true) throw new BackupError('INTERRUPTED', `interrupted: ${obstacle}`);
-    if (!(performance.now() < deadline)) throw new BackupError('TIMEOUT', obstacle);
+    if (!(performance.now() < deadline))
+      throw new BackupError('TIMEOUT', advice ? `${obstacle}. ${advice}` : obstacle);
     if (obstacle !== last) onWait?.(obstacle);
     last = obstacle;
   }
