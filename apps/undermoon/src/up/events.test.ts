@@ -20,6 +20,13 @@ describe('formatEvent', () => {
     );
   });
 
+  it('names only the first problem of an unhealthy cluster', () => {
+    const format = (...problems: string[]) =>
+      formatEvent({ event: 'cluster-unhealthy', cluster: 'demo', problems });
+    expect(format('a')).toBe('demo is unhealthy: a');
+    expect(format('a', 'b', 'c')).toBe('demo is unhealthy: a (and 2 more; see "undermoon status")');
+  });
+
   it('describes cluster changes', () => {
     const change = { cluster: 'demo', proxy: null, message: 'From the timeline.' };
     expect(formatEvent({ event: 'failover', ...change })).toBe(change.message);

@@ -59,8 +59,13 @@ export function formatEvent(event: UpEvent): string {
     case 'shard-added':
     case 'shard-removed':
       return event.message;
-    case 'cluster-unhealthy':
-      return `${event.cluster} is unhealthy: ${event.problems.join('; ')}`;
+    case 'cluster-unhealthy': {
+      // The most severe comes first, and the others mostly repeat it for other shards or proxies.
+      const [first, ...others] = event.problems;
+      const rest =
+        others.length === 0 ? '' : ` (and ${others.length} more; see "undermoon status")`;
+      return `${event.cluster} is unhealthy: ${first}${rest}`;
+    }
     case 'cluster-healthy':
       return `${event.cluster} is healthy again after ${(event.afterMs / 1000).toFixed(1)} s`;
     case 'backup-unhealthy':
