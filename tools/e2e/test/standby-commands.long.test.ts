@@ -54,6 +54,16 @@ it('tries a standby, promotes it by force, and fails back', { timeout: 240_000 }
     async () => /^role +standby, \S+ m?s behind/m.test(await run(0, b, 'status')),
     WAIT,
   );
+  const status = await until(
+    'the standby is healthy',
+    async () => {
+      const text = await run(0, b, 'status');
+      return text.includes('demo: healthy; a standby') && text;
+    },
+    WAIT,
+  );
+  expect(status).toContain('replicas 2/2');
+  expect(status).not.toMatch(/fail in|syncing|not serving|without an in-sync copy/);
   expect(await (await fetch(`${b}/metrics`)).text()).toContain(
     'undermoon_broker_standby_lag_seconds{cluster="demo"}',
   );
@@ -80,7 +90,7 @@ it('tries a standby, promotes it by force, and fails back', { timeout: 240_000 }
 
   await run(0, a, 'standby', 'demote', 'demo');
   expect(await run(1, a, 'standby', 'demote', 'demo', '--undo')).toContain('has been promoted');
-  await run(0, a, 'standby', 'demote', 'demo');
+  expect(await run(0, a, 'standby', 'demote', 'demo')).toContain('standby run demo <location>');
   const refusal = await run(1, a, 'standby', 'run', 'demo', newArchive);
   expect(refusal).toContain('use --discard');
   await run(0, a, ...(/backup export \S+ \S+/.exec(refusal)?.[0].split(' ') ?? []));

@@ -1,18 +1,12 @@
 // What the commands of commands/backup.ts do. Each function returns the exit code.
 import type { AdminOptions } from '@undermoon/admin';
 import * as backup from '@undermoon/backup';
-import {
-  formatBytes,
-  formatDuration,
-  formatTime,
-  getErrorMessage,
-  quoteForShell,
-} from '@undermoon/runtime';
+import { formatBytes, formatDuration, formatTime, getErrorMessage } from '@undermoon/runtime';
 import { EXIT_CODES } from '@undermoon/settings/cli';
 
-import { getOwnCommand, usage, type Invocation } from '../command-line.ts';
+import { usage, type Invocation } from '../command-line.ts';
 import { readClusterName, runWithBroker } from '../commands/broker-call.ts';
-import { BROKER_FLAGS, resolveBrokerTarget, withBroker } from '../commands/broker-target.ts';
+import { KEY_FLAG, resolveBrokerTarget, withBroker } from '../commands/broker-target.ts';
 import { requireConfirmation, requireTerminal } from '../commands/confirm.ts';
 import {
   describeLeftOut,
@@ -22,6 +16,7 @@ import {
   reportLeftOut,
 } from '../commands/import.ts';
 import { readSnapshotSource } from '../commands/snapshot-source.ts';
+import { formatCommand, repeatFlags } from '../commands/suggested-commands.ts';
 import { CommandError } from '../errors.ts';
 import { formatAmount } from '../output/units.ts';
 import { readDuration, readTime, readUploadInterval } from '../time-flags.ts';
@@ -45,7 +40,7 @@ export function init(invocation: Invocation): Promise<number> {
       `cluster ${cluster} has its backup archive in ${result.location}`,
       `${result.isKeyNew ? 'Generated the key' : 'The key is'} ${key.file}. Keep a copy on another machine, apart from the archive: nothing can be restored without it.`,
       '\nNext, start the continuous backup (or schedule "backup snapshot"):',
-      formatCommand(invocation, ['run', cluster, location, '--keep', '7d']),
+      formatBackupCommand(invocation, ['run', cluster, location, '--keep', '7d']),
     );
   });
 }
@@ -142,7 +137,7 @@ export function log(invocation: Invocation): Promise<number> {
     const advise = (): void =>
       output.explain(
         ...listUndoAdvice(summary, query, (flags) =>
-          formatCommand(invocation, ['restore', archive.location, cluster, ...flags]),
+          formatBackupCommand(invocation, ['restore', archive.location, cluster, ...flags]),
         ),
       );
     try {
@@ -367,9 +362,7 @@ function readScratchOptions(invocation: Invocation): backup.ScratchOptions {
 }
 
 /** Formats another backup command to paste, with the key and connection flags of this one. */
-function formatCommand(invocation: Invocation, args: readonly string[]): string {
-  const flags = [{ name: 'key-file', value: 'path' }, ...BROKER_FLAGS]
-    .filter(({ name }) => invocation.has(name))
-    .flatMap(({ name, value }) => [`--${name}`, ...(value ? [invocation.text(name) ?? ''] : [])]);
-  return `  ${getOwnCommand(invocation)} backup ${[...args, ...flags].map(quoteForShell).join(' ')}`;
+function formatBackupCommand(invocation: Invocation, args: readonly string[]): string {
+  const flags = [...repeatFlags(invocation, [KEY_FLAG]), ...repeatFlags(invocation)];
+  return formatCommand(invocation, ['backup', ...args, ...flags]);
 }

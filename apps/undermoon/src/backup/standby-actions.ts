@@ -1,16 +1,19 @@
 // What the commands of commands/standby.ts do. Each function returns the exit code.
 import type { ClusterOptions } from '@undermoon/admin';
 import * as backup from '@undermoon/backup';
-import { formatDuration, formatTime, quoteForShell } from '@undermoon/runtime';
+import { formatDuration, formatTime } from '@undermoon/runtime';
 
-import { getOwnCommand, readInteger, type Invocation } from '../command-line.ts';
+import { readInteger, type Invocation } from '../command-line.ts';
 import { readClusterName, runWithBroker } from '../commands/broker-call.ts';
+import { KEY_FLAG } from '../commands/broker-target.ts';
 import { requireConfirmation } from '../commands/confirm.ts';
+import { formatCommand, repeatFlags } from '../commands/suggested-commands.ts';
 import { formatAmount } from '../output/units.ts';
 import { withStopSignals } from '../stop-signals.ts';
 import { readDuration, readTime } from '../time-flags.ts';
 import { BackupOutput, createServiceLogger, explainBackupError, nameFlags } from './output.ts';
 import { runWithCluster } from './run-with-archive.ts';
+import { describeStepAfterDemotion, describeStepAfterPromotion } from './standby-steps.ts';
 import { formatEntry, LOG_HEADER } from './undo.ts';
 
 /** `undermoon standby run`. */
@@ -50,8 +53,9 @@ function showDiscarded(
   { previousLocation, since, writes, writeCount }: backup.FailbackPreview,
 ): void {
   if (previousLocation === null) return;
-  const format = (command: string): string =>
-    `  ${getOwnCommand(invocation)} backup ${command} ${quoteForShell(previousLocation)}`;
+  const key = repeatFlags(invocation, [KEY_FLAG]);
+  const format = (command: string, ...args: string[]): string =>
+    formatCommand(invocation, ['backup', command, previousLocation, ...args, ...key]);
   const list = [LOG_HEADER, ...writes.map((write) => formatEntry(write)[1])];
   const lines = [
     ...(since === null || writeCount === 0
@@ -60,10 +64,10 @@ function showDiscarded(
           `The new primary may lack ${formatAmount(writeCount, 'write')} of this cluster:`,
           ...list,
           '\nTo list all of them with their values:',
-          `${format('log')} --since ${formatTime(since)} --values`,
+          format('log', '--since', formatTime(since), '--values'),
         ]),
     "To export this cluster's data, now or for as long as you keep its archive:",
-    `${format('export')} former-primary.rdb\n`,
+    `${format('export', 'former-primary.rdb')}\n`,
   ];
   // It explains a refusal, so it goes where the error does.
   output.onWarning(lines.join('\n'));
@@ -77,12 +81,11 @@ export function demote(invocation: Invocation): Promise<number> {
       await backup.undoDemotion({ ...options, ...waits });
       return output.print({ cluster, role: 'primary' }, `cluster ${cluster} takes writes again`);
     }
-    const { time } = await backup.demoteCluster({ ...options, ...waits });
+    const { time, isSuperseded } = await backup.demoteCluster({ ...options, ...waits });
     output.print(
-      { cluster, role: 'demoted', time },
+      { cluster, role: 'demoted', time, isSuperseded },
       `cluster ${cluster} refuses writes, and its archive has all that it acknowledged, as of ${formatTime(time)}`,
-      "\nNext, at the standby's site:",
-      `  ${getOwnCommand(invocation)} standby promote ${cluster}`,
+      ...describeStepAfterDemotion(invocation, cluster, isSuperseded),
     );
   });
 }
@@ -100,8 +103,7 @@ export function promote(invocation: Invocation): Promise<number> {
     output.print(
       { cluster, role: 'primary' },
       `cluster ${cluster} is the primary, and takes writes`,
-      '\nNext, send your clients here, and start a backup in a new location:',
-      `  ${getOwnCommand(invocation)} backup init ${cluster} <location>`,
+      ...describeStepAfterPromotion(invocation, cluster),
     );
   });
 }

@@ -1,16 +1,11 @@
 import type * as Actions from '../backup/actions.ts';
 import type { Command, Flag } from '../command-line.ts';
-import { BROKER_FLAGS, JSON_FLAG } from './broker-target.ts';
+import { BROKER_FLAGS, JSON_FLAG, KEY_FLAG } from './broker-target.ts';
 import { YES_FLAG } from './confirm.ts';
 import { DRY_RUN } from './run-action.ts';
 import { startsWithLocation } from './only-cluster.ts';
 import { SNAPSHOT_FROM_FLAG } from './snapshot-source.ts';
 
-export const KEY_FLAG: Flag = {
-  name: 'key-file',
-  value: 'path',
-  doc: 'File with the encryption key (default: $UNDERMOON_BACKUP_KEY_FILE)',
-};
 export const KEEP_FLAG: Flag = {
   name: 'keep',
   value: 'duration',

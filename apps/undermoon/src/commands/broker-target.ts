@@ -19,6 +19,13 @@ const BROKER_FLAG: Flag = {
 /** The flag for machine-readable output. */
 export const JSON_FLAG: Flag = { name: 'json', doc: 'Print JSON, one object per line' };
 
+/** The flag for the key of a backup archive. */
+export const KEY_FLAG: Flag = {
+  name: 'key-file',
+  value: 'path',
+  doc: 'File with the encryption key (default: $UNDERMOON_BACKUP_KEY_FILE)',
+};
+
 /** Flags of every command that connects to a broker. */
 export const BROKER_FLAGS: readonly Flag[] = [
   BROKER_FLAG,

@@ -1,13 +1,12 @@
 import { diagnose, type Diagnosis } from '@undermoon/admin';
 
-import { usage, type Command } from '../command-line.ts';
+import { usage, type Command, type Invocation } from '../command-line.ts';
 import { hasColor, printJson, printText } from '../output/print.ts';
 import {
   formatProblems,
   getTextStyle,
   LABEL_WIDTH,
   SEVERITY_COLORS,
-  type TextStyle,
 } from '../output/problem-list.ts';
 import { paint } from '../output/status-table.ts';
 import { formatAmount } from '../output/units.ts';
@@ -16,6 +15,7 @@ import { BROKER_FLAGS } from './broker-target.ts';
 import { writeBundle } from './bundle.ts';
 import { PROXY_FLAG } from './status-without-broker.ts';
 import { EXIT_NEEDS_ATTENTION } from './status.ts';
+import { addConnectionFlags } from './suggested-commands.ts';
 
 const NAME_WIDTH = 15;
 const STATUS_COLORS = { ...SEVERITY_COLORS, ok: 'good', skipped: 'faint' } as const;
@@ -50,19 +50,20 @@ export const DOCTOR_COMMAND: Command = {
 async function runDoctor({ admin, invocation }: Call): Promise<number> {
   const diagnosis = await diagnose(admin);
   if (invocation.has('json')) printJson(diagnosis);
-  else printText(formatDiagnosis(diagnosis, getTextStyle(hasColor(invocation.env))));
+  else printText(formatDiagnosis(diagnosis, invocation));
   const isFine = diagnosis.checks.every(
     ({ status }) => status !== 'critical' && status !== 'warning',
   );
   return isFine ? 0 : EXIT_NEEDS_ATTENTION;
 }
 
-function formatDiagnosis({ checks, isDevelopment }: Diagnosis, style: TextStyle): string {
+function formatDiagnosis({ checks, isDevelopment }: Diagnosis, invocation: Invocation): string {
+  const style = getTextStyle(hasColor(invocation.env));
   const overview = checks.map(({ name, status, summary }) => {
     const label = paint(status.padEnd(LABEL_WIDTH), STATUS_COLORS[status], style);
     return `${label}${name.padEnd(NAME_WIDTH)}${summary}`;
   });
-  const problems = checks.flatMap((check) => check.problems);
+  const problems = checks.flatMap((check) => addConnectionFlags(invocation, check.problems));
   const critical = problems.filter(({ severity }) => severity === 'critical');
   const warnings = problems.filter(({ severity }) => severity === 'warning');
   const notes = problems.filter(({ severity }) => severity === 'info');

@@ -1,7 +1,6 @@
 import type * as Actions from '../backup/standby-actions.ts';
 import type { Command, Flag } from '../command-line.ts';
-import { KEY_FLAG } from './backup.ts';
-import { BROKER_FLAGS } from './broker-target.ts';
+import { BROKER_FLAGS, KEY_FLAG } from './broker-target.ts';
 import { YES_FLAG } from './confirm.ts';
 
 const TIMEOUT_FLAG: Flag = {

@@ -24,6 +24,7 @@ import {
   formatTotals,
   type ShardColumn,
 } from '../output/cluster-tables.ts';
+import { formatComponents } from '../output/margin-counts.ts';
 import { hasColor, NO_CLUSTERS, NO_PROXIES, printJson, printText } from '../output/print.ts';
 import {
   formatProblems,
@@ -37,6 +38,7 @@ import { formatAmount } from '../output/units.ts';
 import { runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 import { printStatusWithoutBroker, PROXY_FLAG, rememberProxies } from './status-without-broker.ts';
+import { addConnectionFlags } from './suggested-commands.ts';
 
 /** The exit code when an administrator must act, for example because a failover could lose data. */
 export const EXIT_NEEDS_ATTENTION = 3;
@@ -82,7 +84,10 @@ async function showStatus(call: Call): Promise<number> {
   try {
     const status = await getStatus({ ...admin, sampleMs: SAMPLE_MS });
     if (invocation.has('json')) printJson(toStatusJson(brokerUrl, status));
-    else printText(formatStatus(brokerUrl, status, getTextStyle(hasColor(invocation.env))));
+    else {
+      const shown = { ...status, problems: addConnectionFlags(invocation, status.problems) };
+      printText(formatStatus(brokerUrl, shown, getTextStyle(hasColor(invocation.env))));
+    }
     await rememberProxies(invocation, status.snapshot);
     return status.needsAttention ? EXIT_NEEDS_ATTENTION : 0;
   } catch (error) {
@@ -175,14 +180,12 @@ function formatBrokers({ brokers }: Status, { columns }: TextStyle): string[] {
 
 function formatMargin({ margin, clusters }: Status, { columns }: TextStyle): string[] {
   if (margin === null || clusters.length === 0) return [];
-  const counts = margin.components
-    .filter(({ kind, total }) => kind !== 'replica' || total > 0)
-    .map(({ kind, up, total }) => `${kind === 'etcd' ? kind : `${kind}s`} ${up}/${total}`);
+  const freeServerCount = clusters.flatMap(({ freeServers }) => freeServers).length;
   return [
     ...`${margin.summary}.`
       .split(/(?<=\.) /)
       .flatMap((sentence, i) => wrap(i === 0 ? 'margin   ' : INDENT, sentence, columns)),
-    ...wrap(INDENT, counts.join(', '), columns),
+    ...wrap(INDENT, formatComponents(margin.components, freeServerCount), columns),
   ];
 }
 
@@ -265,6 +268,7 @@ function formatHeadline(cluster: ClusterStatus, status: Status, style: TextStyle
   ].filter((note) => note !== false);
   return [
     paint(summary, health === 'unhealthy' ? 'bad' : 'good', style),
+    ...(cluster.role?.role === 'standby' ? ['a standby, which serves no clients by design'] : []),
     ...(!isHealthy && outage === null && isServed ? ['every shard can be read and written'] : []),
     ...notes.map((note) => paint(note, 'caution', style)),
   ].join('; ');

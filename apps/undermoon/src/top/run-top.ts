@@ -14,6 +14,7 @@ import type { ClusterName } from '@undermoon/cluster-meta';
 
 import type { Call } from '../commands/broker-call.ts';
 import { toClusterJson } from '../commands/status.ts';
+import { addConnectionFlags } from '../commands/suggested-commands.ts';
 import { hasColor, printJson, printText } from '../output/print.ts';
 import { withStopSignals } from '../stop-signals.ts';
 import { formatFrame, type Frame, type HotKeys } from './frame.ts';
@@ -55,7 +56,8 @@ export async function runTop(call: Source, options: TopOptions): Promise<number>
   let printed = 0;
   let firstTime: number | null = null;
   const onUpdate = (all: MonitorView): void => {
-    const view = selectCluster(all, options.cluster);
+    const problems = isJson ? all.problems : addConnectionFlags(invocation, all.problems);
+    const view = selectCluster({ ...all, problems }, options.cluster);
     const frame: Frame = { brokerUrl, view, hotKeys: hotKeys.update(view) };
     if (screen !== null) return screen.show((size) => formatFrame(frame, { ...style, ...size }));
     firstTime ??= view.time;
