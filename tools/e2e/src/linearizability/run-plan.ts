@@ -44,8 +44,9 @@ async function findFarTag(cluster: ChaosCluster, tag: string): Promise<string> {
 }
 
 /** A record that stays would keep its keys locked, or its slots from migrating. Only refusals may, because they expire. */
-async function untilForgotten({ dataHosts }: ChaosCluster): Promise<void> {
-  for (const { address } of dataHosts.flatMap(({ servers }) => servers)) {
+async function untilForgotten(cluster: ChaosCluster): Promise<void> {
+  // A server that has been replaced keeps its old data until it joins a shard again.
+  for (const { address } of (await cluster.fetchShards()).flat()) {
     await withClient(`redis://${address}/15`, (client) => {
       const hasNone = async (): Promise<true> => {
         for (const key of await client.keys('undermoon:txn:*')) {
