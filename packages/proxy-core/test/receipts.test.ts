@@ -50,13 +50,18 @@ function misdirect(replica: RedisServer, port: number): void {
 /** Starts a shard whose proxy has subscribed on the replica, which it does for the first write. */
 async function startSubscribed(): Promise<Shard> {
   const shard = await startShard(replicated, 'replicated');
+  await writeUntilSubscribed(shard);
+  return shard;
+}
+
+/** Only a write opens a subscription, and none does during the backoff after a failed attempt. */
+async function writeUntilSubscribed(shard: Shard): Promise<void> {
   const onReplica = await shard.connect(shard.replica.address);
   const writeAndList = async (): Promise<string> => {
     await query(shard.client, 'SET first 1');
     return query(onReplica, 'PUBSUB SHARDCHANNELS');
   };
-  await expect.poll(writeAndList, POLL).not.toBe('[]');
-  return shard;
+  await expect.poll(writeAndList, POLL).toMatch(/__undermoon_/);
 }
 
 /** Checks that a write is acknowledged, but not while the replica is frozen. */
@@ -125,8 +130,7 @@ describe('sends another receipt', () => {
     expect(await write.done).toBe('2');
     const onReplica = await shard.connect(shard.replica.address);
     expect(await query(onReplica, 'GET a')).toBe('2');
-    await query(shard.client, 'INCR a');
-    await expect.poll(() => query(onReplica, 'PUBSUB SHARDCHANNELS')).toMatch(/__undermoon_/);
+    await writeUntilSubscribed(shard);
   });
 
   test('on a new subscription if the old one has gone silent', async () => {
