@@ -65,9 +65,11 @@ export interface SlotTransferOptions {
    * this only if clients can run no other than `SWAPDB 0 0`. Default: `true`.
    */
   readonly detectSwapDb?: boolean;
-  /** While `isEnabled` is set, `check` gets the keys that may have expired on their way, once they have arrived. */
+  /** Learns of keys that expire during the transfer. */
   readonly expiries?: {
+    /** `check` is called only while this is set. */
     readonly isEnabled: boolean;
+    /** Gets the keys that may have expired on their way, once they have arrived. */
     check(database: number, keys: Iterable<string>): void;
   };
   readonly limits?: Partial<TransferLimits>;
