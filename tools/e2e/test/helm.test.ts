@@ -89,6 +89,11 @@ it.skipIf(findHelm() === null)(
         ['full', EVERYTHING, [undefined, 5, 0]],
         ['single', { sharding: false }, [undefined, 1, 1]],
         ['chunks', { chunkNumber: 2 }, [2, undefined, undefined]],
+        [
+          'standby',
+          { standby: { location: 's3://bucket/old', keySecret: 'key' } },
+          [undefined, 3, 1],
+        ],
       ] as const) {
         const values = ['--set-json', `cluster=${JSON.stringify(cluster)}`];
         const text = await helm('template', name, chart('undermoon-cluster'), ...values);
@@ -100,7 +105,7 @@ it.skipIf(findHelm() === null)(
         const { chunkNumber, shards, replicasPerShard } = made['spec'] as UndermoonSpec;
         expect([chunkNumber, shards, replicasPerShard]).toEqual(shape);
       }
-      expect([...Object.keys(EVERYTHING), 'chunkNumber', 'scale'].toSorted()).toEqual(
+      expect([...Object.keys(EVERYTHING), 'chunkNumber', 'scale', 'standby'].toSorted()).toEqual(
         listSpecFields(known),
       );
     } finally {

@@ -32,7 +32,11 @@ it(
     await standby.reachNow();
     await until(
       'the replicas follow',
-      async () => (await getStandby(second.options)).report?.missingReplicas === 0,
+      async () => {
+        // The broker may still have a report from before the first point.
+        const { report } = await getStandby(second.options);
+        return report?.phase === 'following' && report.missingReplicas === 0;
+      },
       WAIT,
     );
     expect(await second.listProblems()).toEqual([
