@@ -210,12 +210,13 @@ export class Holds {
 
   /** Waits until no transaction involves the slots that are being handed over, because records do not migrate. */
   awaitHandover(server: NodeAddress, callback: (isOver: boolean) => void): void {
-    const { handoverSlots } = this.#servers.cluster.table;
+    // With several event loops, the slots are blocked before the table that lists their handover is in use.
+    const { slots, table } = this.#servers.cluster;
     const state = this.#masters.get(server)?.state;
-    if (handoverSlots === null) return callback(true);
+    if (slots === table.slots) return callback(true);
     if (state === 'unread' || state === 'reading') return callback(false);
     const holds = this.#listOn(server).filter(({ info }) =>
-      info.slots.some((slot) => handoverSlots[slot] !== 0),
+      info.slots.some((slot) => slots[slot] !== table.slots[slot]),
     );
     this.#observe(() => holds.every((hold) => hold.state === 'ended'), LOCK_WAIT_MS, callback);
   }
