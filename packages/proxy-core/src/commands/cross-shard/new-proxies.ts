@@ -17,8 +17,7 @@ import { encodeClientReply } from '../../request/encode-reply.ts';
 import { isHiddenKey } from '../../request/internal-keys.ts';
 import { fetchReplies } from '../fan-out/fan-out-call.ts';
 import { isNothing } from '../fan-out/send-by-key.ts';
-import { isScannedForTenant } from '../fan-out/server-commands.ts';
-import { mergeFlushReplies } from '../fan-out/server-commands.ts';
+import { isScannedForTenant, mergeFlushReplies } from '../fan-out/server-commands.ts';
 import { flushAll, sendToAll } from './database-commands.ts';
 import { formatCursor, parseCursor } from './scan-cursor.ts';
 
