@@ -70,9 +70,18 @@ export class KeyMarks {
   }
 
   remove(key: number, nowUs: number = readMicroseconds()): void {
-    this.#counters[2 * key + 1] = nowUs;
+    this.#advanceTime(2 * key + 1, nowUs);
     Atomics.sub(this.#counters, 2 * key, 1);
     if (--this.#ownCount === 0) Atomics.sub(this.#counters, 2 * this.anyKey, 1);
+  }
+
+  /** Another thread may have stored a later time since `nowUs` was read. An old one can wrap around, and look later too. */
+  #advanceTime(index: number, nowUs: number): void {
+    for (;;) {
+      const stored = this.#counters[index]!;
+      const next = ((stored - nowUs) | 0) > 0 ? readMicroseconds() : nowUs;
+      if (Atomics.compareExchange(this.#counters, index, stored, next) === stored) return;
+    }
   }
 }
 
