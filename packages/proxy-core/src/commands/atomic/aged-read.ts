@@ -64,9 +64,9 @@ export abstract class AgedRead implements ReplySink {
   readonly owner = NEVER_RESENT;
   protected readonly client: Client;
   protected readonly blocks: BlockPool;
+  protected readonly budget: ReplyBudget;
   /** The size of the reply so far. */
   size = 0;
-  readonly #budget: ReplyBudget;
   #first: Block | null = null;
   #last: Block | null = null;
   /** For a local server: it, one of the slots, and the hashes of the keys. */
@@ -77,7 +77,7 @@ export abstract class AgedRead implements ReplySink {
   constructor(client: Client, budget: ReplyBudget) {
     this.client = client;
     this.blocks = client.context.loop.arena.blocks;
-    this.#budget = budget;
+    this.budget = budget;
   }
 
   /** Called once, with `false` if the reply is lost, an error or too large. */
@@ -119,7 +119,7 @@ export abstract class AgedRead implements ReplySink {
 
   onReplyBytes(_: unknown, bytes: Buffer, start: number, end: number, completed: number): void {
     this.size += end - start;
-    const fits = this.#budget.reserve(end - start);
+    const fits = this.budget.reserve(end - start);
     if (fits) {
       const block = this.blocks.copy(bytes, start, end);
       if (this.#last === null) this.#first = block;
@@ -149,17 +149,15 @@ export abstract class AgedRead implements ReplySink {
 }
 
 class PeerRead extends AgedRead {
-  readonly #budget: ReplyBudget;
   readonly #reserved: ReservedReply;
 
-  constructor(client: Client, budget: ReplyBudget = createReplyBudget(client.context)) {
-    super(client, budget);
-    this.#budget = budget;
+  constructor(client: Client) {
+    super(client, createReplyBudget(client.context));
     this.#reserved = client.reserveReply();
   }
 
   onEnd(hasReply: boolean): void {
-    this.#budget.end();
+    this.budget.end();
     const reply = hasReply ? this.blocks.acquire(2 * LINE_BYTES_MAX + this.size) : null;
     reply?.appendLine(ARRAY_MARKER, 2);
     reply?.appendLine(INTEGER_MARKER, this.measureAgeUs(readMicroseconds()));
