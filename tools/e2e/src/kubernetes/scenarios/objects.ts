@@ -22,7 +22,14 @@ const CLUSTERS = 50;
 const MANY_MS = 180_000;
 /** The operator reconciles every cluster at least once in this time. */
 const ROUND_MS = 31_000;
-const MEGABYTES_MAX = 100;
+/**
+ * The operator's anonymous memory swings between 45 and 75 MB with garbage collection, and must stay below the chart's
+ * request of 96 MiB. The rest of its resident memory is mapped files, mostly the Node.js binary, whose size
+ * depends on the Node.js release, and which the kernel can share and reclaim.
+ */
+const ANONYMOUS_MEGABYTES_MAX = 85;
+/** Leaves a tenth of the chart's memory limit of 200 MiB free, even if the pod is charged for all of the binary. */
+const PEAK_MEGABYTES_MAX = 180;
 const STUB: Scenario['needs'] = ['the Kubernetes stub'];
 
 /** The kinds of objects that a cluster owns. */
@@ -401,14 +408,15 @@ async function withManyClusters(scene: Scene, stub: KubernetesStub): Promise<str
   const status = await stuck.status();
   if (status?.message.includes('ErrImagePull') !== true) throw new Error(status?.message);
   await untilQuiet(stub, ROUND_MS);
-  const megabytes = readMemoryMegabytes(operator.pid, 'VmRSS');
-  if (megabytes > MEGABYTES_MAX) throw new Error(`the operator uses ${megabytes} MB`);
-  const most = readMemoryMegabytes(operator.pid, 'VmHWM');
+  const anonymous = readMemoryMegabytes(operator.pid, 'RssAnon');
+  const mapped = readMemoryMegabytes(operator.pid, 'RssFile');
+  const peak = readMemoryMegabytes(operator.pid, 'VmHWM');
+  const usage = `the operator uses ${anonymous} MB and ${mapped} MB of mapped files, peak total ${peak} MB`;
+  assert(anonymous <= ANONYMOUS_MEGABYTES_MAX && peak <= PEAK_MEGABYTES_MAX, usage);
   await removeAll(scene, stuck, ...clusters);
-  return `ready after ${seconds} s, the operator uses ${megabytes} MB, peak ${most} MB`;
+  return `ready after ${seconds} s, ${usage}`;
 }
 
-/** Adds a ready node without a zone label. */
 /** Waits until the broker has the storage pods on these nodes, and the brokers and coordinators on the same ones. */
 async function untilLocated(cluster: TestedCluster, ...nodes: string[]): Promise<void> {
   const client = await cluster.connectToBroker();
@@ -428,6 +436,7 @@ async function untilLocated(cluster: TestedCluster, ...nodes: string[]): Promise
   await client.close();
 }
 
+/** Adds a ready node in a zone of its own. */
 async function addNode({ target }: Scene, name: string): Promise<void> {
   // Timestamps have a resolution of one second. Round up, so that the node is newer than every existing pod.
   const lastTransitionTime = new Date(Date.now() + 1000).toISOString();
@@ -518,8 +527,8 @@ async function untilQuiet(stub: KubernetesStub, quietMs: number): Promise<void> 
   await until('nothing is written', isQuiet, { timeoutMs: STEP_MS + 2 * quietMs });
 }
 
-/** Reads the current (VmRSS) or peak (VmHWM) resident memory of a process. */
-function readMemoryMegabytes(pid: number, name: 'VmRSS' | 'VmHWM'): number {
+/** Reads the anonymous (RssAnon), file-backed (RssFile) or peak total (VmHWM) resident memory of a process. */
+function readMemoryMegabytes(pid: number, name: 'RssAnon' | 'RssFile' | 'VmHWM'): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   const kilobytes = new RegExp(String.raw`${name}:\s+(\d+)`).exec(status)?.[1];
   return Math.round(Number(kilobytes) / 1024);
