@@ -13,10 +13,12 @@ import type {
 } from '@undermoon/broker-api/client';
 import { DEFAULT_CLUSTER_CONFIG } from '@undermoon/cluster-meta';
 import { parseInfo } from '@undermoon/resp';
+import { silentLogger } from '@undermoon/runtime';
 import { startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
+import { openArchive } from '../src/archive/archive.ts';
 import { LOG_PART_BYTES } from '../src/archive/layout.ts';
 import { ALL_SLOTS } from '../src/archive/periods.ts';
 import {
@@ -80,6 +82,25 @@ function startArchiver(options: RunBackupOptions) {
   const reachNow = () => expect.poll(() => newest).toBeGreaterThan(Date.now());
   return { ended, stop, reachNow };
 }
+
+it('says once what to do after the promotion of a standby, and keeps running', async () => {
+  const { reports, options } = await startCluster();
+  await initBackup(options);
+  const warnings: string[] = [];
+  const warn = (_: unknown, message: string): void => void warnings.push(message);
+  const archiver = startArchiver({ ...options, logger: { ...silentLogger, warn } });
+  await archiver.reachNow();
+  const archive = await openArchive({ location: options.location, key: KEY });
+  const [config = ''] = await archive.list('config/');
+  await archive.writePromotion({ clusterId: 'other', time: Date.now(), isFinal: false }, config);
+  await expect.poll(() => reports.at(-1)?.isSuperseded).toBe(true);
+  const afterNextCheck = Date.now() + 1500;
+  await vi.waitUntil(() => archiver.reachNow().then(() => Date.now() > afterNextCheck), 30_000);
+  expect(await archiver.stop()).toBeUndefined();
+  expect(warnings.filter((message) => message.includes('promoted'))).toEqual([
+    expect.stringMatching(/Send clients to the new primary.*"undermoon status"/),
+  ]);
+});
 
 it('says that its end is expected when the cluster becomes a standby', async () => {
   const { cluster, options } = await startCluster();

@@ -205,11 +205,18 @@ export class Archiver {
 
   /** Looks whether a standby has been promoted. Returns true if the next report has news about that or the cluster's role. */
   async checkPromotion(): Promise<boolean> {
-    const isPromoted = async (): Promise<boolean> =>
-      (await this.#options.archive.readPromotion()) !== null;
+    const { archive, cluster, logger } = this.#options;
+    const isPromoted = async (): Promise<boolean> => (await archive.readPromotion()) !== null;
+    const wasSuperseded = this.#role.fields.isSuperseded;
     try {
       const hasNews = await this.#role.check(this.#index.newest?.last ?? -1, isPromoted);
       this.#promotionError = null;
+      if (this.#role.fields.isSuperseded !== wasSuperseded) {
+        logger.warn(
+          {},
+          `a standby of cluster ${cluster} has been promoted, so this cluster is being fenced. Send clients to the new primary, and keep this backup running for a failback. "undermoon status" shows the next step`,
+        );
+      }
       return hasNews;
     } catch (error) {
       // An outage of the store shows in the uploads. Without the key, nobody can fence the cluster.
