@@ -206,7 +206,17 @@ const LONG_SUITES = {
   ],
   standby: {
     title: 'switchovers and disasters between two sites',
-    args: ['exec', 'env', 'E2E_DISASTERS=20', 'vitest', 'run', 'test/standby-disasters'],
+    // The tiers' reporter would hide how much each disaster has lost.
+    args: [
+      'exec',
+      'env',
+      'E2E_DISASTERS=20',
+      'vitest',
+      'run',
+      'test/standby-disasters',
+      '--reporter=default',
+      '--reporter=./tools/repo-checks/src/tally-reporter.mjs',
+    ],
     tier: 'long',
   },
   migration: vitestStep('full,long', 'slot migration under faults', 'test/migration-schedules'),
