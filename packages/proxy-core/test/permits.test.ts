@@ -55,9 +55,9 @@ async function overtake({ connect }: Shard): Promise<void> {
   for (let i = 0; i < 20; i++) await query(client, 'SCRIPT KILL');
 }
 
-/** Connects one client per route. The returned function sends their commands. */
-async function prepareRoutes({ connect, proxy }: Shard) {
-  const routes = await Promise.all(
+/** Connects one client per route. */
+function connectRoutes({ connect, proxy }: Shard) {
+  return Promise.all(
     Object.entries(ROUTES).map(async ([name, route], i) => {
       const client = await connect(
         route.isStandalone === true ? proxy.standaloneAddress! : proxy.address,
@@ -67,6 +67,11 @@ async function prepareRoutes({ connect, proxy }: Shard) {
       return { name, route, send: () => begin(client, ...route.commands.map(fill)) };
     }),
   );
+}
+
+/** The returned function sends the commands of all routes. */
+async function prepareRoutes(shard: Shard) {
+  const routes = await connectRoutes(shard);
   return () => {
     const sent = routes.map(({ send, ...rest }) => ({ ...rest, ...send() }));
     return {
@@ -114,20 +119,26 @@ test('holds the replies of all routes until the replica has the writes', async (
 
 test.each([1, 2])('delivers replicated replies after a demotion (%i threads)', async (threads) => {
   const shard = await startShard(replicated, 'replicated', { threads });
-  const send = await prepareRoutes(shard);
-  const thaw = freeze(shard.replica);
-  const { listFinished, replies } = send();
-  await expect.poll(() => query(shard.direct, 'GET key0')).toBe('1');
-  await overtake(shard);
+  const countChanges = async (): Promise<string | undefined> =>
+    /rdb_changes_since_last_save:\d+/.exec(await query(shard.direct, 'INFO persistence'))?.[0];
   // The lease has always just expired, so a slow machine does not use up the grace period.
-  const demote = (): void => shard.setPermit({ ...DEMOTED, until: Date.now() });
-  demote();
-  const timer = setInterval(demote, 10);
-  onTestFinished(() => clearInterval(timer));
-  await overtake(shard);
-  expect(listFinished()).toEqual([]);
-  thaw();
-  expect(await replies).toEqual(mapRoutes(({ reply }) => reply));
+  const expire = (): void => shard.setPermit({ ...DEMOTED, until: Date.now() });
+  // One at a time, because a write that arrives late waits for the unconfirmed ones, and so would miss the lease.
+  for (const { name, route, send } of await connectRoutes(shard)) {
+    shard.setPermit({ ...LEASE, isReplica: true });
+    const before = await countChanges();
+    const thaw = freeze(shard.replica);
+    const { replies, done } = send();
+    await expect.poll(countChanges, { message: name }).not.toBe(before);
+    expire();
+    const timer = setInterval(expire, 10);
+    onTestFinished(() => clearInterval(timer));
+    await overtake(shard);
+    expect(replies.slice(route.commands.length - 1), name).toEqual([]);
+    thaw();
+    expect(await done, name).toBe(route.reply);
+    clearInterval(timer);
+  }
 });
 
 test('redirects held commands after a demotion, without sending them', async () => {
