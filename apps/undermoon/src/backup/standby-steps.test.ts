@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 
 import { parseCommandLine, type Invocation } from '../command-line.ts';
 import { STANDBY_COMMANDS } from '../commands/standby.ts';
+import { completeStandbyCommands } from '../commands/suggested-commands.ts';
 import { describeStepAfterDemotion, describeStepAfterPromotion } from './standby-steps.ts';
 
 function invoke(line: string, env: Invocation['env'] = {}): Invocation {
@@ -28,5 +29,16 @@ it('suggests a backup with the flags that the environment does not supply', () =
   const env = { UNDERMOON_BROKER: 'b:1', UNDERMOON_BACKUP_KEY_FILE: 'key' };
   expect(describeStepAfterPromotion(invoke('standby promote demo', env), 'demo')[1]).toMatch(
     / backup init demo <location>$/,
+  );
+});
+
+it("names the broker in an error's commands, except in those for the other site", () => {
+  const promote = invoke('standby promote demo --broker b:1');
+  const [here, there] = [
+    '"undermoon standby demote demo',
+    '"undermoon standby demote" at the primary',
+  ];
+  expect(completeStandbyCommands(promote, `Run ${here}", or ${there}`)).toBe(
+    `Run ${here} --broker b:1", or ${there}`,
   );
 });

@@ -1,7 +1,9 @@
 import type * as Actions from '../backup/standby-actions.ts';
 import type { Command, Flag } from '../command-line.ts';
+import { CommandError } from '../errors.ts';
 import { BROKER_FLAGS, KEY_FLAG } from './broker-target.ts';
 import { YES_FLAG } from './confirm.ts';
+import { completeStandbyCommands } from './suggested-commands.ts';
 
 const TIMEOUT_FLAG: Flag = {
   name: 'timeout',
@@ -16,7 +18,14 @@ export const DISCARD_FLAG: Flag = {
 
 /** Loads the backup library only when a command runs, not for help or completion. */
 function runLazily(action: keyof typeof Actions): Command['run'] {
-  return async (invocation) => (await import('../backup/standby-actions.ts'))[action](invocation);
+  return async (invocation) => {
+    const actions = await import('../backup/standby-actions.ts');
+    return actions[action](invocation).catch((cause: unknown) => {
+      if (!(cause instanceof CommandError)) throw cause;
+      const message = completeStandbyCommands(invocation, cause.message);
+      throw new CommandError(cause.code, message, { cause });
+    });
+  };
 }
 
 /** `undermoon standby …`. */

@@ -9,6 +9,9 @@ const CONNECTION_FLAGS = BROKER_FLAGS.filter((flag) => flag !== JSON_FLAG);
 /** A command in a fix, except for those that take no broker. */
 const QUOTED_COMMAND = /"(undermoon (?!(?:up|local|machine)\b)[^"]+)"/g;
 
+/** A command in an error that changes the role of this site. */
+const STANDBY_COMMAND = /"(undermoon standby [^"]+)"(?! at the primary)/g;
+
 /** Repeats those of some flags that a command was given. Variables need no repeating. */
 export function repeatFlags(
   invocation: Invocation,
@@ -30,7 +33,15 @@ export function addConnectionFlags<Problem extends { readonly fix: string }>(
   invocation: Invocation,
   problems: readonly Problem[],
 ): Problem[] {
+  return problems.map((each) => ({ ...each, fix: complete(invocation, each.fix, QUOTED_COMMAND) }));
+}
+
+/** Adds the connection flags of a command to the standby commands in its error, which could otherwise act on the other site. */
+export function completeStandbyCommands(invocation: Invocation, message: string): string {
+  return complete(invocation, message, STANDBY_COMMAND);
+}
+
+function complete(invocation: Invocation, text: string, commands: RegExp): string {
   const flags = repeatFlags(invocation).map(quoteForShell);
-  const complete = (_: string, command: string): string => `"${[command, ...flags].join(' ')}"`;
-  return problems.map((each) => ({ ...each, fix: each.fix.replaceAll(QUOTED_COMMAND, complete) }));
+  return text.replaceAll(commands, (_, command: string) => `"${[command, ...flags].join(' ')}"`);
 }
