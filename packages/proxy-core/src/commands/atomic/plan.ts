@@ -79,12 +79,13 @@ export function planShares({ commands, locked, shards, largest, onReply }: PlanI
   const atHome = home === null ? null : findHomeCommands(commands, whole, shards, home.shard);
   let returnsValues = false;
   for (const [index, command] of commands.entries()) {
-    const { id, bytes, slots, needsMemory } = command;
+    const { id, bytes, slots, needsMemory, divides } = command;
     const add = (share: Share, part: Buffer, receive: (reply: Buffer) => void): void => {
       share.commands.push(part);
       share.receivers.push(receive);
       share.needsMemory ||= needsMemory;
-      share.isAwaited ||= id !== COMMAND_ID.MSET;
+      // An MSET that does not divide lacks its last value, and fails.
+      share.isAwaited ||= id !== COMMAND_ID.MSET || !divides;
     };
     const receive = (reply: Buffer): void => onReply(index, reply);
     const shard = shards[slots[0] ?? -1];
