@@ -74,25 +74,21 @@ function orderDestinationFirst(id: number, keyIndexes: readonly number[]): reado
 /**
  * Runs a command whose keys are in several slots.
  * @param keys The indexes of the keys in `args`.
- * @returns `false` if no temporary key can be placed in the required slot.
  */
 export function combineAcross(
   client: Client,
   id: number,
   args: readonly Buffer[],
   keys: readonly number[],
-): boolean {
+): void {
   const keyIndexes = orderDestinationFirst(id, keys);
   const home = args[keyIndexes[0] ?? 1] ?? Buffer.alloc(0);
   const command = { id, args, keyIndexes, home };
-  const copies = planCopies(client, command);
-  if (copies === null) return false;
-  replyAsync(client, combineWithRetry(client, command, copies));
-  return true;
+  replyAsync(client, combineWithRetry(client, command, planCopies(client, command)));
 }
 
-/** Names the temporary keys that are needed. Returns `null` if no name maps to the slot of `home`. */
-function planCopies({ context }: Client, { home, args, keyIndexes }: Command): Copies | null {
+/** Names the temporary keys that are needed. */
+function planCopies({ context }: Client, { home, args, keyIndexes }: Command): Copies {
   const { table } = context;
   const getSlot = (key: Buffer): number => keySlot(key, 0, key.length);
   const homeSlot = getSlot(home);
@@ -103,9 +99,7 @@ function planCopies({ context }: Client, { home, args, keyIndexes }: Command): C
   const copies = new Map<number, Buffer>();
   for (const [i, index] of keyIndexes.entries()) {
     if (isNative || slots[i] === homeSlot) continue;
-    const copy = createKeyInSameSlot(home, COPY_PREFIX + randomBytes(8).toString('hex'));
-    if (copy === null) return null;
-    copies.set(index, copy);
+    copies.set(index, createKeyInSameSlot(home, COPY_PREFIX + randomBytes(8).toString('hex')));
   }
   return copies;
 }
@@ -123,12 +117,11 @@ async function combineWithRetry(client: Client, command: Command, copies: Copies
   // The command was never sent, and its keys may have migrated to different servers in the meantime.
   const mayRetry = copies.size === 0 && isUnsent(reply);
   if (!mayRetry || client.context.table === table) return reply;
-  const nextCopies = planCopies(client, command);
-  return nextCopies === null ? reply : combineWithRetry(client, command, nextCopies);
+  return combineWithRetry(client, command, planCopies(client, command));
 }
 
-/** Runs a read in the slot of its largest input, or as `planned` if no temporary key can be placed there. */
-async function readAtLargest(client: Client, command: Command, planned: Copies): Promise<Buffer> {
+/** Runs a read in the slot of its largest input. */
+async function readAtLargest(client: Client, command: Command): Promise<Buffer> {
   const { args, keyIndexes, home } = command;
   const keys = keyIndexes.map((index) => args[index] ?? home);
   const usages = await sendInBatches(keys, (key) =>
@@ -139,17 +132,16 @@ async function readAtLargest(client: Client, command: Command, planned: Copies):
   // A missing key counts as empty, and so does one whose server rejects the command.
   const sizes = usages.map((usage) => Math.max(0, Number(usage.toString('latin1', 1)) || 0));
   const largest = { ...command, home: keys[sizes.indexOf(Math.max(...sizes))] ?? home };
-  const copies = planCopies(client, largest) ?? planned;
+  const copies = planCopies(client, largest);
   // A migration has brought the keys together in the meantime.
   if (copies.size === 0) return combineWithRetry(client, largest, copies);
   // A script is three to six times slower at returning a large result. Each way is tried if the server refuses the other.
   const name = commandName(command.id);
   const resultBytes = /union|diff/.test(name) ? Math.max(...sizes) : Math.min(...sizes);
   const isLarge = resultBytes > SCRIPT_RESULT_BYTES_MAX && !/card|count/.test(name);
-  const placed = copies === planned ? command : largest;
-  const reply = await (isLarge ? copyAndRun : readInScript)(client, placed, copies);
+  const reply = await (isLarge ? copyAndRun : readInScript)(client, largest, copies);
   if (!REFUSED.test(reply.toString('latin1', 0, 12))) return reply;
-  return (isLarge ? readInScript : copyAndRun)(client, placed, copies);
+  return (isLarge ? readInScript : copyAndRun)(client, largest, copies);
 }
 
 /** Sends the values of the remote keys along with a script that runs the command in the slot of `home`. */

@@ -56,9 +56,7 @@ export const MOVE_COMMANDS: ReadonlySet<number> = new Set([
 /** Runs a command whose two keys are on different servers. Returns `false` if it cannot be emulated. */
 export function moveAcross(client: Client, id: number, args: readonly Buffer[]): boolean {
   const [, source = Buffer.alloc(0), destination = source, ...rest] = args;
-  const temporary = createTemporaryKey(source);
-  if (temporary === null) return false;
-  const keys = { source, destination, temporary };
+  const keys = { source, destination, temporary: createTemporaryKey(source) };
   switch (id) {
     case COMMAND_ID.LMOVE:
     case COMMAND_ID.BLMOVE:
@@ -87,8 +85,8 @@ export function moveAcross(client: Client, id: number, args: readonly Buffer[]):
   }
 }
 
-/** Names the temporary key for one move from `source`. Returns `null` if no name maps to its slot. */
-export function createTemporaryKey(source: Buffer): Buffer | null {
+/** Names the temporary key for one move from `source`. */
+export function createTemporaryKey(source: Buffer): Buffer {
   return createKeyInSameSlot(source, `undermoon:moving:${randomBytes(8).toString('hex')}`);
 }
 
@@ -130,7 +128,7 @@ function moveElement(
       : await sendByKey(client, destination, ['LLEN', destination]);
     if (isError(checked)) return checked;
     // The journal entry of an earlier attempt may not have been deleted yet, so each needs its own name.
-    const temporary = createTemporaryKey(source) ?? keys.temporary;
+    const temporary = createTemporaryKey(source);
     const reply = await client.context.moves.run(
       client,
       { kind: 'element', source, destination, temporary, detail: from },

@@ -2,7 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { type NodeAddress, WITNESS_PREFIX } from '@undermoon/cluster-meta';
 import { type MigrationRecord } from '@undermoon/migration/internal';
 import { type CancelTimer, type Logger, sleep } from '@undermoon/runtime';
-import { stringKeySlot, type SlotRanges } from '@undermoon/slots';
+import type { SlotRanges } from '@undermoon/slots';
+import { findSlotTag } from '../../commands/cross-shard/key-in-slot.ts';
 import type { MovedSlots } from '../../routing/moved-slots.ts';
 import type { TaskEnd } from './task-end.ts';
 import { findReplicasBehind } from './replicas-behind.ts';
@@ -450,9 +451,5 @@ function computePollDelayMs(waitedMs: number): number {
  * handover. If the server is flushed, the key disappears too, which reveals that the transfer is incomplete.
  */
 function findWitnessKey(ranges: SlotRanges): string {
-  const [first] = ranges;
-  for (let number = 0; ; number++) {
-    const key = `${WITNESS_PREFIX}{${number}}`;
-    if (stringKeySlot(key) === first?.[0]) return key;
-  }
+  return `${WITNESS_PREFIX}{${findSlotTag(ranges[0]?.[0] ?? 0)}}`;
 }
