@@ -60,6 +60,8 @@ export interface Operation<Client> {
   readonly user: ScriptUser | null;
   readonly watched: WatchedKeys | null;
   readonly earlier: EarlierAttempt | null;
+  /** The `DataLoop.runningMs` from which its client has waited, also for earlier batches. */
+  readonly startMs: number;
   readonly inputs: Inputs | null;
   /** Returns the error with which it must end instead of starting, or `null`. */
   readonly findObstacle: () => Buffer | null;

@@ -43,7 +43,8 @@ function describeLoss(connection: BackendConnection, loss: BackendLoss): Respons
   const { gate } = connection.options;
   const error = lossReply(connection, loss);
   if (loss !== 'unreachable') return failWith('unknown', error);
-  const isFinal = gate !== null && (gate.acks.refusesWrites || gate.refusal.reply !== null);
+  const isFinal =
+    gate !== null && (gate.isTimedOut || gate.acks.refusesWrites || gate.refusal.reply !== null);
   return failWith(isFinal || connection.rejection !== '' ? 'rejected' : 'later', error);
 }
 

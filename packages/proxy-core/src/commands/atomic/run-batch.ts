@@ -82,9 +82,7 @@ class BatchRun {
       this.#first.hasScripts ||
       !hasReadQueue(context) ||
       operations.some(({ earlier }) => earlier?.needsLocks === true);
-    const earlier = operations.length === 1 ? this.#first.earlier : null;
-    const startMs = earlier?.startMs ?? context.loop.runningMs;
-    this.#untilMs = startMs + context.timeouts.deadlines.commandWaitMs;
+    this.#untilMs = this.#first.startMs + context.timeouts.deadlines.commandWaitMs;
   }
 
   /** Returns `false` if nothing has run, and the operations must be tried one by one. */

@@ -157,6 +157,7 @@ function createOperation(
     user,
     watched,
     earlier,
+    startMs: earlier?.startMs ?? client.context.loop.runningMs,
     inputs: null,
     finish: commands.length === all.length ? finish : complete,
   };
