@@ -25,6 +25,10 @@ function define(isRead: boolean, source: string): Buffer {
   return text;
 }
 
+export function listCommitScripts(): string[] {
+  return Array.from(BY_LENGTH.values(), ({ text }) => String(text));
+}
+
 /** Returns the script that a scanned EVAL runs, if it is one of these. They access only their declared keys. */
 export function findCommitScript(bytes: Buffer, frame: RequestScanner): CommitScript | undefined {
   if (frame.argc < 2) return undefined;
