@@ -47,7 +47,9 @@ export function installExternalClients(): ClientProgram[] {
       console.info(`${program.name}: skipped, ${runtime.missing}`);
       return [];
     }
-    if (findRuntime === findGo) execFileSync('go', ['mod', 'download'], { cwd: CLIENTS });
+    // A first compilation in the busy lab could take longer than a client may need for its first writes.
+    if (findRuntime === findGo)
+      execFileSync('go', ['build', '-o', '/dev/null', program.file], { cwd: CLIENTS });
     return [{ ...program, runtime }];
   });
 }
