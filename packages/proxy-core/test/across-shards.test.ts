@@ -245,6 +245,43 @@ describe.each([0, 1])('a read of a client that does not pipeline, on proxy %i', 
   });
 });
 
+const GROUP_ON_A = [`XADD ${A} 1-1 f v`, `XGROUP CREATE ${A} g 0`];
+const GROUP_ON_D = [`XADD ${D} 1-1 f v`, `XGROUP CREATE ${D} g 0`];
+const readGroup = (ids: string): string[] => [
+  `XREADGROUP GROUP g c ${ids.replace('STREAMS', `STREAMS ${A} ${D}`)}`,
+  `XPENDING ${A} g`,
+];
+
+test.each<[string, Line[]]>([
+  ['a missing group', [...GROUP_ON_A, `XADD ${D} 1-1 f v`, ...readGroup('STREAMS > >')]],
+  [
+    'a missing stream',
+    [...GROUP_ON_A, ...readGroup('BLOCK 0 STREAMS > >'), ...readGroup('STREAMS 0 0')],
+  ],
+  ['a stream of the wrong type', [...GROUP_ON_A, `SET ${D} 1`, ...readGroup('STREAMS > >')]],
+  [
+    'an invalid ID',
+    [
+      ...GROUP_ON_A,
+      ...GROUP_ON_D,
+      ...['x', '$', '-', '9'.repeat(20), '0'].flatMap((id) => readGroup(`STREAMS > ${id}`)),
+    ],
+  ],
+  ['an MSET without its last value', [`WATCH ${B}`, 'MULTI', `MSET ${A} 1 {${A}}x`, 'EXEC']],
+  ['a second such MSET', ['MULTI', `MSET ${A} 1`, `MSET ${D} 1 {${D}}x`, 'EXEC', `MGET ${A} ${D}`]],
+  [
+    'a source that cannot be a hash tag',
+    ['a}b', 'q:{}', ''].flatMap((key) => [
+      ['RPUSH', key, '1', '2'],
+      ['BLMOVE', key, A, 'LEFT', 'LEFT', '1'],
+      ['BRPOPLPUSH', key, D, '1'],
+    ]),
+  ],
+])('%s gets the replies of a plain server', async (_, lines) => {
+  const client = await (await start({})).connect();
+  expect(await client.query(...lines)).toEqual(await ask(plain, ...lines));
+});
+
 test('a full server rejects a command as a whole, but not one that frees memory', async () => {
   const client = await (await start({})).connect();
   await client.query(`MSET ${A} 1 ${D} 1`, `GET ${D}`);
@@ -260,6 +297,20 @@ test('a full server rejects a command as a whole, but not one that frees memory'
     expect.stringMatching(/^OOM/),
   ]);
   expect(await ask(servers[3]!, 'CONFIG GET maxmemory')).toEqual(['[maxmemory 1]']);
+});
+
+test("MONITOR shows a script's commands, but not how it borrows a key", async () => {
+  const shards = await start(
+    {},
+    TWO_EACH.map(([range, , server]): SlotAssignment => [range, 0, server]),
+  );
+  const [monitor, client] = [await shards.connect(), await shards.connect()];
+  await monitor.query('MONITOR');
+  await client.query(`SET ${A} 1`, `RENAME ${A} ${D}`);
+  await client.query(['EVAL', "return redis.call('COPY', KEYS[1], KEYS[2])", '2', D, A]);
+  await expect
+    .poll(() => monitor.client.receivedBytes.toString().match(/(?<= lua\] )"\w+"/g))
+    .toEqual(['"COPY"']);
 });
 
 test('a borrowed key keeps its expiry time', async () => {
@@ -376,8 +427,10 @@ describe('while a shard does not answer a transaction', () => {
   /** The first proxy only coordinates. */
   const ON_SECOND = TWO_EACH.map(([range, , server]): SlotAssignment => [range, 1, server]);
 
-  async function interrupt(): Promise<{ shards: Shards; thaw: () => void }> {
-    const shards = await start({}, ON_SECOND);
+  async function interrupt(
+    options: ProxyServerOptions = {},
+  ): Promise<{ shards: Shards; thaw: () => void }> {
+    const shards = await start(options, ON_SECOND);
     const client = await shards.connect(0);
     await client.query(`MSET ${A} 0 ${D} 0`, `MGET ${A} ${D}`);
     await expectNoRecords();
@@ -401,6 +454,13 @@ describe('while a shard does not answer a transaction', () => {
     expect(await other.query(`GET ${D}`)).toEqual(['1']);
     await expectNoRecords();
     expect(listStuck()).toEqual([]);
+  });
+
+  test('every proxy names the lock once the hold time has passed', async () => {
+    const { shards } = await interrupt({ failureTimeoutMs: 500 });
+    const read = async (proxy: number) => (await shards.connect(proxy)).query(`GET ${A}`);
+    const locked = [expect.stringMatching(/^CLUSTERDOWN a key is locked/)];
+    expect(await Promise.all([read(0), read(1)])).toEqual([locked, locked]);
   });
 
   test('a restarted proxy locks its keys again, and shows all of it or nothing', async () => {

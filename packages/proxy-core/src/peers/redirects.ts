@@ -1,5 +1,11 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import { isRedirectionTo, type Redirection } from '../routing/read-redirection.ts';
-import { errorReply, execAbortReply, REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';
+import {
+  errorReply,
+  execAbortReply,
+  REPLY_CROSS_SHARD_TRANSACTION,
+  REPLY_LOCKED,
+} from '../protocol/replies.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { PeerReplies } from './followed-replies.ts';
@@ -50,13 +56,14 @@ export class Redirects implements RedirectedCommands<Client> {
   /** Sends a command to the target of a redirect. It waits instead if that is unknown, or after `HOPS_MAX` hops. */
   follow(
     redirected: Redirected<Client>,
-    source: { readonly address: string },
+    source: { readonly address: NodeAddress },
     to: Redirection,
   ): void {
     const { client, retryBudget } = redirected;
     const { groups, table } = getForwardingContext(client);
     // The error of a Redis Cluster node is kept for the message at the deadline.
     retryBudget.cause = to.cause;
+    retryBudget.isLocked = isRedirectionTo(to, source.address, client.context.options.clientHost);
     // The target must be a known proxy or cluster node, and not the one that has sent the redirect.
     const group = groups.find(
       ({ address }, i) =>
@@ -104,12 +111,12 @@ export class Redirects implements RedirectedCommands<Client> {
     const group = groups[slots[slot] ?? -1];
     if (loop.runningMs >= retryBudget.untilMs) {
       const time = `within ${timeouts.deadlines.commandWaitMs} ms`;
-      const { cause } = retryBudget;
+      const { cause, isLocked = false } = retryBudget;
       const text =
         cause === undefined
           ? `CLUSTERDOWN no proxy served slot ${slot} ${time}`
           : `CLUSTERDOWN no node served slot ${slot} ${time}: ${cause}`;
-      redirected.reject(errorReply(text));
+      redirected.reject(isLocked && cause === undefined ? REPLY_LOCKED : errorReply(text));
     } else if (isAnySlotBlocked(context, redirected.slots)) this.#waiting.push(redirected);
     // If the slots now have several owners, the command is split and sent in parts if it can be, and fails otherwise.
     else if (redirected.splitAgain?.(context) === true) return;

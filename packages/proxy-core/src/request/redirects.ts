@@ -1,5 +1,6 @@
 // The interfaces for following MOVED and ASK on a client's behalf. `peers/` implements them.
 
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Redirection } from '../routing/read-redirection.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
@@ -40,6 +41,8 @@ export interface RetryBudget {
   hops: number;
   /** The last error of a Redis Cluster node. */
   cause?: string | undefined;
+  /** True if the last proxy has redirected to itself. It keeps doing that only for a key with a lasting lock. */
+  isLocked?: boolean;
 }
 
 /** Follows redirections from other proxies and Redis Cluster nodes. */
@@ -53,7 +56,7 @@ export interface RedirectedCommands<Client> {
   /** Follows a redirection that came from `source`. */
   follow(
     redirected: Redirected<Client>,
-    source: { readonly address: string },
+    source: { readonly address: NodeAddress },
     to: Redirection,
   ): void;
   /** Retries the command according to this proxy's routing table. */
