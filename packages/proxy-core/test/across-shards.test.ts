@@ -11,6 +11,7 @@ import { freeze } from './use-replicated.ts';
 const REPLICATED = { config: [['durability', 'replicated']] as [string, string][] };
 /** One key on each of the four shards. */
 const [A = '', B = '', C = '', D = ''] = TWO_EACH.flatMap(([range]) => keysIn(range, 1));
+const [, NEXT_TO_A = ''] = keysIn(TWO_EACH[0]![0], 2);
 const SWAP = `local a, b = redis.call('GET', KEYS[1]), redis.call('GET', KEYS[2])
 redis.call('SET', KEYS[1], b) redis.call('SET', KEYS[2], a) return {a, b}`;
 
@@ -456,6 +457,19 @@ describe('while a shard does not answer a transaction', () => {
     expect(listStuck()).toEqual([]);
   });
 
+  test('a script with undeclared keys waits, but no other client of its proxy', async () => {
+    const { shards, thaw } = await interrupt();
+    const script = "return redis.call('GET', ARGV[1] .. '')";
+    const read = (await shards.connect(0)).query(['EVAL', script, '1', `{${A}}x`, A]);
+    const listStuck = () => shards.proxies[1]!.stats().transactions.stuck;
+    await expect.poll(listStuck, { timeout: 10_000 }).not.toEqual([]);
+    // Some of them share the script's connection to the other proxy.
+    for (let i = 0; i < 8; i++)
+      expect(await (await shards.connect(0)).query(`SET ${NEXT_TO_A} 1`)).toEqual(['OK']);
+    thaw();
+    expect(await read).toEqual(['1']);
+  });
+
   test('every proxy names the lock once the hold time has passed', async () => {
     const { shards } = await interrupt({ failureTimeoutMs: 500 });
     const read = async (proxy: number) => (await shards.connect(proxy)).query(`GET ${A}`);
@@ -477,8 +491,6 @@ describe('while a shard does not answer a transaction', () => {
 });
 
 describe('behind a lock', () => {
-  const [, NEXT_TO_A = ''] = keysIn(TWO_EACH[0]![0], 2);
-
   /** Keeps the keys locked, by a transaction whose last shard is frozen. */
   async function lock(shards: Shards, ...keys: string[]): Promise<() => void> {
     const client = await shards.connect(0);

@@ -114,8 +114,11 @@ const KINDS = {
   drain: ignore as Action<{ server: NodeAddress; hashes: number[]; lent: number[] }>,
   /** Resumes whatever waits for a lock. `relocked` names a master whose prepared transactions are locked again. */
   unlocked: ignore as Action<{ relocked?: { server: NodeAddress; tenure: string } }>,
-  /** Waits for the locks that exist now, on one server or on all. Returns the error if that takes too long. */
-  'await-locks': findFirst as Query<string | null, { server: NodeAddress | null }>,
+  /** Waits for the locks that exist now, on one server or on all. Returns the error if that takes too long, or with `isBrief` once one is stale. */
+  'await-locks': findFirst as Query<
+    string | null,
+    { server: NodeAddress | null; isBrief: boolean }
+  >,
   /** PUBSUB CHANNELS and SHARDCHANNELS: returns the names that have subscribers. */
   topics: union as ListQuery<string, OnPort<{ of: TopicKind; pattern: string | null }>>,
   /** PUBSUB NUMSUB and SHARDNUMSUB: returns the number of subscribers for each name. */

@@ -85,16 +85,19 @@ function waitForLock(client: Client, isLocked: boolean): Buffer | 'parked' | nul
  */
 export function parkForEarlierLocks(client: Client, slot: number): Buffer | 'parked' | null {
   const { session, context } = client;
+  // As in `parkForLocks`, another proxy's other clients must not wait with it.
+  const isBrief = slot >= 0 && isPeerProxy(client);
   if ((session.slowPath & SLOW_PATH.LOCKS_AWAITED) !== 0) {
     session.slowPath &= ~SLOW_PATH.LOCKS_AWAITED;
     const error = awaited.get(client) ?? null;
-    return error === null ? null : Buffer.from(error, 'latin1');
+    if (error !== null && isBrief) redirectSlot(client, slot);
+    return error === null || isBrief ? null : Buffer.from(error, 'latin1');
   }
   const group = context.groups[context.table.slots[slot] ?? -1];
   if (!context.loop.keyLocks.hasAny || session.transaction !== null || group?.isProxy === true)
     return null;
   client.park();
-  context.loops.query({ kind: 'await-locks', server: group?.address ?? null }, (error) => {
+  context.loops.query({ kind: 'await-locks', server: group?.address ?? null, isBrief }, (error) => {
     awaited.set(client, error);
     session.slowPath |= SLOW_PATH.LOCKS_AWAITED;
     client.unpark();

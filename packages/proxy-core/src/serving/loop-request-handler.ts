@@ -201,6 +201,6 @@ function createServerHandlers({
     commit: ({ message }, respond) => void getAtomic().relay(message).then(respond),
     drain: (request, respond) => getAtomic().drain(request, respond),
     unlocked: (request, respond) => respond(getAtomic().onUnlocked(request)),
-    'await-locks': ({ server }, respond) => getAtomic().awaitLocks(server, respond),
+    'await-locks': (request, respond) => getAtomic().awaitLocks(request, respond),
   };
 }

@@ -127,10 +127,10 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
   }
 
   /** `callback` gets the error if the locks that exist now last too long, or else `null`. */
-  awaitLocks(server: NodeAddress | null, callback: (error: string | null) => void): void {
+  awaitLocks(request: LoopRequest<'await-locks'>, callback: (error: string | null) => void): void {
     if (this.#first === null) callback(null);
     else
-      this.#first.holds.awaitLocks(server, (isOver) =>
+      this.#first.holds.awaitLocks(request, (isOver) =>
         callback(isOver ? null : REPLY_LOCKED.toString('latin1')),
       );
   }

@@ -6,6 +6,7 @@ import type { TransactionInfo } from '@undermoon/migration/internal';
 import { iterateSnapshot } from '@undermoon/runtime';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { ServerGates } from '../../backend/server-gate.ts';
+import type { LoopRequest } from '../../event-loop/loop-request.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import { hashKeys } from './hash-keys.ts';
 import { Hold, Master } from './hold.ts';
@@ -201,11 +202,16 @@ export class Holds {
     this.unlock(hold);
   }
 
-  /** Waits for the locks that exist now. `callback` gets `false` if they outlast the time that a command may wait. */
-  awaitLocks(server: NodeAddress | null, callback: (isOver: boolean) => void): void {
+  /** Waits for the locks that exist now. `callback` gets `false` if they last too long. */
+  awaitLocks(
+    { server, isBrief }: LoopRequest<'await-locks'>,
+    callback: (isOver: boolean) => void,
+  ): void {
     const locked = this.#listOn(server).filter(({ isLocked }) => isLocked);
     const { commandWaitMs } = this.#servers.cluster.timeouts.deadlines;
-    this.#observe(() => !locked.some(({ isLocked }) => isLocked), commandWaitMs, callback);
+    const isFree = (): boolean => !locked.some(({ isLocked }) => isLocked);
+    const isOver = (): boolean => isFree() || (isBrief && locked.some(({ isStale }) => isStale));
+    this.#observe(isOver, commandWaitMs, () => callback(isFree()));
   }
 
   /** Waits until no transaction involves the slots that are being handed over, because records do not migrate. */
