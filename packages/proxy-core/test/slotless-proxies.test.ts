@@ -132,6 +132,27 @@ test('a member finds and flushes the scripts that were loaded on a spare', async
   await control(spare, 'SCRIPT', 'FLUSH');
 });
 
+test('a spare does not delay the commands that members send to all proxies', async () => {
+  const { owner, spare } = await startCluster();
+  const client = await connect(owner.standaloneAddress);
+  await (await connect(spare.standaloneAddress)).query('CLIENT SETNAME slotless');
+  await expect
+    .poll(async () => String(await client.query('CLIENT LIST')), SOON)
+    .toContain('=slotless');
+  const lines = ['SCRIPT KILL', 'FUNCTION KILL', 'SCRIPT FLUSH', 'PUBSUB NUMPAT', 'PUBLISH c m'];
+  const replies = client.query(...lines, `EVALSHA ${'0'.repeat(40)} 0`);
+  const listCodes = async () => (await replies).map((reply) => reply.split(' ')[0]);
+  // Retries would last several times as long.
+  await expect(vi.waitFor(listCodes, 5000)).resolves.toEqual([
+    'NOTBUSY',
+    'NOTBUSY',
+    'OK',
+    '0',
+    '0',
+    'NOSCRIPT',
+  ]);
+});
+
 test('a spare leaves a member that gets no more metadata for the one that coordinators name', async () => {
   const { owner, spare } = await startCluster();
   const member = await startProxy();

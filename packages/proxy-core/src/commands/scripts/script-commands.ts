@@ -253,7 +253,8 @@ async function sendKill(
 ): Promise<Buffer> {
   const serverCount = client.context.servers.length;
   const command = encodeCommand(args);
-  const parts = connections.map((_, target) => ({ target, command }));
+  // A proxy without servers replies CLUSTERDOWN, which no retry would change.
+  const parts = connections.map((_, target) => ({ target, command, isPassedOn: true }));
   const replies = await fetchReplies(client, parts, connections);
   // An FCALL that the proxy has converted to a script needs SCRIPT KILL. Other proxies handle this for their servers.
   const inScript = connections.filter(
