@@ -1,6 +1,7 @@
 // Commands across shards, with the default durability. The linearizability target adds failovers and migrations.
 import { EventEmitter, once } from 'node:events';
 import { encodeCommand } from '@undermoon/resp';
+import { stringKeySlot } from '@undermoon/slots';
 import { RawClient, type RedisServer, seededRandom, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
@@ -475,6 +476,27 @@ describe('while a shard does not answer a transaction', () => {
     const read = async (proxy: number) => (await shards.connect(proxy)).query(`GET ${A}`);
     const locked = [expect.stringMatching(/^CLUSTERDOWN a key is locked/)];
     expect(await Promise.all([read(0), read(1)])).toEqual([locked, locked]);
+  });
+
+  test('the other shards name only that one as the cause', async () => {
+    const shards = await start({}, ON_SECOND);
+    const client = await shards.connect(0);
+    await client.query(`MSET ${A} 0 ${B} 0 ${D} 0`, `MGET ${A} ${B} ${D}`);
+    await expectNoRecords();
+    const thaw = freeze(servers[3]!);
+    onTestFinished(thaw);
+    const reply = client.query(`MSET ${A} 1 ${B} 1 ${D} 1`);
+    const named = new Set<number>();
+    const countStuck = (): number => {
+      const { stuck } = shards.proxies[1]!.stats().transactions;
+      for (const { awaitedSlot } of stuck) named.add(awaitedSlot);
+      return stuck.length;
+    };
+    await expect.poll(countStuck, { timeout: 10_000, interval: 10 }).toBe(2);
+    expect([...named]).toEqual([stringKeySlot(D)]);
+    thaw();
+    expect(await reply).toEqual(['OK']);
+    await expectNoRecords();
   });
 
   test('a restarted proxy locks its keys again, and shows all of it or nothing', async () => {

@@ -20,7 +20,7 @@ import {
 } from './messages.ts';
 import type { Operation } from './operation.ts';
 import { Participant } from './participant.ts';
-import { Recovery } from './recovery.ts';
+import { findAwaitedSlot, Recovery } from './recovery.ts';
 import type { Coordinator } from './run-batch.ts';
 import { runDirectly } from './run-directly.ts';
 import { Scheduler } from './scheduler.ts';
@@ -143,18 +143,14 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
   /** Only the first event loop has any. The oldest come first. */
   listStuck(): StuckTransaction[] {
     const { runningMs } = this.#servers.cluster.loop;
-    const stuck = [...(this.#first?.holds.all.values() ?? [])].flatMap(
-      ({ state, sinceMs, awaitedSlot, keys, master, info }) => {
-        const waitedMs = Math.round(runningMs - sinceMs);
-        if (state !== 'prepared' || waitedMs < STUCK_MS) return [];
-        return {
-          server: master.server.group.address,
-          keyCount: keys.length,
-          waitedMs,
-          awaitedSlot: awaitedSlot ?? info.slot,
-        };
-      },
-    );
+    const stuck = [...(this.#first?.holds.all.values() ?? [])].flatMap((hold) => {
+      const { state, sinceMs, keys, master } = hold;
+      const waitedMs = Math.round(runningMs - sinceMs);
+      if (state !== 'prepared' || waitedMs < STUCK_MS) return [];
+      const awaitedSlot = findAwaitedSlot(hold, runningMs);
+      if (awaitedSlot === null) return [];
+      return { server: master.server.group.address, keyCount: keys.length, waitedMs, awaitedSlot };
+    });
     return stuck.toSorted((a, b) => b.waitedMs - a.waitedMs).slice(0, STUCK_LISTED_MAX);
   }
 

@@ -51,8 +51,8 @@ export class Hold implements LockHolder {
   /** True if an attempt to run the commands has had no answer. */
   mayHaveRun = false;
   isRecovering = false;
-  /** A slot of a shard whose answer it lacks. */
-  awaitedSlot: number | null = null;
+  /** A slot of each shard whose answer it lacks, and the `DataLoop.runningMs` of the first request. Oldest first. */
+  readonly awaited: Map<number, number> = new Map();
   /** Ends the wait in the state `locking`. */
   wake: ((isGranted: boolean) => void) | null = null;
 

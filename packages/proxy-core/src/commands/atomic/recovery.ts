@@ -9,6 +9,8 @@ import type { ShardLinks } from './shard-links.ts';
 
 /** A coordinator that has lost its connection may still come for the replies. */
 const REMEMBER_MS = 2000;
+/** A healthy shard answers within this time. */
+const ANSWER_MS = 250;
 
 export function toState({ status, error }: Response): TransactionState | null {
   if (status === 'prepared' || status === 'committed') return status;
@@ -23,21 +25,29 @@ export function askShards(
   links: ShardLinks,
   id: string,
   shards: readonly number[],
-  asker?: number,
+  asker?: Hold,
 ): Promise<readonly (Response | null)[]> {
   const answers = shards.map((): Response | null => null);
   return new Promise((resolve) => {
     for (const [i, slot] of shards.entries()) {
       void links
-        .call({ verb: 'ask', id, slot, mayRefuse: true, ...(asker !== undefined && { asker }) })
+        .call({ verb: 'ask', id, slot, mayRefuse: true, ...(asker && { asker: asker.info.slot }) })
         .then((answer) => {
           answers[i] = answer;
+          if (toState(answer) !== null) asker?.awaited.delete(slot);
           const isDecided =
             decideTransaction(answers.map((each) => each && toState(each))) !== null;
           return (isDecided || !answers.includes(null)) && resolve([...answers]);
         });
     }
   });
+}
+
+/** Returns a slot of the shard that keeps a prepared part waiting, or `null` while it is too early to tell. */
+export function findAwaitedSlot(hold: Hold, runningMs: number): number | null {
+  // Only a step on its own server keeps an overdue part from asking the others.
+  const [[slot, sinceMs] = [hold.info.slot, hold.sinceMs + hold.patienceMs]] = hold.awaited;
+  return runningMs - sinceMs < ANSWER_MS ? null : slot;
 }
 
 export class Recovery {
@@ -63,11 +73,11 @@ export class Recovery {
       if (state === 'locking' || runningMs - hold.sinceMs < limitMs) continue;
       if (hold.isRecovering || this.#participant.isBusyWith(hold)) continue;
       hold.isRecovering = true;
-      void this.#recover(hold).finally(() => (hold.isRecovering = false));
+      void this.#recover(hold, runningMs).finally(() => (hold.isRecovering = false));
     }
   }
 
-  async #recover(hold: Hold): Promise<void> {
+  async #recover(hold: Hold, runningMs: number): Promise<void> {
     const { id, slot, shards, home } = hold.info;
     const others = shards.filter((each) => each !== slot);
     const tell = (fields: Pick<Request, 'verb' | 'mayRefuse' | 'body'>): Promise<Response> =>
@@ -84,11 +94,16 @@ export class Recovery {
     } else {
       // A home alone decides, and has the commands that go back.
       const asked = home === null ? others : [home];
-      hold.awaitedSlot ??= asked[0] ?? null;
-      const answers = await askShards(this.#links, id, asked, slot);
-      const states = answers.map((each) => each && toState(each));
-      const decision = decideTransaction(states);
-      hold.awaitedSlot = decision === null ? (asked[states.indexOf(null)] ?? null) : slot;
+      const { awaited } = hold;
+      for (const each of asked) if (!awaited.has(each)) awaited.set(each, runningMs);
+      const answers = await askShards(this.#links, id, asked, hold);
+      const decision = decideTransaction(answers.map((each) => each && toState(each)));
+      if (decision === null) awaited.delete(slot);
+      else {
+        // Now it needs only its own server.
+        for (const each of asked) awaited.delete(each);
+        if (!awaited.has(slot)) awaited.set(slot, hold.master.server.context.loop.runningMs);
+      }
       if (decision === 'abort') await tell({ verb: 'abort', mayRefuse: true });
       else if (decision === 'commit')
         await tell({ verb: 'commit', body: home === null ? undefined : answers[0]?.body });
