@@ -13,6 +13,7 @@ import { formatShape } from '@undermoon/broker-api/internal';
 import { getReplicaState, type NodeAddress } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 import { listBlockedFailovers } from '../core/operations/blocked-failover.ts';
+import { listRedisChanges } from '../core/operations/user-ops.ts';
 import { describeLaggingLoss } from '../core/placement/promotion.ts';
 import type { ShardEvent, StoreCommand, StoreEvent, StoreStep } from '../core/state/command.ts';
 import { isMigrating, type StoreState } from '../core/state/model.ts';
@@ -328,7 +329,12 @@ function describeClusterEvent(event: ClusterEvent, { command }: PendingChange): 
     case 'config-changed': {
       if (event.role) return { kind, message: `The role of cluster ${name} is now ${event.role}.` };
       // These were accepted, so they are settings that any token of the cluster can read.
-      const changes = command.kind === 'change-config' ? command.changes : [];
+      const changes =
+        command.kind === 'relay-user-request'
+          ? listRedisChanges(command.request)
+          : command.kind === 'change-config'
+            ? command.changes
+            : [];
       const list = changes.map(([key, value]) => `${key}=${value}`).join(', ');
       return { kind, message: `The configuration of cluster ${name} was changed: ${list}.` };
     }

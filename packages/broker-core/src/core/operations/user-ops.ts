@@ -1,4 +1,4 @@
-import type { StoredCluster } from '@undermoon/broker-api';
+import type { ConfigChanges, StoredCluster } from '@undermoon/broker-api';
 import {
   applyUserChange,
   isSameUser,
@@ -7,6 +7,7 @@ import {
   USER_LIMITS,
   type ClusterUser,
   type UserChange,
+  type UserRequest,
   type UserSet,
 } from '@undermoon/cluster-meta';
 import {
@@ -82,13 +83,15 @@ export function applyUserRequest(
   if (!isCurrent) return done(state, []);
   const users = changeUsers(state, cluster, request, request.id);
   if (!users.outcome.ok || request.redis === undefined) return users;
-  const changes = Object.entries(request.redis).map(
-    ([name, value]) => [`${REDIS_FIELD_PREFIX}${name}`, value] as const,
-  );
-  const config = changeConfig(users.state, cluster.name, changes);
+  const config = changeConfig(users.state, cluster.name, listRedisChanges(request));
   return config.outcome.ok
     ? done(config.state, [...users.events, ...config.events])
     : { ...config, state };
+}
+
+/** Returns the Redis settings of a proxy's request as configuration fields. */
+export function listRedisChanges({ redis = {} }: UserRequest): ConfigChanges {
+  return Object.entries(redis).map(([name, value]) => [`${REDIS_FIELD_PREFIX}${name}`, value]);
 }
 
 function changeUsers(
