@@ -194,6 +194,12 @@ it('leaves out what was over before the cause began, and prefers a cause that la
   });
 });
 
+it('counts a stuck transaction as an effect on clients', () => {
+  expect(tell(during(0, 11, 'TRANSACTION_STUCK', 'a:2', { shards: [1] }))).toEqual([
+    expect.stringContaining('Commands on locked keys had to wait.'),
+  ]);
+});
+
 it('starts a new incident when a host with an old problem dies', () => {
   const old = during(0, HOUR, 'MEMORY_HIGH', 'a:2', { shards: [1], endsAs: 'problem-changed' });
   expect(tell(old, killHost(HOUR, 'a', 1))).toEqual([

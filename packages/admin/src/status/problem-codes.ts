@@ -244,6 +244,7 @@ const GROUPS = {
     },
     TRANSACTION_STUCK: {
       severities: ['warning'],
+      trafficEffect: 'commands on locked keys had to wait',
       isSymptom: true,
       occursInRoleChange: true,
       text: 'A [transaction across shards](../guides/guarantees.md#across-shards) keeps keys locked, because one of its shards does not answer.',
