@@ -2,11 +2,12 @@ import { sleep } from '../abort.ts';
 import { findOlderBrokers } from '../broker-releases.ts';
 import { runAbortable, type AdminOptions } from '../context.ts';
 import { getProblemKind, type CheckName, type Severity } from '../status/problem-codes.ts';
-import { addFixes, sortBySeverity, type Problem } from '../status/problem.ts';
+import { addFixes, sortBySeverity, type Finding, type Problem } from '../status/problem.ts';
 import { findProblems } from '../status/judge/problems.ts';
 import { isDevelopmentSetup } from '../status/judge/redundancy.ts';
 import type { Snapshot } from '../status/snapshot.ts';
 import { CHECKS, collectEvidence, listFollowedClusters } from './checks.ts';
+import { findDeniedReceipts } from './denied-receipts.ts';
 import { addDeniedSyncs } from './denied-syncs.ts';
 import { withMonitor } from '../monitor/cluster-monitor.ts';
 import { getInstructions } from '../status/describe/installation.ts';
@@ -40,26 +41,40 @@ export function diagnose(options: AdminOptions): Promise<Diagnosis> {
   return runAbortable(options, [], (context) =>
     withMonitor(context, async (monitor) => {
       const inspected = await monitor.inspect();
-      const snapshot = await addDeniedSyncs(inspected.snapshot, context.access.servers);
+      const [snapshot, faults] = await Promise.all([
+        addDeniedSyncs(inspected.snapshot, context.access.servers),
+        findDeniedReceipts(inspected.snapshot, context.access.servers),
+      ]);
       const older = await findOlderBrokers(context.broker, snapshot.deployment?.brokers);
-      if (listFollowedClusters(snapshot).length === 0) return runChecks(snapshot, undefined, older);
+      if (listFollowedClusters(snapshot).length === 0)
+        return runChecks(snapshot, undefined, older, faults);
       await sleep(WRITE_SAMPLE_MS, context.signal);
-      return runChecks(snapshot, (await monitor.next({ skipProbes: true })).snapshot, older);
+      return runChecks(
+        snapshot,
+        (await monitor.next({ skipProbes: true })).snapshot,
+        older,
+        faults,
+      );
     }),
   );
 }
 
-/** The pure part of `diagnose`. Write rates are measured between `snapshot` and `later`. */
+/**
+ * The pure part of `diagnose`. Write rates are measured between `snapshot` and `later`.
+ * @param faults What was found on the servers themselves. It matters in a development setup too.
+ */
 export function runChecks(
   snapshot: Snapshot,
   later?: Snapshot,
   olderBrokers?: readonly string[],
+  faults: readonly Finding[] = [],
 ): Diagnosis {
   const isDevelopment = isDevelopmentSetup(snapshot);
   const evidence = collectEvidence(snapshot, later, olderBrokers);
   const outcomes = CHECKS.map(({ name, run }) => ({ name, ...run(evidence) }));
   const all = sortBySeverity([
     ...findProblems(snapshot),
+    ...addFixes(faults, getInstructions(snapshot)),
     ...addFixes(
       outcomes.flatMap(({ findings }) => findings),
       getInstructions(snapshot),

@@ -394,6 +394,11 @@ const GROUPS = {
       check: 'persistence',
       text: "A server's disk has less than 32 MiB and less than 5% free.",
     },
+    RECEIPTS_DENIED: {
+      severities: ['warning'],
+      check: 'configuration',
+      text: "A server denies the proxies' channels, so writes are slow. Only `doctor` checks this.",
+    },
     CLOCK_SKEW: {
       severities: ['warning'],
       isIndependent: true,

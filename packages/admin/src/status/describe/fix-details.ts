@@ -101,6 +101,7 @@ export interface FixDetails {
   REDIS_SETTING_REJECTED: { name: string };
   SHARD_SETTINGS_DIFFER: { name: string };
   SYNC_SETTINGS_UNSUITABLE: { settings: Readonly<Record<string, string>>; needsRestart: boolean };
+  RECEIPTS_DENIED: { user: string };
   BACKLOG_SMALL: { size: string };
   NO_SPARE: { isChunks: boolean };
   NO_PASSWORD: { setting: 'password' | 'control_password' | 'backend_password' };

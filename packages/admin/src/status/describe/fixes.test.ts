@@ -77,6 +77,7 @@ const VARIANTS: Record<string, readonly object[]> = {
     { settings: { 'client-output-buffer-limit': 'replica 512mb 0 0' }, needsRestart: false },
     { settings: { 'repl-timeout': '60' }, needsRestart: true },
   ],
+  RECEIPTS_DENIED: [{ user: 'default' }],
   BACKLOG_SMALL: [{ size: '64mb' }],
   SHARD_SETTINGS_DIFFER: [{}, { name: 'databases' }],
   NO_PASSWORD: [{ setting: 'password' }],

@@ -399,6 +399,8 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     const needsRestart = name === 'appendonly' || name === 'databases';
     return `Give all servers one value${needsRestart ? how.reconfigureRedis(cluster) : how.setRedis(cluster, name)}`;
   },
+  RECEIPTS_DENIED: ({ subject, user }) =>
+    `Run "ACL SETUSER ${user} +spublish +ssubscribe &__undermoon_*" on ${subject}. On Redis 6, use +publish +subscribe`,
   SYNC_SETTINGS_UNSUITABLE: ({ cluster, settings, needsRestart }, how) => {
     const pairs = Object.entries(settings).map(
       ([name, value]) => `${name} ${value.includes(' ') ? `'${value}'` : value}`,
