@@ -164,14 +164,17 @@ function createRequest(
   };
 }
 
-test("the timeline names the Redis settings that a proxy's request changes", async () => {
-  const { client, clock } = await startWithCluster();
+test("the timeline and the audit log name the Redis settings that a proxy's request changes", async () => {
+  const { client, clock, ask } = await startWithCluster();
   const redis = { 'notify-keyspace-events': 'KEA', maxmemory: '1gb' };
   await client.relayUserRequest(proxyAt(1), createRequest(0, clock.now(), { set: [], redis }));
   const secret = createRequest(1, clock.now(), { set: [], redis: { requirepass: 's3cret' } });
   await expect(client.relayUserRequest(proxyAt(1), secret)).rejects.toThrow();
   expect((await client.events()).events.at(-1)?.message).toBe(
     'The configuration of cluster demo was changed: redis.notify-keyspace-events=KEA, redis.maxmemory=1gb.',
+  );
+  expect((await ask('GET', '/api/v3/audit')).text).toContain(
+    'redis.notify-keyspace-events=KEA redis.maxmemory=1gb',
   );
 });
 

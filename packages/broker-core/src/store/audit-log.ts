@@ -7,6 +7,7 @@ import {
   type NodeAddress,
 } from '@undermoon/cluster-meta';
 import { getOrCreate, type Clock } from '@undermoon/runtime';
+import { listRedisChanges } from '../core/operations/user-ops.ts';
 import type { AuditFile } from '../persistence/audit-file.ts';
 import { type AuditedCommand, type Mutation, type Origin, SHARD_CHANGES } from './mutation.ts';
 
@@ -153,8 +154,11 @@ export class AuditLog {
     }
     if (command.kind === 'relay-user-request' && mutation.outcome === 'ok') {
       for (const event of events) {
-        if (event.kind !== 'user-set' && event.kind !== 'user-deleted') continue;
-        const detail = `change=${event.kind === 'user-set' ? 'set' : 'delete'} user=${event.user}`;
+        const isUser = event.kind === 'user-set' || event.kind === 'user-deleted';
+        if (!isUser && event.kind !== 'config-changed') continue;
+        const detail = isUser
+          ? `change=${event.kind === 'user-set' ? 'set' : 'delete'} user=${event.user}`
+          : listRedisChanges(command.request).map(formatChange).join(' ');
         this.#append(mutation, {
           cluster: event.name,
           proxy: command.address,
