@@ -1,3 +1,4 @@
+import { systemClock } from '@undermoon/runtime/node';
 import { stringKeySlot } from '@undermoon/slots';
 import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -105,8 +106,16 @@ test('blocks a forwarded command during CLIENT PAUSE and keeps its hop limit', a
 
 test('stops at the hop limit when proxies disagree about the owner', async () => {
   // Each hop needs a connection of its own: on a shared one, its reply would wait for that of the hop before it.
+  // Nor may it wait for that hop as for an old write, which a slow machine would cause. So the time of day stands still.
+  const startMs = systemClock.now();
+  const clock = { ...systemClock, now: () => startMs };
   const both = [0, 1].map(() =>
-    createProxyServer({ address: '127.0.0.1:0', activeRedirection: true, backendConnNum: 8 }),
+    createProxyServer({
+      address: '127.0.0.1:0',
+      activeRedirection: true,
+      backendConnNum: 8,
+      clock,
+    }),
   );
   await Promise.all(both.map((proxy) => proxy.listen()));
   for (const [i, proxy] of both.entries()) {
