@@ -8,7 +8,12 @@ import { startTestCluster } from '../src/test-cluster.ts';
 import { Workload } from '../src/workload.ts';
 import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startTestCluster());
+/** Nothing fails here, so a replica that a slow machine stalls for a second or two must stay in sync. */
+const TIMEOUT = { failure_timeout_ms: 20_000 };
+
+const running = useCluster(() =>
+  startTestCluster({ settings: { broker: TIMEOUT, coordinator: TIMEOUT } }),
+);
 
 /** Sends commands one at a time, because node-redis does not follow redirects within a pipeline. */
 function withoutPipelines(client: StockClient): StockClient {
