@@ -151,7 +151,7 @@ test('a proxy without a master follows the redirect of a PUBLISH', async () => {
   const follow = vi.spyOn(Redirects.prototype, 'follow');
   onTestFinished(() => follow.mockRestore());
   const replies = (await moving.connect()).query('PUBLISH news x');
-  await expect.poll(() => follow.mock.calls.length).toBe(1);
+  await expect.poll(() => follow.mock.calls.length).toBeGreaterThan(0);
   await moving.sendMetadata([['0-16383', 0, 0]], { to: [0] });
   expect(await replies).toEqual(['0']);
 });

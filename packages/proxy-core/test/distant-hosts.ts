@@ -1,6 +1,6 @@
 // Counts round trips between hosts without timing them. All traffic between hosts passes relays, which hold it until
 // every host has done all that it can. They then release it together, which is half a round trip.
-import { setTimeout as delay } from 'node:timers/promises';
+import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises';
 import {
   DEFAULT_CLUSTER_CONFIG,
   type NodeAddress,
@@ -32,6 +32,9 @@ export const SLOTS = [
   [5461, 10_922],
   [10_923, 16_383],
 ] as const;
+
+/** Enough turns of the event loop for a hop between a client and its proxy, which no relay or server counts. */
+const LOCAL_TURNS = 8;
 
 /** A key of each host's master. */
 export const KEYS: readonly string[] = SLOTS.flatMap((range) => keysIn(range.join('-'), 1));
@@ -169,6 +172,7 @@ async function countRoundTrips(
   /** Returns a number that changes whenever a relay or a server gets something other than this question. */
   const readActivity = async (): Promise<number> => {
     await delay(1);
+    for (let i = 0; i < LOCAL_TURNS; i++) await nextTurn();
     const stats = await Promise.all(servers.map((server) => query(server, 'INFO stats')));
     const commands = stats.map(
       (text) => Number(/commands_processed:(\d+)/.exec(text)?.[1]) - polls,

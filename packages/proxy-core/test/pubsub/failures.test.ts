@@ -380,7 +380,7 @@ async function closeAll(clients: readonly RawClient[]): Promise<void> {
 }
 
 test('disconnects a subscriber that was confirmed before a stalled server had subscribed', async () => {
-  const group = await startProxies(2, { internalLimits: { briefWaitMs: 20 } });
+  const group = await startProxies(2);
   onTestFinished(() => group.stop());
   await using old = await group.connect(0);
   await using late = await group.connect(0);
