@@ -88,9 +88,10 @@ export async function runPlan(plan: Plan): Promise<boolean> {
       await cluster.repair(RECOVERY_MS);
       await workload.untilServed();
     }
-    await workload.readAllKeys();
+    // Next to the clients, or to the locks that they leave, one of these reads could time out.
     await workload.stop();
     await untilForgotten(cluster);
+    await workload.readAllKeys();
   } catch (caught) {
     error = getErrorMessage(caught);
   }
