@@ -12,7 +12,7 @@ import type { Workspace } from './workspace.ts';
 
 const CONTAINER = path.join(import.meta.dirname, 'container.sh');
 const BOOT_MS = 60_000;
-const COMMAND_MS = 300_000;
+const COMMAND_MS = 600_000;
 
 /** A container that runs systemd, with its own disk and address. */
 export class Machine {
