@@ -12,7 +12,7 @@ import type { Workspace } from './workspace.ts';
 
 const CONTAINER = path.join(import.meta.dirname, 'container.sh');
 const BOOT_MS = 60_000;
-const COMMAND_MS = 600_000;
+const COMMAND_MS = 300_000;
 
 /** A container that runs systemd, with its own disk and address. */
 export class Machine {
@@ -145,7 +145,7 @@ export class Machine {
         counts.set(line, (counts.get(line) ?? 0) + 1);
         return line.startsWith('- ') && steps.add(`${line} (${counts.get(line)})`).size > size;
       };
-      const { code, stdout, stderr } = await this.attempt(command, isNewStep);
+      const { code, stdout, stderr } = await this.attempt(command, { shouldKill: isNewStep });
       if (steps.size > size) continue;
       assert.equal(code, 0, `${command} failed after a kill at "${[...steps].at(-1)}":\n${stderr}`);
       assert.ok(size > 0, `${command} announced no steps`);
@@ -155,7 +155,13 @@ export class Machine {
   }
 
   /** Runs a script, and kills it when it times out or `shouldKill` accepts a line of stderr. The code is then -1. */
-  async attempt(script: string, shouldKill?: (line: string) => boolean): Promise<ToolRun> {
+  async attempt(
+    script: string,
+    {
+      shouldKill,
+      timeoutMs = COMMAND_MS,
+    }: { shouldKill?: (line: string) => boolean; timeoutMs?: number } = {},
+  ): Promise<ToolRun> {
     // Its own process group lets us kill the script but not nsenter, which must reap it before the container can end.
     const bash = ['setsid', 'bash', '-eo', 'pipefail', '-c', script];
     const child = spawn(CONTAINER, ['exec', this.#systemdPid, ...bash], {
@@ -172,7 +178,7 @@ export class Machine {
       stderr += `${line}\n`;
       if (!isKilled && shouldKill?.(line) === true) kill();
     });
-    const timer = setTimeout(kill, COMMAND_MS);
+    const timer = setTimeout(kill, timeoutMs);
     const [stdout] = await Promise.all([text(child.stdout), once(child, 'close')]);
     clearTimeout(timer);
     if (child.exitCode === 0) this.history.push(script);

@@ -131,6 +131,9 @@ export async function renewCertificates(site: Site): Promise<void> {
   await runWithoutErrors(site, () => Promise.all(site.machines.map(renew)));
 }
 
+/** The last machine's command waits until every machine has been drained and restarted. */
+const ROTATION = { timeoutMs: 600_000 };
+
 /** After a rotation, nothing that a removed control machine knows gives access to the internal ports. */
 export async function rotateCredentials(site: Site): Promise<void> {
   const removed = (await site.listMembers()).at(-1) ?? assert.fail();
@@ -146,7 +149,10 @@ export async function rotateCredentials(site: Site): Promise<void> {
       const output = await site.first.run('undermoon machine rotate && exit 1; test $? = 4');
       const token = /umr1\.\S+/.exec(output)?.[0] ?? assert.fail(output);
       for (const machine of site.machines.slice(1)) {
-        const { code, stderr } = await machine.attempt(`undermoon machine rotate - <<< ${token}`);
+        const { code, stderr } = await machine.attempt(
+          `undermoon machine rotate - <<< ${token}`,
+          ROTATION,
+        );
         assert.equal(code, machine === site.machines.at(-1) ? 0 : 4, stderr);
       }
       return [token, ...readSecrets(removed)];
