@@ -54,7 +54,7 @@ export class Groups {
 
   /** Runs a form on every group that was ever used. */
   async visitAll(client: string, form: GroupForm, connection: Connection): Promise<void> {
-    for (const group of this.#groups.slice())
+    for (const group of this.#groups)
       await form.run(this.#createTurn(client, form, connection, group));
   }
 

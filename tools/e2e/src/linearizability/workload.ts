@@ -108,7 +108,7 @@ export class Workload {
     const { standaloneAddress } = this.#random.pick(this.#hosts);
     const connection = createIoredis(standaloneAddress, false);
     await connection.connect();
-    for (const key of this.#keys.slice())
+    for (const key of this.#keys)
       await GET.run(this.#createTurn({ name: 'last reader', form: GET }, connection, key));
     await this.groups.visitAll('last reader', MGET, connection);
     connection.close();
