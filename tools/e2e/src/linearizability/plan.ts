@@ -24,7 +24,8 @@ const CONTROL_STEPS: Readonly<Record<(typeof CONTROLS)[number], Plan['steps']>> 
   async: LOSING_STEPS,
   'no-receipts': LOSING_STEPS,
   'unchecked-reads': LOSING_STEPS,
-  'no-relock': Array.from({ length: 3 }, () => ({ fault: 'kill-prepared', stall: 'delay' })),
+  // Only one or two of these faults in ten leave a violation that a client sees.
+  'no-relock': Array.from({ length: 40 }, () => ({ fault: 'kill-prepared', stall: 'delay' })),
 };
 
 /** The lowest three bits of the seed choose the cluster. All of it chooses the order and the details of the faults. */
