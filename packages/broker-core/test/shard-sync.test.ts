@@ -4,6 +4,7 @@ import type { BrokerOptions } from '../src/options.ts';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
 import {
   buildRoleReports,
+  buildStatuses,
   buildSyncRequest,
   DEMO,
   proxyAt,
@@ -70,6 +71,30 @@ test('a mark-out-of-sync request does not wait for a failover that is querying t
   expect(await failover).toContain(command);
   expect((await client.failovers()).blocked).toMatchObject([{ reason: 'PARTNER_DOWN', command }]);
   expect(queried).toEqual([proxyAt(2), masterProxy]);
+});
+
+test('the polls of a drain query no proxy until the successor has taken over', async () => {
+  const queried: string[] = [];
+  const running = await startInSync({
+    proxyGateway: {
+      fetchStatus: async (proxy) => {
+        queried.push(proxy);
+        const statuses = buildStatuses(running.broker.state());
+        return statuses.find((each) => each.proxy === proxy)?.servers ?? null;
+      },
+    },
+  });
+  const { client } = running;
+  const address = getShard(running).masterProxy;
+  const poll = () => client.call('stopBlocker', { params: { address } });
+  await client.drainProxy(address);
+  queried.length = 0;
+  expect(await poll()).toMatchObject({ blocker: { reason: 'taking-over' } });
+  expect(queried).toEqual([]);
+
+  await client.syncShards([buildSyncRequest(getShard(running), 'mark-in-sync')]);
+  expect(await poll()).toEqual({ blocker: null });
+  expect(queried).toContain(address);
 });
 
 test.each([

@@ -2,6 +2,7 @@ import { getAddressHost, parseNodeAddress } from '@undermoon/cluster-meta';
 import { err, ok } from '@undermoon/runtime';
 import {
   drainedProxies,
+  findHandoverBlocker,
   findStopBlocker,
   listProxiesToCheckForDrain,
   listProxiesToCheckForStop,
@@ -120,11 +121,14 @@ export const PROXY_HANDLERS: RouteHandlers<'proxies'> = {
   async stopBlocker(context, { params: { address } }) {
     const { runner, options, recovery } = context;
     if (!runner.state.proxies.has(address)) return UNREGISTERED;
-    const proxies = listProxiesToCheckForStop(runner.state, address);
+    // A drain polls this route. Queries would slow down the proxies that are switching over, while their clients wait.
+    const handover = findHandoverBlocker(runner.state, address);
+    const proxies = handover === null ? listProxiesToCheckForStop(runner.state, address) : [];
     const statuses = await collectStatuses(proxies, options.proxyGateway.fetchStatus);
     if (recovery.differences !== null)
       return err('ROLES_DIFFER', 'the proxies have newer metadata than this broker');
-    const blocker = findStopBlocker(runner.state, address, statuses, context.applyContext());
+    const blocker =
+      handover ?? findStopBlocker(runner.state, address, statuses, context.applyContext());
     return ok({ blocker });
   },
 

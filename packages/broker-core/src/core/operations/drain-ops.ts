@@ -157,17 +157,8 @@ function findDrainBlocker(promotion: Promotion, statuses: readonly ProxyStatus[]
     : null;
 }
 
-/**
- * Says why the host of a proxy must keep running, or returns `null`. The reasons that risk no data come last, because
- * callers may give up on them.
- * @param statuses Those of `listProxiesToCheckForStop`, fetched for this decision.
- */
-export function findStopBlocker(
-  state: StoreState,
-  address: NodeAddress,
-  statuses: readonly ProxyStatus[],
-  context: ApplyContext,
-): StopBlocker | null {
+/** Returns those reasons of `findStopBlocker` that follow from the metadata alone. */
+export function findHandoverBlocker(state: StoreState, address: NodeAddress): StopBlocker | null {
   const member = findMember(state, address);
   const shards = member?.shards ?? [];
   const mastered = shards.find(({ masterProxy }) => masterProxy === address);
@@ -183,6 +174,24 @@ export function findStopBlocker(
     const message = `the switchover to ${pending.master} has not finished, so the old master is still needed. Run "undermoon status" to see why`;
     return { reason: 'taking-over', message };
   }
+  return null;
+}
+
+/**
+ * Says why the host of a proxy must keep running, or returns `null`. The reasons that risk no data come last, because
+ * callers may give up on them.
+ * @param statuses Those of `listProxiesToCheckForStop`, fetched for this decision.
+ */
+export function findStopBlocker(
+  state: StoreState,
+  address: NodeAddress,
+  statuses: readonly ProxyStatus[],
+  context: ApplyContext,
+): StopBlocker | null {
+  const handover = findHandoverBlocker(state, address);
+  if (handover !== null) return handover;
+  const member = findMember(state, address);
+  const shards = member?.shards ?? [];
   const own = shards.flatMap(({ replicas }) => replicas.filter(({ proxy }) => proxy === address));
   // The shards in which this host has an in-sync replica, or the best that is left.
   const backed = shards.filter(
