@@ -1,11 +1,18 @@
-import { expect, test } from 'vitest';
+import { systemClock } from '@undermoon/runtime/node';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { findWrongClocks, planLinks } from '../src/core/state/link-plan.ts';
 import { emptyStore } from '../src/core/state/model.ts';
 import { resolveOptions } from '../src/options.ts';
 import { memoryStorage } from '../src/persistence/meta-storage.ts';
 import { LinkSurvey } from '../src/surveys/link-survey.ts';
 import type { StoredProxy } from '@undermoon/broker-api';
-import { address } from './store-fixture.ts';
+import {
+  addProxyCommand,
+  address,
+  buildStatuses,
+  proxyAt,
+  storeWithCluster,
+} from './store-fixture.ts';
 
 const proxies = Array.from({ length: 100 }, (_, index): StoredProxy => ({
   proxyAddress: address(`h${index}:6001`),
@@ -58,6 +65,39 @@ test('readers cannot make the proxies open more than 20 connections per second',
   survey.stop();
   expect(linkCount).toBeGreaterThan(600);
   expect(linkCount).toBeLessThanOrEqual(1200);
+});
+
+test('a new proxy brings the next check forward, but a change of roles does not', async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const store = storeWithCluster(2, 4);
+  let checkCount = 0;
+  const options = { ...resolveOptions({}), storage: memoryStorage() };
+  const survey = new LinkSurvey({
+    ...options,
+    clock: { ...systemClock, monotonicMs: () => Date.now() },
+    proxyGateway: {
+      ...options.proxyGateway,
+      checkLinks: async (proxy) => {
+        if (proxy === proxyAt(2)) checkCount++;
+        return { error: null };
+      },
+    },
+    getState: () => store.state,
+    getMembers: () => [],
+    getName: () => 'broker',
+    isLeader: () => true,
+  });
+  onTestFinished(() => survey.stop());
+  const countChecks = (ms: number) => vi.advanceTimersByTimeAsync(ms).then(() => checkCount);
+  void survey.run();
+
+  store.must({ kind: 'drain', address: proxyAt(1), statuses: buildStatuses(store.state) });
+  expect(await countChecks(10_000)).toBe(1);
+  store.must(addProxyCommand(3));
+  expect(await countChecks(2000)).toBe(2);
+  expect(await countChecks(25_000)).toBe(2);
+  expect(await countChecks(6000)).toBe(3);
 });
 
 test.each([

@@ -15,6 +15,7 @@ import {
 import { getOrCreate, groupBy, getAlignedDelayMs, sleep, withDeadline } from '@undermoon/runtime';
 import { REPORTERS_MAX } from '../core/state/failure-reports.ts';
 import {
+  describeLinkNeeds,
   findImpairedServers,
   findWrongClocks,
   mayCooperate,
@@ -31,7 +32,7 @@ const CHECKS_PER_TICK_MAX = 8;
 /** The time between the checks of a proxy. With many proxies, it is `INTERVAL_MS_PER_PROXY` for each. */
 const INTERVAL_MS = 30_000;
 const INTERVAL_MS_PER_PROXY = 500;
-/** The interval after a change of the metadata, and that of a follower, whose checks are only a connection. */
+/** The interval once a proxy needs other links, and that of a follower, whose checks are only a connection. */
 const SHORT_INTERVAL_MS = 5000;
 const SAMPLE_SIZE = 3;
 /** The limits of a check on request. Any reader can ask for one, and each link may cost a TLS handshake. */
@@ -49,6 +50,8 @@ interface Source {
   standaloneAddress: string | null;
   isReachable: boolean;
   round: number;
+  /** The `describeLinkNeeds` of its last complete check, and the last epoch that is known to have the same. */
+  needs: string;
   epoch: number;
   /** When its last complete check started, and its last check of any kind. */
   checkedAt: number;
@@ -283,7 +286,8 @@ export class LinkSurvey {
 
   #tick(): void {
     const { clock, getState, isLeader } = this.#options;
-    const { proxies, globalEpoch } = getState();
+    const state = getState();
+    const { proxies, globalEpoch } = state;
     const now = clock.monotonicMs();
     if (isLeader() !== this.#wasLeader) this.#sources.clear();
     this.#wasLeader = isLeader();
@@ -301,6 +305,8 @@ export class LinkSurvey {
       if (budget === 0) return;
       if (source.checking !== null || source.isRetrying) continue;
       source.tracker.retain((link) => this.#isNeeded(proxy.proxyAddress, link));
+      if (source.epoch !== globalEpoch && source.needs === describeLinkNeeds(state, proxy))
+        source.epoch = globalEpoch;
       const isChanged = source.epoch !== globalEpoch && isLeader();
       const isDue = now - source.checkedAt >= (isChanged ? SHORT_INTERVAL_MS : intervalMs);
       if (isDue && source.isReachable && this.#options.isSwitching?.() !== true)
@@ -336,6 +342,7 @@ export class LinkSurvey {
     );
     source.checkedAt = clock.monotonicMs();
     source.linkCount = targets.length;
+    source.needs = describeLinkNeeds(state, proxy);
     source.epoch = state.globalEpoch;
     const checking = this.#send(proxy, source, targets).finally(() => {
       if (source.checking === checking) source.checking = null;
@@ -427,6 +434,7 @@ function createSource(): Source {
     standaloneAddress: null,
     isReachable: true,
     round: 0,
+    needs: '',
     epoch: 0,
     checkedAt: -Infinity,
     triedAt: -Infinity,

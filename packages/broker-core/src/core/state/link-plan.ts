@@ -30,6 +30,14 @@ export function mayCooperate(one: StoredProxy, other: StoredProxy): boolean {
   return one.cluster === null || other.cluster === null || one.cluster === other.cluster;
 }
 
+/** Returns a text that changes when a proxy needs other links. A change of roles or of the in-sync set does not. */
+export function describeLinkNeeds(state: StoreState, source: StoredProxy): string {
+  const partners = (findMember(state, source.proxyAddress)?.shards ?? []).flatMap(
+    ({ servers, sync }) => [...servers.map(({ address }) => address), sync.witness?.proxy],
+  );
+  return [state.proxies.size, source.cluster, ...source.nodeAddresses, ...partners].join();
+}
+
 /** Lists the targets of one check: the proxy's own servers, then the ports and servers of its partners and of a sample. */
 export function planLinks(
   state: StoreState,
