@@ -6,6 +6,7 @@
 //
 // A group is one of `CLIENT_GROUPS` sets into which clients are divided by their IP address.
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
+import { getOrCreate } from '@undermoon/runtime';
 import { computeNodeId } from '../control/cluster-view.ts';
 import { CLIENT_GROUPS } from '../control/sentinel-view.ts';
 
@@ -103,16 +104,16 @@ function balanceGroups(groups: Groups, proxies: readonly NodeAddress[]): Groups 
   return reassignGroups(kept, proxies);
 }
 
+/** Every probe and every reply carries the assignment, which rarely changes. */
+const encodings = new WeakMap<Assignment, string>();
+
 /** Encodes an assignment for UMCTL SENTINEL: its numbers, with an owner's index for each group, and then its owners. */
-export function encodeAssignment({
-  epoch,
-  departures,
-  ownersMax,
-  owners,
-  groups,
-}: Assignment): string {
-  const indexes = groups.map((proxy) => (proxy === undefined ? -1 : owners.indexOf(proxy)));
-  return [[epoch, departures, ownersMax, ...indexes].join(), ...owners].join(' ');
+export function encodeAssignment(assignment: Assignment): string {
+  return getOrCreate(encodings, assignment, () => {
+    const { epoch, departures, ownersMax, owners, groups } = assignment;
+    const indexes = groups.map((proxy) => (proxy === undefined ? -1 : owners.indexOf(proxy)));
+    return [[epoch, departures, ownersMax, ...indexes].join(), ...owners].join(' ');
+  });
 }
 
 /** Returns `null` if the text is malformed. */

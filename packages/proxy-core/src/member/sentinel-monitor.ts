@@ -192,6 +192,7 @@ export class SentinelMonitor implements SentinelControl {
 
   /** Takes over another proxy's assignment if it has the longer history. */
   #adopt(encoded: string): void {
+    if (encoded === encodeAssignment(this.#assignment)) return;
     const other = parseAssignment(encoded);
     // A member waits for its own metadata, which names the proxies to probe.
     if (other === null || (this.#isMember && other.epoch > this.#table.epoch)) return;
