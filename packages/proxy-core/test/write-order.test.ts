@@ -1,6 +1,7 @@
 // A write whose client has timed out never runs after the write that the client sends next, on a new connection.
 import { SLOT_COUNT } from '@undermoon/slots';
 import { freePort, type RawClient, type RedisServer } from '@undermoon/testkit';
+import { Cluster } from 'ioredis';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
 import { ServingLoop } from '../src/serving/serving-loop.ts';
@@ -266,6 +267,26 @@ test('tells a client that half-closes in a stalled pipeline where that has ended
   expect(replies.pop()).toContain('the command was not executed');
   await client.closed;
   expect(await run(await open(server.address), 'get b')).toEqual([`${replies.length}`]);
+});
+
+test('has ioredis resend a waiting write when it gives up the connection to a node', async () => {
+  const useTable = vi.spyOn(ServingLoop.prototype, 'useTable');
+  onTestFinished(() => useTable.mockRestore());
+  const { owner, server } = await startPair({});
+  await assign(owner, server, [owner], 2);
+  const loop = useTable.mock.contexts.findLast((each) => each instanceof ServingLoop)!;
+  const cluster = new Cluster([owner.address]);
+  onTestFinished(() => cluster.disconnect());
+  expect(await cluster.incr('b')).toBe(1);
+  loop.holdSlots(new Uint8Array(SLOT_COUNT).fill(1));
+  const write = cluster.incr('b').catch(String);
+  await (await open(owner.address)).timeOut(TIMEOUT_MS);
+  // As after a switchover, when the slot map no longer lists the node.
+  const [node] = cluster.nodes();
+  await new Promise((resolve) => node!.once('end', resolve).disconnect());
+  await assign(owner, server, [owner], 3);
+  expect(await write).toBe(2);
+  expect(await cluster.get('b')).toBe('2');
 });
 
 test('replies to a client that half-closes long after its command was sent', async () => {

@@ -46,8 +46,9 @@ export const REPLY_NOT_PERMITTED: Buffer = encodeLine(
 export const REPLY_LOCKED: Buffer = encodeLine(
   '-CLUSTERDOWN a key is locked by a transaction that waits for a shard; see "undermoon status"',
 );
+/** ioredis half-closes the connection to a node that has left its slot map. After TRYAGAIN, it resends the command. */
 export const REPLY_ABANDONED: Buffer = encodeLine(
-  '-ERR the command was not executed, because the client closed its side of the connection while it waited',
+  '-TRYAGAIN the command was not executed, because the client closed its side of the connection while it waited',
 );
 export const REPLY_MAX_CLIENTS: Buffer = encodeLine('-ERR max number of clients reached');
 export const REPLY_SYNTAX: Buffer = encodeLine('-ERR syntax error');
