@@ -129,6 +129,16 @@ test('registers copy k of shard n with the index 3n + k, and then creates the cl
   expect(planSteps(state)).toEqual([{ kind: 'create-cluster', size: { shards: 2, replicas: 1 } }]);
 });
 
+test.each([0, 1, 2])('the loss of any pod is a failure, with %i replicas', (replicas) => {
+  const state = observe([3, replicas], [3, replicas]);
+  const resource = { ...state.resource, status: { phase: 'Ready' } };
+  const phases = state.pods.map((lost) => {
+    const pods = state.pods.map((pod) => (pod === lost ? { ...pod, isReady: false } : pod));
+    return getStatus({ ...state, resource, pods }).phase;
+  });
+  expect(new Set(phases)).toEqual(new Set(['Degraded']));
+});
+
 describe('a change of shape', () => {
   const change = [{ kind: 'change-shape', shape: { shards: 2, replicas: 2 } }];
 

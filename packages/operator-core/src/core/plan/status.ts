@@ -4,7 +4,14 @@ import * as z from 'zod';
 import { getSelector } from '../names.ts';
 import type { BackupPlan, RestoreStage } from '../objects/desired.ts';
 import type { Undermoon } from '../resource.ts';
-import { countPods, getLayout, getShape, type Shape } from '../shape.ts';
+import {
+  countPods,
+  getLayout,
+  getSetSizes,
+  getShape,
+  listStoragePods,
+  type Shape,
+} from '../shape.ts';
 import {
   findCluster,
   getCurrentShape,
@@ -343,9 +350,10 @@ function summarize(state: ObservedState, actions: ReconcileActions): Summary {
     return { phase: 'Upgrading', message: `updating ${what}${errorSuffix}` };
   }
   // The pods that a scale-in has left are no failure.
-  if (unready !== undefined && unready.index >= countPods(getShape(resource)))
+  const wanted = listStoragePods(resource, getSetSizes(resource));
+  if (unready !== undefined && !wanted.includes(unready.pod.name))
     return { phase: 'Scaling', message: `${describeUnready(state, unready)}${errorSuffix}` };
-  if (unready !== undefined || members.length < countPods(getShape(resource))) {
+  if (unready !== undefined || members.length < wanted.length) {
     return { phase: 'Degraded', message: `${describeUnready(state, unready)}${errorSuffix}` };
   }
   return summarizeSettled(state, actions);
