@@ -1,4 +1,5 @@
 import { createServer } from 'node:net';
+import { encodeCommand } from '@undermoon/resp';
 import { RawClient, listenAsProxy } from '@undermoon/testkit';
 import { stringKeySlot } from '@undermoon/slots';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -132,6 +133,21 @@ describe('three proxies', () => {
     expect(await next(again, 1)).toEqual([`smessage ${channel} x`]);
     await closeAll([...clients, again, publisher]);
     await group.route(11);
+  });
+
+  test('disconnects a subscriber whose slot migrates before its server has confirmed', async () => {
+    const channel = shardChannel(2, '10922-11400');
+    await using client = await group.connectStandalone(2);
+    const thaw = freeze(group.servers[2]!);
+    await client.send(encodeCommand(['SSUBSCRIBE', channel]));
+    await client.timeOut(100);
+    // This proxy gets the table last, so the new owner accepts the channel.
+    await group.route(12, ['0-5461', '5462-11400', '11401-16383']);
+    thaw();
+    // The new owner may not have the subscription yet.
+    expect(await next(client, 1)).toEqual([`ssubscribe ${channel} 1`]);
+    await client.closed;
+    await group.route(13);
   });
 
   test('publishes through other proxies when there is no local server', async () => {

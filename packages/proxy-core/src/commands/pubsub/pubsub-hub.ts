@@ -174,11 +174,13 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
       this.#keyEvents.add(client, topic);
       return topic;
     });
+    const owners = topics.map(({ owner }) => owner);
     // The client is confirmed after the servers have confirmed, so that it gets what is published from then on.
     // `#confirm` pushes the confirmations, and the empty reply only ends the wait.
     const onConfirmed = (): void => {
-      // The server has turned a shard channel away, because its slot has just moved.
-      const isMissed = topics.some(({ owner }) => kind === 'shard' && owner === null);
+      // A shard channel's slot has just moved, so the server that has confirmed will not get its messages.
+      const isMissed =
+        kind === 'shard' && topics.some(({ owner }, i) => owner === null || owner !== owners[i]);
       this.#confirm(client, kind, names, topics);
       client.replyDeferred(EMPTY);
       if (isMissed && client.context.isStandalone && !client.isClosed) this.#disconnect([client]);
