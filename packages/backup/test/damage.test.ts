@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { selectPoint } from '../src/archive/select-point.ts';
 import { deleteExpired } from '../src/archiver/retention.ts';
 import { listBackups, verifyBackup } from '../src/index.ts';
-import { sampleArchive } from '../src/verify/sample-archive.ts';
+import { sampleArchive } from '../src/archiver/sample-archive.ts';
 import { ScriptedArchive } from './scripted-archive.ts';
 
 const { signal } = new AbortController();

@@ -23,7 +23,7 @@ import { openArchive } from '../src/archive/archive.ts';
 import { exportBackup, verifyBackup } from '../src/index.ts';
 import { extractKeys } from '../src/restore/extract.ts';
 import { KeyCopier } from '../src/restore/key-copier.ts';
-import { withReplay } from '../src/restore/replay.ts';
+import { withReplay } from '../src/replay/replay.ts';
 import { selectData } from '../src/restore/select-data.ts';
 import {
   loadExport,

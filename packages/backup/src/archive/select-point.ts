@@ -2,7 +2,7 @@ import { formatDuration, formatTime } from '@undermoon/runtime';
 import { formatRanges, intersectRanges, subtractRanges, type SlotRanges } from '@undermoon/slots';
 
 import { BackupError } from '../errors.ts';
-import { KeyFilter, type KeyFilterOptions } from '../restore/key-filter.ts';
+import { KeyFilter, type KeyFilterOptions } from './key-filter.ts';
 import { CLOCK_SKEW_MAX_MS, toTime } from '../time.ts';
 import { ignoreUnreadable, type Archive } from './archive.ts';
 import { describeBreak, isEmptied, type Break } from './breaks.ts';

@@ -3,7 +3,7 @@ import { getErrorMessage, type Logger } from '@undermoon/runtime';
 
 import type { Archive } from '../archive/archive.ts';
 import { findBackup } from '../find-backup.ts';
-import { sampleArchive } from '../verify/sample-archive.ts';
+import { sampleArchive } from './sample-archive.ts';
 
 /** The maximum number of findings that wait to be reported. It exceeds the number that the broker records. */
 const UNREPORTED_MAX = 64;

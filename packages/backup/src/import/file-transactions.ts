@@ -14,7 +14,7 @@ import {
 import { nameSome } from '@undermoon/runtime';
 
 import { BackupError } from '../errors.ts';
-import { withScratchServer, type ScratchServer } from '../restore/scratch-server.ts';
+import { withScratchServer, type ScratchServer } from '../replay/scratch-server.ts';
 import {
   joinCommands,
   listOthers,

@@ -13,8 +13,8 @@ import {
   type ExtractReport,
 } from './extract.ts';
 import { checkBlockers, createExportPlan, type ExportPlan } from './plan.ts';
-import { createFileError, withPrivateDirectory } from './private-directory.ts';
-import { SCRATCH_OPTIONS } from './scratch-server.ts';
+import { createFileError, withPrivateDirectory } from '../replay/private-directory.ts';
+import { SCRATCH_OPTIONS } from '../replay/scratch-server.ts';
 import { selectData } from './select-data.ts';
 
 /** Options of `exportBackup`. */

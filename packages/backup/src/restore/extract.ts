@@ -12,14 +12,14 @@ import type { ImportTarget } from '../import/import-target.ts';
 import { describeMissingIndexes } from '../import/left-behind.ts';
 import type { Progress } from '../progress.ts';
 import { POSITION_OPTIONS, type PositionOptions } from '../search/select-before.ts';
-import { PointResolver } from '../transactions/point-resolver.ts';
+import { PointResolver } from './point-resolver.ts';
 import { KeyCopier } from './key-copier.ts';
 import type { Output } from './key-file.ts';
-import { KEY_FILTER_OPTIONS, type KeyFilterOptions } from './key-filter.ts';
+import { KEY_FILTER_OPTIONS, type KeyFilterOptions } from '../archive/key-filter.ts';
 import type { KeyStats } from './key-stats.ts';
 import { LogWarnings } from './log-warnings.ts';
-import { withReplay } from './replay.ts';
-import type { ScratchOptions } from './scratch-server.ts';
+import { withReplay } from '../replay/replay.ts';
+import type { ScratchOptions } from '../replay/scratch-server.ts';
 import type { DataSelection } from './select-data.ts';
 
 /** The options that `exportBackup` and `restoreBackup` share. */

@@ -24,9 +24,9 @@ import type { Mark } from '../archive/layout.ts';
 import { BackupError } from '../errors.ts';
 import { KeyFile, type Output } from './key-file.ts';
 import { KeyStats, type CountedKey } from './key-stats.ts';
-import { createFileError } from './private-directory.ts';
-import { describeRejections, type Rejections } from './rejected-commands.ts';
-import { ScratchError, type ScratchServer } from './scratch-server.ts';
+import { createFileError } from '../replay/private-directory.ts';
+import { describeRejections, type Rejections } from '../replay/rejected-commands.ts';
+import { ScratchError, type ScratchServer } from '../replay/scratch-server.ts';
 import type { KeySelection } from './select-data.ts';
 
 interface CopyOptions {

@@ -8,7 +8,7 @@ import { RdbWriter, type RdbEntry } from '@undermoon/replication-stream';
 import { FILE_MODE } from '@undermoon/runtime/node';
 
 import type { BackupError } from '../errors.ts';
-import { createFileError } from './private-directory.ts';
+import { createFileError } from '../replay/private-directory.ts';
 
 export interface Output {
   readonly file: string;

@@ -7,7 +7,7 @@ import { getOrCreate } from '@undermoon/runtime';
 
 import type { MemoryEstimate } from '../import/planned-import.ts';
 import type { RdbSummary } from '../import/rdb-files.ts';
-import type { ScratchServer } from './scratch-server.ts';
+import type { ScratchServer } from '../replay/scratch-server.ts';
 
 export interface CountedKey extends ClientKey {
   readonly slot: number;

@@ -28,8 +28,8 @@ import {
   type ExtractReport,
 } from './extract.ts';
 import { checkBlockers, createRestorePlan, findDifferences, type RestorePlan } from './plan.ts';
-import { withPrivateDirectory } from './private-directory.ts';
-import { getTempDir, SCRATCH_OPTIONS } from './scratch-server.ts';
+import { withPrivateDirectory } from '../replay/private-directory.ts';
+import { getTempDir, SCRATCH_OPTIONS } from '../replay/scratch-server.ts';
 import { selectData } from './select-data.ts';
 
 /** Options of `restoreBackup`. */

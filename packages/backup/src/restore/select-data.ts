@@ -15,7 +15,7 @@ import {
   type PositionOptions,
 } from '../search/select-before.ts';
 import { describeKeySet, type TouchedKeys } from '../search/touched-keys.ts';
-import { KeyFilter, type KeyFilterOptions } from './key-filter.ts';
+import { KeyFilter, type KeyFilterOptions } from '../archive/key-filter.ts';
 
 type DataOptions = PointOptions & PositionOptions & KeyFilterOptions;
 

@@ -8,7 +8,7 @@ import { ignoreUnreadable, type Archive, type History } from '../archive/archive
 import { parseNameSequence, type Mark } from '../archive/layout.ts';
 import type { PointOptions } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
-import { KeyFilter, type KeyFilterOptions } from '../restore/key-filter.ts';
+import { KeyFilter, type KeyFilterOptions } from '../archive/key-filter.ts';
 import type { Surroundings } from './find-writes.ts';
 
 /** The newest point that has neither a write nor any part of its transaction. */

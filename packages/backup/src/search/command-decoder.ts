@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 
 import { RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/cluster-meta';
-import { getKeyFlags, KeyPositions, locateKeys, resolveCommand } from '@undermoon/commands';
+import { getKeyFlags, KeyPositions, resolveCommand } from '@undermoon/commands';
 import { isInternalKey, parseRecord } from '@undermoon/migration/internal';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { hasSlot, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
@@ -13,8 +13,9 @@ import {
   toClientDatabase,
 } from '@undermoon/slots/internal';
 
+import { findKeyIndexes, parseSelect } from '../replay/log-commands.ts';
 import { getTransactionId, isRecordKey } from '../transactions/records.ts';
-import { parseSelect, type LogPiece, type Shard, type Stop } from './shard-log.ts';
+import type { LogPiece, Shard, Stop } from './shard-log.ts';
 
 /** A client's write in the log of one shard. */
 export interface Write {
@@ -217,20 +218,6 @@ function findTenant(keys: readonly Buffer[], segments: number): string | null {
   const parts = names[0]?.split(':', segments + 1) ?? [];
   const prefix = `${parts.slice(0, segments).join(':')}:`;
   return names.every((name) => name.startsWith(prefix)) ? prefix : null;
-}
-
-/** Returns the indexes of the keys among the arguments of the scanned command. */
-export function findKeyIndexes(
-  bytes: Buffer,
-  scanner: RequestScanner,
-  positions: KeyPositions,
-): { readonly indexes: readonly number[]; readonly isGuess: boolean } {
-  const id = resolveCommand(bytes, scanner);
-  // Writes of modules nearly always start with their key.
-  if (id < 0) return { indexes: scanner.argc > 1 ? [1] : [], isGuess: true };
-  positions.count = 0;
-  locateKeys(id, bytes, scanner, positions);
-  return { indexes: [...positions.indexes.subarray(0, positions.count)], isGuess: false };
 }
 
 /** The migration record is replicated too, so it shows exactly where the copying ends and clients take over. */

@@ -6,7 +6,7 @@ import type { Mark } from '../archive/layout.ts';
 import { ALL_SLOTS } from '../archive/periods.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
-import { toRanges } from '../restore/key-filter.ts';
+import { toRanges } from '../archive/key-filter.ts';
 import { FanOuts, TENANT_PAUSE_MAX_MS, type FanOut } from './fan-outs.ts';
 import { isAt, type Position } from './position.ts';
 import { scanLog, type Batch } from './scan-log.ts';

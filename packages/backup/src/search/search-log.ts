@@ -6,7 +6,7 @@ import { formatRanges } from '@undermoon/slots';
 import { openArchive, type ArchiveOptions } from '../archive/archive.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
-import { KEY_FILTER_OPTIONS } from '../restore/key-filter.ts';
+import { KEY_FILTER_OPTIONS } from '../archive/key-filter.ts';
 import { toTime } from '../time.ts';
 import { FanOuts, type FanOut } from './fan-outs.ts';
 import { formatPosition } from './position.ts';

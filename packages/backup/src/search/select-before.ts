@@ -14,7 +14,7 @@ import { GAP_MS } from '../archive/periods.ts';
 import { listMasterWarnings, type PointOptions, type Selection } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
-import { KeyFilter, type KeyFilterOptions } from '../restore/key-filter.ts';
+import { KeyFilter, type KeyFilterOptions } from '../archive/key-filter.ts';
 import { BasePoint } from './base-point.ts';
 import { findWrites, type Surroundings } from './find-writes.ts';
 import { parsePosition } from './position.ts';

@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import type { Buffer } from 'node:buffer';
 
-import { argumentIs } from '@undermoon/commands';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { groupBy } from '@undermoon/runtime';
 import type { SlotRanges } from '@undermoon/slots';
@@ -11,6 +10,7 @@ import type { SlotRanges } from '@undermoon/slots';
 import { isUnreadable, readAhead, type Archive } from '../archive/archive.ts';
 import { formatSegmentPattern, type Segment, type Timeline } from '../archive/layout.ts';
 import type { ObjectError } from '../errors.ts';
+import { parseSelect } from '../replay/log-commands.ts';
 
 type ListedTimeline = Timeline & { readonly segments: readonly Segment[] };
 type ListedSegment = Segment & { readonly timeline: string; readonly startDatabase: number };
@@ -215,12 +215,6 @@ export class ShardLog {
     const name = this.#timelines.findLast(({ start }) => start <= from)?.name ?? '*';
     return this.#archive.createMissingError(formatSegmentPattern(name, from));
   }
-}
-
-/** Returns the database that the scanned command selects, or `null` if it is not SELECT. */
-export function parseSelect(bytes: Buffer, scanner: RequestScanner): number | null {
-  if (scanner.argc !== 2 || !argumentIs('SELECT', bytes, scanner, 0)) return null;
-  return Number(bytes.toString('latin1', scanner.argStart[1], scanner.argEnd[1]));
 }
 
 function listSegments(timeline: ListedTimeline): ListedSegment[] {

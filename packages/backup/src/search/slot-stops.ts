@@ -2,7 +2,7 @@ import { groupBy } from '@undermoon/runtime';
 import { hasSlot, listSlots, type SlotRanges } from '@undermoon/slots';
 
 import type { Mark } from '../archive/layout.ts';
-import { toRanges } from '../restore/key-filter.ts';
+import { toRanges } from '../archive/key-filter.ts';
 import type { Write } from './command-decoder.ts';
 import type { Interval } from './scan-log.ts';
 

@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer';
 
-import { KeyFilter, type KeyFilterOptions } from '../restore/key-filter.ts';
+import { KeyFilter, type KeyFilterOptions } from '../archive/key-filter.ts';
 import type { Write } from './command-decoder.ts';
 
 /** Selects writes. A flush of a whole database matches every pattern. */

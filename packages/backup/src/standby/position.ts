@@ -6,8 +6,8 @@ import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/r
 import { tryParseJson } from '@undermoon/runtime';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 
-import { rewriteLog } from '../restore/rewrite-log.ts';
-import { parseSelect } from '../search/shard-log.ts';
+import { rewriteLog } from '../replay/rewrite-log.ts';
+import { parseSelect } from '../replay/log-commands.ts';
 
 /** A place in the archived log of a shard. */
 export interface LogPlace {

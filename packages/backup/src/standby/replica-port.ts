@@ -6,7 +6,7 @@ import { getErrorMessage, getOrCreate, withDeadline } from '@undermoon/runtime';
 import { systemClock, type TlsContext } from '@undermoon/runtime/node';
 
 import { BackupError } from '../errors.ts';
-import { acceptReplica, type ReplicaLink } from '../restore/replica-link.ts';
+import { acceptReplica, type ReplicaLink } from '../replay/replica-link.ts';
 import type { StandbyServer } from './standby-server.ts';
 
 /** A server retries once a second. */

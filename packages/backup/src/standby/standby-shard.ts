@@ -17,8 +17,8 @@ import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 import type { Archive } from '../archive/archive.ts';
 import type { Mark } from '../archive/layout.ts';
 import { BackupError } from '../errors.ts';
-import { checkEngine } from '../restore/engine.ts';
-import type { ReplicaLink } from '../restore/replica-link.ts';
+import { checkEngine } from '../replay/engine.ts';
+import type { ReplicaLink } from '../replay/replica-link.ts';
 import type { LastCommands } from './final-cut.ts';
 import { LogReader } from './log-path.ts';
 import {

@@ -11,7 +11,7 @@ import { intersectRanges, subtractRanges, unionRanges, type SlotRanges } from '@
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 
 import type { Archive, History } from '../archive/archive.ts';
-import { parseSelect } from '../search/shard-log.ts';
+import { parseSelect } from '../replay/log-commands.ts';
 import type { Trace } from './cut.ts';
 import {
   getTransactionId,

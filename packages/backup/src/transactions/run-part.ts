@@ -10,9 +10,9 @@ import {
 import { encodeCommand, parseInfo } from '@undermoon/resp';
 import { BOOKKEEPING_DATABASE, toServerDatabase } from '@undermoon/slots/internal';
 
-import type { LogLink } from '../restore/rejected-commands.ts';
-import { rewriteLog } from '../restore/rewrite-log.ts';
-import type { ScratchServer } from '../restore/scratch-server.ts';
+import type { LogLink } from '../replay/rejected-commands.ts';
+import { rewriteLog } from '../replay/rewrite-log.ts';
+import type { ScratchServer } from '../replay/scratch-server.ts';
 import { parseTransactionRecord, toFields, type TransactionRecord } from './records.ts';
 
 /** A scratch server, and the time on the archived server's clock at which its replay has ended. */

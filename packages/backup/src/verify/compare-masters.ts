@@ -21,7 +21,7 @@ import { findResumeOffset } from '../archiver/decisions.ts';
 import { getStreamOptions } from '../archiver/servers.ts';
 import { BackupError } from '../errors.ts';
 import type { KeyDigest } from '../import/key-digest.ts';
-import { ScratchError, type ScratchServer } from '../restore/scratch-server.ts';
+import { ScratchError, type ScratchServer } from '../replay/scratch-server.ts';
 import {
   CONCURRENT_KEYS_MAX,
   KeyReader,

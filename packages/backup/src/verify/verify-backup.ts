@@ -14,9 +14,9 @@ import type { Period } from '../archive/periods.ts';
 import { selectNewest } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
-import { describeRejections } from '../restore/rejected-commands.ts';
-import { withReplay } from '../restore/replay.ts';
-import { SCRATCH_OPTIONS, type ScratchOptions } from '../restore/scratch-server.ts';
+import { describeRejections } from '../replay/rejected-commands.ts';
+import { withReplay } from '../replay/replay.ts';
+import { SCRATCH_OPTIONS, type ScratchOptions } from '../replay/scratch-server.ts';
 import { MasterComparer, type MasterComparison } from './compare-masters.ts';
 import { inspectArchive, type Inspection } from './inspect-archive.ts';
 

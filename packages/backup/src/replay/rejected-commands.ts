@@ -9,8 +9,7 @@ import { createLeftOut, isInternalKey } from '@undermoon/migration/internal';
 import { parseInfo, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { toClientDatabase } from '@undermoon/slots/internal';
 
-import { findKeyIndexes } from '../search/command-decoder.ts';
-import { parseSelect } from '../search/shard-log.ts';
+import { findKeyIndexes, parseSelect } from './log-commands.ts';
 import { DATABASE_COUNT, ScratchError, type ScratchServer } from './scratch-server.ts';
 
 /** The commands of a log that the scratch server rejected. */

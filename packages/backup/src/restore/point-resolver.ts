@@ -10,11 +10,11 @@ import {
 import { ignoreUnreadable, type Archive, type History } from '../archive/archive.ts';
 import type { Mark } from '../archive/layout.ts';
 import { GAP_MS } from '../archive/periods.ts';
-import type { DataSelection } from '../restore/select-data.ts';
-import { Cut, type Bounds, type ShardRecords } from './cut.ts';
-import { findEffects, listRecentIds, readTraces } from './read-traces.ts';
-import { hasScripts, joinCommands, type TransactionRecord } from './records.ts';
-import { applyEffects, fetchPrepared, runPart, type Replayed } from './run-part.ts';
+import type { DataSelection } from './select-data.ts';
+import { Cut, type Bounds, type ShardRecords } from '../transactions/cut.ts';
+import { findEffects, listRecentIds, readTraces } from '../transactions/read-traces.ts';
+import { hasScripts, joinCommands, type TransactionRecord } from '../transactions/records.ts';
+import { applyEffects, fetchPrepared, runPart, type Replayed } from '../transactions/run-part.ts';
 
 /** The history of a mark up to its highest bound, and the transactions between its bounds. */
 interface Window {

@@ -4,8 +4,8 @@ import { matchesGlob } from '@undermoon/acl/internal';
 import { intersectRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
 import { getDatabaseSlot } from '@undermoon/slots/internal';
 
-import type { Mark } from '../archive/layout.ts';
-import { ALL_SLOTS } from '../archive/periods.ts';
+import type { Mark } from './layout.ts';
+import { ALL_SLOTS } from './periods.ts';
 import { BackupError } from '../errors.ts';
 
 /** Selects keys. A key must pass every filter that is set, and any filter leaves out the function libraries. */
