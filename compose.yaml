@@ -35,7 +35,7 @@ x-supervisor: &supervisor
   - supervisor
 
 x-undermoon: &undermoon
-  image: ${UNDERMOON_IMAGE:-localhost/undermoon:0.2}
+  image: ${UNDERMOON_IMAGE:-localhost/undermoon:0.3}
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]
@@ -180,7 +180,7 @@ services:
   # Generates the passwords, the broker token and etcd's certificate, unless they exist. The proxies get only the
   # passwords, and the Redis servers only their own.
   credentials:
-    image: ${UNDERMOON_IMAGE:-localhost/undermoon:0.2}
+    image: ${UNDERMOON_IMAGE:-localhost/undermoon:0.3}
     user: root
     read_only: true
     cap_drop: [ALL]

@@ -46,7 +46,7 @@ describe.skipIf(findKubernetes() === null)(
       operator = createOperator({
         address: '127.0.0.1:0',
         kubernetes: createKubernetesClient(connection),
-        image: 'localhost/undermoon:0.2',
+        image: 'localhost/undermoon:0.3',
         namespaces: [NAMESPACE],
         leaseNamespace: NAMESPACE,
         identity: 'test',

@@ -121,7 +121,7 @@ export const MACHINE_COMMANDS: readonly Command[] = [
       'Run it on every machine, at once if you like: they take turns. An older archive rolls back. Without an archive, it applies a new Redis or etcd, and changes to *.local.conf.',
     flags: [YES_FLAG, ...PROGRAM_FLAGS],
     examples: [
-      'undermoon machine upgrade undermoon-0.2.0-linux-x64.tar.gz',
+      'undermoon machine upgrade undermoon-0.3.0-linux-x64.tar.gz',
       'undermoon machine upgrade',
     ],
     run: runLazily('upgrade'),

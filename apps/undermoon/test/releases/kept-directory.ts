@@ -30,6 +30,7 @@ const SCENARIOS: Readonly<Record<string, { flags: string; commands: readonly str
     commands: ['cluster scale shop --shards 2', 'local add', 'token create ci --role read'],
   },
   chunks: { flags: '--nodes 4 --spare 0', commands: [] },
+  unsharded: { flags: '--no-sharding --spare 0', commands: [] },
   cache: {
     flags: '--shards 2 --replicas 0 --recreate-lost-shards --failure-timeout 30',
     commands: ['local add', 'cluster create second --shards 1 --replicas 0'],

@@ -28,7 +28,7 @@ export class TestedOperator {
     const operator = createOperator({
       address: '127.0.0.1:0',
       kubernetes,
-      image: 'localhost/undermoon:0.2',
+      image: 'localhost/undermoon:0.3',
       namespaces: [this.#namespace],
       leaseNamespace: this.#namespace,
       identity: `test-${this.#starts}`,
