@@ -15,9 +15,6 @@ const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   WRITABLE: ['key'],
 };
 
-/** The previous release takes an error for `Infinity`, which is a valid answer to this. */
-const DISPENSABLE: readonly string[] = ['SLOTMAPAGE'];
-
 export async function checkMessages(previous: string): Promise<string> {
   const table = path.join(previous, 'packages/proxy-core/src/auth/umctl-table.ts');
   const entries = readFileSync(table, 'utf8').matchAll(/^ {2}([A-Z]+): \{ permission/gm);
@@ -33,6 +30,6 @@ export async function checkMessages(previous: string): Promise<string> {
   assert.ok(await isUnknown('NOSUCH'));
   const missing: string[] = [];
   for (const name of names) if (name !== 'SHUTDOWN' && (await isUnknown(name))) missing.push(name);
-  assert.deepEqual(missing, DISPENSABLE, `UMCTL lacks ${missing.join(', ')}`);
-  return `${names.length - 1 - missing.length} subcommands of UMCTL`;
+  assert.deepEqual(missing, [], `UMCTL lacks ${missing.join(', ')}`);
+  return `${names.length - 1} subcommands of UMCTL`;
 }

@@ -12,20 +12,32 @@ import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { findHelm, RawClient, until } from '@undermoon/testkit';
 import { parseAllDocuments } from 'yaml';
-import { clusterDocument } from '../broker-http.ts';
 import { TestedCluster } from '../kubernetes/cluster.ts';
 import { stubTarget } from '../kubernetes/stub/stub-world.ts';
 import { queryText } from '../query-node.ts';
 import { runIn } from './checkout.ts';
 import { MixedCluster, WAIT } from './mixed-cluster.ts';
-import { BALLAST_COUNT, DESTINATION, KEY_COUNT, SOURCE, VALUE } from './recorded-data.ts';
+import { leaveTransactions } from './record-transactions.ts';
+import {
+  BALLAST_COUNT,
+  DESTINATION,
+  KEY_COUNT,
+  listKeyPair,
+  SOURCE,
+  VALUE,
+} from './recorded-data.ts';
+
+/** A refusal would expire long before a test loads it. */
+const KEEP_REFUSALS = `redis.call('SELECT', 15)
+for _, key in ipairs(redis.call('KEYS', 'undermoon:txn:*')) do redis.call('PERSIST', key) end
+return 'OK'`;
 
 const [root = '', folder = ''] = process.argv.slice(2).map((each) => path.resolve(each));
 mkdirSync(path.join(folder, 'cluster'), { recursive: true });
 await recordCluster();
 await recordResource();
 
-/** Stops a cluster abruptly, in the middle of a slot migration and of a move between shards. */
+/** Stops a cluster abruptly, in the middle of a slot migration and of transactions across shards. */
 async function recordCluster(): Promise<void> {
   await using cluster = await MixedCluster.start(root);
   const run = (line: string): Promise<string> => cluster.run(root, ...line.split(' '));
@@ -56,15 +68,15 @@ async function recordCluster(): Promise<void> {
   await until('the migration is paused', () => run('cluster migrations demo --pause'), WAIT);
   await untilKey('15', 'undermoon:migrations');
 
-  const { nodes } = await clusterDocument(cluster.brokerUrl, 'demo');
-  const masters = nodes.filter(({ repl }) => repl.role === 'master').map(({ address }) => address);
   await client.command('RPUSH', DESTINATION, 'done');
-  const target = await Promise.any(masters.map((each) => findKey(each, '0', DESTINATION)));
-  await queryText(target, 'CLIENT', 'PAUSE', '60000', 'WRITE');
-  client.command('LMOVE', SOURCE, DESTINATION, 'LEFT', 'LEFT').catch(() => null);
-  await untilKey('0', 'undermoon:moving:*');
+  await client.command('RPUSH', listKeyPair('committed')[0], 'renamed');
+  await leaveTransactions(cluster);
   await cluster.killPrograms();
-  for (const address of addresses) await queryText(address, 'SAVE');
+  for (const address of addresses) {
+    await queryText(address, 'CONFIG', 'SET', 'replica-read-only', 'no');
+    await queryText(address, 'EVAL', KEEP_REFUSALS, '0');
+    await queryText(address, 'SAVE');
+  }
 
   for (const { port: number, dataDir } of servers)
     copyFileSync(path.join(dataDir, 'dump.rdb'), path.join(folder, 'cluster', `${number}.rdb`));

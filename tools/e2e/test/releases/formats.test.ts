@@ -40,7 +40,7 @@ const CURRENT = /"version": "(\d+\.\d+)/.exec(
   readFileSync(`${FOLDER}/../../../../apps/undermoon/package.json`, 'utf8'),
 )![1]!;
 if (process.env['RECORD_RELEASE'] === '1') await recordRelease(`${FOLDER}/${CURRENT}`);
-const RELEASES = readdirSync(FOLDER).filter((name) => /^\d/.test(name));
+const RELEASES = readdirSync(FOLDER).filter((name) => /^\d+\./.test(name));
 
 /** Maps by name, the slots of chunks, whose form is that of 0.6.2, and the report that an archiver keeps replacing. */
 const CLOSED = /\/(?:clusters|all_proxies|failures|tokens|backups|stable_slots)$|\/report\b/;

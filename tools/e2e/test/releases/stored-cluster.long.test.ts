@@ -12,10 +12,14 @@ import {
   BALLAST_COUNT,
   DESTINATION,
   KEY_COUNT,
+  listKeyPair,
   SOURCE,
   VALUE,
 } from '../../src/previous-release/recorded-data.ts';
 import { BUILDS, copyRecording, formatStoreFile } from './recordings.ts';
+
+/** These have the journal of a move, where later ones have the records of transactions. */
+const JOURNAL_BUILDS: readonly string[] = ['ed779f21', '0.1', '0.2'];
 
 interface Dump {
   readonly all_proxies: Record<string, { readonly node_addresses: readonly string[] }>;
@@ -44,7 +48,7 @@ async function revive(cluster: MixedCluster, folder: string): Promise<void> {
 }
 
 it.each(BUILDS)(
-  'finishes the migration and the move of %s, and reads its compressed values',
+  'finishes the migration and the writes across shards of %s, and reads its compressed values',
   { timeout: 240_000 },
   async (build) => {
     await using cluster = await MixedCluster.create();
@@ -54,6 +58,15 @@ it.each(BUILDS)(
     const readList = async (key: string) =>
       getReplyItems(await client.command('LRANGE', key, '0', '-1')).map(getReplyText);
     await expect.poll(() => readList(SOURCE), { timeout: WAIT.timeoutMs }).toEqual(['job']);
+    if (!JOURNAL_BUILDS.includes(build)) {
+      const keys = [...listKeyPair('prepared'), ...listKeyPair('committed')];
+      expect(await Promise.all(keys.map(readList))).toEqual([
+        ['pushed'],
+        ['pushed'],
+        [],
+        ['renamed'],
+      ]);
+    }
     await cluster.run(CURRENT, 'cluster', 'migrations', 'demo', '--resume', '--limit', '0');
     await cluster.run(CURRENT, 'cluster', 'scale', 'demo');
 
