@@ -6,9 +6,12 @@ import { resolveManifest } from './programs.ts';
 
 export type { Engine };
 
+/** An older server cannot take part in commands across shards. */
+const MAJOR_VERSION_MIN = 7;
+
 /**
- * Finds a server: `file` if given, otherwise `UNDERMOON_ENGINE`, otherwise the first one in `PATH`, otherwise the
- * bundled Valkey.
+ * Finds a server: `file` if given, otherwise `UNDERMOON_ENGINE`, otherwise the first one in `PATH` that can commit
+ * across shards, otherwise the bundled Valkey, otherwise an older one in `PATH`.
  * @throws LocalClusterError NO_ENGINE, with installation instructions
  */
 export async function findEngine(
@@ -26,20 +29,23 @@ export async function findEngine(
     const source = file === undefined ? 'UNDERMOON_ENGINE' : 'options.engine';
     throw new LocalClusterError('NO_ENGINE', `${source}: ${named} is not a Redis or Valkey server`);
   }
-  for await (const engine of listEngines(env['PATH'])) return engine;
+  let outdated: Engine | null = null;
+  for await (const engine of listEngines(env['PATH'])) {
+    if (Number(/ (\d+)/.exec(engine.version)?.[1]) >= MAJOR_VERSION_MIN) return engine;
+    outdated ??= engine;
+  }
 
   // tools/release builds these packages, and adds them to the published manifest.
   const name = `@undermoon/valkey-${platform}`;
   const manifest = resolve(name);
-  if (manifest === null) {
-    throw createNoEngineError(
-      `${name} is not installed. If you omitted optional dependencies, run "npm install --include=optional"`,
-    );
-  }
-  const bundled = path.join(path.dirname(manifest), 'bin/valkey-server');
-  const engine = await probeEngine(bundled);
-  if (engine === null) throw createNoEngineError(`${bundled} does not run on this system`);
-  return engine;
+  const bundled = manifest === null ? null : path.join(path.dirname(manifest), 'bin/valkey-server');
+  const engine = (bundled === null ? null : await probeEngine(bundled)) ?? outdated;
+  if (engine !== null) return engine;
+  throw createNoEngineError(
+    bundled === null
+      ? `${name} is not installed. If you omitted optional dependencies, run "npm install --include=optional"`
+      : `${bundled} does not run on this system`,
+  );
 }
 
 function createNoEngineError(reason: string): LocalClusterError {

@@ -38,7 +38,7 @@ it('uses the given binary, with an argv[0] that selects server mode', async () =
 });
 
 it('prefers a server binary to an RDB checker anywhere in PATH', async () => {
-  const checker = await folder('a', { 'redis-check-rdb': prints('Redis server v=1.0.0 x') });
+  const checker = await folder('a', { 'redis-check-rdb': prints('Redis server v=7.0.0 x') });
   const server = await folder('b', { 'valkey-server': prints('Valkey server v=8.0.1 sha=0') });
   const search = { PATH: ['', checker, server].join(path.delimiter) };
   expect(await findEngine(undefined, search)).toEqual({
@@ -47,7 +47,7 @@ it('prefers a server binary to an RDB checker anywhere in PATH', async () => {
     version: 'Valkey 8.0.1',
   });
   expect(await findEngine(undefined, { PATH: checker })).toMatchObject({
-    version: 'Redis 1.0.0',
+    version: 'Redis 7.0.0',
   });
 });
 
@@ -83,6 +83,22 @@ it('uses the bundled server only if there is none in PATH', async () => {
   expect(await find('linux-x64', modules)).toMatchObject({ version: 'Redis 7.0.0' });
   await expect(find('linux-arm64')).rejects.toThrow(/does not run on this system.*glibc/s);
   await expect(find('win32-x64')).rejects.toThrow('WSL');
+});
+
+it('prefers the bundled server to one that is too old', async () => {
+  const modules = await folder('g', {
+    '@undermoon/valkey-linux-x64/bin/valkey-server': prints('Valkey server v=9.1.0'),
+    'redis-server': prints('Redis server v=6.2.14'),
+  });
+  const newer = await folder('h', { 'redis-server': prints('Redis server v=10.0.1') });
+  const find = async (platform: string, env: Record<string, string>): Promise<string> =>
+    (await findEngine(undefined, env, platform, (name) => path.join(modules, name, 'package.json')))
+      .version;
+  expect(await find('linux-x64', { PATH: modules })).toBe('Valkey 9.1.0');
+  expect(await find('linux-x64', { PATH: modules + path.delimiter + newer })).toBe('Redis 10.0.1');
+  expect(await find('linux-s390x', { PATH: modules })).toBe('Redis 6.2.14');
+  const UNDERMOON_ENGINE = path.join(modules, 'redis-server');
+  expect(await find('linux-x64', { UNDERMOON_ENGINE })).toBe('Redis 6.2.14');
 });
 
 it('prints installation instructions if no server is found', async () => {
