@@ -388,9 +388,8 @@ function summarizeSettled(state: ObservedState, actions: ReconcileActions): Summ
 
 const formatSuffix = (error: string | null): string => (error === null ? '' : `: ${error}`);
 
-function describeOldImage({ spec: { image, standby } }: Undermoon): Summary {
-  const [user, release] = standby ? ['spec.standby', '0.2'] : ['this operator', '0.1'];
-  const message = `${image} is too old for ${user}, so pods keep their templates; set spec.image to undermoon ${release} or later, or remove it`;
+function describeOldImage({ spec: { image } }: Undermoon): Summary {
+  const message = `${image} is too old for this operator, so pods keep their templates; set spec.image to undermoon 0.2 or later, or remove it`;
   return { phase: 'ImageTooOld', message };
 }
 
