@@ -20,7 +20,7 @@ import { expect, test } from 'vitest';
 import { TENANT_SCRIPT_COMMANDS } from '../src/auth/tenant-commands.ts';
 import { parseBlockingTimeoutMs } from '../src/commands/blocking/blocking-timeout.ts';
 import { MULTI_SOURCE_COMMANDS } from '../src/commands/cross-shard/combine-across.ts';
-import { MOVE_COMMANDS } from '../src/commands/cross-shard/move-across.ts';
+import { isBlockingMove } from '../src/commands/cross-shard/blocking-move.ts';
 import { isPop } from '../src/commands/cross-shard/pop-across.ts';
 import { isStreamRead } from '../src/commands/cross-shard/read-streams.ts';
 import { KEY_SPECS_LUA } from '../src/lua/wrapper/key-specs.generated.ts';
@@ -50,12 +50,12 @@ test('every command with several keys is split or emulated across shards', () =>
   const isHandled = (id: number) =>
     getFirstSplitKey(id) > 0 ||
     MULTI_SOURCE_COMMANDS.has(id) ||
-    MOVE_COMMANDS.has(id) ||
+    isBlockingMove(id) ||
     isPop(id) ||
     isStreamRead(id);
-  // These have handlers of their own.
+  // These take the commit protocol, or have handlers of their own.
   expect(listCommands((id) => COMMAND_KEY_FINDER[id] !== KEY_FINDER.FIXED && !isHandled(id))).toBe(
-    'msetnx sort sort_ro watch',
+    'copy lmove msetnx rename renamenx rpoplpush smove sort sort_ro watch',
   );
 });
 

@@ -7,89 +7,51 @@ import {
   isDedicated,
   isFannedOut,
   isScript,
-  SLOTS_DIFFER,
 } from '@undermoon/commands';
-import type { RequestScanner } from '@undermoon/resp';
 import { requireDefined } from '@undermoon/runtime';
-import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import { splitBulks } from '../commands/atomic/messages.ts';
 import { followsTransaction } from '../peers/message-order.ts';
 import { countReceivers } from '../commands/pubsub/publish-command.ts';
 import { isError } from '../protocol/replies.ts';
 import { describeCommand } from '../commands/atomic/operation.ts';
-import { getShards } from '../routing/slot-shards.ts';
 import { getOnlyReply, submit } from '../commands/atomic/submit.ts';
-import { isPop } from '../commands/cross-shard/pop-across.ts';
-import { isStreamRead } from '../commands/cross-shard/read-streams.ts';
 import { execAtomically } from '../commands/transactions/atomic-exec.ts';
 import { getTransactionLimits } from '../commands/transactions/transaction-commands.ts';
 import { parkForReplies } from '../forwarding/command-order.ts';
 import { checkCompressionSupport, compressCommand } from '../forwarding/compressed-values.ts';
 import { parkForEarlierLocks, parkForLocks } from '../forwarding/park-for-locks.ts';
-import { getKeySlots, mayCommit, maySplitCommands } from '../forwarding/shard-slots.ts';
+import { getKeySlots } from '../forwarding/shard-slots.ts';
 import { mayOvertake, SIGNALS } from '../forwarding/signal-order.ts';
 import { startCommandTimer } from '../forwarding/timed-call.ts';
 import type { ScannedCall } from '../forwarding/wrap-call.ts';
 import { decompressReply, getValueUse } from '../protocol/compressed-arguments.ts';
-import { getSplitRule, lacksLastValue } from '../protocol/split-command.ts';
 import { replyBytesMax } from '../request/buffering-sink.ts';
 import type { Progress } from '../request/client.ts';
-import type { Client, ProxyContext } from '../request/context.ts';
-import { hasReadQueue, isInCluster } from '../request/routes.ts';
-import { hasOneShard, type RoutingTable } from '../routing/routing-table.ts';
+import type { Client } from '../request/context.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import { Transaction } from '../session/transaction.ts';
 import { sendScript } from './send-script.ts';
+import { getMode } from '../forwarding/find-path.ts';
+import type { Path } from '../forwarding/choose-path.ts';
 
-/** Checks whether the command with the keys in `context.keys` takes the protocol. It must not be a blocking one. */
-export function needsCommit(
+/** Checks whether a command for the shard of `slot` takes the protocol to keep its place among the client's others. */
+export function joinsOperations(
   client: Client,
-  { scanner, span, id }: ScannedCall,
+  id: number,
   slot: number,
+  path: Path | null,
 ): boolean {
-  const { context, session } = client;
-  if (slot !== SLOTS_DIFFER) {
-    const isSignal =
-      SIGNALS[id] === 1 &&
-      mayOvertake(client, id, context.groups[context.table.slots[slot] ?? -1], slot);
-    return isSignal && mayCommit(client);
-  }
-  if (!maySplitCommands(client) || id === COMMAND_ID.WATCH || lacksLastValue(id, scanner))
-    return false;
-  const divides = getSplitRule(id, span.bytes, scanner) !== null;
-  if (!divides && (!context.isStandalone || (isScript(id) && isInCluster(client)))) return false;
-  const { table } = context.splitBy ?? context;
-  const hasOperations = (session.slowPath & SLOW_PATH.OPERATIONS) !== 0;
-  // `forwardSplit` sends a local server such a command whole.
-  if (divides && table.peerStart === 1 && hasOneShard(table)) return false;
-  if (!mayCommit(client)) return false;
-  // These check one key after the other, which copies nothing.
-  const isPolled = isPop(id) || isStreamRead(id);
-  if (!divides && !isPolled) return true;
-  const shard = findCommonShard(context, table, scanner, span.bytes);
-  if (shard === null) return divides && hasReadQueue(context);
-  return isPolled || hasOperations || (table.slots[shard] ?? -1) >= table.peerStart;
+  if (path !== null)
+    return path === 'direct' && (client.session.slowPath & SLOW_PATH.OPERATIONS) !== 0;
+  const { groups, table } = client.context;
+  return (
+    SIGNALS[id] === 1 &&
+    mayOvertake(client, id, groups[table.slots[slot] ?? -1], slot) &&
+    getMode(client) !== 'unlocked'
+  );
 }
 
-/** Returns a slot of the shard that has all keys in `context.keys`, or `null` if none has. Allocates nothing. */
-function findCommonShard(
-  { keys }: ProxyContext,
-  table: RoutingTable,
-  { argStart, argEnd }: RequestScanner,
-  bytes: Buffer,
-): number | null {
-  const shards = getShards(table);
-  let first = -1;
-  for (let i = 0; i < keys.count; i++) {
-    const index = keys.indexes[i] ?? 0;
-    const slot = uncheckedKeySlot(bytes, argStart[index] ?? 0, argEnd[index] ?? 0);
-    if (i === 0) first = slot;
-    else if (shards[slot] !== shards[first]) return null;
-  }
-  return first;
-}
-
-/** Runs a command for which `needsCommit` holds. */
+/** Runs a command as an operation of the protocol. It must not be a blocking one. */
 export function commitCommand(client: Client, call: ScannedCall): Progress {
   const { context } = client;
   const { scanner, span, id } = call;
@@ -145,7 +107,8 @@ export function isLateMessage(
   if (SIGNALS[id] !== 1 || session.transaction !== null) return false;
   if (pendingReplies === 0 && session.sentMessages === null) return false;
   const channel = span.bytes.subarray(scanner.argStart[1], scanner.argEnd[1]);
-  if (slot < 0 && followsTransaction(client, channel) && mayCommit(client)) return true;
+  if (slot < 0 && followsTransaction(client, channel) && getMode(client) !== 'unlocked')
+    return true;
   if (pendingReplies === 0) return false;
   if ((session.slowPath & SLOW_PATH.OPERATIONS) !== 0) return true;
   const group =
@@ -156,7 +119,7 @@ export function isLateMessage(
 }
 
 export function publishLater(client: Client, { span, id }: ScannedCall): Progress {
-  if (id !== COMMAND_ID.PUBLISH || !mayCommit(client))
+  if (id !== COMMAND_ID.PUBLISH || getMode(client) === 'unlocked')
     return parkForReplies(client) ? 'parked' : 'done';
   const bytes = Buffer.from(span.bytes.subarray(span.start, span.end));
   const encodeCount = countReceivers(client, {

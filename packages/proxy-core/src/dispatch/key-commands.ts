@@ -9,7 +9,6 @@ import {
   findKeys,
   hasFlag,
   isArityOk,
-  isDedicated,
   isForwarded,
   isOptional,
   isScript,
@@ -24,7 +23,7 @@ import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { mayReplicateInexactly } from '../forwarding/exact-writes.ts';
 import { forwardOne, forwardRun } from '../forwarding/forward-run.ts';
 import { forwardSplit } from '../forwarding/forward-split.ts';
-import { findRoutingSlot, getKeySlot, maySplitCommands } from '../forwarding/shard-slots.ts';
+import { findRoutingSlot, getKeySlot } from '../forwarding/shard-slots.ts';
 import { forwardScript } from '../peers/script-envelope.ts';
 import { locateKeysInReply } from '../protocol/namespaced-reply.ts';
 import { hasCursor } from '../protocol/server-cursor.ts';
@@ -37,12 +36,12 @@ import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import { usesStringValues } from '../protocol/compressed-arguments.ts';
 import { isPeerProxy } from '../forwarding/escaped-errors.ts';
 import { SIGNALS } from '../forwarding/signal-order.ts';
-import { needsCommit } from './atomic-path.ts';
 import { isKeyAllowed } from './authorize-command.ts';
 import { hasOnlyPlainKeys, prefixKeys } from './prefix-command.ts';
 import { namesDatabase } from './validate-command.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';
 import { recordWrite, recordWrites } from '../forwarding/record-writes.ts';
+import { findCommandPath } from '../commands/cross-shard/keys-across.ts';
 
 /** The reasons for the slow path that this module can deal with. */
 const HANDLED_MODES = SLOW_PATH.NAMESPACE | SLOW_PATH.TRANSACTION;
@@ -123,11 +122,12 @@ export function forwardKeyCommand(
   // Only the slow path can switch back from the ACL user of an earlier script, or mark a scan cursor with its server.
   if (!mayStayBound(session, id) || hasCursor(id)) return false;
   if (slot === SLOTS_DIFFER) {
-    if (!isDedicated(id) && needsCommit(client, { scanner, span, id }, slot))
-      return readSnapshot(client, scanner, span, id);
-    const rule = maySplitCommands(client) ? getSplitRule(id, bytes, scanner) : null;
+    const rule = getSplitRule(id, bytes, scanner);
     // An MSET whose last key has no value passes the arity check, but must not run in part.
     if (rule === null || lacksLastValue(id, scanner)) return false;
+    const path = findCommandPath(client, { scanner, span, id }, false);
+    if (path === 'commit') return readSnapshot(client, scanner, span, id);
+    if (path === 'refused') return false;
     forwardSplit(client, scanner, span, rule);
     return true;
   }

@@ -30,7 +30,7 @@ import type { Client } from '../request/context.ts';
 import { seesClusterMode } from '../request/routes.ts';
 import { isForDatabaseSlot } from '../commands/fan-out/server-commands.ts';
 import { abandon } from '../commands/transactions/transaction-commands.ts';
-import { maySplit } from '../forwarding/shard-slots.ts';
+import { splitsTransactions } from '../forwarding/find-path.ts';
 import { isPassedThrough } from '../request/single-server.ts';
 
 /** Commands that Redis rejects when cluster mode is disabled. */
@@ -77,9 +77,9 @@ export function validateCommand(
   if (IN_CLUSTERS_ONLY.has(container) && !seesClusterMode(client)) return NO_CLUSTER;
   if (id === COMMAND_ID.DEBUG && !client.context.options.enableDebugCommand) return DEBUG_DENIED;
   const { context } = client;
-  // A queued command for all servers, such as FLUSHALL, needs cross-shard transactions to be enabled (`maySplit`).
+  // A queued command for all servers, such as FLUSHALL, needs cross-shard transactions to be enabled.
   const isForAll = transaction !== null && isFannedOut(id) && !isForDatabaseSlot(client, id);
-  if (isForAll && context.servers.length > 1 && !maySplit(context)) {
+  if (isForAll && context.servers.length > 1 && !splitsTransactions(context)) {
     return errorReply(
       formatUnsupportedError(`${commandName(id)} in MULTI`, 'it runs on all servers'),
     );

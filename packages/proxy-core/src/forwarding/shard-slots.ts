@@ -16,9 +16,10 @@ import { getSplitRule } from '../protocol/split-command.ts';
 import { REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';
 import { hasOneShard, SLOT_BLOCKED, SLOT_UNCOVERED } from '../routing/routing-table.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
-import { hasReadQueue, type Routes } from '../request/routes.ts';
+import type { Routes } from '../request/routes.ts';
 import { isPeerProxy } from './escaped-errors.ts';
 import { getBackendKind, getServerKind } from '../routing/backend-kind.ts';
+import { acceptsAnyShards } from './find-path.ts';
 
 /** The slot that routes database 0 while the cluster setting `sharding` is false. */
 export const UNSHARDED_SLOT: number = getDatabaseSlot(0);
@@ -110,14 +111,6 @@ export function findRoutingSlot(
   return target >= 0 && !getBackendKind(table, target).isSingleSlot ? slot : SLOTS_DIFFER;
 }
 
-/**
- * Checks whether MGET and similar commands are split. A part is never split again, or proxies could wait for each
- * other.
- */
-export function maySplitCommands(client: Client): boolean {
-  return client.context.splitBy !== null && !isPeerProxy(client);
-}
-
 /** Returns the slots of the keys in `context.keys`, which are in database 0. */
 export function getKeySlots(
   { keys }: Pick<ProxyContext, 'keys'>,
@@ -146,45 +139,9 @@ export function pickShardSlot(
   // WATCH inside MULTI is rejected regardless of its keys.
   const isRejected = id === COMMAND_ID.WATCH && session.transaction !== null;
   const isSplit = session.transaction?.canBeSplit === true && isSplittable;
-  return isRejected || isSplit || areTogether(context, slots) || maySpanShards(client)
+  return isRejected || isSplit || areTogether(context, slots) || acceptsAnyShards(client)
     ? first
     : SLOTS_DIFFER;
-}
-
-/** Checks whether a client's commands can take the commit protocol now. Replicas have no part in it. */
-export function mayCommit({ context, session }: Client): boolean {
-  return (
-    !session.isReader && !session.isReadonly && !session.skipsCommits && context.atomic.isAvailable
-  );
-}
-
-/** Like `mayCommit`, for a command that is also correct on each shard without locks. With `async`, it takes none. */
-export function mayCommitParts(client: Client): boolean {
-  return hasReadQueue(client.context) && mayCommit(client);
-}
-
-/** Checks whether cross-shard transactions are enabled. They are incompatible with compression. */
-export function maySplit(context: ProxyContext): boolean {
-  return (
-    context.options.splitTransactions && context.compression === null && maySplitWrites(context)
-  );
-}
-
-/** Checks whether a write may run in steps. No proxy owns an upstream's shards, so none can lock their keys. */
-export function maySplitWrites({ options, servers, table }: ProxyContext): boolean {
-  if (options.upstream === null || options.upstreamSplitWrites) return true;
-  return servers.length <= 1 && !getServerKind(table).isSingleSlot;
-}
-
-/** Checks whether WATCH, or a command in MULTI, may have its keys on any shards. */
-export function maySpanShards(client: Client): boolean {
-  const { context, session } = client;
-  return (
-    context.isStandalone &&
-    session.transaction?.isPacked !== true &&
-    maySplit(context) &&
-    mayCommit(client)
-  );
 }
 
 /** Checks whether a single server or proxy can use all of these slots in one transaction. */
@@ -232,7 +189,7 @@ export function checkSameShard(client: Client, id: number, slot: number): Buffer
   const { context, session, watching } = client;
   // WATCH inside MULTI is rejected regardless of its keys.
   const isRejected = id === COMMAND_ID.WATCH && session.transaction !== null;
-  if (isRejected || !isForShard(client, id) || maySpanShards(client)) return null;
+  if (isRejected || !isForShard(client, id) || acceptsAnyShards(client)) return null;
   const { slots } = context.table;
   const target = slots[slot] ?? SLOT_UNCOVERED;
   const queued = session.transaction?.slot ?? SLOT_NONE;

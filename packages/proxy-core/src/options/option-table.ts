@@ -489,7 +489,7 @@ export const PROXY_OPTIONS = {
     type: 'bool',
     group: 'Upstream',
     default: false,
-    doc: 'Allows transactions, `RENAME`, `LMOVE`, `SMOVE` and `MSETNX` across the shards of the upstream, or the slots of a Redis Cluster. They are not atomic.',
+    doc: 'Allows transactions across the shards of the upstream, or the slots of a Redis Cluster. They are not atomic.',
   },
   upstreamScriptUsers: {
     type: 'bool',

@@ -4,7 +4,7 @@
 import { keySlot } from '@undermoon/slots';
 import { LONGER_WAIT_FACTOR, waitBriefly } from '../backend/brief-wait.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
-import { mayCommit } from '../forwarding/shard-slots.ts';
+import { getMode } from '../forwarding/find-path.ts';
 import { queryPeers } from './client-queries.ts';
 import type { Client } from '../request/context.ts';
 import { hasOneShard } from '../routing/routing-table.ts';
@@ -69,7 +69,10 @@ export function recordMessages(client: Client, transaction: Transaction): void {
 function isOrdered(client: Client, { published }: Transaction): boolean {
   const { context } = client;
   return (
-    published.length > 0 && context.isStandalone && mayCommit(client) && !hasOneShard(context.table)
+    published.length > 0 &&
+    context.isStandalone &&
+    getMode(client) !== 'unlocked' &&
+    !hasOneShard(context.table)
   );
 }
 

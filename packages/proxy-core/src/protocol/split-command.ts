@@ -67,7 +67,7 @@ const SPLIT: ReadonlyMap<number, SplitRule> = new Map<number, SplitRule>([
 
 /** Returns the rule for splitting a command whose keys have been found, or `null` if it cannot be split. */
 export function getSplitRule(id: number, bytes: Buffer, frame: CommandFrame): SplitRule | null {
-  if (id === COMMAND_ID.MSETEX && classifyMsetex(bytes, frame) !== 'unconditional') return null;
+  if (id === COMMAND_ID.MSETEX && !isUnconditional(bytes, frame)) return null;
   return SPLIT.get(id) ?? null;
 }
 
@@ -87,19 +87,14 @@ export function findMsetexOptions(bytes: Buffer, frame: CommandFrame): number {
   return 2 + 2 * integerArgument(bytes, frame, 1);
 }
 
-/** Returns the condition of an MSETEX whose `numkeys` is valid. 'invalid' means that its options are too long. */
-export function classifyMsetex(
-  bytes: Buffer,
-  frame: CommandFrame,
-): 'NX' | 'XX' | 'unconditional' | 'invalid' {
+/** Checks an MSETEX whose `numkeys` is valid. One whose options are too long to be valid does not count. */
+function isUnconditional(bytes: Buffer, frame: CommandFrame): boolean {
   const optionsAt = findMsetexOptions(bytes, frame);
   const optionsBytes = (frame.argEnd[frame.argc - 1] ?? 0) - (frame.argEnd[optionsAt - 1] ?? 0);
-  if (optionsBytes > MSETEX_OPTIONS_BYTES_MAX) return 'invalid';
-  for (let i = optionsAt; i < frame.argc; i++) {
-    if (argumentIs('NX', bytes, frame, i)) return 'NX';
-    if (argumentIs('XX', bytes, frame, i)) return 'XX';
-  }
-  return 'unconditional';
+  if (optionsBytes > MSETEX_OPTIONS_BYTES_MAX) return false;
+  for (let i = optionsAt; i < frame.argc; i++)
+    if (argumentIs('NX', bytes, frame, i) || argumentIs('XX', bytes, frame, i)) return false;
+  return true;
 }
 
 /** Splits a complete command into parts that the caller may keep. Returns `null` if it cannot be split. */

@@ -30,9 +30,14 @@ export interface Routes {
   ownPort: PortKind | null;
 }
 
-/** Checks whether reads have backend connections of their own. See `dispatch/admit-command.ts`. */
-export function hasReadQueue({ table }: Routes): boolean {
+/** Checks whether the cluster has one of the replicated modes of durability. */
+export function isReplicated({ table }: Routes): boolean {
   return table.config.durability !== 'async';
+}
+
+/** Checks whether reads have backend connections of their own. See `dispatch/admit-command.ts`. */
+export function hasReadQueue(routes: Routes): boolean {
+  return isReplicated(routes);
 }
 
 /** Checks whether all servers of this node replicate other proxies' masters. */

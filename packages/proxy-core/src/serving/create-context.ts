@@ -71,7 +71,7 @@ export function createInitialContext(
   >,
 ): Omit<
   ProxyContext,
-  'getContext' | 'moves' | 'keyWatcher' | 'createInternalClient' | 'atomic' | 'dispatchAgain'
+  'getContext' | 'stopped' | 'keyWatcher' | 'createInternalClient' | 'atomic' | 'dispatchAgain'
 > {
   const { options } = parts;
   const { plugins = new PluginHost([], options) } = parts;

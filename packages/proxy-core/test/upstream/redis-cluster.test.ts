@@ -47,10 +47,11 @@ describe('a stable cluster', () => {
       `SADD ${a} x y`,
       `SADD ${b} y z`,
       `SINTER ${a} ${b}`,
-      `RENAME ${a} ${b}`,
+      `SUNIONSTORE ${b} ${a} ${b}`,
+      `DEL ${a}`,
       `EXISTS ${a} ${b} ${c}`,
     ]);
-    expect(replies).toEqual(['OK', 'OK', ['4', '2', '1', '3'], 4, 2, 2, 2, ['y'], 'OK', 2]);
+    expect(replies).toEqual(['OK', 'OK', ['4', '2', '1', '3'], 4, 2, 2, 2, ['y'], 3, 1, 2]);
     const scanned = [];
     let cursor = '0';
     do {
@@ -135,6 +136,21 @@ describe('a stable cluster', () => {
     expect(await call(client, 'WATCH', a, b)).toMatch(/^-CROSSSLOT /);
   });
 
+  test('rejects the commands that need locks, but stores a sorted list', async () => {
+    const client = await fixture.connect();
+    const [a, b] = createKeys();
+    const refused = [
+      'RENAME $a $b',
+      'SMOVE $a $b x',
+      'BLMOVE $a $b LEFT LEFT 0',
+      'MSETNX $a 1 $b 2',
+    ];
+    const lines = ['SADD $a 2 1', 'SET $b old', ...refused, 'SORT $a STORE $b', 'LRANGE $b 0 -1'];
+    const named = lines.map((line) => line.replace('$a', a).replace('$b', b));
+    const errors = refused.map((): unknown => expect.stringMatching(/^-CROSSSLOT/));
+    expect(await pipeline(client, named)).toEqual([2, 'OK', ...errors, 2, ['1', '2']]);
+  });
+
   test('rejects a move and a transaction across slots without upstream_split_writes', async () => {
     const client = await fixture.connect(await fixture.startProxy({ upstreamSplitWrites: false }));
     const [a, b] = createKeys();
@@ -199,8 +215,7 @@ describe('a stable cluster', () => {
     );
     const [a, b, c, d] = createKeys();
     const commands = `SADD ${a} x y, COPY ${a} ${b}, SINTER ${a} ${b}, SUNIONSTORE ${c} ${a} ${b},
-      SMOVE ${a} ${c} x, RENAME ${c} ${d}, RPUSH ${a}l x, BLMOVE ${a}l ${c}l LEFT LEFT 0,
-      MSETNX ${a}s 1 ${c}s 2, WAIT 0 0, DBSIZE, INFO, SLOWLOG GET, UMCTL KEYSTATS SCAN 1000`;
+      RPUSH ${d}l x, BLPOP ${a}l ${d}l 1, WAIT 0 0, DBSIZE, INFO, SLOWLOG GET, UMCTL KEYSTATS SCAN 1000`;
     const replies = await pipeline(client, commands.split(/,\s+/));
     expect(replies.filter((reply) => String(reply).startsWith('-'))).toEqual([]);
     expect(JSON.stringify(warn.mock.calls)).not.toContain('permissions');

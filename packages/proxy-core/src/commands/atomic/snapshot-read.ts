@@ -47,7 +47,7 @@ class ShardRoutes implements SplitRoutes {
   }
 }
 
-/** Starts the command with the keys in `context.keys`, for which `needsCommit` holds. Returns `false` if it is no such read. */
+/** Starts the command with the keys in `context.keys`, whose path is `commit`. Returns `false` if it is no such read. */
 export function readSnapshot(
   client: Client,
   scanner: RequestScanner,

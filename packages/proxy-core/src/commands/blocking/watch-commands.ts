@@ -32,7 +32,8 @@ import { sendAsking, sendTextCommand } from '../../backend/reply-text.ts';
 import { forwardOver } from '../../forwarding/forward-over.ts';
 import { getShards } from '../../routing/slot-shards.ts';
 import { replyAsync } from '../../request/reply-async.ts';
-import { areTogether, isSharded, maySpanShards } from '../../forwarding/shard-slots.ts';
+import { areTogether, isSharded } from '../../forwarding/shard-slots.ts';
+import { acceptsAnyShards } from '../../forwarding/find-path.ts';
 import { parkForSlots } from '../../forwarding/park-for-table.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
@@ -76,7 +77,7 @@ function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<numbe
     client.whenUnparked(() => start(client, keys, slots));
     return;
   }
-  if (isSharded(client) && maySpanShards(client) && startAcross(client, keys, slots)) return;
+  if (isSharded(client) && acceptsAnyShards(client) && startAcross(client, keys, slots)) return;
   const [slot = 0] = slots;
   // The routing table may have changed while earlier replies were pending, so the slots are checked again. On a Redis
   // Cluster, the new keys must also share their slot with those that are already watched.
@@ -277,7 +278,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
    * a single reply: the first error, or OK.
    */
   #addAtPeer(connection: BackendConnection, keys: readonly Buffer[], spansSlots: boolean): void {
-    const isWhole = spansSlots && maySpanShards(this.#client);
+    const isWhole = spansSlots && acceptsAnyShards(this.#client);
     const parts = spansSlots && !isWhole ? groupKeysBySlot(keys) : [keys];
     let remaining = parts.length;
     const failures: (string | null)[] = [];

@@ -4,7 +4,6 @@ import { Buffer } from 'node:buffer';
 import { readKeyword } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { toServerDatabase } from '@undermoon/slots/internal';
-import { mayCommit } from '../../forwarding/shard-slots.ts';
 import { DUMP_WITH_EXPIRY } from '../../protocol/commit-scripts.ts';
 import { getBulkPayload, isError, REPLY_SYNTAX, splitElements } from '../../protocol/replies.ts';
 import type { Client } from '../../request/context.ts';
@@ -13,7 +12,8 @@ import { replyAsync } from '../../request/reply-async.ts';
 import { describeCommand } from '../atomic/operation.ts';
 import { getOnlyReply, runWithInputs } from '../atomic/submit.ts';
 import { isNothing } from '../fan-out/send-by-key.ts';
-import { copyValue, toCopyReply } from './move-across.ts';
+import { copyValue, toCopyReply } from './copy-value.ts';
+import { getMode } from '../../forwarding/find-path.ts';
 
 const EMPTY = Buffer.alloc(0);
 
@@ -57,16 +57,16 @@ interface Copy {
   readonly writer: Client;
 }
 
-async function copy(client: Client, options: Copy): Promise<Buffer> {
-  const reply = mayCommit(client) ? await copyUnderLocks(client, options) : null;
-  return reply ?? copyValue(client, options, options);
+function copy(client: Client, options: Copy): Promise<Buffer> {
+  return getMode(client) === 'unlocked'
+    ? copyValue(client, options.source, options.destination, options)
+    : copyUnderLocks(client, options);
 }
 
-/** Resolves with `null` if a proxy turns out to lack the commit protocol. */
 async function copyUnderLocks(
   client: Client,
   { source, destination, isReplacing, writer }: Copy,
-): Promise<Buffer | null> {
+): Promise<Buffer> {
   const read = {
     ...describeCommand(client, encodeCommand(['DUMP', source])),
     bytes: encodeCommand([
@@ -86,11 +86,13 @@ async function copyUnderLocks(
       'ABSTTL',
       ...(isReplacing ? ['REPLACE'] : []),
     ]);
-  let earlyReply: Buffer | null = null;
+  let earlyReply: Buffer = EMPTY;
   const derive = ([reply = EMPTY]: readonly Buffer[]): Buffer[] | null => {
     const [dump = reply, expiry = EMPTY] = isError(reply) ? [] : splitElements(reply);
-    earlyReply = isError(dump) || isNothing(dump) ? toCopyReply(dump) : null;
-    if (earlyReply !== null) return null;
+    if (isError(dump) || isNothing(dump)) {
+      earlyReply = toCopyReply(dump);
+      return null;
+    }
     return [encodeRestore(Math.max(0, Number(expiry.toString('latin1', 1))), getBulkPayload(dump))];
   };
   const commands = [describeCommand(writer, encodeRestore(0, EMPTY))];

@@ -1,4 +1,4 @@
-// Promise-based helpers for commands that the proxy emulates in several steps, such as RENAME across shards. A slot is
+// Promise-based helpers for commands that the proxy emulates in several steps, such as SORT across shards. A slot is
 // blocked while it is being handed over to another server.
 import { encodeCommand } from '@undermoon/resp';
 import { sleep } from '@undermoon/runtime';
@@ -16,8 +16,8 @@ export async function sendByKey(
   key: Buffer,
   args: readonly (string | Buffer)[],
 ): Promise<Buffer> {
-  // `isStopped` means that the event loop has been destroyed, so the slot would stay blocked forever.
-  while (!client.context.moves.isStopped) {
+  // In an event loop that has been destroyed, the slot would stay blocked forever.
+  while (!client.context.stopped.aborted) {
     const replies = await sendEachByKey(client, [key], [encodeCommand(args)]);
     if (replies !== 'blocked') return replies[0] ?? REPLY_SLOT_DOWN;
     await sleep(client.context.clock, BLOCKED_RETRY_MS);

@@ -1,16 +1,15 @@
 // EXEC for a transaction that takes the commit protocol: its keys or the watched ones are on several shards, or in
 // several slots of another proxy, or it has a signal that could overtake a write.
 import { isScript } from '@undermoon/commands';
-import { requireDefined } from '@undermoon/runtime';
 import { getScriptUser } from '../../forwarding/bind-client.ts';
 import { parkForLockedKeys } from '../../forwarding/park-for-locks.ts';
-import { isSharded, mayCommit } from '../../forwarding/shard-slots.ts';
+import { isSharded } from '../../forwarding/shard-slots.ts';
 import { connectionFor } from '../../forwarding/server-connection.ts';
 import type { TimedCall } from '../../forwarding/timed-call.ts';
 import type { AtomicCommand, OperationResult } from '../../request/atomic.ts';
 import type { Client } from '../../request/context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
-import { hasReadQueue } from '../../request/routes.ts';
+import { isReplicated } from '../../request/routes.ts';
 import type { Transaction } from '../../session/transaction.ts';
 import { describeCommand } from '../atomic/operation.ts';
 import { needsHome } from '../atomic/plan.ts';
@@ -20,6 +19,8 @@ import { endWatch } from '../blocking/watch-commands.ts';
 import { cacheTransactionScripts } from '../scripts/script-calls.ts';
 import { flushEverywhere } from '../scripts/script-commands.ts';
 import { finishReply } from './exec-call.ts';
+import { findPath, getMode, getSpread } from '../../forwarding/find-path.ts';
+import type { Path } from '../../forwarding/choose-path.ts';
 
 function describe(client: Client, transaction: Transaction): AtomicCommand[] {
   const anySlot = [Math.max(0, transaction.slot)];
@@ -28,39 +29,46 @@ function describe(client: Client, transaction: Transaction): AtomicCommand[] {
   );
 }
 
-export function needsAtomicExec(client: Client, transaction: Transaction): boolean {
-  const { context, watching } = client;
-  const { canBeSplit, isForAll, isPacked, hasSeveralSlots, hasScripts, slot } = transaction;
+/** Checks whether the transaction takes the commit protocol. */
+export function isCommitted(client: Client, transaction: Transaction): boolean {
+  const { watching, session } = client;
+  const { canBeSplit, isForAll, isPacked, hasSeveralSlots, hasScripts } = transaction;
   if (!canBeSplit || isForAll || isPacked || transaction.database !== null) return false;
   if (watching === null && !hasSeveralSlots)
     return (
       mayOvertakeWrites(client, transaction) &&
       (!hasScripts || isSharded(client)) &&
-      mayCommit(client)
+      getMode(client) !== 'unlocked'
     );
-  if (!isSharded(client) || !mayCommit(client)) return false;
+  if (!isSharded(client)) return false;
+  if (findExecPath(client, transaction) === 'commit') return true;
+  if (watching !== null || getMode(client) !== 'replicated') return false;
+  return (session.operations?.count ?? 0) > 0 || mayOvertakeWrites(client, transaction);
+}
+
+function findExecPath(client: Client, transaction: Transaction): Path {
+  const { context, watching } = client;
   const { table } = context;
   const shards = getShards(table);
   const [first = -1, ...others] = [...transaction.slots, ...(watching?.listSlots() ?? [])];
-  const spansShards = others.some((other) => shards[other] !== shards[first]);
-  if (watching !== null) return spansShards;
-  if (!hasReadQueue(context))
-    return (
-      spansShards && describe(client, transaction).some((command) => needsHome(command, shards))
-    );
-  const hasOperations = (client.session.operations?.count ?? 0) > 0;
-  return (
-    spansShards ||
-    hasOperations ||
-    requireDefined(table.slots[slot]) >= table.peerStart ||
-    mayOvertakeWrites(client, transaction)
-  );
+  const spread = others.some((other) => shards[other] !== shards[first])
+    ? 'shards'
+    : getSpread(table, first);
+  if (watching !== null) return findPath(client, 'watched-transaction', spread);
+  const path = findPath(client, 'transaction', spread);
+  // Describing the commands is expensive, so it is done only where it can matter.
+  const isIndivisible =
+    path === 'parts' &&
+    spread === 'shards' &&
+    getMode(client) !== 'unlocked' &&
+    describe(client, transaction).some((command) => needsHome(command, shards));
+  return isIndivisible ? findPath(client, 'indivisible-transaction', spread) : path;
 }
 
 /** Checks whether the transaction has a signal, and the client has commands in flight on another connection. */
 export function mayOvertakeWrites(client: Client, { hasSignal, slot }: Transaction): boolean {
   const { context, pendingReplies } = client;
-  if (!hasSignal || pendingReplies === 0 || !context.isStandalone || !hasReadQueue(context))
+  if (!hasSignal || pendingReplies === 0 || !context.isStandalone || !isReplicated(context))
     return false;
   const group = context.groups[context.table.slots[slot] ?? 0];
   return group !== undefined && client.onlyBackend !== connectionFor(client, group, slot);
@@ -75,7 +83,7 @@ export function parkExecForLocks(client: Client): Buffer | 'parked' | null {
     if (
       transaction.isAborted ||
       transaction.forwardedCount === 0 ||
-      needsAtomicExec(client, transaction)
+      isCommitted(client, transaction)
     )
       return [];
     return [

@@ -13,11 +13,12 @@ import { errorReply, execAbortReply, movedReply } from '../../protocol/replies.t
 import { createPeerTarget } from '../../routing/routing-table.ts';
 import { Transaction } from '../../session/transaction.ts';
 import { deferIfPaused, type Rerun } from '../../forwarding/paused-commands.ts';
-import { getKeySlots, maySplit } from '../../forwarding/shard-slots.ts';
+import { getKeySlots } from '../../forwarding/shard-slots.ts';
 import { checkStickyRedirect, recordRedirectedSlots } from '../../forwarding/sticky-redirects.ts';
 import type { Progress, Span } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
 import { abandon, exec, isRunAtOnce, getTransactionLimits } from './transaction-commands.ts';
+import { splitsTransactions } from '../../forwarding/find-path.ts';
 
 const NO_COMMANDS = errorReply('ERR UMCTL TRANSACTION requires at least one command');
 const FOR_SERVERS = errorReply(
@@ -109,7 +110,7 @@ function queueFrom(
   if (next === 0) {
     // 'shard' allows keys in several slots. `true` marks it as packed, so its commands get no QUEUED replies.
     const transaction = new Transaction(getTransactionLimits(client), 'shard', true);
-    transaction.canBeSplit = maySplit(context);
+    transaction.canBeSplit = splitsTransactions(context);
     session.beginTransaction(transaction);
   }
   let cost = 0;

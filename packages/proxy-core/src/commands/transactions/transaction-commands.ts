@@ -18,7 +18,7 @@ import { Transaction, type TransactionLimits } from '../../session/transaction.t
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { startExecTimer } from '../../forwarding/timed-call.ts';
-import { execAtomically, mayOvertakeWrites, needsAtomicExec } from './atomic-exec.ts';
+import { execAtomically, mayOvertakeWrites, isCommitted } from './atomic-exec.ts';
 import { composeReply } from './exec-call.ts';
 import type { Watching } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
@@ -31,13 +31,7 @@ import {
   sendTransaction,
 } from './send-transaction.ts';
 import { cacheTransactionScripts } from '../scripts/script-calls.ts';
-import {
-  mayIgnoreSlots,
-  mayCommit,
-  maySplit,
-  areTogether,
-  isAnySlotBlocked,
-} from '../../forwarding/shard-slots.ts';
+import { mayIgnoreSlots, areTogether, isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { recordRedirectedSlots } from '../../forwarding/sticky-redirects.ts';
 import { getCompression } from '../../forwarding/compressed-values.ts';
@@ -50,6 +44,7 @@ import { bindToUser, getScriptUser, isBoundFor } from '../../forwarding/bind-cli
 import type { ScriptUser } from '../../protocol/binding.ts';
 import { SLOW_PATH } from '../../session/session.ts';
 import { recordRefusedSelect } from '../../request/refused-select.ts';
+import { getMode, splitsTransactions } from '../../forwarding/find-path.ts';
 
 const REPLY_NOT_DIVISIBLE = errorReply(
   'CROSSSLOT Keys in transaction need several shards at once, which a command for all shards such as DBSIZE rules out; send that one on its own',
@@ -81,7 +76,7 @@ export function multi(client: Client): void {
     // Where the keys may be: in any slots of one server, or in one slot as in Redis Cluster.
     context.isStandalone || mayIgnoreSlots(client) ? 'shard' : 'slot',
   );
-  transaction.canBeSplit = context.isStandalone && maySplit(context);
+  transaction.canBeSplit = context.isStandalone && splitsTransactions(context);
   session.beginTransaction(transaction);
   client.reply(REPLY_OK);
 }
@@ -120,7 +115,7 @@ export function exec(client: Client): void {
   // does.
   if (transaction.database !== null)
     transaction.appendHidden(encodeCommand(['SELECT', `${session.database}`]));
-  const isAtomic = !transaction.isAborted && needsAtomicExec(client, transaction);
+  const isAtomic = !transaction.isAborted && isCommitted(client, transaction);
   const error = isAtomic ? null : checkExec(client, transaction);
   if (error !== null) rejectExec(client, transaction, error);
   // A watch is complete only once the earlier replies have arrived.
@@ -160,7 +155,7 @@ function execLate(client: Client, transaction: Transaction, user: ScriptUser | n
     return;
   }
   // The keys may be on several shards by now.
-  if (!transaction.isAborted && needsAtomicExec(client, transaction))
+  if (!transaction.isAborted && isCommitted(client, transaction))
     return execAtomically(client, transaction, startExecTimer(client));
   const error = checkExec(client, transaction);
   if (error !== null) return rejectExec(client, transaction, error);
@@ -205,7 +200,8 @@ function isCrossShard(client: Client, transaction: Transaction): boolean {
   if (transaction.database !== null) return false;
   const { servers, isStandalone } = client.context;
   const isForAll =
-    transaction.isForAll && (servers.length > 1 || (isStandalone && maySplit(client.context)));
+    transaction.isForAll &&
+    (servers.length > 1 || (isStandalone && splitsTransactions(client.context)));
   return isForAll || spansServers(client, transaction);
 }
 
@@ -250,7 +246,8 @@ function checkExec(client: Client, transaction: Transaction): Buffer | null {
   if (transaction.isAborted) return getAbortReply(transaction);
   // The keys may have migrated to different servers since the commands were queued.
   if (isCrossShard(client, transaction) && !canSplit(client, transaction)) {
-    const lacksLocks = transaction.isForAll && transaction.canBeSplit && mayCommit(client);
+    const lacksLocks =
+      transaction.isForAll && transaction.canBeSplit && getMode(client) !== 'unlocked';
     return execAbortReply(lacksLocks ? REPLY_NOT_DIVISIBLE : REPLY_CROSS_SHARD_TRANSACTION);
   }
   // Values were compressed, or not, when they were queued. That must match the current setting for all of them.

@@ -9,7 +9,7 @@ import { DEFAULT_BINDING } from '../../protocol/binding.ts';
 import { execAbortReply, REPLY_INVALID_SUBCOMMAND, REPLY_OK } from '../../protocol/replies.ts';
 import type { Client, ProxyContext } from '../../request/context.ts';
 import type { Transaction } from '../../session/transaction.ts';
-import { needsAtomicExec } from './atomic-exec.ts';
+import { isCommitted } from './atomic-exec.ts';
 
 /** Errors that a server returns for every write while it accepts none. */
 const WRITES_REJECTED = /^-(OOM|MISCONF|NOREPLICAS|BUSY) /;
@@ -27,7 +27,7 @@ export function parkForWriteProbes(client: Client): boolean {
   const isSplit = transaction.canBeSplit && !isOneShard(context, transaction.slots);
   if (session.databaseSlot !== SLOT_NONE || !(isSplit || transaction.isForAll)) return false;
   transaction.isProbed = true;
-  if (needsAtomicExec(client, transaction)) return false;
+  if (isCommitted(client, transaction)) return false;
   const probes = probeShards(context, transaction);
   if (probes.length === 0) return false;
   client.park();
