@@ -1,3 +1,4 @@
+import path from 'node:path';
 import { parseArgs } from 'node:util';
 import {
   chooseSeed,
@@ -8,29 +9,44 @@ import {
 } from '@undermoon/testkit';
 import { continueInLab, findLabBlocker, initLab, isInLab } from '../chaos/enter-lab.ts';
 import { findDistanceBlocker } from '../chaos/network.ts';
-import { CONTROLS, planRun } from './plan.ts';
+import { CONTROL_NAMES } from './controls.ts';
+import { planRun } from './plan.ts';
 import { buildChecker } from './porcupine.ts';
 import { runPlan } from './run-plan.ts';
+import { SCENES } from './scenes.ts';
 
-const USAGE = `usage: pnpm e2e linearizability [--seed N] [--control ${CONTROLS.join('|')}]`;
+const USAGE = `usage: pnpm e2e linearizability [--seed N] [--scene NAME]… [--control NAME] [--proxy FILE]
+
+  --scene    all, or ${Object.values(SCENES)
+    .map(({ name }) => name)
+    .join(', ')}
+  --control  ${CONTROL_NAMES.join(', ')}
+  --proxy    the cli.js of another build of undermoon-proxy`;
 
 const { values } = parseToolArguments(USAGE, (args) =>
   parseArgs({
     args,
     options: {
       seed: { type: 'string', default: String(chooseSeed(process.env['E2E_SEED'])) },
+      scene: { type: 'string', multiple: true, default: [] },
       control: { type: 'string' },
+      proxy: { type: 'string' },
     },
   }),
 );
 const seed = numberArgument(USAGE, 'seed', values.seed, { isInteger: true, min: 0 });
-const control = CONTROLS.find((name) => name === values.control);
+const control = CONTROL_NAMES.find((name) => name === values.control);
 if (control !== values.control)
   exitWithUsage(USAGE, `--control: unknown control ${values.control}`);
+const scenes = values.scene.flatMap((name) => {
+  const found = Object.values(SCENES).filter((scene) => name === 'all' || scene.name === name);
+  return found.length > 0 ? found : exitWithUsage(USAGE, `--scene: unknown scene ${name}`);
+});
+const proxyFile = values.proxy === undefined ? undefined : path.resolve(values.proxy);
 
 if (isInLab()) {
   initLab();
-  process.exit((await runPlan(planRun(seed, control))) ? 0 : 1);
+  process.exit((await runPlan(planRun({ seed, scenes, control, proxyFile }))) ? 0 : 1);
 } else {
   const skipReason = findLabBlocker() ?? findDistanceBlocker() ?? buildChecker();
   if (skipReason === null) continueInLab();

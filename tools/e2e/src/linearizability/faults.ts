@@ -3,8 +3,13 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { drainProxy, scaleCluster, undrainProxy } from '@undermoon/admin';
 import { type SeededRandom, until } from '@undermoon/testkit';
-import type { ChaosCluster } from '../chaos/chaos-cluster.ts';
+import type { ChaosCluster, Placement } from '../chaos/chaos-cluster.ts';
 import { crashAll, type DataHost, freezeAll } from '../chaos/data-host.ts';
+import type { Link } from '../chaos/network.ts';
+import { VALUES } from './families.ts';
+import { fillCache } from './full-cache.ts';
+import { createSlowScript, GET, MSET, PIPELINES, SET_GET } from './group-forms.ts';
+import type { Group } from './groups.ts';
 import type { Workload } from './workload.ts';
 
 /** Enough for several turns of every client, but too short for the master to go on without its replicas. */
@@ -17,6 +22,10 @@ const OPERATION_MS = 60_000;
 const SCALING_TAGS = 12;
 /** How long a new master cannot ask the other shard about its prepared transactions. */
 const IN_DOUBT_MS = 1000;
+/** How long a script keeps a borrowed key locked, and when the fault begins. */
+const LOAN_MS = { total: 900, lead: 200 };
+/** How long the clients run on their own in a step. */
+const CALM_MS = 1000;
 
 /** The ways to hold up replication. */
 export const STALLS = ['cut-all', 'cut-one', 'delay'] as const;
@@ -29,9 +38,18 @@ export const FAILURES = [
   'kill-proxy',
   'kill-successor',
   'kill-prepared',
+  'kill-lender',
 ] as const;
 
-export type FaultName = (typeof FAILURES)[number] | 'kill-coordinators' | 'drain' | 'scale';
+/** The steps in which no command may fail. */
+export const HARMLESS = ['none', 'fill-cache'] as const;
+
+export type FaultName =
+  | (typeof FAILURES | typeof HARMLESS)[number]
+  | 'kill-coordinators'
+  | 'drain'
+  | 'scale'
+  | 'cut-pipeline';
 
 /** What a fault acts on. */
 export interface Target {
@@ -43,6 +61,13 @@ export interface Target {
   readonly farTag: string;
   readonly stall: (typeof STALLS)[number];
   readonly random: SeededRandom;
+}
+
+interface Loan {
+  readonly near: Placement;
+  readonly far: Placement;
+  readonly group: Group;
+  readonly script: Promise<void>;
 }
 
 /** Injects a fault, which it need not heal, and returns the number of failovers that it has caused. */
@@ -59,6 +84,10 @@ async function failMaster(
   else cluster.network.block(cutOff.map(({ host }) => [host, master.host]));
   await wait(EXPOSURE_MS);
   await fail(master);
+  return countFailovers(cluster, tag, master);
+}
+
+function countFailovers(cluster: ChaosCluster, tag: string, master: DataHost): Promise<number> {
   const isReplaced = async (): Promise<boolean> => (await cluster.locate(tag)).master !== master;
   return until('a replica is promoted', isReplaced, FAILOVER).then(
     () => 1,
@@ -70,7 +99,20 @@ function killMaster(target: Target): Promise<number> {
   return failMaster(target, ({ processes }) => crashAll(processes));
 }
 
+/** Starts a slow script on the far shard, and returns once it has borrowed a key of the near one. */
+async function lendKey({ cluster, workload, tag, farTag }: Target): Promise<Loan> {
+  const [near, far] = [await cluster.locate(tag), await cluster.locate(farTag)];
+  const group = workload.groups.create(VALUES, [tag, farTag]);
+  // This opens the connections between the proxies.
+  await workload.perform(MSET, far.master, group, 'far');
+  const script = workload.perform(createSlowScript(LOAN_MS.total), far.master, group, 'far');
+  await wait(LOAN_MS.lead);
+  return { near, far, group, script };
+}
+
 export const FAULTS: Readonly<Record<FaultName, Fault>> = {
+  none: () => wait(CALM_MS, 0),
+  'fill-cache': ({ cluster }) => fillCache(cluster, 2 * CALM_MS).then(() => 0),
   kill: killMaster,
   unplug: (target) => failMaster(target, (master) => master.powerOff()),
   /** The master resumes after its failover, with the commands that were waiting in it. */
@@ -100,6 +142,45 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
     await wait(IN_DOUBT_MS);
     return failovers;
   },
+  /** The home commits, and the lender's successor is asked for the lent key before it can learn that. */
+  'kill-lender': async (target) => {
+    const { cluster, workload, tag } = target;
+    const { near, far, group, script } = await lendKey(target);
+    const others = near.replicas.filter((host) => host !== far.master);
+    const { host: home } = far.master;
+    cluster.network.block(
+      others.flatMap(({ host }): Link[] => [
+        [host, home],
+        [home, host],
+      ]),
+    );
+    await crashAll(near.master.processes);
+    const failovers = await countFailovers(cluster, tag, near.master);
+    await script;
+    await workload.perform(GET, far.master, group, 'far');
+    await workload.perform(GET, (await cluster.locate(tag)).master, group, 'near');
+    return failovers;
+  },
+  /** The first write of each pipeline cannot reach its shard, while both shards are read. */
+  'cut-pipeline': async ({ cluster, workload, tag, farTag }) => {
+    const [near, far] = [(await cluster.locate(tag)).master, (await cluster.locate(farTag)).master];
+    const stories = PIPELINES.map((form) => ({
+      form,
+      group: workload.groups.create(VALUES, [tag, farTag]),
+    }));
+    for (const { group } of stories) await workload.perform(MSET, near, group, 'far');
+    for (const { group } of stories) await workload.perform(SET_GET, near, group, 'far');
+    const heal = cluster.network.block([[near.host, far.host]]);
+    const pipelines = stories.map(({ form, group }) => workload.perform(form, near, group, 'far'));
+    await wait(EXPOSURE_MS);
+    for (const { group } of stories) {
+      await workload.perform(GET, near, group, 'near');
+      await workload.perform(GET, far, group, 'far');
+    }
+    heal();
+    await Promise.all(pipelines);
+    return 0;
+  },
   /** Each proxy coordinates the transactions of its clients, and dies at any step of those. */
   'kill-coordinators': async ({ cluster, workload, random }) => {
     for (let left = 3; left > 0; left--) {
@@ -108,10 +189,17 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
     }
     return 0;
   },
-  drain: async ({ cluster, workload, tag }) => {
-    const { master } = await cluster.locate(tag);
-    const options = { ...cluster.admin(OPERATION_MS), address: master.proxyAddress };
-    await drainProxy(options);
+  /** The master hands over while it has lent a key, for which writes are waiting. */
+  drain: async (target) => {
+    const { cluster, workload } = target;
+    const { near, group, script } = await lendKey(target);
+    const writes = [1, 2, 3].map(() => workload.perform(SET_GET, near.master, group, 'near'));
+    const options = { ...cluster.admin(OPERATION_MS), address: near.master.proxyAddress };
+    await Promise.all([
+      wait(PACKET_INTERVAL_MS).then(() => drainProxy(options)),
+      script,
+      ...writes,
+    ]);
     await workload.untilServed();
     await undrainProxy(options);
     return 0;

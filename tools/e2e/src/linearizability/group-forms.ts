@@ -1,36 +1,7 @@
 // Operations on a group of keys that are on different shards, which the standalone port must run at one instant.
 import { getErrorMessage } from '@undermoon/runtime';
-import type { Connection } from './connections.ts';
-
-/**
- * What an operation does, in the terms of `checker/main.go`. Each step adds a word to the reply, apart from `set`,
- * and from `expect`, which ends the operation with the reply `failed` unless the key has the value.
- */
-export type Step =
-  | readonly ['get', key: string]
-  | readonly ['del', ...keys: string[]]
-  | readonly ['set' | 'expect', key: string, value: string]
-  | readonly ['rename', from: string, to: string];
-
-/** One step of a client. */
-export interface GroupTurn {
-  readonly connection: Connection;
-  /** In a random order. The first two are on different shards, unless slots have moved. */
-  readonly keys: readonly [string, string, string];
-  /** A value that has never been written. */
-  readonly value: string;
-  /** Records an operation and returns the words of its reply, unless `send` resolves with `null`: it was not executed. */
-  readonly record: (
-    steps: readonly Step[],
-    send: () => Promise<readonly unknown[] | null>,
-  ) => Promise<readonly string[]>;
-}
-
-export interface GroupForm {
-  readonly name: string;
-  readonly isRead?: boolean;
-  run(turn: GroupTurn): Promise<unknown>;
-}
+import type { Command } from './connections.ts';
+import type { GroupForm, GroupTurn, Step } from './groups.ts';
 
 const MISSING = '0';
 const FAILED = ['failed'];
@@ -40,11 +11,18 @@ redis.call('SET', KEYS[1], ARGV[1])
 redis.call('SET', KEYS[2], ARGV[1])
 return old`;
 
-const listGets = (keys: readonly string[]): Step[] => keys.map((key) => ['get', key]);
-const listSets = (keys: readonly string[], value: string): Step[] =>
+const SWAP_SCRIPT = `return redis.call('SET', KEYS[1], ARGV[1], 'GET')`;
+const UNDECLARED_SCRIPT = `return redis.call('SET', ARGV[1], ARGV[2], 'GET')`;
+const SLOW_SCRIPT = `local function now() local time = redis.call('TIME') return time[1] * 1e3 + time[2] / 1e3 end
+local start = now()
+while now() < start + ARGV[2] do end
+${WRITE_SCRIPT}`;
+
+export const listGets = (keys: readonly string[]): Step[] => keys.map((key) => ['get', key]);
+export const listSets = (keys: readonly string[], value: string): Step[] =>
   keys.map((key) => ['set', key, value]);
 
-function sendForList(
+export function sendForList(
   { connection }: GroupTurn,
   name: string,
   ...args: string[]
@@ -52,20 +30,22 @@ function sendForList(
   return connection.send('', [name, ...args]) as Promise<unknown[]>;
 }
 
-function readAll(turn: GroupTurn): Promise<readonly string[]> {
+export function readAll(turn: GroupTurn): Promise<readonly string[]> {
   return turn.record(listGets(turn.keys), () => sendForList(turn, 'MGET', ...turn.keys));
 }
 
 export const MGET: GroupForm = { name: 'MGET', isRead: true, run: readAll };
 
-export const GROUP_FORMS: readonly GroupForm[] = [
+export const GET: GroupForm = {
+  name: 'GET',
+  isRead: true,
+  run: ({ connection, keys: [key], record }) =>
+    record([['get', key]], async () => [await connection.send('', ['GET', key])]),
+};
+
+export const READ_FORMS: readonly GroupForm[] = [
   MGET,
-  {
-    name: 'GET',
-    isRead: true,
-    run: ({ connection, keys: [key], record }) =>
-      record([['get', key]], async () => [await connection.send('', ['GET', key])]),
-  },
+  GET,
   {
     name: 'GET in MULTI',
     isRead: true,
@@ -85,25 +65,107 @@ export const GROUP_FORMS: readonly GroupForm[] = [
         sendForList(turn, 'EVAL_RO', READ_SCRIPT, '3', ...turn.keys),
       ),
   },
-  {
-    name: 'SET GET',
-    run: ({ connection, keys: [key], value, record }) =>
-      record(
-        [
-          ['get', key],
-          ['set', key, value],
-        ],
-        async () => [await connection.send('', ['SET', key, value, 'GET'])],
-      ),
-  },
-  {
-    name: 'MSET',
-    run: ({ connection, keys, value, record }) =>
-      record(listSets(keys, value), async () => {
-        await connection.send('', ['MSET', ...keys.flatMap((key) => [key, value])]);
-        return [];
-      }),
-  },
+];
+
+export const SET_GET: GroupForm = {
+  name: 'SET GET',
+  run: ({ connection, keys: [key], value, record }) =>
+    record(
+      [
+        ['get', key],
+        ['set', key, value],
+      ],
+      async () => [await connection.send('', ['SET', key, value, 'GET'])],
+    ),
+};
+
+export const MSET: GroupForm = {
+  name: 'MSET',
+  run: ({ connection, keys, value, record }) =>
+    record(listSets(keys, value), async () => {
+      await connection.send('', ['MSET', ...keys.flatMap((key) => [key, value])]);
+      return [];
+    }),
+};
+
+function runWriteScript(turn: GroupTurn, script: string, ...args: string[]): Promise<unknown> {
+  const [a, b] = turn.keys;
+  return turn.record([...listGets([a, b]), ...listSets([a, b], turn.value)], () =>
+    sendForList(turn, 'EVAL', script, '2', a, b, turn.value, ...args),
+  );
+}
+
+export const EVAL: GroupForm = { name: 'EVAL', run: (turn) => runWriteScript(turn, WRITE_SCRIPT) };
+
+/** The shard of the second key has lent it, and keeps it locked, for this long. */
+export function createSlowScript(durationMs: number): GroupForm {
+  return { name: 'slow EVAL', run: (turn) => runWriteScript(turn, SLOW_SCRIPT, `${durationMs}`) };
+}
+
+export const UNDECLARED: GroupForm = {
+  name: 'EVAL with an undeclared key',
+  run: ({ connection, near: [named, hidden], value, record }) =>
+    record(
+      [
+        ['get', hidden],
+        ['set', hidden, value],
+      ],
+      async () => [
+        await connection.send('', ['EVAL', UNDECLARED_SCRIPT, '1', named, hidden, value]),
+      ],
+    ),
+};
+
+/** Returns a write of one key, and its steps. */
+type Write = (key: string, value: string) => readonly [Command, ...Step[]];
+
+const WRITES = {
+  SET: (key, value) => [
+    ['SET', key, value],
+    ['set', key, value],
+  ],
+  DEL: (key) => [
+    ['DEL', key],
+    ['del', key],
+  ],
+  EVAL: (key, value) => [
+    ['EVAL', SWAP_SCRIPT, '1', key, value],
+    ['get', key],
+    ['set', key, value],
+  ],
+} as const satisfies Record<string, Write>;
+
+/** Two operations, of which the second must not take effect before the first. */
+function createPipeline(first: keyof typeof WRITES, second: keyof typeof WRITES): GroupForm {
+  return {
+    name: `pipelined ${first} and ${second}`,
+    run({ connection, keys: [a, b], value, record }) {
+      const [one, ...before] = WRITES[first](a, value);
+      const [other, ...after] = WRITES[second](b, value);
+      // It is sent once both operations have started.
+      const replies = Promise.resolve().then(() => connection.pipeline('', [one, other]));
+      const receive = (index: number) => async () =>
+        [(await replies)[index]].filter((reply) => reply !== 'OK');
+      return Promise.all([
+        record([...before, ['lead', value]], receive(0)),
+        record([['follow', value], ...after], receive(1)),
+      ]);
+    },
+  };
+}
+
+/** Only plain writes of values may pass each other. */
+export const PIPELINES: readonly GroupForm[] = [
+  createPipeline('SET', 'DEL'),
+  createPipeline('DEL', 'SET'),
+  createPipeline('SET', 'EVAL'),
+];
+
+export const GROUP_FORMS: readonly GroupForm[] = [
+  ...READ_FORMS,
+  SET_GET,
+  MSET,
+  EVAL,
   {
     name: 'MSETNX',
     run: ({ connection, keys: [a, b], value, record }) =>
@@ -138,19 +200,6 @@ export const GROUP_FORMS: readonly GroupForm[] = [
           ['GET', c],
         ]),
       ),
-  },
-  {
-    name: 'EVAL',
-    run(turn) {
-      const {
-        keys: [a, b],
-        value,
-        record,
-      } = turn;
-      return record([...listGets([a, b]), ...listSets([a, b], value)], () =>
-        sendForList(turn, 'EVAL', WRITE_SCRIPT, '2', a, b, value),
-      );
-    },
   },
   {
     name: 'WATCH',

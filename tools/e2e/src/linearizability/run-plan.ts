@@ -1,16 +1,19 @@
 import { rmSync } from 'node:fs';
 import path from 'node:path';
 import { getErrorMessage } from '@undermoon/runtime';
-import { seededRandom, until } from '@undermoon/testkit';
+import { type SeededRandom, seededRandom, until } from '@undermoon/testkit';
 import { ChaosCluster } from '../chaos/chaos-cluster.ts';
 import { withClient } from '../chaos/contents.ts';
 import { LAB_DIR, logEvent, saveLogs } from '../chaos/enter-lab.ts';
 import { SHORT_TIMEOUTS } from '../chaos/fault-plan.ts';
 import { Network, ZONE_ROUND_TRIP_MS } from '../chaos/network.ts';
+import { queryText } from '../query-node.ts';
 import { createBrokenProxy } from './broken-proxy.ts';
-import { FAILURES, FAULTS } from './faults.ts';
+import { CONTROLS } from './controls.ts';
+import { FAILURES, type FaultName, FAULTS, HARMLESS } from './faults.ts';
 import type { Plan } from './plan.ts';
 import { runChecker } from './porcupine.ts';
+import type { Scene } from './scenes.ts';
 import { findProblem } from './verdict.ts';
 import { Workload } from './workload.ts';
 
@@ -18,19 +21,25 @@ const RECOVERY_MS = 60_000;
 /** Every host returns, so none is replaced. */
 const TIMEOUTS = { ...SHORT_TIMEOUTS, replacementDelayMs: RECOVERY_MS };
 
-function createCluster({ control, durability, replicas, threads }: Plan): ChaosCluster {
+function createCluster({
+  control,
+  durability,
+  replicas,
+  threads,
+  hosts,
+  proxyFile,
+}: Plan): ChaosCluster {
+  const patches = control === undefined ? [] : CONTROLS[control].patches;
   return new ChaosCluster(new Network({ roundTripMs: ZONE_ROUND_TRIP_MS }), {
     layout: 'shards',
     shards: 2,
     replicas,
-    hosts: Array.from({ length: replicas + 2 }, () => replicas + 1),
+    hosts,
     durability,
     threads,
     timeouts: TIMEOUTS,
     proxyFile:
-      control && control !== 'async'
-        ? createBrokenProxy(path.join(LAB_DIR, control), control)
-        : undefined,
+      patches.length > 0 ? createBrokenProxy(path.join(LAB_DIR, 'broken'), patches) : proxyFile,
   });
 }
 
@@ -63,15 +72,33 @@ async function untilForgotten(cluster: ChaosCluster): Promise<void> {
   }
 }
 
-/** Records and checks one history, and prints the result. Must be called inside the lab. Returns whether it passed. */
+/** Plays the scenes on one cluster, and prints their results. Must be called inside the lab. Returns whether all passed. */
 export async function runPlan(plan: Plan): Promise<boolean> {
-  const { seed, control, durability, replicas, threads, scope, steps } = plan;
+  const { seed, control, durability, replicas, threads, scenes } = plan;
   const name = control === undefined ? `seed ${seed}` : `control ${control}`;
   console.info(`${name}: ${durability}, replicas ${replicas}, threads ${threads}`);
-  const random = seededRandom(seed).fork('faults');
   const cluster = createCluster(plan);
   await cluster.start();
-  const workload = new Workload(cluster.dataHosts, random.fork('clients'), scope);
+  let hasPassed = true;
+  for (const scene of scenes) {
+    const random = seededRandom(seed).fork(scene.name);
+    if (!(await runScene(cluster, scene, random, control !== undefined))) hasPassed = false;
+  }
+  await cluster.stop();
+  return hasPassed;
+}
+
+/** Records and checks one history, on an empty database. */
+async function runScene(
+  cluster: ChaosCluster,
+  scene: Scene,
+  random: SeededRandom,
+  isControl: boolean,
+): Promise<boolean> {
+  const { name, steps, operationsMin } = scene;
+  const startMs = performance.now();
+  await queryText(random.pick(cluster.dataHosts).standaloneAddress, 'FLUSHALL');
+  const workload = new Workload(cluster.dataHosts, random.fork('clients'), scene);
   let failovers = 0;
   let error: string | null = null;
   try {
@@ -96,24 +123,26 @@ export async function runPlan(plan: Plan): Promise<boolean> {
     error = getErrorMessage(caught);
   }
   await workload.stop();
-  await cluster.stop();
 
   const history = [...workload.history, ...workload.groups.history];
   const directory = saveLogs('linearizability');
   const keys = runChecker(history, directory);
   const unknown = history.filter(({ reply }) => reply === null).length;
   const operations = history.length - unknown;
+  const countSteps = (faults: readonly FaultName[]): number =>
+    steps.filter(({ fault }) => faults.includes(fault)).length;
   const problem = findProblem({
     ...keys,
-    isControl: control !== undefined,
+    isControl,
     operations,
-    faults: steps.length,
+    operationsMin,
+    errors: countSteps(HARMLESS) === steps.length ? workload.errors : [],
     failovers,
-    failures: steps.filter(({ fault }) => FAILURES.some((each) => each === fault)).length,
+    failures: countSteps(FAILURES),
   });
   console.info(
-    `${operations} operations (${workload.groups.history.length} on groups across shards), ${unknown} writes with an unknown outcome, ${failovers} failovers, ` +
-      `${keys.illegal.length} keys or groups not linearizable, ${Math.round(performance.now() / 1000)} s`,
+    `${name}: ${operations} operations (${workload.groups.history.length} on groups across shards), ${unknown} writes with an unknown outcome, ${failovers} failovers, ` +
+      `${keys.illegal.length} of ${new Set(history.map(({ key }) => key)).size} keys or groups not linearizable, ${Math.round((performance.now() - startMs) / 1000)} s`,
   );
   const problems = [problem, error].filter((each) => each !== null);
   if (problems.length === 0) rmSync(directory, { recursive: true });

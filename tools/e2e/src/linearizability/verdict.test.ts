@@ -4,7 +4,8 @@ import { findProblem, type Outcome } from './verdict.ts';
 const PASSED: Outcome = {
   isControl: false,
   operations: 20_000,
-  faults: 6,
+  operationsMin: 1800,
+  errors: [],
   failovers: 4,
   failures: 4,
   illegal: [],
@@ -20,6 +21,7 @@ it.each<[Partial<Outcome>, string]>([
   [{ illegal: ['a'] }, 'not linearizable'],
   [{ undecided: ['a'] }, 'timed out'],
   [{ operations: 1000 }, 'too few operations'],
+  [{ errors: ['OOM'] }, 'failed without a fault'],
   [{ failovers: 2 }, 'too few failovers'],
   [{ isControl: true }, 'no violation'],
   [{ isControl: true, undecided: ['a'] }, 'no violation'],

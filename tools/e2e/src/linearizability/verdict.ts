@@ -1,10 +1,10 @@
-const OPERATIONS_PER_FAULT_MIN = 300;
-
 /** What a run has observed. */
 export interface Outcome {
   readonly isControl: boolean;
   readonly operations: number;
-  readonly faults: number;
+  readonly operationsMin: number;
+  /** The failures of commands in a scene that has no fault. */
+  readonly errors: readonly string[];
   readonly failovers: number;
   /** The number of faults that were meant to cause a failover. */
   readonly failures: number;
@@ -15,11 +15,14 @@ export interface Outcome {
 
 /** Returns the reason why a run has failed, or `null` if it has passed. */
 export function findProblem(outcome: Outcome): string | null {
-  const { isControl, operations, faults, failovers, failures, illegal, undecided } = outcome;
+  const { isControl, operations, operationsMin, errors, failovers, failures, illegal, undecided } =
+    outcome;
   if (isControl) return illegal.length > 0 ? null : 'no violation was found in a negative control';
   if (illegal.length > 0) return `not linearizable: ${illegal.join(' ')}`;
   if (undecided.length > 0) return `the checker timed out on ${undecided.join(' ')}`;
-  if (operations < faults * OPERATIONS_PER_FAULT_MIN) return 'too few operations';
+  if (errors.length > 0)
+    return `${errors.length} commands failed without a fault, such as ${errors[0]}`;
+  if (operations < operationsMin) return 'too few operations';
   // On a busy machine, a master can lose its last replica before it fails. The shard then waits for it to return.
   return failovers < failures - 1 ? 'too few failovers' : null;
 }

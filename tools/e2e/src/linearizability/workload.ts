@@ -5,8 +5,7 @@ import type { DataHost } from '../chaos/data-host.ts';
 import { logEvent } from '../chaos/enter-lab.ts';
 import { type Connection, createIoredis, LIBRARIES } from './connections.ts';
 import { type Form, FORMS, GET, type Turn, type Write } from './forms.ts';
-import { GROUP_FORMS, MGET } from './group-forms.ts';
-import { Groups } from './groups.ts';
+import { type Family, type Group, type GroupForm, Groups, type Side } from './groups.ts';
 import { formatReply, OPEN_WRITES_MAX, readClockUs, TIMEOUT_MS } from './history.ts';
 
 const PAUSE_MS_MAX = 80;
@@ -43,15 +42,25 @@ interface Client {
   lastError: string;
 }
 
-/** Whether the clients use single keys, groups of keys across shards, or both. */
-export type Scope = 'keys' | 'groups' | 'all';
+/** Where clients connect. */
+type Entry = Pick<DataHost, 'getAddress'>;
 
-/** Records a history with one client for each combination of library, port and form. */
+/** The clients that run all the time. */
+export interface Cast {
+  /** Adds a client for each combination of library, port and form on single keys. */
+  readonly hasSingleKeys: boolean;
+  /** Each form has one client, and the libraries take turns. */
+  readonly families: readonly (readonly [Family, readonly GroupForm[]])[];
+}
+
+/** Runs clients, and records their history. */
 export class Workload {
   readonly history: Operation[] = [];
   readonly groups: Groups;
+  /** The failures of the clients that run all the time. */
+  readonly errors: string[] = [];
   readonly #random: SeededRandom;
-  readonly #hosts: readonly DataHost[];
+  readonly #hosts: readonly Entry[];
   readonly #clients: Client[] = [];
   readonly #loops: Promise<void>[] = [];
   readonly #keys: Key[] = [];
@@ -60,14 +69,14 @@ export class Workload {
   #lastNumber = 0;
   #isRunning = true;
 
-  constructor(hosts: readonly DataHost[], random: SeededRandom, scope: Scope) {
+  constructor(hosts: readonly Entry[], random: SeededRandom, cast: Cast) {
     this.groups = new Groups(random.fork('groups'));
     this.#hosts = hosts;
     this.#random = random;
     this.useNewKeys(1);
     for (const [library, create] of Object.entries(LIBRARIES)) {
       for (const port of ['proxy', 'standalone'] as const) {
-        for (const form of scope === 'groups' ? [] : FORMS) {
+        for (const form of cast.hasSingleKeys ? FORMS : []) {
           const name = `${library} on the ${port} port: ${form.name}`;
           const takeTurn = (connection: Connection): Promise<unknown> =>
             form.run(this.#createTurn({ name, form }, connection, this.#chooseKey(form)));
@@ -77,13 +86,31 @@ export class Workload {
           );
         }
       }
-      for (const form of scope === 'keys' ? [] : GROUP_FORMS) {
-        const name = `${library} across shards: ${form.name}`;
+    }
+    const libraries = Object.entries(LIBRARIES);
+    const offset = random.int(libraries.length);
+    for (const [family, forms] of cast.families) {
+      for (const [index, form] of forms.entries()) {
+        const [library, create] = requireDefined(libraries[(offset + index) % libraries.length]);
+        const name = `${library} on ${family.name} ${index}: ${form.name}`;
         const takeTurn = (connection: Connection): Promise<unknown> =>
-          this.groups.takeTurn(name, form, connection);
+          this.groups.takeTurn(name, form, connection, this.groups.choose(family, form));
         this.#start({ name, takeTurn }, 'standalone', (address) => create(address, false));
       }
     }
+  }
+
+  /** Runs one operation through a host, with the first key on that side. It may fail, as any operation may. */
+  async perform(form: GroupForm, host: DataHost, group: Group, side: Side): Promise<void> {
+    const name = `${form.name} through ${host.host.name}`;
+    const connection = createIoredis(host.standaloneAddress, false);
+    try {
+      await within('a connection', connection.connect(), TIMEOUT_MS);
+      await this.groups.takeTurn(name, form, connection, group, side);
+    } catch (error) {
+      logEvent(`${name}: ${getErrorMessage(error)}`);
+    }
+    connection.close();
   }
 
   /** Moves all clients to keys with new hash tags, and returns the first tag. */
@@ -105,12 +132,14 @@ export class Workload {
 
   /** Reads every key that was ever used, because a fault may have damaged those of an earlier one. */
   async readAllKeys(): Promise<void> {
-    const { standaloneAddress } = this.#random.pick(this.#hosts);
-    const connection = createIoredis(standaloneAddress, false);
+    const connection = createIoredis(
+      this.#random.pick(this.#hosts).getAddress('standalone'),
+      false,
+    );
     await connection.connect();
     for (const key of this.#keys)
       await GET.run(this.#createTurn({ name: 'last reader', form: GET }, connection, key));
-    await this.groups.visitAll('last reader', MGET, connection);
+    await this.groups.readAll('last reader', connection);
     connection.close();
   }
 
@@ -144,11 +173,16 @@ export class Workload {
       } catch (error) {
         client.lastError = getErrorMessage(error);
         redirect = findRedirect(error);
-        if (redirect === undefined) logEvent(`${client.name}: ${client.lastError}`);
+        if (redirect === undefined) this.#report(`${client.name}: ${client.lastError}`);
       }
       connection.close();
       if (redirect === undefined) await wait(RETRY_PAUSE_MS);
     }
+  }
+
+  #report(error: string): void {
+    this.errors.push(error);
+    logEvent(error);
   }
 
   async #takeTurns(client: Client, connection: Connection): Promise<void> {

@@ -8,11 +8,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"log"
-	"maps"
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -26,6 +24,7 @@ type operation struct {
 	Steps                                    [][]string
 	Reply                                    *string
 	StartedUs, EndedUs                       int64
+	MayEvict                                 bool
 }
 
 // step is the specification of a key, which is a register, a counter or a compare-and-set cell. A missing key is "0".
@@ -52,56 +51,6 @@ func step(state, input, _ any) (bool, any) {
 	return op.Reply == nil || *op.Reply == reply, next
 }
 
-// group has the value of each key that exists.
-type group map[string]string
-
-func (values group) get(key string) string {
-	if value, exists := values[key]; exists {
-		return value
-	}
-	return "0"
-}
-
-// runSteps is the specification of a group. See Step in group-forms.ts.
-func runSteps(before group, steps [][]string) (string, group) {
-	values, words := maps.Clone(before), []string{}
-	for _, step := range steps {
-		key := step[1]
-		switch step[0] {
-		case "get":
-			words = append(words, values.get(key))
-		case "set":
-			values[key] = step[2]
-		case "expect":
-			if values.get(key) != step[2] {
-				return "failed", before
-			}
-		case "del":
-			count := len(values)
-			for _, key := range step[1:] {
-				delete(values, key)
-			}
-			words = append(words, strconv.Itoa(count-len(values)))
-		case "rename":
-			word := "0"
-			if value, exists := values[key]; exists {
-				word, values[step[2]] = "OK", value
-				delete(values, key)
-			}
-			words = append(words, word)
-		default:
-			log.Fatalf("unknown step: %q", step[0])
-		}
-	}
-	return strings.Join(words, " "), values
-}
-
-func stepGroup(state, input, _ any) (bool, any) {
-	op := input.(operation)
-	reply, next := runSteps(state.(group), op.Steps)
-	return op.Reply == nil || *op.Reply == reply, next
-}
-
 func describe(input, _ any) string {
 	op, reply := input.(operation), "unknown"
 	if op.Reply != nil {
@@ -118,14 +67,6 @@ var model = porcupine.Model{
 	Step:                      step,
 	DescribeOperation:         describe,
 	DescribeOperationMetadata: func(client any) string { return client.(string) },
-}
-
-var groupModel = porcupine.Model{
-	Init:                      func() any { return group{} },
-	Step:                      stepGroup,
-	Equal:                     func(a, b any) bool { return maps.Equal(a.(group), b.(group)) },
-	DescribeOperation:         describe,
-	DescribeOperationMetadata: model.DescribeOperationMetadata,
 }
 
 // dropImpliedReads keeps two reads of each value: the first to end and the last to start. A key never returns to an
