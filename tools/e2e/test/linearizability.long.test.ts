@@ -31,7 +31,7 @@ it.for(planMixedScenes(seededRandom(1), 1))(
     const { history } = workload.groups;
     expect(runChecker(history, directory)).toEqual({ illegal: [], undecided: [] });
     const last = history.at(-1)!;
-    const wrong = history.with(-1, { ...last, reply: '-1 0 0' });
+    const wrong = [...history.slice(0, -1), { ...last, reply: '-1 0 0' }];
     expect(runChecker(wrong, directory).illegal).toEqual([last.key]);
   },
 );
