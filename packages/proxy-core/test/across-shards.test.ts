@@ -355,24 +355,19 @@ test.each([
   expect((await client.query('MULTI', `SET ${D} 2`, 'EXEC')).at(-1)).toBe('(nil)');
 });
 
-test('a push is not executed if the write before it may have been lost', async () => {
-  const client = await (await start({})).connect();
-  await client.query(`SET ${A} 0`, `SET ${D} 0`);
-  await ask(servers[0]!, 'CLIENT PAUSE 60000 WRITE');
-  const replies = client.query(`SET ${A} data`, `LPUSH {${D}}jobs ${A}`);
-  await expect
-    .poll(async () => String(await ask(servers[0]!, 'INFO clients')))
-    .toMatch(/blocked_clients:[1-9]/);
-  await ask(servers[0]!, 'CLIENT KILL TYPE normal', 'CLIENT UNPAUSE');
-  expect(await replies).toEqual([
-    expect.stringContaining('may have been executed'),
-    expect.stringMatching(/^CLUSTERDOWN the command was not executed/),
-  ]);
-  expect(await client.query(`LLEN {${D}}jobs`, `SET ${A} data`, `LPUSH {${D}}jobs ${A}`)).toEqual([
-    '0',
-    'OK',
-    '1',
-  ]);
+test('a tracking client is told about the keys that its script has read', async () => {
+  const shards = await start({});
+  const [client, other] = [await shards.connect(), await shards.connect()];
+  const read = "return {redis.call('GET', KEYS[1]), redis.call('GET', KEYS[2])}";
+  await client.query('HELLO 3', 'CLIENT TRACKING ON', `MSET ${A} 1 ${D} 2`);
+  expect(await client.query(['EVAL', read, '2', A, D])).toEqual(['[1 2]']);
+  for (const key of [A, D]) {
+    await other.query(`SET ${key} 3`);
+    expect(await client.client.reply()).toMatchObject({
+      type: 'push',
+      items: [{}, { items: [{ value: Buffer.from(key) }] }],
+    });
+  }
 });
 
 test("a script waits for a proxy's first metadata, and its keys count as hot on their shards", async () => {

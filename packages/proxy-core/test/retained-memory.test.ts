@@ -7,6 +7,7 @@ import { PushQueue } from '../src/client/push-queue.ts';
 import type { DataLoop } from '../src/event-loop/data-loop.ts';
 import { TurnBudget } from '../src/event-loop/turn-budget.ts';
 import { createProxyServer, type ProxyServerOptions } from '../src/index.ts';
+import { Shards, TWO_EACH } from './shards.ts';
 
 const MIB = 2 ** 20;
 
@@ -48,6 +49,28 @@ test('keeps distinct scripts within the limit of the cache', async () => {
   const run = (i: number) => send('EVAL', `return ${i}`, '1', 'k');
   expect(await measureGrowth(1500, run)).toBeLessThan(4 * MIB);
 });
+
+test.each(['MGET', 'DEL'])(
+  'keeps nothing of a %s across shards on a connection that is never idle',
+  async (name) => {
+    const shards = await Shards.start(TWO_EACH.length);
+    onTestFinished(() => shards.stop());
+    await shards.sendMetadata(TWO_EACH, { config: [['durability', 'replicated']] });
+    const { client } = await shards.connect();
+    const send = (i: number) =>
+      client.command(name, ...Array.from({ length: 16 }, (_, k) => `${i}:${k}:`.padEnd(1000)));
+    const inFlight = Array.from({ length: 40 }, (_, i) => send(-i));
+    const step = async (i: number): Promise<void> => {
+      await inFlight.shift();
+      inFlight.push(send(i));
+      client.forgetReceived();
+    };
+    await measureGrowth(200, step);
+    // The keys have 24 MB.
+    expect(await measureGrowth(1500, step)).toBeLessThan(10 * MIB);
+    await Promise.all(inFlight);
+  },
+);
 
 test('keeps no pooled buffers for a transaction', async () => {
   const send = await connect({});

@@ -333,6 +333,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.activeMs = this.context.loop.runningMs;
     this.hasNewInput = true;
     if (this.isClosed || this.#isEnding) return;
+    if (!this.#isStalled) this.session.writeOrder.failed = 0;
     if (this.#queryBuffer === null) {
       this.#chunkBytes = length;
       const waits = this.#isStalled || parkReadForTurn(this, buffer, length);

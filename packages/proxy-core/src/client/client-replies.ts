@@ -250,13 +250,9 @@ export abstract class ClientReplies
     end: number,
     source: BackendConnection | null = null,
   ): void {
-    const { operations } = this.session;
+    const { writeOrder } = this.session;
     this.meter.countError(bytes, start, end, source);
-    if (
-      operations !== null &&
-      isOutageError(bytes.toString('latin1', start, Math.min(end, start + 128)))
-    )
-      operations.outageCount++;
+    if (writeOrder.hasWrites && isOutageError(bytes, start, end)) writeOrder.recordFailure();
   }
 
   #recordError(error: Buffer): void {

@@ -9,9 +9,11 @@
 import { argumentIs, COMMAND_FLAG, COMMAND_ID, hasFlag } from '@undermoon/commands';
 import { containsWrite, needsAck } from '../backend/command-keys.ts';
 import { parkForReplies } from '../forwarding/command-order.ts';
-import { SIGNALS } from '../forwarding/signal-order.ts';
 import type { Client } from '../request/context.ts';
 import type { Session } from '../session/session.ts';
+import { isPeerProxy } from '../forwarding/escaped-errors.ts';
+import { findWriteKind } from '../forwarding/write-kinds.ts';
+import { WRITE_KIND } from '../session/write-order.ts';
 
 /** The value of `readsSinceWrite` for reads that precede their pipeline's write. No window is that large. */
 const WRITE_AHEAD = -(2 ** 30);
@@ -20,15 +22,18 @@ const WRITE_AHEAD = -(2 ** 30);
  * Chooses the queue for the command that was scanned last, or returns `false` if it has to wait.
  * @param inFlight The number of the client's commands that have been admitted and have no reply yet.
  * @param end The offset after the command. Further input follows up to `length`.
+ * @param isByHead True if the scanner has only the arguments after the command's name.
  */
 export function admitCommand(
-  { session, context }: Client,
+  client: Client,
   id: number,
   inFlight: number,
   bytes: Buffer,
   end: number,
   length: number,
+  isByHead: boolean,
 ): boolean {
+  const { session, context } = client;
   if (inFlight > 0 && !hasRoom(session, id, inFlight)) return false;
   const { loop, table } = context;
   let isRead: boolean;
@@ -36,7 +41,12 @@ export function admitCommand(
   // Another proxy's questions share a connection with its clients' reads, which must not follow them to the writes.
   else if (id === COMMAND_ID.UMCTL) isRead = !argumentIs('TRANSACTION', bytes, loop.scanner, 1);
   else isRead = !needsAck(id, bytes, loop.scanner, loop.sentDiscovered);
-  session.writeCount = (inFlight === 0 ? 0 : Math.min(session.writeCount, 2)) + (isRead ? 0 : 1);
+  if (inFlight > 0 && !admitToQueue(session, id, inFlight, isRead)) return false;
+  let kind = findWriteKind(id, isRead, bytes, loop.scanner, isByHead ? 0 : 1);
+  // A queued command counts at its EXEC, and another proxy has ordered the writes of each of its clients itself.
+  const isQueued = session.transaction !== null && id !== COMMAND_ID.EXEC;
+  if (kind !== WRITE_KIND.NONE && (isQueued || isPeerProxy(client))) kind = WRITE_KIND.NONE;
+  session.writeOrder.admit(kind, inFlight === 0);
   if (inFlight === 0) {
     // A pipeline that is going to write starts with the writes, which saves it a round trip. With `replicated_strict`,
     // its first reads would then wait through an outage of the replicas.
@@ -46,8 +56,12 @@ export function admitCommand(
     const isBeforeWrite = looksAhead && session.mixesPipelines;
     session.usesReadQueue = isRead && !isBeforeWrite;
     session.readsSinceWrite = isBeforeWrite ? WRITE_AHEAD : 0;
-    return true;
   }
+  return true;
+}
+
+/** Checks whether a command may join the queue of those in flight. */
+function admitToQueue(session: Session, id: number, inFlight: number, isRead: boolean): boolean {
   if (session.usesReadQueue) {
     session.mixesPipelines ||= !isRead;
     return isRead;
@@ -63,9 +77,9 @@ export function admitCommand(
 
 /** Like `admitCommand`, if reads have no connections of their own. Some may still be in flight on such connections. */
 export function admitToOneQueue(session: Session, id: number, inFlight: number): boolean {
+  if (session.writeOrder.kind !== WRITE_KIND.NONE) session.writeOrder.admit(WRITE_KIND.NONE, true);
   if (inFlight > 0) return hasRoom(session, id, inFlight) && !session.usesReadQueue;
   session.usesReadQueue = false;
-  session.writeCount = 0;
   return true;
 }
 
@@ -76,8 +90,8 @@ function hasRoom(
   inFlight: number,
 ): boolean {
   if (window.hasRoom(id, inFlight)) return true;
-  // A signal behind an operation joins its batch, so it does not have to grow a window of its own.
-  if (SIGNALS[id] === 1 && operations?.isGated === true)
+  // A quick write behind an operation joins its batch, so it does not have to grow a window of its own.
+  if (operations?.isGated === true && id >= 0 && hasFlag(id, COMMAND_FLAG.FAST))
     return window.hasRoom(COMMAND_ID.SET, inFlight);
   const isQuick = id === COMMAND_ID.EXEC && transaction?.mayBeSlow === false;
   return isQuick && window.hasRoom(COMMAND_ID.MULTI, inFlight * transaction.count);

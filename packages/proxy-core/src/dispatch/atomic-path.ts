@@ -1,5 +1,5 @@
-// Chooses the commands that take the commit protocol: those whose keys are in several slots, and signals that could
-// overtake a write. It also makes other commands wait for such operations, and for locks.
+// Hands commands to the commit protocol: those that `choose-path.ts` sends there, and writes that could overtake others.
+// It also makes other commands wait for such operations, and for locks.
 import {
   COMMAND_FAMILY,
   COMMAND_ID,
@@ -20,8 +20,11 @@ import { getTransactionLimits } from '../commands/transactions/transaction-comma
 import { parkForReplies } from '../forwarding/command-order.ts';
 import { checkCompressionSupport, compressCommand } from '../forwarding/compressed-values.ts';
 import { parkForEarlierLocks, parkForLocks } from '../forwarding/park-for-locks.ts';
-import { getKeySlots } from '../forwarding/shard-slots.ts';
-import { mayOvertake, SIGNALS } from '../forwarding/signal-order.ts';
+import { getKeySlots, isSharded } from '../forwarding/shard-slots.ts';
+import { checkKeysServed } from '../forwarding/moved-reply.ts';
+import { connectionFor } from '../forwarding/server-connection.ts';
+import { mayOvertake } from '../forwarding/write-kinds.ts';
+import { WRITE_KIND } from '../session/write-order.ts';
 import { startCommandTimer } from '../forwarding/timed-call.ts';
 import type { ScannedCall } from '../forwarding/wrap-call.ts';
 import { decompressReply, getValueUse } from '../protocol/compressed-arguments.ts';
@@ -34,21 +37,31 @@ import { sendScript } from './send-script.ts';
 import { getMode } from '../forwarding/find-path.ts';
 import type { Path } from '../forwarding/choose-path.ts';
 
-/** Checks whether a command for the shard of `slot` takes the protocol to keep its place among the client's others. */
+/**
+ * Checks whether a command for the shard of `slot` becomes an operation to keep its place among the client's others. A
+ * pipeline of operations commits as one batch, whereas each wait for replies would cost it a round trip.
+ * @param path `null` if its keys are in one slot.
+ */
 export function joinsOperations(
   client: Client,
-  id: number,
+  { scanner, span, id }: ScannedCall,
   slot: number,
   path: Path | null,
 ): boolean {
-  if (path !== null)
-    return path === 'direct' && (client.session.slowPath & SLOW_PATH.OPERATIONS) !== 0;
-  const { groups, table } = client.context;
-  return (
-    SIGNALS[id] === 1 &&
-    mayOvertake(client, id, groups[table.slots[slot] ?? -1], slot) &&
-    getMode(client) !== 'unlocked'
-  );
+  const { context, session, tracking } = client;
+  if (path === 'direct' && (session.slowPath & SLOW_PATH.OPERATIONS) !== 0) return true;
+  if (slot < 0 || !mayOvertake(client, slot) || !mayDefer(client)) return false;
+  if (checkKeysServed(client, id, slot, true) !== null) return false;
+  // The server of a group read makes it exact, which it cannot in a transaction.
+  if (!isScript(id)) return isChecked(id) && id !== COMMAND_ID.XREADGROUP;
+  // A script that may use any key would lock its whole shard.
+  const facts = context.scripts.findCalled(id, span.bytes, scanner)?.facts;
+  return facts?.usesDeclaredKeysOnly === true && isSharded(client) && tracking === null;
+}
+
+/** Checks whether a client's late write may become an operation, which does not run on its tracking connection. */
+export function mayDefer(client: Client): boolean {
+  return getMode(client) === 'replicated' && client.tracking?.options.isNoLoop !== true;
 }
 
 /** Runs a command as an operation of the protocol. It must not be a blocking one. */
@@ -104,7 +117,8 @@ export function isLateMessage(
   slot: number,
 ): boolean {
   const { context, session, pendingReplies } = client;
-  if (SIGNALS[id] !== 1 || session.transaction !== null) return false;
+  const isPublish = id === COMMAND_ID.PUBLISH || id === COMMAND_ID.SPUBLISH;
+  if (!isPublish || session.transaction !== null) return false;
   if (pendingReplies === 0 && session.sentMessages === null) return false;
   const channel = span.bytes.subarray(scanner.argStart[1], scanner.argEnd[1]);
   if (slot < 0 && followsTransaction(client, channel) && getMode(client) !== 'unlocked')
@@ -115,11 +129,12 @@ export function isLateMessage(
     slot < 0
       ? context.pubsub.findPublisher(channel)
       : context.groups[context.table.slots[slot] ?? -1];
-  return mayOvertake(client, id, group, slot);
+  if (group === undefined || !session.writeOrder.followsWrite) return false;
+  return client.onlyBackend !== connectionFor(client, group, slot);
 }
 
 export function publishLater(client: Client, { span, id }: ScannedCall): Progress {
-  if (id !== COMMAND_ID.PUBLISH || getMode(client) === 'unlocked')
+  if (id !== COMMAND_ID.PUBLISH || !client.context.isStandalone || getMode(client) === 'unlocked')
     return parkForReplies(client) ? 'parked' : 'done';
   const bytes = Buffer.from(span.bytes.subarray(span.start, span.end));
   const encodeCount = countReceivers(client, {
@@ -136,16 +151,20 @@ export function publishLater(client: Client, { span, id }: ScannedCall): Progres
   return 'done';
 }
 
-/** Parks a client with operations in flight if its command cannot be checked against their keys. */
+/** Parks a client with operations or writes in flight if the handler of its command does not keep the order itself. */
 export function parkForOperations(client: Client, id: number): boolean {
-  const { slowPath, transaction } = client.session;
-  if ((slowPath & SLOW_PATH.OPERATIONS) === 0) return false;
-  if (transaction !== null || id === COMMAND_ID.MULTI || id === COMMAND_ID.PUBLISH) return false;
+  const { slowPath, transaction, writeOrder } = client.session;
+  const isLate = writeOrder.kind !== WRITE_KIND.MESSAGE && writeOrder.followsWrite;
+  if (((slowPath & SLOW_PATH.OPERATIONS) === 0 && !isLate) || transaction !== null) return false;
+  if (id < 0 || id === COMMAND_ID.MULTI || id === COMMAND_ID.PUBLISH) return false;
+  return !isChecked(id) && parkForReplies(client);
+}
+
+/** Checks whether a command uses only the keys that it names, on the connections that clients share. */
+function isChecked(id: number): boolean {
   const hasOtherKeys =
     id === COMMAND_ID.COPY || id === COMMAND_ID.SORT || id === COMMAND_ID.SORT_RO;
-  const isChecked =
-    id >= 0 && COMMAND_FAMILY[id] === FAMILY.KEYS && !isDedicated(id) && !hasOtherKeys;
-  return !isChecked && parkForReplies(client);
+  return COMMAND_FAMILY[id] === FAMILY.KEYS && !isDedicated(id) && !hasOtherKeys;
 }
 
 /**
@@ -158,7 +177,7 @@ export function parkBehindOthers(
   slot: number,
 ): Buffer | 'parked' | null {
   const { context, session } = client;
-  const { keys, scripts, groups, table } = context;
+  const { keys, scripts } = context;
   const { operations, transaction } = session;
   if (transaction === null && operations !== null && operations.count > 0) {
     const isTaken = (index: number): boolean =>
@@ -173,14 +192,6 @@ export function parkBehindOthers(
       return 'parked';
     }
   }
-  // The protocol is not available, so the signal waits with the client.
-  if (
-    transaction === null &&
-    SIGNALS[id] === 1 &&
-    mayOvertake(client, id, groups[table.slots[slot] ?? -1], slot) &&
-    parkForReplies(client)
-  )
-    return 'parked';
   const verdict = slot < 0 ? null : parkForLocks(client, scanner, span.bytes, slot);
   if (verdict !== null) return verdict;
   const isUnchecked =

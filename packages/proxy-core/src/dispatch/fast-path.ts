@@ -57,10 +57,10 @@ import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';
 import { parkForReadRoutes } from '../forwarding/syncing-replicas.ts';
 import { findLock } from '../forwarding/park-for-locks.ts';
-import { mayOvertake, SIGNALS } from '../forwarding/signal-order.ts';
 import { parkForTurn } from './park-for-turn.ts';
 import { recordWrite } from '../forwarding/record-writes.ts';
 import { toReadOnlyCall } from './reader-port.ts';
+import { WRITE_KIND } from '../session/write-order.ts';
 
 /**
  * The slot of the command that was routed last, and the offsets of its key, as in `ScannedRun`. Returning them along with
@@ -127,7 +127,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
     const isAdmitted =
       isInline ||
       (separatesReads
-        ? admitCommand(client, id, inFlight, bytes, end, length)
+        ? admitCommand(client, id, inFlight, bytes, end, length, isByHead)
         : admitToOneQueue(session, id, inFlight));
     if (!isAdmitted) {
       if (runCount > 0)
@@ -146,7 +146,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
     if (
       target >= 0 &&
       ((keyLocks.hasAny && mayBeLocked(client, target, bytes)) ||
-        (SIGNALS[id] === 1 && mayPassWrite(client, id, target, runCount === 0 || isInRun)) ||
+        (session.writeOrder.kind !== WRITE_KIND.NONE && !keepsWriteOrder(client, target)) ||
         (isHooked &&
           !passesPlugins(client, id, { bytes, start: pos, end }, target, runCount === 0)))
     ) {
@@ -206,11 +206,14 @@ function mayBeLocked({ context }: Client, target: number, bytes: Buffer): boolea
   return findLock(context, target, bytes, routed.keyStart, routed.keyEnd) >= 0;
 }
 
-/** Like `mayOvertake`, for the signal that was routed last. `isInOrder` is false if the open run goes elsewhere. */
-function mayPassWrite(client: Client, id: number, target: number, isInOrder: boolean): boolean {
-  const { context, session } = client;
-  if (session.writeCount <= 1 || !context.isStandalone) return false;
-  return !isInOrder || mayOvertake(client, id, context.groups[target], routed.slot);
+/** Records the destination of the write that was routed last. Returns `false` instead if it could overtake another. */
+function keepsWriteOrder({ context, session }: Client, target: number): boolean {
+  const { writeOrder, database } = session;
+  const group = context.groups[target]!;
+  const shard = group.getShard(routed.slot);
+  if (writeOrder.mustWait(group, shard, database)) return false;
+  writeOrder.recordSent(group, shard, database);
+  return true;
 }
 
 /** Like `forwardRun`, for the run that `loop.run` describes. */

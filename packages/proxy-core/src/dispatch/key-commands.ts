@@ -23,7 +23,7 @@ import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { mayReplicateInexactly } from '../forwarding/exact-writes.ts';
 import { forwardOne, forwardRun } from '../forwarding/forward-run.ts';
 import { forwardSplit } from '../forwarding/forward-split.ts';
-import { findRoutingSlot, getKeySlot } from '../forwarding/shard-slots.ts';
+import { findRoutingSlot, getFirstSlot, getKeySlot } from '../forwarding/shard-slots.ts';
 import { forwardScript } from '../peers/script-envelope.ts';
 import { locateKeysInReply } from '../protocol/namespaced-reply.ts';
 import { hasCursor } from '../protocol/server-cursor.ts';
@@ -35,13 +35,13 @@ import type { Transaction } from '../session/transaction.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import { usesStringValues } from '../protocol/compressed-arguments.ts';
 import { isPeerProxy } from '../forwarding/escaped-errors.ts';
-import { SIGNALS } from '../forwarding/signal-order.ts';
 import { isKeyAllowed } from './authorize-command.ts';
 import { hasOnlyPlainKeys, prefixKeys } from './prefix-command.ts';
 import { namesDatabase } from './validate-command.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';
 import { recordWrite, recordWrites } from '../forwarding/record-writes.ts';
 import { findCommandPath } from '../commands/cross-shard/keys-across.ts';
+import { mayOvertake, recordDestination } from '../forwarding/write-kinds.ts';
 
 /** The reasons for the slow path that this module can deal with. */
 const HANDLED_MODES = SLOW_PATH.NAMESPACE | SLOW_PATH.TRANSACTION;
@@ -61,7 +61,7 @@ export function forwardPrefixed(
   // Patterns would need the prefix too, and key names in the reply would need it removed.
   if (!hasOnlyPlainKeys(id) || locateKeysInReply(id, session.keyPrefix) !== null) return false;
   // Only the slow path can switch back from the ACL user of an earlier script, or mark a scan cursor with its server.
-  if (!mayStayBound(session, id) || hasCursor(id) || mayHaveToWait(client, id)) return false;
+  if (!mayStayBound(session, id) || hasCursor(id) || context.loop.keyLocks.hasAny) return false;
   if (mayReplicateInexactly(client, id, scanner, span.bytes)) return false;
   const start = scanner.argStart[1]!;
   const end = scanner.argEnd[1]!;
@@ -77,9 +77,10 @@ export function forwardPrefixed(
   // The bytes after the key are unchanged, so the prefixed key ends at the same distance from the end of the copy.
   const keyEnd = block.end - (span.end - end);
   const slot = getKeySlot(client, block.bytes, keyEnd - keyBytes, keyEnd);
-  const target = slots[slot]!;
+  const target = mayOvertake(client, slot) ? -1 : slots[slot]!;
   if (target >= 0) {
     recordWrite(client, id, slot);
+    recordDestination(client, slot);
     session.lastCommand = id;
     client.meter.count(id);
     // A run of one command, which is not a script (`false`).
@@ -127,11 +128,13 @@ export function forwardKeyCommand(
     if (rule === null || lacksLastValue(id, scanner)) return false;
     const path = findCommandPath(client, { scanner, span, id }, false);
     if (path === 'commit') return readSnapshot(client, scanner, span, id);
-    if (path === 'refused') return false;
+    const shardSlot = path === 'direct' ? getFirstSlot(context, scanner, bytes) : SLOTS_DIFFER;
+    if (path === 'refused' || mayOvertake(client, shardSlot)) return false;
+    recordDestination(client, shardSlot);
     forwardSplit(client, scanner, span, rule);
     return true;
   }
-  if (mayHaveToWait(client, id)) return false;
+  if (context.loop.keyLocks.hasAny || mayOvertake(client, slot)) return false;
   const target = slots[slot]!;
   // 'slow' is for a script that must be looked up, wrapped or run as another user. Other commands are 'unchanged'.
   const path = target < 0 ? 'slow' : chooseScriptPath(client, id, scanner, bytes, target);
@@ -142,17 +145,13 @@ export function forwardKeyCommand(
   // continue.
   const mayBeOvertaken = keys.count > 1 && needsOrderChecks(table);
   if (mayBeOvertaken && !client.isAlone) return false;
+  recordDestination(client, slot);
   // The envelope is MULTI … EXEC around a script, which tells a real redirect from an error of the script.
   if (path === 'envelope')
     forwardScript(client, client.getBackend(context.groups[target]!, slot), span, true);
   else forwardOne(client, span, target, slot, isScript(id));
   if (mayBeOvertaken) client.holdInput();
   return true;
-}
-
-/** Checks whether a lock or an earlier write could delay the command. */
-function mayHaveToWait({ context, session }: Client, id: number): boolean {
-  return context.loop.keyLocks.hasAny || (SIGNALS[id] === 1 && session.writeCount > 1);
 }
 
 /** Queues a command that keeps the transaction in one slot and needs no further checks. Otherwise returns `false`. */

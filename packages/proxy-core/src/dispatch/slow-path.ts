@@ -44,6 +44,7 @@ import { parkForReplicaReads } from '../forwarding/replica-reads.ts';
 import { parkForOtherDatabases } from '../forwarding/database-order.ts';
 import { parkToLeaveMirror } from '../forwarding/bind-client.ts';
 import { addReadonlyErrors } from './reader-port.ts';
+import { REPLY_AFTER_FAILURE } from '../forwarding/write-kinds.ts';
 
 /** Runs any command that the fast path did not handle, applying checks in the same order as Redis. */
 export function handleSlowPath(client: Client, scanner: RequestScanner, span: Span): Progress {
@@ -141,6 +142,10 @@ function callHandler(client: Client, scanner: RequestScanner, span: Span): Progr
   const container = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   const id = resolveSubcommand(container, bytes, scanner);
   client.session.lastCommand = id;
+  if (client.session.writeOrder.followsFailure) {
+    rejectCommand(client, id, REPLY_AFTER_FAILURE);
+    return 'done';
+  }
   if (parkForOtherDatabases(client, id) || parkForOperations(client, id)) return 'parked';
   if (id === COMMAND_ID.FLUSHDB || id === COMMAND_ID.FLUSHALL)
     client.context.counters[FLUSH_REQUESTS]!++;

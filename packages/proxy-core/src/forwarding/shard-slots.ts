@@ -111,6 +111,16 @@ export function findRoutingSlot(
   return target >= 0 && !getBackendKind(table, target).isSingleSlot ? slot : SLOTS_DIFFER;
 }
 
+/** Returns the slot of the first key in `context.keys`, which is in database 0. */
+export function getFirstSlot(
+  { keys }: Pick<ProxyContext, 'keys'>,
+  { argStart, argEnd }: RequestScanner,
+  bytes: Buffer,
+): number {
+  const argument = keys.indexes[0] ?? 0;
+  return uncheckedKeySlot(bytes, argStart[argument] ?? 0, argEnd[argument] ?? 0);
+}
+
 /** Returns the slots of the keys in `context.keys`, which are in database 0. */
 export function getKeySlots(
   { keys }: Pick<ProxyContext, 'keys'>,

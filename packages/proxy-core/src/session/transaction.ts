@@ -84,8 +84,6 @@ export class Transaction {
   watchesOtherSlot = false;
   /** Set if a queued command may write, so that CLIENT PAUSE WRITE delays EXEC. */
   isWriting = false;
-  /** Set if a queued command is a signal. See `forwarding/signal-order.ts`. */
-  hasSignal = false;
   /** Set if a queued command is not always cheap. See `session/pipeline-window.ts`. */
   mayBeSlow = false;
   /** Set if at least one command must run on a master. */

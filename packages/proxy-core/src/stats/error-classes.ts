@@ -1,5 +1,6 @@
 import type { ErrorClass } from '@undermoon/cluster-meta';
 import { UNAVAILABLE_ERROR } from '../protocol/failure-replies.ts';
+import { ERROR_MARKER } from '../protocol/resp-bytes.ts';
 
 /**
  * The error codes that statistics tell apart, separated by spaces. The list is fixed, because a script can return any
@@ -26,9 +27,12 @@ export function classifyError(prefix: string): string {
   return ERROR_TYPES.includes(code) ? code : 'OTHER';
 }
 
-/** Checks whether an error reply says that the command has failed, or may have, because of an outage. */
-export function isOutageError(prefix: string): boolean {
-  return TYPES_BY_CLASS.unavailable.split(' ').includes(classifyError(prefix));
+/** Checks whether a reply says that its command or transaction has failed, or may have, because of an outage. */
+export function isOutageError(bytes: Buffer, start: number, end: number): boolean {
+  if (bytes[start] !== ERROR_MARKER) return false;
+  const prefix = bytes.toString('latin1', start, Math.min(end, start + 192));
+  const cause = prefix.replace(/^-EXECABORT Transaction discarded because of: /, '-');
+  return TYPES_BY_CLASS.unavailable.split(' ').includes(classifyError(cause));
 }
 
 const EXECUTION_ERROR =

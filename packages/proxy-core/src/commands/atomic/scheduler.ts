@@ -160,6 +160,8 @@ export class Scheduler implements TurnFlush {
 
   #join(batch: Batch, operation: Operation, own: Batch): void {
     const { client, commands, isRead } = operation;
+    // Otherwise each batch would keep the one before it alive, for as long as its client is never idle.
+    this.#firstAwaited.delete(operation);
     batch.operations.push(operation);
     batch.commandCount += own.commandCount;
     batch.bytes += own.bytes;

@@ -1,9 +1,8 @@
 // Hands a client's command or transaction to the commit protocol, and turns the result into its reply.
-import { COMMAND_ID, SLOT_NONE } from '@undermoon/commands';
+import { COMMAND_ID, isScript, SLOT_NONE } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { requireDefined } from '@undermoon/runtime';
 import { NO_SCRIPT } from '../../forwarding/prepare-scripts.ts';
-import { SIGNALS } from '../../forwarding/signal-order.ts';
 import { errorReply, execAbortReply, REPLY_OK } from '../../protocol/replies.ts';
 import type { AtomicCommand, Inputs, OperationResult } from '../../request/atomic.ts';
 import type { Client } from '../../request/context.ts';
@@ -14,11 +13,10 @@ import { fetchReplies } from '../fan-out/fan-out-call.ts';
 import { flushTransactionMessages } from '../../peers/message-order.ts';
 import { splitBulks } from './messages.ts';
 import type { Operation } from './operation.ts';
+import { REPLY_AFTER_FAILURE } from '../../forwarding/write-kinds.ts';
+import { isOutageError } from '../../stats/error-classes.ts';
 
 const REPLY_NO_SCRIPT = errorReply(NO_SCRIPT);
-const REPLY_AFTER_FAILURE = errorReply(
-  'CLUSTERDOWN the command was not executed, because an earlier one in its pipeline may have failed',
-);
 
 export interface Submission extends Partial<
   Pick<Operation, 'isTransaction' | 'hasScripts' | 'user' | 'watched' | 'earlier'>
@@ -32,25 +30,35 @@ export interface Submission extends Partial<
 export function submit(client: Client, submission: Submission): void {
   const { session, context } = client;
   const order = (session.operations ??= new OperationOrder());
+  const { writeOrder } = session;
+  const { commands, isTransaction = false } = submission;
+  const { followsWrite, followsFailure, failureCount } = writeOrder;
+  const kind = writeOrder.beginOperation();
   const reserved = client.reserveReply();
   const fill = (reply: Buffer): void => {
-    if (order.finish()) session.slowPath &= ~SLOW_PATH.OPERATIONS;
+    writeOrder.endOperation(kind, isOutageError(reply, 0, reply.length));
+    if (order.finish(commands)) session.slowPath &= ~SLOW_PATH.OPERATIONS;
     reserved.fill(reply);
   };
-  const operation = createOperation(client, submission, (result) => {
+  // A write must not run without the one that it has waited for.
+  const findObstacle = (): Buffer | null => {
+    if (!followsFailure && !(followsWrite && writeOrder.failureCount > failureCount)) return null;
+    return isTransaction ? execAbortReply(REPLY_AFTER_FAILURE) : REPLY_AFTER_FAILURE;
+  };
+  const finish = (result: OperationResult): void => {
     const reply = submission.toReply(result);
     if (Buffer.isBuffer(reply)) fill(reply);
     else reply.then(fill, (error: unknown) => failClient(client, error));
-  });
+  };
+  const operation = createOperation(client, submission, finish, findObstacle);
   session.slowPath |= SLOW_PATH.OPERATIONS;
-  const tracked = client.tracking === null ? null : trackReads(client, submission.commands);
+  const tracked = client.tracking === null ? null : trackReads(client, commands);
   const wasGated = order.isGated;
-  order.add(
-    submission.commands,
-    tracked === null
-      ? () => context.atomic.run(operation)
-      : () => void tracked.then(() => context.atomic.run(operation)),
-  );
+  order.add(commands, () => {
+    writeOrder.forgetSent();
+    if (tracked === null) context.atomic.run(operation);
+    else void tracked.then(() => context.atomic.run(operation));
+  });
   order.update(client.pendingReplies);
   if (order.isGated && !wasGated) context.loop.flushAtTurnEnd(order);
   if (tracked !== null) client.holdInput();
@@ -96,7 +104,8 @@ export function getOnlyReply(result: OperationResult): Buffer {
 function trackReads(client: Client, commands: readonly AtomicCommand[]): Promise<unknown> {
   const { groups, table } = client.context.splitBy ?? client.context;
   const parts = commands
-    .filter(({ isRead }) => isRead)
+    // Any script may read its keys.
+    .filter(({ id, isRead }) => isRead || (id >= 0 && isScript(id)))
     .flatMap(({ keys, slots }) =>
       keys.map((key, i) => ({
         target: table.slots[requireDefined(slots[i])] ?? -1,
@@ -123,9 +132,9 @@ function createOperation(
   client: Client,
   given: Omit<Submission, 'toReply'>,
   finish: Operation['finish'],
+  findObstacle: Operation['findObstacle'] = () => null,
 ): Operation {
-  const { database, protocol, operations: order } = client.session;
-  const outageCount = order?.outageCount;
+  const { database, protocol } = client.session;
   const {
     commands: all,
     isTransaction = false,
@@ -140,11 +149,6 @@ function createOperation(
     else void addOwnReplies(client, all, result).then(finish);
   };
   const isRead = commands.every((command) => command.isRead);
-  // A signal must not run without the write that it has waited for.
-  const findObstacle = (): Buffer | null => {
-    if (order?.outageCount === outageCount || !all.some(({ id }) => SIGNALS[id] === 1)) return null;
-    return isTransaction ? execAbortReply(REPLY_AFTER_FAILURE) : REPLY_AFTER_FAILURE;
-  };
   return {
     client,
     findObstacle,

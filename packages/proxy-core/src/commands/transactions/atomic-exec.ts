@@ -1,15 +1,13 @@
 // EXEC for a transaction that takes the commit protocol: its keys or the watched ones are on several shards, or in
-// several slots of another proxy, or it has a signal that could overtake a write.
+// several slots of another proxy, or it could overtake a write.
 import { isScript } from '@undermoon/commands';
 import { getScriptUser } from '../../forwarding/bind-client.ts';
 import { parkForLockedKeys } from '../../forwarding/park-for-locks.ts';
-import { isSharded } from '../../forwarding/shard-slots.ts';
-import { connectionFor } from '../../forwarding/server-connection.ts';
+import { isOneShard, isSharded } from '../../forwarding/shard-slots.ts';
 import type { TimedCall } from '../../forwarding/timed-call.ts';
 import type { AtomicCommand, OperationResult } from '../../request/atomic.ts';
 import type { Client } from '../../request/context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
-import { isReplicated } from '../../request/routes.ts';
 import type { Transaction } from '../../session/transaction.ts';
 import { describeCommand } from '../atomic/operation.ts';
 import { needsHome } from '../atomic/plan.ts';
@@ -19,8 +17,10 @@ import { endWatch } from '../blocking/watch-commands.ts';
 import { cacheTransactionScripts } from '../scripts/script-calls.ts';
 import { flushEverywhere } from '../scripts/script-commands.ts';
 import { finishReply } from './exec-call.ts';
-import { findPath, getMode, getSpread } from '../../forwarding/find-path.ts';
+import { findPath, getMode, getSpread, splitsTransactions } from '../../forwarding/find-path.ts';
 import type { Path } from '../../forwarding/choose-path.ts';
+import { checkSlotServed } from '../../forwarding/moved-reply.ts';
+import { mayOvertake } from '../../forwarding/write-kinds.ts';
 
 function describe(client: Client, transaction: Transaction): AtomicCommand[] {
   const anySlot = [Math.max(0, transaction.slot)];
@@ -32,18 +32,27 @@ function describe(client: Client, transaction: Transaction): AtomicCommand[] {
 /** Checks whether the transaction takes the commit protocol. */
 export function isCommitted(client: Client, transaction: Transaction): boolean {
   const { watching, session } = client;
-  const { canBeSplit, isForAll, isPacked, hasSeveralSlots, hasScripts } = transaction;
-  if (!canBeSplit || isForAll || isPacked || transaction.database !== null) return false;
-  if (watching === null && !hasSeveralSlots)
-    return (
-      mayOvertakeWrites(client, transaction) &&
-      (!hasScripts || isSharded(client)) &&
-      getMode(client) !== 'unlocked'
-    );
+  const { canBeSplit, isForAll, isPacked, hasSeveralSlots } = transaction;
+  if (isForAll || isPacked || transaction.database !== null) return false;
+  if (watching === null && !hasSeveralSlots) return joinsOperations(client, transaction);
+  if (!canBeSplit) return false;
   if (!isSharded(client)) return false;
   if (findExecPath(client, transaction) === 'commit') return true;
   if (watching !== null || getMode(client) !== 'replicated') return false;
   return (session.operations?.count ?? 0) > 0 || mayOvertakeWrites(client, transaction);
+}
+
+/** Checks whether a transaction for one slot becomes an operation, instead of waiting for the writes that it follows. */
+function joinsOperations(client: Client, transaction: Transaction): boolean {
+  const { context, tracking } = client;
+  const { slot, hasScripts, published } = transaction;
+  if (slot < 0 || !mayOvertakeWrites(client, transaction)) return false;
+  if (getMode(client) !== 'replicated' || !splitsTransactions(context)) return false;
+  if (tracking?.options.isNoLoop === true || (hasScripts && !isSharded(client))) return false;
+  return (
+    context.isStandalone ||
+    (published.length === 0 && checkSlotServed(context, slot, true) === null)
+  );
 }
 
 function findExecPath(client: Client, transaction: Transaction): Path {
@@ -65,13 +74,14 @@ function findExecPath(client: Client, transaction: Transaction): Path {
   return isIndivisible ? findPath(client, 'indivisible-transaction', spread) : path;
 }
 
-/** Checks whether the transaction has a signal, and the client has commands in flight on another connection. */
-export function mayOvertakeWrites(client: Client, { hasSignal, slot }: Transaction): boolean {
-  const { context, pendingReplies } = client;
-  if (!hasSignal || pendingReplies === 0 || !context.isStandalone || !isReplicated(context))
-    return false;
-  const group = context.groups[context.table.slots[slot] ?? 0];
-  return group !== undefined && client.onlyBackend !== connectionFor(client, group, slot);
+/** Returns a slot of the shard that runs the whole transaction, or -1 if there is no such shard. */
+export function findShardSlot({ context }: Client, transaction: Transaction): number {
+  const { isForAll, hasSeveralSlots, slots, slot } = transaction;
+  return isForAll || (hasSeveralSlots && !isOneShard(context, slots)) ? -1 : slot;
+}
+
+export function mayOvertakeWrites(client: Client, transaction: Transaction): boolean {
+  return mayOvertake(client, findShardSlot(client, transaction));
 }
 
 /** Makes the EXEC of a transaction for one local server wait for the locks of its keys. See `parkForLocks`. */

@@ -29,7 +29,6 @@ import { MAY_BE_SLOW } from '../../stats/command-families.ts';
 import { getTransactionLimits } from './transaction-commands.ts';
 import { SUBSCRIPTIONS } from '../pubsub/pubsub-commands.ts';
 import { mayWrite } from '../../forwarding/paused-commands.ts';
-import { SIGNALS } from '../../forwarding/signal-order.ts';
 import { getServerKind } from '../../routing/backend-kind.ts';
 import { validateCaching } from '../../session/tracking-options.ts';
 import { parseDatabase } from '../../request/parse-database.ts';
@@ -80,7 +79,6 @@ export function queueForwarded(client: Client, id: number, span: Span, slot: num
   const isQueued = transaction.queueForwarded(span.bytes, span.start, span.end, slot);
   if (isQueued && mayWrite(client, id, span)) transaction.isWriting = true;
   if (isFannedOut(id) && slot === SLOT_NONE) transaction.isForAll = true;
-  if (SIGNALS[id] === 1) transaction.hasSignal = true;
   if (MAY_BE_SLOW[id] !== 0) transaction.mayBeSlow = true;
   if (id === COMMAND_ID.SCRIPT_FLUSH) transaction.isFlushingScripts ||= isValidFlush(span);
   noteCommandGroups(client, transaction, id);

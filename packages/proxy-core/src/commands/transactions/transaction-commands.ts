@@ -18,7 +18,7 @@ import { Transaction, type TransactionLimits } from '../../session/transaction.t
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { startExecTimer } from '../../forwarding/timed-call.ts';
-import { execAtomically, mayOvertakeWrites, isCommitted } from './atomic-exec.ts';
+import { execAtomically, findShardSlot, mayOvertakeWrites, isCommitted } from './atomic-exec.ts';
 import { composeReply } from './exec-call.ts';
 import type { Watching } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
@@ -45,6 +45,7 @@ import type { ScriptUser } from '../../protocol/binding.ts';
 import { SLOW_PATH } from '../../session/session.ts';
 import { recordRefusedSelect } from '../../request/refused-select.ts';
 import { getMode, splitsTransactions } from '../../forwarding/find-path.ts';
+import { recordDestination, REPLY_AFTER_FAILURE } from '../../forwarding/write-kinds.ts';
 
 const REPLY_NOT_DIVISIBLE = errorReply(
   'CROSSSLOT Keys in transaction need several shards at once, which a command for all shards such as DBSIZE rules out; send that one on its own',
@@ -154,6 +155,8 @@ function execLate(client: Client, transaction: Transaction, user: ScriptUser | n
     client.whenUnparked(() => execLate(client, transaction, user));
     return;
   }
+  if (session.writeOrder.followsFailure)
+    return rejectExec(client, transaction, execAbortReply(REPLY_AFTER_FAILURE));
   // The keys may be on several shards by now.
   if (!transaction.isAborted && isCommitted(client, transaction))
     return execAtomically(client, transaction, startExecTimer(client));
@@ -215,6 +218,7 @@ function isSplit(client: Client, transaction: Transaction): boolean {
 /** Sends a transaction that has passed `checkExec`, whole or in parts. */
 function routeExec(client: Client, transaction: Transaction): void {
   recordMessages(client, transaction);
+  recordDestination(client, findShardSlot(client, transaction));
   if (client.watching !== null) execWatched(client, transaction, client.watching);
   else if (isSplit(client, transaction)) runSplitExec(client, transaction);
   else execOnServer(client, transaction);
