@@ -8,11 +8,17 @@
 // | committed | `info`. A home also has `back:<slot>` for each other shard    |
 // | refused   | `refused`. It expires                                         |
 //
+// These fields may be missing: `at` is the server's time at the prepare, `saved:<index>` has a key that could expire
+// before the part runs, and `redo` has the other shards' parts, for a power loss.
+//
 // `part` and `back:…` are RESP commands, back to back, and may be empty. A prepared shard runs its `part` and then the
 // home's `back:<its slot>`, in one MULTI that also deletes the field `part`.
 
 /** Starts the key of every record. */
 export const TRANSACTION_PREFIX = 'undermoon:txn:';
+
+/** A hash without `info`, in which a server with an AOF counts its prepares. */
+export const TRANSACTION_COUNTER: string = `${TRANSACTION_PREFIX}counter`;
 
 /** The ACL user whose rights confine the scripts of a part. */
 export interface TransactionUser {
@@ -34,6 +40,11 @@ export interface TransactionInfo {
   /** The locked keys as Latin-1, and their slots. */
   readonly keys: readonly string[];
   readonly slots: readonly number[];
+  /** True if it may use any key, and so locks them all. */
+  readonly isWholeShard?: boolean | undefined;
+  /** True if what it does depends on the values of its keys, and with `isConditional` if they were read before it runs. */
+  readonly readsKeys?: boolean | undefined;
+  readonly isConditional?: boolean | undefined;
   /** The client's database, in which the part runs. */
   readonly database: number;
   readonly protocol: 2 | 3;

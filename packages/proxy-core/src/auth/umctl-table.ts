@@ -62,6 +62,7 @@ const SUBCOMMANDS = {
   SCRIPT: { permission: 'PEER', runsOn: 'loop' },
   TRANSACTION: { permission: 'PEER', runsOn: 'loop' },
   WAIT: { permission: 'PEER', runsOn: 'loop' },
+  WATCHED: { permission: 'PEER', runsOn: 'loop' },
   WRITABLE: { permission: 'PEER', runsOn: 'loop' },
 } as const;
 

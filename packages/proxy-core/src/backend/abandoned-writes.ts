@@ -11,7 +11,7 @@ import { containsWrite } from './command-keys.ts';
 export const GIVE_UP_SILENCE_MS = 250;
 
 /** Takes the place of a dropped write. It gets one error reply, and aborts a transaction that it is part of. */
-const INVALID_COMMAND = encodeCommand(['ECHO']);
+export const INVALID_COMMAND: Buffer = encodeCommand(['ECHO']);
 /** A command that is not in the command table counts as a write. */
 const NO_COMMANDS = new Map<string, never>();
 const SCANNER = new RequestScanner(PASS_THROUGH_LIMITS);

@@ -21,7 +21,7 @@ const discovered = new Map([
 
 /** Sends commands to a server, as an event loop of its own. */
 function send(memory: Int32Array, lines: readonly string[], server = 'a:1'): CommandKeys {
-  const sources = { run, discovered, usesDeclaredKeysOnly: () => false };
+  const sources = { run, discovered, analyzeKeys: () => false, usesDeclaredKeysOnly: () => false };
   const keys = new CommandKeys(new KeyMarks(memory, server), sources);
   const bytes = Buffer.concat(lines.map((line) => encodeCommand(line.split(' '))));
   keys.record(bytes, 0, bytes.length, 0);

@@ -12,7 +12,7 @@ import {
   resolveCommand,
 } from '@undermoon/commands';
 import { MALFORMED, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import type { KeyLocks } from '../event-loop/key-locks.ts';
+import type { KeyLock, KeyLocks } from '../event-loop/key-locks.ts';
 import { type KeyMarks, readMicroseconds } from '../event-loop/key-marks.ts';
 import type { ScannedRun } from '../event-loop/scanned-run.ts';
 import { findCommitScript } from '../protocol/commit-scripts.ts';
@@ -30,6 +30,8 @@ export interface KeySources {
   readonly discovered: DiscoveredByName;
   /** Checks whether the scanned call runs a known script that accesses only the keys in `KEYS`. */
   usesDeclaredKeysOnly(id: number, bytes: Buffer, scanner: RequestScanner): boolean;
+  /** Like `usesDeclaredKeysOnly`, but also analyzes a script that is not known. */
+  analyzeKeys(id: number, bytes: Buffer, scanner: RequestScanner): boolean;
 }
 
 /** Commands, with their subcommands, that are not flagged as read-only although they leave nothing on a replica. */
@@ -38,9 +40,9 @@ const UNREPLICATED =
 
 /** What a command does with the data. From `ACKED` on, its reply waits for the replicas. */
 const NONE = 0;
-const READ = 1;
+export const READ = 1;
 const ACKED = 2;
-const WRITE = 3;
+export const WRITE = 3;
 const ACCESS = Uint8Array.from(COMMAND_NAMES, (name, id) => {
   if (hasFlag(id, COMMAND_FLAG.READONLY) || /^function\|(?:dump|list)$/.test(name)) return READ;
   if (hasFlag(id, COMMAND_FLAG.WRITE) || isWritingScript(name) || name === 'debug') return WRITE;
@@ -49,11 +51,12 @@ const ACCESS = Uint8Array.from(COMMAND_NAMES, (name, id) => {
 const SCRIPTS = Uint8Array.from(COMMAND_NAMES, (_, id) => Number(isScript(id)));
 
 const INITIAL_CAPACITY = 64;
+const NO_KEYS: readonly string[] = [];
 const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
 const positions = new KeyPositions();
 
 /** Returns the entry of `ACCESS` for a scanned command. One that no server has described may write. */
-function getAccess(
+export function getAccess(
   id: number,
   bytes: Buffer,
   frame: RequestScanner,
@@ -103,6 +106,8 @@ export class CommandKeys {
   writeCount = 0;
   /** True between MULTI and its EXEC or DISCARD. */
   isInTransaction = false;
+  /** The keys that the last EXEC depends on besides its own, as Latin-1. */
+  watchedAtExec: readonly string[] = NO_KEYS;
   readonly #marks: KeyMarks;
   readonly #sources: KeySources;
   #commandCount = 0;
@@ -120,8 +125,8 @@ export class CommandKeys {
   #queued = 0;
   /** The value of `lastWrite` at the last MULTI. */
   #lastWriteAtMulti = 0;
-  /** The hashes of the keys that are watched, from WATCH until EXEC or UNWATCH. */
-  readonly #watched: number[] = [];
+  /** The keys that are watched, from WATCH until EXEC or UNWATCH. */
+  #watched: string[] = [];
 
   constructor(marks: KeyMarks, sources: KeySources) {
     this.#marks = marks;
@@ -184,23 +189,26 @@ export class CommandKeys {
     return Infinity;
   }
 
-  /** Checks whether an unwritten command up to `number` names a locked key. */
-  hasLockedKey(number: number, locks: KeyLocks): boolean {
+  /** False if no lock forbids an unwritten command up to `number`. */
+  mayBeForbidden(number: number, locks: KeyLocks): boolean {
     const mask = this.#keys.length - 1;
     for (let at = this.#unmarked; at < this.#end && this.#numbers[at & mask]! <= number; at++) {
       const key = this.#keys[at & mask]!;
-      if (locks.has(key < 0 ? ~key : key)) return true;
+      if (locks.mayForbid(this.#marks, key < 0 ? ~key : key)) return true;
     }
     return false;
   }
 
-  /** Returns the number of the last written command without a reply that may use one of these keys, or 0. */
-  findLastUse(hashes: ReadonlySet<number>): number {
+  // Cold path: once per lock.
+  /** Returns the number of the last written command without a reply that may use a key of the lock, or 0. */
+  findLastUse({ scope, hashes }: KeyLock): number {
     const mask = this.#keys.length - 1;
+    const locked = this.#unmarked > this.#first ? new Set(hashes) : null;
     for (let at = this.#unmarked - 1; at >= this.#first; at--) {
-      const key = this.#keys[at & mask]!;
-      if (~key === this.#marks.everyKey || hashes.has(key < 0 ? ~key : key))
-        return this.#numbers[at & mask]!;
+      const entry = this.#keys[at & mask]!;
+      const key = entry < 0 ? ~entry : entry;
+      const isAny = key === this.#marks.everyKey || key === this.#marks.anyKey;
+      if (isAny || scope.isWholeShard || locked!.has(key)) return this.#numbers[at & mask]!;
     }
     return 0;
   }
@@ -234,7 +242,7 @@ export class CommandKeys {
   #addKeys(id: number, bytes: Buffer, isWrite: boolean): void {
     const count = this.#findKeys(id, bytes);
     if (count < 0) this.#add(isWrite ? ~this.#marks.everyKey : this.#marks.anyKey);
-    // A command that may access any key still waits for the locks of those that it names.
+    else if (id === COMMAND_ID.SORT) this.#add(this.#marks.anyKey);
     for (let i = 0; i < positions.count; i++) {
       const index = positions.indexes[i]!;
       const key = this.#marks.hash(bytes, scanner.argStart[index]!, scanner.argEnd[index]!);
@@ -253,16 +261,15 @@ export class CommandKeys {
     const isOwn = id === COMMAND_ID.EVAL && findCommitScript(bytes, scanner) !== undefined;
     if (isOwn || isCopyingRead(id, bytes, scanner)) return count;
     if (isScript(id)) return this.#sources.usesDeclaredKeysOnly(id, bytes, scanner) ? count : -1;
-    // The patterns of BY and GET name further keys. SORT waits for the replicas anyway.
+    // The patterns of BY and GET name further keys, which SORT only reads.
     return count === 0 || id === COMMAND_ID.SORT_RO ? -1 : count;
   }
 
   #trackTransaction(id: number, bytes: Buffer): void {
     if (id === COMMAND_ID.WATCH) {
       for (let i = 1; i < scanner.argc; i++) {
-        const key = this.#marks.hash(bytes, scanner.argStart[i]!, scanner.argEnd[i]!);
-        this.#watched.push(key);
-        this.#add(key);
+        this.#watched.push(bytes.toString('latin1', scanner.argStart[i], scanner.argEnd[i]));
+        this.#add(this.#marks.hash(bytes, scanner.argStart[i]!, scanner.argEnd[i]!));
       }
     } else if (id === COMMAND_ID.UNWATCH) this.#watched.length = 0;
     else if (id === COMMAND_ID.DISCARD) this.isInTransaction = false;
@@ -276,10 +283,10 @@ export class CommandKeys {
       // An aborted transaction shows that a watched key has changed.
       if (this.#watched.length > 0) {
         // It also waits for the locks of those keys. An empty one does not, so that the holder can check the watch.
-        if (this.#end > this.#queued) for (const key of this.#watched) this.#add(key);
+        this.watchedAtExec = this.#end > this.#queued ? this.#watched : NO_KEYS;
         this.#add(this.#marks.anyKey);
-        this.#watched.length = 0;
-      }
+        this.#watched = [];
+      } else this.watchedAtExec = NO_KEYS;
       const mask = this.#keys.length - 1;
       for (let at = Math.max(this.#first, this.#queued); at < this.#end; at++)
         this.#numbers[at & mask] = this.#commandCount;

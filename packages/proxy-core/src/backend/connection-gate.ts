@@ -34,7 +34,7 @@ export interface ConnectionGate {
   readonly durability: Durability;
   /** True if clients may use the server as a master. */
   readonly isOpen: boolean;
-  /** False until the keys of the transactions that are prepared on a new master have been locked. */
+  /** False while the server may have prepared transactions whose keys are not locked. */
   readonly isRelocked: boolean;
   /** True if the server is a replica, which can be read without a permit. */
   readonly isReplica: boolean;

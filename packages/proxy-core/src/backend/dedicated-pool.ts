@@ -11,6 +11,7 @@ import { BackendConnection } from './backend-connection.ts';
 import type { BackendOptions } from './backend-options.ts';
 import type { BackendEndpoint } from './backend-endpoint.ts';
 import { type DataLoop, isSweepDue } from '../event-loop/data-loop.ts';
+import type { KeyLock } from '../event-loop/key-locks.ts';
 import type { ServerGates } from './server-gate.ts';
 import { sendTextCommand } from './reply-text.ts';
 import { LivenessCheck } from './liveness-check.ts';
@@ -74,8 +75,8 @@ export interface DedicatedConnectionHolder {
   /** Called when the routing table changes. */
   onTableChange?(): void;
   onTick?(): void;
-  /** Makes a blocked command leave its server, and sends it again. */
-  suspend?(): void;
+  /** Calls `onHarmless` if its blocked command cannot get around a new lock. Otherwise the command leaves its server. */
+  onLock?(lock: KeyLock, onHarmless: () => void): void;
   /** Called when the connection breaks and is removed from the pool, before its sinks are notified. */
   onLost?(dedicated: DedicatedConnection): void;
 }
@@ -112,6 +113,11 @@ export class DedicatedConnection {
   onceClientId(callback: (serverId: number) => void): void {
     if (this.#serverId === null) this.#waiter = callback;
     else callback(this.#serverId);
+  }
+
+  /** The result of CLIENT ID, or `null` until it arrives. */
+  get serverId(): number | null {
+    return this.#serverId;
   }
 
   /** True while a caller of `onceClientId` is waiting. */
@@ -355,12 +361,12 @@ export class DedicatedPool {
     return this.listNonBlocking().filter(({ options }) => options.address === address);
   }
 
-  /** Suspends the commands that are blocked on a server for one of these keys, which they could change at any time. */
-  suspendBlocked(address: NodeAddress, hashes: ReadonlySet<number>): void {
-    for (const { holder, connection } of iterateSnapshot(this.#reserved)) {
-      const isBlocked = holder.isBlocking && connection.options.address === address;
-      if (isBlocked && connection.locks.mayWrite(hashes)) holder.suspend?.();
-    }
+  /** Returns the connections to a server that are running a blocking command. */
+  listBlocked(address: NodeAddress): DedicatedConnection[] {
+    const blocked: DedicatedConnection[] = [];
+    for (const entry of this.#reserved)
+      if (entry.address === address && entry.holder.isBlocking) blocked.push(entry);
+    return blocked;
   }
 
   /** Updates the pool for a new routing table with the given servers. */

@@ -85,6 +85,8 @@ export class ServerGate implements ConnectionGate {
   #lastRun: string | null = null;
   /** The term in which that process's prepared transactions have been locked, or -1. */
   #relockedTerm = -1;
+  /** True from when a former master's locks were dropped until those of its next tenure are known. */
+  #hasDroppedLocks = false;
   /** Cancels the next poll, or is `null` if none is scheduled. */
   #cancelPoll: (() => void) | null = null;
   /** The delay with which it was scheduled. */
@@ -135,7 +137,9 @@ export class ServerGate implements ConnectionGate {
   }
 
   get isRelocked(): boolean {
-    return !this.#needsRelock || this.#relockedTerm === this.#permit.term;
+    if (this.#needsRelock) return this.#relockedTerm === this.#permit.term;
+    // The table can demote a master while its permit lasts, and its successor then has the prepared transactions.
+    return !this.#hasDroppedLocks || this.#listing === 'master';
   }
 
   /** Identifies the process and its time as the master. Locks last no longer. `null` if it can have none. */
@@ -143,13 +147,17 @@ export class ServerGate implements ConnectionGate {
     return this.#needsRelock ? `${this.#permit.term} ${this.#run}` : null;
   }
 
-  clearRelocked(): void {
+  /** Holds all commands, because the tenure in which the server's locks were known has ended. */
+  clearRelocked(hadLocks: boolean): void {
     this.#relockedTerm = -1;
+    this.#hasDroppedLocks ||= hadLocks;
   }
 
   /** Lets commands pass, unless the server's tenure has changed since its records were read. */
   markRelocked(tenure: string): void {
-    if (tenure === this.tenure) this.#relockedTerm = this.#permit.term;
+    if (tenure !== this.tenure) return;
+    this.#relockedTerm = this.#permit.term;
+    this.#hasDroppedLocks = false;
   }
 
   /** True if the server is a usable master that acknowledges no write without a replica. */

@@ -34,3 +34,16 @@ export function unblockClient(
     }
   });
 }
+
+/** Asks whether the server has blocked the command of a dedicated connection. `callback` gets `false` if it does not say. */
+export function checkBlocked(
+  pool: DedicatedPool,
+  dedicated: DedicatedConnection,
+  callback: (isBlocked: boolean) => void,
+): void {
+  const { serverId, address } = dedicated;
+  if (serverId === null) return callback(false);
+  sendTextCommand(pool.control(address), ['CLIENT', 'LIST', 'ID', String(serverId)], (text) =>
+    callback(/ flags=\w*b/.test(text ?? '')),
+  );
+}

@@ -5,7 +5,6 @@ import {
   COMMAND_ID,
   FAMILY,
   isDedicated,
-  isFannedOut,
   isScript,
 } from '@undermoon/commands';
 import { requireDefined } from '@undermoon/runtime';
@@ -19,7 +18,7 @@ import { execAtomically } from '../commands/transactions/atomic-exec.ts';
 import { getTransactionLimits } from '../commands/transactions/transaction-commands.ts';
 import { parkForReplies } from '../forwarding/command-order.ts';
 import { checkCompressionSupport, compressCommand } from '../forwarding/compressed-values.ts';
-import { parkForEarlierLocks, parkForLocks } from '../forwarding/park-for-locks.ts';
+import { parkForLocks } from '../forwarding/park-for-locks.ts';
 import { getKeySlots, isSharded } from '../forwarding/shard-slots.ts';
 import { checkKeysServed } from '../forwarding/moved-reply.ts';
 import { connectionFor } from '../forwarding/server-connection.ts';
@@ -177,7 +176,7 @@ export function parkBehindOthers(
   slot: number,
 ): Buffer | 'parked' | null {
   const { context, session } = client;
-  const { keys, scripts } = context;
+  const { keys } = context;
   const { operations, transaction } = session;
   if (transaction === null && operations !== null && operations.count > 0) {
     const isTaken = (index: number): boolean =>
@@ -192,17 +191,7 @@ export function parkBehindOthers(
       return 'parked';
     }
   }
-  const verdict = slot < 0 ? null : parkForLocks(client, scanner, span.bytes, slot);
-  if (verdict !== null) return verdict;
-  const isUnchecked =
-    context.loop.keyLocks.hasAny || (session.slowPath & SLOW_PATH.LOCKS_AWAITED) !== 0;
-  if (!isUnchecked) return null;
-  const mayUseAnyKey =
-    isFannedOut(id) ||
-    id === COMMAND_ID.SORT ||
-    id === COMMAND_ID.SORT_RO ||
-    (isScript(id) &&
-      scripts.findCalled(id, span.bytes, scanner)?.facts.usesDeclaredKeysOnly !== true);
-  // Only database 0 has transactions that reply before they run.
-  return mayUseAnyKey && session.database === 0 ? parkForEarlierLocks(client, slot) : null;
+  // A command with keys on several shards is split next, and its parts meet the locks at their connections.
+  if (slot < 0 && keys.count > 0) return null;
+  return parkForLocks(client, { id, bytes: span.bytes, scanner }, slot);
 }

@@ -56,7 +56,7 @@ import { STEP_COST } from '../event-loop/turn-budget.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { mayStayBound } from '../forwarding/bind-client.ts';
 import { parkForReadRoutes } from '../forwarding/syncing-replicas.ts';
-import { findLock } from '../forwarding/park-for-locks.ts';
+import { mayBeLockedKey } from '../forwarding/park-for-locks.ts';
 import { parkForTurn } from './park-for-turn.ts';
 import { recordWrite } from '../forwarding/record-writes.ts';
 import { toReadOnlyCall } from './reader-port.ts';
@@ -203,7 +203,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
 /** Checks the command that was routed last. One whose key is not known here is left to the slow path. */
 function mayBeLocked({ context }: Client, target: number, bytes: Buffer): boolean {
   if (routed.keyStart < 0) return target < context.table.peerStart;
-  return findLock(context, target, bytes, routed.keyStart, routed.keyEnd) >= 0;
+  return mayBeLockedKey(context, target, bytes, routed.keyStart, routed.keyEnd);
 }
 
 /** Records the destination of the write that was routed last. Returns `false` instead if it could overtake another. */

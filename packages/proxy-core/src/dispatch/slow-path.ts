@@ -131,8 +131,7 @@ function runWithSkip(client: Client, scanner: RequestScanner, span: Span): Progr
 /** Runs a command, and ends its wait for locks unless it is parked again. */
 function run(client: Client, scanner: RequestScanner, span: Span): Progress {
   const progress = callHandler(client, scanner, span);
-  if (progress !== 'parked')
-    client.session.slowPath &= ~(SLOW_PATH.LOCKED | SLOW_PATH.LOCKS_AWAITED);
+  if (progress !== 'parked') client.session.slowPath &= ~SLOW_PATH.LOCKED;
   return progress;
 }
 

@@ -2,17 +2,25 @@
 const KEY_BITS = 18;
 /** The number of bits in a server's hash. Each server has two counters, which follow those of the keys. */
 const SERVER_BITS = 14;
-const COUNTER_COUNT = (1 << KEY_BITS) + (2 << SERVER_BITS);
+export const COUNTER_COUNT: number = (1 << KEY_BITS) + (2 << SERVER_BITS);
 /** The odd integer that is nearest to 2^32 divided by the golden ratio (Knuth's multiplicative hashing). */
 const MULTIPLIER = 0x9e_37_79_b1 | 0;
 
-/** Each counter is followed by the time of its last write. After them comes the memory of `KeyLocks`. */
-export const MARKS_LENGTH: number = 2 * COUNTER_COUNT;
+/** Holds the key that is being hashed, unless it is longer. */
+const SCRATCH = Buffer.allocUnsafeSlow(1024);
 
-/** Allocates the memory in which all threads of a proxy keep their `KeyMarks` and `KeyLocks`. */
+/** Allocates the memory in which all threads keep their `KeyMarks`. Each counter is followed by the time of its last write. */
 export function allocateKeyMarks(): Int32Array {
-  const length = MARKS_LENGTH + COUNTER_COUNT + 1;
-  return new Int32Array(new SharedArrayBuffer(length * Int32Array.BYTES_PER_ELEMENT));
+  return new Int32Array(new SharedArrayBuffer(2 * COUNTER_COUNT * Int32Array.BYTES_PER_ELEMENT));
+}
+
+/** Returns the numbers that stand for Latin-1 keys in a server's marks and locks. */
+export function hashKeys(marks: KeyMarks, keys: readonly string[]): number[] {
+  return keys.map((key) => {
+    if (key.length > SCRATCH.length) return marks.hash(Buffer.from(key, 'latin1'), 0, key.length);
+    for (let i = 0; i < key.length; i++) SCRATCH[i] = key.charCodeAt(i);
+    return marks.hash(SCRATCH, 0, key.length);
+  });
 }
 
 /** Returns a monotonic time that all threads share, in microseconds. It wraps around, so only differences count. */
@@ -28,6 +36,7 @@ export function readMicroseconds(): number {
  * call has received a reply that could show that write.
  */
 export class KeyMarks {
+  readonly server: string;
   /** Stands for the keys of a write that may change any of them. */
   readonly everyKey: number;
   /** Stands for the keys of a read that may see any of them. It counts the event loops that have marks. */
@@ -39,6 +48,7 @@ export class KeyMarks {
 
   constructor(memory: Int32Array, server: string) {
     const name = Buffer.from(server);
+    this.server = server;
     this.#counters = memory;
     this.#seed = hashBytes(0, name, 0, name.length);
     this.everyKey = (1 << KEY_BITS) + 2 * (this.#seed >>> (32 - SERVER_BITS));

@@ -1,6 +1,7 @@
 // The requests that go to every event loop (thread) of a proxy, because each loop has only its own clients, connections
 // and statistics.
 
+import type { LockScope } from './key-locks.ts';
 import type { Deadlines, Epoch, KeyTraffic, NodeAddress, SlowEntry } from '@undermoon/cluster-meta';
 import type { ClientLimits } from '../options/client-limits.ts';
 import type { ClientFilter } from '../session/client-filter.ts';
@@ -110,15 +111,15 @@ const KINDS = {
   permitted: ignore as Action<{ master: NodeAddress }>,
   /** Passes a message of UMCTL COMMIT to the event loop that manages the locks, and returns its response. */
   commit: findFirst as Query<Uint8Array | null, { message: Uint8Array }>,
-  /** Waits for the commands that were written to `server` and may use keys with these hashes. See `key-locks.ts`. */
-  drain: ignore as Action<{ server: NodeAddress; hashes: number[]; lent: number[] }>,
-  /** Resumes whatever waits for a lock. `relocked` names a master whose prepared transactions are locked again. */
-  unlocked: ignore as Action<{ relocked?: { server: NodeAddress; tenure: string } }>,
-  /** Waits for the locks that exist now, on one server or on all. Returns the error if that takes too long, or with `isBrief` once one is stale. */
-  'await-locks': findFirst as Query<
-    string | null,
-    { server: NodeAddress | null; isBrief: boolean }
-  >,
+  /** Adds a lock, and waits for the commands that it forbids and that are under way. See `key-locks.ts`. */
+  lock: ignore as Action<{ server: NodeAddress; number: number; scope: LockScope }>,
+  unlock: ignore as Action<{ number: number }>,
+  /** Lets commands reach a master whose prepared transactions are locked again. */
+  relocked: ignore as Action<{ server: NodeAddress; tenure: string }>,
+  /** Keeps commands from a server whose locks are about to be dropped. */
+  'tenure-ended': ignore as Action<{ server: NodeAddress; hadLocks: boolean }>,
+  /** Grants no new lock on a server until the present ones have ended, or one is stale. */
+  'pause-locks': ignore as Action<{ server: NodeAddress }>,
   /** PUBSUB CHANNELS and SHARDCHANNELS: returns the names that have subscribers. */
   topics: union as ListQuery<string, OnPort<{ of: TopicKind; pattern: string | null }>>,
   /** PUBSUB NUMSUB and SHARDNUMSUB: returns the number of subscribers for each name. */

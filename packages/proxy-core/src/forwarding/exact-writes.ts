@@ -65,6 +65,13 @@ for _, entry in ipairs(pending) do
   end
 end`);
 
+/** The sources of those that use only their declared keys. */
+export const KEYED_WRITE_SCRIPTS: readonly string[] = [
+  ADD_VECTOR,
+  CREATE_CONSUMER,
+  COPY_DELIVERIES,
+].map(({ body }) => String(body));
+
 /** The sources of these scripts, whose commands are no client's. */
 export const EXACT_WRITE_SCRIPTS: readonly string[] = [
   ADD_VECTOR,

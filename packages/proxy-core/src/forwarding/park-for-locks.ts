@@ -1,72 +1,100 @@
-// Makes a client wait for the locks of transactions across shards. See `event-loop/key-locks.ts`.
-import { Buffer } from 'node:buffer';
-import type { RequestScanner } from '@undermoon/resp';
-import { requireDefined } from '@undermoon/runtime';
+// Makes a client wait for the locks of transactions across shards, before its command reaches a connection that others
+// share. `backend/lock-rules.ts` says which commands wait.
+import type { Buffer } from 'node:buffer';
+import { KeyPositions } from '@undermoon/commands';
+import type { BackendGroup } from '../backend/backend-pool.ts';
+import {
+  awaitObstacle,
+  type Call,
+  findKeyObstacle,
+  findObstacle,
+  findReach,
+  type LockView,
+  type Obstacle,
+} from '../backend/lock-rules.ts';
+import { type KeyLock, STALE_MS } from '../event-loop/key-locks.ts';
 import { REPLY_LOCKED } from '../protocol/replies.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import { isPeerProxy } from './escaped-errors.ts';
 import { redirectSlot } from './sticky-redirects.ts';
 
-/** The result of `await-locks` for a client that is about to be dispatched again. */
-const awaited = new WeakMap<Client, string | null>();
+/** `null` if the command may continue, or the error if it has waited too long. */
+type Verdict = Buffer | 'parked' | null;
 
-/** Returns the hash of a key of `groups[target]` if the key is locked, or else -1. */
-export function findLock(
+/** The locks that existed when a client's listing arrived. */
+const earlierLocks = new WeakMap<Client, readonly KeyLock[]>();
+const positions = new KeyPositions();
+
+/** False if a key of `groups[target]` is certainly free. */
+export function mayBeLockedKey(
   { groups, loop }: ProxyContext,
   target: number,
   bytes: Buffer,
   start: number,
   end: number,
-): number {
-  const hash = groups[target]?.gate?.unconfirmed.marks.hash(bytes, start, end) ?? -1;
-  return hash >= 0 && loop.keyLocks.has(hash) ? hash : -1;
+): boolean {
+  const marks = groups[target]?.gate?.unconfirmed.marks;
+  return marks !== undefined && loop.keyLocks.mayForbid(marks, marks.hash(bytes, start, end));
 }
 
-/**
- * Parks the client if one of the keys in `context.keys` is locked.
- * @returns `null` if it may continue, or the error if it has waited too long.
- */
-export function parkForLocks(
-  client: Client,
-  { argStart, argEnd }: RequestScanner,
-  bytes: Buffer,
-  slot: number,
-): Buffer | 'parked' | null {
+function getView({ context, session }: Client, group: BackendGroup | undefined): LockView | null {
+  if (!group?.gate) return null;
+  const { unconfirmed, keySources: sources } = group.gate;
+  const { database } = session;
+  return { locks: context.loop.keyLocks, marks: unconfirmed.marks, sources, database };
+}
+
+/** Parks the client if a lock forbids its command on the server of `slot`, or on any if that is negative. */
+export function parkForLocks(client: Client, call: Call, slot: number): Verdict {
   const { context, session } = client;
-  const { keys, loop, table } = context;
-  let hash = -1;
-  for (let i = 0; i < keys.count && hash < 0 && loop.keyLocks.hasAny; i++) {
-    const index = requireDefined(keys.indexes[i]);
-    hash = findLock(
-      context,
-      table.slots[slot] ?? -1,
-      bytes,
-      requireDefined(argStart[index]),
-      requireDefined(argEnd[index]),
-    );
-  }
+  const { loop, groups, table } = context;
+  if (!loop.keyLocks.hasAny) return null;
+  const servers = slot < 0 ? groups.slice(0, table.peerStart) : [groups[table.slots[slot] ?? -1]];
+  const views = servers.flatMap((group) => getView(client, group) ?? []);
+  const obstacle = views.reduce<Obstacle | null>(
+    (found, view) => found ?? findObstacle(view, call),
+    null,
+  );
+  const reach = views[0] && findReach(call, views[0].sources, positions);
+  // Several servers are rarely all free at once. Their connections wait for any later locks.
+  if (reach === 'listing' || (obstacle?.needsPause === true && views.length > 1))
+    return session.transaction === null ? parkForEarlierLocks(client, views) : null;
+  if (obstacle === null) return null;
   // Another proxy's clients share its connection. After a redirect, only the one that needs the key waits.
-  const isRedirected = hash >= 0 && isPeerProxy(client) && loop.keyLocks.isStale(hash);
-  if (isRedirected) redirectSlot(client, slot);
-  return waitForLock(client, hash >= 0 && !isRedirected && session.transaction === null);
+  if (slot >= 0 && isPeerProxy(client) && loop.runningMs - obstacle.lock.sinceMs >= STALE_MS) {
+    redirectSlot(client, slot);
+    return null;
+  }
+  return session.transaction === null ? waitForObstacle(client, obstacle) : null;
 }
 
 /** Like `parkForLocks`, for a transaction with these keys on the server of `slot`. */
 export function parkForLockedKeys(
   client: Client,
-  listKeys: () => readonly string[],
+  { keys, usesAnyKey }: { readonly keys: readonly string[]; readonly usesAnyKey: boolean },
   slot: number,
-): Buffer | 'parked' | null {
-  const { context } = client;
-  const target = context.table.slots[slot] ?? -1;
-  const isLocked = (key: string): boolean =>
-    findLock(context, target, Buffer.from(key, 'latin1'), 0, key.length) >= 0;
-  return waitForLock(client, context.loop.keyLocks.hasAny && listKeys().some(isLocked));
+): Verdict {
+  const { groups, table } = client.context;
+  const view = getView(client, groups[table.slots[slot] ?? -1]);
+  const obstacle = view && findKeyObstacle(view, keys, usesAnyKey);
+  return obstacle && waitForObstacle(client, obstacle);
 }
 
-function waitForLock(client: Client, isLocked: boolean): Buffer | 'parked' | null {
-  if (!isLocked) return null;
+/** A committed transaction may not have run yet, so a listing waits for the locks that exist when it arrives. */
+function parkForEarlierLocks(client: Client, views: readonly LockView[]): Verdict {
+  const { session, context } = client;
+  const isSeen = (lock: KeyLock): boolean =>
+    lock.isInDatabase(session.database) && views.some(({ marks }) => marks === lock.marks);
+  if ((session.slowPath & SLOW_PATH.LOCKED) === 0)
+    earlierLocks.set(client, context.loop.keyLocks.list().filter(isSeen));
+  const lock = earlierLocks.get(client)?.find(({ isHeld }) => isHeld);
+  if (lock !== undefined) return waitForObstacle(client, { lock, needsPause: false });
+  earlierLocks.delete(client);
+  return null;
+}
+
+function waitForObstacle(client: Client, obstacle: Obstacle): Verdict {
   const { session, context } = client;
   const { loop, timeouts } = context;
   if ((session.slowPath & SLOW_PATH.LOCKED) === 0)
@@ -75,32 +103,6 @@ function waitForLock(client: Client, isLocked: boolean): Buffer | 'parked' | nul
     return REPLY_LOCKED;
   session.slowPath |= SLOW_PATH.LOCKED;
   client.park();
-  loop.keyLocks.wait(() => client.unpark());
-  return 'parked';
-}
-
-/**
- * For a command that may use keys which it does not name. A committed transaction may not have run yet, so it waits for
- * the locks that exist when it arrives: on the server of `slot`, or on all if that is negative.
- */
-export function parkForEarlierLocks(client: Client, slot: number): Buffer | 'parked' | null {
-  const { session, context } = client;
-  // As in `parkForLocks`, another proxy's other clients must not wait with it.
-  const isBrief = slot >= 0 && isPeerProxy(client);
-  if ((session.slowPath & SLOW_PATH.LOCKS_AWAITED) !== 0) {
-    session.slowPath &= ~SLOW_PATH.LOCKS_AWAITED;
-    const error = awaited.get(client) ?? null;
-    if (error !== null && isBrief) redirectSlot(client, slot);
-    return error === null || isBrief ? null : Buffer.from(error, 'latin1');
-  }
-  const group = context.groups[context.table.slots[slot] ?? -1];
-  if (!context.loop.keyLocks.hasAny || session.transaction !== null || group?.isProxy === true)
-    return null;
-  client.park();
-  context.loops.query({ kind: 'await-locks', server: group?.address ?? null, isBrief }, (error) => {
-    awaited.set(client, error);
-    session.slowPath |= SLOW_PATH.LOCKS_AWAITED;
-    client.unpark();
-  });
+  awaitObstacle(loop.keyLocks, obstacle, () => client.unpark());
   return 'parked';
 }

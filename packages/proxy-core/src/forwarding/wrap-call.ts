@@ -11,9 +11,9 @@ import type { RequestScanner } from '@undermoon/resp';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { Script } from '../lua/script.ts';
-import { ALL_SLOTS, WHOLE_NODE } from '../lua/script-guard.ts';
+import { ALL_SLOTS, RETURNS_COPIES, WHOLE_NODE } from '../lua/script-guard.ts';
 import { readScriptName } from '../lua/script-name.ts';
-import { chooseParts } from '../lua/script-policy.ts';
+import { chooseParts, PART } from '../lua/script-policy.ts';
 import { WRAPPER_ARGUMENTS } from '../lua/wrapped-scripts.ts';
 import { Block, LINE_BYTES_MAX } from '../protocol/block-pool.ts';
 import type { Span } from '../request/client.ts';
@@ -65,7 +65,8 @@ export function encodeScriptCall(
   const isManaged = context.options.upstream === null;
   // A bit set of the wrapper's parts that this call needs. With 0, the script runs unwrapped.
   const parts = mayWrap
-    ? chooseParts(script.facts, user, getGuardMode(context, slots), isManaged)
+    ? chooseParts(script.facts, user, getGuardMode(context, slots), isManaged) |
+      (route.nonce === RETURNS_COPIES ? PART.LOG_WRITES : 0)
     : 0;
   if (script === null || parts === 0) {
     // EVALSHA needs its script on the server. A function that has been converted to a script is sent as EVAL.

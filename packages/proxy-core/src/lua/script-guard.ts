@@ -23,6 +23,9 @@ export const WHOLE_NODE = ' node';
 /** Follows the guard's slots if the server has copies of the script's declared keys on other servers. */
 export const HAS_COPIES = ' copies';
 
+/** Takes the place of `HAS_COPIES` if the script's writes to them go back. */
+export const RETURNS_COPIES: string = `${HAS_COPIES} returned`;
+
 /** The commands that act on all keys. Each has a space on both sides, so that Lua can search for a whole name. */
 export const KEYSPACE_COMMANDS = ' flushall flushdb dbsize randomkey keys scan ';
 

@@ -23,6 +23,8 @@ export const PART = {
   READS_ALL_KEYS: 16,
   /** Replicates the writes that Redis itself replicates inexactly. */
   EXACT_WRITES: 32,
+  /** Returns the script's writes along with its result. */
+  LOG_WRITES: 64,
 } as const;
 
 /** Which scripts need the guard on a server. 'undeclared' means those that seem to use keys outside `KEYS`. */

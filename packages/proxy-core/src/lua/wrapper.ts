@@ -28,6 +28,7 @@ import { CREATE_GUARD_LUA } from './wrapper/create-guard.ts';
 import { EXACT_WRITES_LUA } from './wrapper/exact-writes.ts';
 import { FIND_KEYS_LUA } from './wrapper/find-keys.ts';
 import { KEY_SPECS_LUA } from './wrapper/key-specs.generated.ts';
+import { LOG_WRITES_LUA } from './wrapper/log-writes.ts';
 import { RUNNER_LUA } from './wrapper/runner.ts';
 import { SANDBOX_LUA } from './wrapper/sandbox.ts';
 import { WRAPPER_LUA } from './wrapper/wrapper.ts';
@@ -45,6 +46,11 @@ const ANY_COMMAND = 1 << 16;
 /** Commands that the proxy does not support, and those that show the arguments of other commands. */
 const UNAVAILABLE = [...UNSUPPORTED_COMMANDS, 'slowlog', 'commandlog'];
 
+/** The reads that scripts use most. `commands/atomic/write-back.ts` ignores any others in their logs. */
+const READS =
+  `exists get hexists hget hgetall hlen hmget lindex llen lrange mget pttl scard sismember smembers time ttl
+  type zcard zcount zrange zrangebyscore zscore`.split(/\s+/);
+
 /** The string for each upper-case placeholder in the Lua files. See `fillIn`. */
 const STRINGS: Readonly<Record<string, string>> = {
   ALL_SLOTS: guard.ALL_SLOTS,
@@ -57,6 +63,7 @@ const STRINGS: Readonly<Record<string, string>> = {
   NOT_ALLOWED: 'ERR This Redis command is not allowed from script',
   ONE_SHARD_ONLY: `ERR ${guard.ONE_SHARD_ONLY}`,
   OTHER_DATABASE: 'ERR Script attempted to access another database',
+  READ_COMMANDS: ` ${READS.join(' ')} `,
   READ_WRITE_PROBE,
   RESERVED_CHANNEL_PREFIX,
   RESERVED_KEY_PREFIX,
@@ -140,10 +147,14 @@ function fillIn(code: string, parts: number): string {
     READS_ALL_KEYS: () => has(PART.READS_ALL_KEYS),
     SHADOWED_NAMES: () => JSON.stringify(getShadowedNames(parts)),
     SLOT_COUNT: () => SLOT_COUNT,
-    WRAPPER: () =>
-      has(PART.EXACT_WRITES)
+    WRAPPER: () => {
+      const exact = has(PART.EXACT_WRITES)
         ? `(function(redis)return ${include(WRAPPER_LUA)} end)((${include(EXACT_WRITES_LUA)})(redis))`
-        : include(WRAPPER_LUA),
+        : include(WRAPPER_LUA);
+      return has(PART.LOG_WRITES)
+        ? `(${include(LOG_WRITES_LUA)})(redis,function(redis)return ${exact} end)`
+        : exact;
+    },
   };
   return joinLua(code).replaceAll(/\b[A-Z][A-Z_]+\b/g, (name) =>
     name in STRINGS ? JSON.stringify(STRINGS[name]) : String(values[name]?.() ?? name),

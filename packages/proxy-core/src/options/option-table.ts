@@ -559,8 +559,6 @@ export const PROXY_OPTIONS = {
 
 /** Limits that only tests change, through the option `internalLimits`. */
 export const INTERNAL_LIMITS = {
-  /** With 0, a new master does not lock the keys of its prepared transactions, which a checker must then notice. */
-  relocksTransactions: 1,
   /** With 0, commands across shards run as they do next to a proxy that lacks the commit protocol. */
   commitsAtomically: 1,
   /** The size of the values that one shard may copy to another for a command. */

@@ -3,11 +3,19 @@
 //
 // A server does not enforce `maxmemory` once a script has written, so deleting a missing key lifts it.
 import { Buffer } from 'node:buffer';
+import { TRANSACTION_COUNTER } from '@undermoon/migration/internal';
 import type { RequestScanner } from '@undermoon/resp';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 
 /** A refusal must outlast a prepare that TCP is still retransmitting. */
 const REFUSAL_MS = 3_600_000;
+/** A prepared part saves the keys that expire within this time. Large ones must be about to. */
+const SAVED_WITHIN_MS = 30_000;
+const SAVED_BYTES_MAX = 65_536;
+const IMMINENT_MS = 1000;
+const IMMINENT_BYTES_MAX = 16_777_216;
+/** The largest number of Lua that a server accepts as a time. The largest time itself would be rounded up, and overflow. */
+const TIME_MAX = '9223372036854774784';
 
 export interface CommitScript {
   readonly text: Buffer;
@@ -43,53 +51,238 @@ const LIFT = `call('DEL', record .. ':')`;
 /** Changes the record and changes it back, so that the EXEC of a connection that watches it runs nothing. */
 const TOUCH = `${LIFT} call('HSET', record, 'touched', '') call('HDEL', record, 'touched')`;
 
-/** Returns the `info` and `part` of each record under `ARGV[1]` that is no refusal. Kvrocks lacks `set_repl`, and has one database. */
-export const LIST_RECORDS: Buffer = define(
+const NOW = `local time = call('TIME') local now = time[1] * 1000 + math.floor(time[2] / 1000)`;
+const formatTime = (time: string): string =>
+  `string.format('%.0f', math.min(math.max(${time}, 0), ${TIME_MAX}))`;
+/** The estimate from a few elements is far off if those are large. */
+const measure = (key: string, limit: string): string => `(function()
+  local size = call('MEMORY', 'USAGE', ${key}) or 0
+  return size > ${limit} and call('MEMORY', 'USAGE', ${key}, 'SAMPLES', 100000) or size
+end)()`;
+
+/**
+ * The scripts that store a record take these as JSON in `ARGV[1]`. `now` is the server's time, and `at` that of the
+ * record.
+ */
+export interface RecordOptions {
+  /** The server's database that has the keys. */
+  readonly database: number;
+  /** The step must not happen from this time on, unless the clock was past it before. */
+  readonly deadline?: number | undefined;
+  readonly isClockAhead?: boolean | undefined;
+  /** For a server with an AOF: the lineage if it has none yet, its process, and the number of a step that is repeated. */
+  readonly lineage?: string | undefined;
+  readonly run?: string | undefined;
+  readonly count?: number | undefined;
+  /** True if the policy is LFU. */
+  readonly countsUses?: boolean | undefined;
+  /** Which keys are saved although they do not expire soon, because the server may evict them. */
+  readonly saves?: 'allkeys' | 'volatile' | undefined;
+  /** True for a prolonged wait, in which large keys are saved early too. */
+  readonly isLate?: boolean | undefined;
+  readonly liftsLimit?: boolean | undefined;
+  readonly toleratesSkew?: boolean | undefined;
+  /** True if only the digests of the copies show what the commands have changed. */
+  readonly hasFunctions?: boolean | undefined;
+}
+
+const OPTIONS = `local options = cjson.decode(ARGV[1]) ${NOW}
+local at = string.format('%d', math.min(now, (options.deadline or math.huge) - 1))
+local isOverdue = options.deadline and now >= options.deadline and not options.isClockAhead`;
+
+/** Sets `stamp`, and keeps a new record from being the first key that LFU evicts. The records must be selected. */
+const FINISH_RECORD = `
+local stamp = ''
+if options.lineage then
+  local counter, count = '${TRANSACTION_COUNTER}', options.count
+  local lineage = call('HGET', counter, 'lineage')
+  if not lineage then call('HSET', counter, 'lineage', options.lineage, 'run', options.run) end
+  if count then call('HSET', counter, 'count', string.format('%d', count)) end
+  stamp = string.format('%s:%d', lineage or options.lineage, count or call('HINCRBY', counter, 'count', 1))
+end
+if options.countsUses then
+  redis.set_repl(redis.REPL_NONE)
+  call('RESTORE', record, 0, call('DUMP', record), 'REPLACE', 'FREQ', 255)
+  redis.set_repl(redis.REPL_ALL)
+end`;
+
+/** Fills `saved` with the record's fields for the keys that could vanish, and `unsaved` with those that are too large. */
+const FIND_SAVED = `
+local saved, unsaved = {}, {}
+if #KEYS > 1 then call('SELECT', options.database) end
+for i = 2, #KEYS do
+  local key = KEYS[i]
+  local expiry = call('PEXPIRETIME', key)
+  local left = expiry >= 0 and expiry - now or math.huge
+  if left < ${SAVED_WITHIN_MS} or options.saves and expiry >= (options.saves == 'allkeys' and -1 or 0) then
+    local limit = (left < ${IMMINENT_MS} or options.isLate) and ${IMMINENT_BYTES_MAX} or ${SAVED_BYTES_MAX}
+    local payload = ${measure('key', 'limit')} <= limit and call('DUMP', key)
+    if payload then saved['saved:' .. (i - 2)] = ${formatTime('expiry')} .. ' ' .. payload
+    else unsaved[#unsaved + 1] = key end
+  end
+end
+${SELECT}`;
+const STORE_SAVED = `for field, value in pairs(saved) do call('HSET', record, field, value) end`;
+
+/** Returns 0 on a server that is too old. Kvrocks lacks `set_repl`, and has one database. */
+export const CHECK_SERVER: Buffer = define(
+  true,
+  `\nreturn redis.REDIS_VERSION_NUM and redis.set_repl and 1 or 0`,
+);
+
+/** Returns a payload, whose end has the version of all. */
+export const DUMP_SAMPLE: Buffer = define(
   true,
   `
-assert(redis.set_repl)
+redis.set_repl(redis.REPL_NONE)
 ${SELECT}
-local found = {}
-for _, key in ipairs(call('KEYS', ARGV[1] .. '*')) do
-  local fields = call('HMGET', key, 'info', 'part')
-  if fields[1] then found[#found + 1] = fields end
+${LIFT}
+call('SET', record .. ':', '')
+local payload = call('DUMP', record .. ':')
+${LIFT}
+return payload`,
+);
+
+/** Sets the fields `ARGV` of the record, also on a full server. The first is set only if it is missing. */
+export const UPDATE_RECORD: Buffer = define(
+  false,
+  `
+${SELECT}
+${LIFT}
+if ARGV[2] ~= '' then call('HSETNX', record, ARGV[1], ARGV[2]) end
+if #ARGV > 2 then call('HSET', record, unpack(ARGV, 3)) end
+return 1`,
+);
+
+/** Returns the server's time, and the time at which the first of all `KEYS` expires, or 0. It has no record. */
+export const MEASURE_EXPIRY: Buffer = define(
+  true,
+  `
+${NOW}
+local first = math.huge
+if ARGV[1] then call('SELECT', ARGV[1]) end
+for _, key in ipairs(KEYS) do
+  local left = call('PTTL', key)
+  if left >= 0 and left < first then first = left end
 end
-return found`,
-);
-
-/** Stores `ARGV[1]` as the info and `ARGV[2]` as the part. Returns 0 after a refusal. `ARGV[3]` is 1 to lift `maxmemory`. */
-export const PREPARE: Buffer = define(
-  false,
-  `
-${SELECT}
-if call('EXISTS', record) == 1 then return 0 end
-if ARGV[3] == '1' then ${LIFT} end
-local reply = redis.pcall('HSET', record, 'info', ARGV[1], 'part', ARGV[2])
-return type(reply) == 'table' and reply or 1`,
-);
-
-/** Precedes the MULTI of a part, which must run only while it is prepared. Returns the state. */
-export const GUARD_PART: Buffer = define(
-  false,
-  `
-if call('HEXISTS', record, 'part') == 1 then return 'prepared' end
-${TOUCH}
-return call('HEXISTS', record, 'info') == 1 and 'committed' or 'missing'`,
+return { now, first < 2 ^ 50 and now + first or 0 }`,
 );
 
 /**
- * Returns the state, and then the field `ARGV[2]`. With `ARGV[1]`, a record that is not committed becomes a refusal,
- * which says `aborted` if the part was prepared.
+ * Stores `ARGV[2]` as the info and `ARGV[3]` as the part, and saves the other keys if they could vanish. Returns the
+ * state, the time, the stamp, whether it has saved any, and the keys that are too large for that.
+ */
+export const PREPARE: Buffer = define(
+  false,
+  `
+${OPTIONS}
+${FIND_SAVED}
+if isOverdue or call('EXISTS', record) == 1 then return { 'refused' } end
+if options.liftsLimit then ${LIFT} end
+local reply = redis.pcall('HSET', record, 'info', ARGV[2], 'part', ARGV[3], 'at', at)
+if type(reply) == 'table' then return reply end
+${STORE_SAVED}
+${FINISH_RECORD}
+return { 'prepared', at, stamp, next(saved) and '1' or '', unsaved }`,
+);
+
+/** Saves the keys of a part that has been prepared for long. */
+export const SAVE_KEYS: Buffer = define(
+  false,
+  `
+${OPTIONS}
+${FIND_SAVED}
+if call('HEXISTS', record, 'part') == 0 then return 0 end
+${LIFT}
+${STORE_SAVED}
+return 1`,
+);
+
+/**
+ * Precedes the MULTI of a part, which must run only while it is prepared, or until `ARGV[1]` if its record is missing.
+ * Returns the state and the time.
+ */
+export const GUARD_PART: Buffer = define(
+  false,
+  `
+if call('HEXISTS', record, 'part') == 1 then return { 'prepared' } end
+${NOW}
+local state = call('HEXISTS', record, 'info') == 1 and 'committed' or 'missing'
+if now < tonumber(ARGV[1]) and call('EXISTS', record) == 0 then return { 'prepared' } end
+${TOUCH}
+return { state, string.format('%d', now) }`,
+);
+
+/**
+ * Brings back the saved keys that existed at the transaction's instant `ARGV[2]`, in the database `ARGV[1]`. One that
+ * has expired since gets a new time, by which `EXPIRE_REVIVED` knows it.
+ */
+export const REVIVE_KEYS: Buffer = define(
+  false,
+  `
+${NOW}
+for i = 2, #KEYS do
+  call('SELECT', ARGV[1])
+  local key, isMissing = KEYS[i], call('EXISTS', KEYS[i]) == 0
+  ${SELECT}
+  local saved = isMissing and call('HGET', record, 'saved:' .. (i - 2))
+  local expiry, payload = string.match(saved or '', '^(%d+) (.*)$')
+  if expiry and (expiry == '0' or tonumber(expiry) >= tonumber(ARGV[2])) then
+    ${LIFT}
+    if expiry ~= '0' and tonumber(expiry) < now + 50 then
+      expiry = string.format('%d', now + math.max(expiry - ARGV[2], ${IMMINENT_MS}) + 1)
+      call('HSET', record, 'revived:' .. (i - 2), expiry)
+    end
+    call('SELECT', ARGV[1])
+    call('RESTORE', key, expiry, payload, 'ABSTTL')
+  end
+end
+return 1`,
+);
+
+/** Lets the keys of `REVIVE_KEYS` expire after all, unless the part has replaced them or their times. */
+export const EXPIRE_REVIVED: Buffer = define(
+  false,
+  `
+for i = 2, #KEYS do
+  ${SELECT}
+  local expiry = call('HGET', record, 'revived:' .. (i - 2))
+  call('SELECT', ARGV[1])
+  if expiry and call('PEXPIRETIME', KEYS[i]) == tonumber(expiry) then call('UNLINK', KEYS[i]) end
+end
+return 1`,
+);
+
+/** Makes `KEYS[2]` expire at `ARGV[2]`, if it has just got the time to live `ARGV[1]`. */
+export const PIN_EXPIRY: Buffer = define(
+  false,
+  `
+local left = call('PTTL', KEYS[2])
+if left >= 0 and math.abs(left - ARGV[1]) < 100 then call('PEXPIREAT', KEYS[2], ARGV[2]) end
+return 1`,
+);
+
+/** Deletes `KEYS[2]` with the event of a key that is renamed. */
+export const RENAME_AWAY: Buffer = define(
+  false,
+  `
+if call('EXISTS', KEYS[2]) == 1 then call('RENAME', KEYS[2], record .. ':') call('UNLINK', record .. ':') end
+return 1`,
+);
+
+/**
+ * Returns the state, the field `ARGV[2]` and the record's time. With `ARGV[1]`, a record that is not committed becomes a
+ * refusal, which says `aborted` if the part was prepared.
  */
 export const SETTLE: Buffer = define(
   false,
   `
 ${SELECT}
-local info, refused, field = unpack(call('HMGET', record, 'info', 'refused', ARGV[2]))
+local info, refused, field, at = unpack(call('HMGET', record, 'info', 'refused', ARGV[2], 'at'))
 local isPrepared = call('HEXISTS', record, 'part') == 1
-if info and not isPrepared then return { 'committed', field or '' } end
+if info and not isPrepared then return { 'committed', field or '', at or '' } end
 if refused then return { refused, '' } end
-if ARGV[1] ~= '1' then return { isPrepared and 'prepared' or 'refused', '' } end
+if ARGV[1] ~= '1' then return { isPrepared and 'prepared' or 'refused', '', at or '' } end
 local state = isPrepared and 'aborted' or 'refused'
 call('DEL', record)
 call('HSET', record, 'refused', state)
@@ -97,34 +290,39 @@ call('PEXPIRE', record, ${REFUSAL_MS})
 return { state, '' }`,
 );
 
-export const DELETE_RECORD: Buffer = define(false, `\n${SELECT}\nreturn call('DEL', record)`);
+/** All of its keys are records. */
+export const DELETE_RECORDS: Buffer = define(
+  false,
+  `\n${SELECT}\nreturn call('DEL', unpack(KEYS))`,
+);
 
 /**
- * Returns the remaining time to live, the expiry time and a payload for each key, or the total size if that is above
- * `ARGV[1]`. The other arguments are the keys' modes. A key that only gains an element has no payload, unless it has
- * the wrong type.
+ * Returns the copies and, with `ARGV[2]`, their LFU counters; or the total size if that is above `ARGV[1]`. The other
+ * arguments are the keys' modes. A copy is the remaining time to live, the expiry time and a payload. A key that only
+ * gains an element has no payload, unless it has the wrong type.
  */
 export const LEND: Buffer = define(
   true,
   `
-local size, copies = 0, {}
+local limit, size, copies, frequencies = tonumber(ARGV[1]), 0, {}, {}
 for i = 2, #KEYS do
-  if ARGV[i] == 'value' then size = size + (call('MEMORY', 'USAGE', KEYS[i]) or 0) end
+  if ARGV[i + 1] == 'value' then size = size + ${measure('KEYS[i]', 'limit - size')} end
 end
-if size > tonumber(ARGV[1]) then return size end
+if size > limit then return size end
 for i = 2, #KEYS do
-  local key, kind, ttl, at, payload = KEYS[i], call('TYPE', KEYS[i]).ok, 0, 0, ''
-  if kind ~= 'none' and ARGV[i] == 'value' then
+  local key, mode, kind, ttl, at, payload = KEYS[i], ARGV[i + 1], call('TYPE', KEYS[i]).ok, 0, 0, ''
+  if ARGV[2] == '1' then frequencies[i - 1] = tonumber(redis.pcall('OBJECT', 'FREQ', key)) or -1 end
+  if kind ~= 'none' and mode == 'value' then
     ttl, at, payload = call('PTTL', key), call('PEXPIRETIME', key), call('DUMP', key)
-    ttl = ttl < 0 and 0 or math.max(ttl, 1)
-  elseif kind ~= 'none' and (ARGV[i] == 'absent' or kind ~= (ARGV[i] == 'SADD' and 'set' or 'list')) then
+    ttl = ttl < 0 and 0 or math.min(math.max(ttl, 1), 2 ^ 53)
+  elseif kind ~= 'none' and (mode == 'absent' or kind ~= (mode == 'SADD' and 'set' or 'list')) then
     payload = '-'
   end
-  copies[#copies + 1] = string.format('%d', ttl)
-  copies[#copies + 1] = string.format('%d', math.max(at, 0))
+  copies[#copies + 1] = ${formatTime('ttl')}
+  copies[#copies + 1] = ${formatTime('at')}
   copies[#copies + 1] = payload
 end
-return copies`,
+return { copies, frequencies }`,
 );
 
 /** Returns the payload and the expiry time of `KEYS[1]` in the database `ARGV[1]`. It has no record. */
@@ -135,17 +333,26 @@ call('SELECT', ARGV[1])
 return { call('DUMP', KEYS[1]), call('PEXPIRETIME', KEYS[1]) }`,
 );
 
-/** Precedes the MULTI of a home, which must not run after a refusal, or without its copies. `ARGV` is from `LEND`. */
+/**
+ * Precedes the MULTI of a home, which must not run after a refusal, or without its copies, or if one of them has expired.
+ * The arguments are those of `BORROW`.
+ */
 export const GUARD_HOME: Buffer = define(
   false,
   `
-local reply = call('EXISTS', record) == 1 and 'refused' or 'ok'
+${OPTIONS}
+local reply = (isOverdue or call('EXISTS', record) == 1) and 'refused' or 'ok'
 redis.set_repl(redis.REPL_NONE)
-for i = 3, #ARGV, 3 do
-  if #ARGV[i] > 1 and reply == 'ok' then
+for i = 2, #ARGV, 4 do
+  local ttl, expiry, payload = unpack(ARGV, i, i + 2)
+  if expiry ~= '0' and tonumber(expiry) < now and not options.toleratesSkew then reply = 'refused' end
+  if #payload > 1 and reply == 'ok' then
     ${LIFT}
-    local tried = redis.pcall('RESTORE', record .. ':', 0, ARGV[i])
-    call('UNLINK', record .. ':')
+    local tried = redis.pcall('RESTORE', record .. ':', expiry, payload, 'ABSTTL')
+    if not tried.err and call('UNLINK', record .. ':') == 0 then
+      tried = redis.pcall('RESTORE', record .. ':', ttl, payload)
+      call('UNLINK', record .. ':')
+    end
     reply = tried.err and tried or reply
   end
 end
@@ -154,26 +361,35 @@ return reply`,
 );
 
 /** Identifies the value and expiry time of `key`. */
-const DIGEST = `redis.sha1hex(call('DUMP', key) or '') .. string.format(' %d', call('PEXPIRETIME', key))`;
+const DIGEST = `redis.sha1hex(call('DUMP', key) or '') .. ' ' .. ${formatTime(`call('PEXPIRETIME', key)`)}`;
+
+/** A read can move the entries of a table that is still growing, which would change its digest. */
+const FINISH_REHASH = `if options.hasFunctions and call('OBJECT', 'ENCODING', key) == 'hashtable' then
+    local isHash = call('TYPE', key).ok == 'hash'
+    for _ = 1, call(isHash and 'HLEN' or 'SCARD', key) do call(isHash and 'HEXISTS' or 'SISMEMBER', key, '') end
+  end`;
 
 /**
- * Creates the copies under their real names. A key of that name, which a migration may be sending here, is set aside.
- * A copy that has expired by this server's clock gets the time that it had left. The list `record` keeps the digests
- * for `RETURN_COPIES`.
+ * Creates the copies under their real names, and returns the time. After the options, each has its three values from
+ * `LEND` and its LFU counter. A key of that name, which a migration may be sending here, is set aside. A copy that has
+ * expired by this server's clock gets the time that it had left. The list `record` has the name and digest of each, for
+ * `RETURN_COPIES` and for those who read the replication stream.
  */
 const borrow = (isRead: boolean): string => `
 ${isRead ? 'redis.set_repl(redis.REPL_NONE)' : ''}
+${OPTIONS}
 ${LIFT}
 for i = 2, #KEYS do
-  local key, ttl, at, payload = KEYS[i], unpack(ARGV, 3 * i - 5, 3 * i - 3)
+  local key, ttl, expiry, payload, frequency = KEYS[i], unpack(ARGV, 4 * i - 6, 4 * i - 3)
   if call('EXISTS', key) == 1 then call('RENAME', key, record .. ':' .. i) end
   if payload == '-' then call('SET', key, '')
   elseif payload ~= '' then
-    call('RESTORE', key, at, payload, 'ABSTTL')
+    call('RESTORE', key, expiry, payload, 'ABSTTL', unpack(frequency == '-1' and {} or { 'FREQ', frequency }))
     if call('EXISTS', key) == 0 then call('RESTORE', key, ttl, payload) end
   end
-  ${isRead ? '' : `call('RPUSH', record, ${DIGEST})`}
-end`;
+  ${isRead ? '' : `${FINISH_REHASH} call('RPUSH', record, key, ${DIGEST})`}
+end
+return at`;
 export const BORROW: Buffer = define(false, borrow(false));
 export const BORROW_TO_READ: Buffer = define(true, borrow(true));
 
@@ -191,43 +407,47 @@ end`,
 );
 
 /**
- * Turns the changes to the copies into commands for their shards, deletes the copies, and commits. `ARGV[1]` is the
- * info, and each key has its mode, its shard and its expiry time there. Returns each shard and its commands.
+ * Turns the changes to the copies into commands for their shards, deletes the copies, and commits. The options are
+ * followed by the info and the field `redo`, and then each key has its mode, its shard and its expiry time there. A copy
+ * that was never made is no deleted key. Returns the stamp, and each shard with its commands.
  */
 export const RETURN_COPIES: Buffer = define(
   false,
   `
+${OPTIONS}
 ${LIFT}
 local digests, backs, fields = call('LRANGE', record, 0, -1), {}, {}
 call('DEL', record)
 for i = 2, #KEYS do
-  local key, mode, shard, at = KEYS[i], unpack(ARGV, 3 * i - 4, 3 * i - 2)
-  local back = backs[shard] or {}
+  local key, mode, shard, expiry = KEYS[i], unpack(ARGV, 3 * i - 2, 3 * i)
+  local back, before = backs[shard] or {}, digests[2 * i - 2]
   backs[shard] = back
   local function add(...)
     back[#back + 1] = '*' .. select('#', ...) .. '\\r\\n'
     for _, word in ipairs({ ... }) do back[#back + 1] = '$' .. #word .. '\\r\\n' .. word .. '\\r\\n' end
   end
   local kind, digest = call('TYPE', key).ok, ${DIGEST}
-  if digest == digests[i - 1] then
-  elseif kind == 'none' then add('UNLINK', key)
+  if not before or digest == before then
+  elseif kind == 'none' then add('DEL', key)
   elseif mode == 'SADD' then
     for _, member in ipairs(call('SMEMBERS', key)) do add(mode, key, member) end
   elseif mode ~= 'value' then
     local all = call('LRANGE', key, 0, -1)
     for j = 1, #all do add(mode, key, all[mode == 'RPUSH' and j or #all + 1 - j]) end
   else
-    if digest:sub(41) ~= digests[i - 1]:sub(41) then at = string.format('%d', math.max(call('PEXPIRETIME', key), 0)) end
-    add('RESTORE', key, at, call('DUMP', key), 'REPLACE', 'ABSTTL')
+    if digest:sub(42) ~= before:sub(42) then expiry = digest:sub(42) end
+    local frequency = options.countsUses and tonumber(redis.pcall('OBJECT', 'FREQ', key))
+    add('RESTORE', key, expiry, call('DUMP', key), 'REPLACE', 'ABSTTL', unpack(frequency and { 'FREQ', tostring(frequency) } or {}))
   end
-  ${DROP_COPY}
+  if before then ${DROP_COPY} end
 end
 ${SELECT}
-call('HSET', record, 'info', ARGV[1])
+call('HSET', record, 'info', ARGV[2], 'at', at, unpack(ARGV[3] == '' and {} or { 'redo', ARGV[3] }))
 for shard, back in pairs(backs) do
   fields[#fields + 1] = shard
   fields[#fields + 1] = table.concat(back)
   call('HSET', record, 'back:' .. shard, fields[#fields])
 end
-return fields`,
+${FINISH_RECORD}
+return { stamp, fields }`,
 );

@@ -90,7 +90,7 @@ const HAS_USE: Uint8Array = Uint8Array.from(COMMAND_NAMES, (_, id) => (USES.has(
  * Runs a command that compares a value. ARGV has the index of that value in the command, its compressed form, and the
  * command. The stored value is not compressed if it was written by INCR or a script, or before compression was enabled.
  */
-const COMPARE = `local args,at={unpack(ARGV,3)},ARGV[1]+1
+export const COMPARE = `local args,at={unpack(ARGV,3)},ARGV[1]+1
 if redis.pcall('GET',KEYS[1])~=args[at] then args[at]=ARGV[2] end
 return redis.pcall(unpack(args))`;
 

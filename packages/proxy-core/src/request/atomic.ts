@@ -10,6 +10,8 @@ export interface AtomicCommand {
   readonly keys: readonly string[];
   readonly slots: readonly number[];
   readonly isRead: boolean;
+  /** True if it may use keys that it does not name, and so locks every shard that it runs on. */
+  readonly usesAnyKey: boolean;
   /** True if each shard can run its own share. */
   readonly divides: boolean;
   /** The index of the key on whose shard it must run if it does not divide, or -1 if any will do. */
@@ -25,6 +27,8 @@ export interface AtomicCommand {
 export interface WatchedKeys {
   readonly keys: readonly string[];
   readonly isUnchanged: () => Promise<boolean>;
+  /** Resolves with `false` if a key is known to have changed. The watch goes on. */
+  readonly mayBeUnchanged: () => Promise<boolean>;
 }
 
 /** Reads on which the commands of an operation depend. They run while the keys of both are locked. */
@@ -70,7 +74,7 @@ export interface Operation<Client> {
 
 /** One event loop's part in the commit protocol. */
 export interface AtomicCommands<Client> {
-  /** False in upstream mode, and while a proxy or server of the cluster lacks the protocol. */
+  /** True for a member of a cluster. */
   readonly isAvailable: boolean;
   /** Runs an operation after its client's earlier ones. */
   run(operation: Operation<Client>): void;

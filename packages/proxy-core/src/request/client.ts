@@ -74,6 +74,8 @@ export interface Watching {
   listSlots(): number[];
   /** Ends the watch on all shards, and resolves with `false` if a key may have changed. */
   check(): Promise<boolean>;
+  /** Resolves with `false` if a key is known to have changed. The watch goes on. */
+  peek(): Promise<boolean>;
   /** Makes EXEC fail, because the server no longer watches the keys. */
   invalidate(): void;
   setProtocol(protocol: 2 | 3): void;

@@ -10,6 +10,7 @@ import type { PortContexts } from './port-contexts.ts';
 import type { BackendCredentials } from '../backend/backend-handshake.ts';
 import { BackendTimeouts } from '../backend/backend-timeouts.ts';
 import { renewLogin } from '../backend/log-in.ts';
+import { analyzeKeys } from '../forwarding/script-keys.ts';
 import type { ServingLoopParts } from './create-context.ts';
 import type { ConnectionCountOptions } from '../event-loop/connection-count.ts';
 import { DEFAULT_BINDING } from '../protocol/binding.ts';
@@ -38,6 +39,8 @@ export class LoopBackends {
       usesDeclaredKeysOnly: (id, bytes, scanner) =>
         getContexts().cluster.scripts.findCalled(id, bytes, scanner)?.facts.usesDeclaredKeysOnly ===
         true,
+      analyzeKeys: (id, bytes, scanner) =>
+        analyzeKeys(getContexts().cluster.scripts, { id, bytes, scanner }),
     };
     this.gates = new ServerGates(loop, (address) => ({
       address,

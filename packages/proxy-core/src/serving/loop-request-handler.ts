@@ -183,7 +183,15 @@ function createServerHandlers({
   getConnections,
 }: LoopParts): Pick<
   Handlers,
-  'settle' | 'leave' | 'permitted' | 'commit' | 'drain' | 'unlocked' | 'await-locks'
+  | 'settle'
+  | 'leave'
+  | 'permitted'
+  | 'commit'
+  | 'lock'
+  | 'unlock'
+  | 'relocked'
+  | 'tenure-ended'
+  | 'pause-locks'
 > {
   return {
     settle: ({ server }, respond) =>
@@ -199,8 +207,10 @@ function createServerHandlers({
       respond(gates.get(master).wake());
     },
     commit: ({ message }, respond) => void getAtomic().relay(message).then(respond),
-    drain: (request, respond) => getAtomic().drain(request, respond),
-    unlocked: (request, respond) => respond(getAtomic().onUnlocked(request)),
-    'await-locks': (request, respond) => getAtomic().awaitLocks(request, respond),
+    lock: (request, respond) => getAtomic().locks.add(request, respond),
+    unlock: (request, respond) => respond(getAtomic().locks.remove(request)),
+    relocked: (request, respond) => respond(getAtomic().locks.onRelocked(request)),
+    'tenure-ended': (request, respond) => respond(getAtomic().locks.onTenureEnded(request)),
+    'pause-locks': ({ server }, respond) => getAtomic().pauseLocks(server, respond),
   };
 }

@@ -75,8 +75,6 @@ export const SLOW_PATH = {
   PROBE: 524_288,
   /** Operations of the commit protocol are in flight. See `operation-order.ts`. */
   OPERATIONS: 1_048_576,
-  /** The next command has waited for the locks that existed when it arrived. See `park-for-locks.ts`. */
-  LOCKS_AWAITED: 2_097_152,
   /** The next command has waited for a locked key since `lockedSinceMs`. */
   LOCKED: 4_194_304,
   /** The cluster is not a primary. See `cluster-role.ts`. */

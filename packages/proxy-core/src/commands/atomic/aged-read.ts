@@ -1,13 +1,14 @@
 // A shard's side of a read without locks. Its reply comes with an age: for how long none of its keys had been written
 // when the reply arrived. Another proxy asks with `UMCTL READ command`, and gets the age and the reply as an array, or
-// 0 if this one cannot run the command now.
+// 0 if this one cannot run the command now. With the further argument `EXPIRY`, the age is at most the time until one of the
+// keys expires.
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID, lookupCommand } from '@undermoon/commands';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
-import { NEVER_RESENT } from '../../backend/reply-text.ts';
+import { NEVER_RESENT, sendOnce } from '../../backend/reply-text.ts';
 import { readMicroseconds } from '../../event-loop/key-marks.ts';
 import { DEFAULT_BINDING, getBinding } from '../../protocol/binding.ts';
 import { type Block, type BlockPool, LINE_BYTES_MAX } from '../../protocol/block-pool.ts';
@@ -16,6 +17,7 @@ import { createReplyBudget } from '../../request/buffering-sink.ts';
 import type { Progress, ReservedReply, Span } from '../../request/client.ts';
 import type { Client, ProxyContext } from '../../request/context.ts';
 import { hasReadQueue } from '../../request/routes.ts';
+import { encodeExpiryProbe, readLifeUs } from './expiry-probe.ts';
 import type { DirectPart } from './messages.ts';
 import { findLocalServer } from './shard-map.ts';
 
@@ -67,6 +69,8 @@ export abstract class AgedRead implements ReplySink {
   protected readonly budget: ReplyBudget;
   /** The size of the reply so far. */
   size = 0;
+  measuresExpiry = false;
+  #lifeUs = AGE_US_MAX;
   #first: Block | null = null;
   #last: Block | null = null;
   /** For a local server: it, one of the slots, and the hashes of the keys. */
@@ -85,7 +89,7 @@ export abstract class AgedRead implements ReplySink {
 
   /** Returns `false`, and sends nothing, if the slot that stands for the keys is not local, or a key is locked. */
   sendToServer(slot: number, bytes: Buffer, start: number, end: number): boolean {
-    const { context } = this.client;
+    const { context, session } = this.client;
     const { keyLocks } = context.loop;
     const group = findLocalServer(context, slot);
     if (!group?.gate) return false;
@@ -95,13 +99,30 @@ export abstract class AgedRead implements ReplySink {
     const hashes: number[] = [];
     for (let i = 1; i < argc; i++) {
       const hash = marks.hash(bytes, argStart[i]!, argEnd[i]!);
-      if (keyLocks.hasAny && keyLocks.has(hash)) return false;
+      if (keyLocks.hasAny && keyLocks.mayForbid(marks, hash)) return false;
       hashes.push(hash);
     }
     this.#group = group;
     this.#slot = slot;
     this.#hashes = hashes;
+    if (this.measuresExpiry) {
+      const keys: string[] = [];
+      for (let i = 1; i < argc; i++) keys.push(bytes.toString('latin1', argStart[i], argEnd[i]));
+      this.#probe(
+        pickConnection(group, group.getQueue(slot, hasReadQueue(context)), session),
+        keys,
+      );
+    }
     return this.send(group, slot, bytes, start, end);
+  }
+
+  // Cold path: only while reads find some keys but not others.
+  /** Its reply precedes that of the read. */
+  #probe(connection: BackendConnection, keys: readonly string[]): void {
+    this.#lifeUs = 0;
+    sendOnce(connection, encodeExpiryProbe(keys), (text) => {
+      if (text !== null) this.#lifeUs = readLifeUs(Buffer.from(`${text}\r\n`, 'latin1'));
+    });
   }
 
   /** Returns `false` if the backend has been unreachable for too long. */
@@ -114,7 +135,8 @@ export abstract class AgedRead implements ReplySink {
 
   /** For a read at a local server, at any time after its reply has arrived. */
   measureAgeUs(nowUs: number): number {
-    return measureAgeUs(this.client.context, this.#group!, this.#slot, this.#hashes!, nowUs);
+    const ageUs = measureAgeUs(this.client.context, this.#group!, this.#slot, this.#hashes!, nowUs);
+    return Math.min(ageUs, this.#lifeUs);
   }
 
   onReplyBytes(_: unknown, bytes: Buffer, start: number, end: number, completed: number): void {
@@ -181,8 +203,10 @@ function findReadSlot({ slots }: ProxyContext, bytes: Buffer, start: number, end
 export function handlePeerRead(client: Client, frame: RequestScanner, { bytes }: Span): Progress {
   const start = frame.argStart[2]!;
   const end = frame.argEnd[2]!;
-  const slot = frame.argc === 3 ? findReadSlot(client.context, bytes, start, end) : -1;
+  const slot =
+    frame.argc === 3 || frame.argc === 4 ? findReadSlot(client.context, bytes, start, end) : -1;
   const read = new PeerRead(client);
+  read.measuresExpiry = frame.argc === 4;
   if (slot < 0 || !read.sendToServer(slot, bytes, start, end)) read.onEnd(false);
   return 'done';
 }

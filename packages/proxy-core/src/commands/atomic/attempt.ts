@@ -8,19 +8,33 @@ import { errorReply, REPLY_OK } from '../../protocol/replies.ts';
 import type { WatchedKeys } from '../../request/atomic.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import { addToCounter, ATOMIC_BORROWED_BYTES } from '../../stats/loop-counters.ts';
-import { splitReplies } from './exchange.ts';
-import { type DirectPart, EMPTY, LATER, type Part, type Response, splitBulks } from './messages.ts';
+import { measureLifeUs } from './expiry-probe.ts';
+import {
+  type Call,
+  type DirectPart,
+  EMPTY,
+  LATER,
+  type Part,
+  type Response,
+  splitBulks,
+  splitReplies,
+} from './messages.ts';
 import type { Plan, Share } from './plan.ts';
-import { askShards, toState } from './recovery.ts';
-import type { Call, ShardLinks } from './shard-links.ts';
+import type { ShardCaller } from './ports.ts';
+import { askShards, findInstant, toState } from './recovery.ts';
+import { encodeRedo } from './redo.ts';
 
 const ID_PREFIX = randomBytes(9).toString('base64url');
 let idCount = 0;
 const RETRY_MS = 20;
+const RESTORE = Buffer.from('\r\nRESTORE\r\n');
 const REPLY_LOST = errorReply(
   'ERR connection to a shard was lost, the command has been committed but its reply is missing',
 );
-const OUTCOME_UNKNOWN =
+const REPLY_UNRECORDED = errorReply(
+  'ERR a shard has lost its record of the transaction, the command may have been executed',
+);
+export const OUTCOME_UNKNOWN =
   '-ERR no reply from a shard for too long, the command may have been executed\r\n';
 
 /** A response that ends an attempt. After `unknown` it may have run. */
@@ -33,8 +47,9 @@ export interface Failure {
 export type Outcome = 'done' | 'changed' | 'recent' | readonly Failure[];
 
 export interface AttemptOptions {
-  readonly context: ProxyContext;
-  readonly links: ShardLinks;
+  readonly context: Pick<ProxyContext, 'clock' | 'counters'>;
+  /** `send` is for requests that must not be repeated. */
+  readonly links: ShardCaller & { send(call: Call): Promise<Response> };
   readonly plan: Plan;
   /** What all parts have in common. */
   readonly common: Pick<
@@ -47,9 +62,12 @@ export interface AttemptOptions {
     | 'isTransaction'
     | 'lentBytesMax'
     | 'patienceMs'
+    | 'toleratesSkew'
   >;
   /** The shards whose locks are waited for, one after the other. */
   readonly contended: ReadonlySet<number>;
+  /** False if it must hear at once of a lock that may last, because others wait with it. */
+  readonly waitsWhenStuck: boolean;
   readonly watched: WatchedKeys | null;
   /** The plan of the operation's `Inputs`, and the step that completes `plan` from its replies, or returns `false`. */
   readonly inputs: { readonly plan: Plan; readonly apply: () => boolean } | null;
@@ -58,8 +76,17 @@ export interface AttemptOptions {
   readonly isAbandoned: () => boolean;
   /** Called with a key that had to be waited for. */
   readonly onContended: (key: string) => void;
-  /** Called once the commands are committed and have their replies, which can be before all have run. */
-  readonly onReplies: () => void;
+  /** Called once the commands are committed and have their replies, which can be before all have run. With `error`, a shard has failed. */
+  readonly onReplies: (error?: Buffer) => void;
+}
+
+/** What a shard gets with its commit. */
+interface Commit {
+  /** The commands from the home, or `undefined` if they are not known. */
+  readonly back: Buffer | undefined;
+  readonly atMs: number | undefined;
+  readonly redo: Buffer | undefined;
+  readonly mayBeEvicted: boolean;
 }
 
 export class Attempt {
@@ -71,11 +98,20 @@ export class Attempt {
   readonly #lenders: readonly Share[];
   /** The shards that may have locks or a record. */
   readonly #engaged = new Set<Share>();
+  /** True once all shards have their locks. */
+  #hasLocks = false;
+  #isRead: boolean;
+  /** With WATCH: each shard's response to its lock, and the time before the first request. */
+  readonly #locked = new Map<Share, Response>();
+  readonly #startUs = readMicroseconds();
+  /** The commands of each shard that writes, for the others to keep. See `redo.ts`. */
+  readonly #redo = new Map<Share, Buffer>();
 
   constructor(options: AttemptOptions) {
     const { shares, home } = options.plan;
     this.#options = options;
     this.#shares = shares;
+    this.#isRead = options.common.isRead;
     this.#lenders = home === null ? shares : shares.filter((share) => share !== home);
   }
 
@@ -85,25 +121,22 @@ export class Attempt {
    */
   async runDirectly(): Promise<Outcome> {
     const isAlone = this.#shares.length === 1;
-    const startUs = readMicroseconds();
-    let isSnapshot = true;
-    const responses = await Promise.all(
-      this.#shares.map(async (share) => {
-        const response = await this.#run(share, isAlone);
-        isSnapshot &&= (response.ageUs ?? 0) > ((readMicroseconds() - startUs) | 0);
-        return response;
-      }),
-    );
+    const responses = await Promise.all(this.#shares.map((share) => this.#run(share, isAlone)));
     const failures = listFailures(this.#shares, responses, 'done');
     if (failures.length > 0) return failures;
-    if (!isAlone && !isSnapshot) return 'recent';
+    const elapsedUs = this.#measureElapsedUs();
+    if (!isAlone && responses.some(({ ageUs = 0 }) => ageUs <= elapsedUs)) return 'recent';
     this.#shares.forEach((share, i) => deliver(share, responses[i]?.body));
     this.#options.onReplies();
     return 'done';
   }
 
+  #measureElapsedUs(sinceUs: number = this.#startUs): number {
+    return (readMicroseconds() - sinceUs) | 0;
+  }
+
   #run(share: Share, isAlone: boolean): Promise<Response> {
-    const { links, common } = this.#options;
+    const { links, common, isOver, waitsWhenStuck } = this.#options;
     const { slot, commands } = share;
     const direct: DirectPart = {
       keys: [...share.keys],
@@ -115,6 +148,8 @@ export class Attempt {
       protocol: common.protocol,
       hasScripts: common.hasScripts === true,
       user: common.user,
+      isWholeShard: share.isWholeShard || undefined,
+      measuresExpiry: !isAlone || undefined,
     };
     return links.send({
       verb: 'run',
@@ -122,13 +157,13 @@ export class Attempt {
       slot,
       direct,
       body: join(commands),
-      mayWait: isAlone,
+      mayWait: isAlone && !isOver(),
+      skipsStuck: !waitsWhenStuck,
     });
   }
 
   async runWithLocks(): Promise<Outcome> {
-    const outcome =
-      (await this.#lock()) ?? (await (this.#options.common.isRead ? this.#read() : this.#write()));
+    const outcome = (await this.#lock()) ?? (await (this.#isRead ? this.#read() : this.#write()));
     // What is left are locks and prepared parts of an attempt that one shard has turned away.
     for (const share of this.#engaged) void this.#call('abort', share);
     return outcome;
@@ -136,10 +171,11 @@ export class Attempt {
 
   /** Takes the contended locks. With WATCH it takes all, because only then can the watched keys no longer change. */
   async #lock(): Promise<Outcome | null> {
-    const { contended, watched, inputs, isAbandoned } = this.#options;
+    const { contended, watched, inputs, isAbandoned, waitsWhenStuck } = this.#options;
     for (const share of this.#shares) {
       if (!contended.has(share.shard)) continue;
-      const response = await this.#sendPart('lock', share, { mayWait: true });
+      const fields = { mayWait: true, skipsStuck: this.#engaged.size > 0 || !waitsWhenStuck };
+      const response = await this.#sendPart('lock', share, fields);
       if (response.status !== 'done') return [{ share, response: withoutEffect(response) }];
       if (response.key !== undefined) this.#options.onContended(response.key);
       if (isAbandoned()) return [{ share, response: LATER }];
@@ -152,7 +188,7 @@ export class Attempt {
       'done',
     );
     if (failures.length > 0) return failures;
-    this.hasUsedWatch = true;
+    this.hasUsedWatch = this.#hasLocks = true;
     if (inputs !== null) return this.#readInputs(inputs);
     return (await watched?.isUnchanged()) === true ? null : 'changed';
   }
@@ -188,12 +224,22 @@ export class Attempt {
 
   async #read(): Promise<Outcome> {
     const { home } = this.#options.plan;
+    const startUs = readMicroseconds();
     const responses = await this.#sendAll('read', this.#lenders);
     let failures = listFailures(this.#lenders, responses, 'done');
     const atHome =
-      home === null || failures.length > 0 ? null : await this.#sendToHome('read', home, responses);
+      home === null || failures.length > 0
+        ? null
+        : await this.#sendToHome('read', home, responses, joinCopies(responses));
     if (home !== null && atHome !== null) failures = listFailures([home], [atHome], 'done');
     if (failures.length > 0) return failures;
+    const hasExpired = (all: Iterable<Response | null>, sinceUs?: number): boolean =>
+      [...all].some((each) => each && measureLifeUs(each) <= this.#measureElapsedUs(sinceUs));
+    // Locks do not keep keys from expiring. The parts of a write all see the keys of one instant.
+    if (hasExpired([...responses, atHome], startUs) || hasExpired(this.#locked.values())) {
+      [this.#isRead, this.#hasLocks] = [false, true];
+      return this.#write();
+    }
     this.#engaged.clear();
     const released = await Promise.all(this.#shares.map((share) => this.#call('release', share)));
     failures = listFailures(this.#shares, released, 'done');
@@ -215,7 +261,9 @@ export class Attempt {
     )
       return failures.map(({ share, response }) => ({ share, response: withoutEffect(response) }));
     if (home !== null && this.#options.isAbandoned()) return [{ share: home, response: LATER }];
-    const atHome = home === null ? null : await this.#sendToHome('prepare', home, responses);
+    this.#lenders.forEach((share, i) => this.#keep(share, responses[i], EMPTY));
+    const copies = home === null ? EMPTY : joinCopies(responses);
+    const atHome = home && (await this.#sendToHome('prepare', home, responses, copies));
     if (home !== null && atHome !== null) failures = listFailures([home], [atHome], 'committed');
     const [failure] = failures;
     if (failure !== undefined && failure.response.status !== 'unknown') return failures;
@@ -223,8 +271,45 @@ export class Attempt {
     const response = failure === undefined ? null : await this.#resolveDoubt(failures);
     if (failure !== undefined && response !== null) return [{ share: failure.share, response }];
     if (home !== null) deliver(home, atHome?.body);
-    await this.#commit(atHome?.status === 'committed' ? splitBulks(atHome.copies ?? EMPTY) : null);
+    if (home !== null) this.#keep(home, atHome ?? undefined, copies);
+    await this.#commit(this.#listCommits(responses, atHome), atHome?.error);
     return 'done';
+  }
+
+  /** Notes what a shard needs to repeat its step, if it has an AOF. */
+  #keep(share: Share, response: Response | undefined, input: Buffer): void {
+    const { slot, commands, writes, getsBack } = share;
+    if (response?.stamp === undefined || !(writes || getsBack)) return;
+    const home =
+      share === this.#options.plan.home
+        ? { count: commands.length, borrowed: this.#listBorrowed() }
+        : null;
+    const body = join(commands) ?? EMPTY;
+    this.#redo.set(share, encodeRedo({ stamp: response.stamp, slot, body, input, home }));
+  }
+
+  #joinRedo(keeper: Share): Buffer | undefined {
+    if (this.#redo.size === 0 || !(keeper.writes || keeper.getsBack)) return undefined;
+    const others = [...this.#redo].flatMap(([share, redo]) => (share === keeper ? [] : redo));
+    return others.length === 0 ? undefined : Buffer.concat(others);
+  }
+
+  #listCommits(prepared: readonly Response[], atHome: Response | null): Commit[] {
+    const fields = atHome?.status === 'committed' ? splitBulks(atHome.copies ?? EMPTY) : null;
+    const backs = this.#lenders.map((share, index) => {
+      if (fields === null) return atHome === null ? EMPTY : undefined;
+      const at = fields.findIndex((field, i) => i % 2 === 0 && Number(field) === share.slot);
+      const back = (at < 0 ? undefined : fields[at + 1]) ?? EMPTY;
+      this.#keep(share, prepared[index], back);
+      return back;
+    });
+    const atMs = findInstant([...prepared, atHome]);
+    return this.#lenders.map((share, i) => ({
+      back: backs[i],
+      atMs,
+      redo: this.#joinRedo(share),
+      mayBeEvicted: prepared[i]?.mayBeEvicted === true,
+    }));
   }
 
   /** Finds out what became of prepares whose responses were lost. Returns `null` if the transaction is committed. */
@@ -248,53 +333,107 @@ export class Attempt {
     return { status: 'unknown', error: failures[0]?.response.error ?? OUTCOME_UNKNOWN };
   }
 
-  /** @param backs From the home: each shard, followed by its commands. `null` if they are not known. */
-  async #commit(backs: readonly Buffer[] | null): Promise<void> {
+  /** @param homeError Set if the home has failed in part. */
+  async #commit(commits: readonly Commit[], homeError: string | undefined): Promise<void> {
     const { onReplies } = this.#options;
-    // The keys stay locked until their parts have run, so a reply that is known need not wait for that.
-    const isEarly = !this.#lenders.some(({ isAwaited }) => isAwaited);
+    // The keys stay locked until their parts have run, so a reply that is known need not wait for that. But a part may
+    // not run if its record is evicted, and a server may reject a whole value.
+    const isEarly =
+      homeError === undefined &&
+      !this.#lenders.some(({ isAwaited }) => isAwaited) &&
+      !commits.some(({ mayBeEvicted, back }) => mayBeEvicted || back?.includes(RESTORE) !== false);
     if (isEarly) {
       for (const { receivers } of this.#lenders) for (const receive of receivers) receive(REPLY_OK);
       onReplies();
     }
     const responses = await Promise.all(
-      this.#lenders.map((share) => this.#commitShare(share, backs)),
+      this.#lenders.map((share, i) => this.#commitShare(share, requireDefined(commits[i]))),
     );
     if (!isEarly) {
-      this.#lenders.forEach((share, i) => deliver(share, responses[i]?.body));
-      onReplies();
+      this.#lenders.forEach((share, i) => {
+        const hasRun = responses[i] !== null && !share.isAwaited;
+        if (hasRun) for (const receive of share.receivers) receive(REPLY_OK);
+        else deliver(share, responses[i]?.body);
+      });
+      onReplies(findFailure(responses, homeError));
     }
     // Otherwise the shards finish by themselves.
-    if (!responses.includes(null))
-      for (const share of this.#shares) void this.#call('forget', share);
+    if (responses.includes(null)) return;
+    const needsSync = this.#redo.size > 0 || undefined;
+    for (const share of this.#shares) void this.#call('forget', share, { needsSync });
   }
 
-  async #commitShare(share: Share, backs: readonly Buffer[] | null): Promise<Response | null> {
+  async #commitShare(share: Share, commit: Commit): Promise<Response | null> {
     const { context, plan, isOver } = this.#options;
-    const at = backs?.findIndex((field, i) => i % 2 === 0 && Number(field) === share.slot) ?? -1;
-    let body = plan.home === null || (backs !== null && at < 0) ? EMPTY : backs?.[at + 1];
+    let { back: body, atMs } = commit;
     for (; ; await sleep(context.clock, RETRY_MS)) {
       if (body === undefined && plan.home !== null) {
-        const answer = await this.#call('ask', plan.home, { asker: share.slot });
-        if (toState(answer) !== null) body = answer.body ?? EMPTY;
+        const answer = await this.#call('ask', plan.home, { asker: share.slot, needsSync: true });
+        if (answer.status === 'committed') [body, atMs] = [answer.body ?? EMPTY, answer.atMs];
       }
-      const response = body === undefined ? LATER : await this.#call('commit', share, { body });
+      const fields = { body, atMs, redo: commit.redo };
+      const response = body === undefined ? LATER : await this.#call('commit', share, fields);
+      if (response.isMissing === true && commit.mayBeEvicted) await this.#evict(share);
       if (response.status === 'committed') return response;
-      if (response.status === 'unsupported' || isOver()) return null;
+      if (isOver()) return null;
     }
   }
 
-  #sendToHome(verb: 'read' | 'prepare', home: Share, lent: readonly Response[]): Promise<Response> {
-    const { plan, context } = this.#options;
-    const values = lent.flatMap(({ copies = EMPTY }) => splitBulks(copies));
-    const copies = values.length === 0 ? EMPTY : encodeCommand(values);
-    addToCounter(context.counters, ATOMIC_BORROWED_BYTES, copies.length);
-    const borrowed = this.#lenders.flatMap((share) =>
+  /** A cache that has evicted the record of a part may have skipped it. Its keys must not keep their old values. */
+  async #evict({ slot, keys, slots }: Share): Promise<void> {
+    const { links, common, context, isOver } = this.#options;
+    if (keys.size === 0) return;
+    const body = encodeCommand([
+      'UNLINK',
+      ...Array.from(keys, (key) => Buffer.from(key, 'latin1')),
+    ]);
+    const own = { keys: [...keys], slots: [...slots], count: 1, isRead: false, hasScripts: false };
+    const direct = { ...common, ...own, isTransaction: false };
+    const call = { verb: 'run', id: '', slot, direct, body, mayWait: true } as const;
+    while ((await links.call(call)).status !== 'done' && !isOver())
+      await sleep(context.clock, RETRY_MS);
+  }
+
+  #listBorrowed(): Part['borrowed'] {
+    return this.#lenders.flatMap((share) =>
       Array.from(share.lent, ([key, mode]) => [key, mode, share.slot] as const),
     );
+  }
+
+  #sendToHome(
+    verb: 'read' | 'prepare',
+    home: Share,
+    lent: readonly Response[],
+    copies: Buffer,
+  ): Promise<Response> {
+    const { plan, context } = this.#options;
+    addToCounter(context.counters, ATOMIC_BORROWED_BYTES, copies.length);
     const versions = lent.map(({ dumpVersion = Infinity }) => dumpVersion);
     const dumpVersionMax = plan.returnsValues ? Math.min(...versions) : undefined;
-    return this.#sendPart(verb, home, { copies }, { borrowed, dumpVersionMax });
+    const frequencies = lent.some((each) => each.frequencies !== undefined)
+      ? this.#lenders.flatMap(
+          (share, i) => lent[i]?.frequencies ?? Array.from(share.lent, () => -1),
+        )
+      : undefined;
+    // A proxy of 0.2 names no time, and saves no keys.
+    const unsaved = this.#lenders.flatMap((share, i) =>
+      lent[i]?.atMs === undefined ? [...share.lent.keys()] : (lent[i].unsaved ?? []),
+    );
+    const own = { borrowed: this.#listBorrowed(), dumpVersionMax, frequencies, unsaved };
+    return this.#sendPart(verb, home, { copies, redo: this.#joinRedo(home) }, own);
+  }
+
+  /** A watched key must not expire between the check of the watch and the instant of the transaction. */
+  #describeWatch(share: Share): Partial<Part> {
+    const { watched } = this.#options;
+    if (watched === null) return {};
+    const times = [...this.#locked.values()].map(({ expiresAtMs = Infinity }) => expiresAtMs);
+    const deadlineMs = Math.min(...times);
+    const isClockAhead = (this.#locked.get(share)?.atMs ?? 0) >= deadlineMs;
+    return {
+      watched: [...new Set(watched.keys).intersection(share.keys)],
+      ...(deadlineMs < Infinity && { deadlineMs, isClockAhead }),
+    };
   }
 
   #sendAll(verb: Call['verb'], shares: readonly Share[]): Promise<Response[]> {
@@ -308,7 +447,7 @@ export class Attempt {
     fields: Partial<Call> = {},
     own: Partial<Part> = {},
   ): Promise<Response> {
-    const { links, common, plan } = this.#options;
+    const { links, common, plan, watched, inputs } = this.#options;
     const { slot, commands } = share;
     const part: Part = {
       id: this.#id,
@@ -321,7 +460,13 @@ export class Attempt {
       needsMemory: share.needsMemory,
       lent: [...share.lent],
       borrowed: [],
+      isWholeShard: share.isWholeShard || undefined,
+      spansDatabases: inputs !== null || undefined,
+      readsKeys: share.isAwaited || share.getsBack || undefined,
+      isConditional: share.getsBack || watched !== null || undefined,
+      ...this.#describeWatch(share),
       ...common,
+      isRead: this.#isRead,
       isTransaction: common.isTransaction && this.#shares.length === 1,
       ...own,
     };
@@ -332,10 +477,11 @@ export class Attempt {
       slot,
       part,
       body,
-      needsLock: this.hasUsedWatch,
+      needsLock: this.#hasLocks,
       ...fields,
     });
     const { status } = response;
+    if (verb === 'lock' && watched !== null) this.#locked.set(share, response);
     if (status === 'done' || status === 'prepared' || status === 'unknown')
       this.#engaged.add(share);
     return response;
@@ -348,6 +494,22 @@ export class Attempt {
 
 function join(commands: readonly Buffer[]): Buffer | undefined {
   return commands.length === 1 ? commands[0] : Buffer.concat(commands);
+}
+
+function joinCopies(lent: readonly Response[]): Buffer {
+  const values = lent.flatMap(({ copies = EMPTY }) => splitBulks(copies));
+  return values.length === 0 ? EMPTY : encodeCommand(values);
+}
+
+/** Returns the error that takes the place of all replies, although the transaction is committed. */
+function findFailure(
+  responses: readonly (Response | null)[],
+  homeError: string | undefined,
+): Buffer | undefined {
+  if (responses.some((each) => each?.isMissing === true)) return REPLY_UNRECORDED;
+  const error = homeError ?? responses.find((each) => each?.error !== undefined)?.error;
+  const text = 'ERR the command has been executed, but a value could not be copied between shards';
+  return error === undefined ? undefined : errorReply(`${text}: ${error.slice(1).trim()}`);
 }
 
 function listFailures(

@@ -1,21 +1,18 @@
 // Sends commands to a local server, and reads what became of them.
 import { requireDefined } from '@undermoon/runtime';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
-import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
 import { NEVER_RESENT } from '../../backend/reply-text.ts';
-import { encodeCommand, scanReply } from '@undermoon/resp';
+import { encodeCommand } from '@undermoon/resp';
 import { BufferedReply } from '../../protocol/buffered-reply.ts';
-import { hasErrorCode, isError, splitElements } from '../../protocol/replies.ts';
+import { isError, splitElements } from '../../protocol/replies.ts';
 import { createReplyBudget, tooLargeReply } from '../../request/buffering-sink.ts';
 import type { ProxyContext } from '../../request/context.ts';
-import { failWith, type Response, splitBulks } from './messages.ts';
+import { failWith, type Response, splitReplies } from './messages.ts';
 
 export const MULTI: Buffer = encodeCommand(['MULTI']);
 export const EXEC: Buffer = encodeCommand(['EXEC']);
-const GET_LIMIT = encodeCommand(['CONFIG', 'GET', 'maxmemory']);
-const LIFT_LIMIT = encodeCommand(['CONFIG', 'SET', 'maxmemory', '0']);
 
 /** The replies, or else the response for their loss. */
 export type Exchanged = Buffer[] | Response;
@@ -102,17 +99,6 @@ class ExchangeSink implements ReplySink {
   }
 }
 
-/** Returns views of the replies or commands that lie back to back in `bytes`. */
-export function splitReplies(bytes: Buffer): Buffer[] {
-  const replies: Buffer[] = [];
-  for (let start = 0, end = 0; start < bytes.length; start = end) {
-    end = scanReply(bytes, start, bytes.length);
-    if (end < 0) throw new RangeError('incomplete reply or command');
-    replies.push(bytes.subarray(start, end));
-  }
-  return replies;
-}
-
 /** Returns the elements of the reply to EXEC, which is at the index `at`, or `null` if nothing ran. */
 export function readExec(replies: readonly Buffer[], at = -1): Buffer[] | null {
   const reply = replies.at(at);
@@ -122,29 +108,4 @@ export function readExec(replies: readonly Buffer[], at = -1): Buffer[] | null {
 /** Returns the first error among the replies, which is the cause if EXEC has failed. */
 export function findError(replies: readonly Buffer[]): Buffer | undefined {
   return replies.find((reply) => isError(reply));
-}
-
-/**
- * Like `exchange`, for a transaction that must run although the server is full. If the server rejects it for that, it is
- * sent again between two changes of `maxmemory`, which nothing else offers to the commands of a MULTI.
- */
-export async function exchangeWhenFull(
-  { context, group }: { readonly context: ProxyContext; readonly group: BackendGroup },
-  connection: BackendConnection,
-  commands: readonly Buffer[],
-  count: number,
-  execAt = -1,
-): Promise<Exchanged> {
-  const first = await exchange(context, connection, commands, count);
-  if (!Array.isArray(first) || readExec(first, execAt) !== null) return first;
-  if (!first.some((reply) => hasErrorCode(reply, 'OOM'))) return first;
-  const found = await exchange(context, connection, [GET_LIMIT]);
-  const limit = Array.isArray(found) ? splitBulks(requireDefined(found[0]))[1] : undefined;
-  // With 0, another transaction has lifted the limit, and restores it.
-  if (limit === undefined || String(limit) === '0') return first;
-  const restore = encodeCommand(['CONFIG', 'SET', 'maxmemory', limit]);
-  const lifted = await exchange(context, connection, [LIFT_LIMIT, ...commands, restore], count + 2);
-  if (Array.isArray(lifted)) return lifted.slice(1, -1);
-  await exchange(context, context.dedicated.control(group.address), [restore]);
-  return lifted;
 }

@@ -1,27 +1,25 @@
+import assert from 'node:assert/strict';
 import { formatTransactionKey, type TransactionInfo } from '@undermoon/migration/internal';
-import type { ServerGate } from '../../backend/server-gate.ts';
-import { type LockHolder, LockTable } from './lock-table.ts';
-import type { Server } from './server-steps.ts';
+import { ANY_DATABASE, type LockScope } from '../../event-loop/key-locks.ts';
+import type { LockHolder } from './lock-table.ts';
+import type { MasterOf } from './master.ts';
+import type { ShardHost } from './ports.ts';
 
-/** A local master during one tenure. */
-export class Master {
-  readonly server: Server;
-  readonly gate: ServerGate;
-  readonly tenure: string;
-  readonly locks: LockTable<Hold> = new LockTable();
-  /** `unread` until its records have been read. */
-  state: 'unread' | 'reading' | 'ready' | 'unsupported' = 'unread';
-  dumpVersion = 0;
+export type Master = MasterOf<Hold>;
+type HoldState = 'locking' | 'locked' | 'doubtful' | 'prepared' | 'committed' | 'ended';
 
-  constructor(server: Server, gate: ServerGate, tenure: string) {
-    this.server = server;
-    this.gate = gate;
-    this.tenure = tenure;
-  }
-}
+/** The states that may follow each, besides `ended`. A record that a new master finds skips the first two. */
+const NEXT_STATES: Readonly<Record<HoldState, readonly HoldState[]>> = {
+  locking: ['locked', 'prepared', 'committed'],
+  locked: ['doubtful', 'prepared', 'committed'],
+  doubtful: ['committed'],
+  prepared: ['committed'],
+  committed: [],
+  ended: [],
+};
 
 /**
- * A shard's share of one transaction, from its first lock until its record is gone.
+ * A shard's share of one transaction, from its first lock until every shard has run its part.
  *
  * | State     | Locks | Record   | Ends when                                            |
  * | --------- | ----- | -------- | ---------------------------------------------------- |
@@ -31,50 +29,71 @@ export class Master {
  * | prepared  | yes   | yes      | it commits or aborts, however long that takes        |
  * | committed | no    | yes      | every other shard has committed                      |
  */
-export class Hold implements LockHolder {
+export class Hold implements LockHolder, LockScope {
   readonly name: string;
   readonly info: TransactionInfo;
   readonly master: Master;
   readonly keys: readonly string[];
-  readonly hashes: readonly number[];
+  readonly database: number;
+  readonly isWholeShard: boolean;
   readonly patienceMs: number;
-  state: 'locking' | 'locked' | 'doubtful' | 'prepared' | 'committed' | 'ended' = 'locking';
-  /** The `DataLoop.runningMs` at which it entered its state, and at which it got its locks. */
+  state: HoldState = 'locking';
+  /** The `ShardHost.nowMs` at which it entered its state, and at which it got its locks. */
   sinceMs: number;
   lockedMs = 0;
-  isLocked = false;
+  /** The number of its lock while the event loops have that, or else 0. */
+  lockNumber = 0;
   isStale = false;
   isFinishing = false;
+  /** True if it must not wait for a stale lock. */
+  skipsStuck = false;
   /** The prepared commands, and later their replies. */
   commands: Buffer | null = null;
   replies: Buffer | undefined;
-  /** True if an attempt to run the commands has had no answer. */
+  /** For a home: the commands that go back, in case the server evicts the record. */
+  backs: ReadonlyMap<number, Buffer> | undefined;
+  /** The server's time at the prepare. */
+  atMs: number | undefined;
+  hasSavedKeys = false;
+  /** The `ShardHost.nowMs` from which keys that are about to expire have to be saved again. */
+  savesAtMs = 0;
+  /** The sync that brings its record to the disk. */
+  syncNumber = 0;
+  /** True if an attempt to run the commands has had no answer, or an earlier process may have made one. */
   mayHaveRun = false;
   isRecovering = false;
-  /** A slot of each shard whose answer it lacks, and the `DataLoop.runningMs` of the first request. Oldest first. */
+  /** A slot of each shard whose answer it lacks, and the `ShardHost.nowMs` of the first request. Oldest first. */
   readonly awaited: Map<number, number> = new Map();
   /** Ends the wait in the state `locking`. */
-  wake: ((isGranted: boolean) => void) | null = null;
+  wake: ((isLocked: boolean) => void) | null = null;
+  readonly #host: ShardHost;
 
   constructor(
+    host: ShardHost,
     master: Master,
-    info: TransactionInfo,
-    hashes: readonly number[],
+    info: TransactionInfo & { readonly spansDatabases?: boolean | undefined },
     patienceMs: number,
   ) {
+    this.#host = host;
     this.name = formatTransactionKey(info);
     this.info = info;
     this.master = master;
     this.keys = info.keys;
-    this.hashes = hashes;
+    this.database = info.spansDatabases === true ? ANY_DATABASE : info.database;
+    this.isWholeShard = info.isWholeShard === true;
     this.patienceMs = patienceMs;
-    this.sinceMs = master.server.context.loop.runningMs;
+    this.sinceMs = host.nowMs;
   }
 
   /** An ended hold stays so, because its master may have changed during the step that reports this. */
-  enter(state: Hold['state']): void {
+  enter(state: HoldState): void {
     if (this.state === 'ended') return;
+    assert(
+      state === 'ended' || NEXT_STATES[this.state].includes(state),
+      `${this.name} cannot go from ${this.state} to ${state}`,
+    );
     this.state = state;
-    this.sinceMs = this.master.server.context.loop.runningMs;
+    this.sinceMs = this.#host.nowMs;
+    this.syncNumber = this.master.nextSync;
   }
 }

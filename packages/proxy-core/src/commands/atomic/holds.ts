@@ -1,128 +1,121 @@
 // The locks on a proxy's masters, which its first event loop manages.
 //
 // Invariant (relock): a master gets no client's command until the keys of its prepared records are locked.
+// Invariant (close-before-drop): a lock ends by a commit or an abort, or else after the gate of its server has closed.
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { TransactionInfo } from '@undermoon/migration/internal';
+import { formatTransactionKey } from '@undermoon/migration/internal';
 import { iterateSnapshot } from '@undermoon/runtime';
-import type { BackendConnection } from '../../backend/backend-connection.ts';
-import type { ServerGates } from '../../backend/server-gate.ts';
-import type { LoopRequest } from '../../event-loop/loop-request.ts';
-import type { ProxyContext } from '../../request/context.ts';
-import { hashKeys } from './hash-keys.ts';
-import { Hold, Master } from './hold.ts';
-import { LATER, type Part, type Response } from './messages.ts';
-import { readRecords } from './server-steps.ts';
+import { STALE_MS } from '../../event-loop/key-locks.ts';
+import { Hold, type Master } from './hold.ts';
+import { MasterOf, Pause } from './master.ts';
+import { LATER, type Part, type Request, type Response } from './messages.ts';
+import type { OpenedStore, ShardHost, StoredRecord } from './ports.ts';
 
 /** A request that has waited this long for its locks is turned away, and its coordinator starts again. */
 export const LOCK_WAIT_MS = 1000;
-/** A lock that lasts this long may be waiting for a failover. */
-const STALE_MS = 200;
 /** How often a master that may not serve yet is checked. */
 const RELOCK_POLL_MS = 5;
+/** How often a server with a problem is checked. */
+const PROBLEM_POLL_MS = 2000;
 /** After a failover, the coordinator may still be there to finish. */
 const RELOCKED_PATIENCE_MS = 300;
 
-export interface LoopServers {
-  /** The contexts of the standalone port and of the cluster port. */
-  readonly standalone: ProxyContext;
-  readonly cluster: ProxyContext;
-  readonly gates: ServerGates;
-  /** Returns the connections to a server that do not block. */
-  listConnections(server: NodeAddress): readonly BackendConnection[];
-}
-
-interface Observer {
-  readonly isOver: () => boolean;
+interface Handover {
+  readonly holds: readonly Hold[];
   readonly untilMs: number;
   readonly callback: (isOver: boolean) => void;
 }
 
 export class Holds {
   readonly all: Map<string, Hold> = new Map();
-  readonly #servers: LoopServers;
-  readonly #masters = new Map<NodeAddress, Master>();
-  readonly #observers = new Set<Observer>();
+  readonly masters: Map<NodeAddress, Master> = new Map();
+  readonly #host: ShardHost;
+  readonly #handovers = new Set<Handover>();
+  #lockCount = 0;
   #cancelPoll: (() => void) | null = null;
 
-  constructor(servers: LoopServers) {
-    this.#servers = servers;
-  }
-
-  get isUnsupported(): boolean {
-    return [...this.#masters.values()].some(({ state }) => state === 'unsupported');
+  constructor(host: ShardHost) {
+    this.#host = host;
   }
 
   /** Returns a master whose tenure still lasts. */
   findMaster(address: NodeAddress): Master | undefined {
-    const master = this.#masters.get(address);
-    return master?.tenure === master?.gate.tenure ? master : undefined;
+    const master = this.masters.get(address);
+    return master?.isCurrent === true ? master : undefined;
   }
 
   /** Forgets the holds of former masters, whose successors have their records, and reads those of new ones. */
   readonly updateMasters = (): void => {
-    const { standalone: context, cluster, gates } = this.#servers;
-    const groups = cluster.groups.slice(0, cluster.table.peerStart);
-    for (const [address, master] of this.#masters) {
-      if (master.tenure === master.gate.tenure && groups.includes(master.server.group)) continue;
-      this.#masters.delete(address);
-      master.gate.clearRelocked();
-      for (const hold of this.all.values()) if (hold.master === master) this.end(hold);
-    }
-    for (const group of groups) {
-      const gate = gates.get(group.address);
-      if (gate.tenure !== null && !this.#masters.has(group.address))
-        this.#masters.set(group.address, new Master({ context, group }, gate, gate.tenure));
+    const listed = this.#host.listMasters();
+    for (const master of this.masters.values())
+      if (!master.isCurrent || !listed.includes(master.local)) this.drop(master);
+    for (const local of listed) {
+      if (local.tenure !== null && !this.masters.has(local.address))
+        this.masters.set(local.address, new MasterOf(local, local.tenure));
     }
     this.#cancelPoll?.();
     this.#cancelPoll = null;
-    for (const master of this.#masters.values()) {
-      if (master.state !== 'unread') continue;
+    for (const master of this.masters.values()) {
+      if (master.state === 'ready' || master.state === 'repairing') continue;
       // Before it has its permit, it may still be a replica that lacks records.
-      if (master.gate.isOpen) void this.#relock(master);
-      else this.#poll();
+      if (master.local.isOpen && this.#host.nowMs >= master.opensAtMs) void this.#open(master);
+      else if (master.opensAtMs === 0) this.#poll();
     }
   };
 
+  /** Forgets a master and its holds. If it is still one, its records are read again. */
+  drop(master: Master): void {
+    const { address } = master.local;
+    if (this.masters.get(address) !== master) return;
+    const holds = this.#listOn(address);
+    this.masters.delete(address);
+    this.#host.closeGate(
+      address,
+      master.state === 'repairing' || holds.some(({ lockNumber }) => lockNumber > 0),
+    );
+    // None of them may get a lock from the end of another.
+    for (const hold of holds) master.locks.release(hold);
+    for (const hold of holds) this.end(hold);
+    this.#endPause(master);
+  }
+
   #poll(): void {
-    this.#cancelPoll ??= this.#servers.cluster.clock.after(RELOCK_POLL_MS, this.updateMasters);
+    this.#cancelPoll ??= this.#host.after(RELOCK_POLL_MS, this.updateMasters);
   }
 
-  async #relock(master: Master): Promise<void> {
-    const { context, group } = master.server;
-    master.state = 'reading';
-    const stored = await readRecords(master.server);
-    if (this.#masters.get(group.address) !== master) return;
-    if (stored === null) {
-      master.state = 'unread';
-      return this.#poll();
-    }
-    master.state = stored === 'unsupported' ? stored : 'ready';
-    if (stored !== 'unsupported') {
-      master.dumpVersion = stored.dumpVersion;
-      for (const { info, part } of stored.records) this.#adopt(master, info, part);
-    }
-    const relocked = { server: group.address, tenure: master.tenure };
-    context.loops.query({ kind: 'unlocked', relocked }, () => undefined);
+  async #open(master: Master): Promise<void> {
+    const { address: server } = master.local;
+    master.opensAtMs = Infinity;
+    const opened = await master.store.open().catch((error: unknown): OpenedStore => {
+      const problem = `its records of transactions cannot be read: ${String(error)}`;
+      return { records: null, problem, restartedAt: null };
+    });
+    if (this.masters.get(server) !== master) return;
+    master.opensAtMs = opened === null ? 0 : this.#host.nowMs + PROBLEM_POLL_MS;
+    if (opened === null) return this.#poll();
+    const { records, problem, restartedAt } = opened;
+    if (problem !== null && problem !== master.problem)
+      this.#host.logger.warn({ server, problem }, 'a master cannot run commands across shards');
+    master.problem = problem;
+    if (records === null) return;
+    for (const record of records)
+      if (!this.all.has(formatTransactionKey(record.info))) this.adopt(master, record);
+    master.restartedAt = restartedAt;
+    if (problem !== null) master.state = 'unfit';
+    else master.state = restartedAt === null ? 'ready' : 'repairing';
+    if (master.state !== 'repairing') this.#host.openGate(server, master.tenure);
   }
 
-  #adopt(master: Master, info: TransactionInfo, part: Buffer | null): void {
-    const hold = this.#add(master, info, RELOCKED_PATIENCE_MS);
+  /** Takes over a transaction that is in the store. */
+  adopt(master: Master, { info, part, atMs, hasSavedKeys, backs }: StoredRecord): Hold {
+    const hold = new Hold(this.#host, master, info, RELOCKED_PATIENCE_MS);
+    this.all.set(hold.name, hold);
     hold.enter(part === null ? 'committed' : 'prepared');
-    hold.commands = part;
-    if (part === null || this.#servers.cluster.options.relocksTransactions === 0) return;
+    Object.assign(hold, { commands: part, atMs, hasSavedKeys, backs, mayHaveRun: true });
+    if (part === null) return hold;
     // Records can share a key if the deletion of an aborted one was lost. Clients are then kept out for both.
     master.locks.request(hold, true);
     this.#publish(hold);
-  }
-
-  #add(master: Master, info: TransactionInfo, patienceMs: number): Hold {
-    const hold = new Hold(
-      master,
-      info,
-      hashKeys(master.gate.unconfirmed.marks, info.keys),
-      patienceMs,
-    );
-    this.all.set(hold.name, hold);
     return hold;
   }
 
@@ -130,68 +123,54 @@ export class Holds {
   async lock(
     master: Master,
     part: Part,
-    mayWait: boolean,
+    { mayWait = false, skipsStuck = false }: Pick<Request, 'mayWait' | 'skipsStuck'>,
   ): Promise<{ hold: Hold; key?: string | undefined } | Response> {
-    const hold = this.#add(master, part, part.patienceMs);
-    const conflict = master.locks.request(hold, mayWait);
-    const key = conflict?.key;
+    const hold = new Hold(this.#host, master, part, part.patienceMs);
+    const { locks } = master;
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+    this.all.set(hold.name, hold);
+    hold.wake = resolve;
+    // A request that may not wait comes together with those for the other shards.
+    hold.skipsStuck = skipsStuck || !mayWait;
+    const conflict = locks.request(hold, mayWait);
     if (conflict === null) this.#publish(hold);
-    else if (!conflict.isWaiting || !(await new Promise((resolve) => (hold.wake = resolve)))) {
-      this.end(hold);
-      return { status: 'busy', key };
-    }
-    const { context, group } = master.server;
-    const values = part.isRead ? [] : part.lent.filter(([, mode]) => mode === 'value');
-    // A home reads all of its keys, but it does so in the step in which it writes them.
-    const lent = hashKeys(
-      master.gate.unconfirmed.marks,
-      values.map(([name]) => name),
-    );
-    const isDrained = await new Promise<boolean>((resolve) => {
-      hold.wake = resolve;
-      context.loops.query(
-        { kind: 'drain', server: group.address, hashes: [...hold.hashes], lent },
-        () => resolve(true),
-      );
-    });
+    else if (!conflict.isWaiting || (hold.skipsStuck && locks.isStuck(hold))) resolve(false);
+    const isLocked = await promise;
     hold.wake = null;
-    if (isDrained && hold.state === 'locking') {
+    if (isLocked && hold.state === 'locking') {
       hold.enter('locked');
-      return { hold, key };
+      return { hold, key: conflict?.key };
     }
     this.end(hold);
-    return LATER;
+    if (conflict === null || isLocked) return LATER;
+    return { status: 'busy', key: conflict.key, isStuck: locks.isStuck(hold) || undefined };
   }
 
   #publish(hold: Hold): void {
-    const { context, group } = hold.master.server;
-    if (hold.isLocked) return;
-    // Commands that have passed the check at dispatch would otherwise stall their connections.
-    for (const connection of this.#servers.listConnections(group.address))
-      if (connection.options.ignoresLocks !== true) connection.flushTurn();
-    hold.isLocked = true;
-    hold.lockedMs = context.loop.runningMs;
-    context.loop.keyLocks.change(hold.hashes, 1);
+    if (hold.lockNumber > 0) return;
+    const { keys, database, isWholeShard, master } = hold;
+    hold.lockNumber = ++this.#lockCount;
+    hold.lockedMs = this.#host.nowMs;
+    const scope = { keys, database, isWholeShard };
+    this.#host.addLock(master.local.address, hold.lockNumber, scope, () => hold.wake?.(true));
   }
 
   /** Lets the waiting commands through, and only then the next holders. */
   unlock(hold: Hold): void {
-    const { locks, server } = hold.master;
-    const { keyLocks } = server.context.loop;
-    locks.release(hold);
-    if (hold.isStale) keyLocks.changeStale(hold.hashes, -1);
-    const wasLocked = hold.isLocked;
-    if (wasLocked) keyLocks.change(hold.hashes, -1);
-    hold.isLocked = hold.isStale = false;
-    const grant = (): void => {
-      for (const next of locks.grant()) {
-        this.#publish(next);
-        next.wake?.(true);
-      }
-    };
+    const { master, lockNumber } = hold;
+    master.locks.release(hold);
+    hold.lockNumber = 0;
+    hold.isStale = false;
+    if (lockNumber > 0) this.#host.removeLock(lockNumber);
+    this.#grant(master);
     this.#notify();
-    if (wasLocked) server.context.loops.query({ kind: 'unlocked' }, grant);
-    else grant();
+  }
+
+  #grant(master: Master): void {
+    for (const next of master.locks.grant()) {
+      if (next instanceof Pause) this.#endPause(master);
+      else this.#publish(next);
+    }
   }
 
   end(hold: Hold): void {
@@ -202,70 +181,78 @@ export class Holds {
     this.unlock(hold);
   }
 
-  /** Waits for the locks that exist now. `callback` gets `false` if they last too long. */
-  awaitLocks(
-    { server, isBrief }: LoopRequest<'await-locks'>,
-    callback: (isOver: boolean) => void,
-  ): void {
-    const locked = this.#listOn(server).filter(({ isLocked }) => isLocked);
-    const { commandWaitMs } = this.#servers.cluster.timeouts.deadlines;
-    const isFree = (): boolean => !locked.some(({ isLocked }) => isLocked);
-    const isOver = (): boolean => isFree() || (isBrief && locked.some(({ isStale }) => isStale));
-    this.#observe(isOver, commandWaitMs, () => callback(isFree()));
+  /** Grants no new lock on a server until its present ones have ended, or one is stale. Then calls `callback`. */
+  pause(server: NodeAddress, callback: () => void): void {
+    const master = this.findMaster(server);
+    if (master === undefined) return callback();
+    if (master.pause !== null) return void master.pause.callbacks.push(callback);
+    const pause = (master.pause = new Pause());
+    pause.callbacks.push(callback);
+    if (master.locks.request(pause, true) === null || master.locks.isStuck(pause))
+      this.#endPause(master);
+  }
+
+  #endPause(master: Master): void {
+    const { pause } = master;
+    if (pause === null) return;
+    master.pause = null;
+    master.locks.release(pause);
+    for (const callback of pause.callbacks) callback();
+    this.#grant(master);
   }
 
   /** Waits until no transaction involves the slots that are being handed over, because records do not migrate. */
-  awaitHandover(server: NodeAddress, callback: (isOver: boolean) => void): void {
-    // With several event loops, the slots are blocked before the table that lists their handover is in use.
-    const { slots, table } = this.#servers.cluster;
-    const state = this.#masters.get(server)?.state;
-    if (slots === table.slots) return callback(true);
-    if (state === 'unread' || state === 'reading') return callback(false);
-    const holds = this.#listOn(server).filter(({ info }) =>
-      info.slots.some((slot) => slots[slot] !== table.slots[slot]),
+  awaitHandover(
+    server: NodeAddress,
+    isLeaving: (slot: number) => boolean,
+    callback: (isOver: boolean) => void,
+  ): void {
+    const state = this.masters.get(server)?.state;
+    if (state === 'unread' || state === 'repairing') return callback(false);
+    const holds = this.#listOn(server).filter(
+      ({ info, isWholeShard }) => isWholeShard || info.slots.some(isLeaving),
     );
-    this.#observe(() => holds.every((hold) => hold.state === 'ended'), LOCK_WAIT_MS, callback);
+    this.#handovers.add({ holds, untilMs: this.#host.nowMs + LOCK_WAIT_MS, callback });
+    this.#notify();
   }
 
-  #listOn(server: NodeAddress | null): Hold[] {
-    return [...this.all.values()].filter(
-      ({ master }) => server === null || master.server.group.address === server,
-    );
-  }
-
-  #observe(isOver: () => boolean, limitMs: number, callback: (isOver: boolean) => void): void {
-    if (isOver()) callback(true);
-    else
-      this.#observers.add({
-        isOver,
-        untilMs: this.#servers.cluster.loop.runningMs + limitMs,
-        callback,
-      });
+  #listOn(server: NodeAddress): Hold[] {
+    return [...this.all.values()].filter(({ master }) => master.local.address === server);
   }
 
   #notify(): void {
-    if (this.#observers.size === 0) return;
-    for (const observer of iterateSnapshot(this.#observers)) {
-      const isOver = observer.isOver();
-      if (!isOver && this.#servers.cluster.loop.runningMs < observer.untilMs) continue;
-      if (this.#observers.delete(observer)) observer.callback(isOver);
+    if (this.#handovers.size === 0) return;
+    for (const handover of iterateSnapshot(this.#handovers)) {
+      const isOver = handover.holds.every(({ state }) => state === 'ended');
+      if (!isOver && this.#host.nowMs < handover.untilMs) continue;
+      if (this.#handovers.delete(handover)) handover.callback(isOver);
     }
   }
 
   tick(): void {
-    const { runningMs, keyLocks } = this.#servers.cluster.loop;
+    const { nowMs } = this.#host;
     this.updateMasters();
     for (const hold of this.all.values()) {
-      if (hold.state === 'locking' && runningMs - hold.sinceMs > LOCK_WAIT_MS) this.end(hold);
-      if (!hold.isLocked || hold.isStale || runningMs - hold.lockedMs < STALE_MS) continue;
-      hold.isStale = true;
-      keyLocks.changeStale(hold.hashes, 1);
+      if (hold.state === 'locking' && nowMs - hold.sinceMs > LOCK_WAIT_MS) this.end(hold);
+      if (hold.lockNumber > 0 && !hold.isStale && nowMs - hold.lockedMs >= STALE_MS)
+        this.#markStale(hold);
     }
     this.#notify();
   }
 
+  /** Whoever waits for a stale lock must keep no other key from anyone. */
+  #markStale(hold: Hold): void {
+    const { master } = hold;
+    hold.isStale = true;
+    for (const stuck of master.locks.onStale()) {
+      if (stuck instanceof Pause) this.#endPause(master);
+      else if (stuck.skipsStuck) stuck.wake?.(false);
+    }
+    this.#grant(master);
+  }
+
   destroy(): void {
     this.#cancelPoll?.();
-    this.#masters.clear();
+    this.masters.clear();
   }
 }

@@ -1,6 +1,5 @@
 import { encodeCommand } from '@undermoon/resp';
-import { splitReplies } from './exchange.ts';
-import { EMPTY, parseRequest } from './messages.ts';
+import { EMPTY, parseRequest, splitReplies } from './messages.ts';
 
 /** Returns commands that stand for the key accesses of a request, given the arguments after `UMCTL COMMIT`. */
 export function listAccesses(args: readonly Buffer[]): Buffer[] {

@@ -4,6 +4,8 @@ import { type LockHolder, LockTable } from './lock-table.ts';
 const holder = (keys: string, isFinishing = false): LockHolder => ({
   keys: keys.split(' '),
   isFinishing,
+  isWholeShard: false,
+  isStale: false,
 });
 
 test('turns away a request that may not wait, and takes none of its keys', () => {
@@ -40,3 +42,33 @@ test('a request that gives up frees those behind it', () => {
   expect(locks.grant()).toEqual([onlyB]);
   expect(locks.request(holder('a'), false)?.key).toBe('a');
 });
+
+test('a lock of the whole shard waits for all holders, and nobody passes it', () => {
+  const locks = new LockTable();
+  const [a, whole, b] = [holder('a'), { ...holder('x'), isWholeShard: true }, holder('b')];
+  for (const each of [a, whole, b]) locks.request(each, true);
+  expect(locks.grant()).toEqual([]);
+  locks.release(a);
+  expect(locks.grant()).toEqual([whole]);
+  expect(locks.request(holder('c'), false)).toEqual({ key: undefined, isWaiting: false });
+  locks.release(whole);
+  expect(locks.grant()).toEqual([b]);
+});
+
+test.each([false, true])(
+  'a request that waits for a stale lock reserves nothing (whole: %s)',
+  (isWholeShard) => {
+    const locks = new LockTable();
+    const [stuck, waiter, stranger] = [
+      { ...holder('a') },
+      { ...holder('a b'), isWholeShard },
+      holder('b'),
+    ];
+    for (const each of [stuck, waiter, stranger]) locks.request(each, true);
+    stuck.isStale = true;
+    expect(locks.onStale()).toEqual([waiter]);
+    expect(locks.grant()).toEqual([stranger]);
+    locks.request(holder('a c'), true);
+    expect(locks.request(holder('c'), false)).toBeNull();
+  },
+);

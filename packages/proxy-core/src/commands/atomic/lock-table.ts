@@ -2,51 +2,110 @@
 //
 // A request waits in line only if it may: its coordinator then holds locks on no later shard, which rules out a
 // deadlock. Any other waits only for holders that are already running their parts.
+//
+// A waiting request reserves its keys, so that later ones cannot keep passing it. One that waits for a stale lock does
+// not, because those who need only its other keys would wait for that lock too.
 
 export interface LockHolder {
   readonly keys: readonly string[];
+  readonly isWholeShard: boolean;
   /** True once it needs no further lock, and is about to release its own. */
   readonly isFinishing: boolean;
+  /** True if it has had its locks for so long that a shard may be down. */
+  readonly isStale: boolean;
+}
+
+export interface Conflict {
+  /** A key that is taken, unless the conflict is about the whole shard. */
+  readonly key: string | undefined;
+  readonly isWaiting: boolean;
+}
+
+/** The keys that some requests want. */
+class Claims {
+  readonly #keys = new Map<string, number>();
+  #count = 0;
+  #wholeCount = 0;
+
+  change({ keys, isWholeShard }: LockHolder, change: 1 | -1): void {
+    this.#count += change;
+    if (isWholeShard) this.#wholeCount += change;
+    for (const key of keys) {
+      const count = (this.#keys.get(key) ?? 0) + change;
+      if (count === 0) this.#keys.delete(key);
+      else this.#keys.set(key, count);
+    }
+  }
+
+  findKey({ keys }: LockHolder): string | undefined {
+    return keys.find((key) => this.#keys.has(key));
+  }
+
+  overlaps(holder: LockHolder): boolean {
+    if (this.#count === 0) return false;
+    return holder.isWholeShard || this.#wholeCount > 0 || this.findKey(holder) !== undefined;
+  }
 }
 
 export class LockTable<Holder extends LockHolder> {
-  readonly #holders = new Map<string, Holder>();
-  /** In their order of arrival. */
-  readonly #waiting = new Set<Holder>();
-  /** The number of waiting requests for each key. */
-  readonly #wanted = new Map<string, number>();
+  readonly #byKey = new Map<string, Holder>();
+  readonly #holders = new Set<Holder>();
+  #whole: Holder | null = null;
+  /** In their order of arrival. Each has `true` while it reserves its keys. */
+  readonly #waiting = new Map<Holder, boolean>();
+  readonly #reserved = new Claims();
 
-  /** Returns `null` if the holder has its locks, or else a key that is taken, and whether the holder waits in line. */
-  request(holder: Holder, mayWait: boolean): { key: string; isWaiting: boolean } | null {
-    const taken = holder.keys.filter((key) => this.#holders.has(key) || this.#wanted.has(key));
-    const [key] = taken;
-    if (key === undefined) {
+  /** Returns `null` if the holder has its locks. */
+  request(holder: Holder, mayWait: boolean): Conflict | null {
+    const blockers = this.#listBlockers(holder);
+    const isReserved = this.#reserved.overlaps(holder);
+    if (blockers.length === 0 && !isReserved) {
       this.#take(holder);
       return null;
     }
-    const isWaiting =
-      mayWait ||
-      taken.every((each) => !this.#wanted.has(each) && this.#holders.get(each)?.isFinishing);
+    const key = holder.keys.find((each) => this.#byKey.has(each)) ?? this.#reserved.findKey(holder);
+    const isWaiting = mayWait || (!isReserved && blockers.every(({ isFinishing }) => isFinishing));
     if (isWaiting) {
-      this.#waiting.add(holder);
-      for (const each of holder.keys) this.#wanted.set(each, (this.#wanted.get(each) ?? 0) + 1);
+      const reserves = !blockers.some(({ isStale }) => isStale);
+      this.#waiting.set(holder, reserves);
+      if (reserves) this.#reserved.change(holder, 1);
     }
     return { key, isWaiting };
+  }
+
+  /** Checks whether a request needs a stale lock. */
+  isStuck(holder: Holder): boolean {
+    return this.#listBlockers(holder).some(({ isStale }) => isStale);
+  }
+
+  /** Must be called after a holder has become stale, and then `grant`. Returns the requests that are stuck from now on. */
+  onStale(): Holder[] {
+    const stuck = [...this.#waiting.keys()].filter(
+      (holder) => this.#waiting.get(holder) === true && this.isStuck(holder),
+    );
+    for (const holder of stuck) {
+      this.#waiting.set(holder, false);
+      this.#reserved.change(holder, -1);
+    }
+    return stuck;
   }
 
   /** Ends a holder's locks, or its wait. */
   release(holder: Holder): void {
     this.#leaveLine(holder);
-    for (const key of holder.keys) if (this.#holders.get(key) === holder) this.#holders.delete(key);
+    if (!this.#holders.delete(holder)) return;
+    if (this.#whole === holder) this.#whole = null;
+    for (const key of holder.keys) this.#byKey.delete(key);
   }
 
-  /** Gives locks to those that can have them now, and returns them. None passes an earlier one that wants its keys. */
+  /** Gives locks to those that can have them now, and returns them. None passes an earlier one that reserves its keys. */
   grant(): Holder[] {
     const granted: Holder[] = [];
-    const passed = new Set<string>();
-    for (const holder of this.#waiting) {
-      if (holder.keys.some((key) => this.#holders.has(key) || passed.has(key))) {
-        for (const key of holder.keys) passed.add(key);
+    if (this.#waiting.size === 0) return granted;
+    const passed = new Claims();
+    for (const [holder, reserves] of this.#waiting) {
+      if (this.#listBlockers(holder).length > 0 || passed.overlaps(holder)) {
+        if (reserves) passed.change(holder, 1);
         continue;
       }
       this.#leaveLine(holder);
@@ -56,16 +115,19 @@ export class LockTable<Holder extends LockHolder> {
     return granted;
   }
 
+  #listBlockers({ keys, isWholeShard }: Holder): Holder[] {
+    if (this.#whole !== null) return [this.#whole];
+    return isWholeShard ? [...this.#holders] : keys.flatMap((key) => this.#byKey.get(key) ?? []);
+  }
+
   #take(holder: Holder): void {
-    for (const key of holder.keys) this.#holders.set(key, holder);
+    this.#holders.add(holder);
+    if (holder.isWholeShard) this.#whole = holder;
+    for (const key of holder.keys) this.#byKey.set(key, holder);
   }
 
   #leaveLine(holder: Holder): void {
-    if (!this.#waiting.delete(holder)) return;
-    for (const key of holder.keys) {
-      const count = (this.#wanted.get(key) ?? 1) - 1;
-      if (count === 0) this.#wanted.delete(key);
-      else this.#wanted.set(key, count);
-    }
+    if (this.#waiting.get(holder) === true) this.#reserved.change(holder, -1);
+    this.#waiting.delete(holder);
   }
 }

@@ -1,11 +1,14 @@
 // The messages of the commit protocol. Between proxies, a request is `UMCTL COMMIT number header body copies`, and its
-// response an array of the same four. The header is JSON.
+// response an array of the same four. The header is JSON. A request's `redo` follows its copies, in the same argument.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { TransactionInfo } from '@undermoon/migration/internal';
-import { encodeCommand } from '@undermoon/resp';
-import { getBulkPayload, splitElements } from '../../protocol/replies.ts';
+import { encodeCommand, scanReply } from '@undermoon/resp';
+import { errorReply, getBulkPayload, splitElements } from '../../protocol/replies.ts';
 
 export const EMPTY: Buffer = Buffer.alloc(0);
+/** No RESP value starts with this, so a proxy of 0.2 reads no further than the copies. */
+const REDO_SEPARATOR = Buffer.from([0]);
+export const REPLY_INVALID_REQUEST: Buffer = errorReply('ERR invalid arguments for UMCTL COMMIT');
 
 /**
  * How a key is lent: as a whole, or as an empty collection whose new elements go back with this command. A key that is
@@ -29,6 +32,18 @@ export interface Part extends TransactionInfo {
   readonly borrowed: readonly (readonly [key: string, mode: LendMode, shard: number])[];
   /** For the home: the highest version of DUMP payloads that the other shards can restore. */
   readonly dumpVersionMax?: number | undefined;
+  /** For the home: the LFU counter of each borrowed key, or -1, and the keys that can only go back as whole values. */
+  readonly frequencies?: readonly number[] | undefined;
+  readonly unsaved?: readonly string[] | undefined;
+  /** For the home: true if a copy that has expired by its clock keeps the time that it had left. */
+  readonly toleratesSkew?: boolean | undefined;
+  /** True if its keys may be in other databases too. */
+  readonly spansDatabases?: boolean | undefined;
+  /** With WATCH: the keys of this shard that are watched, and the time at which the first of all expires. */
+  readonly watched?: readonly string[] | undefined;
+  readonly deadlineMs?: number | undefined;
+  /** True if the server's clock was past that time before the watch was checked. */
+  readonly isClockAhead?: boolean | undefined;
   /** How long the shard leaves the transaction to its coordinator. */
   readonly patienceMs: number;
 }
@@ -45,7 +60,11 @@ export type DirectPart = Pick<
   | 'protocol'
   | 'hasScripts'
   | 'user'
->;
+  | 'isWholeShard'
+> & {
+  /** True if its age must also count the time until one of its keys expires. */
+  readonly measuresExpiry?: boolean | undefined;
+};
 
 /**
  * | Verb    | The shard                                                                  | Success     |
@@ -59,7 +78,9 @@ export type DirectPart = Pick<
  * | abort   | Drops them, or refuses the transaction                                     | `aborted`   |
  * | ask     | Returns its state, and refuses an unknown transaction if `mayRefuse` is set |             |
  * | forget  | Deletes its record                                                         | `done`      |
- * | hello   | Shows that its proxy has the protocol                                      | `done`      |
+ * | sync    | Waits until its disk has everything that it has written                    | `done`      |
+ * | redo    | Returns the parts that it keeps for the shard whose lineage is `id`        | `done`      |
+ * | hello   | Does nothing. Proxies of 0.2 send it                                       | `done`      |
  */
 export const VERBS = [
   'run',
@@ -71,6 +92,8 @@ export const VERBS = [
   'abort',
   'ask',
   'forget',
+  'sync',
+  'redo',
   'hello',
 ] as const;
 
@@ -93,6 +116,14 @@ export interface Request extends Payload {
   /** Takes the place of `part` for `run`. */
   readonly direct?: DirectPart;
   readonly mayWait?: boolean;
+  /** With `mayWait`, set if it must not wait for a stale lock, because others would wait with it. */
+  readonly skipsStuck?: boolean;
+  /** `ask` is answered, and `forget` takes effect, only once the record is on disk. */
+  readonly needsSync?: boolean | undefined;
+  /** With `commit`, the instant of the transaction. */
+  readonly atMs?: number | undefined;
+  /** With `commit`, or a home's `prepare`: the other shards' parts. See `redo.ts`. */
+  readonly redo?: Buffer | undefined;
   /** Set if the request depends on an earlier `lock`. */
   readonly needsLock?: boolean;
   readonly mayRefuse?: boolean;
@@ -100,15 +131,16 @@ export interface Request extends Payload {
   readonly asker?: number;
 }
 
+export type Call = Omit<Request, 'cluster' | 'epoch'>;
+
 /**
  * Apart from the states, these say that the request has had no effect:
  *
- * - `busy`: `key` is locked.
+ * - `busy`: `key` is locked. With `isStuck`, that may last.
  * - `later`: the shard cannot serve now. `error` is the reply if that lasts.
  * - `moved`: the proxy `address` has the slots. `spread`: no one server has them all.
  * - `large`: the lent keys have `size` bytes.
- * - `rejected`: the server has refused the commands with `error`.
- * - `unsupported`: the proxy or its server lacks the protocol.
+ * - `rejected`: the proxy or its server has refused the commands with `error`.
  *
  * After `unknown`, the request may have had its effect.
  */
@@ -124,7 +156,6 @@ export type Status =
   | 'spread'
   | 'large'
   | 'rejected'
-  | 'unsupported'
   | 'unknown';
 
 export interface Response extends Payload {
@@ -138,6 +169,21 @@ export interface Response extends Payload {
   /** After `run`: for how long none of the keys had been written when the replies arrived. */
   readonly ageUs?: number;
   readonly dumpVersion?: number;
+  readonly isStuck?: boolean | undefined;
+  /** The server's time at the step, and the time at which the first of its keys expires. */
+  readonly atMs?: number | undefined;
+  readonly expiresAtMs?: number | undefined;
+  /** The LFU counter of each lent key. */
+  readonly frequencies?: readonly number[] | undefined;
+  /** The keys that could expire or be evicted before the part runs, and are too large to be saved. */
+  readonly unsaved?: readonly string[] | undefined;
+  readonly hasSavedKeys?: boolean | undefined;
+  /** True if the server's policy lets it evict the record. */
+  readonly mayBeEvicted?: boolean | undefined;
+  /** With `committed`, set if the shard has no record that shows it. */
+  readonly isMissing?: boolean | undefined;
+  /** From a server with an AOF. See `redo.ts`. */
+  readonly stamp?: string | undefined;
 }
 
 export const DONE: Response = { status: 'done' };
@@ -147,11 +193,18 @@ export function failWith(status: Status, error: Buffer): Response {
   return { status, error: error.toString('latin1') };
 }
 
+/** Checks whether the proxy does not know the request's verb. */
+export function isFromEarlierRelease({ error }: Response): boolean {
+  return error === REPLY_INVALID_REQUEST.toString('latin1');
+}
+
 /** Encodes a message as an array, after the words in `head`. */
 export function encodeMessage(head: readonly string[], message: Request | Response): Buffer {
   const { body = EMPTY, copies = EMPTY } = message;
-  const header = JSON.stringify({ ...message, body: undefined, copies: undefined });
-  return encodeCommand([...head, header, body, copies]);
+  const redo = 'redo' in message && message.redo?.length ? message.redo : null;
+  const fields = { ...message, body: undefined, copies: undefined, redo: redo?.length };
+  const last = redo === null ? copies : Buffer.concat([copies, REDO_SEPARATOR, redo]);
+  return encodeCommand([...head, JSON.stringify(fields), body, last]);
 }
 
 interface Messages {
@@ -164,9 +217,24 @@ export function decodeMessage<Kind extends keyof Messages>(
   _kind: Kind,
   elements: readonly Buffer[],
 ): Messages[Kind] {
-  const [header = EMPTY, body, copies] = elements.slice(-3);
+  const [header = EMPTY, body, last = EMPTY] = elements.slice(-3);
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the receiver checks the verb and the slots
-  return Object.assign(JSON.parse(header.toString()) as Messages[Kind], { body, copies });
+  const fields = JSON.parse(header.toString()) as Messages[Kind];
+  if (!('redo' in fields)) return Object.assign(fields, { body, copies: last });
+  const start = last.length - Number(fields.redo);
+  const copies = last.subarray(0, start - REDO_SEPARATOR.length);
+  return Object.assign(fields, { body, copies, redo: last.subarray(start) });
+}
+
+/** Returns views of the replies or commands that lie back to back in `bytes`. */
+export function splitReplies(bytes: Buffer): Buffer[] {
+  const replies: Buffer[] = [];
+  for (let start = 0, end = 0; start < bytes.length; start = end) {
+    end = scanReply(bytes, start, bytes.length);
+    if (end < 0) throw new RangeError('incomplete reply or command');
+    replies.push(bytes.subarray(start, end));
+  }
+  return replies;
 }
 
 export function splitBulks(array: Buffer): Buffer[] {

@@ -13,6 +13,7 @@ import {
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { requireDefined } from '@undermoon/runtime';
 import { needsAck } from '../../backend/command-keys.ts';
+import { findReach } from '../../backend/lock-rules.ts';
 import { toExactWrite } from '../../forwarding/exact-writes.ts';
 import { findScript } from '../../forwarding/prepare-scripts.ts';
 import { getKeySlot } from '../../forwarding/shard-slots.ts';
@@ -58,6 +59,11 @@ const MOVES: ReadonlySet<number> = new Set([
   COMMAND_ID.SMOVE,
 ]);
 
+/** Returns the index of the only key whose value a command writes, if it reads others. */
+export function findDestination(id: number): number | undefined {
+  return DESTINATIONS.get(id);
+}
+
 const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
 const positions = new KeyPositions();
 
@@ -91,6 +97,11 @@ export function describeCommand(
   const span = { bytes: given, start: 0, end: given.length };
   const script =
     runsLua && !isFunctionCall(id) ? findScript(client.context, { scanner, span, id }) : null;
+  const analyzeKeys = (): boolean => script?.facts.usesDeclaredKeysOnly === true;
+  const sources = { discovered: sentDiscovered, analyzeKeys };
+  const usesAnyKey =
+    (runsLua || keys.length === 0 || id === COMMAND_ID.SORT || id === COMMAND_ID.SORT_RO) &&
+    findReach({ id, bytes: given, scanner }, sources, positions) !== 'keys';
   // A script's undeclared keys are most likely next to its first one.
   const isAnchored = MOVES.has(id) || (script !== null && !script.facts.usesDeclaredKeysOnly);
   const isInexact = id === COMMAND_ID.VADD || id === COMMAND_ID.SORT;
@@ -103,8 +114,9 @@ export function describeCommand(
     keys,
     slots: keys.length === 0 ? keylessSlots : slots,
     isRead,
+    usesAnyKey,
     divides: id >= 0 && getSplitRule(id, given, scanner) !== null && !lacksLastValue(id, scanner),
-    anchor: Math.min(isAnchored ? 0 : (DESTINATIONS.get(id) ?? -1), keys.length - 1),
+    anchor: Math.min(isAnchored ? 0 : (findDestination(id) ?? -1), keys.length - 1),
     writesAnchorOnly: DESTINATIONS.has(id),
     needsMemory:
       !isRead &&

@@ -1,7 +1,7 @@
 // A shard's side of the commit protocol. See docs/design/transactions.md for the rules that the comments name.
 import { formatTransactionKey } from '@undermoon/migration/internal';
+import { encodeCommand } from '@undermoon/resp';
 import { errorReply } from '../../protocol/replies.ts';
-import type { ProxyContext } from '../../request/context.ts';
 import type { Hold, Master } from './hold.ts';
 import type { Holds } from './holds.ts';
 import {
@@ -13,42 +13,29 @@ import {
   type Request,
   type Response,
 } from './messages.ts';
-import {
-  deleteRecord,
-  lendKeys,
-  readPart,
-  runHome,
-  runPart,
-  settleRecord,
-  storePart,
-} from './server-steps.ts';
-import { checkServed, findLocalServer } from './shard-map.ts';
+import type { PartRun, ShardHost } from './ports.ts';
+import { encodeListedEntries } from './redo.ts';
+import type { Retention } from './retention.ts';
 
-const REPLY_OTHER_VERSIONS = errorReply(
-  'ERR the command needs to copy values between shards whose servers have different versions; finish their upgrade, or use the same {tag} in all its keys',
-);
+/** Clocks that differ by more than this do not share the instant of a transaction. */
+const SKEW_MS = 50;
+/** A part that runs without its record must reach the server within this time, so that no retry can have run before. */
+const UNRECORDED_MS = 1000;
+const REFUSALS_MAX = 10_000;
 
 export class Participant {
+  readonly #host: ShardHost;
   readonly #holds: Holds;
-  /** The context of the cluster port. */
-  readonly #context: ProxyContext;
+  readonly #retention: Retention;
   /** The last request of each transaction that has one in progress. They run one at a time. */
   readonly #running = new Map<string, Promise<Response>>();
-  /** The epoch of the last migration to this proxy. */
-  #importEpoch = 0;
+  /** The latest refusals, oldest first. A full server may evict their records. */
+  readonly #refusals = new Set<string>();
 
-  constructor(holds: Holds, context: ProxyContext) {
+  constructor(host: ShardHost, holds: Holds, retention: Retention) {
+    this.#host = host;
     this.#holds = holds;
-    this.#context = context;
-  }
-
-  onTableChange(): void {
-    for (const { slots } of this.#context.table.meta?.local ?? []) {
-      for (const { tag } of slots)
-        if (tag.kind === 'importing')
-          this.#importEpoch = Math.max(this.#importEpoch, tag.meta.epoch);
-    }
-    this.#holds.updateMasters();
+    this.#retention = retention;
   }
 
   isBusyWith(hold: Hold): boolean {
@@ -56,100 +43,114 @@ export class Participant {
   }
 
   async handle(request: Request): Promise<Response> {
-    if (request.verb === 'hello')
-      return this.#holds.isUnsupported || this.#context.options.commitsAtomically === 0
-        ? { status: 'unsupported' }
-        : DONE;
+    if (request.verb === 'hello') return DONE;
+    if (request.verb === 'sync' || request.verb === 'redo') return this.#handleForShard(request);
     const name = formatTransactionKey(request);
     const step = (): Promise<Response> => this.#step(request, this.#holds.all.get(name));
     const running = this.#running.get(name)?.then(step, step) ?? step();
     this.#running.set(name, running);
+    let response: Response;
     try {
-      return await running;
+      response = await running;
     } finally {
       if (this.#running.get(name) === running) this.#running.delete(name);
     }
+    const hold = request.needsSync === true ? this.#holds.all.get(name) : undefined;
+    return (await hold?.master.whenSynced(hold.syncNumber)) === false ? LATER : response;
+  }
+
+  async #handleForShard({ verb, id, slot }: Request): Promise<Response> {
+    const master = this.#findMaster([slot], false);
+    if ('status' in master) return master;
+    if (master.state === 'unfit') return DONE;
+    if (verb === 'sync')
+      return master.state === 'ready' && (await master.whenSynced()) ? DONE : LATER;
+    const entries = await master.store.listRedo(id);
+    return entries === null ? LATER : { status: 'done', body: encodeListedEntries(entries) };
   }
 
   async #step(request: Request, known: Hold | undefined): Promise<Response> {
     const { verb, part } = request;
-    const hold = known?.master.tenure === known?.master.gate.tenure ? known : undefined;
+    const hold = known?.master.isCurrent === true ? known : undefined;
     if (verb === 'release') return this.#release(hold);
-    if (verb === 'forget') return this.#forget(hold);
-    const master = hold?.master ?? this.#findMaster(part?.slots ?? [request.slot]);
+    if (verb === 'forget') return this.#forget(hold, request);
+    const master =
+      hold?.master ?? this.#findMaster(part?.slots ?? [request.slot], part?.isWholeShard === true);
     if ('status' in master) return master;
+    if (hold === undefined && master.state === 'repairing') {
+      // Until it knows better, it may have lost any transaction.
+      if (part !== undefined || master.lostIds?.has(request.id) !== false) return LATER;
+    }
+    if (master.state === 'unfit' && hold === undefined)
+      return part === undefined ? { status: 'refused' } : describeUnfit(master);
     if (verb === 'commit') return this.#commit(master, request, hold);
     if (verb === 'abort' || verb === 'ask') return this.#settle(master, request, hold);
     // A refusal stays behind when its slot migrates, so a request from before the slot's return must not count.
-    if (part === undefined || request.epoch < this.#importEpoch) return LATER;
+    if (part === undefined || request.epoch < this.#host.importEpoch) return LATER;
+    if (this.#refusals.has(formatTransactionKey(part))) return LATER;
     if (hold === undefined ? request.needsLock === true : hold.state !== 'locked')
       return { status: 'busy' };
     const locked =
-      hold === undefined
-        ? await this.#holds.lock(master, part, request.mayWait === true)
-        : { hold, key: undefined };
+      hold === undefined ? await this.#holds.lock(master, part, request) : { hold, key: undefined };
     if ('status' in locked) return locked;
-    if (verb === 'lock') return { status: 'done', key: locked.key };
+    if (verb === 'prepare') return this.#prepare(locked.hold, part, request);
     const response = await (verb === 'read'
       ? this.#read(locked.hold, part, request)
-      : this.#prepare(locked.hold, part, request));
-    return { ...response, dumpVersion: master.dumpVersion };
+      : part.watched !== undefined
+        ? master.store.measureExpiry(part.watched, part.database)
+        : DONE);
+    if (response.status !== 'done') this.#holds.end(locked.hold);
+    return { ...response, key: locked.key };
   }
 
-  #findMaster(slots: readonly number[]): Master | Response {
-    const served = checkServed(this.#context, slots);
-    if (served !== DONE) return served;
-    const group = findLocalServer(this.#context, slots[0] ?? -1);
-    const master = group && this.#holds.findMaster(group.address);
-    if (master?.state === 'unsupported') return { status: 'unsupported' };
-    return master?.state === 'ready' ? master : LATER;
+  #findMaster(slots: readonly number[], isWholeShard: boolean): Master | Response {
+    const server = this.#host.findServer(slots, isWholeShard);
+    if (typeof server !== 'string') return server;
+    const master = this.#holds.findMaster(server);
+    if (master === undefined) return LATER;
+    if (master.state !== 'unread') return master;
+    return master.problem === null ? LATER : { ...describeUnfit(master), status: 'later' };
   }
 
   /** What was read under a lock is current only if no other server has become the master since. */
   #release(hold: Hold | undefined): Response {
     if (hold?.state !== 'locked') return LATER;
     this.#holds.end(hold);
-    return hold.master.gate.isOpen ? DONE : LATER;
+    return hold.master.local.isOpen ? DONE : LATER;
   }
 
-  async #read(
-    hold: Hold,
-    part: Part,
-    { body = EMPTY, copies = EMPTY }: Request,
-  ): Promise<Response> {
-    const { server } = hold.master;
-    const [lent, read] = await Promise.all([
-      lendKeys(server, part),
-      readPart(server, part, body, copies),
+  async #read({ master }: Hold, part: Part, request: Request): Promise<Response> {
+    const { store } = master;
+    const { body = EMPTY, copies = EMPTY } = request;
+    const [expiry, lent, read] = await Promise.all([
+      part.isRead ? store.measureExpiry(part.keys, part.database) : DONE,
+      store.lend(part),
+      store.read(part, body, copies),
     ]);
-    const failure = [lent, read].find(({ status }) => status !== 'done');
-    if (failure === undefined) return { ...read, copies: lent.copies };
-    this.#holds.end(hold);
-    return failure;
+    const failure = [expiry, lent, read].find(({ status }) => status !== 'done');
+    return failure ?? { ...expiry, ...lent, body: read.body };
   }
 
   async #prepare(hold: Hold, part: Part, request: Request): Promise<Response> {
-    const { server, dumpVersion } = hold.master;
-    const { body = EMPTY, copies = EMPTY } = request;
+    const { store } = hold.master;
+    const { body = EMPTY, copies = EMPTY, redo } = request;
     let response: Response;
-    if (part.home !== part.slot) {
-      const lent = await lendKeys(server, part);
-      const mayStore = lent.status === 'done' && hold.state === 'locked';
-      const stored = mayStore ? await storePart(server, part, body, part.needsMemory) : null;
-      response =
-        stored === null
-          ? lent.status === 'done'
-            ? LATER
-            : lent
-          : { ...stored, copies: lent.copies };
-    } else if (dumpVersion > (part.dumpVersionMax ?? Infinity))
-      response = failWith('rejected', REPLY_OTHER_VERSIONS);
-    else {
+    if (part.home === part.slot) {
       hold.isFinishing = true;
-      response = await runHome(server, part, body, copies);
+      const { backs, ...ran } = await store.runHome(part, { body, copies, redo });
+      hold.backs = backs;
+      response = ran;
+    } else {
+      const lent = await store.lend(part);
+      if (lent.status !== 'done') response = lent;
+      else if (hold.state === 'locked')
+        response = { ...lent, ...(await store.prepare(part, body)) };
+      else response = LATER;
     }
+    hold.atMs = response.atMs;
     if (response.status === 'prepared') {
       hold.commands = body;
+      hold.hasSavedKeys = response.hasSavedKeys === true;
       hold.enter('prepared');
     } else if (response.status === 'committed') this.#markCommitted(hold, response.body);
     else if (response.status === 'unknown') hold.enter('doubtful');
@@ -165,54 +166,111 @@ export class Participant {
   }
 
   async #commit(master: Master, request: Request, hold: Hold | undefined): Promise<Response> {
-    const { server } = master;
+    const { store } = master;
     if (hold?.replies !== undefined) return { status: 'committed', body: hold.replies };
     if (hold?.state !== 'prepared' || hold.commands === null) {
-      // It has run, and may be forgotten. The server's answer shows that the replicas know (confirm-before-answer).
-      const { status } = await settleRecord(server, request, false);
-      return status === 'unknown' || status === 'prepared' ? LATER : { status: 'committed' };
+      // The server's answer shows that the replicas know (confirm-before-answer).
+      const { status } = await store.settle(request, false);
+      if (status === 'unknown' || status === 'prepared') return LATER;
+      // Without a record, it has run and is forgotten, or the record is lost.
+      const isKnown = status === 'committed' || hold?.state === 'committed';
+      return { status: 'committed', isMissing: !isKnown || undefined };
     }
-    const { info, commands } = hold;
+    const run: PartRun = {
+      info: hold.info,
+      commands: hold.commands,
+      back: request.body ?? EMPTY,
+      atMs: this.#chooseInstant(hold, request.atMs),
+      hasSavedKeys: hold.hasSavedKeys,
+      redo: request.redo,
+    };
     hold.isFinishing = true;
-    let response = await runPart(server, info, commands, request.body ?? EMPTY);
-    if (response.status === 'refused' && !hold.mayHaveRun) {
-      // The server has evicted the record.
-      await storePart(server, info, commands, false);
-      response = await runPart(server, info, commands, request.body ?? EMPTY);
-    }
+    let response = await store.runPart(run);
+    if (response.status === 'refused') response = await this.#runUnrecorded(hold, run, response);
     hold.mayHaveRun ||= response.status === 'unknown';
-    if (response.status !== 'committed' && response.status !== 'refused')
-      return { ...LATER, error: response.error };
-    this.#markCommitted(hold, response.body);
-    return { status: 'committed', body: response.body };
+    if (response.status !== 'committed') return { ...LATER, error: response.error };
+    const { body, error, isMissing } = response;
+    if (error !== undefined)
+      this.#host.logger.error({ transaction: hold.name, error }, 'a value was not written back');
+    this.#markCommitted(hold, body);
+    return { status: 'committed', body, error, isMissing };
+  }
+
+  /**
+   * Runs a part whose record the server has evicted. If it may have run already, its keys are evicted too, because they
+   * must not keep their old values.
+   */
+  async #runUnrecorded(hold: Hold, run: PartRun, refusal: Response): Promise<Response> {
+    const { store } = hold.master;
+    const mayLackRecordUntilMs = (refusal.atMs ?? 0) + UNRECORDED_MS;
+    if (!hold.mayHaveRun) return store.runPart({ ...run, mayLackRecordUntilMs });
+    this.#host.logger.warn({ transaction: hold.name }, 'the record of a transaction is gone');
+    const keys = refusal.mayBeEvicted === true ? hold.keys : [];
+    const commands = Buffer.concat(
+      keys.map((key) => encodeCommand(['UNLINK', Buffer.from(key, 'latin1')])),
+    );
+    const response = await store.runPart({ ...run, commands, back: EMPTY, mayLackRecordUntilMs });
+    return { ...response, body: undefined, isMissing: true };
+  }
+
+  /** The shards share the instant that the coordinator names, unless this one's clock rules it out. */
+  #chooseInstant({ atMs }: Hold, namedMs: number | undefined): number {
+    const { wallMs } = this.#host;
+    const ownMs = atMs ?? wallMs;
+    const isShared =
+      namedMs !== undefined && namedMs >= ownMs - SKEW_MS && namedMs <= wallMs + SKEW_MS;
+    return isShared ? namedMs : ownMs;
   }
 
   /** Handles `abort` and `ask`. A shard that is not prepared makes sure that it never will be (record-refusal). */
   async #settle(master: Master, request: Request, hold: Hold | undefined): Promise<Response> {
-    const { server } = master;
+    const { store } = master;
     const isAbort = request.verb === 'abort';
     const state = hold?.state;
     const isSafe = state === 'committed' || (state === 'prepared' && !isAbort);
     if (hold !== undefined && isAbort && state === 'prepared') this.#holds.unlock(hold);
     // The coordinator knows that a shard has turned the transaction away, so no refusal is needed.
     if (isAbort && request.mayRefuse !== true && state !== 'committed' && state !== 'doubtful') {
-      if (state === 'prepared') await deleteRecord(server, request);
+      if (state === 'prepared') await store.deleteRecords([request]);
       if (hold !== undefined) this.#holds.end(hold);
       return { status: 'aborted' };
     }
     const refuses = !isSafe && (request.mayRefuse === true || state === 'doubtful');
-    const response = await settleRecord(server, request, refuses, request.asker);
-    if (hold === undefined || response.status === 'unknown') return response;
+    const response = await store.settle(request, refuses, request.asker);
+    if (response.status === 'unknown') return response;
+    if (refuses && response.status !== 'committed') this.#noteRefusal(request);
+    if (hold === undefined) return response;
     // The server may have evicted the record.
-    if (isSafe) return response.status === 'refused' ? { status: state } : response;
+    if (isSafe && response.status === 'refused') {
+      const isKnown = hold.info.home !== hold.info.slot || hold.backs !== undefined;
+      const body = hold.backs?.get(request.asker ?? -1);
+      return isKnown ? { status: state, atMs: hold.atMs, body } : LATER;
+    }
+    if (isSafe) return response;
     if (response.status === 'committed') this.#markCommitted(hold, undefined);
     else if (refuses) this.#holds.end(hold);
     return response;
   }
 
-  async #forget(hold: Hold | undefined): Promise<Response> {
-    if (hold?.state === 'committed' && (await deleteRecord(hold.master.server, hold.info)))
-      this.#holds.end(hold);
+  #noteRefusal(request: Request): void {
+    const name = formatTransactionKey(request);
+    if (this.#refusals.has(name)) return;
+    this.#host.logger.info({ transaction: name }, 'refused a transaction across shards');
+    this.#refusals.add(name);
+    const [oldest = ''] = this.#refusals;
+    if (this.#refusals.size > REFUSALS_MAX) this.#refusals.delete(oldest);
+  }
+
+  async #forget(hold: Hold | undefined, { needsSync }: Request): Promise<Response> {
+    if (hold?.state !== 'committed') return DONE;
+    if (needsSync === true) this.#retention.keep(hold.master, hold.info);
+    else if (!(await hold.master.store.deleteRecords([hold.info]))) return DONE;
+    this.#holds.end(hold);
     return DONE;
   }
+}
+
+function describeUnfit({ local, problem }: Master): Response {
+  const reason = `server ${local.address} cannot run commands across shards: ${problem}`;
+  return failWith('rejected', errorReply(`ERR ${reason}; see "undermoon doctor"`));
 }

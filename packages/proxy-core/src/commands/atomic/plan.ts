@@ -17,6 +17,10 @@ export class Share {
   readonly receivers: ((reply: Buffer) => void)[] = [];
   readonly lent: Map<string, LendMode> = new Map();
   needsMemory = false;
+  isWholeShard = false;
+  /** True if its own commands may change a key, and if those of the home may change one that it lends. */
+  writes = false;
+  getsBack = false;
   /** False if the client's replies do not depend on what its commands return. */
   isAwaited = false;
 
@@ -84,6 +88,8 @@ export function planShares({ commands, locked, shards, largest, onReply }: PlanI
       share.commands.push(part);
       share.receivers.push(receive);
       share.needsMemory ||= needsMemory;
+      share.isWholeShard ||= command.usesAnyKey;
+      share.writes ||= !command.isRead;
       // An MSET that does not divide lacks its last value, and fails.
       share.isAwaited ||= id !== COMMAND_ID.MSET || !divides;
     };
@@ -141,7 +147,7 @@ function lendKeys(
   home: Share,
   getShare: (shard: number) => Share,
 ): boolean {
-  const { keys, slots, isRead, anchor, writesAnchorOnly, needsMemory } = command;
+  const { id, keys, slots, isRead, anchor, writesAnchorOnly, needsMemory } = command;
   let returnsValues = false;
   for (const [i, key] of keys.entries()) {
     const lender = getShare(requireDefined(shards[requireDefined(slots[i])]));
@@ -150,6 +156,7 @@ function lendKeys(
     const merged = (lender.lent.get(key) ?? mode) === mode ? mode : 'value';
     const mayGrow = !isRead && (!writesAnchorOnly || i === anchor);
     lender.lent.set(key, merged);
+    lender.getsBack ||= mayGrow || id === COMMAND_ID.RENAME || id === COMMAND_ID.RENAMENX;
     lender.needsMemory ||= mayGrow && needsMemory;
     returnsValues ||= mayGrow && merged === 'value';
   }

@@ -20,9 +20,11 @@ it('counts the wait for earlier batches toward the hold time', async () => {
   const finish = vi.fn<Operation['finish']>();
   const commands = [{ keys: ['a'], slots: [1] }];
   const operation = { client: {}, commands, startMs: 0, finish };
-  await runBatch({ context, isStopped: false } as unknown as Coordinator, [
-    operation as unknown as Operation,
-  ]);
+  await runBatch(
+    { context, isStopped: false } as unknown as Coordinator,
+    [operation as unknown as Operation],
+    () => undefined,
+  );
   expect(String(finish.mock.calls[0]?.[0])).toMatch(/^-CLUSTERDOWN /);
   expect(loop.runningMs).toBe(20_000);
 });

@@ -15,7 +15,6 @@ import { addToCounter, ATOMIC_CONFLICTS } from '../../stats/loop-counters.ts';
 import { Attempt, type AttemptOptions, type Failure, type Outcome } from './attempt.ts';
 import type { Operation } from './operation.ts';
 import { type Plan, planShares } from './plan.ts';
-import { runUnlocked } from './run-unlocked.ts';
 import type { ShardLinks } from './shard-links.ts';
 import { getShards } from '../../routing/slot-shards.ts';
 
@@ -37,21 +36,36 @@ export interface Coordinator {
   isStopped: boolean;
 }
 
-/** Finishes every operation, and resolves once their keys are unlocked. */
+/**
+ * Finishes every operation, and resolves once their keys are unlocked.
+ * @param onStuck Called when they have to wait for a lock that may last.
+ */
 export async function runBatch(
   coordinator: Coordinator,
   operations: readonly Operation[],
+  onStuck: () => void,
 ): Promise<void> {
-  const isDone = await new BatchRun(coordinator, operations).run();
+  if (await new BatchRun(coordinator, operations, onStuck).run()) return;
   // One of them has spoiled it for all.
-  if (!isDone)
-    for (const operation of operations) await new BatchRun(coordinator, [operation]).run();
+  const runInOrder = async (own: readonly Operation[]): Promise<void> => {
+    for (const operation of own) {
+      const error = operation.findObstacle();
+      if (error === null) await new BatchRun(coordinator, [operation], onStuck).run();
+      else operation.finish(error);
+    }
+  };
+  await Promise.all(
+    Map.groupBy(operations, ({ client }) => client)
+      .values()
+      .map(runInOrder),
+  );
 }
 
 class BatchRun {
   readonly #coordinator: Coordinator;
   readonly #operations: readonly Operation[];
   readonly #first: Operation;
+  readonly #onStuck: () => void;
   readonly #commands: readonly AtomicCommand[];
   readonly #replies: Buffer[] = [];
   readonly #isRead: boolean;
@@ -63,12 +77,14 @@ class BatchRun {
   #needsLocks: boolean;
   /** True once a lock has outlasted a wait. A write then takes its own locks, and so can still be dropped. */
   #wasBusy = false;
+  #wasStuck = false;
   #attemptCount = 0;
   /** The reply if time runs out. */
   #error = REPLY_SLOT_DOWN;
 
-  constructor(coordinator: Coordinator, operations: readonly Operation[]) {
+  constructor(coordinator: Coordinator, operations: readonly Operation[], onStuck: () => void) {
     const { context } = coordinator;
+    this.#onStuck = onStuck;
     this.#coordinator = coordinator;
     this.#operations = operations;
     this.#first = requireDefined(operations[0]);
@@ -80,6 +96,7 @@ class BatchRun {
     this.#needsLocks =
       !this.#isRead ||
       this.#first.hasScripts ||
+      this.#commands.some(({ usesAnyKey }) => usesAnyKey) ||
       !hasReadQueue(context) ||
       operations.some(({ earlier }) => earlier?.needsLocks === true);
     this.#untilMs = this.#first.startMs + context.timeouts.deadlines.commandWaitMs;
@@ -94,6 +111,9 @@ class BatchRun {
       const plan = this.#plan();
       const attempt = plan && this.#createAttempt(plan);
       let outcome: Outcome = [];
+      // A transaction that is going to fail must not wait in line, or make others wait.
+      if (this.#contended.size > 0 && (await this.#first.watched?.mayBeUnchanged()) === false)
+        return this.#finishAll(null);
       if (plan !== null && attempt !== null) {
         const isDirect =
           (this.#first.watched ?? this.#first.inputs) === null &&
@@ -107,11 +127,19 @@ class BatchRun {
       if (outcome === 'changed') return this.#finishAll(null);
       const fatal =
         plan && outcome.map((failure) => this.#learn(plan, failure)).find((each) => each !== null);
-      if (fatal === 'unsupported') return runUnlocked(context, this.#operations).then(() => true);
       if (fatal?.mayHaveRun === true) return this.#finishAll(fatal.error);
       if (fatal) return this.#operations.length === 1 && this.#reject(fatal.error);
       if (attempt?.hasUsedWatch === true && this.#first.inputs === null)
         return this.#finishAll(null);
+      const stuck = outcome.find(({ response }) => response.isStuck === true);
+      if (stuck !== undefined) {
+        this.#wasStuck = true;
+        this.#onStuck();
+        if (this.#operations.length > 1) return false;
+        // It waits there without any other lock.
+        this.#contended.clear();
+        this.#contended.add(stuck.share.shard);
+      }
       if (this.#isOver()) return this.#finishAll(this.#error);
       const isInformed =
         outcome.length > 0 &&
@@ -188,7 +216,8 @@ class BatchRun {
     // Whoever has the first of several hot locks rarely has to wait for the others.
     const hot =
       hotKeys.size === 0 ? undefined : plan.shares.find(({ keys }) => [...keys].some(isHot));
-    if (hot !== undefined && this.#needsLocks) this.#contended.add(hot.shard);
+    if (hot !== undefined && this.#needsLocks && this.#attemptCount === 0 && !this.#isOver())
+      this.#contended.add(hot.shard);
     const sizedBytesMax = 2 * (this.#largest?.size ?? UNSIZED_BYTES_MAX / 2);
     const common = {
       database,
@@ -200,16 +229,20 @@ class BatchRun {
         (each) => each.isTransaction || each.commands.length > 1,
       ),
       lentBytesMax: plan.isHomeFree ? Math.min(borrowedBytesMax, sizedBytesMax) : borrowedBytesMax,
+      // If the clocks agree, a key that the home finds expired is gone at the next attempt.
+      toleratesSkew: this.#attemptCount > 1 || undefined,
       patienceMs: PATIENCE_MS * Math.min(5, 1 + this.#attemptCount),
     };
     const onContended = (key: string): void => this.#noteConflict(key);
-    const onReplies = (): void => this.#deliver();
+    const onReplies = (error?: Buffer): unknown =>
+      error === undefined ? this.#deliver() : this.#finishAll(error);
     return new Attempt({
       context,
       links,
       plan,
       common,
       contended: this.#contended,
+      waitsWhenStuck: this.#wasStuck,
       watched,
       inputs: inputs && this.#planInputs(plan, inputs),
       isOver: this.#isOver,
@@ -220,14 +253,10 @@ class BatchRun {
   }
 
   /** Adapts the next attempt to a failure, or returns what ends the batch. */
-  #learn(
-    plan: Plan,
-    { share, response }: Failure,
-  ): { error: Buffer; mayHaveRun?: boolean } | 'unsupported' | null {
+  #learn(plan: Plan, { share, response }: Failure): { error: Buffer; mayHaveRun?: boolean } | null {
     const { status, key, size = 0 } = response;
     const { options } = this.#coordinator.context;
     const error = response.error === undefined ? null : Buffer.from(response.error, 'latin1');
-    if (status === 'unsupported') return status;
     if (status === 'rejected' || (status === 'unknown' && this.#isRead && size > 0))
       return { error: error ?? this.#error };
     if (status === 'unknown' && !this.#isRead)

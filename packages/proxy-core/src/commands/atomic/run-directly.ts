@@ -1,11 +1,15 @@
 // Runs commands whose keys share a local server, or a shard's share of a read. They need no lock of their own, so any
 // event loop sends them, on the connections that clients share.
 import { GIVE_UP_SILENCE_MS } from '../../backend/abandoned-writes.ts';
+import { awaitObstacle, findKeyObstacle } from '../../backend/lock-rules.ts';
+import { STALE_MS } from '../../event-loop/key-locks.ts';
+import { hashKeys } from '../../event-loop/key-marks.ts';
 import { hasReadQueue } from '../../request/routes.ts';
 import { measureAgeUs, pickConnection } from './aged-read.ts';
 import { EXEC, exchange, findError, MULTI, readExec } from './exchange.ts';
-import { hashKeys } from './hash-keys.ts';
-import { LOCK_WAIT_MS, type LoopServers } from './holds.ts';
+import { encodeExpiryProbe, readLifeUs } from './expiry-probe.ts';
+import { LOCK_WAIT_MS } from './holds.ts';
+import type { LoopServers } from './local-host.ts';
 import {
   DONE,
   EMPTY,
@@ -15,7 +19,7 @@ import {
   type Request,
   type Response,
 } from './messages.ts';
-import { confineScripts, type Server } from './server-steps.ts';
+import { confineScripts, type Server } from './server-calls.ts';
 import { checkServed, findLocalServer } from './shard-map.ts';
 
 export function runDirectly(
@@ -30,16 +34,27 @@ export function runDirectly(
   if (served !== DONE) return Promise.resolve(served);
   if (part === undefined || !group?.gate) return Promise.resolve(LATER);
   const { keyLocks, runningMs } = context.loop;
-  const hashes = hashKeys(group.gate.unconfirmed.marks, part.keys);
-  const locked = keyLocks.hasAny ? hashes.findIndex((hash) => keyLocks.has(hash)) : -1;
-  if (locked < 0) return send({ context, group }, part, body, hashes);
+  const { marks } = group.gate.unconfirmed;
+  const view = { locks: keyLocks, marks, database: part.database };
+  const obstacle = findKeyObstacle(view, part.keys, part.isWholeShard);
+  if (obstacle === null) return send({ context, group }, part, body, hashKeys(marks, part.keys));
+  const { lock } = obstacle;
+  const isStuck = runningMs - lock.sinceMs >= STALE_MS || undefined;
   // Only the coordinator knows whether the client of a write has timed out since.
   const waitMs = part.isRead ? LOCK_WAIT_MS : GIVE_UP_SILENCE_MS;
-  if (request.mayWait !== true || runningMs - sinceMs >= waitMs)
-    return Promise.resolve({ status: 'busy', key: part.keys[locked] });
+  if (
+    request.mayWait !== true ||
+    runningMs - sinceMs >= waitMs ||
+    (isStuck && request.skipsStuck === true)
+  )
+    return Promise.resolve({
+      status: 'busy',
+      key: part.keys.find((key) => lock.hasKey(key)),
+      isStuck,
+    });
   // It must be sent during the wake-up, before the next transaction takes the key.
   return new Promise((resolve) =>
-    keyLocks.wait(() => resolve(runDirectly(servers, request, sinceMs))),
+    awaitObstacle(keyLocks, obstacle, () => resolve(runDirectly(servers, request, sinceMs))),
   );
 }
 
@@ -56,15 +71,18 @@ async function send(
     part.hasScripts === true
       ? confineScripts(server, part, body)
       : { connection: pickConnection(group, queue, part), commands: body };
+  // A key that the read finds was there before, unless it was written since.
+  const probe = part.measuresExpiry === true ? [encodeExpiryProbe(part.keys)] : [];
   const all = await (part.isTransaction
     ? exchange(context, connection, [MULTI, commands, EXEC], part.count + 2)
-    : exchange(context, connection, [commands], part.count));
+    : exchange(context, connection, [...probe, commands], probe.length + part.count));
   if (!Array.isArray(all)) return all;
-  const replies = part.isTransaction ? readExec(all) : all;
+  const replies = part.isTransaction ? readExec(all) : all.slice(probe.length);
   if (replies === null) return failWith('rejected', findError(all) ?? EMPTY);
+  const lifeUs = probe.length === 0 ? Infinity : readLifeUs(all[0] ?? EMPTY);
   return {
     status: 'done',
     body: replies.length === 1 ? replies[0] : Buffer.concat(replies),
-    ageUs: measureAgeUs(context, group, slot, hashes),
+    ageUs: Math.min(measureAgeUs(context, group, slot, hashes), lifeUs),
   };
 }

@@ -1,11 +1,17 @@
 // Forms batches of operations, each of which commits as one transaction. A key that many clients want then costs
 // latency but not throughput: whatever waits for it goes together once it is free.
 //
+// The operations of a batch share one fate, so those of different clients must all need the same shards, or one key. A
+// batch that is slow keeps nobody waiting here, and one that meets a stuck key falls apart.
+//
 // Invariant: a client's operations run in their order. They are in one batch, or the later waits for the earlier's reply.
 import { getOrCreate, requireDefined } from '@undermoon/runtime';
+import { STALE_MS } from '../../event-loop/key-locks.ts';
 import type { TurnFlush } from '../../event-loop/turn-flush.ts';
 import { failClient } from '../../request/fail-client.ts';
 import type { Client } from '../../request/context.ts';
+import { OUTCOME_UNKNOWN } from './attempt.ts';
+import { LOCK_WAIT_MS } from './holds.ts';
 import type { Operation } from './operation.ts';
 import { findHomeSlot, needsHome } from './plan.ts';
 import { type Coordinator, runBatch } from './run-batch.ts';
@@ -14,6 +20,9 @@ import { getShards } from '../../routing/slot-shards.ts';
 /** A batch ends at either limit, which bounds how long it blocks a server. */
 const COMMANDS_MAX = 2048;
 const BYTES_MAX = 1_048_576;
+/** The last attempt before the hold time may still be waiting for a lock. */
+const GRACE_MS = 1.5 * LOCK_WAIT_MS;
+const REPLY_UNKNOWN = Buffer.from(OUTCOME_UNKNOWN);
 
 interface Batch {
   readonly operations: Operation[];
@@ -24,6 +33,20 @@ interface Batch {
   commandCount: number;
   bytes: number;
   isStarted: boolean;
+  /** The shards that each of its operations needs, or `null` if they differ. */
+  shards: string | null;
+  /** The keys that all of its operations have, or `null` before they were needed. */
+  sharedKeys: ReadonlySet<string> | null;
+  hasSeveralClients: boolean;
+}
+
+/** A batch that has started. */
+interface Running {
+  readonly batch: Batch;
+  readonly sinceMs: number;
+  /** Those without a reply. */
+  readonly unfinished: Map<Operation, Operation['finish']>;
+  hasKeys: boolean;
 }
 
 export class Scheduler implements TurnFlush {
@@ -34,7 +57,9 @@ export class Scheduler implements TurnFlush {
   /** The batch of each client that has one without its replies. */
   readonly #current = new Map<Client, Batch>();
   readonly #firstAwaited = new WeakMap<Operation, Batch>();
-  #runningCount = 0;
+  /** The batch behind which each operation has last checked its watch. */
+  readonly #checkedBehind = new WeakMap<Operation, Batch | 'wait' | null>();
+  readonly #running = new Set<Running>();
   #isScheduled = false;
 
   constructor(coordinator: Coordinator) {
@@ -42,12 +67,27 @@ export class Scheduler implements TurnFlush {
   }
 
   get isIdle(): boolean {
-    return this.#queue.length + this.#runningCount === 0;
+    return this.#queue.length + this.#running.size === 0;
   }
 
   add(operation: Operation): void {
     this.#queue.push(operation);
     this.#schedule();
+  }
+
+  tick(): void {
+    const { loop, timeouts } = this.#coordinator.context;
+    for (const running of this.#running) {
+      const waitedMs = loop.runningMs - running.sinceMs;
+      if (waitedMs >= STALE_MS) this.#releaseKeys(running);
+      if (waitedMs < GRACE_MS) continue;
+      // A shard that is frozen answers nothing, and the shards finish the transaction by themselves.
+      for (const [{ startMs, hasScripts, commands }, finish] of running.unfinished) {
+        const mayBeSlow = hasScripts || commands.some(({ usesAnyKey }) => usesAnyKey);
+        if (!mayBeSlow && loop.runningMs - startMs >= timeouts.deadlines.commandWaitMs + GRACE_MS)
+          finish(REPLY_UNKNOWN);
+      }
+    }
   }
 
   /** Must be called once all operations of a client's batch have finished. */
@@ -89,21 +129,35 @@ export class Scheduler implements TurnFlush {
       const own = this.#describe(operation);
       const related = waiting.has(client) ? 'wait' : this.#findRelated(operation, wanted);
       const mayShare = queue.length > 1 && counts.get(client) === 1 && related === null;
-      const name = mayShare ? this.#nameShards(operation, own) : null;
+      const name = mayShare ? `${own.kind} ${operation.isRead} ${own.home} ${own.shards}` : null;
       let batch = related ?? (name === null ? undefined : byShards.get(name));
-      if (related === null && (batch === undefined || (batch !== 'wait' && !canJoin(batch, own)))) {
+      if (
+        related === null &&
+        (batch === undefined || (batch !== 'wait' && !canJoin(batch, own, operation)))
+      ) {
         formed.push((batch = { ...own, commandCount: 0, bytes: 0 }));
         if (name !== null) byShards.set(name, batch);
-      } else if (batch === undefined || batch === 'wait' || !canJoin(batch, own)) {
+      } else if (batch === undefined || batch === 'wait' || !canJoin(batch, own, operation)) {
         if (!waiting.has(client) && this.#isPassed(operation, related))
           for (const key of operation.commands.flatMap(({ keys }) => keys)) wanted.add(key);
         waiting.add(client);
         this.#queue.push(operation);
+        this.#checkWatch(operation, related);
         continue;
       }
       this.#join(batch, operation, own);
     }
     return formed;
+  }
+
+  /** Ends an operation that waits if the batch before it has changed a watched key. Its rivals all find out at once. */
+  #checkWatch(operation: Operation, related: Batch | 'wait' | null): void {
+    if (operation.watched === null || this.#checkedBehind.get(operation) === related) return;
+    this.#checkedBehind.set(operation, related);
+    void operation.watched.mayBeUnchanged().then((mayBeUnchanged) => {
+      const index = mayBeUnchanged ? -1 : this.#queue.indexOf(operation);
+      return index >= 0 && this.#queue.splice(index, 1)[0]?.finish(null);
+    });
   }
 
   /** Checks whether an operation has waited for more than one batch. One that is stuck must not hold up further keys. */
@@ -126,19 +180,10 @@ export class Scheduler implements TurnFlush {
       commandCount: commands.length,
       bytes: commands.reduce((sum, { bytes }) => sum + bytes.length, 0),
       isStarted: false,
+      shards: nameShards(operation, shards),
+      sharedKeys: null,
+      hasSeveralClients: false,
     };
-  }
-
-  #nameShards({ commands, isRead }: Operation, { kind, home }: Batch): string {
-    const shards = getShards(this.#coordinator.context.table);
-    const used: number[] = [];
-    for (const { slots } of commands) {
-      for (const slot of slots) {
-        const shard = requireDefined(shards[slot]);
-        if (!used.includes(shard)) used.push(shard);
-      }
-    }
-    return `${kind} ${isRead} ${home} ${used.toSorted((a, b) => a - b).join()}`;
   }
 
   /** Returns the batch that has the operation's client or writes its keys, or `wait` if there are several. */
@@ -162,6 +207,11 @@ export class Scheduler implements TurnFlush {
     const { client, commands, isRead } = operation;
     // Otherwise each batch would keep the one before it alive, for as long as its client is never idle.
     this.#firstAwaited.delete(operation);
+    this.#checkedBehind.delete(operation);
+    const [first = operation] = batch.operations;
+    batch.hasSeveralClients ||= first.client !== client;
+    if (batch.shards !== own.shards) batch.shards = null;
+    batch.sharedKeys &&= batch.sharedKeys.intersection(listKeys(operation));
     batch.operations.push(operation);
     batch.commandCount += own.commandCount;
     batch.bytes += own.bytes;
@@ -172,28 +222,34 @@ export class Scheduler implements TurnFlush {
   }
 
   async #run(batch: Batch): Promise<void> {
+    const sinceMs = this.#coordinator.context.loop.runningMs;
+    const running: Running = { batch, sinceMs, unfinished: new Map(), hasKeys: true };
     batch.isStarted = true;
-    this.#runningCount++;
+    this.#running.add(running);
     const last = new Map(batch.operations.map((operation) => [operation.client, operation]));
-    const operations = batch.operations.map((operation) =>
-      last.get(operation.client) === operation
-        ? ({
-            ...operation,
-            finish: (result) => {
-              this.#onReplied(operation.client, batch);
-              operation.finish(result);
-            },
-          } satisfies Operation)
-        : operation,
-    );
+    const operations = batch.operations.map((operation): Operation => {
+      const finish: Operation['finish'] = (result) => {
+        if (!running.unfinished.delete(operation)) return;
+        if (last.get(operation.client) === operation) this.#onReplied(operation.client, batch);
+        operation.finish(result);
+      };
+      running.unfinished.set(operation, finish);
+      return { ...operation, finish };
+    });
     try {
-      await runBatch(this.#coordinator, operations);
+      await runBatch(this.#coordinator, operations, () => this.#releaseKeys(running));
     } catch (error) {
       for (const client of last.keys()) failClient(client, error);
     }
-    this.#runningCount--;
-    for (const { client, commands, isRead } of batch.operations) {
-      this.#onReplied(client, batch);
+    this.#running.delete(running);
+    for (const client of last.keys()) this.#onReplied(client, batch);
+    this.#releaseKeys(running);
+  }
+
+  #releaseKeys(running: Running): void {
+    if (!running.hasKeys) return;
+    running.hasKeys = false;
+    for (const { commands, isRead } of running.batch.operations) {
       if (!isRead)
         for (const { keys } of commands) for (const key of keys) this.#writers.delete(key);
     }
@@ -201,10 +257,36 @@ export class Scheduler implements TurnFlush {
   }
 }
 
-function canJoin(batch: Batch, own: Batch): boolean {
+function nameShards({ commands }: Operation, shards: Int16Array): string {
+  const used: number[] = [];
+  for (const { slots } of commands) {
+    for (const slot of slots) {
+      const shard = requireDefined(shards[slot]);
+      if (!used.includes(shard)) used.push(shard);
+    }
+  }
+  return used.toSorted((a, b) => a - b).join();
+}
+
+function listKeys({ commands }: Operation): Set<string> {
+  return new Set(commands.flatMap(({ keys }) => keys));
+}
+
+/** Checks whether an operation would be stuck anyway if the batch is. */
+function sharesFate(batch: Batch, own: Batch, operation: Operation): boolean {
+  const [first = operation] = batch.operations;
+  if (batch.shards === own.shards) return true;
+  if (!batch.hasSeveralClients && first.client === operation.client) return true;
+  batch.sharedKeys ??= batch.operations.map(listKeys).reduce((a, b) => a.intersection(b));
+  return !batch.sharedKeys.isDisjointFrom(listKeys(operation));
+}
+
+function canJoin(batch: Batch, own: Batch, operation: Operation): boolean {
   if (batch.isStarted || own.kind === null || batch.kind !== own.kind) return false;
   if (batch.home >= 0 && own.home >= 0 && batch.home !== own.home) return false;
   return (
-    batch.commandCount + own.commandCount <= COMMANDS_MAX && batch.bytes + own.bytes <= BYTES_MAX
+    batch.commandCount + own.commandCount <= COMMANDS_MAX &&
+    batch.bytes + own.bytes <= BYTES_MAX &&
+    sharesFate(batch, own, operation)
   );
 }

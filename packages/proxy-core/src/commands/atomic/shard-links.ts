@@ -8,10 +8,11 @@ import type { BackendConnection, ReplySink } from '../../backend/backend-connect
 import { lossReply } from '../../backend/loss-reply.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
 import { NEVER_RESENT } from '../../backend/reply-text.ts';
-import { isError } from '../../protocol/replies.ts';
+import { errorReply, isError } from '../../protocol/replies.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import { getAllPeers, type RoutingTable } from '../../routing/routing-table.ts';
 import {
+  type Call,
   decodeMessage,
   encodeMessage,
   failWith,
@@ -22,10 +23,11 @@ import {
 } from './messages.ts';
 import { findOwner } from './shard-map.ts';
 
-/** How often a proxy that lacks the protocol is asked again. */
-const HELLO_MS = 1000;
+/** A proxy of 0.2 gives no reason. */
+const REPLY_UNFIT = errorReply(
+  'ERR a server cannot run commands across shards; finish the upgrade, and see "undermoon doctor"',
+);
 
-export type Call = Omit<Request, 'cluster' | 'epoch'>;
 type Pending = Map<number, (response: Response) => void>;
 
 export class ShardLinks {
@@ -36,37 +38,11 @@ export class ShardLinks {
   /** The slots that were handed over, but whose new proxy the routing table `#movedIn` does not show yet. */
   readonly #moved = new Map<number, NodeAddress>();
   #movedIn: RoutingTable | null = null;
-  /** The proxies that lack the protocol. `null` is this one, whose servers may lack it. */
-  readonly #unsupported = new Set<NodeAddress | null>();
-  #greeted: { readonly table: RoutingTable; readonly atMs: number } | null = null;
 
   /** @param context That of the standalone port. */
   constructor(context: ProxyContext, handleLocally: (request: Request) => Promise<Response>) {
     this.#context = context;
     this.#handleLocally = handleLocally;
-  }
-
-  /** False while a proxy of the cluster is known to lack the protocol. It could become any shard's at any time. */
-  get isSupported(): boolean {
-    const { table, loop } = this.#context;
-    const isSupported = this.#unsupported.size === 0;
-    const greeted = this.#greeted;
-    if (greeted?.table !== table || (!isSupported && loop.nowMs - greeted.atMs >= HELLO_MS))
-      this.#greet();
-    return isSupported;
-  }
-
-  #greet(): void {
-    const { table, loop } = this.#context;
-    const proxies = [null, ...getAllPeers(table)];
-    this.#greeted = { table, atMs: loop.nowMs };
-    for (const address of this.#unsupported)
-      if (!proxies.includes(address)) this.#unsupported.delete(address);
-    for (const address of proxies) {
-      void this.#send(address, { verb: 'hello', id: '', slot: -1 }).then(
-        ({ status }) => status === 'done' && this.#unsupported.delete(address),
-      );
-    }
   }
 
   /** Sends a request to the proxy of its slot. After `moved`, the next request for its slots goes to the other proxy. */
@@ -95,14 +71,10 @@ export class ShardLinks {
     return response.status === 'moved' ? this.send(call) : response;
   }
 
-  async #send(address: NodeAddress | null, call: Call): Promise<Response> {
+  #send(address: NodeAddress | null, call: Call): Promise<Response> {
     const { clusterName: cluster, epoch } = this.#context.table;
     const request = { ...call, cluster, epoch };
-    const response = await (address === null
-      ? this.#handleLocally(request)
-      : this.#sendToPeer(address, request));
-    if (response.status === 'unsupported') this.#unsupported.add(address);
-    return response;
+    return address === null ? this.#handleLocally(request) : this.#sendToPeer(address, request);
   }
 
   #sendToPeer(address: NodeAddress, request: Request): Promise<Response> {
@@ -151,9 +123,12 @@ class ResponseSink implements ReplySink {
     if (count === 0) return;
     const reply =
       this.#chunks.length === 1 ? requireDefined(this.#chunks[0]) : Buffer.concat(this.#chunks);
-    if (isError(reply)) return this.#resolve(this.#number, failWith('unsupported', reply));
+    if (isError(reply)) return this.#resolve(this.#number, failWith('rejected', reply));
     const elements = splitBulks(reply);
-    this.#resolve(Number(elements[0]), decodeMessage('response', elements));
+    const response = decodeMessage('response', elements);
+    const status: string = response.status;
+    const known = status === 'unsupported' ? failWith('rejected', REPLY_UNFIT) : response;
+    this.#resolve(Number(elements[0]), known);
   }
 
   onReplyLoss(source: BackendConnection, _: number, loss: BackendLoss): void {

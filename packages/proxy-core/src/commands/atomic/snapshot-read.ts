@@ -1,6 +1,9 @@
 // MGET and EXISTS across shards, for a client that waits for each reply. The parts go out at once and without locks,
 // and show one instant if each one's keys are older than the whole read. Anything else is left to the commit protocol,
 // which also batches the reads of clients that pipeline.
+//
+// A read that finds some keys but not others may have seen one before they expired, and another after. So it needs
+// the shards to measure that too, which they do for as long as such reads are common.
 import { Buffer } from 'node:buffer';
 import type { RequestScanner } from '@undermoon/resp';
 import { readMicroseconds } from '../../event-loop/key-marks.ts';
@@ -26,6 +29,13 @@ const ARRAY_MARKER = 0x2a;
 const BULK_MARKER = 0x24;
 const CR = 0x0d;
 const LF = 0x0a;
+const MEASURING_HEAD = Buffer.from('*4\r\n$5\r\nUMCTL\r\n$4\r\nREAD\r\n');
+const MEASURING_TAIL = Buffer.from('$6\r\nEXPIRY\r\n');
+/** A null among the elements of a reply, in RESP2 and in RESP3. A value can look the same, which only costs time. */
+const NULLS = { 2: Buffer.from('\n$-1\r\n'), 3: Buffer.from('\n_\r\n') };
+/** The number of reads that measure after the last one that had to. */
+const MEASURING_READS = 100;
+let measuringCount = 0;
 const splitter = new CommandSplitter();
 
 /** Gives each shard one part. */
@@ -72,6 +82,8 @@ class SnapshotRead {
   readonly #parts: Part[] = [];
   readonly #startUs = readMicroseconds();
   readonly #startMs: number;
+  readonly #keyCount: number;
+  readonly #measuresExpiry = measuringCount > 0;
   #pendingCount = 0;
   /** True once the commit protocol has taken over. */
   #isAbandoned = false;
@@ -83,6 +95,7 @@ class SnapshotRead {
     this.#merger = merger;
     this.#timed = timed;
     this.#startMs = loop.runningMs;
+    this.#keyCount = client.context.keys.count;
     this.#command = loop.arena.blocks.copy(span.bytes, span.start, span.end);
     this.#reserved = client.reserveReply();
     // A later write must not run before a second attempt.
@@ -100,15 +113,21 @@ class SnapshotRead {
     for (let part = splitter.firstPart; part !== null && isSent; part = part.next) {
       const { target, slot, end } = part;
       const read = new Part(this.#client, this, target >= by.table.peerStart);
+      read.measuresExpiry = this.#measuresExpiry;
       if (target < 0) isSent = false;
       else if (!read.isRemote) isSent = read.sendToServer(slot, block.bytes, start, end);
       else {
-        const request = blocks.acquire(REQUEST_HEAD.length + LINE_BYTES_MAX + end - start + 2);
-        request.append(REQUEST_HEAD, 0, REQUEST_HEAD.length);
+        const request = blocks.acquire(REQUEST_HEAD.length + 2 * LINE_BYTES_MAX + end - start);
+        request.append(
+          this.#measuresExpiry ? MEASURING_HEAD : REQUEST_HEAD,
+          0,
+          REQUEST_HEAD.length,
+        );
         request.appendLine(BULK_MARKER, end - start);
         request.append(block.bytes, start, end);
         request.bytes[request.end++] = CR;
         request.bytes[request.end++] = LF;
+        if (this.#measuresExpiry) request.append(MEASURING_TAIL, 0, MEASURING_TAIL.length);
         isSent = read.send(by.groups[target]!, slot, request.bytes, request.start, request.end);
         blocks.release(request);
       }
@@ -136,6 +155,18 @@ class SnapshotRead {
     return true;
   }
 
+  /** Checks whether the reply to MGET or EXISTS may have both keys that exist and keys that do not. */
+  #isMixed({ bytes, start, end }: Block): boolean {
+    if (bytes[start] !== ARRAY_MARKER) {
+      const count = Number(bytes.toString('latin1', start + 1, end - 2));
+      return count > 0 && count < this.#keyCount;
+    }
+    const none = NULLS[this.#client.session.protocol];
+    const reply = bytes.subarray(start, end);
+    const noneBytes = reply.indexOf(LF) + 1 + this.#keyCount * (none.length - 1);
+    return reply.length !== noneBytes && reply.includes(none);
+  }
+
   #reply(): void {
     const { loop, counters } = this.#client.context;
     const { blocks } = loop.arena;
@@ -146,6 +177,12 @@ class SnapshotRead {
     for (let i = 0; i < parts.length; i++) parts[i]!.moveReply(replies);
     const merged = this.#merger.merge(replies.bytes, replies.start, replies.end, blocks);
     blocks.release(replies);
+    const isMixed = parts.length > 1 && this.#isMixed(merged);
+    measuringCount = isMixed ? MEASURING_READS : Math.max(0, measuringCount - 1);
+    if (isMixed && !this.#measuresExpiry) {
+      blocks.release(merged);
+      return this.#abandon(false);
+    }
     blocks.release(this.#command);
     this.budget.end();
     this.#timed?.end();

@@ -2,7 +2,7 @@
 // reserves a dedicated one. `cross-shard/polling-call.ts` handles keys on several servers.
 //
 // `secondScanner` is a reusable parser, which holds the argument positions of the command that it scanned last.
-import { COMMAND_FLAG, hasFlag, resolveCommand, SLOT_NONE } from '@undermoon/commands';
+import { COMMAND_FLAG, COMMAND_ID, hasFlag, resolveCommand, SLOT_NONE } from '@undermoon/commands';
 import { parseBlockingTimeoutMs, shortenTimeout } from './blocking-timeout.ts';
 import { resolveLastIds } from './last-ids.ts';
 import { parseRedirection } from '../../routing/read-redirection.ts';
@@ -19,7 +19,8 @@ import {
   type DedicatedConnectionHolder,
   REPLY_NO_CONNECTION,
 } from '../../backend/dedicated-pool.ts';
-import { isForcedUnblock, unblockClient } from '../../backend/unblock-client.ts';
+import type { KeyLock } from '../../event-loop/key-locks.ts';
+import { checkBlocked, isForcedUnblock, unblockClient } from '../../backend/unblock-client.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
 import { type Blocking, NO_REPLY, type Span } from '../../request/client.ts';
@@ -87,6 +88,17 @@ function isReadOnly({ context }: Client, command: Buffer): boolean {
   return id >= 0 && hasFlag(id, COMMAND_FLAG.READONLY);
 }
 
+/** Checks whether a command that an unlocked key wakes could write a locked one. That of a module may do anything. */
+function movesIntoLock({ context }: Client, command: Buffer, lock: KeyLock): boolean {
+  const { secondScanner: scanner } = context;
+  scanner.scan(command, 0, command.length);
+  const id = resolveCommand(command, scanner);
+  if (id !== COMMAND_ID.BLMOVE && id !== COMMAND_ID.BRPOPLPUSH) return id < 0;
+  const isLocked = (index: number): boolean =>
+    lock.hasKey(command.toString('latin1', scanner.argStart[index], scanner.argEnd[index]));
+  return isLocked(2) && !isLocked(1);
+}
+
 /**
  * A blocking command in flight on a dedicated connection.
  *
@@ -119,6 +131,8 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
    * connection and can overtake the command, so `onTick` repeats it.
    */
   #unblockMissedOn: DedicatedConnection | null = null;
+  /** The connection on which the server is known to have blocked the current attempt, or `null`. */
+  #blockedOn: DedicatedConnection | null = null;
   /** True once the backend has answered CLIENT UNBLOCK with an error, which shortens the wait in `onTick`. */
   #isUnblockRejected = false;
   /** The error that `fail` has set, which rules out a retry. `NO_REPLY` closes the client's connection instead. */
@@ -230,7 +244,26 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     this.#interrupt(this.#reservation);
   }
 
-  suspend(): void {
+  /**
+   * A command that is blocked changes only the key that wakes it, and a locked key wakes it only after the holder's
+   * part. So it may stay, and keep its place in line, unless it moves an element to a locked key from a free one.
+   */
+  onLock(lock: KeyLock, onHarmless: () => void): void {
+    const reservation = this.#reservation;
+    if (reservation === null) return;
+    if (movesIntoLock(this.client, this.#command, lock)) return this.#suspend();
+    if (this.#blockedOn === reservation) return onHarmless();
+    // It may still be on its way to the server, and find an element there.
+    checkBlocked(this.client.context.dedicated, reservation, (isBlocked) => {
+      if (reservation !== this.#reservation || this.#isStarted) return;
+      if (!isBlocked) return this.#suspend();
+      this.#blockedOn = reservation;
+      onHarmless();
+    });
+  }
+
+  /** Makes the command leave its server, and sends it again. */
+  #suspend(): void {
     if (this.#reservation === null || this.#redirection !== null) return;
     this.#isSuspended = true;
     this.#reservation.connection.restartTimeout();
@@ -368,6 +401,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     // Reset the state of this attempt, and route the command again.
     this.#error = [];
     this.#isStarted = false;
+    this.#blockedOn = null;
     this.#redirection = null;
     this.#isSuspended = false;
     // A demoted server closes the connection after this error, so it cannot go back to the pool.
@@ -397,10 +431,10 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
       closeConnection(this.client, reservation, this);
     };
     this.#unblockMissedOn = null;
-    const { state, isHeld, sentCount } = reservation.connection;
+    const { state, isHeld, locks, sentCount } = reservation.connection;
     // The command has not reached the server yet. The connection is still opening, or holds the command back in the
     // proxy (`isHeld`).
-    if (state !== 'ready' || (isHeld && sentCount === 0)) drop();
+    if (state !== 'ready' || ((isHeld || locks.isWaiting) && sentCount === 0)) drop();
     else {
       const { dedicated } = this.client.context;
       unblockClient(dedicated, reservation, 'ERROR', (text, loss) => {

@@ -57,6 +57,14 @@ export function watch(
   client.afterReplies(() => start(client, keys, slots));
 }
 
+/** Handles `UMCTL WATCHED`, with which another proxy asks whether its watch may still be intact. */
+export function handlePeerWatched(client: Client): void {
+  const reserved = client.reserveReply();
+  void Promise.resolve(client.watching?.peek()).then((mayBeUnchanged) =>
+    reserved.fill(Buffer.from(mayBeUnchanged === false ? ':0\r\n' : ':1\r\n')),
+  );
+}
+
 /**
  * Returns the session to the shared connections. No replies may be pending.
  * @param isClean True if EXEC has already cleared the watch on the server, so that no UNWATCH is needed.
@@ -245,6 +253,18 @@ class Watch implements Watching, DedicatedConnectionHolder {
     );
     for (const [i, each] of all.entries()) each.#isChecked = /^[*_]/.test(replies[2 * i + 1] ?? '');
     return !this.isBroken && replies.every((text, i) => i % 2 === 0 || text === '*0');
+  }
+
+  async peek(): Promise<boolean> {
+    if (this.isBroken) return false;
+    const replies = await Promise.all(
+      [this, ...this.#others].map((each) =>
+        each.#send(
+          each.connection.options.kind.isProxy ? ['UMCTL', 'WATCHED'] : ['CLIENT', 'INFO'],
+        ),
+      ),
+    );
+    return !replies.some((text) => text === ':0' || / flags=\w*d/.test(text ?? ''));
   }
 
   #send(args: readonly (string | Buffer)[]): Promise<string | null> {

@@ -1,9 +1,9 @@
 // Decides from which servers a subscriber gets messages, and which keyspace notifications are passed on to it.
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { WITNESS_PREFIX } from '@undermoon/migration/internal';
 import { getDatabaseSlot, latin1KeySlot, toClientDatabase } from '@undermoon/slots/internal';
 import type { RoutingTable } from '../../routing/routing-table.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
+import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
 import { isServedDatabase, type ServedDatabases } from '../../protocol/served-databases.ts';
 
 /** The properties of a subscriber that determine which servers it receives messages from. */
@@ -57,8 +57,8 @@ export function isServedKey(
 ): boolean {
   // Only database 0 is sharded by key. Every other database lives in one slot.
   const slot = database === 0 ? latin1KeySlot(key) : getDatabaseSlot(database);
-  // A witness key is one that a migration stores among the client keys to notice a flush.
-  return localNodes[slots[slot] ?? -1] === server && !key.startsWith(WITNESS_PREFIX);
+  // Migrations and transactions across shards use reserved keys among those of clients.
+  return localNodes[slots[slot] ?? -1] === server && !key.startsWith(RESERVED_KEY_PREFIX);
 }
 
 /**

@@ -6,6 +6,7 @@ import type {
   DedicatedConnection,
   DedicatedConnectionHolder,
 } from '../../backend/dedicated-pool.ts';
+import type { KeyLock } from '../../event-loop/key-locks.ts';
 import type { Client } from '../../request/context.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 
@@ -73,6 +74,10 @@ export class TrackedServer implements DedicatedConnectionHolder {
   /** The timeout of that blocking command, or `null` if there is none. */
   get timeoutMs(): number | null {
     return this.#borrower?.timeoutMs ?? null;
+  }
+
+  onLock(lock: KeyLock, onHarmless: () => void): void {
+    this.#borrower?.onLock?.(lock, onHarmless);
   }
 
   /** Enables tracking on the server. Calls `done` exactly once, possibly synchronously. */

@@ -89,19 +89,12 @@ export function parkExecForLocks(client: Client): Buffer | 'parked' | null {
   const { session, context, watching } = client;
   const { transaction } = session;
   if (transaction === null || !context.loop.keyLocks.hasAny) return null;
-  const listKeys = (): string[] => {
-    if (
-      transaction.isAborted ||
-      transaction.forwardedCount === 0 ||
-      isCommitted(client, transaction)
-    )
-      return [];
-    return [
-      ...describe(client, transaction).flatMap(({ keys }) => keys),
-      ...(watching?.keys ?? []),
-    ];
-  };
-  return parkForLockedKeys(client, listKeys, transaction.slot);
+  if (transaction.isAborted || transaction.forwardedCount === 0) return null;
+  if (isCommitted(client, transaction)) return null;
+  const commands = describe(client, transaction);
+  const keys = [...commands.flatMap((command) => command.keys), ...(watching?.keys ?? [])];
+  const usesAnyKey = commands.some((command) => command.usesAnyKey);
+  return parkForLockedKeys(client, { keys, usesAnyKey }, transaction.slot);
 }
 
 /** A packed transaction stands for its only command, and gets that one's reply. */
@@ -136,7 +129,11 @@ export function execAtomically(
     isTransaction: !transaction.isPacked,
     hasScripts: commands.some(({ id }) => id >= 0 && isScript(id)),
     user: transaction.hasScripts ? getScriptUser(session, transaction.mirrorKind) : null,
-    watched: watching && { keys: watching.keys, isUnchanged: () => watching.check() },
+    watched: watching && {
+      keys: watching.keys,
+      isUnchanged: () => watching.check(),
+      mayBeUnchanged: () => watching.peek(),
+    },
     toReply,
   });
   if (tracking?.options.isOptIn === true) tracking.isCaching = false;
