@@ -28,8 +28,12 @@ export const IMPORT_RECORDS_KEY = 'undermoon:imported';
 /** Bookkeeping, written by a standby: how much of its archive the server has replayed. */
 export const STANDBY_KEY = 'undermoon:standby';
 
-/** All keys of the bookkeeping database. */
+/** Bookkeeping, written by proxies: a hash in which a server with an AOF counts its transactions across shards. */
+export const TRANSACTION_COUNTER = 'undermoon:txn:counter';
+
+/** All keys of the bookkeeping database, apart from the records of transactions. */
 export const BOOKKEEPING_KEYS: readonly string[] = [
+  TRANSACTION_COUNTER,
   OWNER_KEY,
   RESET_KEY,
   COMMIT_KEY,

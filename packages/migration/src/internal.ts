@@ -17,7 +17,6 @@ export { formatRecord, parseRecord } from './protocol/migration-record.ts';
 export {
   decideTransaction,
   formatTransactionKey,
-  TRANSACTION_COUNTER,
   TRANSACTION_PREFIX,
 } from './protocol/transaction-record.ts';
 export type { TransactionInfo, TransactionState } from './protocol/transaction-record.ts';

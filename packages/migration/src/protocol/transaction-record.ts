@@ -17,9 +17,6 @@
 /** Starts the key of every record. */
 export const TRANSACTION_PREFIX = 'undermoon:txn:';
 
-/** A hash without `info`, in which a server with an AOF counts its prepares. */
-export const TRANSACTION_COUNTER: string = `${TRANSACTION_PREFIX}counter`;
-
 /** The ACL user whose rights confine the scripts of a part. */
 export interface TransactionUser {
   readonly kind: 'strict' | 'sandbox';

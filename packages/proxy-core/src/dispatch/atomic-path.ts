@@ -1,12 +1,6 @@
 // Hands commands to the commit protocol: those that `choose-path.ts` sends there, and writes that could overtake others.
 // It also makes other commands wait for such operations, and for locks.
-import {
-  COMMAND_FAMILY,
-  COMMAND_ID,
-  FAMILY,
-  isDedicated,
-  isScript,
-} from '@undermoon/commands';
+import { COMMAND_FAMILY, COMMAND_ID, FAMILY, isDedicated, isScript } from '@undermoon/commands';
 import { requireDefined } from '@undermoon/runtime';
 import { splitBulks } from '../commands/atomic/messages.ts';
 import { followsTransaction } from '../peers/message-order.ts';

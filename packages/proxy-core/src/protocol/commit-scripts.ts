@@ -3,7 +3,7 @@
 //
 // A server does not enforce `maxmemory` once a script has written, so deleting a missing key lifts it.
 import { Buffer } from 'node:buffer';
-import { TRANSACTION_COUNTER } from '@undermoon/migration/internal';
+import { TRANSACTION_COUNTER } from '@undermoon/cluster-meta';
 import type { RequestScanner } from '@undermoon/resp';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 

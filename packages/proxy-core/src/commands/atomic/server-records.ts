@@ -1,11 +1,7 @@
 // Reads the state of a master's bookkeeping database and its disk, on the control connection, which needs no permit.
 import { randomBytes } from 'node:crypto';
-import { BOOKKEEPING_KEYS } from '@undermoon/cluster-meta';
-import {
-  TRANSACTION_COUNTER,
-  TRANSACTION_PREFIX,
-  type TransactionInfo,
-} from '@undermoon/migration/internal';
+import { BOOKKEEPING_KEYS, TRANSACTION_COUNTER } from '@undermoon/cluster-meta';
+import { TRANSACTION_PREFIX, type TransactionInfo } from '@undermoon/migration/internal';
 import { encodeCommand, parseInfo } from '@undermoon/resp';
 import { requireDefined, sleep } from '@undermoon/runtime';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
@@ -99,7 +95,7 @@ export async function checkServer(server: Server): Promise<boolean> {
 
 /** Checks without SCAN whether the bookkeeping database has only keys that are no records, or that expire as refusals do. */
 export async function lacksRecords(server: Server): Promise<boolean> {
-  const exists = encodeCommand(['EXISTS', TRANSACTION_COUNTER, ...BOOKKEEPING_KEYS]);
+  const exists = encodeCommand(['EXISTS', ...BOOKKEEPING_KEYS]);
   const keyspace = encodeCommand(['INFO', 'keyspace']);
   const [, known, info] = (await ask(server, [SELECT_RECORDS, exists, keyspace, SELECT_0])) ?? [];
   if (known === undefined || info === undefined || isError(known) || isError(info)) return false;

@@ -1,9 +1,6 @@
 // The steps of the commit protocol on a local master. See `ports.ts`.
-import {
-  formatTransactionKey,
-  TRANSACTION_COUNTER,
-  type TransactionInfo,
-} from '@undermoon/migration/internal';
+import { TRANSACTION_COUNTER } from '@undermoon/cluster-meta';
+import { formatTransactionKey, type TransactionInfo } from '@undermoon/migration/internal';
 import { toServerDatabase } from '@undermoon/slots/internal';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import * as scripts from '../../protocol/commit-scripts.ts';
