@@ -88,6 +88,7 @@ const ADMIN_ONE: Routes = [
   'setUser',
   'deleteUser',
   'changeRole',
+  'enableStandby',
   'shapeStandby',
   'reportStandby',
   'requestPromotion',

@@ -276,6 +276,7 @@ const CALLS: readonly Call[] = [
   ['changeClusterConfig', 200, DEMO, { backup_archive_id: 'a1' }],
   ['reportBackup', 400, DEMO, { ...BACKUP_REPORT, newest_time: 9e15 }],
   ['reportBackup', 200, DEMO, BACKUP_REPORT],
+  ['enableStandby', 200, DEMO, { is_enabled: true }],
   ['reportBackupCheck', 200, DEMO, { archive_id: 'a1', retention_error: 'access denied' }],
   ['backups', 200],
   ['readdressProxy', 404, { address: '10.0.0.9:6001' }, { proxy_address: '10.0.1.9:6001' }],

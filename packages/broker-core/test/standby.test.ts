@@ -1,6 +1,12 @@
 import type { StandbyReport, StandbyShape } from '@undermoon/broker-api';
-import { buildSetCluster, buildSetRepl, clusterConfigFields } from '@undermoon/cluster-meta';
-import { expect, test } from 'vitest';
+import { createBrokerClient } from '@undermoon/broker-api/client';
+import {
+  buildSetCluster,
+  buildSetRepl,
+  clusterConfigFields,
+  isSuperseded,
+} from '@undermoon/cluster-meta';
+import { expect, onTestFinished, test } from 'vitest';
 import { addProxies, BACKUP_REPORT, startBroker } from './http-fixture.ts';
 import { address as toAddress, DEMO } from './store-fixture.ts';
 
@@ -146,4 +152,43 @@ test('a cluster whose standby was promoted is fenced, and loses its data only wi
   await shape({ archiveId: 'a2', replacesData: true });
   expect(await getRole()).toMatchObject({ role: 'standby', isSuperseded: false });
   expect(await client.backups()).toEqual([]);
+});
+
+test('a backup token fences a cluster only while a standby of its archive is enabled', async () => {
+  const { client, broker } = await startBroker({ token: 'a'.repeat(32) });
+  await addProxies(client, 3);
+  await client.createCluster(DEMO, { shards: 2 });
+  const enable = (isEnabled = true) =>
+    client.call('enableStandby', { params, body: { isEnabled } });
+  await expect(enable()).rejects.toMatchObject({ code: 'ARCHIVE_MISMATCH' });
+  const token = await client.createToken('archiver', {
+    role: 'backup',
+    clusters: [DEMO],
+  });
+  const archiver = createBrokerClient({ brokers: [broker.url], token });
+  onTestFinished(() => archiver.close());
+  const tryFencing = async (): Promise<boolean> => {
+    const [{ canFence } = {}] = await archiver.backups();
+    await archiver.reportBackup(DEMO, { ...BACKUP_REPORT, isSuperseded: true });
+    const { config } = (await client.cluster(DEMO))!;
+    expect([config.role !== undefined, isSuperseded(config)]).toEqual([canFence, canFence]);
+    return canFence === true;
+  };
+  const useArchive = (id: string) => client.changeClusterConfig(DEMO, { backup_archive_id: id });
+  await useArchive('a0');
+  await enable();
+  await useArchive('a1');
+  expect(await tryFencing()).toBe(false);
+  const enabling = archiver.call('enableStandby', { params, body: { isEnabled: true } });
+  await expect(enabling).rejects.toMatchObject({ code: 'FORBIDDEN' });
+  await enable();
+  await enable(false);
+  expect(await tryFencing()).toBe(false);
+  // The rejected reports have left nothing that keeps a demotion from being undone.
+  await client.call('changeRole', { params, body: { from: 'primary', to: 'fenced' } });
+  await client.call('changeRole', { params, body: { from: 'fenced', to: 'primary' } });
+  await enable();
+  expect(await tryFencing()).toBe(true);
+  await useArchive('a2');
+  expect(isSuperseded((await client.cluster(DEMO))!.config)).toBe(false);
 });

@@ -182,6 +182,19 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
     },
   },
   {
+    name: 'superseded',
+    doc: 'True once a standby has taken over. The cluster then serves no clients.',
+    expected: BOOLEAN.expected,
+    jsonSchema: BOOLEAN.jsonSchema,
+    managedBy: 'the commands "undermoon standby"',
+    getValue: ({ superseded }) => superseded ?? false,
+    withValue: ({ superseded: _previous, ...config }, value) => {
+      const isSet = BOOLEAN.parse(value);
+      if (isSet === null) return null;
+      return isSet ? { ...config, superseded: true } : config;
+    },
+  },
+  {
     name: 'required_features',
     doc: 'Features in use that a release must support to read this configuration.',
     expected: 'a feature that this release supports',
@@ -339,7 +352,7 @@ export function parseValue(text: string): string | number | boolean {
 function field<
   K extends Exclude<
     keyof ClusterConfig,
-    'migration' | 'redis' | 'redisLocked' | 'backupArchiveId' | 'role' | 'unknown'
+    'migration' | 'redis' | 'redisLocked' | 'backupArchiveId' | 'role' | 'superseded' | 'unknown'
   >,
 >(
   name: string,

@@ -61,6 +61,8 @@ export interface ClusterConfig {
   readonly backupArchiveId?: string;
   /** Absent for a primary. */
   readonly role?: ClusterRole;
+  /** Set if a standby has taken over from a fenced or demoted cluster. Use `isSuperseded` to read it. */
+  readonly superseded?: true;
   /**
    * The settings of a newer release, by their flat names, such as `redis.some-parameter`. They are stored and relayed, but
    * never applied. Absent if there are none.
@@ -98,3 +100,8 @@ export const DEFAULT_CLUSTER_CONFIG: ClusterConfig = {
   migrationFixedBytesPerSecond: 0,
   isMigrationPaused: false,
 };
+
+/** Checks whether a standby has taken over, so that the cluster's data is outdated. An earlier release can leave a stale flag. */
+export function isSuperseded({ role, superseded }: ClusterConfig): boolean {
+  return superseded === true && (role === 'fenced' || role === 'demoted');
+}

@@ -1,4 +1,4 @@
-export { DEFAULT_CLUSTER_CONFIG } from './cluster-config.ts';
+export { DEFAULT_CLUSTER_CONFIG, isSuperseded } from './cluster-config.ts';
 export type {
   ClusterConfig,
   ClusterRole,

@@ -279,6 +279,11 @@ const GROUPS = {
       isIndependent: true,
       text: 'A cluster refuses writes, because it was [demoted](../guides/standby.md#switch-over) or its standby was promoted.',
     },
+    CLUSTER_NOT_FENCED: {
+      severities: ['warning'],
+      isIndependent: true,
+      text: 'An archiver reports that a standby was promoted, but the cluster takes writes, because [no standby was enabled](../guides/standby.md#set-it-up).',
+    },
     BACKUP_STALE: {
       severities: ['warning'],
       check: 'backup',

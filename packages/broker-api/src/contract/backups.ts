@@ -46,7 +46,7 @@ const backupReportSchema = wireObject({
   role: z.enum(['fenced', 'demoted']).optional(),
   /** An epoch at which it had that role. The archiver has looked for a promotion since it stored that point. */
   roleEpoch: countSchema.optional(),
-  /** True if a standby of the archive has been promoted. The broker then fences the cluster. */
+  /** True if a standby of the archive has been promoted. The broker then fences the cluster, if `canFence`. */
   isSuperseded: z.boolean().optional(),
   /** Why the archiver is failing, or `null`. */
   error: textSchema.nullable(),
@@ -115,6 +115,8 @@ export const storedBackupSchema = storedObject({
   restorableAt: z.number().nullable(),
   /** True once an archiver has seen that a standby of the archive was promoted. */
   isSuperseded: z.boolean().optional(),
+  /** True if an administrator has let the archive's archivers fence the cluster. */
+  isStandbyEnabled: z.boolean().optional(),
   /** Present while the cluster is a standby. */
   standby: typed<StoredStandby>(storedStandbySchema).optional(),
 });
@@ -136,6 +138,8 @@ const backupStatusSchema = wireObject({
   sampleAgeMs: countSchema.nullable(),
   /** The time since `backup verify` last reported on all objects, or `null` if it never has. */
   verificationAgeMs: countSchema.nullable(),
+  /** True if the caller's report of a promotion would fence the cluster. That needs an enabled standby, or an `admin` token. */
+  canFence: z.boolean().optional(),
 });
 
 /** The backup of a cluster that has a `backup_archive_id`. */

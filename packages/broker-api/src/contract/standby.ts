@@ -55,6 +55,8 @@ const standbyReportSchema = wireObject({
   pointTime: countSchema.nullable(),
   /** True if the primary had been demoted at that point, so that it lacks no acknowledged write. */
   isFinal: z.boolean(),
+  /** False if the primary's broker would ignore a promotion, because no standby was enabled there. */
+  canFence: z.boolean().optional(),
   /** The number of replicas that do not follow their shard yet. */
   missingReplicas: countSchema,
   /** Why the standby is failing, or `null`. */
@@ -141,6 +143,15 @@ export const STANDBY_ROUTES = defineRoutes('clusters', {
     summary: 'Takes one step between the roles primary, fenced and demoted.',
     body: wireObject({ from: writableRoleSchema, to: writableRoleSchema }),
     codes: ROLE_CODES,
+  },
+  enableStandby: {
+    method: 'PUT',
+    path: '/api/v3/clusters/fencing/:name',
+    role: 'admin',
+    scope: 'cluster',
+    summary: "Lets a cluster's archivers fence it when a standby is promoted, or ends that.",
+    body: wireObject({ isEnabled: z.boolean() }),
+    codes: [...CLUSTER_CODES, 'ARCHIVE_MISMATCH'],
   },
   shapeStandby: {
     method: 'PUT',

@@ -116,14 +116,21 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
   },
 
   backups: ({ caller, runner, options }) =>
-    ok({ backups: listBackups(getVisibleState(caller, runner.state), options.clock.now()) }),
+    ok({
+      backups: listBackups(
+        getVisibleState(caller, runner.state),
+        options.clock.now(),
+        caller.role === 'admin',
+      ),
+    }),
 
   reportBackup(context, { params: { name }, body: { sentAt, ...body } }) {
     const error = body.error && toOneLine(body.error);
     const keyFile = body.keyFile === undefined ? {} : { keyFile: sanitize(body.keyFile) };
     const report = { ...body, ...keyFile, location: sanitize(body.location), error };
     const receivedAt = context.options.clock.now();
-    return mutate(context, { kind: 'report-backup', name, report, sentAt, receivedAt });
+    const isAdmin = context.caller.role === 'admin';
+    return mutate(context, { kind: 'report-backup', name, report, sentAt, receivedAt, isAdmin });
   },
 
   reportBackupCheck(context, { params: { name }, body }) {
@@ -149,6 +156,9 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
 
   changeRole: (context, { params, body }) =>
     mutate(context, { kind: 'change-role', ...params, ...body }),
+
+  enableStandby: (context, { params, body }) =>
+    mutate(context, { kind: 'enable-standby', ...params, ...body }),
 
   shapeStandby(context, { params: { name }, body }) {
     const shape = { ...body, location: sanitize(body.location) };

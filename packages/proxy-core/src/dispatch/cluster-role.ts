@@ -1,5 +1,6 @@
-// Keeps clients from writing to a cluster that is not a primary. A fenced or demoted one still serves reads. A standby
-// has no data for them, and answers only the commands that set up a connection or describe the proxy.
+// Keeps clients from writing to a cluster that is not a primary. A fenced or demoted one serves reads until it is
+// superseded. From then on, like a standby, it answers only the commands that set up a connection or describe the proxy.
+import { isSuperseded } from '@undermoon/cluster-meta';
 import {
   COMMAND_FLAG,
   COMMAND_ID,
@@ -18,6 +19,9 @@ const STANDBY = errorReply(
 const DEMOTED = errorReply(
   'READONLY This cluster has been demoted, and takes no writes. Connect to the new primary',
 );
+const SUPERSEDED = errorReply(
+  'CLUSTERDOWN A standby has taken over from this cluster. Connect to the new primary',
+);
 
 const STANDBY_COMMANDS = /^(?:ping|info|command|client|acl\|whoami)\b/;
 
@@ -28,14 +32,22 @@ export function checkClusterRole(
   scanner: RequestScanner,
   bytes: Buffer,
 ): Buffer | null {
-  const { role } = client.context.table.config;
+  const { config } = client.context.table;
+  const { role } = config;
   // The commands that UMCTL and UMFORWARD wrap are authorized when they are unwrapped.
   if (role === undefined || id === COMMAND_ID.UMCTL || id === COMMAND_ID.UMFORWARD) return null;
   const name = id < 0 ? '' : commandName(id);
-  if (role === 'standby') {
-    const isOpen = id >= 0 && (hasFlag(id, COMMAND_FLAG.NO_AUTH) || STANDBY_COMMANDS.test(name));
-    return isOpen ? null : STANDBY;
-  }
+  const isOpen = id >= 0 && (hasFlag(id, COMMAND_FLAG.NO_AUTH) || STANDBY_COMMANDS.test(name));
+  if (role === 'standby') return isOpen ? null : STANDBY;
   const isWrite = isWritingScript(name) || checkReaderCommand(client, id, scanner, bytes) !== null;
-  return isWrite ? DEMOTED : null;
+  if (isWrite) return DEMOTED;
+  return isOpen || !isSuperseded(config) ? null : SUPERSEDED;
+}
+
+/**
+ * Checks whether a client is disconnected after this error. One that has reconnected to a superseded cluster before its
+ * DNS name has moved would otherwise never look it up again.
+ */
+export function endsConnection(client: Client, error: Buffer): boolean {
+  return (error === DEMOTED || error === SUPERSEDED) && isSuperseded(client.context.table.config);
 }

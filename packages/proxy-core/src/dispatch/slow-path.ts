@@ -17,6 +17,7 @@ import {
   resolveSubcommand,
 } from '@undermoon/commands';
 import { parkForOperations } from './atomic-path.ts';
+import { endsConnection } from './cluster-role.ts';
 import { FAMILIES } from './command-families.ts';
 import { getReplyTransform } from './databases.ts';
 import { authorize, reauthorizeOrReport } from './authorize-command.ts';
@@ -81,6 +82,7 @@ export function deny(
   if ((session.slowPath & SLOW_PATH.CACHING) !== 0) endCaching(client);
   // The implicit login failed at the user's connection limit. Close the connection, so that a reconnect tries again.
   if (session.principal.loginError !== undefined) client.endAfterReplies();
+  else if (endsConnection(client, denial)) client.endAfterReplies();
 }
 
 // Cold path: only for replies that contain key names, and for scripts on the reader port.

@@ -1,6 +1,11 @@
 // Probes the other proxies, but only while Sentinel clients use this one. The coordinators' observations are not
 // enough, because a coordinator or the broker may have failed with the same host.
-import { isUnknownSubcommand, type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
+import {
+  isSuperseded,
+  isUnknownSubcommand,
+  parseNodeAddress,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
 import { getReplyText, type RespWriter } from '@undermoon/resp';
 import type { ControlResult } from '@undermoon/resp/node';
 import type { CancelTimer } from '@undermoon/runtime';
@@ -61,6 +66,14 @@ interface LocalState {
   /** The monotonic time of the last heartbeat from a coordinator, or `null` if there has been none. */
   readonly heartbeatAt: number | null;
 }
+
+/** Clients then ask their other Sentinels, which include those of the new primary. */
+const SUPERSEDED_VIEW: Partial<SentinelView> = {
+  problem: 'a standby has taken over from this cluster',
+  candidates: [],
+  masters: [],
+  readers: [],
+};
 
 /** The `PeerHealth` of a proxy that is being probed, and the state of its probe. */
 interface Peer {
@@ -391,6 +404,7 @@ export class SentinelMonitor implements SentinelControl {
     const requested = [...this.#requested];
     return {
       ...decision,
+      ...(isSuperseded(config) && SUPERSEDED_VIEW),
       cluster: clusterName,
       epoch,
       self: clientAddresses?.sentinel ?? null,

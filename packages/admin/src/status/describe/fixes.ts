@@ -231,6 +231,8 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     });
     return `Send clients to the new primary. To follow its archive, ${follow}`;
   },
+  CLUSTER_NOT_FENCED: ({ cluster }, { cli }) =>
+    `If you have promoted a standby, run "${cli} standby demote ${cluster}" now. Otherwise, find out who else has the archive's key or the archiver's token`,
   BACKUP_STALE: ({ cluster, report }, { kind, log, start }) => {
     if (kind !== 'manual' && kind !== 'up')
       return `Check the archiver's log${log('backup')}. If it is not running, start it${start('backup')}`;

@@ -34,7 +34,16 @@ export function applyRoles(snapshot: Snapshot, findings: readonly Finding[]): Fi
       ];
     }),
     ...(snapshot.roles ?? []).flatMap(findRoleProblems),
+    ...findUnfenced(snapshot),
   ];
+}
+
+function findUnfenced({ backups = [], roles = [] }: Snapshot): Finding[] {
+  return backups.flatMap(({ cluster, report }) => {
+    if (report?.isSuperseded !== true || roles.some((role) => role.cluster === cluster)) return [];
+    const message = `cluster ${cluster} still takes writes, although its archiver reports that a standby has been promoted`;
+    return createFinding('CLUSTER_NOT_FENCED', 'warning', cluster, { cluster, message });
+  });
 }
 
 /** Describes a cluster that is not a primary in a few words, such as `standby, 400 ms behind`. */
@@ -49,8 +58,9 @@ export function formatRole({ role, report, lagMs }: RoleStatus): string {
 function findRoleProblems(status: RoleStatus): Finding[] {
   const { cluster, role, isSuperseded, isRunning } = status;
   if (role !== 'standby') {
-    const cause = isSuperseded ? 'its standby has been promoted' : 'it has been demoted';
-    const message = `cluster ${cluster} refuses writes, because ${cause}`;
+    const message = isSuperseded
+      ? `cluster ${cluster} serves no clients, because its standby has been promoted`
+      : `cluster ${cluster} refuses writes, because it has been demoted`;
     return [
       createFinding('CLUSTER_DEMOTED', 'warning', cluster, { cluster, message, isSuperseded }),
     ];
@@ -74,5 +84,7 @@ function findStandbyProblem({ isRunning, report, lagMs }: RoleStatus): string | 
   if (report === null || lagMs === null) return 'cannot be promoted yet';
   if (report.phase === 'following' && !report.isFinal && lagMs > LAG_MAX_MS)
     return 'gets no newer points';
+  if (report.canFence === false)
+    return 'could not fence its primary, because "undermoon standby enable" has not been run there';
   return report.missingReplicas > 0 ? 'not all of its replicas follow' : null;
 }

@@ -9,13 +9,15 @@ import type {
 import { BACKUP_DAMAGE_MAX } from '@undermoon/broker-api/internal';
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { done, rejected, type StoreCommands, type StoreStep } from '../state/command.ts';
+import { bumpCluster } from '../state/epoch.ts';
 import { withBackup, type StoreState } from '../state/model.ts';
 import { clusterNotFound } from './cluster-ops.ts';
-import { changeRole } from './role-ops.ts';
+import { supersede } from './role-ops.ts';
 
 type ReportCommand = StoreCommands['report-backup'];
 type Progress = StoredBackup & { readonly report: ReportCommand['report'] };
 
+const NO_BACKUP: StoredBackup = { report: null, restorableAt: null };
 const NO_FINDINGS: BackupFindings = {
   damage: [],
   sampledAt: null,
@@ -25,17 +27,38 @@ const NO_FINDINGS: BackupFindings = {
 
 /** Merges an archiver's report into the record of its cluster. */
 export function reportBackup(state: StoreState, command: ReportCommand): StoreStep {
-  const { name, report } = command;
+  const { name, report, isAdmin } = command;
+  const isFencing = report.isSuperseded === true && canFence(state, name, isAdmin);
   const step = updateBackup(state, name, report.archiveId, (stored) => {
-    const isNews = report.isSuperseded === true && stored.isSuperseded !== true;
+    const isNews = isFencing && stored.isSuperseded !== true;
     const previous = isNews ? { ...stored, isSuperseded: true } : stored;
     const merged = mergeReports(previous, toBrokerTime(command));
     return merged === previous ? previous : { ...previous, ...merged };
   });
-  const isPrimary = state.clusters.get(name)?.config.role === undefined;
-  return step.outcome.ok && report.isSuperseded === true && isPrimary
-    ? changeRole(step.state, { name, from: 'primary', to: 'fenced' })
-    : step;
+  return step.outcome.ok && isFencing ? supersede(step.state, name) : step;
+}
+
+/** Lets the archivers of the cluster's current archive fence it, or ends that. They notice the new epoch. */
+export function enableStandby(
+  state: StoreState,
+  { name, isEnabled }: StoreCommands['enable-standby'],
+): StoreStep {
+  const cluster = state.clusters.get(name);
+  if (cluster === undefined) return clusterNotFound(state, name);
+  if (cluster.config.backupArchiveId === undefined) {
+    const message = `cluster ${name} has no archive that a standby could follow; run "undermoon backup init" first`;
+    return rejected(state, 'ARCHIVE_MISMATCH', message);
+  }
+  const previous = state.backups?.get(name) ?? NO_BACKUP;
+  if ((previous.isStandbyEnabled ?? false) === isEnabled) return done(state, []);
+  const next = withBackup(state, name, { ...previous, isStandbyEnabled: isEnabled });
+  return done(bumpCluster(next, cluster), [{ kind: 'config-changed', name }]);
+}
+
+/** A `backup` token must not stop a cluster's writes by itself. Only an administrator can have demoted the cluster. */
+function canFence(state: StoreState, name: ClusterName, isAdmin: boolean): boolean {
+  const isDemoted = state.clusters.get(name)?.config.role !== undefined;
+  return isAdmin || isDemoted || state.backups?.get(name)?.isStandbyEnabled === true;
 }
 
 /** Merges the result of a verification or of the retention into the record of its cluster. */
@@ -63,7 +86,7 @@ function updateBackup(
     const message = `this archive is not the backup of cluster ${name}; check the location, or run "undermoon backup init"`;
     return rejected(state, 'ARCHIVE_MISMATCH', message);
   }
-  const previous = state.backups?.get(name) ?? { report: null, restorableAt: null };
+  const previous = state.backups?.get(name) ?? NO_BACKUP;
   const next = update(previous);
   return done(next === previous ? state : withBackup(state, name, next), []);
 }
@@ -107,8 +130,11 @@ function mergeReports(previous: StoredBackup, next: Progress): StoredBackup {
   return keepsLimit ? { ...next, report: { ...next.report, mode, maxAgeMs } } : next;
 }
 
-/** Returns the status of each cluster that has an archive. Nothing else decides whether a backup is stale. */
-export function listBackups(state: StoreState, nowMs: number): BackupStatus[] {
+/**
+ * Returns the status of each cluster that has an archive. Nothing else decides whether a backup is stale.
+ * @param isAdmin True if the caller has an `admin` token.
+ */
+export function listBackups(state: StoreState, nowMs: number, isAdmin = false): BackupStatus[] {
   const getAge = (time: number | null): number | null =>
     time === null ? null : Math.max(0, Math.round(nowMs - time));
   return [...state.clusters.values()]
@@ -131,6 +157,7 @@ export function listBackups(state: StoreState, nowMs: number): BackupStatus[] {
         retentionError,
         sampleAgeMs: getAge(sampledAt),
         verificationAgeMs: getAge(verifiedAt),
+        canFence: canFence(state, cluster, isAdmin),
       };
     });
 }

@@ -7,6 +7,7 @@ import {
   nextEpoch,
   REDIS_FIELD_PREFIX,
   REDIS_UNSET_FIELD,
+  resetConfigField,
   type ClusterName,
 } from '@undermoon/cluster-meta';
 import { err } from '@undermoon/runtime';
@@ -147,6 +148,8 @@ export function changeConfig(
     return rejected(state, 'ROLE_MISMATCH', message);
   }
   const next = isSameArchive ? state : withBackup(state, name, null);
+  // No standby of a new archive has been promoted.
+  if (!isSameArchive) config = resetConfigField(config, 'superseded');
   return done(bumpCluster(next, { ...updated, config }), [{ kind: 'config-changed', name }]);
 }
 

@@ -1,5 +1,6 @@
 // The roles of a cluster that has its own data: primary ⇄ fenced ⇄ demoted. standby-ops.ts has the standby.
 import type { RoleStatus, StoredStandby } from '@undermoon/broker-api';
+import { isSuperseded, type ClusterName } from '@undermoon/cluster-meta';
 import { done, rejected, type StoreCommands, type StoreStep } from '../state/command.ts';
 import { bumpCluster } from '../state/epoch.ts';
 import type { StoreState } from '../state/model.ts';
@@ -27,9 +28,20 @@ export function changeRole(
     const message = `a standby of cluster ${name} has been promoted, so both would take writes`;
     return rejected(state, 'ROLE_MISMATCH', message);
   }
-  const config = to === 'primary' ? rest : { ...rest, role: to };
+  const { superseded: _superseded, ...primary } = rest;
+  const config =
+    to === 'primary' ? primary : { ...(role === 'primary' ? primary : rest), role: to };
   const event = { kind: 'config-changed', name, role: to } as const;
   return done(bumpCluster(state, { ...cluster, config }), [event]);
+}
+
+/** Has a cluster whose standby was promoted let its clients go. A primary is fenced by that. */
+export function supersede(state: StoreState, name: ClusterName): StoreStep {
+  const cluster = state.clusters.get(name);
+  if (cluster === undefined || isSuperseded(cluster.config)) return done(state, []);
+  const { role = 'fenced' } = cluster.config;
+  const config = { ...cluster.config, role, superseded: true } as const;
+  return done(bumpCluster(state, { ...cluster, config }), [{ kind: 'config-changed', name, role }]);
 }
 
 export function isRunning({ seenAt, report }: StoredStandby, nowMs: number): boolean {
@@ -40,7 +52,8 @@ export function isRunning({ seenAt, report }: StoredStandby, nowMs: number): boo
 export function listRoles(state: StoreState, nowMs: number): RoleStatus[] {
   return [...state.clusters.values()].flatMap(({ name: cluster, config: { role } }) => {
     if (role === undefined) return [];
-    const { standby, isSuperseded = false } = state.backups?.get(cluster) ?? {};
+    const backup = state.backups?.get(cluster);
+    const standby = backup?.standby;
     const { archiveId = null, location = null, report = null } = standby ?? {};
     const isAlive = standby !== undefined && isRunning(standby, nowMs);
     const pointTime = report?.pointTime ?? null;
@@ -49,7 +62,7 @@ export function listRoles(state: StoreState, nowMs: number): RoleStatus[] {
     return {
       cluster,
       role,
-      isSuperseded,
+      isSuperseded: backup?.isSuperseded ?? false,
       archiveId,
       location,
       report,

@@ -145,7 +145,7 @@ function toPromoted(shard: StoredShard, promoted: PromotedShard, version: Epoch)
 
 /** The new ID keeps the data that the servers have now from passing for that of the standby. */
 function toStandby(cluster: StoredCluster, id: string): StoredCluster {
-  const { backupArchiveId: _archive, ...config } = cluster.config;
+  const { backupArchiveId: _archive, superseded: _superseded, ...config } = cluster.config;
   return {
     ...withoutPlan(cluster),
     id,

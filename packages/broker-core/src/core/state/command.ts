@@ -152,7 +152,14 @@ export interface StoreCommands {
   'create-token': { token: StoredToken };
   'revoke-token': { tokenName: string };
   /** `sentAt` is on the report's clock and `receivedAt` on the broker's, in Unix milliseconds. */
-  'report-backup': { name: ClusterName; report: BackupReport; sentAt: number; receivedAt: number };
+  'report-backup': {
+    name: ClusterName;
+    report: BackupReport;
+    sentAt: number;
+    receivedAt: number;
+    isAdmin: boolean;
+  };
+  'enable-standby': { name: ClusterName; isEnabled: boolean };
   'report-backup-check': { name: ClusterName; check: BackupCheck; receivedAt: number };
   'shape-standby': { name: ClusterName; id: string; shape: StandbyShape; receivedAt: number };
   'report-standby': { name: ClusterName; report: StandbyReport; receivedAt: number };

@@ -2,8 +2,9 @@ import type { MetaStore, StoredCluster, StoredProxy } from '@undermoon/broker-ap
 import { getMaster, isIdle } from '@undermoon/broker-api/internal';
 import {
   getReplicaState,
-  type NodeAddress,
+  isSuperseded,
   parseNodeAddress,
+  type NodeAddress,
   type SyncState,
 } from '@undermoon/cluster-meta';
 import * as z from 'zod';
@@ -61,7 +62,14 @@ function toStandby({ store, standby }: ObservedState, member: Member): Member {
   };
 }
 
-function listPods({ resource, pods, store }: ObservedState): readonly Member[] {
+function listPods(state: ObservedState): readonly Member[] {
+  const { resource, store } = state;
+  const config = findCluster(state)?.config;
+  // The proxies of a superseded cluster close their ready ports.
+  const pods =
+    config && isSuperseded(config)
+      ? state.pods.map((pod) => ({ ...pod, isReady: pod.isRunning && pod.problem === null }))
+      : state.pods;
   const { sides } = getLayout(resource);
   const listSet = (set: string, copy: number): Member[] =>
     pods
