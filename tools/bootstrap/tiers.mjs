@@ -219,6 +219,18 @@ const LONG_SUITES = {
     ],
     tier: 'long',
   },
+  'standby-age': {
+    title: 'a standby and an archive with a week of history',
+    args: [
+      'exec',
+      'vitest',
+      'run',
+      'test/standby-age',
+      '--reporter=default',
+      '--reporter=./tools/repo-checks/src/tally-reporter.mjs',
+    ],
+    tier: 'long',
+  },
   migration: vitestStep('full,long', 'slot migration under faults', 'test/migration-schedules'),
   maintenance: { title: 'clients during maintenance', args: ['run', 'e2e', 'maintenance'] },
   'maintenance-balanced': {
@@ -417,7 +429,10 @@ export const TIERS = {
   },
   long: {
     tests: { inputs: allExcept(), steps: [vitestStep('long', 'long tests')] },
-    drill: { inputs: allExcept(), steps: [vitestStep('drill', 'drills', '--no-file-parallelism')] },
+    drill: {
+      inputs: allExcept(),
+      steps: [vitestStep('drill', 'drills', '--no-file-parallelism', '--exclude=**/standby-age*')],
+    },
     'previous-release': {
       inputs: allExcept('**/*.md'),
       steps: [

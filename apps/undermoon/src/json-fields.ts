@@ -51,6 +51,7 @@ export const JSON_FIELDS: Readonly<Record<string, string>> = {
   'backup export': 'file, bytes, time, before, marks, keys, expiredKeys, leftOut, plan',
   'backup verify':
     'cluster, archiveId, location, the numbers of objects, bytes, marks, replays and comparisons, newestIntactTime, problems (object, message), leftOut, the comparison with the masters, and the incomplete period (from, to) or null',
+  'standby enable': 'cluster, isEnabled',
   'standby demote':
     'cluster, role, and without --undo the time of the final point and isSuperseded',
   'standby promote': 'cluster, role',

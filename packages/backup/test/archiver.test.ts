@@ -6,7 +6,7 @@ import { startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
-import { ALL_SLOTS } from '../src/archive/periods.ts';
+import { ALL_SLOTS } from '../src/archive/rounds.ts';
 import type { Archiver } from '../src/archiver/archiver.ts';
 import { createArchiver } from './create-archiver.ts';
 import { createMemoryArchive } from './memory-archive.ts';
@@ -25,6 +25,7 @@ async function startArchiver(change: (epoch: number) => object): Promise<Archive
   let epoch = 0;
   const broker = {
     reportBackupCheck: () => Promise.resolve(),
+    backups: async () => [],
     users: () => Promise.resolve({ users: [] }),
     cluster: () => {
       epoch += 1;

@@ -11,7 +11,7 @@ import { Redis } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
 import { FORMAT, MANIFEST_NAME } from '../src/archive/layout.ts';
-import { ALL_SLOTS } from '../src/archive/periods.ts';
+import { ALL_SLOTS } from '../src/archive/rounds.ts';
 import { runBackup, takeSnapshot, verifyBackup } from '../src/index.ts';
 
 vi.setConfig({ testTimeout: 120_000 });

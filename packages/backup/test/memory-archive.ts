@@ -13,7 +13,7 @@ import {
   type Mark,
 } from '../src/archive/layout.ts';
 import { NEWEST_BOUND } from '../src/archive/lost-indexes.ts';
-import { ALL_SLOTS, findMissingSlots } from '../src/archive/periods.ts';
+import { ALL_SLOTS, findMissingSlots } from '../src/archive/rounds.ts';
 import { IndexWriter } from '../src/archiver/index-writer.ts';
 import { Uploader } from '../src/archiver/uploader.ts';
 import type { ObjectStore } from '../src/index.ts';

@@ -20,7 +20,7 @@ import {
   MANIFEST_NAME,
   type Mark,
 } from '../src/archive/layout.ts';
-import { ALL_SLOTS } from '../src/archive/periods.ts';
+import { ALL_SLOTS } from '../src/archive/rounds.ts';
 import type { ExportOptions } from '../src/index.ts';
 import { createMark, writeRound } from './memory-archive.ts';
 

@@ -20,7 +20,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 
 import { openArchive } from '../src/archive/archive.ts';
 import { LOG_PART_BYTES } from '../src/archive/layout.ts';
-import { ALL_SLOTS } from '../src/archive/periods.ts';
+import { ALL_SLOTS } from '../src/archive/rounds.ts';
 import {
   initBackup,
   listBackups,

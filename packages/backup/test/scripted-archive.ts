@@ -14,7 +14,7 @@ import {
   MANIFEST_NAME,
   type Timeline,
 } from '../src/archive/layout.ts';
-import { ALL_SLOTS } from '../src/archive/periods.ts';
+import { ALL_SLOTS } from '../src/archive/rounds.ts';
 import type { ObjectStore } from '../src/index.ts';
 import { createMark, writeRound } from './memory-archive.ts';
 

@@ -2,7 +2,7 @@
 import { RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/cluster-meta';
 import { beforeEach, expect, it } from 'vitest';
 
-import { ALL_SLOTS } from '../src/archive/periods.ts';
+import { ALL_SLOTS } from '../src/archive/rounds.ts';
 import { searchLog, type SearchOptions } from '../src/index.ts';
 import { ScriptedArchive, type ScriptedTimeline } from './scripted-archive.ts';
 

@@ -40,6 +40,33 @@ export function testStoreContract(createStore: () => ObjectStore): void {
     expect(await store.list('')).toEqual(['a/b/20']);
   });
 
+  it('lists after a name, and at least up to a limit', async () => {
+    const store = createStore();
+    const names = ['a/1', 'a/2', 'a/3', 'a/4'];
+    await Promise.all(names.map((name) => store.put(name, DATA)));
+    const listed = await store.list('a/', undefined, 'a/1', 2);
+    expect(listed.filter((name) => name > 'a/1').slice(0, 2)).toEqual(['a/2', 'a/3']);
+  });
+
+  it('deletes several objects at once, or says that it cannot', async () => {
+    const store = createStore();
+    const names = ['a/&<1>', 'a/2', 'a/3'];
+    await Promise.all(names.map((name) => store.put(name, DATA)));
+    const isDone = await store.deleteMany!([...names.slice(0, 2), 'a/absent']);
+    expect(await store.list('')).toEqual(isDone ? ['a/3'] : names);
+  });
+
+  it('keeps the first of several conditional writes', async () => {
+    const store = createStore();
+    const write = async (i: number): Promise<string> => {
+      expect(await store.putIfAbsent!('mark', Buffer.from(`${i}`))).toBe(true);
+      return String(await store.get('mark'));
+    };
+    const seen = await Promise.all([1, 2, 3, 4].map(write));
+    expect(new Set([...seen, await write(5)]).size).toBe(1);
+    expect(await store.list('')).toEqual(['mark']);
+  });
+
   it('rejects calls with an aborted signal', async () => {
     const store = createStore();
     await expect(store.put('a', DATA, AbortSignal.abort())).rejects.toMatchObject({

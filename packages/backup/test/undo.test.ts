@@ -9,7 +9,7 @@ import { encodeCommand } from '@undermoon/resp';
 import { findEngine } from '@undermoon/testkit';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
 
-import { ALL_SLOTS } from '../src/archive/periods.ts';
+import { ALL_SLOTS } from '../src/archive/rounds.ts';
 import { exportBackup, searchLog, type ExportOptions, type LogFilter } from '../src/index.ts';
 import { ScriptedArchive, type ScriptedTimeline } from './scripted-archive.ts';
 import { addShard } from './scripted-shards.ts';

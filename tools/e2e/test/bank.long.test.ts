@@ -1,4 +1,5 @@
-// Transfers between accounts on several shards never change their total, for any reader and at any instant.
+// Transfers between accounts on several shards never change their total, for any reader and at any instant. A point
+// also never has a write without one that was acknowledged before it.
 import { createReadStream, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -14,7 +15,15 @@ import { readRdb } from '@undermoon/replication-stream';
 import { findEngine, seededRandom, sizeForTier } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { Archivers, WAIT } from '../src/backup/backup-testbed.ts';
-import { ACCOUNTS, BALANCE, Bank, sumBalances, TOTAL } from '../src/backup/bank.ts';
+import {
+  ACCOUNTS,
+  BALANCE,
+  Bank,
+  isInOrder,
+  STEPS,
+  sumBalances,
+  TOTAL,
+} from '../src/backup/bank.ts';
 import { clusterDocument } from '../src/broker-http.ts';
 import { withClient } from '../src/chaos/contents.ts';
 import { crashHost, getProxy, reviveAll, startIdleCluster } from '../src/test-cluster.ts';
@@ -36,6 +45,7 @@ beforeAll(async () => {
   await archivers.waitForNewPoint();
   const listAddresses = (): string[] => cluster.proxies.map((proxy) => proxy.standaloneAddress);
   bank = new Bank(listAddresses, random.fork('clients'));
+  bank.startSteps();
 }, TIMEOUT.timeout);
 
 afterAll(async () => {
@@ -57,15 +67,20 @@ async function exportTotal(point: Pick<ExportOptions, 'at' | 'before'>) {
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const options = { file: path.join(directory, 'dump.rdb'), engine: findEngine().path };
   const { leftOut } = await exportBackup({ ...archivers.archive.connect(), ...options, ...point });
-  const balances = [];
+  const values = new Map<string, string>();
   for await (const item of readRdb(createReadStream(options.file)))
-    if (item.type === 'key') balances.push(String(item.entry.string()));
-  return { point, accounts: balances.length, total: sumBalances(balances), leftOut };
+    if (item.type === 'key') values.set(String(item.entry.key()), String(item.entry.string()));
+  const balances = [...values].flatMap(([key, value]) => (STEPS.includes(key) ? [] : value));
+  const steps = STEPS.map((key) => values.get(key));
+  return { point, accounts: balances.length, total: sumBalances(balances), leftOut, steps };
 }
 
 async function expectWhole(point: Pick<ExportOptions, 'at' | 'before'>): Promise<void> {
   const expected = { point, accounts: ACCOUNTS.length, total: TOTAL, leftOut: [] };
-  expect(await exportTotal(point)).toEqual(expected);
+  const { steps, ...found } = await exportTotal(point);
+  expect(found).toEqual(expected);
+  // Before a position, the other shards stop earlier.
+  if (point.at !== undefined) expect(steps).toSatisfy(isInOrder);
 }
 
 /** Right after a handover or a snapshot, a position is refused in favor of a time. */
@@ -105,7 +120,8 @@ it.each(Object.entries(PHASES))('keeps the total through %s', TIMEOUT, async (_,
     writes.push(write);
   // A borrowed copy would show as a deletion, and a record as another key.
   const isOdd = ({ command, keys }: LogEntry): boolean =>
-    /^(?:DEL|UNLINK)$/.test(command) || keys.some((key) => !ACCOUNTS.includes(String(key)));
+    /^(?:DEL|UNLINK)$/.test(command) ||
+    keys.some((key) => ![...ACCOUNTS, ...STEPS].includes(String(key)));
   expect(writes.filter(isOdd).slice(0, 3)).toEqual([]);
   for (let left = EXPORTS; left > 0; left--) await expectWhole({ at: random.pick(times) });
   for (let left = EXPORTS / 2; left > 0; left--) {

@@ -240,7 +240,11 @@ it('fences a primary that returns, and shows the writes that a failback discards
   await expect(primary.startStandby(back, failback).ended).rejects.toThrow(
     /archived 1 writes.*options.discard/,
   );
-  expect(await primary.use((client) => client.get('orphan'))).toBe('lost');
+  const servers = primary.local.proxies.flatMap(({ redis }) => redis);
+  const keyspaces = await Promise.all(
+    servers.map(({ address }) => queryText(address, 'EXISTS', 'orphan')),
+  );
+  expect(keyspaces).toContain('1');
 
   await primary.startStandby(back, { ...failback, discard: true }).reachNow();
   await demoteCluster(second.options);

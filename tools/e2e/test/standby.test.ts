@@ -1,16 +1,21 @@
 // The other scenarios are in standby-*.long.test.ts.
 import { setUser } from '@undermoon/admin';
 import { demoteCluster, getStandby, promoteStandby, undoDemotion } from '@undermoon/backup';
-import { until } from '@undermoon/testkit';
+import { getReplyItems } from '@undermoon/resp';
+import { RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { MemoryArchive } from '../src/backup/memory-archive.ts';
+import { queryNode } from '../src/query-node.ts';
 import { startEmptySite, startSite, WAIT } from '../src/standby/site.ts';
 
 it(
   'follows a primary, and switches over without losing a write',
   { timeout: 180_000 },
   async () => {
-    const [primary, second] = await Promise.all([startSite(), startEmptySite()]);
+    const [primary, second] = await Promise.all([
+      startSite({ readyPorts: true }),
+      startEmptySite(),
+    ]);
     const { location } = new MemoryArchive().connect();
     await primary.use((client) => client.mset({ a: 'old', b: 'old' }));
     await setUser({ ...primary.options, user: 'app', rules: ['on', '>secret', '~*', '+@all'] });
@@ -57,6 +62,20 @@ it(
       /^READONLY .* demoted/,
     );
     expect(await primary.use((client) => client.get('a'))).toBe('old');
+    await using subscriber = await RawClient.connect(primary.addresses[0]!);
+    await subscriber.command('SUBSCRIBE', 'news');
+    const { readyAddress, sentinelAddress } = primary.local.proxies[0]!;
+    const describeEntries = async () => ({
+      isReady: await fetch(`http://${readyAddress}`).then(
+        ({ ok }) => ok,
+        () => false,
+      ),
+      masters: Math.min(
+        1,
+        getReplyItems(await queryNode(sentinelAddress, 'SENTINEL', 'MASTERS')).length,
+      ),
+    });
+    expect(await describeEntries()).toEqual({ isReady: true, masters: 1 });
     await promoteStandby(second.options);
 
     const strings = await second.readStrings();
@@ -68,6 +87,19 @@ it(
       expect(await client.getset('other', 'written')).toBe('database');
     });
     expect(standby.countLogged('loading a snapshot')).toBe(0);
+    await subscriber.closed;
+    await using late = await RawClient.connect(primary.addresses[0]!);
+    expect(await late.command('GET', 'a')).toMatchObject({
+      value: expect.stringMatching(/^CLUSTERDOWN .* taken over/) as string,
+    });
+    await late.closed;
+    await expect
+      .poll(describeEntries, { timeout: WAIT.timeoutMs })
+      .toEqual({ isReady: false, masters: 0 });
+    expect(await primary.listProblems()).toEqual([
+      expect.stringMatching(/^USERS_WITHOUT_CONTROL_PASSWORD/),
+      expect.stringMatching(/^CLUSTER_DEMOTED.*serves no clients/),
+    ]);
     await expect(undoDemotion(primary.options)).rejects.toThrow('has been promoted');
 
     await second.local.killHost({ key: 'b' });

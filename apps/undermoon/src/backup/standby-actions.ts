@@ -7,13 +7,22 @@ import { readInteger, type Invocation } from '../command-line.ts';
 import { readClusterName, runWithBroker } from '../commands/broker-call.ts';
 import { KEY_FLAG } from '../commands/broker-target.ts';
 import { requireConfirmation } from '../commands/confirm.ts';
-import { formatCommand, repeatFlags } from '../commands/suggested-commands.ts';
+import {
+  completeStandbyCommands,
+  formatCommand,
+  repeatFlags,
+} from '../commands/suggested-commands.ts';
 import { formatAmount } from '../output/units.ts';
 import { withStopSignals } from '../stop-signals.ts';
 import { readDuration, readTime } from '../time-flags.ts';
 import { BackupOutput, createServiceLogger, explainBackupError, nameFlags } from './output.ts';
 import { runWithCluster } from './run-with-archive.ts';
-import { describeStepAfterDemotion, describeStepAfterPromotion } from './standby-steps.ts';
+import {
+  describeInterruptedDemotion,
+  describeInterruptedPromotion,
+  describeStepAfterDemotion,
+  describeStepAfterPromotion,
+} from './standby-steps.ts';
 import { formatEntry, LOG_HEADER } from './undo.ts';
 
 /** `undermoon standby run`. */
@@ -73,9 +82,21 @@ function showDiscarded(
   output.onWarning(lines.join('\n'));
 }
 
+/** `undermoon standby enable`. */
+export function enable(invocation: Invocation): Promise<number> {
+  const [cluster, isEnabled] = [readClusterName(invocation), !invocation.has('undo')];
+  return runWithBroker(invocation, async ({ admin }) => {
+    await backup.enableStandby({ ...admin, cluster, isEnabled }).catch(explainBackupError);
+    new BackupOutput(invocation.has('json')).print(
+      { cluster, isEnabled },
+      `a backup token can ${isEnabled ? 'now' : 'no longer'} fence cluster ${cluster} when a standby is promoted`,
+    );
+  });
+}
+
 /** `undermoon standby demote`. */
 export function demote(invocation: Invocation): Promise<number> {
-  return runRoleChange(invocation, async (options, waits, output) => {
+  return runRoleChange(invocation, describeInterruptedDemotion, async (options, waits, output) => {
     const { cluster } = options;
     if (invocation.has('undo')) {
       await backup.undoDemotion({ ...options, ...waits });
@@ -93,7 +114,7 @@ export function demote(invocation: Invocation): Promise<number> {
 /** `undermoon standby promote`. */
 export function promote(invocation: Invocation): Promise<number> {
   const [force, unfenced] = [invocation.has('force'), invocation.has('unfenced')];
-  return runRoleChange(invocation, async (options, waits, output) => {
+  return runRoleChange(invocation, describeInterruptedPromotion, async (options, waits, output) => {
     const { cluster } = options;
     if (force) {
       output.announce(describeRisk(await backup.getStandby(options), unfenced));
@@ -125,7 +146,7 @@ function describeRisk(
       ? `${point} The primary was demoted by then.`
       : `${point} Later writes of the primary are lost, unless they still reach the archive.`,
     ...(report.error === null ? [] : [`The standby has a problem: ${nameFlags(report.error)}`]),
-    isUnfenced
+    isUnfenced || report.canFence === false
       ? 'If the primary runs or returns, it keeps taking writes.'
       : 'If the primary runs or returns, it takes writes until its archiver reaches the archive.',
   ].join('\n');
@@ -133,6 +154,7 @@ function describeRisk(
 
 function runRoleChange(
   invocation: Invocation,
+  describeWayOut: (cluster: string) => string,
   task: (options: ClusterOptions, waits: backup.WaitOptions, output: BackupOutput) => Promise<void>,
 ): Promise<number> {
   const timeoutMs = readDuration(invocation, 'timeout');
@@ -141,6 +163,10 @@ function runRoleChange(
   return runWithBroker(invocation, ({ admin }) =>
     withStopSignals(({ signal, forceSignal }) => {
       forceSignal.addEventListener('abort', () => process.exit(1));
+      // A second signal exits at once, so this cannot wait for the error.
+      signal.addEventListener('abort', () =>
+        output.onWarning(completeStandbyCommands(invocation, describeWayOut(cluster))),
+      );
       const onWait = (message: string): void => output.onWarning(`waiting, because ${message}`);
       return task({ ...admin, cluster, signal }, { timeoutMs, onWait }, output).catch(
         explainBackupError,

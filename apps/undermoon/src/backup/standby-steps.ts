@@ -26,6 +26,15 @@ export function describeStepAfterPromotion(invocation: Invocation, cluster: stri
   ];
 }
 
+/** It holds whichever step the command had reached, also with `--undo`. */
+export function describeInterruptedDemotion(cluster: string): string {
+  return `the cluster may refuse writes now. To finish the demotion, run "undermoon standby demote ${cluster}". To take writes again, run "undermoon standby demote ${cluster} --undo"`;
+}
+
+export function describeInterruptedPromotion(cluster: string): string {
+  return `a promotion that has marked the archive finishes by itself. If "undermoon status" still shows a standby, run "undermoon standby promote ${cluster}" again`;
+}
+
 function formatWithArchive(invocation: Invocation, args: readonly string[]): string {
   const key = invocation.env['UNDERMOON_BACKUP_KEY_FILE'] ? [] : ['--key-file', '<file>'];
   return formatCommand(invocation, [...args, '<location>', ...key, ...repeatFlags(invocation)]);

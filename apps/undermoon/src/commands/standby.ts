@@ -31,6 +31,16 @@ function runLazily(action: keyof typeof Actions): Command['run'] {
 /** `undermoon standby …`. */
 export const STANDBY_COMMANDS: readonly Command[] = [
   {
+    name: 'standby enable',
+    args: ['name'],
+    summary: "Let a primary's archiver fence it when a standby is promoted.",
+    details:
+      'Run it at the primary, once for each archive. Without it, a backup token cannot stop writes.',
+    flags: [{ name: 'undo', doc: 'Take that permission back' }, ...BROKER_FLAGS],
+    examples: ['undermoon standby enable demo'],
+    run: runLazily('enable'),
+  },
+  {
     name: 'standby run',
     args: ['name', 'location'],
     summary: "Follow another site's backup archive, until promoted or stopped.",
@@ -95,7 +105,7 @@ export const STANDBY_COMMANDS: readonly Command[] = [
     summary: 'Make a standby the primary.',
     details:
       'It waits for the final point of the demoted primary, and "standby run" must be running.\n' +
-      'It marks the archive, so that the old primary refuses writes once its archiver sees that.',
+      'It marks the archive, so that the old primary lets its clients go once its archiver sees that.',
     flags: [
       { name: 'force', doc: 'The primary is lost: accept the newest point, after a prompt' },
       { name: 'unfenced', doc: 'The archive is lost too: do not mark it' },

@@ -10,7 +10,7 @@ const CONNECTION_FLAGS = BROKER_FLAGS.filter((flag) => flag !== JSON_FLAG);
 const QUOTED_COMMAND = /"(undermoon (?!(?:up|local|machine)\b)[^"]+)"/g;
 
 /** A command in an error that changes the role of this site. */
-const STANDBY_COMMAND = /"(undermoon standby [^"]+)"(?! at the primary)/g;
+const STANDBY_COMMAND = /"(undermoon standby [^"]+)"(?! at the (?:primary|other site))/g;
 
 /** Repeats those of some flags that a command was given. Variables need no repeating. */
 export function repeatFlags(

@@ -14,7 +14,8 @@ import {
   writeTimeline,
 } from '../../test/memory-archive.ts';
 import { openArchive } from './archive.ts';
-import { ALL_SLOTS, listBackups } from './periods.ts';
+import { listBackups } from './periods.ts';
+import { ALL_SLOTS } from './rounds.ts';
 import { selectPoint } from './select-point.ts';
 
 describe('objects', () => {

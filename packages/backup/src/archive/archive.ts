@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer';
 
 import { describeNewerData, parseConfigFields } from '@undermoon/cluster-meta';
-import { findUnknownOption, tryParseJson } from '@undermoon/runtime';
+import { findUnknownOption, requireDefined, tryParseJson } from '@undermoon/runtime';
 import type { Secret, SecretSource } from '@undermoon/runtime/node';
 
 import { BackupError, ObjectError } from '../errors.ts';
@@ -25,6 +25,8 @@ import {
   PROMOTION_NAME,
   type ArchivedConfig,
   type Bound,
+  type Catalog,
+  type Delta,
   type Index,
   type IndexEntry,
   type Manifest,
@@ -59,8 +61,12 @@ export interface History {
   readonly settledOffset?: number | undefined;
 }
 
-/** Hides the latency of a remote store. */
-const READ_AHEAD = 4;
+/** Hides the latency of a remote store, for small objects too. */
+const READ_AHEAD = { requests: 64, bytes: 16 * 1024 * 1024 };
+/** For `readAhead`: the size of an object that has only metadata. */
+export const getMetadataBytes = (): number => 0;
+/** The most names that S3 lists or deletes in one request. */
+export const PAGE_NAMES = 1000;
 const MANIFEST_FIX = 'Replace it with the first line of any other object of the archive';
 
 /**
@@ -125,9 +131,18 @@ export class Archive {
   readonly store: ObjectStore;
   readonly manifest: Manifest;
   readonly signal: AbortSignal | undefined;
+  /** The deltas that `loadDeltas` has read, by name. They count as indexes, and their segments continue the stored ones. */
+  readonly deltas: Map<string, Delta>;
   readonly #keys: Secret;
 
-  constructor(store: ObjectStore, manifest: Manifest, keys: Secret, signal?: AbortSignal) {
+  constructor(
+    store: ObjectStore,
+    manifest: Manifest,
+    keys: Secret,
+    signal?: AbortSignal,
+    deltas: Map<string, Delta> = new Map(),
+  ) {
+    this.deltas = deltas;
     this.store = store;
     this.manifest = manifest;
     this.signal = signal;
@@ -136,12 +151,17 @@ export class Archive {
 
   /** Returns a view of the same archive through another store. */
   withStore(store: ObjectStore, signal: AbortSignal): Archive {
-    return new Archive(store, this.manifest, this.#keys, signal);
+    return new Archive(store, this.manifest, this.#keys, signal, this.deltas);
+  }
+
+  /** Returns a view that has no deltas loaded, and loads its own. */
+  withoutDeltas(): Archive {
+    return new Archive(this.store, this.manifest, this.#keys, this.signal);
   }
 
   async write(
     name: string,
-    contents: Buffer | Timeline | Index | ArchivedConfig | Bound,
+    contents: Buffer | Timeline | Index | ArchivedConfig | Bound | Catalog,
   ): Promise<void> {
     const bytes = Buffer.isBuffer(contents) ? contents : Buffer.from(JSON.stringify(contents));
     const encrypted = await encrypt(this.#keys, formatManifest(this.manifest), name, bytes);
@@ -180,10 +200,44 @@ export class Archive {
     return new ObjectError('DAMAGED', name, `${name} is missing from ${this.store.location}`);
   }
 
-  /** Names are not authenticated. One with `..`, or behind a symbolic link, could lead retention out of the archive. */
-  async list(folder: string, after?: string): Promise<string[]> {
-    const names = await this.store.list(folder, this.signal, after);
-    return names.filter((name) => name > (after ?? '') && isObjectName(name));
+  /** Returns the names after `after`, up to and including `until`. */
+  async list(folder: string, after?: string, until?: string): Promise<string[]> {
+    const pages: string[][] = [];
+    for await (const names of this.listPages(folder, after, until)) pages.push(names);
+    return pages.flat();
+  }
+
+  /** Like `list`, but with one request at a time. */
+  async *listPages(folder: string, after?: string, until?: string): AsyncGenerator<string[], void> {
+    for (let start = after; ;) {
+      const { names, end, isLast } = await this.listPage(folder, start);
+      yield until === undefined ? names : names.filter((name) => name <= until);
+      if (isLast || (until !== undefined && end >= until)) return;
+      start = end;
+    }
+  }
+
+  /**
+   * Names are not authenticated. One with `..`, or behind a symbolic link, could lead retention out of the archive.
+   * @returns As `end`, the name after which the next page starts.
+   */
+  async listPage(
+    folder: string,
+    after?: string,
+  ): Promise<{ names: string[]; end: string; isLast: boolean }> {
+    const listed = await this.store.list(folder, this.signal, after, PAGE_NAMES);
+    const all = listed.filter((name) => name > (after ?? ''));
+    const names = all.filter((name) => isObjectName(name));
+    return { names, end: all.at(-1) ?? '', isLast: all.length < PAGE_NAMES };
+  }
+
+  async delete(names: readonly string[]): Promise<void> {
+    const { store, signal } = this;
+    for (let at = 0; at < names.length; at += PAGE_NAMES) {
+      const batch = names.slice(at, at + PAGE_NAMES);
+      if (batch.length > 1 && (await store.deleteMany?.(batch, signal)) === true) continue;
+      await readAll(batch, (name) => store.delete(name, signal));
+    }
   }
 
   /** Returns the names of the timelines, oldest first. */
@@ -192,24 +246,34 @@ export class Archive {
     return names.map((name) => name.slice('timelines/'.length));
   }
 
-  /** Sorted by offset. With `from`, only those that start there or later. */
-  async listSegments(timeline: string, from?: number): Promise<Segment[]> {
-    const after = from === undefined ? undefined : formatLogPartName(timeline, from);
-    const names = await this.list(`logs/${timeline}/`, after);
-    return names.flatMap((name) => parseSegmentName(name) ?? []);
+  /** Sorted by offset. Only those that start at `from` or later, and before `until`. */
+  async listSegments(timeline: string, from?: number, until?: number): Promise<Segment[]> {
+    const [after, last] = [from, until].map((offset) =>
+      offset === undefined ? undefined : formatLogPartName(timeline, offset),
+    );
+    return this.#toSegments(timeline, await this.list(`logs/${timeline}/`, after, last));
   }
 
-  /** Sorted by `last`. Those of different archivers can overlap. With `after`, only those that sort after that name. */
-  async listIndexes(after?: string): Promise<IndexEntry[]> {
-    return (await this.list('index/', after)).flatMap((name) => parseIndexName(name) ?? []);
+  /** Returns a timeline's segments in the loaded deltas, sorted by offset. */
+  listDeltaSegments(timeline: string): Segment[] {
+    return [...this.deltas]
+      .flatMap(([name, { segments }]) =>
+        segments.filter((one) => one.timeline === timeline).map((one) => ({ ...one, name })),
+      )
+      .toSorted((a, b) => a.from - b.from);
+  }
+
+  /** Sorted by `last`. Those of different archivers can overlap. `after` and `until` are names. */
+  async listIndexes(after?: string, until?: string): Promise<IndexEntry[]> {
+    return (await this.list('index/', after, until)).flatMap((name) => parseIndexName(name) ?? []);
   }
 
   readTimeline(timeline: string): Promise<Timeline> {
     return this.#readJson(`timelines/${timeline}`);
   }
 
-  readIndex(name: string): Promise<Index> {
-    return this.#readJson(name);
+  async readIndex(name: string): Promise<Index> {
+    return this.deltas.get(name) ?? (await this.#readJson(name));
   }
 
   /**
@@ -224,17 +288,33 @@ export class Archive {
   }
 
   /**
-   * Marks the archive. The archiver must be able to read that, whichever key this site has first.
+   * Marks the archive, unless another standby has. The archiver must be able to read that, whichever key this site has
+   * first.
    * @param recent The name of an object that it has written lately.
+   * @param onRisk Called if the store has no conditional write.
+   * @returns False if the mark is that of another standby.
    */
-  async writePromotion(promotion: Promotion, recent: string): Promise<void> {
+  async writePromotion(
+    promotion: Promotion,
+    recent: string,
+    onRisk?: () => void,
+  ): Promise<boolean> {
+    const { store, signal } = this;
     const header = formatManifest(this.manifest);
-    const model = await this.store.get(recent, this.signal);
+    const [model, existing] = await Promise.all([store.get(recent, signal), this.readPromotion()]);
+    if (existing !== null && existing.clusterId !== promotion.clusterId) return false;
     const current = model && findKey(this.#keys, header, model);
     if (!current) throw this.createMissingError(recent);
     const bytes = Buffer.from(JSON.stringify(promotion));
     const encrypted = await encrypt({ current }, header, PROMOTION_NAME, bytes);
-    await this.store.put(PROMOTION_NAME, encrypted, this.signal);
+    if (
+      existing !== null ||
+      (await store.putIfAbsent?.(PROMOTION_NAME, encrypted, signal)) !== true
+    ) {
+      if (existing === null) onRisk?.();
+      await store.put(PROMOTION_NAME, encrypted, signal);
+    }
+    return (await this.#readJson<Promotion>(PROMOTION_NAME)).clusterId === promotion.clusterId;
   }
 
   /** Returns `null` unless a standby of this archive has been promoted. */
@@ -257,7 +337,7 @@ export class Archive {
     const own: Segment[] = [];
     let reached = timeline.start;
     const logs = new Set(await this.list(`logs/${name}/`));
-    for (const segment of [...logs].flatMap((one) => parseSegmentName(one) ?? [])) {
+    for (const segment of this.#toSegments(name, [...logs])) {
       if (reached === offset || segment.from !== reached) break;
       const part = listLogParts(segment.name).find((one) => !logs.has(one));
       if (part !== undefined) throw this.createMissingError(part);
@@ -283,7 +363,8 @@ export class Archive {
   }
 
   /** Returns the whole commands of a segment, which can have several objects. */
-  async readSegment(name: string): Promise<Buffer> {
+  async readSegment({ name, contents }: Segment): Promise<Buffer> {
+    if (contents !== undefined) return contents;
     const end = await this.read(name);
     const parts = listLogParts(name);
     if (parts.length === 0) return end;
@@ -296,8 +377,21 @@ export class Archive {
 
   /** Yields one buffer of whole commands per segment. */
   readLog(segments: readonly Segment[]): AsyncGenerator<Buffer> {
-    return readAhead(segments, async ({ name, from, to }) =>
-      (await this.readSegment(name)).subarray(0, to - from),
+    const read = async (segment: Segment): Promise<Buffer> =>
+      (await this.readSegment(segment)).subarray(0, getSegmentBytes(segment));
+    return readAhead(segments, read, getSegmentBytes);
+  }
+
+  /** Appends the segments of the loaded deltas that are not merged into the stored ones. */
+  continueLog(timeline: string, stored: readonly Segment[]): Segment[] {
+    const end = stored.at(-1)?.to ?? 0;
+    return stored.concat(this.listDeltaSegments(timeline).filter(({ from }) => from >= end));
+  }
+
+  #toSegments(timeline: string, names: readonly string[]): Segment[] {
+    return this.continueLog(
+      timeline,
+      names.flatMap((name) => parseSegmentName(name) ?? []),
     );
   }
 
@@ -343,18 +437,43 @@ export function listParts({ name, snapshot }: Pick<Timeline, 'name' | 'snapshot'
   return Array.from({ length: snapshot.parts }, (_, part) => formatPartName(name, part));
 }
 
-/** Yields the results in order, with a few reads in flight. */
+export function getSegmentBytes({ from, to }: Pick<Segment, 'from' | 'to'>): number {
+  return to - from;
+}
+
+/**
+ * Yields the results in order, with as many reads in flight as their size allows.
+ * @param getBytes Estimates the size of a result. Default: that of a full object.
+ */
 export async function* readAhead<Item, Result>(
   items: Iterable<Item>,
   read: (item: Item) => Promise<Result>,
+  getBytes: (item: Item) => number = () => LOG_PART_BYTES,
 ): AsyncGenerator<Result> {
-  const inFlight: Promise<Result>[] = [];
+  const inFlight: { readonly result: Promise<Result>; readonly bytes: number }[] = [];
+  let totalBytes = 0;
   for (const item of items) {
-    const result = read(item);
+    const [result, bytes] = [read(item), getBytes(item)];
     // The failure is thrown in its turn, unless the consumer has stopped by then.
     result.catch(() => undefined);
-    inFlight.push(result);
-    if (inFlight.length === READ_AHEAD) yield* inFlight.splice(0, 1);
+    inFlight.push({ result, bytes });
+    totalBytes += bytes;
+    while (inFlight.length >= READ_AHEAD.requests || totalBytes >= READ_AHEAD.bytes) {
+      const oldest = requireDefined(inFlight.shift());
+      totalBytes -= oldest.bytes;
+      yield oldest.result;
+    }
   }
-  yield* inFlight;
+  for (const { result } of inFlight) yield result;
+}
+
+/** Returns the results of `readAhead`. By default, they are small. */
+export async function readAll<Item, Result>(
+  items: Iterable<Item>,
+  read: (item: Item) => Promise<Result>,
+  getBytes: (item: Item) => number = getMetadataBytes,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for await (const result of readAhead(items, read, getBytes)) results.push(result);
+  return results;
 }

@@ -6,7 +6,8 @@ import { Uploader } from '../archiver/uploader.ts';
 import type { Archive } from './archive.ts';
 import { advanceTrend, EMPTY_TREND, type MasterState } from './breaks.ts';
 import { listKeyCounts } from './key-counts.ts';
-import { ALL_SLOTS, listBackups } from './periods.ts';
+import { listBackups } from './periods.ts';
+import { ALL_SLOTS } from './rounds.ts';
 import { selectPoint } from './select-point.ts';
 
 const DAY = 86_400_000;

@@ -5,7 +5,7 @@ import { intersectRanges, unionRanges, type SlotRanges } from '@undermoon/slots'
 import { getDatabaseSlot } from '@undermoon/slots/internal';
 
 import type { Mark } from './layout.ts';
-import { ALL_SLOTS } from './periods.ts';
+import { ALL_SLOTS } from './rounds.ts';
 import { BackupError } from '../errors.ts';
 
 /** Selects keys. A key must pass every filter that is set, and any filter leaves out the function libraries. */

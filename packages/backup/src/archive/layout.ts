@@ -6,8 +6,10 @@
 //   logs/<timeline>/<from>-<to>-<sequence>[-<db>]  whole commands of the replication stream
 //   logs/<timeline>/<offset>                       a leading part of a segment that is too large for one object
 //   index/<sequence>-<time>-…                      Index, stored after everything that its marks need; see IndexEntry
+//   deltas/<sequence>-<time>-…                     Delta, named like an index; see deltas.ts
 //   config/<sequence>-<random>                     ArchivedConfig
 //   bounds/newest, bounds/oldest                   Bound
+//   bounds/catalog                                 Catalog; see catalog.ts
 //   promotion                                      Promotion
 //
 // Other than the bounds and the promotion, objects never change, and each name has one writer, so two archivers need no lock.
@@ -89,6 +91,8 @@ export interface Mark {
   readonly hasRejections?: true;
   /** Set if the master may have updated elements of vector sets without replicating that. */
   readonly hasVectorWrites?: true;
+  /** Set if the masters were not sampled at one instant, so the point can have a write and lack an earlier one. */
+  readonly isSkewed?: true;
 }
 
 export interface Index {
@@ -114,6 +118,8 @@ export interface ArchivedConfig {
   /** The cluster's ID and its number of replicas per shard, unless an earlier release has written this. */
   readonly clusterId?: string | undefined;
   readonly replicas?: number;
+  /** False if the broker would not let the archiver fence the cluster. */
+  readonly canFence?: false;
 }
 
 /** Says that a standby has taken over. An archiver that sees it has its cluster fenced. */
@@ -124,6 +130,8 @@ export interface Promotion {
   readonly time: number;
   /** True if it has all that were ever acknowledged. */
   readonly isFinal: boolean;
+  /** That of the standby's point. 0.2 does not record it. */
+  readonly sequence?: number;
 }
 
 /** What the name of an index says about it. */
@@ -146,6 +154,11 @@ export interface IndexEntry {
   readonly run: string;
   /** Counts the indexes of that process, from 0. */
   readonly ordinal: number;
+  /**
+   * Set if the entry stands for consecutive, similar indexes, from this one to the one that it names. `first` and
+   * `firstTime` are then those of this one. See catalog.ts.
+   */
+  readonly oldest?: IndexEntry;
 }
 
 /** An object with the log between two offsets. */
@@ -157,6 +170,29 @@ export interface Segment {
   readonly sequence: number;
   /** The server database that is selected at `to`, so that a reader can start at the next segment. Default: 0. */
   readonly database?: number;
+  /** Set if it is in a delta. `name` is then that of the delta. */
+  readonly contents?: Buffer;
+  /** Where the object starts that it is, or will be, merged into. Default: `from`. */
+  readonly mergedFrom?: number;
+}
+
+/** A segment in a delta. */
+export interface DeltaSegment extends Required<Omit<Segment, 'name'>> {
+  readonly timeline: string;
+}
+
+/** The rounds and the log of one upload. `previous` is the last index that its archiver had stored. */
+export interface Delta extends Index {
+  readonly segments: readonly DeltaSegment[];
+}
+
+/** A summary of the older indexes. */
+export interface Catalog {
+  /** Each has the indexes after the previous block, up to the name `until`, as the ends of each series of similar ones. */
+  readonly blocks: readonly {
+    readonly until: string;
+    readonly series: readonly (readonly [oldest: string, newest: string])[];
+  }[];
 }
 
 const joinNumbers = (...numbers: number[]): string =>
@@ -174,7 +210,9 @@ export function createSuffix(): string {
 
 /** Checks whether a name has the form of an encrypted object of an archive. */
 export function isObjectName(name: string): boolean {
-  return /^(?:index\/\d{16}[\w-]*|[a-z]+\/\d{16}-[\da-f]+(?:\/\d{16}(?:-\d+)*)?)$/.test(name);
+  return /^(?:(?:index|deltas)\/\d{16}[\w-]*|[a-z]+\/\d{16}-[\da-f]+(?:\/\d{16}(?:-\d+)*)?)$/.test(
+    name,
+  );
 }
 
 export function formatManifest({ format, id, cluster }: Manifest): Buffer {
@@ -231,12 +269,23 @@ export function parseSegmentName(name: string): Segment | null {
   return { name, from, to, sequence, database: Number(found[4] ?? 0) };
 }
 
+type IndexFolder = 'index/' | 'deltas/';
+
+/** Returns a name that sorts just before the objects of a folder that have at least this sequence. */
+export function formatIndexBound(
+  sequence: number,
+  folder: IndexFolder | 'config/' = 'index/',
+): string {
+  return folder + joinNumbers(Math.max(0, Math.floor(sequence)));
+}
+
 /** Names the index of these marks, which are oldest first. */
 export function formatIndexName(
   marks: readonly Mark[],
   fields: Pick<IndexEntry, 'archiverTime' | 'isFull' | 'hasBreak' | 'run'> & {
     readonly ordinal?: number;
   },
+  folder: IndexFolder = 'index/',
 ): string {
   const ends = [marks.at(-1), marks[0]].flatMap((mark) => [mark?.sequence ?? 0, mark?.time ?? 0]);
   const used = new Set(marks.map(({ timeline, slots }) => `${timeline} ${slots.join()}`));
@@ -244,13 +293,14 @@ export function formatIndexName(
     .update([...used].toSorted().join('\n'))
     .digest('hex');
   const kind = `${fields.isFull ? 'full' : 'partial'}${fields.hasBreak ? '-break' : ''}`;
-  return `index/${joinNumbers(...ends, fields.archiverTime)}-${kind}-${references.slice(0, 16)}-${fields.run}-${fields.ordinal ?? 0}`;
+  return `${folder}${joinNumbers(...ends, fields.archiverTime)}-${kind}-${references.slice(0, 16)}-${fields.run}-${fields.ordinal ?? 0}`;
 }
 
 export function parseIndexName(name: string): IndexEntry | null {
-  const found = /^index\/((?:\d{16}-){5})(full|partial)(-break)?-([\da-f]+)-([\da-f]+)-(\d+)$/.exec(
-    name,
-  );
+  const found =
+    /^(?:index|deltas)\/((?:\d{16}-){5})(full|partial)(-break)?-([\da-f]+)-([\da-f]+)-(\d+)$/.exec(
+      name,
+    );
   if (found === null) return null;
   const [, numbers = '', kind, flag, references = '', run = '', ordinal] = found;
   const [last = 0, lastTime = 0, first = 0, firstTime = 0, archiverTime = 0] = numbers

@@ -1,7 +1,13 @@
 // Each index names the one before it, `bounds/newest` names the last one, and `bounds/oldest` says up to where retention
 // has deleted them. So an archive that has lost indexes cannot pass for a shorter one.
 import type { ObjectError } from '../errors.ts';
-import { ignoreUnreadable, parseContents, readAhead, type Archive } from './archive.ts';
+import {
+  getMetadataBytes,
+  ignoreUnreadable,
+  parseContents,
+  readAhead,
+  type Archive,
+} from './archive.ts';
 import { parseIndexName, type Bound, type IndexEntry } from './layout.ts';
 
 /**
@@ -25,13 +31,15 @@ export async function readOldestKept(archive: Archive): Promise<number> {
 /** Returns the indexes whose names do not show that the one before them is stored. */
 export function listChainStarts(entries: readonly IndexEntry[]): IndexEntry[] {
   const stored = new Set(entries.map(({ run, ordinal }) => `${run} ${ordinal}`));
-  return entries.filter(({ run, ordinal }) => !stored.has(`${run} ${ordinal - 1}`));
+  return entries
+    .map((entry) => entry.oldest ?? entry)
+    .filter(({ run, ordinal }) => !stored.has(`${run} ${ordinal - 1}`));
 }
 
 /**
  * Finds the missing index before each of `starts`, and after the last one. Of several that are missing in a row, only
  * the last is known. It also returns the errors of the objects that it cannot read for that.
- * @param entries All indexes, as listed before the call.
+ * @param entries All indexes or their outline, as listed before the call.
  */
 export async function findLostIndexes(
   archive: Archive,
@@ -47,7 +55,11 @@ export async function findLostIndexes(
   const stored = new Set(entries.map(({ name }) => name));
   const absent = new Set<string>();
   const names = [...starts.map(({ name }) => name), NEWEST_BOUND];
-  for await (const link of readAhead(names, (name) => readLink(name).catch(keep))) {
+  for await (const link of readAhead(
+    names,
+    (name) => readLink(name).catch(keep),
+    getMetadataBytes,
+  )) {
     if (link === null || stored.has(link)) continue;
     // It may have been stored since the listing.
     if (!(await archive.has(link))) absent.add(link);

@@ -1,17 +1,15 @@
 import { groupBy } from '@undermoon/runtime';
-import { SLOT_COUNT, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
+import { unionRanges, type SlotRanges } from '@undermoon/slots';
 
 import type { ObjectError } from '../errors.ts';
-import { CLOCK_SKEW_MAX_MS } from '../time.ts';
-import { ignoreUnreadable, openArchive, readAhead, type ArchiveOptions } from './archive.ts';
+import { ignoreUnreadable, openArchive, readAll, type ArchiveOptions } from './archive.ts';
 import type { Break } from './breaks.ts';
+import { listOutline } from './catalog.ts';
+import { loadDeltas } from './deltas.ts';
 import { sumDatabases } from './key-counts.ts';
 import type { Index, IndexEntry, Mark } from './layout.ts';
 import { findLostIndexes } from './lost-indexes.ts';
-
-/** Points that are further apart have a gap between them. */
-export const GAP_MS = 5000;
-export const ALL_SLOTS: SlotRanges = [[0, SLOT_COUNT - 1]];
+import { ALL_SLOTS, findMissingSlots, GAP_MS, isFollowedBy, listRounds } from './rounds.ts';
 
 /** A span of the servers' time, in milliseconds since the Unix epoch. Both ends are equal for a single snapshot. */
 export interface Period {
@@ -55,8 +53,13 @@ export interface BackupList {
  */
 export async function listBackups(options: ArchiveOptions): Promise<BackupList> {
   const archive = await openArchive(options);
-  await archive.checkKey();
-  const entries = await archive.listIndexes();
+  const [, stored] = await Promise.all([archive.checkKey(), listOutline(archive)]);
+  const unreadable: ObjectError[] = [];
+  const [deltas, lost] = await Promise.all([
+    loadDeltas(archive, stored.at(-1)?.last ?? 0, { errors: unreadable }),
+    findLostIndexes(archive, stored),
+  ]);
+  const entries = stored.concat(deltas);
   const spans = joinIndexes(entries);
   const pauses = spans.flatMap(({ end }, i) => {
     const next = spans[i + 1];
@@ -73,13 +76,12 @@ export async function listBackups(options: ArchiveOptions): Promise<BackupList> 
     ),
   ]);
   const indexes = new Map<IndexEntry, Index>();
-  const unreadable: ObjectError[] = [];
   const read = (entry: IndexEntry): Promise<unknown> =>
     archive.readIndex(entry.name).then(
       (index) => indexes.set(entry, index),
       (error: unknown) => ignoreUnreadable(error, unreadable),
     );
-  for await (const _ of readAhead(needed, read));
+  await readAll(needed, read);
   const periods = spans.map(({ from, end }) => {
     const marks = indexes.get(end)?.marks.filter(({ sequence }) => sequence === end.last);
     return { from, to: end.lastTime, ...(marks ? sumMarks(marks) : { keys: null, bytes: null }) };
@@ -103,7 +105,7 @@ export async function listBackups(options: ArchiveOptions): Promise<BackupList> 
     if (!breaks.some(isKnown)) breaks.push(found);
   }
   breaks.sort((a, b) => a.sequence - b.sequence);
-  const errors = [...(await findLostIndexes(archive, entries)), ...unreadable];
+  const errors = [...lost, ...unreadable];
   const problems = [...new Set(errors.map(({ message }) => message))];
   const { manifest, store } = archive;
   return { cluster: manifest.cluster, location: store.location, periods, gaps, breaks, problems };
@@ -123,35 +125,11 @@ function joinIndexes(
     .toSorted((a, b) => a.first - b.first)) {
     const span = spans.at(-1);
     const { first, firstTime: from } = entry;
-    const isJoined =
-      span !== undefined &&
-      !entry.hasBreak &&
-      isContinuous(
-        { sequence: span.end.last, time: span.end.lastTime },
-        { sequence: first, time: from },
-      );
+    const isJoined = span !== undefined && !entry.hasBreak && isFollowedBy(span.end, entry);
     if (!isJoined) spans.push({ first, from, end: entry });
     else if (entry.last > span.end.last) span.end = entry;
   }
   return spans;
-}
-
-type Instant = Pick<Mark, 'sequence' | 'time'>;
-
-/** Checks that there is neither a gap nor a change of the servers' clocks between two rounds. */
-export function isContinuous(before: Instant, after: Instant): boolean {
-  const [elapsedMs, shownMs] = [after.sequence - before.sequence, after.time - before.time];
-  return shownMs <= GAP_MS && Math.abs(shownMs - elapsedMs) <= CLOCK_SKEW_MAX_MS;
-}
-
-/** Splits the marks of an index into its rounds, oldest first. */
-export function listRounds(marks: readonly Mark[]): Mark[][] {
-  return [...groupBy(marks, ({ sequence }) => sequence).values()];
-}
-
-/** A round is a point if this is empty. */
-export function findMissingSlots(round: readonly Pick<Mark, 'slots'>[]): SlotRanges {
-  return round.reduce((missing, { slots }) => subtractRanges(missing, slots), ALL_SLOTS);
 }
 
 function sumMarks(marks: readonly Mark[]): Pick<Mark, 'keys' | 'bytes'> {

@@ -1,14 +1,16 @@
 import { formatDuration, formatTime } from '@undermoon/runtime';
 import { formatRanges, intersectRanges, subtractRanges, type SlotRanges } from '@undermoon/slots';
 
-import { BackupError } from '../errors.ts';
+import { BackupError, type ObjectError } from '../errors.ts';
 import { KeyFilter, type KeyFilterOptions } from './key-filter.ts';
 import { CLOCK_SKEW_MAX_MS, toTime } from '../time.ts';
 import { ignoreUnreadable, type Archive } from './archive.ts';
 import { describeBreak, isEmptied, type Break } from './breaks.ts';
+import { listOutline } from './catalog.ts';
+import { loadDeltas } from './deltas.ts';
 import { getMasterOffset, parseIndexName, type IndexEntry, type Mark } from './layout.ts';
 import { findLostIndexes, listChainStarts } from './lost-indexes.ts';
-import { ALL_SLOTS, findMissingSlots, listRounds, GAP_MS } from './periods.ts';
+import { ALL_SLOTS, findMissingSlots, listRounds, GAP_MS } from './rounds.ts';
 
 /** The number of archiver processes whose last points are compared. */
 const RUNS_COMPARED = 4;
@@ -108,10 +110,21 @@ async function select(
   canMix: boolean,
   scope: KeyFilterOptions = {},
 ): Promise<Selection> {
-  const entries = await archive.listIndexes();
+  const stored = await listOutline(archive, (series) => isWithin(series, at ?? NaN));
+  const merged = stored.at(-1);
+  const errors: ObjectError[] = [];
+  const isOld = at !== null && merged !== undefined && at <= merged.lastTime;
+  const deltas = await loadDeltas(archive, merged?.last ?? 0, { errors });
+  const entries = stored.concat(deltas);
+  // Like an unreadable index, the last delta must not silently give older data.
+  const unreadable = errors.find(({ object }) => {
+    const { last = 0, firstTime = 0 } = parseIndexName(object) ?? {};
+    return !isOld && firstTime <= (at ?? Infinity) && deltas.every((one) => one.last < last);
+  });
+  if (unreadable !== undefined) throw unreadable;
   const full = entries.filter(({ isFull }) => isFull);
   const point = await (at === null ? findNewest(archive, full) : findAt(archive, full, at));
-  const losses = await checkForLostIndex(archive, entries, point.marks[0], { at, canMix });
+  const losses = await checkForLostIndex(archive, stored, point.marks[0], { at, canMix });
   const later = await findLaterMarks(archive, entries, point.marks[0], at);
   const marks = selectMarks(canMix ? [...later.marks, ...point.marks] : point.marks);
   const [newest] = marks;
@@ -276,6 +289,11 @@ function listWarnings({ sequence, marks, newer, breaks }: Omit<Selection, 'warni
 /** Returns the warnings about the marks' masters, which apply however the marks were selected. */
 export function listMasterWarnings(marks: readonly Mark[]): string[] {
   return [
+    ...(marks.length > 1 && marks.some(({ isSkewed }) => isSkewed)
+      ? [
+          'the archiver could not sample the masters at one instant, so this point can have a write and lack an earlier one on another shard',
+        ]
+      : []),
     ...(marks.some(({ hasVectorWrites }) => hasVectorWrites)
       ? [
           'elements of vector sets can have outdated values. Redis 8 does not replicate a VADD that updates an element, so this point has such updates only up to its last snapshot of a master',

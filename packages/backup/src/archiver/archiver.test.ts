@@ -14,7 +14,7 @@ import {
 } from '../../test/memory-archive.ts';
 import type { Archive } from '../archive/archive.ts';
 import { createName, formatPartName, type IndexEntry } from '../archive/layout.ts';
-import { ALL_SLOTS } from '../archive/periods.ts';
+import { ALL_SLOTS } from '../archive/rounds.ts';
 import { findResumeOffset, isSnapshotContended, mayHaveMovedData } from './decisions.ts';
 import { IndexWriter } from './index-writer.ts';
 import { findOwnedSlots } from './owned-slots.ts';

@@ -5,6 +5,7 @@ import { getErrorMessage, type Logger } from '@undermoon/runtime';
 
 import { isDeepEqual } from '@undermoon/runtime/node';
 import { isUnreadable, readManifest, type Archive } from '../archive/archive.ts';
+import { listNewestIndexes, listOutline, updateCatalog } from '../archive/catalog.ts';
 import {
   MANIFEST_NAME,
   parseTimeline,
@@ -14,6 +15,7 @@ import {
 import { listKeyCounts } from '../archive/key-counts.ts';
 import { listPeriods } from '../archive/periods.ts';
 import { BackupError } from '../errors.ts';
+import { findBackup } from '../find-backup.ts';
 import { checkArchiveId, getCluster } from './cluster-archive.ts';
 import { DamageMonitor } from './damage-monitor.ts';
 import {
@@ -24,6 +26,8 @@ import {
 } from './decisions.ts';
 import { Follower } from './follower.ts';
 import { IndexWriter } from './index-writer.ts';
+import { InstantFinder, type Instant } from './instant.ts';
+import { adoptDeltas, sweepDeltas } from './orphaned-deltas.ts';
 import { deleteExpired } from './retention.ts';
 import {
   createMarks,
@@ -35,6 +39,20 @@ import {
 import { RoleWatch } from './role-watch.ts';
 import { Servers, type Survey } from './servers.ts';
 import { Uploader } from './uploader.ts';
+
+/** The age at which a continuous backup is stale. */
+export const STALE_AFTER_MS = 60_000;
+/** Rounds without one instant are repeated for this long. It is well below a gap. */
+const SKEW_AFTER_MS = 2000;
+
+export interface UploadOptions {
+  /** Does not keep back the rounds that wait for their bytes. */
+  readonly isLast?: boolean;
+  /** Does not check the manifest, which saves a round trip. */
+  readonly isBrief?: boolean;
+  /** Stores a delta, and merges the deltas only if that is due. */
+  readonly isDelta?: boolean;
+}
 
 interface ArchiverOptions extends Context {
   /** With `snapshot`, no earlier timeline is resumed, and a failure of the store is final. */
@@ -54,18 +72,22 @@ interface ArchiverOptions extends Context {
  * caller schedules the steps. Different steps may overlap, so that a slow store delays no marks.
  *
  * Invariants: a mark comes only from the process that the broker records as master; it is stored only after every byte
- * that it needs; and nothing is ever written to Redis.
+ * that it needs; and no data is ever written to Redis.
  */
 export class Archiver {
   readonly follower: Follower;
   readonly uploader: Uploader;
   readonly monitor: DamageMonitor;
-  /** True if the last round overlapped a change of the metadata or a handover. The next one can follow at once. */
+  /** True if the last round overlapped a change of the metadata or a handover, or found no instant. The next one can follow at once. */
   isRoundDiscarded = false;
   readonly #options: ArchiverOptions;
   readonly #servers: Servers;
   readonly #index: IndexWriter;
   readonly #role = new RoleWatch();
+  readonly #instants = new InstantFinder();
+  /** Since when no round has found an instant, on the monotonic clock. */
+  #skewedSince: number | null = null;
+  #hasWarnedOfSkew = false;
   #config: ArchivedConfig = { settings: {}, users: [] };
   #configEpoch = -1;
   #indexes: readonly IndexEntry[] = [];
@@ -119,10 +141,18 @@ export class Archiver {
 
   /** Throws for anything that is misconfigured, so that it is not retried for ever. */
   async start(): Promise<void> {
+    const { archive, mode } = this.#options;
     const cluster = await this.#readCluster();
-    await this.#options.archive.checkKey();
-    await this.#listIndexes();
-    await this.#index.load(this.#indexes);
+    // Until this, a primary that returns after a promotion takes writes that are lost.
+    if (mode === 'continuous' && (await this.checkPromotion())) await this.report(STALE_AFTER_MS);
+    const [, newest] = await Promise.all([archive.checkKey(), listNewestIndexes(archive)]);
+    const range = [(newest[0]?.last ?? 0) - 1, Infinity] as const;
+    const adopted = mode === 'continuous' ? await adoptDeltas(archive, newest, range) : [];
+    this.#indexes = newest.concat(adopted).toSorted((a, b) => a.last - b.last);
+    await Promise.all([
+      this.uploader.sequence.load(archive, this.#indexes),
+      this.#index.load(this.#indexes),
+    ]);
     const survey = await this.#servers.survey(cluster.nodes);
     this.#readClocks(survey);
     const [problem, ...others] = cluster.nodes.map(({ address }) =>
@@ -131,7 +161,7 @@ export class Archiver {
     if (problem && !others.includes(null)) {
       throw new BackupError('REFUSED', `cannot connect to any Redis server: ${problem}`);
     }
-    if (this.#options.mode !== 'continuous') return;
+    if (mode !== 'continuous') return;
     await this.follower.loadParents(survey);
     await this.monitor.load();
   }
@@ -144,16 +174,17 @@ export class Archiver {
       if (this.#isClosed) return;
       const masters = cluster.nodes.filter(({ slots }) => slots.length > 0);
       const earliest = masters.length > 1 ? await this.#servers.readSamples(masters) : null;
-      const replying = masters.filter(({ address }) => earliest?.has(address));
       const firstPassAt = performance.now();
-      const settled = earliest && (await this.#servers.readOffsets(replying));
+      const instant = earliest && (await this.#findInstant(earliest, masters.length));
       const startedAt = performance.now();
       const survey = await this.#servers.survey(cluster.nodes);
       const reference = this.#readClocks(survey);
       const sequence = this.uploader.sequence.next();
       const after = await getCluster(this.#options.broker, cluster.name);
       this.isRoundDiscarded =
-        mayHaveMovedData(cluster, after) || hasHandover(earliest, survey.samples);
+        mayHaveMovedData(cluster, after) ||
+        hasHandover(earliest, survey.samples) ||
+        (instant?.offsets.size === masters.length && this.#shouldRepeat(instant));
       if (this.isRoundDiscarded) return;
       this.#rejectedCounts = updateRejectedCounts(
         this.#rejectedCounts,
@@ -167,7 +198,7 @@ export class Archiver {
           startedAt,
           reference,
           earliest,
-          settled,
+          instant,
           rejectedCounts: this.#rejectedCounts,
         };
         this.#lastRound = sequence;
@@ -188,10 +219,12 @@ export class Archiver {
 
   /**
    * Resolves once the log and the rounds so far are stored, however long the store is down.
-   * @param isLast Does not keep back the rounds that wait for their bytes.
-   * @param isBrief Neither checks the manifest nor updates the bound, which saves two of four round trips.
    */
-  async upload(isLast = false, isBrief = false): Promise<void> {
+  async upload({
+    isLast = false,
+    isBrief = false,
+    isDelta = false,
+  }: UploadOptions = {}): Promise<void> {
     const { archive } = this.#options;
     if (!isBrief) {
       // Writes to a volume that was unmounted or emptied would succeed, but nothing could be restored.
@@ -200,7 +233,17 @@ export class Archiver {
       );
       if (manifest?.id !== archive.manifest.id) throw archive.createMissingError(MANIFEST_NAME);
     }
-    await this.#index.store(this.follower.flush(), isLast, isBrief);
+    const index = this.#index;
+    if (isDelta) {
+      await index.store(this.follower.flush(true), isLast, () => this.follower.takeDeltaSegments());
+      const hasNewRole = this.#role.isWaitingBetween(
+        index.indexedSequence,
+        index.newest?.last ?? -1,
+      );
+      if (!index.isMergeDue && !hasNewRole) return;
+    }
+    await index.store(this.follower.flush(), isLast);
+    void index.deleteMerged();
   }
 
   /** Looks whether a standby has been promoted. Returns true if the next report has news about that or the cluster's role. */
@@ -209,12 +252,12 @@ export class Archiver {
     const isPromoted = async (): Promise<boolean> => (await archive.readPromotion()) !== null;
     const wasSuperseded = this.#role.fields.isSuperseded;
     try {
-      const hasNews = await this.#role.check(this.#index.newest?.last ?? -1, isPromoted);
+      const hasNews = await this.#role.check(this.#index.indexedSequence, isPromoted);
       this.#promotionError = null;
       if (this.#role.fields.isSuperseded !== wasSuperseded) {
         logger.warn(
           {},
-          `a standby of cluster ${cluster} has been promoted, so this cluster is being fenced. Send clients to the new primary, and keep this backup running for a failback. "undermoon status" shows the next step`,
+          `a standby of cluster ${cluster} has been promoted, so the broker is asked to fence this cluster. Send clients to the new primary, and keep this backup running for a failback. "undermoon status" shows the next step`,
         );
       }
       return hasNews;
@@ -229,6 +272,8 @@ export class Archiver {
   /** Applies the retention, and tells the broker how that went. Returns false after a failure, which shows in `error`. */
   async maintain(): Promise<boolean> {
     const { archive, broker, cluster, keepMs, logger } = this.#options;
+    // Retention is faster with the catalog, but must also run when a full disk has no room for that.
+    const tidyError = await this.#tidy().then(() => null, getErrorMessage);
     const retentionError = await deleteExpired(archive, keepMs).then((objects) => {
       if (objects > 0) logger.info({ objects }, 'deleted expired objects');
       return null;
@@ -237,7 +282,7 @@ export class Archiver {
     try {
       await broker.reportBackupCheck(cluster, { archiveId: archive.manifest.id, retentionError });
       await this.#listIndexes();
-      this.#maintenanceError = retentionError;
+      this.#maintenanceError = retentionError ?? tidyError;
     } catch (error) {
       this.#maintenanceError = retentionError ?? getErrorMessage(error);
     }
@@ -247,7 +292,7 @@ export class Archiver {
   /** Tells the broker what can be restored. */
   report(maxAgeMs: number, error: string | null = this.error): Promise<void> {
     const { broker, cluster, archive, mode, keyFile } = this.#options;
-    const { newest, stored, keySamples } = this.#index;
+    const { newest, stored, unmerged, keySamples } = this.#index;
     // The broker takes the point's age from this, so that it depends on no time of day.
     const now = newest ? newest.lastTime + this.uploader.sequence.now() - newest.last : undefined;
     return broker.reportBackup(
@@ -259,7 +304,7 @@ export class Archiver {
         mode,
         newestTime: this.newestTime,
         maxAgeMs,
-        periods: listPeriods([...this.#indexes, ...stored]),
+        periods: listPeriods([...this.#indexes, ...stored, ...unmerged]),
         keyCounts: listKeyCounts(keySamples, this.#indexes[0]?.first),
         ...this.#role.fields,
         error,
@@ -274,10 +319,49 @@ export class Archiver {
     await this.follower.close();
   }
 
+  /** Updates the catalog, and removes what killed archivers have left. */
+  async #tidy(): Promise<void> {
+    const { archive } = this.#options;
+    const { stored } = this.#index;
+    const newest = Math.max(this.#indexes.at(-1)?.last ?? 0, stored.at(-1)?.last ?? 0);
+    await updateCatalog(archive, newest, stored[0]?.last ?? Infinity);
+    const adopted = await sweepDeltas(archive, await listOutline(archive));
+    if (adopted.length > 0)
+      await updateCatalog(archive, newest, Math.min(...adopted.map(({ last }) => last)));
+  }
+
+  /** Without all masters, the round is no point, and is not worth a pause. */
+  async #findInstant(earliest: ReadonlyMap<string, Sample>, masterCount: number): Promise<Instant> {
+    const offsets = new Map(
+      Array.from(earliest, ([address, { info }]) => [
+        address,
+        Number(info.get('master_repl_offset')),
+      ]),
+    );
+    if (earliest.size < masterCount) return { offsets, isExact: false };
+    const addresses = [...earliest.keys()];
+    return await this.#instants.find(offsets, (ms) => this.#servers.readOffsets(addresses, ms));
+  }
+
+  /** A skewed point says so, and is better than none. */
+  #shouldRepeat({ isExact }: Instant): boolean {
+    this.#skewedSince = isExact ? null : (this.#skewedSince ?? performance.now());
+    if (this.#skewedSince === null) return (this.#hasWarnedOfSkew = false);
+    if (performance.now() - this.#skewedSince < SKEW_AFTER_MS) return true;
+    if (!this.#hasWarnedOfSkew) {
+      this.#options.logger.warn(
+        {},
+        'cannot sample the masters at one instant, so a point can have a write and lack an earlier one on another shard. The archiver must reach them within 20 ms, and be allowed CLIENT PAUSE',
+      );
+    }
+    this.#hasWarnedOfSkew = true;
+    return false;
+  }
+
   async #listIndexes(): Promise<void> {
     const { archive } = this.#options;
     const listedCount = this.#index.stored.length;
-    this.#indexes = await archive.listIndexes();
+    this.#indexes = await listOutline(archive);
     this.#index.stored.splice(0, listedCount);
     await this.uploader.sequence.load(archive, this.#indexes);
   }
@@ -300,13 +384,19 @@ export class Archiver {
     checkArchiveId(archive, cluster);
     if (cluster.epoch === this.#configEpoch) return cluster;
     const { users } = await broker.users(cluster.name);
+    const { canFence = true } = (await findBackup(broker, cluster.name)) ?? {};
     const { role } = cluster.config;
+    // A restore must not apply the role.
+    const settings = ['role', 'superseded'].reduce(
+      (all, name) => resetConfigField(all, name),
+      cluster.config,
+    );
     const owners = cluster.nodes.filter(({ slots }) => slots.length > 0);
     const config = {
-      // A restore must not apply the role.
-      settings: Object.fromEntries(clusterConfigFields(resetConfigField(cluster.config, 'role'))),
+      settings: Object.fromEntries(clusterConfigFields(settings)),
       users,
       ...(role !== undefined && role !== 'standby' && { role }),
+      ...(!canFence && { canFence }),
       clusterId: cluster.id,
       replicas: Math.min(...owners.map(({ peers }) => peers.length)),
     };

@@ -10,8 +10,13 @@ import {
 import type { SlotRanges } from '@undermoon/slots';
 import { isDeepEqual } from '@undermoon/runtime/node';
 
+import type { Timeline } from '../archive/layout.ts';
+
 /** How archivers appear in a server's `INFO replication`. */
 export const ANNOUNCED_HOST = 'undermoon-backup';
+
+/** The log after a snapshot may grow to a multiple of that, as with the rewrite of an AOF. */
+const LOG_MAX = { bytes: 128 * 1024 * 1024, snapshots: 2 };
 
 /** The state of a server whose process and role are those in the broker's record. */
 export interface Sample {
@@ -144,4 +149,12 @@ export function needsMasterSnapshot(
 /** A server that is shutting down pauses writes until its replicas acknowledge, which the archiver never does. */
 export function isShuttingDown({ info }: Pick<Sample, 'info'>): boolean {
   return info.has('shutdown_in_milliseconds');
+}
+
+/** Returns the offset from which a replay takes so much longer than loading the data that a new snapshot is due. */
+export function getRefreshOffset({
+  start,
+  snapshot,
+}: Pick<Timeline, 'start' | 'snapshot'>): number {
+  return start + Math.max(LOG_MAX.bytes, LOG_MAX.snapshots * snapshot.bytes);
 }

@@ -1,12 +1,13 @@
 import { getReplicaState, type NodeMeta } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 
-import { isUnreadable } from '../archive/archive.ts';
-import { parseNameSequence, parseTimeline } from '../archive/layout.ts';
+import { getMetadataBytes, isUnreadable, readAhead, readAll } from '../archive/archive.ts';
+import { parseNameSequence, parseTimeline, type DeltaSegment } from '../archive/layout.ts';
 import type { Progress } from '../progress.ts';
 import {
   countRejected,
   findResumeOffset,
+  getRefreshOffset,
   isShuttingDown,
   isSnapshotContended,
   needsMasterSnapshot,
@@ -27,6 +28,10 @@ const SILENCE_MAX_MS = 3000;
 const PARENTS_MAX = 1024;
 /** The time between snapshots for the same reason doubles within these limits, because a script or a store can keep causing them. */
 const REPAIR_DELAY_MS = { min: 5000, max: 3_600_000 };
+/** However fast the log grows, it causes no snapshots closer together than this. */
+const REFRESH_INTERVAL_MIN_MS = 600_000;
+/** 0.2 stored a segment with each upload, however frequent. A history with more than this gets a new snapshot. */
+const SEGMENTS_MAX = 20_000;
 /** The `snapshotSequence` of a history with a missing or altered object. Its children inherit it. */
 const DAMAGED = -Infinity;
 
@@ -92,23 +97,30 @@ export class Follower {
     const { uploader, snapshotIntervalMs } = this.#options;
     const { archive } = uploader;
     const oldest = uploader.sequence.now() - 2 * snapshotIntervalMs;
-    const stored: Parent[] = [];
-    for (const name of (await archive.listTimelines()).slice(-PARENTS_MAX)) {
-      if (parseNameSequence(name) < oldest) continue;
+    const names = (await archive.listTimelines())
+      .slice(-PARENTS_MAX)
+      .filter((name) => parseNameSequence(name) >= oldest);
+    const read = async (name: string): Promise<Parent[]> => {
       const timeline = await this.#unlessDamaged(archive.readTimeline(name));
-      if (timeline === null) continue;
+      if (timeline === null) return [];
       const last = (await archive.listSegments(name)).at(-1);
       const { database = 0 } = last ?? timeline;
-      stored.push({ ...timeline, end: last?.to ?? timeline.start, database, snapshotSequence: 0 });
-    }
+      return [{ ...timeline, end: last?.to ?? timeline.start, database, snapshotSequence: 0 }];
+    };
+    const stored = (await readAll(names, read)).flat();
     const resumable = [...samples.values()].flatMap(
       (s) => findResumeOffset(stored, s)?.parent ?? [],
     );
     // A server without a sample may have any replication ID, so the longest timeline of each is kept for it.
     const unknown = failures.size > 0 ? stored.toSorted((a, b) => a.end - b.end) : [];
     const longest = new Map(unknown.map((parent) => [parent.replicationId, parent]));
-    for (const parent of new Set([...resumable, ...longest.values()])) {
-      const history = await this.#unlessDamaged(archive.findHistory(parent.name, parent.end));
+    const histories = readAhead(
+      new Set([...resumable, ...longest.values()]),
+      async (parent) =>
+        [parent, await this.#unlessDamaged(archive.findHistory(parent.name, parent.end))] as const,
+      getMetadataBytes,
+    );
+    for await (const [parent, history] of histories) {
       if (history === null) continue;
       const { root, segments } = history;
       const lineage = [
@@ -118,7 +130,9 @@ export class Follower {
           parent.name,
         ]),
       ];
-      this.#parents.push({ ...parent, lineage, snapshotSequence: parseNameSequence(root.name) });
+      const refreshOffset = segments.length > SEGMENTS_MAX ? 0 : getRefreshOffset(root);
+      const snapshotSequence = parseNameSequence(root.name);
+      this.#parents.push({ ...parent, lineage, snapshotSequence, refreshOffset });
     }
   }
 
@@ -151,12 +165,23 @@ export class Follower {
     }
   }
 
-  /** Starts to upload everything that has arrived. Returns the timelines that marks may refer to. */
-  flush(): TimelineWriter[] {
-    for (const writer of this.#writers) writer.flush();
+  /**
+   * Starts to upload everything that has arrived. Returns the timelines that marks may refer to.
+   * @param isForDelta Leaves small segments to `takeDeltaSegments` and a later call.
+   */
+  flush(isForDelta = false): TimelineWriter[] {
+    for (const writer of this.#writers) {
+      if (isForDelta) writer.cut();
+      else writer.flush();
+    }
     return [...this.#retired.splice(0), ...this.#writers].filter(
       ({ isEstablished, snapshotSequence }) => isEstablished && snapshotSequence !== DAMAGED,
     );
+  }
+
+  /** Returns the segments that the next delta must have. */
+  takeDeltaSegments(): DeltaSegment[] {
+    return this.#writers.flatMap((writer) => writer.takeDeltaSegments());
   }
 
   /** Disconnects, and waits for the remaining uploads to finish or be aborted. */
@@ -210,7 +235,9 @@ export class Follower {
     const { uploader, snapshotIntervalMs } = this.#options;
     if (current.snapshotSequence === DAMAGED)
       return await this.#repair(shard, master.address, 'the history of this master was damaged');
-    const isDue = uploader.sequence.now() - current.snapshotSequence >= snapshotIntervalMs;
+    const ageMs = uploader.sequence.now() - current.snapshotSequence;
+    const isLong = current.end >= current.refreshOffset && ageMs >= REFRESH_INTERVAL_MIN_MS;
+    const isDue = isLong || ageMs >= snapshotIntervalMs;
     if (isDue) return void (await this.#open(shard, 'refresh'));
     if (rejectedCount > current.rejectedCount)
       return await this.#repair(
@@ -287,6 +314,7 @@ export class Follower {
           end,
           database: writer.database,
           lineage: writer.lineage,
+          refreshOffset: writer.refreshOffset,
           snapshotSequence,
           rejectedCount,
           uploads,

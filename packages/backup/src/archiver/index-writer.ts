@@ -1,18 +1,21 @@
-import { getErrorMessage } from '@undermoon/runtime';
+import { getErrorMessage, requireDefined } from '@undermoon/runtime';
 
-import { ignoreUnreadable } from '../archive/archive.ts';
+import { getSegmentBytes, ignoreUnreadable } from '../archive/archive.ts';
 import { advanceTrend, EMPTY_TREND, type MasterState, type Trend } from '../archive/breaks.ts';
+import { encodeDelta } from '../archive/deltas.ts';
 import {
   createName,
   createSuffix,
   formatIndexName,
   parseIndexName,
   type ArchivedConfig,
+  type DeltaSegment,
   type IndexEntry,
   type Mark,
 } from '../archive/layout.ts';
 import { NEWEST_BOUND, readBound } from '../archive/lost-indexes.ts';
-import { findMissingSlots, isContinuous } from '../archive/periods.ts';
+import { findMissingSlots } from '../archive/rounds.ts';
+import { joinBatches, type Batch } from './batches.ts';
 import type { Parent } from './timeline-writer.ts';
 import type { Uploader } from './uploader.ts';
 
@@ -22,6 +25,10 @@ const WAIT_MS = { opening: 2000, lagging: 60_000 };
 const PENDING_MAX = 100_000;
 /** How many damaged indexes are skipped in search of the trend. */
 const TREND_ATTEMPTS = 10;
+/** Deltas are merged after this time, or once they have this much log. Every reader loads all that are not. */
+const MERGE = { intervalMs: 30_000, bytes: 16 * 1024 * 1024 };
+/** How long a merged delta stays, for the readers that have just listed it. */
+const DELTA_AGE_MAX_MS = 90_000;
 /** An unchanged configuration is stored again, so that old copies, and the keys that encrypt them, can expire. */
 export const CONFIG_AGE_MAX_MS = 3_600_000;
 
@@ -54,17 +61,12 @@ interface PendingRound extends Pick<Mark, 'sequence' | 'time'> {
   waiting: readonly PendingMark[];
 }
 
-/** The contents of an index. */
-interface Batch {
-  readonly rounds: PendingRound[];
-  readonly hasBreak: boolean;
-  trend: Trend;
-}
-
 /** Stores rounds whole and in order, each once everything that it needs is stored. */
 export class IndexWriter {
-  /** The newest index with points that this process has stored. */
+  /** The newest index or delta with points that this process has stored. */
   newest: IndexEntry | null = null;
+  /** The sequence of its newest point in an index, which earlier releases see too. */
+  indexedSequence = -1;
   /** As of the last index that it has stored. */
   keySamples: Trend['keySamples'] = [];
   /** The indexes that it has stored. The caller may remove them. */
@@ -80,6 +82,11 @@ export class IndexWriter {
   #trend = EMPTY_TREND;
   #hasNewBreak = false;
   #isBoundBehind = false;
+  /** The rounds that are only in deltas. */
+  #unmerged: Batch[] = [];
+  #unmergedBytes = 0;
+  /** The deltas that it has stored and not deleted. */
+  readonly #deltas: IndexEntry[] = [];
 
   constructor(uploader: Uploader) {
     this.#uploader = uploader;
@@ -90,6 +97,21 @@ export class IndexWriter {
     return this.#pending.length > 0;
   }
 
+  /** The deltas that are not merged yet. */
+  get unmerged(): IndexEntry[] {
+    return this.#deltas.slice(this.#deltas.length - this.#unmerged.length);
+  }
+
+  /** True if the deltas should be merged now. */
+  get isMergeDue(): boolean {
+    const first = this.#unmerged[0]?.marks[0];
+    if (first === undefined) return false;
+    // The first point makes the archive restorable for every release.
+    if (this.#ordinal === 0 || (this.indexedSequence < 0 && this.newest !== null)) return true;
+    const ageMs = this.#uploader.sequence.now() - first.sequence;
+    return ageMs >= MERGE.intervalMs || this.#unmergedBytes >= MERGE.bytes;
+  }
+
   /** Stores the configuration again if later points would need a damaged copy. */
   avoid(damaged: ReadonlySet<string>): void {
     if (this.#config !== null && damaged.has(this.#config.name)) this.#config = null;
@@ -98,7 +120,8 @@ export class IndexWriter {
   /** Continues the trend of earlier processes, so that a break while no archiver ran is found too. */
   async load(entries: readonly IndexEntry[]): Promise<void> {
     const newest = await readBound(this.#uploader.archive, NEWEST_BOUND);
-    this.#previous = (newest ?? entries.at(-1))?.name ?? null;
+    const listed = entries.at(-1);
+    this.#previous = (newest && newest.last >= (listed?.last ?? 0) ? newest : listed)?.name ?? null;
     for (const { name } of entries.slice(-TREND_ATTEMPTS).toReversed()) {
       const index = await this.#uploader.archive.readIndex(name).catch(ignoreUnreadable);
       if (index === null) continue;
@@ -130,71 +153,83 @@ export class IndexWriter {
   /**
    * Waits for the timelines' uploads, then stores the rounds that need not wait for more. Calls must not overlap.
    * @param isLast Stores all rounds, without the marks whose bytes have not arrived.
-   * @param keepsBound Leaves `bounds/newest` to a later call.
+   * @param takeSegments Stores them as a delta, with these segments. Without it, the earlier deltas are merged too, so
+   * the timelines must have been flushed.
    */
-  async store(timelines: readonly Parent[], isLast: boolean, keepsBound = false): Promise<void> {
+  async store(
+    timelines: readonly Parent[],
+    isLast: boolean,
+    takeSegments?: () => DeltaSegment[],
+  ): Promise<void> {
     for (const round of this.#pending) cover(round, timelines);
     // Bytes arrive in order, so a round before a point has nothing to wait for.
     const lastPoint = this.#pending.findLastIndex(isPoint);
     const firstWaiting = this.#pending.findIndex(
       (round, i) => !isLast && i > lastPoint && shouldWait(round, timelines),
     );
-    const batches = this.#split(
-      this.#pending.splice(0, firstWaiting < 0 ? Infinity : firstWaiting),
-    );
+    const rounds = this.#pending.splice(0, firstWaiting < 0 ? Infinity : firstWaiting);
+    const batches = joinBatches(rounds.flatMap((round) => this.#toBatch(round)));
+    const segments = batches.length > 0 ? (takeSegments?.() ?? []) : [];
     await Promise.all(timelines.flatMap(({ uploads }) => uploads ?? []));
-    for (const batch of batches) await this.#storeIndex(batch);
-    if (this.#isBoundBehind && !keepsBound) await this.#storeBound();
-  }
-
-  /** Starts a new index wherever its name could not describe the rounds. */
-  #split(rounds: readonly PendingRound[]): Batch[] {
-    const batches: Batch[] = [];
-    for (const round of rounds) {
-      const trend = (this.#trend = advanceTrend(this.#trend, {
-        ...round,
-        isPoint: isPoint(round),
-      }));
-      this.#hasNewBreak ||= trend.breaks.at(-1)?.sequence === round.sequence;
-      if (round.marks.length === 0) continue;
-      const batch = batches.at(-1);
-      const last = batch?.rounds.at(-1);
-      const isAlike =
-        last &&
-        isPoint(last) === isPoint(round) &&
-        last.time <= round.time &&
-        isContinuous(last, round);
-      if (batch && isAlike && (!this.#hasNewBreak || (batch.hasBreak && !isPoint(round)))) {
-        batch.rounds.push(round);
-        batch.trend = trend;
-      } else batches.push({ rounds: [round], trend, hasBreak: this.#hasNewBreak });
-      // The flag also goes on the first point after the break, where it starts a new period.
-      if (isPoint(round)) this.#hasNewBreak = false;
-    }
-    return batches;
-  }
-
-  async #storeIndex({ rounds, trend, hasBreak }: Batch): Promise<void> {
-    for (const { config } of rounds) {
+    for (const { config } of rounds.filter(({ marks }) => marks.length > 0)) {
       if (!config.isStored) await this.#uploader.write(config.name, config.contents);
       config.isStored = true;
     }
-    const marks = rounds.flatMap((round) => round.marks);
-    const fields = {
-      isFull: rounds.every(isPoint),
-      hasBreak,
-      run: this.#run,
-      ordinal: this.#ordinal++,
-    };
-    const name = formatIndexName(marks, { ...fields, archiverTime: Date.now() });
+    if (takeSegments !== undefined) {
+      for (const batch of batches) await this.#storeDelta(batch, segments.splice(0));
+      return;
+    }
+    for (const batch of joinBatches([...this.#unmerged, ...batches])) await this.#storeIndex(batch);
+    [this.#unmerged, this.#unmergedBytes] = [[], 0];
+    if (this.#isBoundBehind) await this.#storeBound();
+  }
+
+  /** Deletes the deltas that were merged a while ago. `sweepDeltas` gets those that this fails to delete. */
+  async deleteMerged(): Promise<void> {
+    const merged = parseIndexName(this.#previous ?? '')?.last ?? 0;
+    const count = this.#deltas.findLastIndex(({ last }) => last <= merged - DELTA_AGE_MAX_MS) + 1;
+    const names = this.#deltas.splice(0, count).map(({ name }) => name);
+    await this.#uploader.archive.delete(names).catch(() => undefined);
+  }
+
+  #toBatch(round: PendingRound): Batch[] {
+    const isFull = isPoint(round);
+    const trend = (this.#trend = advanceTrend(this.#trend, { ...round, isPoint: isFull }));
+    const hasBreak = (this.#hasNewBreak ||= trend.breaks.at(-1)?.sequence === round.sequence);
+    // The flag also goes on the first point after the break, where it starts a new period.
+    if (isFull) this.#hasNewBreak = false;
+    return round.marks.length === 0 ? [] : [{ marks: round.marks, trend, isFull, hasBreak }];
+  }
+
+  async #storeDelta(batch: Batch, segments: readonly DeltaSegment[]): Promise<void> {
+    const { marks, trend } = batch;
+    const fields = { ...batch, run: this.#run, archiverTime: Date.now() };
+    const name = formatIndexName(marks, fields, 'deltas/');
+    const previous = this.#previous;
+    await this.#uploader.write(name, encodeDelta({ previous, marks, trend, segments }));
+    this.#unmerged.push(batch);
+    for (const segment of segments) this.#unmergedBytes += getSegmentBytes(segment);
+    this.#deltas.push(this.#record(name, trend));
+  }
+
+  async #storeIndex(batch: Batch): Promise<void> {
+    const { marks, trend } = batch;
+    const fields = { ...batch, run: this.#run, ordinal: this.#ordinal++, archiverTime: Date.now() };
+    const name = formatIndexName(marks, fields);
     if (this.#previous === null) await this.#storeBound();
     await this.#uploader.write(name, { previous: this.#previous, marks, trend });
     this.#previous = name;
-    this.keySamples = trend.keySamples;
-    const entry = parseIndexName(name);
-    if (entry !== null) this.stored.push(entry);
-    if (fields.isFull) this.newest = entry;
+    const entry = this.#record(name, trend);
+    this.stored.push(entry);
+    if (entry.isFull) this.indexedSequence = entry.last;
     this.#isBoundBehind = true;
+  }
+
+  #record(name: string, { keySamples }: Trend): IndexEntry {
+    const entry = requireDefined(parseIndexName(name) ?? undefined);
+    this.keySamples = keySamples;
+    if (entry.isFull && entry.last >= (this.newest?.last ?? 0)) this.newest = entry;
+    return entry;
   }
 
   /** An outdated bound is still true, so a store that forbids overwriting does not stop the backup. */

@@ -30,13 +30,22 @@ export class RoleWatch {
   }
 
   addRound(sequence: number, role: Role, epoch: number): void {
-    if (this.#pending === null || this.#pending.role !== role)
+    const confirmed = this.#confirmed;
+    const isKnown = confirmed?.role === role && (role === undefined || confirmed?.epoch === epoch);
+    if (this.#pending === null ? !isKnown : this.#pending.role !== role)
       this.#pending = { sequence, role, epoch };
+  }
+
+  /** Checks whether a round that has to be confirmed lies after one sequence and up to another. */
+  isWaitingBetween(after: number, until: number): boolean {
+    return (
+      this.#pending !== null && after < this.#pending.sequence && this.#pending.sequence <= until
+    );
   }
 
   /**
    * Returns true if `fields` has changed.
-   * @param storedSequence That of the newest point in the archive.
+   * @param storedSequence That of the newest point in an index. A standby of 0.2 reads no deltas.
    */
   async check(storedSequence: number, isPromoted: () => Promise<boolean>): Promise<boolean> {
     const before = JSON.stringify(this.fields);

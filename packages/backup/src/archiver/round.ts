@@ -1,6 +1,7 @@
 // Turns the samples of one round into marks.
 //
-// The masters cannot be sampled at one instant, so they are sampled twice. Between the passes lies an instant T. Each
+// A point normally has the offsets of one instant; see instant.ts. If none is found, its marks are _skewed_, and the rest
+// of this comment applies. They are from two passes, between which lies an instant T. Each
 // mark's `settledOffset` is from before T, and its `offset` from after T. A move between shards writes its destination
 // before it deletes its temporary key. So if the destination's mark lacks the write, both happened after T, and a
 // replay that ignores such deletions after `settledOffset` still has the data. This holds however slow a server is.
@@ -19,10 +20,11 @@ import { isDeepEqual } from '@undermoon/runtime/node';
 import { parseKeyCounts, toClientDatabase } from '@undermoon/slots/internal';
 
 import type { MasterState } from '../archive/breaks.ts';
-import { findMissingSlots } from '../archive/periods.ts';
+import { findMissingSlots } from '../archive/rounds.ts';
 import { CLOCK_SKEW_MAX_MS } from '../time.ts';
 import type { Sample } from './decisions.ts';
 import type { PendingMark } from './index-writer.ts';
+import type { Instant } from './instant.ts';
 import { findOwnedSlots } from './owned-slots.ts';
 
 type Samples = ReadonlyMap<string, Sample>;
@@ -38,8 +40,8 @@ interface RoundInfo {
   readonly reference: Sample;
   /** The samples from before the first pass. Default: none. */
   readonly earliest?: Samples | null;
-  /** The offsets of the first pass by address, or `null` if a single master needs none. */
-  readonly settled: ReadonlyMap<string, number> | null;
+  /** The offsets of the first pass, or `null` if a single master needs none. */
+  readonly instant: Instant | null;
   /** From `updateRejectedCounts`. Default: none. */
   readonly rejectedCounts?: ReadonlyMap<string, number>;
 }
@@ -86,8 +88,9 @@ export function hasHandover(earliest: Samples | null, samples: Samples): boolean
 export function createMarks(
   { nodes }: ClusterMeta,
   samples: Samples,
-  { sequence, firstPassAt, startedAt, reference, earliest, settled, rejectedCounts }: RoundInfo,
+  { sequence, firstPassAt, startedAt, reference, earliest, instant, rejectedCounts }: RoundInfo,
 ): PendingMark[] {
+  const settled = instant?.offsets;
   const owners = nodes.flatMap((node) => {
     const sample = samples.get(node.address);
     const slots = findOwnedSlots(node, samples);
@@ -98,13 +101,15 @@ export function createMarks(
   const isComplete = findMissingSlots(owners).length === 0;
   // The reference read its clock between `startedAt` and its reply. Both bounds are rounded outwards, so that a mark
   // never contains a write that happened after its time.
-  const endedAt = Math.max(...owners.map(({ sample }) => sample.repliedAt));
+  const isExact = isComplete && instant?.isExact === true;
+  const endedAt = isExact ? startedAt : Math.max(...owners.map(({ sample }) => sample.repliedAt));
   const startTime = Math.floor(getServerTime(reference) - (reference.repliedAt - firstPassAt));
   const time = Math.ceil(getServerTime(reference) + (endedAt - startedAt)) + 1;
   return owners.map(({ node, sample, slots }) => {
     const state = { ...readState(node, sample), slots };
-    const { shard, replicationId, offset } = state;
-    const settledOffset = isComplete ? (settled?.get(node.address) ?? offset) : offset;
+    const { shard, replicationId } = state;
+    const settledOffset = isComplete ? (settled?.get(node.address) ?? state.offset) : state.offset;
+    const offset = isExact ? settledOffset : state.offset;
     const earliestInfo = isComplete ? earliest?.get(node.address)?.info : undefined;
     return {
       sequence,
@@ -115,6 +120,7 @@ export function createMarks(
       replicationId,
       offset,
       ...(settledOffset < offset && { settledOffset }),
+      ...(isComplete && instant?.isExact === false && { isSkewed: true as const }),
       ...(earliestInfo && { earliestOffset: Number(earliestInfo.get('master_repl_offset')) }),
       slots,
       keys: state.databases,

@@ -11,16 +11,17 @@ import { openArchive, type ArchiveOptions } from '../archive/archive.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { openStore } from '../store/open-store.ts';
-import { Archiver } from './archiver.ts';
+import { Archiver, STALE_AFTER_MS } from './archiver.ts';
 import type { SnapshotSource } from './decisions.ts';
 import { uploadRest, waitBriefly, waitUntil } from './shutdown.ts';
 
 const HOUR_MS = 3_600_000;
 const REPORT_INTERVAL_MS = 10_000;
-const STALE_AFTER_MS = 60_000;
+/** More frequent uploads than this are deltas. */
+const UPLOAD_INTERVAL_MS = 10_000;
 /** The pace until the first restorable point. */
 const STARTUP_INTERVAL_MS = 500;
-/** However frequent the uploads are, the manifest, the bound and the promotion get one request in this time. */
+/** However frequent the uploads are, the manifest and the promotion get one request in this time. */
 const CHECK_INTERVAL_MS = 1000;
 /** Scaling discards several rounds in a row, which would otherwise each delay the points by a whole interval. */
 const ROUND_RETRY_MS = 25;
@@ -48,7 +49,10 @@ export interface BackupOptions extends ClusterOptions, ArchiveOptions {
 
 /** Options of `runBackup`. */
 export interface RunBackupOptions extends BackupOptions {
-  /** The time between snapshots of a shard, which limits the log that a restore replays. Default: 24 hours. */
+  /**
+   * The time between snapshots of a shard, which limits the log that a restore replays. A shard gets one earlier
+   * once its log has 128 MiB and twice the size of its snapshot. Default: 24 hours.
+   */
   readonly snapshotIntervalMs?: number | undefined;
   /** The time between restorable points, at most 2,000. Default: 1,000, or `uploadIntervalMs` if that is less. */
   readonly markIntervalMs?: number | undefined;
@@ -74,7 +78,7 @@ export interface SnapshotOptions extends BackupOptions {
  * start or if the last uploads fail
  */
 export async function runBackup(options: RunBackupOptions): Promise<void> {
-  const { uploadIntervalMs = 10_000, logger = silentLogger } = options;
+  const { uploadIntervalMs = UPLOAD_INTERVAL_MS, logger = silentLogger } = options;
   checkDuration('uploadIntervalMs', uploadIntervalMs, STALE_AFTER_MS / 2);
   const { markIntervalMs = Math.min(1000, uploadIntervalMs) } = options;
   checkDuration('markIntervalMs', markIntervalMs, 2000);
@@ -271,7 +275,8 @@ function createUploader(
     const isFrequent = uploadIntervalMs < CHECK_INTERVAL_MS && before !== null && !stopping.aborted;
     const isBrief = isFrequent && performance.now() - checkedAt < CHECK_INTERVAL_MS;
     if (!isBrief) checkedAt = performance.now();
-    await archiver.upload(isLast, isBrief);
+    const isDelta = uploadIntervalMs < UPLOAD_INTERVAL_MS && !stopping.aborted;
+    await archiver.upload({ isLast, isBrief, isDelta });
     const time = archiver.newestTime;
     if (time === null || time === before) return;
     if (before === null && !stopping.aborted) await report();

@@ -4,6 +4,7 @@ import { randomInt } from 'node:crypto';
 import type { BackupDamage } from '@undermoon/broker-api/client';
 
 import { ignoreUnreadable, listParts, readManifest, type Archive } from '../archive/archive.ts';
+import { listOutline } from '../archive/catalog.ts';
 import {
   formatSegmentPattern,
   listLogParts,
@@ -13,7 +14,7 @@ import {
   type IndexEntry,
 } from '../archive/layout.ts';
 import { findLostIndexes, listChainStarts, readOldestKept } from '../archive/lost-indexes.ts';
-import { listRounds } from '../archive/periods.ts';
+import { listRounds } from '../archive/rounds.ts';
 import type { ObjectError } from '../errors.ts';
 import type { ObjectStore } from '../store/object-store.ts';
 
@@ -62,14 +63,25 @@ class Sampler {
 
   async run(known: readonly BackupDamage[]): Promise<SampleResult> {
     const archive = this.#archive;
-    const entries = await archive.listIndexes();
+    const outline = await listOutline(archive);
+    // An index that is lost from a series shows only in detail.
+    const [series] = pick(
+      outline.filter(({ oldest }) => oldest),
+      1,
+    );
+    const entries = series
+      ? await listOutline(archive, ({ name }) => name === series.name)
+      : outline;
     const last = entries.at(-1);
     const newest = entries.findLast(({ isFull }) => isFull) ?? last;
     if (newest !== undefined) await this.#checkIndex(newest, NEWEST);
     // While a shard is down, the others have later histories, which the next point will need.
     const older = last !== newest && randomInt(2) === 0 ? [last] : pick(entries, 1);
     for (const entry of older) if (entry !== undefined) await this.#checkIndex(entry, OLDER);
-    const starts = pick(listChainStarts(entries), CHAIN_STARTS_MAX);
+    const outlined = new Set(listChainStarts(series ? outline : []).map(({ name }) => name));
+    const all = listChainStarts(entries);
+    const added = series ? all.filter(({ name }) => !outlined.has(name)) : [];
+    const starts = [...pick(added, CHAIN_STARTS_MAX), ...pick(all, CHAIN_STARTS_MAX)];
     for (const error of await findLostIndexes(archive, entries, starts))
       this.#add(error, last?.last ?? 0);
     const resolved = await this.#findResolved(known);

@@ -1,5 +1,5 @@
 import type { Archive } from '../archive/archive.ts';
-import { parseNameSequence, type IndexEntry } from '../archive/layout.ts';
+import { formatIndexBound, parseNameSequence, type IndexEntry } from '../archive/layout.ts';
 
 /**
  * Numbers an archive's rounds and objects. It is a Lamport clock that counts the milliseconds of the monotonic clock, so
@@ -23,8 +23,9 @@ export class Sequence {
 
   /** Continues after what other processes have stored. */
   async load(archive: Archive, indexes: readonly IndexEntry[]): Promise<void> {
-    const names = [...(await archive.listTimelines()), ...(await archive.list('config/'))];
-    for (const name of names) this.#pass(parseNameSequence(name));
+    const after = formatIndexBound(indexes.at(-1)?.last ?? 0, 'config/');
+    const names = await Promise.all([archive.listTimelines(), archive.list('config/', after)]);
+    for (const name of names.flat()) this.#pass(parseNameSequence(name));
     const newest = indexes.at(-1);
     if (newest === undefined) return;
     this.#pass(newest.last);

@@ -13,6 +13,8 @@ import { parseRecord } from '@undermoon/migration/internal';
 import type { ReplicationStreamOptions } from '@undermoon/replication-stream';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
+import { sleep } from '@undermoon/runtime';
+import { systemClock } from '@undermoon/runtime/node';
 import { type SlotRanges, unionRanges } from '@undermoon/slots';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 
@@ -26,8 +28,6 @@ const SINGLE_QUERY_TIMEOUTS = { connectTimeoutMs: 10_000, commandTimeoutMs: 10_0
 const TOO_OLD = 'backups need Redis 7 or later, or Valkey';
 const TOO_FEW_DATABASES = 'it has fewer than 16 databases; set "databases 17"';
 const INFO_SECTIONS = ['memory', 'persistence', 'stats', 'commandstats', 'keyspace'];
-/** A restore may roll back what happens after the settled offsets, so a slow pass for those is repeated. */
-const FIRST_PASS = { fastMs: 20, attempts: 3 };
 const ENCODING_SETTINGS = ['*-max-listpack-*', '*-intset-*', 'stream-node-*', 'hll-sparse-*'];
 
 /** One round of samples. Each server is in exactly one of the maps. */
@@ -36,7 +36,7 @@ export interface Survey {
   readonly failures: ReadonlyMap<string, string>;
 }
 
-/** Read-only queries to the Redis servers of a cluster. */
+/** Queries to the Redis servers of a cluster. None changes their data. */
 export class Servers {
   readonly access: NodeAccess;
   readonly #clients = new Map<string, RedisControlClient>();
@@ -74,22 +74,23 @@ export class Servers {
     return new Map(samples.map((sample) => [sample.address, sample]));
   }
 
-  /** Returns the replication offsets of the servers that reply, by address. */
-  async readOffsets(nodes: readonly NodeMeta[]): Promise<Map<string, number>> {
-    for (let attempt = 1; ; attempt++) {
-      const startedAt = performance.now();
-      const offsets = new Map<string, number>();
-      await Promise.all(
-        nodes.map(async ({ address }) => {
-          const reply = await this.#getClient(address).call(['INFO', 'replication']);
-          if (!reply.ok) return;
-          const info = parseInfo(getReplyText(reply.value) ?? '');
-          offsets.set(address, Number(info.get('master_repl_offset')));
-        }),
-      );
-      const isFast = performance.now() - startedAt <= FIRST_PASS.fastMs;
-      if (isFast || offsets.size < nodes.length || attempt === FIRST_PASS.attempts) return offsets;
-    }
+  /**
+   * Returns the replication offsets of the servers that reply, by address.
+   * @param pauseMs First pauses their writes for this long. A server that refuses just goes on.
+   */
+  async readOffsets(addresses: readonly string[], pauseMs?: number): Promise<Map<string, number>> {
+    const offsets = new Map<string, number>();
+    await Promise.all(
+      addresses.map(async (address) => {
+        const client = this.#getClient(address);
+        if (pauseMs !== undefined) void pauseWrites(client, pauseMs);
+        const reply = await client.call(['INFO', 'replication']);
+        if (!reply.ok) return;
+        const info = parseInfo(getReplyText(reply.value) ?? '');
+        offsets.set(address, Number(info.get('master_repl_offset')));
+      }),
+    );
+    return offsets;
   }
 
   /** Returns the settings that decide how values are encoded, or `null` if the server does not reply. */
@@ -180,6 +181,13 @@ export function getStreamOptions(
     ...(credentials?.username && { username: credentials.username }),
     announcedHost: ANNOUNCED_HOST,
   };
+}
+
+async function pauseWrites(client: RedisControlClient, ms: number): Promise<void> {
+  if (!(await client.call(['CLIENT', 'PAUSE', `${ms}`, 'WRITE'])).ok) return;
+  // A server whose clients all wait notices the end only at its next tick, up to 100 ms later. This shortens no pause.
+  await sleep(systemClock, ms + 1);
+  await client.call(['CLIENT', 'PAUSE', '0', 'WRITE']);
 }
 
 function createClient(

@@ -11,13 +11,16 @@ import {
   formatPartName,
   formatSegmentName,
   LOG_PART_BYTES,
+  type DeltaSegment,
   type Timeline,
 } from '../archive/layout.ts';
-import type { Extent, Sample } from './decisions.ts';
+import { getRefreshOffset, type Extent, type Sample } from './decisions.ts';
 import { getStreamOptions } from './servers.ts';
 import type { Uploader } from './uploader.ts';
 
 const OBJECT_BYTES = 4 * 1024 * 1024;
+/** A segment of this size is worth an object of its own. */
+const DELTA_BYTES_MAX = 1024 * 1024;
 /** About three hours of pings, and the smallest backlog, from which a restarted archiver must get them again. */
 const IDLE_BYTES_MAX = 16_000;
 /** A larger command is stored as it arrives. */
@@ -39,6 +42,8 @@ export interface Parent extends Extent {
   readonly isClosed?: boolean;
   /** The timelines that it depends on, including itself. */
   readonly lineage?: readonly string[];
+  /** The offset from which its history takes so long to replay that a new snapshot is due. Default: none. */
+  readonly refreshOffset?: number;
 }
 
 interface TimelineSource {
@@ -63,9 +68,10 @@ export class TimelineWriter implements Parent {
   readonly isRoot: boolean;
   snapshotSequence: number;
   rejectedCount: number;
+  refreshOffset: number;
   replicationId = '';
   start = 0;
-  /** The offset up to which the log has been handed to `uploads`. */
+  /** The offset up to which the log has been handed to `uploads`, or waits to be merged. */
   end = 0;
   database: number;
   uploads: Promise<void>;
@@ -92,6 +98,10 @@ export class TimelineWriter implements Parent {
   /** When the stream first had to wait since `#queuedBytes` was 0, on the monotonic clock. */
   #behindSince: number | null = null;
   #isPaused = false;
+  /** The end of the log, which becomes one segment later. */
+  #unmerged: DeltaSegment[] = [];
+  /** The segments for the next delta. */
+  #unpublished: DeltaSegment[] = [];
 
   constructor(uploader: Uploader, source: TimelineSource) {
     const { sample, access, encodings, from } = source;
@@ -102,6 +112,7 @@ export class TimelineWriter implements Parent {
     this.isRoot = from === null;
     this.snapshotSequence = from?.parent.snapshotSequence ?? uploader.sequence.now();
     this.rejectedCount = from === null ? source.rejectedCount : (from.parent.rejectedCount ?? 0);
+    this.refreshOffset = from?.parent.refreshOffset ?? Infinity;
     this.uploads = from?.parent.uploads ?? Promise.resolve();
     // A timeline starts before its parent's end only at a failover, and a new master begins with SELECT.
     this.database = this.#selected = from?.parent.database ?? 0;
@@ -147,22 +158,44 @@ export class TimelineWriter implements Parent {
    * @param isForced Uploads pings too, so that another stream can resume after them.
    */
   flush(isForced = false): void {
-    const to = this.#stream.offset;
-    if (!this.isEstablished || this.isClosed || to === this.end) return;
+    this.cut(isForced);
+    this.#merge();
+  }
+
+  /** Like `flush`, but leaves a small segment to `takeDeltaSegments` and a later `flush`. */
+  cut(isForced = false): void {
+    const [from, to] = [this.end, this.#stream.offset];
+    if (!this.isEstablished || this.isClosed || to === from) return;
     if (this.#isIdle && this.#chunkBytes < IDLE_BYTES_MAX && !isForced) return;
+    const isSmall = to - from <= DELTA_BYTES_MAX;
+    if (!isSmall || to - (this.#unmerged[0]?.from ?? from) > OBJECT_BYTES) this.#merge();
     this.#storeLogParts(to);
-    const bytes = this.#takeChunks(to - this.end - this.#partBytes);
+    const contents = this.#takeChunks(to - from - this.#partBytes);
     this.#partBytes = 0;
     this.#isIdle = this.#chunkBytes === 0;
-    const range = {
-      from: this.end,
-      to,
-      sequence: this.#uploader.sequence.now(),
-      database: this.#selected,
-    };
-    this.end = range.to;
+    const range = { from, to, sequence: this.#uploader.sequence.now(), database: this.#selected };
+    this.end = to;
     this.database = range.database;
-    this.#storeLog(formatSegmentName(this.name, range), bytes);
+    if (!isSmall) return this.#storeLog(formatSegmentName(this.name, range), contents);
+    const mergedFrom = this.#unmerged[0]?.from ?? from;
+    const segment = { ...range, timeline: this.name, mergedFrom, contents };
+    this.#unmerged.push(segment);
+    this.#unpublished.push(segment);
+  }
+
+  /** Returns the segments that the next delta must have. */
+  takeDeltaSegments(): DeltaSegment[] {
+    return this.#unpublished.splice(0);
+  }
+
+  #merge(): void {
+    const segments = this.#unmerged.splice(0);
+    const [first, last] = [segments[0], segments.at(-1)];
+    if (first === undefined || last === undefined) return;
+    // With the last of them, a standby that follows the deltas need not fetch the merged segment.
+    this.#unpublished = this.#unpublished.slice(-1);
+    const bytes = Buffer.concat(segments.map(({ contents }) => contents));
+    this.#storeLog(formatSegmentName(this.name, { ...last, from: first.from }), bytes);
   }
 
   /** Disconnects. The log that has arrived is still uploaded, but an unfinished snapshot is deleted. */
@@ -287,6 +320,7 @@ export class TimelineWriter implements Parent {
       ...fields,
     };
     this.establishedAt = performance.now();
+    if (this.isRoot) this.refreshOffset = getRefreshOffset(this);
     this.#enqueue(() => this.#uploader.write(`timelines/${name}`, header));
   }
 

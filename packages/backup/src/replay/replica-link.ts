@@ -8,6 +8,8 @@ import { encodeCommand, readCommands, type Command } from '@undermoon/resp';
 import type { LogLink } from './rejected-commands.ts';
 
 const HANDSHAKE_BYTES_MAX = 4096;
+/** The options of REPLCONF with which a server only describes itself. */
+const ANNOUNCEMENTS = new Set(['listening-port', 'ip-address', 'capa', 'version']);
 const GET_ACK = encodeCommand(['REPLCONF', 'GETACK', '*']);
 
 /** What a server has said in its handshake. */
@@ -44,8 +46,19 @@ export async function acceptReplica(
       const isRight = timingSafeEqual(given, Buffer.from(password));
       user = isRight ? args.slice(0, -1).join() : null;
     }
-    socket.write(name === 'PING' ? '+PONG\r\n' : '+OK\r\n');
+    socket.write(getReply(value));
   }
+}
+
+/** A server takes OK for consent, and would then expect compression, for example. Like Redis, this ignores a `capa`. */
+function getReply({ name, args }: Command): string {
+  if (name === 'PING') return '+PONG\r\n';
+  if (name === 'AUTH') return '+OK\r\n';
+  if (name !== 'REPLCONF') return '-ERR unknown command\r\n';
+  const isKnown = args.every(
+    (arg, i) => i % 2 === 1 || ANNOUNCEMENTS.has(String(arg).toLowerCase()),
+  );
+  return isKnown ? '+OK\r\n' : '-ERR Unrecognized REPLCONF option\r\n';
 }
 
 /** A connection on which a server has sent PSYNC. Answer that with `sendSnapshot` or `resume`. */

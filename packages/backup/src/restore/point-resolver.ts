@@ -9,7 +9,7 @@ import {
 
 import { ignoreUnreadable, type Archive, type History } from '../archive/archive.ts';
 import type { Mark } from '../archive/layout.ts';
-import { GAP_MS } from '../archive/periods.ts';
+import { GAP_MS } from '../archive/rounds.ts';
 import type { DataSelection } from './select-data.ts';
 import { Cut, type Bounds, type ShardRecords } from '../transactions/cut.ts';
 import { findEffects, listRecentIds, readTraces } from '../transactions/read-traces.ts';

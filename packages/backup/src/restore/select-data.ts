@@ -4,6 +4,7 @@ import { hasSlot, unionRanges, type SlotRanges } from '@undermoon/slots';
 import { databaseKeySlot } from '@undermoon/slots/internal';
 
 import { ignoreUnreadable, type Archive } from '../archive/archive.ts';
+import { listOutline } from '../archive/catalog.ts';
 import { listKeyCounts, type KeyCount } from '../archive/key-counts.ts';
 import type { Mark } from '../archive/layout.ts';
 import { selectPoint, type PointOptions, type Selection } from '../archive/select-point.ts';
@@ -52,7 +53,7 @@ export async function selectData(archive: Archive, options: DataOptions): Promis
     throw new BackupError('REFUSED', 'no keys are selected: the filters exclude all of them');
   const slots = marks.reduce<SlotRanges>((all, mark) => unionRanges(all, mark.slots), []);
   const isUnfiltered = touched === null && filter.hasAllKeys && options.shards === undefined;
-  const entries = await archive.listIndexes();
+  const entries = await listOutline(archive);
   const newest = entries.at(-1);
   const index = newest && (await archive.readIndex(newest.name).catch(ignoreUnreadable));
   return {

@@ -3,15 +3,18 @@ import { databaseKeySlot } from '@undermoon/slots/internal';
 
 import type { Archive } from '../archive/archive.ts';
 import type { Mark } from '../archive/layout.ts';
-import { ALL_SLOTS } from '../archive/periods.ts';
+import { ALL_SLOTS } from '../archive/rounds.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { toRanges } from '../archive/key-filter.ts';
 import { FanOuts, TENANT_PAUSE_MAX_MS, type FanOut } from './fan-outs.ts';
 import { isAt, type Position } from './position.ts';
-import { scanLog, type Batch } from './scan-log.ts';
+import { listForScan, scanLog, type Batch } from './scan-log.ts';
 import type { FoundWrite } from './slot-stops.ts';
 import type { WriteFilter } from './write-filter.ts';
+
+/** A flush that takes longer is still found, but with fewer marks. */
+const FLUSH_MAX_MS = 3_600_000;
 
 interface WriteQuery {
   readonly first: Position;
@@ -45,7 +48,9 @@ export interface Surroundings {
  */
 export async function findWrites(archive: Archive, query: WriteQuery): Promise<Surroundings> {
   const finder = new WriteFinder(query);
-  const batches = scanLog(archive, await archive.listIndexes(), {
+  const { sequence } = query.first;
+  const indexes = await listForScan(archive, 'sequence', [sequence, sequence + FLUSH_MAX_MS]);
+  const batches = scanLog(archive, indexes, {
     from: query.first.sequence,
     getEnd: () => Math.max(query.first.sequence, finder.lastSequence) + TENANT_PAUSE_MAX_MS,
     names: null,

@@ -1,8 +1,16 @@
 import { intersectRanges, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
 
-import { isDamage, isUnreadable, readAhead, type Archive } from '../archive/archive.ts';
+import {
+  getMetadataBytes,
+  isDamage,
+  isUnreadable,
+  readAhead,
+  type Archive,
+} from '../archive/archive.ts';
+import { listOutline } from '../archive/catalog.ts';
+import { loadDeltas } from '../archive/deltas.ts';
 import type { Index, IndexEntry, Mark } from '../archive/layout.ts';
-import { listRounds } from '../archive/periods.ts';
+import { listRounds } from '../archive/rounds.ts';
 import { selectMarks } from '../archive/select-point.ts';
 import { BackupError, type ObjectError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
@@ -39,6 +47,19 @@ interface ScanOptions extends DecoderOptions {
 
 /** A scan starts this early, to find the start of a flush that was still running. */
 const LOOKBACK_MS = 60_000;
+
+/** Lists the indexes and deltas for a scan between two times, or two sequences. Elsewhere, they may be an outline. */
+export async function listForScan(
+  archive: Archive,
+  unit: 'time' | 'sequence',
+  [from, to]: readonly [number, number],
+): Promise<IndexEntry[]> {
+  const stored = await listOutline(archive, ({ first, last, firstTime, lastTime }) => {
+    const [start, end] = unit === 'time' ? [firstTime, lastTime] : [first, last];
+    return end >= from - 2 * LOOKBACK_MS && start <= to + LOOKBACK_MS;
+  });
+  return stored.concat(await loadDeltas(archive, stored.at(-1)?.last ?? 0));
+}
 
 /**
  * Visits the marks in order, so each write is found at the first mark that includes it.
@@ -161,7 +182,7 @@ async function* readRounds(
   const indexes = all.filter(({ last }) => last > after).toSorted((a, b) => a.first - b.first);
   let pending: Mark[] = [];
   let count = 0;
-  const contents = readAhead(indexes, (entry) => readIntactIndex(archive, entry));
+  const contents = readAhead(indexes, (entry) => readIntactIndex(archive, entry), getMetadataBytes);
   for await (const index of contents) {
     const next = indexes[++count]?.first ?? Infinity;
     const marks = pending.concat(index?.marks ?? []).toSorted((a, b) => a.sequence - b.sequence);

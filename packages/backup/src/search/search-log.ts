@@ -10,7 +10,7 @@ import { KEY_FILTER_OPTIONS } from '../archive/key-filter.ts';
 import { toTime } from '../time.ts';
 import { FanOuts, type FanOut } from './fan-outs.ts';
 import { formatPosition } from './position.ts';
-import { scanLog, type Interval } from './scan-log.ts';
+import { listForScan, scanLog, type Interval } from './scan-log.ts';
 import { isDeletion, WriteFilter, type LogFilter } from './write-filter.ts';
 
 /** Options of {@link searchLog}. */
@@ -71,7 +71,7 @@ export async function* searchLog(options: SearchOptions): AsyncGenerator<LogEntr
   const to = options.to === undefined ? Infinity : toTime(options.to, 'to');
   if (from > to) throw new BackupError('INVALID_ARGUMENT', 'options.from is after options.to');
   const filter = new WriteFilter(options);
-  const indexes = await archive.listIndexes();
+  const indexes = await listForScan(archive, 'time', [from, to]);
   const end = indexes.findLast(({ firstTime }) => firstTime <= to)?.last ?? 0;
   const batches = scanLog(archive, indexes, {
     from: indexes.find(({ lastTime }) => lastTime >= from)?.first ?? Infinity,

@@ -10,7 +10,7 @@ import {
 
 import type { Archive } from '../archive/archive.ts';
 import type { Mark } from '../archive/layout.ts';
-import { GAP_MS } from '../archive/periods.ts';
+import { GAP_MS } from '../archive/rounds.ts';
 import { listMasterWarnings, type PointOptions, type Selection } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';

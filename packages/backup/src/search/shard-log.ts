@@ -7,7 +7,13 @@ import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { groupBy } from '@undermoon/runtime';
 import type { SlotRanges } from '@undermoon/slots';
 
-import { isUnreadable, readAhead, type Archive } from '../archive/archive.ts';
+import {
+  getMetadataBytes,
+  getSegmentBytes,
+  isUnreadable,
+  readAhead,
+  type Archive,
+} from '../archive/archive.ts';
 import { formatSegmentPattern, type Segment, type Timeline } from '../archive/layout.ts';
 import type { ObjectError } from '../errors.ts';
 import { parseSelect } from '../replay/log-commands.ts';
@@ -59,14 +65,17 @@ export async function openShardLogs(
 ): Promise<{ logs: Map<string, ShardLog>; errors: Map<string, ObjectError> }> {
   const errors = new Map<string, ObjectError>();
   const timelines: ListedTimeline[] = [];
-  for (const name of await archive.listTimelines()) {
+  const read = async (name: string): Promise<ListedTimeline | null> => {
     const header = await archive
       .readListed(`timelines/${name}`, () => archive.readTimeline(name))
       .catch(keepUnreadable);
-    if (isUnreadable(header)) errors.set(name, header);
-    else if (header !== null)
-      timelines.push({ ...header, segments: await archive.listSegments(name) });
-  }
+    if (!isUnreadable(header))
+      return header && { ...header, segments: await archive.listSegments(name) };
+    errors.set(name, header);
+    return null;
+  };
+  for await (const timeline of readAhead(await archive.listTimelines(), read, getMetadataBytes))
+    if (timeline !== null) timelines.push(timeline);
   const logs = new Map<string, ShardLog>();
   for (const group of groupBy(timelines, ({ replicationId }) => replicationId).values()) {
     const log = new ShardLog(archive, group, since);
@@ -200,8 +209,9 @@ export class ShardLog {
       this.#segments.filter(({ to }) => to > this.#offset),
       async (segment) => ({
         ...segment,
-        bytes: await this.#archive.readSegment(segment.name).catch(keepUnreadable),
+        bytes: await this.#archive.readSegment(segment).catch(keepUnreadable),
       }),
+      getSegmentBytes,
     );
     if ((this.#current?.to ?? 0) <= this.#offset) this.#current = (await this.#reader.next()).value;
     return this.#current;

@@ -6,6 +6,7 @@ import { nameSome } from '@undermoon/runtime';
 import { getCluster } from '../archiver/cluster-archive.ts';
 import { BackupError } from '../errors.ts';
 import { findBackup } from '../find-backup.ts';
+import { findRole } from './promote.ts';
 import { waitUntil, type WaitOptions } from './wait-until.ts';
 
 const OPTION_NAMES = ['cluster', 'timeoutMs', 'onWait'] as const;
@@ -15,7 +16,7 @@ export interface DemoteOptions extends ClusterOptions, WaitOptions {}
 
 /**
  * Makes a cluster refuse writes, and resolves once its archive has every write that it has acknowledged. Its clients are
- * disconnected once, and can then still read. It can be repeated. After a failure, the cluster may refuse writes already.
+ * disconnected once, and can then read until a standby is promoted. It can be repeated. After a failure, the cluster may refuse writes already.
  * @returns The time of a final point, in milliseconds since the Unix epoch, and whether a standby has been promoted already.
  * @throws BackupError REFUSED if the cluster is a standby or has no running backup, TIMEOUT or INTERRUPTED
  */
@@ -54,18 +55,46 @@ export function undoDemotion(options: DemoteOptions): Promise<void> {
   return runOperation(options, OPTION_NAMES, async (context) => {
     const { broker } = context;
     const { cluster } = options;
-    if ((await readRole(broker, cluster)) !== 'primary') {
+    const role = await readRole(broker, cluster);
+    if (role !== 'primary') {
+      if ((await findRole(broker, cluster))?.isSuperseded === true)
+        throw createSupersededError(cluster);
       const epoch = await changeRole(broker, cluster, 'demoted', 'fenced');
       const hasArchive = (await getCluster(broker, cluster)).config.backupArchiveId !== undefined;
       const report = hasArchive ? await waitForArchiver(broker, options, 'fenced', epoch) : null;
       if (report?.isSuperseded === true) {
-        const message = `a standby of cluster ${cluster} has been promoted, so this one stays fenced. Make it a standby of the new primary. If that is gone for good, start a new archive with "undermoon backup init --force", and try again`;
-        throw new BackupError('REFUSED', message);
+        // A promotion that has yet to finish needs the final point.
+        if (role === 'demoted') await changeRole(broker, cluster, 'fenced', 'demoted');
+        throw createSupersededError(cluster);
       }
       await changeRole(broker, cluster, 'fenced', 'primary');
     }
     await waitUntil(options, () => findLateProxies(context, cluster));
   });
+}
+
+/** Options of `enableStandby`. It needs an `admin` token. */
+export interface EnableStandbyOptions extends ClusterOptions {
+  /** False takes the permission back. Default: true. */
+  readonly isEnabled?: boolean | undefined;
+}
+
+/**
+ * Lets the archivers of a primary's current archive fence it when a standby is promoted. Otherwise, their `backup` tokens
+ * cannot stop its writes.
+ * @throws BrokerClientError ARCHIVE_MISMATCH if the cluster has no archive
+ */
+export function enableStandby(options: EnableStandbyOptions): Promise<void> {
+  return runOperation(options, ['cluster', 'isEnabled'], async ({ broker }) => {
+    const { cluster: name, isEnabled = true } = options;
+    await readRole(broker, name);
+    await broker.call('enableStandby', { params: { name }, body: { isEnabled } });
+  });
+}
+
+function createSupersededError(cluster: string): BackupError {
+  const message = `a standby of cluster ${cluster} has been promoted, or has begun to be, so this one stays fenced. If no site takes writes, run "undermoon standby promote ${cluster}" at the other site. Then make this cluster a standby of the new primary. If that site is gone for good, start a new archive with "undermoon backup init --force", run its backup, and try again`;
+  return new BackupError('REFUSED', message);
 }
 
 async function readRole(

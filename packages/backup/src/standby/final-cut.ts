@@ -12,7 +12,7 @@ import { encodeCommand } from '@undermoon/resp';
 import { subtractRanges, type SlotRanges } from '@undermoon/slots';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 
-import { ALL_SLOTS } from '../archive/periods.ts';
+import { ALL_SLOTS } from '../archive/rounds.ts';
 import { Cut, type ShardRecords } from '../transactions/cut.ts';
 import { listRecentIds, readTraces } from '../transactions/read-traces.ts';
 

@@ -1,11 +1,21 @@
 // Finds the log between a server's position and a mark. A replication ID and an offset identify data whichever timeline
 // has them, so the way leads across failovers, restarts of the archiver and new snapshots.
-import type { Buffer } from 'node:buffer';
+import { Buffer } from 'node:buffer';
 
-import { ignoreUnreadable, isDamage, readAhead, type Archive } from '../archive/archive.ts';
+import {
+  getSegmentBytes,
+  ignoreUnreadable,
+  isDamage,
+  readAhead,
+  readAll,
+  type Archive,
+} from '../archive/archive.ts';
 import { formatSegmentPattern, type Mark, type Segment, type Timeline } from '../archive/layout.ts';
-import { GAP_MS } from '../archive/periods.ts';
+import { GAP_MS } from '../archive/rounds.ts';
 import type { LogPlace } from './position.ts';
+
+/** A server gets the log in transactions of about this size. */
+const BATCH_BYTES = 1024 * 1024;
 
 /** The part of a segment between two offsets. */
 export interface Piece {
@@ -32,7 +42,13 @@ export class LogReader {
    * @throws BackupError DAMAGED if the mark's own history is incomplete
    */
   async findPath(archive: Archive, place: LogPlace, mark: Mark): Promise<LogPath | null> {
-    return this.#walkBack(archive, place, await this.#read(archive, mark.timeline), mark.offset);
+    return this.#walkBack(
+      archive,
+      place,
+      await this.#read(archive, mark.timeline),
+      mark.offset,
+      new Set(),
+    );
   }
 
   /** Returns the timeline whose snapshot the mark's history starts with, and that of the mark. */
@@ -43,25 +59,36 @@ export class LogReader {
     return { root, timeline };
   }
 
-  /** Yields each piece with its commands. */
-  read(archive: Archive, pieces: readonly Piece[]): AsyncGenerator<readonly [Piece, Buffer]> {
-    return readAhead(pieces, async (piece) => {
-      const bytes = await archive.readSegment(piece.segment.name);
-      return [piece, slice(piece, bytes)] as const;
-    });
+  /** Yields the commands in batches, each with its last piece. */
+  async *read(
+    archive: Archive,
+    pieces: readonly Piece[],
+  ): AsyncGenerator<readonly [Piece, Buffer]> {
+    const read = async (piece: Piece): Promise<readonly [Piece, Buffer]> => [
+      piece,
+      slice(piece, await archive.readSegment(piece.segment)),
+    ];
+    let [parts, size] = [[] as Buffer[], 0];
+    for await (const [piece, log] of readAhead(pieces, read, getObjectBytes)) {
+      parts.push(log);
+      size += log.length;
+      if (size < BATCH_BYTES && piece !== pieces.at(-1)) continue;
+      yield [piece, Buffer.concat(parts)];
+      [parts, size] = [[], 0];
+    }
   }
 
   /** Returns the commands of all pieces. */
   async download(archive: Archive, pieces: readonly Piece[]): Promise<Buffer[]> {
     const segments = new Map<string, Buffer>();
-    const parts: Buffer[] = [];
-    const reading = readAhead(pieces, async (piece) => {
-      const { name } = piece.segment;
-      const bytes = this.#segments.get(name) ?? (await archive.readSegment(name));
+    const read = async (piece: Piece): Promise<Buffer> => {
+      const { name, contents } = piece.segment;
+      const bytes =
+        contents ?? this.#segments.get(name) ?? (await archive.readSegment(piece.segment));
       segments.set(name, bytes);
       return slice(piece, bytes);
-    });
-    for await (const part of reading) parts.push(part);
+    };
+    const parts = await readAll(pieces, read, getObjectBytes);
     this.#segments = segments;
     return parts;
   }
@@ -71,6 +98,7 @@ export class LogReader {
     place: LogPlace,
     timeline: Timeline,
     end: number,
+    deadEnds: Set<string>,
   ): Promise<LogPath | null> {
     const { name, replicationId, start, parent } = timeline;
     if (replicationId === place.replicationId && start <= place.offset) {
@@ -81,26 +109,36 @@ export class LogReader {
     }
     const earlier =
       parent === null
-        ? await this.#passSnapshot(archive, place, timeline)
-        : await this.#walkBack(archive, place, await this.#read(archive, parent), start);
+        ? await this.#passSnapshot(archive, place, timeline, deadEnds)
+        : await this.#walkBack(archive, place, await this.#read(archive, parent), start, deadEnds);
     if (earlier === null) return null;
     const own = await listPieces(archive, timeline, [start, end]);
     return { ...earlier, pieces: [...earlier.pieces, ...own] };
   }
 
-  /** The archiver keeps the old stream open until it has reached a new snapshot. */
-  async #passSnapshot(archive: Archive, place: LogPlace, root: Timeline): Promise<LogPath | null> {
+  /**
+   * The archiver keeps the old stream open until it has reached a new snapshot.
+   * @param deadEnds The snapshots that no path leads to. Without them, each snapshot would double the search.
+   */
+  async #passSnapshot(
+    archive: Archive,
+    place: LogPlace,
+    root: Timeline,
+    deadEnds: Set<string>,
+  ): Promise<LogPath | null> {
+    if (deadEnds.has(root.name)) return null;
     const names = (await archive.listTimelines()).filter((name) => name < root.name);
     for (const name of names.toReversed()) {
       const other = await this.#read(archive, name).catch(ignoreUnreadable);
       if (other?.replicationId !== root.replicationId || other.start > root.start) continue;
       try {
-        const path = await this.#walkBack(archive, place, other, root.start);
+        const path = await this.#walkBack(archive, place, other, root.start, deadEnds);
         if (path !== null) return { ...path, passesSnapshot: true };
       } catch (error) {
         if (!isDamage(error)) throw error;
       }
     }
+    deadEnds.add(root.name);
     return null;
   }
 
@@ -121,13 +159,22 @@ export function splitTail(pieces: readonly Piece[], mark: Mark): [settled: Piece
   return [pieces.slice(0, count), pieces.slice(count)];
 }
 
+function getObjectBytes({ segment }: Piece): number {
+  return getSegmentBytes(segment);
+}
+
 function slice({ segment, from, to }: Piece, bytes: Buffer): Buffer {
   return bytes.subarray(from - segment.from, to - segment.from);
 }
 
 export function getEnd({ timeline, segment, to }: Piece): LogPlace {
   const { name, replicationId } = timeline;
-  return { replicationId, offset: to, timeline: name, listFrom: segment.from };
+  return {
+    replicationId,
+    offset: to,
+    timeline: name,
+    listFrom: segment.mergedFrom ?? segment.from,
+  };
 }
 
 async function listPieces(
@@ -136,15 +183,21 @@ async function listPieces(
   [start, end]: readonly [number, number],
   listFrom?: number,
 ): Promise<Piece[]> {
-  const pieces: Piece[] = [];
-  let reached = start;
-  for (const segment of start < end ? await archive.listSegments(timeline.name, listFrom) : []) {
-    if (reached === end || segment.from > reached) break;
-    if (segment.to <= reached) continue;
-    const to = Math.min(segment.to, end);
-    pieces.push({ timeline, segment, from: reached, to });
-    reached = to;
-  }
-  if (reached < end) throw archive.createMissingError(formatSegmentPattern(timeline.name, reached));
-  return pieces;
+  const getReached = (pieces: readonly Piece[]): number => pieces.at(-1)?.to ?? start;
+  const toPieces = (segments: readonly Segment[]): Piece[] => {
+    const pieces: Piece[] = [];
+    for (const segment of segments) {
+      const from = getReached(pieces);
+      if (from === end || segment.from > from) break;
+      if (segment.to > from)
+        pieces.push({ timeline, segment, from, to: Math.min(segment.to, end) });
+    }
+    return pieces;
+  };
+  // A standby that keeps up needs no listing.
+  const recent = toPieces(archive.listDeltaSegments(timeline.name));
+  if (getReached(recent) >= end) return recent;
+  const pieces = toPieces(await archive.listSegments(timeline.name, listFrom, end));
+  if (getReached(pieces) >= end) return pieces;
+  throw archive.createMissingError(formatSegmentPattern(timeline.name, getReached(pieces)));
 }

@@ -1,9 +1,18 @@
-import type { Archive } from '../archive/archive.ts';
+import { readAll, type Archive } from '../archive/archive.ts';
 import type { Break } from '../archive/breaks.ts';
-import type { IndexEntry, Mark } from '../archive/layout.ts';
-import { listRounds } from '../archive/periods.ts';
+import { listNewestIndexes, listOutline } from '../archive/catalog.ts';
+import {
+  listDeltas,
+  listLoadedDeltas,
+  loadDeltas,
+  readDeltas,
+  throwIfLocked,
+  unloadDeltas,
+} from '../archive/deltas.ts';
+import { formatIndexBound, parseIndexName, type IndexEntry, type Mark } from '../archive/layout.ts';
+import { listRounds } from '../archive/rounds.ts';
 import { selectPoint } from '../archive/select-point.ts';
-import { BackupError } from '../errors.ts';
+import { BackupError, type ObjectError } from '../errors.ts';
 
 /** A point that a standby can go to. */
 export interface Point extends Pick<Mark, 'sequence' | 'startTime' | 'time' | 'config'> {
@@ -13,12 +22,25 @@ export interface Point extends Pick<Mark, 'sequence' | 'startTime' | 'time' | 'c
   readonly breaks: readonly Break[];
 }
 
-/** The points of an archive that a standby has yet to pass. It lists only what is new. */
+/** An archiver that has stored a delta within this time is expected to store the next. */
+const DELTAS_FLOW_MS = 2000;
+/** Otherwise, this is how often a standby looks for one. */
+const DELTAS_POLL_MS = 1000;
+/** The deltas of a second archiver can appear this much out of order. */
+const OVERLAP_MS = 5000;
+/** After this long, the indexes are listed from the newest bound instead of from the last one that was seen. */
+const CURSOR_AGE_MAX_MS = 60_000;
+
+/** The points of an archive. It lists only what is new, or near the point that is wanted. */
 export class Points {
   readonly #at: number | undefined;
-  /** Oldest first. The last point that was applied stays, for a shard that has to be loaded again. */
-  #entries: IndexEntry[] = [];
-  #listed: string | undefined;
+  /** The newest index or delta with a point. */
+  #newest: IndexEntry | null = null;
+  #lastIndex: IndexEntry | null = null;
+  /** The sequence of the newest delta. */
+  #lastDelta = 0;
+  /** On the monotonic clock. */
+  readonly #times = { indexesListed: -Infinity, deltasListed: -Infinity, deltaFound: -Infinity };
   #lastRead: { readonly name: string | undefined; readonly point: Point } | null = null;
 
   /** @param at The only point to offer, as for a restore. */
@@ -27,44 +49,114 @@ export class Points {
   }
 
   /**
-   * Yields the newest point, and then points that are each about half as far ahead, for a standby that cannot hold that
-   * much log. The last one has `isNearest`.
+   * @param isThorough Lists both the indexes and the deltas, so that it misses no point that was stored before the call.
    * @throws BackupError NOT_COVERED, STALE, or an error of `Archive.read`
    */
-  async *list(archive: Archive): AsyncGenerator<readonly [point: Point, isNearest: boolean]> {
+  async fetchNewest(archive: Archive, isThorough = false): Promise<Point> {
     if (this.#at !== undefined) {
       this.#lastRead ??= { name: undefined, point: await selectAt(archive, this.#at) };
-      yield [this.#lastRead.point, true];
-      return;
+      return this.#lastRead.point;
     }
-    const added = await archive.listIndexes(this.#listed);
-    this.#listed = added.at(-1)?.name ?? this.#listed;
-    this.#entries = this.#entries.concat(added.filter(({ isFull }) => isFull));
-    if (this.#entries.length === 0) {
+    const now = performance.now();
+    if (!isThorough && now - this.#times.deltaFound < DELTAS_FLOW_MS) {
+      const errors: ObjectError[] = [];
+      const listed = await listDeltas(archive, this.#lastDelta - OVERLAP_MS);
+      const entries = await readDeltas(archive, listed, errors);
+      throwIfLocked(errors);
+      this.#addDeltas(archive, entries);
+    } else {
+      await this.#listIndexes(archive);
+      if (isThorough || now - this.#times.deltasListed >= DELTAS_POLL_MS)
+        this.#addDeltas(archive, await loadDeltas(archive, this.#lastIndex?.last ?? 0));
+    }
+    if (this.#newest === null) {
       const message = `${archive.store.location} has no complete backup yet. Run "undermoon backup run" for the primary`;
       throw new BackupError('NOT_COVERED', message);
     }
-    for (let i = this.#entries.length - 1; ; i >>= 1) {
-      const name = this.#entries[i]?.name ?? '';
-      if (this.#lastRead?.name !== name)
-        this.#lastRead = { name, point: await readLast(archive, name) };
-      yield [this.#lastRead.point, i <= 1];
-      if (i <= 1) return;
-    }
+    const { name } = this.#newest;
+    if (this.#lastRead?.name !== name)
+      this.#lastRead = { name, point: await readPoint(archive, name) };
+    return this.#lastRead.point;
   }
 
-  /** Forgets the points before a sequence. */
-  pass(sequence: number): void {
-    const count = this.#entries.findLastIndex(({ last }) => last <= sequence);
-    if (count > 0) this.#entries.splice(0, count);
+  async #listIndexes(archive: Archive): Promise<void> {
+    const isRecent = performance.now() - this.#times.indexesListed < CURSOR_AGE_MAX_MS;
+    const after = isRecent ? this.#lastIndex?.name : undefined;
+    const entries = await (after ? archive.listIndexes(after) : listNewestIndexes(archive));
+    this.#times.indexesListed = performance.now();
+    this.#lastIndex = entries.at(-1) ?? this.#lastIndex;
+    this.#add(entries);
+  }
+
+  #addDeltas(archive: Archive, entries: readonly IndexEntry[]): void {
+    const last = entries.at(-1)?.last ?? 0;
+    this.#times.deltasListed = performance.now();
+    if (last > this.#lastDelta)
+      [this.#lastDelta, this.#times.deltaFound] = [last, performance.now()];
+    this.#add(entries);
+    unloadDeltas(archive, this.#newest?.last ?? 0);
+  }
+
+  #add(entries: readonly IndexEntry[]): void {
+    const full = entries.findLast(({ isFull }) => isFull);
+    if (full !== undefined && full.last >= (this.#newest?.last ?? 0)) this.#newest = full;
   }
 }
 
-async function readLast(archive: Archive, name: string): Promise<Point> {
+/** Returns the first point at or after a sequence, or `null`. */
+export async function findPointAfter(archive: Archive, sequence: number): Promise<Point | null> {
+  const isWanted = ({ isFull, last }: IndexEntry): boolean => isFull && last >= sequence;
+  for await (const names of archive.listPages('index/', formatIndexBound(sequence))) {
+    const entry = names.flatMap((name) => parseIndexName(name) ?? []).find(isWanted);
+    if (entry !== undefined) return await readPoint(archive, entry.name, sequence);
+  }
+  const entry = listLoadedDeltas(archive).find(isWanted);
+  return entry === undefined ? null : await readPoint(archive, entry.name, sequence);
+}
+
+/** Returns the last point before a break, or `null` if it has expired. */
+export async function findPointBefore(
+  archive: Archive,
+  { sequence }: Break,
+): Promise<Point | null> {
+  const stored = await listOutline(
+    archive,
+    ({ first, last }) => first < sequence && sequence <= last,
+  );
+  const entry = [...stored, ...listLoadedDeltas(archive)]
+    .toSorted((a, b) => a.last - b.last)
+    .findLast(({ isFull, last }) => isFull && last < sequence);
+  return entry === undefined ? null : await readPoint(archive, entry.name);
+}
+
+/**
+ * Returns the breaks after a sequence, even those that newer points no longer name.
+ * @returns As `isComplete`, false if the points after that sequence have begun to expire.
+ */
+export async function listBreaksAfter(
+  archive: Archive,
+  sequence: number,
+): Promise<{ breaks: Break[]; isComplete: boolean }> {
+  const entries = await listOutline(archive);
+  const flagged = entries.filter(
+    ({ isFull, hasBreak, last }) => isFull && hasBreak && last > sequence,
+  );
+  const read = async ({ name }: IndexEntry): Promise<readonly Break[]> =>
+    (await archive.readIndex(name)).trend.breaks;
+  const breaks = (await readAll(flagged, read)).flat();
+  return { breaks, isComplete: (entries[0]?.first ?? 0) <= sequence };
+}
+
+/** Reads the first round from a sequence on. Default: the last. */
+async function readPoint(archive: Archive, name: string, from = Infinity): Promise<Point> {
   const { marks, trend } = await archive.readIndex(name);
-  const clean = trend.shards.filter(({ master }) => master.hasStrayKeys !== true);
+  const rounds = listRounds(marks);
+  const round = rounds.find(([mark]) => (mark?.sequence ?? 0) >= from) ?? rounds.at(-1);
+  // The trend is that of the last round.
+  const shards = round === rounds.at(-1) ? trend.shards : [];
+  const clean = shards.filter(({ master }) => master.hasStrayKeys !== true);
   const cleanShards = clean.map(({ master }) => master.shard);
-  return toPoint(listRounds(marks).at(-1) ?? [], { cleanShards, breaks: trend.breaks });
+  return toPoint(round ?? [], { cleanShards, breaks: trend.breaks });
 }
 
 async function selectAt(archive: Archive, at: number): Promise<Point> {

@@ -6,8 +6,10 @@ import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/r
 import { tryParseJson } from '@undermoon/runtime';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 
+import type { ArchivedConfig } from '../archive/layout.ts';
 import { rewriteLog } from '../replay/rewrite-log.ts';
 import { parseSelect } from '../replay/log-commands.ts';
+import type { Point } from './points.ts';
 
 /** A place in the archived log of a shard. */
 export interface LogPlace {
@@ -26,6 +28,23 @@ export interface Position extends LogPlace {
   readonly database: number;
   /** The point that it was heading for. */
   readonly sequence: number;
+  /** By run ID, the commands that each server had rejected before it had this data. Default: none. */
+  readonly rejectedBefore?: Readonly<Record<string, number>>;
+  /** The address of a server that has rejected commands since, so that the data differs from the primary's. */
+  readonly rejectedBy?: string | undefined;
+  /** The snapshot that was loaded to repair that. Loading it again would not help. */
+  readonly repairedFrom?: string | undefined;
+  /** Set while the standby stays before a break. */
+  readonly hold?: Hold | undefined;
+}
+
+/** What a standby needs to be promoted at its position. The archive may expire it while the standby waits. */
+export interface Hold {
+  readonly reason: string;
+  readonly point: Point;
+  readonly config: ArchivedConfig;
+  /** The rest of the shard's log, in Base64. */
+  readonly tail: string;
 }
 
 export function parsePosition(text: string | null, lineage: string): Position | null {

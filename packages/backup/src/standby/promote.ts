@@ -29,7 +29,8 @@ export function getStandby(options: ClusterOptions): Promise<RoleStatus> {
 /**
  * Makes a standby a primary, and resolves once all its shards serve clients. The process of `runStandby` does the work,
  * and marks the archive, which fences the old primary. It waits for the final point of a demoted primary, unless it is
- * forced or the standby has stopped at a given time.
+ * forced or the standby has stopped at a given time. An abort or a timeout withdraws the request, but a promotion that has
+ * marked the archive finishes anyway.
  * @throws BackupError REFUSED if the cluster is no standby or the promotion has failed, TIMEOUT or INTERRUPTED
  */
 export function promoteStandby(options: PromoteOptions): Promise<void> {

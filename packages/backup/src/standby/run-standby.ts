@@ -89,7 +89,7 @@ export function runStandby(options: RunStandbyOptions): Promise<StandbyResult> {
     const archive = await openArchive({ location: store, key, signal, onWarning });
     await archive.checkKey();
     const points = new Points(at);
-    if (at !== undefined) await points.list(archive).next();
+    if (at !== undefined) await points.fetchNewest(archive);
     const state = await checkReplacement(context, archive, options);
     const runner = randomUUID();
     const layout = new StandbyLayout({
@@ -125,6 +125,7 @@ export function runStandby(options: RunStandbyOptions): Promise<StandbyResult> {
         archive: archive.withStore(store, signal),
         standby,
         layout,
+        points,
         isFixed,
         isResumed: state === 'resumed',
         logger,

@@ -11,6 +11,7 @@ import { systemClock } from '@undermoon/runtime/node';
 
 import type { Archive } from '../archive/archive.ts';
 import { BackupError } from '../errors.ts';
+import type { Points } from './points.ts';
 import type { StandbyLayout } from './standby-layout.ts';
 import type { HeldPoint, Standby } from './standby.ts';
 
@@ -40,6 +41,7 @@ interface RunnerOptions {
   readonly archive: Archive;
   readonly standby: Standby;
   readonly layout: StandbyLayout;
+  readonly points: Points;
   readonly isFixed: boolean;
   /** True if the cluster already is a standby of this archive. */
   readonly isResumed: boolean;
@@ -52,6 +54,7 @@ export class StandbyRunner {
   readonly #options: RunnerOptions;
   /** Aborts the requests to the store, so that one which hangs does not hold up a promotion that needs none. */
   #interrupt = new AbortController();
+  #interruptible: Archive | null = null;
   #request: Mode | null = null;
   /** True while the broker accepts this process as the runner. */
   #hasLease: boolean;
@@ -61,6 +64,8 @@ export class StandbyRunner {
   #promotionError: string | null = null;
   #failure: Error | null = null;
   #isPromoting = false;
+  /** Whether the archive may have this standby's mark, or `null` until that has been read. */
+  #isMarked: boolean | null;
   #checkedAt = -Infinity;
   /** The last point that the servers have had. It does not change while they go to the next. */
   #shown: HeldPoint | null = null;
@@ -68,6 +73,7 @@ export class StandbyRunner {
   constructor(options: RunnerOptions) {
     this.#options = options;
     this.#hasLease = !options.isResumed;
+    this.#isMarked = options.isResumed && !options.isFixed ? null : false;
   }
 
   /** Returns the time of the promoted point, or `null` after an abort. */
@@ -97,13 +103,8 @@ export class StandbyRunner {
   }
 
   async #step(): Promise<number | null> {
-    const { standby, layout, logger, isResumed, signal } = this.#options;
-    this.#interrupt = new AbortController();
-    const { store } = this.#options.archive;
-    const archive = this.#options.archive.withStore(
-      store,
-      AbortSignal.any([signal, this.#interrupt.signal]),
-    );
+    const { standby, layout, logger, isResumed } = this.#options;
+    const archive = this.#getArchive();
     const mode = this.#promotionError === null ? this.#request : null;
     let error: string | null = null;
     try {
@@ -112,15 +113,22 @@ export class StandbyRunner {
         await standby.check();
         this.#checkedAt = performance.now();
       }
+      if (mode !== 'unfenced') this.#isMarked ??= await this.#readOwnMark(archive);
       if (mode !== null) return await this.#promote(archive, mode);
-      await standby.advance(archive);
+      await standby.advance(archive, { isThorough: this.#error !== null, repairs: true });
     } catch (cause) {
       if (archive.signal?.aborted === true) return null;
       if (mode === null) this.#failIfFinal(cause);
       error = getErrorMessage(cause);
       if (mode !== null) this.#promotionError = error;
+      if (mode !== null && this.#isMarked === true) {
+        this.#promotionError = `${error.replace(/\.$/, '')}. ${this.#adviceToFinish}`;
+        this.#isMarked = null;
+      }
     }
     error ??= [...layout.shards.values()].find((shard) => shard.error !== null)?.error ?? null;
+    if (this.#isMarked === true)
+      error ??= `its promotion has not finished. ${this.#adviceToFinish}`;
     if (error !== this.#error && error !== null)
       logger.warn({ error }, 'the standby has a problem');
     if (error !== this.#error && error === null) logger.info({}, 'the standby has recovered');
@@ -131,22 +139,48 @@ export class StandbyRunner {
     return null;
   }
 
+  /** `AbortSignal.any` can leak for as long as a source lives, so a signal is used until it is aborted. */
+  #getArchive(): Archive {
+    if (this.#interruptible?.signal?.aborted === false) return this.#interruptible;
+    const { archive, signal } = this.#options;
+    this.#interrupt = new AbortController();
+    const either = AbortSignal.any([signal, this.#interrupt.signal]);
+    return (this.#interruptible = archive.withStore(archive.store, either));
+  }
+
+  /** An interrupted promotion may have taken the servers' positions. The mark still says which point they had. */
+  async #readOwnMark(archive: Archive): Promise<boolean> {
+    const mark = await archive.readPromotion();
+    if (mark?.clusterId !== this.#options.layout.clusterId) return false;
+    this.#options.standby.recall(mark.sequence ?? 0);
+    return true;
+  }
+
   async #promote(archive: Archive, mode: Mode): Promise<number> {
-    const { standby, isFixed } = this.#options;
-    if (!isFixed && mode !== 'unfenced') {
-      await this.#catchUp(archive, mode);
-      this.#checkRequest(mode);
+    const { standby, isFixed, logger } = this.#options;
+    const isFencing = !isFixed && mode !== 'unfenced';
+    if (isFencing) await this.#catchUp(archive, mode);
+    else if (mode === 'planned') this.#checkMatch();
+    await standby.copyConfig();
+    // The mark stops the old primary, so from there on, withdrawing the request would leave no primary.
+    if (this.#request !== mode) throw new BackupError('INTERRUPTED', 'the promotion was withdrawn');
+    if (isFencing) {
       await this.#mark(archive, false);
       // The primary may have stored more until now, or have been made writable again. See archiver/role-watch.ts.
       await this.#catchUp(archive, mode);
       await this.#mark(archive, true);
+      await standby.copyConfig();
     }
-    const time = this.#requireHeld().point.time;
-    await standby.copyConfig();
-    this.#checkRequest(mode);
+    const { time, marks } = this.#requireHeld().point;
+    if (marks.some(({ isSkewed }) => isSkewed))
+      logger.warn(
+        {},
+        'the point is skewed: it can have a write and lack an earlier one on another shard',
+      );
+    if (!this.#hasLease) throw new BackupError('INTERRUPTED', 'another process runs the standby');
     this.#isPromoting = true;
     try {
-      await this.#commit(await standby.finish());
+      await this.#commit(await standby.finish(mode === 'planned'));
     } catch (error) {
       this.#isPromoting = false;
       throw error;
@@ -160,7 +194,7 @@ export class StandbyRunner {
     try {
       for (let before; before !== standby.held;) {
         before = standby.held;
-        await standby.advance(archive);
+        await standby.advance(archive, { isThorough: true, repairs: false });
         if (standby.isUpToDate) break;
       }
     } catch (error) {
@@ -170,27 +204,42 @@ export class StandbyRunner {
         'cannot apply newer points before the promotion',
       );
     }
+    await standby.check();
     const { config } = this.#requireHeld();
-    if (mode === 'planned' && !(standby.isUpToDate && config.role === 'demoted'))
-      throw new BackupError('REFUSED', 'the primary has not been demoted at the newest point');
+    if (mode !== 'planned') return;
+    this.#checkMatch();
+    if (standby.isUpToDate && config.role === 'demoted') return;
+    const message =
+      'the primary has not been demoted at the newest point. Run "undermoon standby demote" at the primary';
+    throw new BackupError('REFUSED', message);
   }
 
   /** @param isSettled True once the point is certain. Until then, the mark must not claim that nothing is lost. */
   async #mark(archive: Archive, isSettled: boolean): Promise<void> {
-    const clusterId = this.#options.layout.clusterId ?? '';
+    const { layout, standby, points, logger } = this.#options;
     const { point, config } = this.#requireHeld();
-    if (config.replicas === undefined) {
-      const message =
-        "the primary's archiver is of an earlier release, which ignores the mark. To promote anyway, use options.force and options.unfenced";
-      throw new BackupError('REFUSED', message);
-    }
-    const existing = isSettled ? null : await archive.readPromotion();
-    if (existing !== null && existing.clusterId !== clusterId) {
-      const message = `another standby of ${archive.store.location} has been promoted. Follow that cluster's archive instead, or use options.unfenced`;
-      throw new BackupError('REFUSED', message);
-    }
-    const isFinal = isSettled && this.#options.standby.isUpToDate && config.role === 'demoted';
-    await archive.writePromotion({ clusterId, time: point.startTime, isFinal }, point.config);
+    const promotion = {
+      clusterId: layout.clusterId ?? '',
+      time: point.startTime,
+      sequence: point.sequence,
+      isFinal:
+        isSettled && standby.isUpToDate && config.role === 'demoted' && standby.difference === null,
+    };
+    // The configuration of a point before a break may have expired.
+    const newest = standby.isUpToDate
+      ? point
+      : await points.fetchNewest(archive).catch(() => point);
+    const onRisk = (): void =>
+      logger.warn(
+        {},
+        'the store has no conditional writes, so make sure that no other standby is being promoted',
+      );
+    // A request that fails may have been carried out.
+    this.#isMarked = true;
+    if (await archive.writePromotion(promotion, newest.config, onRisk)) return;
+    this.#isMarked = false;
+    const message = `another standby of ${archive.store.location} has been promoted. Follow that cluster's archive instead, or use options.unfenced`;
+    throw new BackupError('REFUSED', message);
   }
 
   async #commit(shards: readonly PromotedShard[]): Promise<void> {
@@ -203,9 +252,17 @@ export class StandbyRunner {
     }, COMMIT_TIMEOUT_MS);
   }
 
-  #checkRequest(mode: Mode): void {
-    if (this.#request !== mode || !this.#hasLease)
-      throw new BackupError('INTERRUPTED', 'the promotion was withdrawn');
+  #checkMatch(): void {
+    const { difference } = this.#options.standby;
+    if (difference === null) return;
+    throw new BackupError(
+      'REFUSED',
+      `${difference}. To accept its data as it is, use options.force`,
+    );
+  }
+
+  get #adviceToFinish(): string {
+    return `The archive may be marked already, which stops the old primary, so run "undermoon standby promote ${this.#options.cluster}" again`;
   }
 
   #requireHeld(): HeldPoint {
@@ -249,7 +306,7 @@ export class StandbyRunner {
   }
 
   #describe(): StandbyReport {
-    const { runner, layout, isFixed } = this.#options;
+    const { runner, layout, standby, isFixed } = this.#options;
     const shards = [...layout.shards.values()];
     const isIntact = [...(this.#shown?.tails.keys() ?? [])].every(
       (id) => layout.shards.get(id)?.position !== null,
@@ -259,7 +316,8 @@ export class StandbyRunner {
       runner,
       phase: shown === null ? 'loading' : isFixed ? 'holding' : 'following',
       pointTime: shown?.point.time ?? null,
-      isFinal: shown?.config.role === 'demoted',
+      isFinal: shown?.config.role === 'demoted' && standby.difference === null,
+      ...(!isFixed && shown?.config.canFence === false && { canFence: false }),
       missingReplicas: shards.reduce((sum, shard) => sum + shard.missingReplicas, 0),
       error: (this.#promotionError ?? this.#error)?.slice(0, ERROR_CHARS_MAX) ?? null,
       hasPromotionFailed: this.#promotionError !== null,

@@ -8,6 +8,7 @@ import { getReplyItems, getReplyText, parseInfo, type RespValue } from '@undermo
 import { RedisControlClient } from '@undermoon/resp/node';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 
+import { readAll } from '../archive/archive.ts';
 import { BackupError } from '../errors.ts';
 
 const TIMEOUTS = { connectTimeoutMs: 1000, commandTimeoutMs: 3000 };
@@ -49,10 +50,11 @@ export class StandbyServer {
   /** Returns each record of a transaction across shards as its key, followed by its fields and values. */
   async fetchRecords(): Promise<Buffer[][]> {
     const keys = toBuffers(await this.#callInBookkeeping('KEYS', `${TRANSACTION_PREFIX}*`));
-    const records: Buffer[][] = [];
-    for (const key of keys)
-      records.push([key, ...toBuffers(await this.#callInBookkeeping('HGETALL', key))]);
-    return records;
+    const read = async (key: Buffer): Promise<Buffer[]> => [
+      key,
+      ...toBuffers(await this.#callInBookkeeping('HGETALL', key)),
+    ];
+    return await readAll(keys, read);
   }
 
   /** Returns the address from which the server sees this process connect. */

@@ -11,7 +11,7 @@ import { toAddress } from '@undermoon/admin/internal';
 import type { PromotedShard } from '@undermoon/broker-api/client';
 import { OWNER_KEY, STANDBY_KEY } from '@undermoon/cluster-meta';
 import { getErrorMessage, sleep, type Logger } from '@undermoon/runtime';
-import { systemClock } from '@undermoon/runtime/node';
+import { isDeepEqual, systemClock } from '@undermoon/runtime/node';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 
 import type { Archive } from '../archive/archive.ts';
@@ -25,6 +25,7 @@ import {
   encodeBatch,
   listSelected,
   parsePosition,
+  type Hold,
   type LogPlace,
   type Position,
 } from './position.ts';
@@ -61,16 +62,14 @@ export class StandbyShard {
   readonly reader: LogReader = new LogReader();
   /** The servers other than the head that do not replicate from it, as of the last `check`. */
   missingReplicas = 0;
-  /** Why its data may differ from the primary's or a server is unusable, or `null`. */
-  error: string | null = null;
+  /** Why a server is unusable, or `null`. */
+  #serverError: string | null = null;
   readonly #options: ShardOptions;
   readonly #lineage: string;
   #servers: readonly StandbyServer[] = [];
   #head: Head | null = null;
   /** By address, on the monotonic clock. */
   readonly #downSince = new Map<string, number>();
-  /** The head's count of rejected commands when it was attached. */
-  #rejectedBefore = 0;
 
   constructor(id: number, options: ShardOptions) {
     this.id = id;
@@ -84,6 +83,18 @@ export class StandbyShard {
   /** `null` while no server has usable data. */
   get position(): Position | null {
     return this.#head?.position ?? null;
+  }
+
+  /** Why its data differs from the primary's, or `null`. */
+  get difference(): string | null {
+    const { rejectedBy, repairedFrom } = this.position ?? {};
+    if (rejectedBy === undefined) return null;
+    const when = repairedFrom === undefined ? '' : " from the primary's next snapshot";
+    return `Redis server ${rejectedBy} has rejected commands of the log, so its data differs from the primary's. Its own log names them. Shard ${this.id} will be loaded again${when}`;
+  }
+
+  get error(): string | null {
+    return this.difference ?? this.#serverError;
   }
 
   /** Lists the servers that have not replied for this long. */
@@ -109,26 +120,31 @@ export class StandbyShard {
 
   /** Keeps the link alive, or else continues on the server with the most data. Then points the others at the head. */
   async check(): Promise<void> {
-    this.error = null;
+    this.#serverError = null;
     await this.#send(Buffer.alloc(0)).catch(() => undefined);
     const samples = await this.#sample();
     const usable = samples
       .filter(([, info]) => this.#isReplaying(info))
       .toSorted(([, a], [, b]) => getOffset(b) - getOffset(a));
-    for (const [server, info] of usable) if (this.#head === null) await this.#resume(server, info);
+    for (const [server] of usable) if (this.#head === null) await this.#resume(server);
     const head = this.#head?.server;
     const replicas = samples.filter(([server]) => server !== head);
     const linked = replicas.filter(([, info]) => head && isLinked(info, head));
     this.missingReplicas = this.#servers.length - 1 - linked.length;
     if (head === undefined) return;
+    await this.#recordRejections(samples);
     for (const sample of replicas.filter(([, info]) => needsMaster(info, head))) {
       await this.#checkErasable(sample)
         .then(() => sample[0].followServer(head))
-        .catch((error: unknown) => (this.error = getErrorMessage(error)));
+        .catch((error: unknown) => (this.#serverError = getErrorMessage(error)));
     }
-    const info = samples.find(([server]) => server === head)?.[1];
-    if (info !== undefined && countRejected(info) > this.#rejectedBefore)
-      this.error = `Redis server ${head.address} has rejected commands of the log, so its data can differ from the primary's. Its own log names them`;
+  }
+
+  /** Checks whether loading the shard from a mark's snapshot can end a difference. */
+  async canRepair(archive: Archive, mark: Mark): Promise<boolean> {
+    const { rejectedBy, repairedFrom } = this.position ?? {};
+    if (rejectedBy === undefined) return false;
+    return (await this.reader.findEnds(archive, mark)).root.name !== repairedFrom;
   }
 
   /** Replaces the shard's data by the snapshot that a mark's history starts with. */
@@ -139,13 +155,17 @@ export class StandbyShard {
     const samples = await this.#sample();
     const sample = samples.find(([server]) => server === this.#head?.server) ?? samples[0];
     if (sample === undefined)
-      throw new BackupError('REPLAY', `no server of shard ${this.id} replies: ${this.error}`);
+      throw new BackupError(
+        'REPLAY',
+        `no server of shard ${this.id} replies: ${this.#serverError}`,
+      );
     const [server, info] = sample;
     checkEngine([history], info, `Redis server ${server.address}`);
     await this.#checkErasable(sample);
     await server.checkDatabase(Math.max(BOOKKEEPING_DATABASE, root.database ?? 0));
     for (const [each] of samples) await each.configure(timeline.encodings);
     this.#options.logger.info({ shard: this.id, address: server.address }, 'loading a snapshot');
+    const repairedFrom = this.position?.rejectedBy === undefined ? undefined : root.name;
     this.#detach();
     const link = await this.#options.port.connect(server);
     link.socket.setTimeout(SILENCE_MS.loading, () => link.socket.destroy());
@@ -158,16 +178,26 @@ export class StandbyShard {
     const { name, replicationId, start, database = 0 } = root;
     const place = { replicationId, offset: start, timeline: name, listFrom: start };
     const position = { ...place, lineage: this.#lineage, database, sequence: mark.sequence };
-    this.#attach({ server, link, position }, info);
+    const rejectedBefore = countByRunId(await this.#sample());
+    this.#attach({ server, link, position: { ...position, rejectedBefore, repairedFrom } });
     await this.apply(Buffer.alloc(0), place, mark.sequence);
   }
 
   /** Applies the log from the position to a place, completely or not at all. */
   async apply(log: Buffer, place: LogPlace, sequence: number): Promise<void> {
+    await this.#store(log, { ...place, sequence, hold: undefined });
+  }
+
+  /** Stores with the position what a later process needs to be promoted there, or removes that. */
+  async hold(hold: Hold | undefined): Promise<void> {
+    await this.#store(Buffer.alloc(0), { hold });
+  }
+
+  async #store(log: Buffer, changes: Partial<Position>): Promise<void> {
     const head = this.#requireHead();
     const before = head.position.database;
     const database = (await this.#checkDatabases(head, log)).at(-1) ?? before;
-    const position = { ...place, lineage: this.#lineage, database, sequence };
+    const position = { ...head.position, ...changes, database };
     const text = JSON.stringify(position);
     // With this mark, the data of a server that leaves the standby keeps no other shard from using it.
     const owner = ['SET', OWNER_KEY, `${this.#options.owner} released`];
@@ -183,13 +213,13 @@ export class StandbyShard {
 
   /**
    * Applies the last commands, after which the shard has no position, and makes the head a master.
+   * @param mustMatch Throws instead if the head has rejected a command. The shard then has to be loaded again.
    * @returns That master, and the replicas that have all of its data.
    */
-  async promote({
-    log,
-    settledBytes,
-    bookkeeping,
-  }: LastCommands): Promise<PromotedShard['servers']> {
+  async promote(
+    { log, settledBytes, bookkeeping }: LastCommands,
+    mustMatch: boolean,
+  ): Promise<PromotedShard['servers']> {
     const head = this.#requireHead();
     const { server: master, position } = head;
     await this.#checkDatabases(head, log);
@@ -197,6 +227,15 @@ export class StandbyShard {
     const last = [...bookkeeping, ['DEL', STANDBY_KEY], owner];
     await this.#send(encodeBatch(position.database, log, last, settledBytes));
     await this.#expectPosition(head, null);
+    try {
+      if (mustMatch && hasRejected(position, await master.fetchInfo()))
+        throw master.createError(
+          'has rejected commands of the log, so the standby is loaded again',
+        );
+    } catch (error) {
+      this.#detach();
+      throw error;
+    }
     const candidates = this.#servers.filter(
       (server) => server !== master && !this.#downSince.has(server.address),
     );
@@ -216,7 +255,7 @@ export class StandbyShard {
     this.setServers([]);
   }
 
-  async #resume(server: StandbyServer, info: Info): Promise<void> {
+  async #resume(server: StandbyServer): Promise<void> {
     if (parsePosition(await server.fetchPosition(), this.#lineage) === null) return;
     const link = await this.#options.port.connect(server);
     try {
@@ -225,15 +264,33 @@ export class StandbyShard {
       if (position === null || !link.handshake.replicationId.startsWith(this.#lineage)) return;
       // Under the old ID, a server that was ahead of this one would pass for its replica.
       await link.resume(this.#createId());
-      this.#attach({ server, link, position }, info);
+      this.#attach({ server, link, position });
     } finally {
       if (this.#head?.link !== link) link.socket.destroy();
     }
   }
 
-  #attach(head: Omit<Head, 'checkedDatabase'>, info: Info): void {
+  #attach(head: Omit<Head, 'checkedDatabase'>): void {
     this.#head = { ...head, checkedDatabase: BOOKKEEPING_DATABASE };
-    this.#rejectedBefore = countRejected(info);
+  }
+
+  /**
+   * A server only counts the commands that it rejects. The position has the counts to compare with, so a rejection is
+   * also found if this process, or its link, ends right after it.
+   */
+  async #recordRejections(samples: readonly Sample[]): Promise<void> {
+    const { server: head, position } = this.#requireHead();
+    const id = samples.find(([server]) => server === head)?.[1].get('master_replid');
+    if (id === undefined || position.rejectedBy !== undefined) return;
+    // The others get new data from the head.
+    const [rejecting] = samples.filter(
+      ([, info]) => info.get('master_replid') === id && hasRejected(position, info),
+    );
+    if (rejecting !== undefined)
+      return await this.#store(Buffer.alloc(0), { rejectedBy: rejecting[0].address });
+    const rejectedBefore = { ...position.rejectedBefore, ...countByRunId(samples) };
+    if (!isDeepEqual(rejectedBefore, position.rejectedBefore ?? {}))
+      await this.#store(Buffer.alloc(0), { rejectedBefore });
   }
 
   #detach(): void {
@@ -307,7 +364,7 @@ export class StandbyShard {
         this.#downSince.delete(address);
         return [[server, info]];
       } catch (error) {
-        this.error = getErrorMessage(error);
+        this.#serverError = getErrorMessage(error);
         if (!this.#downSince.has(address)) this.#downSince.set(address, performance.now());
         return [];
       }
@@ -348,4 +405,14 @@ function getOffset(info: Info): number {
 
 function countRejected(info: Info): number {
   return Number(info.get('unexpected_error_replies') ?? 0);
+}
+
+function countByRunId(samples: readonly Sample[]): Record<string, number> {
+  return Object.fromEntries(
+    samples.map(([, info]) => [info.get('run_id') ?? '', countRejected(info)]),
+  );
+}
+
+function hasRejected({ rejectedBefore }: Position, info: Info): boolean {
+  return countRejected(info) > (rejectedBefore?.[info.get('run_id') ?? ''] ?? 0);
 }

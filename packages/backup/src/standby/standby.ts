@@ -6,18 +6,20 @@ import { CLUSTER_DEFAULTS } from '@undermoon/cluster-meta';
 import { requireDefined, type Logger } from '@undermoon/runtime';
 
 import { isDamage, type Archive } from '../archive/archive.ts';
-import { describeBreak } from '../archive/breaks.ts';
 import { getMasterOffset, type ArchivedConfig, type Mark } from '../archive/layout.ts';
 import { BackupError } from '../errors.ts';
+import { BreakGuard, createStopError, type Stop } from './break-guard.ts';
 import { copyConfig } from './copy-config.ts';
 import { findLastCommands } from './final-cut.ts';
 import { getEnd, splitTail, type LogPath, type Piece } from './log-path.ts';
-import type { Point, Points } from './points.ts';
+import { findPointAfter, type Point, type Points } from './points.ts';
 import type { StandbyLayout } from './standby-layout.ts';
 import type { StandbyShard } from './standby-shard.ts';
 
 /** The log that is downloaded for one step. A standby that is further behind goes through earlier points. */
 const STEP_BYTES_MAX = 32 * 1024 * 1024;
+/** A step is not made shorter than this. */
+const STEP_MS_MIN = 1000;
 /** How much later than a new snapshot the archive may get the old stream up to it. Otherwise the shard is loaded again. */
 const SNAPSHOT_WAIT_MS = 30_000;
 
@@ -38,6 +40,13 @@ export interface HeldPoint {
   readonly config: ArchivedConfig;
   /** By shard: its offset, and the rest of its log. */
   readonly tails: ReadonlyMap<number, { readonly offset: number; readonly log: readonly Buffer[] }>;
+}
+
+export interface AdvanceOptions {
+  /** See `Points.fetchNewest`. */
+  readonly isThorough: boolean;
+  /** Whether a shard that differs is loaded again, during which the standby cannot be promoted. */
+  readonly repairs: boolean;
 }
 
 /** How a shard gets to its mark. Without a path, it is loaded from a snapshot. */
@@ -73,6 +82,7 @@ export class Standby {
   readonly #waitingSince = new Map<number, number>();
   /** The shards whose log up to a new snapshot is damaged. */
   readonly #damaged = new Set<number>();
+  readonly #guard = new BreakGuard();
 
   constructor(options: StandbyOptions) {
     this.#options = options;
@@ -85,6 +95,17 @@ export class Standby {
     return isIntact ? this.#held : null;
   }
 
+  /** Why its data differs from the primary's, or `null`. */
+  get difference(): string | null {
+    const shards = [...this.#options.layout.shards.values()];
+    return shards.find(({ difference }) => difference !== null)?.difference ?? null;
+  }
+
+  /** Says that the servers have been at a point, although they may have no position now. */
+  recall(sequence: number): void {
+    this.#sequence = Math.max(this.#sequence, sequence);
+  }
+
   /** Looks after the servers. */
   async check(): Promise<void> {
     await settle([...this.#options.layout.shards.values()].map((shard) => shard.check()));
@@ -92,37 +113,34 @@ export class Standby {
 
   /** Has the broker provide the servers for the newest point. */
   async reserve(archive: Archive): Promise<void> {
-    for await (const [{ marks, config }] of this.#options.points.list(archive)) {
-      const replicas = this.#getReplicas(await this.#readConfig(archive, config));
-      return await this.#options.layout.request(marks, replicas, false);
-    }
+    const { marks, config } = await this.#options.points.fetchNewest(archive);
+    const replicas = this.#getReplicas(await this.#readConfig(archive, config));
+    await this.#options.layout.request(marks, replicas, false);
   }
 
-  /** Goes to the newest point, or towards it. */
-  async advance(archive: Archive): Promise<void> {
+  /**
+   * Goes to the newest point, or towards it.
+   * @throws BackupError BREAK once it is at the last point before a break
+   */
+  async advance(archive: Archive, { isThorough, repairs }: AdvanceOptions): Promise<void> {
     const { layout, points } = this.#options;
     this.isUpToDate = false;
-    for (const { position } of layout.shards.values())
-      this.#sequence = Math.max(this.#sequence, position?.sequence ?? 0);
-    points.pass(this.#sequence);
-    let isNewest = true;
-    for await (const [point, isNearest] of points.list(archive)) {
-      if (point.sequence !== this.held?.point.sequence) {
-        const moves = await this.#plan(archive, point);
-        if (moves === null) return;
-        // A shard that is loaded gets the newest point, because earlier ones may have the damage that it is loaded for.
-        if (!isNearest && isTooFar(moves) && moves.every(({ path }) => path !== null)) {
-          isNewest = false;
-          continue;
-        }
-        if (!(await this.#move(archive, point, moves))) return await this.advance(archive);
-      }
-      const { config } = this.#requireHeld();
-      await layout.request(point.marks, this.#getReplicas(config), false);
-      await this.copyConfig();
-      this.isUpToDate = isNewest;
+    for (const { position } of layout.shards.values()) this.recall(position?.sequence ?? 0);
+    await this.#resumeHold();
+    const newest = await points.fetchNewest(archive, isThorough);
+    const stop = await this.#findStop(archive, newest);
+    if (stop === null) {
+      this.isUpToDate = await this.#approach(archive, newest, repairs);
       return;
     }
+    // The servers may have the only copy now, so no shard is given up for a repair.
+    const isReached = await (
+      stop.point ? this.#approach(archive, stop.point, false) : Promise.resolve(true)
+    ).catch((error: unknown) => {
+      if (!isDamage(error)) throw error;
+      return true;
+    });
+    if (isReached) await this.#hold(stop);
   }
 
   /** Gives the cluster the settings and users of the held point. */
@@ -133,8 +151,11 @@ export class Standby {
     this.#copiedConfig = config;
   }
 
-  /** Ends the replay at the held point, and makes the heads masters. */
-  async finish(): Promise<PromotedShard[]> {
+  /**
+   * Ends the replay at the held point, and makes the heads masters.
+   * @param mustMatch Fails if a server rejects one of the last commands.
+   */
+  async finish(mustMatch: boolean): Promise<PromotedShard[]> {
     const { point, tails } = this.#requireHeld();
     const settled = await settle(
       point.marks.map(async (mark) => {
@@ -153,21 +174,78 @@ export class Standby {
     this.#held = null;
     return await settle(
       point.marks.map(async (mark, i) => {
-        const servers = await this.#getShard(mark).promote(requireDefined(last[i]));
+        const servers = await this.#getShard(mark).promote(requireDefined(last[i]), mustMatch);
         return { id: mark.shard, slots: mark.slots, servers };
       }),
     );
   }
 
+  /** Takes one step. Returns true if it has reached the goal. */
+  async #approach(archive: Archive, goal: Point, repairs: boolean): Promise<boolean> {
+    const { layout } = this.#options;
+    const reloaded = new Set(this.#damaged);
+    for (const mark of repairs ? goal.marks : [])
+      if (await layout.shards.get(mark.shard)?.canRepair(archive, mark)) reloaded.add(mark.shard);
+    let point = goal;
+    if (goal.sequence !== this.held?.point.sequence || reloaded.size > 0) {
+      point = await this.#chooseStep(archive, goal);
+      let moves = await this.#plan(archive, point, reloaded);
+      // A shard that is loaded gets the newest point, because earlier ones may have the damage that it is loaded for.
+      if (point !== goal && moves?.some(({ path }) => path === null) === true)
+        moves = await this.#plan(archive, (point = goal), reloaded);
+      if (moves === null) return false;
+      if (!(await this.#move(archive, point, moves)))
+        return await this.#approach(archive, goal, repairs);
+    }
+    const { config } = this.#requireHeld();
+    await layout.request(point.marks, this.#getReplicas(config), false);
+    await this.copyConfig();
+    return point === goal;
+  }
+
+  /** Returns a point on the way whose log fits in memory. The offsets tell that, so no log is listed. */
+  async #chooseStep(archive: Archive, goal: Point): Promise<Point> {
+    if (this.#options.isFixed || this.#sequence === 0) return goal;
+    let point = goal;
+    for (let spanMs = goal.sequence - this.#sequence; spanMs > STEP_MS_MIN;) {
+      const bytes = this.#countBytes(point);
+      if (bytes <= STEP_BYTES_MAX) break;
+      spanMs *= (0.75 * STEP_BYTES_MAX) / bytes;
+      const nearer = await findPointAfter(archive, this.#sequence + Math.max(spanMs, STEP_MS_MIN));
+      if (nearer === null || nearer.sequence >= point.sequence) break;
+      point = nearer;
+    }
+    return point;
+  }
+
+  /** Returns the size of the log from the held point, or else from the positions. */
+  #countBytes({ marks }: Point): number {
+    const held = this.held?.point.marks ?? [];
+    return marks.reduce((sum, { shard, offset }) => {
+      const from =
+        held.find((mark) => mark.shard === shard) ??
+        this.#options.layout.shards.get(shard)?.position;
+      return sum + Math.max(0, offset - (from?.offset ?? offset));
+    }, 0);
+  }
+
   /** Returns `null` if a later point must be awaited. */
-  async #plan(archive: Archive, point: Point): Promise<Move[] | null> {
-    const moves = await settle(point.marks.map((mark) => this.#planMove(archive, mark)));
+  async #plan(
+    archive: Archive,
+    point: Point,
+    reloaded: ReadonlySet<number>,
+  ): Promise<Move[] | null> {
+    const moves = await settle(
+      point.marks.map(async (mark) =>
+        reloaded.has(mark.shard) ? { mark, path: null } : this.#planMove(archive, mark),
+      ),
+    );
     return moves.every((move) => move !== null) ? moves : null;
   }
 
   async #planMove(archive: Archive, mark: Mark): Promise<Move | null> {
     const shard = this.#options.layout.shards.get(mark.shard);
-    if (!shard?.position || this.#damaged.has(mark.shard)) return { mark, path: null };
+    if (!shard?.position) return { mark, path: null };
     const { position, reader } = shard;
     if (this.#options.isFixed && position.sequence > mark.sequence) return { mark, path: null };
     const isSameHistory = position.replicationId === mark.replicationId;
@@ -177,6 +255,7 @@ export class Standby {
     if (isSameHistory && position.offset >= mark.offset)
       return { mark, path: { pieces: [], passesSnapshot: false } };
     const path = await reader.findPath(archive, position, mark);
+    if (path === null && !isSameHistory) this.#guard.checkReplacement(mark.shard);
     if (path !== null || !isSameHistory) {
       this.#waitingSince.delete(mark.shard);
       return { mark, path };
@@ -190,7 +269,6 @@ export class Standby {
   async #move(archive: Archive, point: Point, moves: readonly Move[]): Promise<boolean> {
     const { layout } = this.#options;
     const config = await this.#readConfig(archive, point.config);
-    this.#checkBreaks(point, config);
     await layout.request(point.marks, this.#getReplicas(config), true);
     // The broker has taken the head of a shard. A replica must take over before that server gets other data.
     if (moves.some(({ mark, path }) => path !== null && this.#getShard(mark).position === null)) {
@@ -248,18 +326,44 @@ export class Standby {
     }
   }
 
-  /** A shard that has come back empty at the primary must not take the standby's copy with it. */
-  #checkBreaks({ breaks }: Point, { settings }: ArchivedConfig): void {
-    const isCache = settings['recreate_lost_shards'] === 'true';
-    if (this.#options.acceptsBreaks || isCache || this.#sequence === 0) return;
-    const found = breaks.find(
-      ({ kind, sequence }) => kind === 'restarted' && sequence > this.#sequence,
+  async #findStop(archive: Archive, newest: Point): Promise<Stop | null> {
+    const { acceptsBreaks, isFixed } = this.#options;
+    if (acceptsBreaks || isFixed || this.#sequence === 0) return null;
+    return await this.#guard.findStop(archive, this.#sequence, newest);
+  }
+
+  /** Stores the held point in the servers, where it outlasts this process and the archive's retention. */
+  async #hold({ reason }: Stop): Promise<never> {
+    const { held } = this;
+    if (held === null) throw createStopError(reason, false);
+    const { point, config, tails } = held;
+    await settle(
+      point.marks.map((mark) => {
+        const tail = Buffer.concat(tails.get(mark.shard)?.log ?? []).toString('base64');
+        return this.#getShard(mark).hold({ reason, point, config, tail });
+      }),
     );
-    if (found === undefined) return;
-    throw new BackupError(
-      'BREAK',
-      `the standby keeps its data, because at the primary ${describeBreak(found)}. To use that data, run "undermoon standby promote --force". To follow the primary instead, restart the standby with options.acceptBreaks`,
-    );
+    throw createStopError(reason, true);
+  }
+
+  /** Throws if all shards have the same point from `#hold`, and makes that the held one. */
+  async #resumeHold(): Promise<void> {
+    const { layout, acceptsBreaks, isFixed } = this.#options;
+    const holding = [...layout.shards.values()].filter(({ position }) => position?.hold);
+    if (acceptsBreaks || isFixed)
+      return void (await settle(holding.map((shard) => shard.hold(undefined))));
+    const hold = holding[0]?.position?.hold;
+    if (hold === undefined) return;
+    const { reason, point, config } = hold;
+    const tails = point.marks.flatMap(({ shard }) => {
+      const { offset = 0, hold: own } = layout.shards.get(shard)?.position ?? {};
+      if (own?.point.sequence !== point.sequence) return [];
+      return [[shard, { offset, log: [Buffer.from(own.tail, 'base64')] }] as const];
+    });
+    if (tails.length < point.marks.length) return;
+    if (this.held?.point.sequence !== point.sequence)
+      this.#held = { point, config, tails: new Map(tails) };
+    throw createStopError(reason, true);
   }
 
   async #readConfig(archive: Archive, name: string): Promise<ArchivedConfig> {

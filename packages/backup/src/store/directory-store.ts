@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { readdir, rm, rmdir, stat } from 'node:fs/promises';
+import { link, readdir, rm, rmdir, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { getErrorCode } from '@undermoon/runtime';
 import {
@@ -16,16 +16,20 @@ const TEMP_PREFIX = '.undermoon-tmp-';
 /** A younger temporary file may belong to another archiver that is still writing it. */
 const TEMP_AGE_MAX_MS = 3_600_000;
 const PUT_ATTEMPTS = 5;
+/** How a file system without hard links refuses one. */
+const NO_LINKS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'];
 
 /** Keeps each object in a file that only its owner can read. The first `put` creates the directory. */
 export function createDirectoryStore(directory: string): ObjectStore {
   const root = resolve(directory);
-  const store: ObjectStore = {
+  const store: Required<ObjectStore> = {
     location: root,
     put: (name, bytes) => writeObject(root, name, bytes),
     get: (name) => readIfExists(join(root, name)),
     list: async (folder) => (await listObjects(root, folder)).toSorted(),
     delete: (name) => deleteObject(root, name),
+    deleteMany: async () => false,
+    putIfAbsent: (name, bytes) => linkObject(root, name, bytes),
   };
   return explainFailures(store, (error) =>
     ['ENOSPC', 'EDQUOT'].includes(getErrorCode(error))
@@ -54,6 +58,23 @@ async function writeObject(
   }
   // A new folder is durable only after its parent has been synced.
   for (const folder of [...listParents(root, name), root]) await syncDirectory(dirname(folder));
+}
+
+/** Unlike a rename, a hard link replaces nothing, also on NFS. */
+async function linkObject(root: string, name: string, bytes: Uint8Array): Promise<boolean> {
+  const [file, tempName] = [join(root, name), TEMP_PREFIX + randomUUID()];
+  await writeObject(root, tempName, bytes);
+  try {
+    makeFolders(dirname(file), DIRECTORY_MODE);
+    await link(join(root, tempName), file);
+    await syncDirectory(dirname(file));
+  } catch (error) {
+    if (NO_LINKS.includes(getErrorCode(error))) return false;
+    if (getErrorCode(error) !== 'EEXIST') throw error;
+  } finally {
+    await rm(join(root, tempName), { force: true });
+  }
+  return true;
 }
 
 /** Removes the temporary files that a crash left behind. */

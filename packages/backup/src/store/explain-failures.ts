@@ -4,7 +4,7 @@ import type { ObjectStore } from './object-store.ts';
 
 /** Wraps a store, so that every failure is a `BackupError` that names the location, the object, the cause and a fix. */
 export function explainFailures(
-  store: ObjectStore,
+  store: Required<ObjectStore>,
   suggestFix: (error: unknown) => string,
 ): ObjectStore {
   const { location } = store;
@@ -28,8 +28,12 @@ export function explainFailures(
     put: (name, bytes, signal) =>
       run(`write ${name}`, signal, () => store.put(name, bytes, signal)),
     get: (name, signal) => run(`read ${name}`, signal, () => store.get(name, signal)),
-    list: (folder, signal, after) =>
-      run(`list ${folder || 'objects'}`, signal, () => store.list(folder, signal, after)),
+    list: (folder, signal, after, limit) =>
+      run(`list ${folder || 'objects'}`, signal, () => store.list(folder, signal, after, limit)),
     delete: (name, signal) => run(`delete ${name}`, signal, () => store.delete(name, signal)),
+    deleteMany: (names, signal) =>
+      run(`delete ${names[0]} and others`, signal, () => store.deleteMany(names, signal)),
+    putIfAbsent: (name, bytes, signal) =>
+      run(`write ${name}`, signal, () => store.putIfAbsent(name, bytes, signal)),
   };
 }

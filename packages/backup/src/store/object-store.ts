@@ -14,8 +14,16 @@ export interface ObjectStore {
   /**
    * Returns the full names of all objects below a folder, sorted. `folder` is empty or ends with a slash.
    * @param after The store may leave out the names up to this one. A standby polls with it.
+   * @param limit The store may stop once it has this many names after that one.
    */
-  list(folder: string, signal?: AbortSignal, after?: string): Promise<string[]>;
+  list(folder: string, signal?: AbortSignal, after?: string, limit?: number): Promise<string[]>;
   /** Deletes an object if it exists. */
   delete(name: string, signal?: AbortSignal): Promise<void>;
+  /** Deletes up to 1,000 objects in one request. Resolves with false if the store cannot, and `delete` is used instead. */
+  deleteMany?(names: readonly string[], signal?: AbortSignal): Promise<boolean>;
+  /**
+   * Like `put`, but atomically keeps an object that exists. Resolves with false if the store cannot, and has written
+   * nothing. Without it, two standbys that are promoted at the same moment can both succeed.
+   */
+  putIfAbsent?(name: string, bytes: Uint8Array, signal?: AbortSignal): Promise<boolean>;
 }

@@ -58,7 +58,12 @@ export function outlastOutages(
     location: store.location,
     put: (name, bytes, signal) => retry(signal, () => store.put(name, bytes, signal)),
     get: (name, signal) => retry(signal, () => store.get(name, signal)),
-    list: (folder, signal, after) => retry(signal, () => store.list(folder, signal, after)),
+    list: (folder, signal, after, limit) =>
+      retry(signal, () => store.list(folder, signal, after, limit)),
     delete: (name, signal) => retry(signal, () => store.delete(name, signal)),
+    deleteMany: (names, signal) =>
+      retry(signal, async () => (await store.deleteMany?.(names, signal)) ?? false),
+    putIfAbsent: (name, bytes, signal) =>
+      retry(signal, async () => (await store.putIfAbsent?.(name, bytes, signal)) ?? false),
   };
 }

@@ -14,9 +14,10 @@ export interface S3Connection {
 }
 
 interface S3Request {
-  readonly method: 'GET' | 'PUT' | 'DELETE';
+  readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
   readonly url: string;
   readonly body?: Uint8Array;
+  readonly headers?: Readonly<Record<string, string>>;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -24,7 +25,8 @@ const RETRY_DELAYS_MS = [200, 800];
 /** Not implemented, an unsupported HTTP version, and a full disk. */
 const PERMANENT_SERVER_STATUSES = [501, 505, 507];
 /** The codes that the AWS SDKs retry whatever the status, and S3's own for a conflicting request in flight. */
-const TRANSIENT_CODE = /^(?:RequestTimeout|SlowDown|Throttl|RequestLimitExceeded|OperationAborted)/;
+const TRANSIENT_CODE =
+  /^(?:RequestTimeout|SlowDown|Throttl|RequestLimitExceeded|OperationAborted|ConditionalRequestConflict)/;
 const XML_ENTITIES: Readonly<Record<string, string>> = {
   amp: '&',
   lt: '<',
@@ -36,6 +38,8 @@ const XML_ENTITIES: Readonly<Record<string, string>> = {
 /** A failed request. `code` is S3's error code, if it sent one. */
 export class S3Error extends Error {
   code = '';
+  /** The HTTP status, or 0. */
+  status = 0;
   isTransient = true;
   hasResponse = true;
   /** The delay that the store has requested. */
@@ -61,11 +65,12 @@ export async function sendRequest(connection: S3Connection, request: S3Request):
 
 async function sendOnce(
   { region, getCredentials, fetch }: S3Connection,
-  { method, url, body, signal }: S3Request,
+  { method, url, body, signal, headers: own }: S3Request,
   timeoutMs: number,
 ): Promise<Buffer> {
   // With a checksum, S3 rejects an upload that was corrupted in transit. Object Lock requires one.
-  const headers = body ? { 'content-md5': createHash('md5').update(body).digest('base64') } : {};
+  const checksum = body && { 'content-md5': createHash('md5').update(body).digest('base64') };
+  const headers = { ...own, ...checksum };
   const unsigned = { ...(await getCredentials()), service: 's3', region, method, url, headers };
   const signed = await new AwsV4Signer(unsigned).sign();
   signal?.throwIfAborted();
@@ -110,6 +115,7 @@ function parseError(
   const summary = `HTTP ${status} ${code || statusText}`;
   const error = new S3Error([summary, ...readElements(xml, 'Message')].join(': '));
   error.code = code;
+  error.status = status;
   error.isTransient =
     (status >= 500 && !PERMANENT_SERVER_STATUSES.includes(status)) ||
     [408, 429].includes(status) ||

@@ -1,3 +1,4 @@
+import { Buffer } from 'node:buffer';
 import { findUnknownOption, getErrorCode } from '@undermoon/runtime';
 import { BackupError } from '../errors.ts';
 import { explainFailures } from './explain-failures.ts';
@@ -67,21 +68,34 @@ export function createS3Store(options: S3StoreOptions): ObjectStore {
   const prefix = [...folders, ''].join('/');
   const toUrl = (name: string): string =>
     `${bucketUrl}/${encodeURIComponent(prefix + name).replaceAll('%2F', '/')}`;
-  const store: ObjectStore = {
+  const store: Required<ObjectStore> = {
     location: `s3://${[options.bucket, ...folders].join('/')}`,
     async put(name, body, signal) {
       await sendRequest(connection, { method: 'PUT', url: toUrl(name), body, signal });
     },
     get: (name, signal) =>
       sendRequest(connection, { method: 'GET', url: toUrl(name), signal }).catch(ignoreMissing),
-    async list(folder, signal, after) {
-      const range = { prefix: prefix + folder, after: after && prefix + after };
+    async list(folder, signal, after, limit = Infinity) {
+      const range = { prefix: prefix + folder, after: after && prefix + after, limit };
       const keys = await listKeys(connection, bucketUrl, range, signal);
       return keys.map((key) => key.slice(prefix.length)).toSorted();
     },
     async delete(name, signal) {
       const url = toUrl(name);
       await sendRequest(connection, { method: 'DELETE', url, signal }).catch(ignoreMissing);
+    },
+    deleteMany(names, signal) {
+      const keys = names.map((name) => prefix + name);
+      return deleteKeys(connection, bucketUrl, keys, signal).catch(ignoreUnsupported);
+    },
+    async putIfAbsent(name, body, signal) {
+      const headers = { 'if-none-match': '*' };
+      try {
+        await sendRequest(connection, { method: 'PUT', url: toUrl(name), body, headers, signal });
+        return true;
+      } catch (error) {
+        return (error instanceof S3Error && error.status === 412) || ignoreUnsupported(error);
+      }
     },
   };
   return explainFailures(store, (error) =>
@@ -105,7 +119,11 @@ function buildBucketUrl(bucket: string, region: string, endpoint?: string): stri
 async function listKeys(
   connection: S3Connection,
   bucketUrl: string,
-  { prefix, after }: { readonly prefix: string; readonly after: string | undefined },
+  {
+    prefix,
+    after,
+    limit,
+  }: { readonly prefix: string; readonly after: string | undefined; readonly limit: number },
   signal?: AbortSignal,
 ): Promise<string[]> {
   const start = after ? `&start-after=${encodeURIComponent(after)}` : '';
@@ -123,9 +141,37 @@ async function listKeys(
     }
     // Web consoles represent a folder as an empty object whose key ends with a slash.
     keys.push(...readElements(xml, 'Key').filter((key) => !key.endsWith('/')));
-    if (isLast) return keys;
+    // A service that ignores `start-after` has to be listed up to that name.
+    const isEnough = (keys.at(-limit) ?? '') > (after ?? '');
+    if (isLast || isEnough) return keys;
     url = `${firstPage}&continuation-token=${encodeURIComponent(token)}`;
   }
+}
+
+/** Returns false if the response is not that of S3. */
+async function deleteKeys(
+  connection: S3Connection,
+  bucketUrl: string,
+  keys: readonly string[],
+  signal: AbortSignal | undefined,
+): Promise<boolean> {
+  const objects = keys.map(
+    (key) =>
+      `<Object><Key>${key.replaceAll(/[&<>]/g, (char) => `&#${char.codePointAt(0)};`)}</Key></Object>`,
+  );
+  const body = Buffer.from(`<Delete><Quiet>true</Quiet>${objects.join('')}</Delete>`);
+  const url = `${bucketUrl}?delete`;
+  const xml = String(await sendRequest(connection, { method: 'POST', url, body, signal }));
+  // The status is 200 even if an object stays. Deleting each by itself then shows why.
+  return xml.includes('<DeleteResult') && !xml.includes('<Error>');
+}
+
+function ignoreUnsupported(error: unknown): false {
+  const isUnsupported =
+    error instanceof S3Error &&
+    ([405, 501].includes(error.status) || error.code === 'NotImplemented');
+  if (!isUnsupported) throw error;
+  return false;
 }
 
 /** Status 404 alone proves nothing: a missing bucket and a wrong endpoint also return it. */

@@ -1,15 +1,19 @@
 import { groupBy } from '@undermoon/runtime';
 
 import {
+  getMetadataBytes,
+  getSegmentBytes,
   isUnreadable,
   listParts,
   parseContents,
   readAhead,
   type Archive,
 } from '../archive/archive.ts';
+import { loadDeltas } from '../archive/deltas.ts';
 import {
   formatSegmentPattern,
   listLogParts,
+  LOG_PART_BYTES,
   parseIndexName,
   parseSegmentName,
   parseTimeline,
@@ -17,7 +21,8 @@ import {
   type Timeline,
 } from '../archive/layout.ts';
 import { findLostIndexes, readOldestKept } from '../archive/lost-indexes.ts';
-import { findMissingSlots, listRounds, type Period } from '../archive/periods.ts';
+import type { Period } from '../archive/periods.ts';
+import { findMissingSlots, listRounds } from '../archive/rounds.ts';
 import type { ObjectError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 
@@ -78,7 +83,14 @@ class Inspector implements Inspection {
     const { counts } = this;
     // A running archiver stores indexes last, so the later listings have everything that these refer to.
     this.#indexes = (await this.#archive.listIndexes()).map(({ name }) => name);
+    const errors: ObjectError[] = [];
+    const merged = parseIndexName(this.#indexes.at(-1) ?? '')?.last ?? 0;
+    const deltas = await loadDeltas(this.#archive, merged, { errors });
+    for (const error of errors) this.#addProblem(error);
     await this.#readAll([...(await this.#archive.list('timelines/')), ...this.#indexes]);
+    for (const { name, last } of deltas) this.#addIndex(await this.#archive.readIndex(name), last);
+    this.#indexes = this.#indexes.concat(deltas.map(({ name }) => name));
+    counts.objects += deltas.length;
     await this.#readAll(await this.#archive.list('config/'));
     const data = [
       ...(await this.#archive.list('snapshots/')),
@@ -117,8 +129,11 @@ class Inspector implements Inspection {
       listParts(timeline).forEach(expectObject);
       let end = timeline.start;
       let intactEnd = listParts(timeline).some((part) => this.problems.has(part)) ? -1 : end;
-      for (const { name: segment, from, to } of logs.get(timeline.name) ?? []) {
-        const objects = [segment, ...listLogParts(segment)];
+      for (const { name: segment, from, to, contents } of this.#archive.continueLog(
+        timeline.name,
+        logs.get(timeline.name) ?? [],
+      )) {
+        const objects = contents ? [] : [segment, ...listLogParts(segment)];
         objects.forEach(expectObject);
         if (from === intactEnd && !objects.some((one) => this.problems.has(one))) intactEnd = to;
         if (from > end && end >= offset) break;
@@ -140,8 +155,9 @@ class Inspector implements Inspection {
 
   async findNewestIntactTime(): Promise<number | null> {
     for (const name of this.#indexes.toReversed()) {
-      const bytes = await this.#read(name);
-      const intact = (bytes === null ? [] : parseContents<Index>(bytes).marks).filter(
+      const bytes = this.#archive.deltas.has(name) ? null : await this.#read(name);
+      const index = bytes ? parseContents<Index>(bytes) : this.#archive.deltas.get(name);
+      const intact = (index?.marks ?? []).filter(
         (mark) => !this.problems.has(mark.config) && this.#isIntact(mark.timeline, mark.offset),
       );
       const point = listRounds(intact).findLast((round) => findMissingSlots(round).length === 0);
@@ -157,7 +173,11 @@ class Inspector implements Inspection {
   }
 
   async #readAll(names: readonly string[], onObject?: () => void): Promise<void> {
-    const objects = readAhead(names, async (name) => ({ name, bytes: await this.#read(name) }));
+    const objects = readAhead(
+      names,
+      async (name) => ({ name, bytes: await this.#read(name) }),
+      estimateBytes,
+    );
     for await (const { name, bytes } of objects) {
       if (bytes === null) continue;
       this.counts.objects++;
@@ -203,4 +223,10 @@ class Inspector implements Inspection {
     if (header?.parent && existing?.sequence !== sequence)
       this.#addReference(`timelines/${header.parent}`, header.start, sequence);
   }
+}
+
+function estimateBytes(name: string): number {
+  const segment = parseSegmentName(name);
+  if (segment !== null) return getSegmentBytes(segment);
+  return /^(?:logs|snapshots)\//.test(name) ? LOG_PART_BYTES : getMetadataBytes();
 }

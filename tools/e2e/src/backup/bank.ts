@@ -7,6 +7,9 @@ export const ACCOUNTS: readonly string[] = Array.from({ length: 24 }, (_, i) => 
 export const BALANCE = 1000;
 export const TOTAL: number = ACCOUNTS.length * BALANCE;
 
+/** One client sets each of these in turn to the number of its round, and waits for each reply. They are on several shards. */
+export const STEPS: readonly string[] = ['step:{a}', 'step:{b}', 'step:{c}', 'step:{d}'];
+
 const TIMEOUT_MS = 5000;
 const PAUSE_MS_MAX = 10;
 const RETRY_PAUSE_MS = 100;
@@ -14,6 +17,8 @@ const TURNS_MIN = 20;
 const SCRIPT = `local amount = math.min(ARGV[1], redis.call('GET', KEYS[1]))
 redis.call('DECRBY', KEYS[1], amount)
 return redis.call('INCRBY', KEYS[2], amount)`;
+
+const RAISE = `return redis.call('SET', KEYS[1], math.max(ARGV[1], redis.call('GET', KEYS[1]) or 0))`;
 
 /** Resolves with `null` if it has transferred nothing. */
 type Transfer = (client: Connection, from: string, to: string, amount: number) => Promise<unknown>;
@@ -37,6 +42,13 @@ const TRANSFERS: Readonly<Record<string, Transfer>> = {
 
 export function sumBalances(balances: readonly unknown[]): number {
   return balances.reduce<number>((sum, balance) => sum + Number(balance), 0);
+}
+
+/** Checks that no step is there without the one that was acknowledged before it. */
+export function isInOrder(values: readonly unknown[]): boolean {
+  const rounds = values.map((value) => Number(value ?? 0));
+  const isFalling = rounds.every((round, i) => round <= (rounds[i - 1] ?? round));
+  return isFalling && (rounds[0] ?? 0) - (rounds.at(-1) ?? 0) <= 1;
 }
 
 /** Clients that transfer between the accounts on standalone ports, and others that add them up. */
@@ -65,6 +77,18 @@ export class Bank {
         });
       }
     }
+  }
+
+  /** Adds the client that writes `STEPS`. It repeats a step until that is acknowledged. */
+  startSteps(): void {
+    let count = 0;
+    this.#start('steps', async (client) => {
+      for (const end = count + 5 * STEPS.length; count < end; count++) {
+        const round = 1 + Math.floor(count / STEPS.length);
+        // A step that has timed out may still run, and must not undo a later one.
+        await client.send('', ['EVAL', RAISE, '1', STEPS[count % STEPS.length] ?? '', `${round}`]);
+      }
+    });
   }
 
   /** Waits until each kind of client has made progress. An audit needs every account to be unlocked. */

@@ -17,6 +17,11 @@ export interface StoredTimeline {
   readonly start: number;
 }
 
+interface Delta {
+  readonly marks: Mark[];
+  readonly segments: { timeline: string; from: number; to: number; bytes: Buffer }[];
+}
+
 /** An archive in memory. It implements the storage format independently, so that tests can inspect and forge objects. */
 export class MemoryArchive {
   readonly objects: Map<string, Buffer>;
@@ -56,13 +61,12 @@ export class MemoryArchive {
   }
 
   listMarks(): Mark[] {
-    return this.list('index/').flatMap((name) => (this.#readJson(name) as { marks: Mark[] }).marks);
+    return this.#listIndexes().flatMap(({ marks }) => marks);
   }
 
   /** Returns the times of the rounds whose marks have all slots, in ascending order. */
   listPointTimes(): number[] {
-    const times = this.list('index/').flatMap((name) => {
-      const { marks } = this.#readJson(name) as { marks: Mark[] };
+    const times = this.#listIndexes().flatMap(({ marks }) => {
       const countSlots = ({ sequence }: Mark): number =>
         marks
           .flatMap((mark) => (mark.sequence === sequence ? mark.slots : []))
@@ -90,9 +94,18 @@ export class MemoryArchive {
   /** Returns the RDB file and the log that lead to an offset. */
   readHistory(timeline: string, offset: number): { snapshot: Buffer; log: Buffer } {
     const readAll = (folder: string): Buffer =>
-      Buffer.concat(this.list(`${folder}/${timeline}/`).map((name) => this.#read(name)));
+      Buffer.concat(this.list(`${folder}/${timeline}/`).map((name) => this.read(name)));
     const { parent, start } = this.#readJson(`timelines/${timeline}`) as StoredTimeline;
-    const log = readAll('logs').subarray(0, offset - start);
+    const parts = [readAll('logs')];
+    let end = start + (parts[0]?.length ?? 0);
+    for (const name of end < offset ? this.list('deltas/') : []) {
+      for (const segment of this.#readDelta(name).segments) {
+        if (segment.timeline !== timeline || segment.from !== end) continue;
+        parts.push(segment.bytes);
+        end = segment.to;
+      }
+    }
+    const log = Buffer.concat(parts).subarray(0, offset - start);
     if (parent === null) return { snapshot: readAll('snapshots'), log };
     const earlier = this.readHistory(parent, start);
     return { ...earlier, log: Buffer.concat([earlier.log, log]) };
@@ -100,7 +113,7 @@ export class MemoryArchive {
 
   /** Replaces all indexes with one that has these marks. */
   replaceMarks(marks: readonly Mark[]): void {
-    for (const name of this.list('index/')) this.objects.delete(name);
+    for (const name of [...this.list('index/'), ...this.list('deltas/')]) this.objects.delete(name);
     const ends = [marks.at(-1), marks[0]].flatMap((mark) => [mark?.sequence ?? 0, mark?.time ?? 0]);
     const name = `index/${[...ends, 0].map(pad).join('-')}-full-0-0-0`;
     const trend = { shards: [], breaks: [], keySamples: [] };
@@ -116,11 +129,31 @@ export class MemoryArchive {
     this.#write(`snapshots/${timeline}/${pad(0)}`, file);
   }
 
-  #readJson(name: string): object {
-    return JSON.parse(this.#read(name).toString()) as object;
+  /** The deltas after the last index count as indexes. */
+  #listIndexes(): { marks: Mark[] }[] {
+    const names = this.list('index/');
+    const merged = `deltas/${names.at(-1)?.slice('index/'.length, 'index/'.length + 16)}~`;
+    return [
+      ...names.map((name) => this.#readJson(name) as { marks: Mark[] }),
+      ...this.list('deltas/').flatMap((name) => (name > merged ? this.#readDelta(name) : [])),
+    ];
   }
 
-  #read(name: string): Buffer {
+  /** A delta is a line of JSON, followed by the bytes of its segments. */
+  #readDelta(name: string): Delta {
+    const bytes = this.read(name);
+    let at = bytes.indexOf('\n') + 1;
+    const delta = JSON.parse(bytes.toString('utf8', 0, at)) as Delta;
+    for (const one of delta.segments) one.bytes = bytes.subarray(at, (at += one.to - one.from));
+    return delta;
+  }
+
+  #readJson(name: string): object {
+    return JSON.parse(this.read(name).toString()) as object;
+  }
+
+  /** Returns the contents of an object. */
+  read(name: string): Buffer {
     const bytes = this.get(name).subarray(this.get('archive.json').length);
     const cipher = createDecipheriv('aes-256-gcm', KEY, bytes.subarray(NONCE_AT, TAG_AT));
     cipher.setAAD(this.#getLabel(name)).setAuthTag(bytes.subarray(TAG_AT, BODY_AT));
@@ -129,15 +162,17 @@ export class MemoryArchive {
     );
   }
 
-  #write(name: string, contents: Buffer | string): void {
+  /** Returns an object as it would be stored. */
+  seal(name: string, contents: Buffer | string): Buffer {
     const keyId = createHash('sha256').update(KEY).digest().subarray(0, NONCE_AT);
     const nonce = randomBytes(TAG_AT - NONCE_AT);
     const cipher = createCipheriv('aes-256-gcm', KEY, nonce).setAAD(this.#getLabel(name));
     const body = [cipher.update(brotliCompressSync(contents, FAST)), cipher.final()];
-    this.objects.set(
-      name,
-      Buffer.concat([this.get('archive.json'), keyId, nonce, cipher.getAuthTag(), ...body]),
-    );
+    return Buffer.concat([this.get('archive.json'), keyId, nonce, cipher.getAuthTag(), ...body]);
+  }
+
+  #write(name: string, contents: Buffer | string): void {
+    this.objects.set(name, this.seal(name, contents));
   }
 
   #getLabel(name: string): Buffer {
@@ -145,6 +180,6 @@ export class MemoryArchive {
   }
 }
 
-function pad(number: number): string {
+export function pad(number: number): string {
   return `${number}`.padStart(16, '0');
 }

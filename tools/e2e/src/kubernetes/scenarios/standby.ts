@@ -187,6 +187,7 @@ async function followGuide(scene: Scene, helm: Helm): Promise<void> {
     west.ca = await west.cluster.issueCertificate(tls.secretName);
     await east.cluster.apply();
     await east.cluster.untilCondition('ArchiverRunning', 'Running', STEP_MS);
+    await east.run('standby enable demo');
     await west.cluster.apply({ standby: FIRST, backup: toBackup(SECOND) });
     await untilPhase(west.cluster, 'Standby', 1);
     await east.cluster.untilReady(STEP_MS);
@@ -215,6 +216,7 @@ async function followGuide(scene: Scene, helm: Helm): Promise<void> {
     await west.write('second');
     await untilPhase(west.cluster, 'Ready', 2);
     await west.cluster.untilCondition('ArchiverRunning', 'Running', STEP_MS);
+    await west.run('standby enable demo');
   });
   await step('fail back', async () => {
     await east.cluster.apply({ standby: SECOND });
@@ -237,6 +239,7 @@ async function recoverFromDisaster(east: Site, west: Site): Promise<void> {
     await untilPhase(west.cluster, 'Fenced');
     await west.expectRefusal(/^READONLY/);
     await east.cluster.untilCondition('ArchiverRunning', 'Running', STEP_MS);
+    await east.run('standby enable demo');
   });
   await step('give up the writes of the fenced site', async () => {
     await west.run('standby demote demo');
@@ -246,7 +249,7 @@ async function recoverFromDisaster(east: Site, west: Site): Promise<void> {
       discard = /spec\.standby\.discard to "(.+)"/.exec(message)?.[1];
       return discard !== undefined;
     });
-    await west.expectValue('second');
+    await west.expectRefusal(/^READONLY/);
     await west.cluster.apply({ standby: { ...THIRD, discard } });
     await untilPhase(west.cluster, 'Standby', 2);
     await west.cluster.apply({ backup: toBackup({ ...FIRST, location: 'fourth' }) });

@@ -62,6 +62,7 @@ async function write(machine: Machine, value: string): Promise<void> {
 
 async function backUp(machine: Machine, archive: string): Promise<void> {
   await machine.run(`undermoon machine backup ${SHARE}/${archive} --upload-interval 200ms`);
+  await machine.run('undermoon standby enable demo');
 }
 
 async function follow(machine: Machine, args: string): Promise<void> {
