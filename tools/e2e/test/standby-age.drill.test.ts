@@ -25,6 +25,10 @@ it.each([1, 7])(
   { timeout: 1_200_000 },
   async (days) => {
     const [primary, second] = await Promise.all([startSite(SHAPE), startSite(SHAPE)]);
+    const source = new MemoryArchive();
+    await initBackup({ ...primary.options, ...source.connect() });
+    // A master counts its offset only from its first replica on.
+    await takeSnapshot({ ...primary.options, ...source.connect() });
     await primary.use(async (client) => {
       for (let i = 0; i < KEY_COUNT; i += 2000) {
         const sets = Array.from({ length: 2000 }, (_, n) => [
@@ -35,8 +39,6 @@ it.each([1, 7])(
         await client.pipeline(sets).exec();
       }
     });
-    const source = new MemoryArchive();
-    await initBackup({ ...primary.options, ...source.connect() });
     await takeSnapshot({ ...primary.options, ...source.connect() });
     const store = new AgedStore(ROUND_TRIP_MS);
     generateHistory(store, source, days);

@@ -87,8 +87,9 @@ it('follows a failover, new snapshots and scaling without a reload, and says whe
   ).rejects.toMatchObject({ code: 'ROLE_MISMATCH' });
 
   await demoteCluster(primary.options);
+  const final = await primary.readStrings();
   await promoteStandby(second.options);
-  expect(await second.readStrings()).toEqual(await primary.readStrings());
+  expect(await second.readStrings()).toEqual(final);
   expect((await second.local.brokerClient.clusterInfo('demo')).shape).toMatchObject({
     shards: 3,
     replicas: 1,
@@ -188,6 +189,8 @@ it('outlasts the loss of its servers, proxies and broker, and expires nothing by
   const servers = await listServers(second, 2);
   await killAll(servers);
   await reviveAll(servers);
+  // An idle shard's loss shows only at the next check of its servers.
+  await until('the shard is loaded', () => standby.countLogged(LOAD) > 0, WAIT);
   await standby.reachNow();
   await untilSettled(second);
   expect(standby.log.filter((line) => line.includes(LOAD))).toEqual([

@@ -42,7 +42,7 @@ export async function followStandbyGuide(site: Site): Promise<void> {
 
   await west.run('undermoon standby demote demo');
   await west.expectFailure(`undermoon machine standby ${SHARE}/third`, /greeting[^]*--discard/);
-  assert.equal(await west.sendCommand('get greeting'), 'lost\n');
+  assert.match(await west.sendCommand('get greeting'), /^CLUSTERDOWN .*taken over/);
   await follow(west, 'third --discard');
   await switchOver(east, west, 'second');
   await peer.waitUntilHealthy();
