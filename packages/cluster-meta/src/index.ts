@@ -187,6 +187,7 @@ export type {
   BackendTraffic,
   CommandWait,
   StuckTransaction,
+  UnfitServer,
   TransactionStats,
   DirectChange,
   FullSync,

@@ -249,6 +249,12 @@ const GROUPS = {
       occursInRoleChange: true,
       text: 'A [transaction across shards](../guides/guarantees.md#across-shards) keeps keys locked, because one of its shards does not answer.',
     },
+    CANNOT_COMMIT: {
+      severities: ['warning', 'info'],
+      isIndependent: true,
+      allowsMaintenance: true,
+      text: 'A master lacks something that [commands across shards](../guides/guarantees.md#across-shards) need, so those that lock its keys fail. With `async`, which needs fewer locks, it is `info`.',
+    },
     STANDBY_BEHIND: {
       severities: ['warning'],
       isIndependent: true,

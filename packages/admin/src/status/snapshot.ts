@@ -197,6 +197,8 @@ export interface ShapeInfo {
   readonly replicas: number;
   /** Its durability is `replicated_strict`, so a master without an in-sync replica rejects writes. */
   readonly isStrict: boolean;
+  /** Present if its durability is `async`. */
+  readonly isAsync?: true;
   /** The number of shards after the change of shape in progress, or `null` if there is none. */
   readonly plannedShardCount: number | null;
   /** Present if shards without slots or with too many servers are left, although no change of shape is in progress. */

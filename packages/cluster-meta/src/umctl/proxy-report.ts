@@ -230,6 +230,13 @@ export interface StuckTransaction {
   readonly awaitedSlot: number;
 }
 
+/** A master that cannot take part in commands across shards, which therefore fail. */
+export interface UnfitServer {
+  readonly server: string;
+  /** What it lacks. */
+  readonly reason: string;
+}
+
 /** A proxy's commands, transactions and scripts across shards. */
 export interface TransactionStats {
   /** Those of its own clients. */
@@ -240,6 +247,8 @@ export interface TransactionStats {
   readonly borrowedBytesTotal: number;
   /** The oldest of those that are stuck on its masters. */
   readonly stuck: readonly StuckTransaction[];
+  /** Its masters that cannot take part. A proxy of 0.2 does not report them. */
+  readonly unfit?: readonly UnfitServer[] | undefined;
 }
 
 /** A proxy's reply to `UMCTL REPORT`. It is built from cached values, and contains no key names. */
@@ -488,11 +497,14 @@ const STUCK = objectOf<StuckTransaction>({
   awaitedSlot: ['awaited_slot', AMOUNT],
 });
 
+const UNFIT = objectOf<UnfitServer>({ server: ['server', TEXT], reason: ['reason', TEXT] });
+
 const TRANSACTIONS = objectOf<TransactionStats>({
   startedTotal: ['started', AMOUNT],
   conflictsTotal: ['conflicts', AMOUNT],
   borrowedBytesTotal: ['borrowed_bytes', AMOUNT],
   stuck: ['stuck', arrayOf(STUCK)],
+  unfit: ['unfit', omissible(arrayOf(UNFIT))],
 });
 
 const OUTAGE = objectOf<NonNullable<ProxyReport['outages']>[number]>({

@@ -163,6 +163,7 @@ export function createSnapshot(
       conflictsTotal: count(counter.ATOMIC_CONFLICTS),
       borrowedBytesTotal: count(counter.ATOMIC_BORROWED_BYTES),
       stuck: traffic.flatMap(({ stuck = [] }) => stuck),
+      unfit: traffic.flatMap(({ unfit = [] }) => unfit),
     },
     clients: {
       connected: source.connectedClients,

@@ -5,6 +5,7 @@ import {
   type BackendTraffic,
   type CommandWait,
   type StuckTransaction,
+  type UnfitServer,
   type ErrorClass,
   type LatencyHistogram,
   type RecentCount,
@@ -47,6 +48,7 @@ export interface TrafficCounters {
   /** The backends for which commands have recently waited long. */
   readonly waits?: readonly CommandWait[];
   readonly stuck?: readonly StuckTransaction[];
+  readonly unfit?: readonly UnfitServer[];
 }
 
 /** The commands of one family that clients have sent to this proxy since it started. */

@@ -216,6 +216,7 @@ export function toShapeInfo(cluster: StoredCluster): ShapeInfo {
     layout,
     replicas,
     isStrict: config.durability === 'replicated_strict',
+    ...(config.durability === 'async' && { isAsync: true }),
     plannedShardCount: plannedShards?.length ?? null,
     ...(layout === 'shards' && plannedShards === undefined && findLeftovers(cluster)),
     incomingServers: shards.flatMap(({ servers, master, sync }) => {

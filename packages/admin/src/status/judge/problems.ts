@@ -44,6 +44,7 @@ import { findUserWarnings } from './user-warnings.ts';
 import { findDownSlots } from './down-slots.ts';
 import { markProgress } from './planned-work.ts';
 import { sum } from '../collect/rates.ts';
+import { findUnfitServers } from './unfit-servers.ts';
 
 /** A master that does not evict keys gets a warning at this share of `maxmemory`. */
 const HIGH_MEMORY_SHARE = 0.9;
@@ -71,6 +72,7 @@ export function findProblems(snapshot: Snapshot, brokerError: string | null = nu
         ...findMemoryProblems(own, cluster),
         ...own.proxies.flatMap(findFreeServerProblems),
         ...findMigrationProblems(own, cluster),
+        ...findUnfitServers(own.proxies, getShape(own, cluster)),
         ...findUnfinishedChange(listShards(own.proxies), getShape(own, cluster)),
       ];
       const hasOutage =
