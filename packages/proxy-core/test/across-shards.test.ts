@@ -370,6 +370,19 @@ test('a tracking client is told about the keys that its script has read', async 
   }
 });
 
+test('a tracking client keeps nothing of a script across shards that reads undeclared keys', async () => {
+  const client = await (await start({})).connect();
+  await client.query('HELLO 3', 'CLIENT TRACKING ON');
+  await client.client.send(
+    encodeCommand(['EVAL', "return redis.call('GET', ARGV[1])", 2, A, D, `{${A}}x`]),
+  );
+  while ((await client.client.reply()).type === 'push');
+  expect(await client.client.reply()).toMatchObject({
+    type: 'push',
+    items: [{}, { type: 'null' }],
+  });
+});
+
 test("a script waits for a proxy's first metadata, and its keys count as hot on their shards", async () => {
   const shards = await start({ metadataWaitMs: 60_000 }, []);
   const client = await shards.connect();
@@ -627,9 +640,11 @@ test('COPY to another database takes effect at one instant', async () => {
 });
 
 test.each(['FLUSHDB', 'FLUSHALL'])(
-  'a %s that one shard rejects says that it has run in part',
+  'with async, a %s that one shard rejects says that it has run in part',
   async (line) => {
-    const client = await (await start({})).connect(0);
+    const shards = await start({}, []);
+    await shards.sendMetadata(TWO_EACH);
+    const client = await shards.connect(0);
     await ask(servers[3]!, 'CONFIG SET min-replicas-to-write 1');
     onTestFinished(async () => void (await ask(servers[3]!, 'CONFIG SET min-replicas-to-write 0')));
     expect(await client.query(line)).toEqual([

@@ -5,6 +5,7 @@ import { createProxyServer } from './program-proxy.ts';
 import { RELAXED_TIMEOUTS, setCluster, SHORT_HOLD, startFixture } from './fixture.ts';
 import { TextClient } from './shards.ts';
 import { HALVES, replyToStrings } from './standalone-fixture.ts';
+import { skipRecords } from './scripted-sockets/without-records.ts';
 
 test('fails in-flight commands when a server is killed and recovers after its restart', async () => {
   const fixture = await startFixture(['0-16383'], { ...SHORT_HOLD, backendRetryDelayMs: 10 });
@@ -111,9 +112,9 @@ test('resends the part of a split MGET whose reply is truncated', async () => {
       [{ expect: ['MGET', 'a'], reply: '*1\r\n$5\r\nvalue\r\n' }],
     ],
   });
+  skipRecords();
   const proxy = createProxyServer({
     ...RELAXED_TIMEOUTS,
-    internalLimits: { commitsAtomically: 0 },
     address: '127.0.0.1:0',
     standaloneAddress: '127.0.0.1:0',
   });

@@ -146,6 +146,24 @@ describe.each([
     expect(await replies).toEqual(['OK', 'OK']);
   });
 
+  test.runIf(port === 'standalone')(
+    'keeps the order on another proxy that turns a locked key back',
+    async () => {
+      const [client, rival] = [await connect(), await shards.connect()];
+      const [result = '', lock = ''] = keysIn(TWO_EACH[3]![0], 2);
+      await client.query(`SET ${lock} held`, `SET ${result} old`);
+      const { replies } = await stall(rival, [`MSET ${C} 1 ${result} rival`], 2);
+      const countStuck = () => shards.proxies[1]!.stats().transactions.stuck.length;
+      await expect.poll(countStuck, SOON).toBe(1);
+      const written = client.query(`SET ${result} done`, `DEL ${lock}`);
+      await readSettledB();
+      expect(await direct[3]!.query(`GET ${lock}`)).toEqual(['held']);
+      await direct[2]!.query('CLIENT UNPAUSE');
+      expect(await written).toEqual(['OK', '1']);
+      await replies;
+    },
+  );
+
   test('needs no transaction for the writes to one shard, whatever is read in between', async () => {
     const client = await connect();
     const countStarted = () => shards.proxies[0]!.stats().transactions.startedTotal;

@@ -260,7 +260,7 @@ describe('errors from another proxy', () => {
         return String(name) === 'UMCTL' ? '-Invalid sub command\r\n' : '+OK\r\n';
       },
     });
-    const shards = await Shards.start(1, { internalLimits: { commitsAtomically: 0 } });
+    const shards = await Shards.start(1);
     const own = [[shards.redis[0]?.address ?? '', '0-8191']] as const;
     await setCluster(shards.proxies[0]!, own, { peers: [[peer.address, '8192-16383']] });
     const client = await shards.connect();

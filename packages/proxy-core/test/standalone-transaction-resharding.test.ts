@@ -11,13 +11,11 @@ const RANGES = ['0-8191', '8192-12000', '12001-16383'] as const;
 const [local = '', stays = '', moves = ''] = RANGES.flatMap((range) => keysIn(range, 1));
 
 let shards: Shards;
-/** Slots change hands here without a handover, which would wait for the commit protocol. */
-const UNLOCKED = { internalLimits: { commitsAtomically: 0 } };
-const added = createProxyServer({ ...RELAXED_TIMEOUTS, ...UNLOCKED, address: '127.0.0.1:0' });
+const added = createProxyServer({ ...RELAXED_TIMEOUTS, address: '127.0.0.1:0' });
 let epoch = 0;
 
 beforeAll(async () => {
-  shards = await Shards.start(3, UNLOCKED);
+  shards = await Shards.start(3);
   await added.listen();
 });
 beforeEach(() => assignLastRange(1, [0, 1, 2]));
@@ -103,19 +101,6 @@ test('runs a command for all servers once on each when keys have migrated', asyn
   await expect.poll(() => other.query(`GET ${local}`), SOON).toEqual(['1']);
   await assignLastRange(2, [0]);
   expect(await reply).toBe('[OK 1 OK OK]');
-});
-
-test('routes the other parts by the current table after the watched part has run', async () => {
-  await using direct = await RawClient.connect(shards.redis[0]!.address);
-  const client = await shards.connect();
-  await client.query(`WATCH ${local}`, 'MULTI', `INCR ${local}`, `INCR ${stays}`, `INCR ${moves}`);
-  await direct.command('CLIENT', 'PAUSE', '60000', 'WRITE');
-  const reply = client.query('EXEC');
-  await waitForPausedClient(direct);
-  await assignLastRange(0, [0, 1, 2]);
-  await direct.command('CLIENT', 'UNPAUSE');
-  expect(await reply).toEqual(['[1 1 1]']);
-  expect(await direct.command('EXISTS', moves)).toMatchObject({ value: 1 });
 });
 
 test('does not say EXECABORT for a rejected part when another part ran', async () => {

@@ -1,12 +1,11 @@
 import { Buffer } from 'node:buffer';
 import { resolveCommand } from '@undermoon/commands';
-import { CONTROL_USER, getAnonymousPrincipal, PERMISSION } from '../auth/principal.ts';
+import { getAnonymousPrincipal } from '../auth/principal.ts';
 import { createTap, TOO_LARGE } from '../dispatch/plugin-path.ts';
 import { isCallable } from '../dispatch/plugin-redirects.ts';
 import { refreshClient } from '../dispatch/user-refresh.ts';
 import { type Caller, PENDING_CALLS_MAX, type SendRequest } from '../plugins/server-calls.ts';
 import { errorReply } from '../protocol/replies.ts';
-import type { Operation } from '../request/atomic.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
 import { Session, SLOW_PATH } from '../session/session.ts';
 import { ClientConnection } from './client-connection.ts';
@@ -85,26 +84,6 @@ class PluginClient extends ClientConnection {
     super.onClose();
     this.replies.end('connection closed');
   }
-}
-
-/** See `ProxyContext.dispatchAgain`. The commands have been authorized and prefixed, so this client has all rights. */
-export function dispatchAgain(
-  context: ProxyContext,
-  { client: { session }, database, protocol, user }: Operation<Client>,
-  commands: readonly Buffer[],
-): Promise<Buffer[]> {
-  const principal = { user: CONTROL_USER, permissions: PERMISSION.DATA | PERMISSION.INTERNAL };
-  const client = createClient(context, {
-    lane: session.lane,
-    writes: session.writes,
-    principal,
-    database,
-    protocol,
-  });
-  client.session.logIn(principal);
-  client.session.boundUser = user;
-  client.session.skipsCommits = true;
-  return Promise.all(commands.map((command) => client.request(command)));
 }
 
 function createClient({ options, getContext }: ProxyContext, caller: Caller): PluginClient {

@@ -61,6 +61,7 @@ import { parkForTurn } from './park-for-turn.ts';
 import { recordWrite } from '../forwarding/record-writes.ts';
 import { toReadOnlyCall } from './reader-port.ts';
 import { WRITE_KIND } from '../session/write-order.ts';
+import { findLane } from '../forwarding/write-kinds.ts';
 
 /**
  * The slot of the command that was routed last, and the offsets of its key, as in `ScannedRun`. Returning them along with
@@ -210,9 +211,9 @@ function mayBeLocked({ context }: Client, target: number, bytes: Buffer): boolea
 function keepsWriteOrder({ context, session }: Client, target: number): boolean {
   const { writeOrder, database } = session;
   const group = context.groups[target]!;
-  const shard = group.getShard(routed.slot);
-  if (writeOrder.mustWait(group, shard, database)) return false;
-  writeOrder.recordSent(group, shard, database);
+  const lane = findLane(context, group, routed.slot);
+  if (writeOrder.mustWait(group, lane, database)) return false;
+  writeOrder.recordSent(group, lane, database);
   return true;
 }
 

@@ -10,6 +10,9 @@ import type { RequestScanner } from '@undermoon/resp';
 import { errorReply } from '../protocol/replies.ts';
 import type { Client } from '../request/context.ts';
 import { WRITE_KIND } from '../session/write-order.ts';
+import type { BackendGroup } from '../backend/backend-pool.ts';
+import type { Routes } from '../request/routes.ts';
+import { hasOneShard } from '../routing/routing-table.ts';
 
 export const REPLY_AFTER_FAILURE: Buffer = errorReply(
   'CLUSTERDOWN the command was not executed, because an earlier one in its pipeline may have failed',
@@ -49,12 +52,20 @@ export function findWriteKind(
   return optionCount === 2 && (letter === LETTER_E || letter === LETTER_P) ? PLAIN : ORDERED;
 }
 
+/**
+ * Names the commands for a backend that stay in order with those for `slot`. Another proxy turns single slots back, while
+ * they are handed over or a key stays locked, and meanwhile runs the commands for the others.
+ */
+export function findLane({ table }: Routes, group: BackendGroup | undefined, slot: number): number {
+  return group?.isProxy === true && !hasOneShard(table) ? slot : -1;
+}
+
 /** Checks whether the current command could overtake a write if it went to the shard of `slot`, or anywhere with -1. */
 export function mayOvertake({ context, session }: Client, slot: number): boolean {
   const { writeOrder, database } = session;
   if (writeOrder.kind === NONE) return false;
   const group = slot < 0 ? undefined : context.groups[context.table.slots[slot]!];
-  return writeOrder.mustWait(group ?? null, group?.getShard(slot) ?? -1, database);
+  return writeOrder.mustWait(group ?? null, findLane(context, group, slot), database);
 }
 
 /** Must be called when the current command is sent to the shard of `slot`, or later writes to it wait needlessly. */
@@ -62,5 +73,5 @@ export function recordDestination({ context, session }: Client, slot: number): v
   const { writeOrder, database } = session;
   if (writeOrder.kind === NONE) return;
   const group = slot < 0 ? undefined : context.groups[context.table.slots[slot]!];
-  writeOrder.recordSent(group ?? null, group?.getShard(slot) ?? -1, database);
+  writeOrder.recordSent(group ?? null, findLane(context, group, slot), database);
 }

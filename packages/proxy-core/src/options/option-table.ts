@@ -559,8 +559,6 @@ export const PROXY_OPTIONS = {
 
 /** Limits that only tests change, through the option `internalLimits`. */
 export const INTERNAL_LIMITS = {
-  /** With 0, commands across shards run as they do next to a proxy that lacks the commit protocol. */
-  commitsAtomically: 1,
   /** The size of the values that one shard may copy to another for a command. */
   borrowedBytesMax: 67_108_864,
   /** How long INFO and other commands that clients send when they connect wait for a server that they do not need. */

@@ -43,6 +43,9 @@ export const REPLY_SLOT_DOWN: Buffer = encodeLine('-CLUSTERDOWN Hash slot not se
 export const REPLY_NOT_PERMITTED: Buffer = encodeLine(
   '-CLUSTERDOWN Hash slot not served: this proxy cannot confirm that it still owns the slot',
 );
+export const REPLY_RESHARDED: Buffer = errorReply(
+  'CLUSTERDOWN the command was not executed, because slots have moved that this proxy has yet to learn of',
+);
 export const REPLY_LOCKED: Buffer = encodeLine(
   '-CLUSTERDOWN a key is locked by a transaction that waits for a shard; see "undermoon status"',
 );

@@ -12,6 +12,8 @@ export interface AtomicCommand {
   readonly isRead: boolean;
   /** True if it may use keys that it does not name, and so locks every shard that it runs on. */
   readonly usesAnyKey: boolean;
+  /** Set if it stands for all slots of its shard, which rejects it unless it has this many. */
+  readonly slotCount?: number;
   /** True if each shard can run its own share. */
   readonly divides: boolean;
   /** The index of the key on whose shard it must run if it does not divide, or -1 if any will do. */

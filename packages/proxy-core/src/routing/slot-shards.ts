@@ -27,6 +27,14 @@ function nameShards(table: RoutingTable): Int16Array {
   return shards;
 }
 
+/** Returns the number of slots of each shard, by its name in `getShards`. */
+export function countShardSlots(table: RoutingTable): ReadonlyMap<number, number> {
+  const counts = new Map<number, number>();
+  for (const { start, end, value } of getSlotRuns(getShards(table)))
+    if (value >= 0) counts.set(value, (counts.get(value) ?? 0) + end - start);
+  return counts;
+}
+
 export function isLocal({ peerStart }: RoutingTable, target: number): boolean {
   return target >= 0 && target < peerStart;
 }

@@ -69,10 +69,7 @@ export function createInitialContext(
     | 'sharedConnectionCount'
     | 'timeouts'
   >,
-): Omit<
-  ProxyContext,
-  'getContext' | 'stopped' | 'keyWatcher' | 'createInternalClient' | 'atomic' | 'dispatchAgain'
-> {
+): Omit<ProxyContext, 'getContext' | 'stopped' | 'keyWatcher' | 'createInternalClient' | 'atomic'> {
   const { options } = parts;
   const { plugins = new PluginHost([], options) } = parts;
   const customCommands = Array.from(plugins.commands.values(), ({ info }) => info);

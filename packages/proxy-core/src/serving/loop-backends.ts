@@ -50,7 +50,7 @@ export class LoopBackends {
       keySources,
       servers: parts.network.servers,
       connectTimeoutMs: connection.connectTimeoutMs,
-      mayHaveLocks: options.upstream === null && options.commitsAtomically !== 0,
+      mayHaveLocks: options.upstream === null,
       // An urgent connection can be opened even while a script blocks the server.
       ping: (callback) => sendTextCommand(this.dedicated.urgent(address), ['PING'], callback),
       connect: (own) =>

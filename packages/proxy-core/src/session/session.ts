@@ -101,8 +101,6 @@ export class Session {
   hasPublished = false;
   /** With `SLOW_PATH.LOCKED`, the `DataLoop.runningMs` at which the wait began. */
   lockedSinceMs = 0;
-  /** Set for the commands that `run-unlocked.ts` dispatches again. */
-  skipsCommits = false;
   /** False once a pipeline had only reads, until a write follows reads in flight. */
   mixesPipelines = true;
   /** True if the current command has been counted against the user's rate limit. It stays set while that is parked. */

@@ -1,6 +1,6 @@
 // In the replicated modes, a write takes effect after the earlier writes of its connection, in any shard or database.
-// Only plain writes of values, as in a bulk load, may pass each other. Writes to one shard share a backend connection,
-// and so need no wait. Any other becomes an operation of the commit protocol, or waits for the replies.
+// Only plain writes of values, as in a bulk load, may pass each other. Writes that one backend connection keeps in order
+// need no wait. Any other becomes an operation of the commit protocol, or waits for the replies.
 //
 // Invariant: while a write is in flight, its kind is in `#sent` or in the counts of operations.
 
@@ -18,7 +18,7 @@ export const WRITE_KIND = {
 const { NONE, PLAIN, ORDERED } = WRITE_KIND;
 const WRITES = PLAIN | ORDERED;
 
-/** The writes of one connection. A shard is named by its backend, and by its number among those of that backend. */
+/** The writes of one connection. A destination is a backend, a lane (see `findLane`) and a database. */
 export class WriteOrder {
   /** The kind of the current command. */
   kind: number = NONE;
@@ -32,9 +32,9 @@ export class WriteOrder {
   #unplaced: number = NONE;
   /** The kinds of the writes that may be in flight, apart from operations. */
   #sent: number = NONE;
-  /** Where all of those have gone. The backend is `null` if that is not one known shard. */
+  /** Where all of those have gone. The backend is `null` if that is not one known destination. */
   #backend: object | null = null;
-  #shard = -1;
+  #lane = -1;
   #database = 0;
   #plainOperations = 0;
   #orderedOperations = 0;
@@ -63,31 +63,31 @@ export class WriteOrder {
     return (this.#sent | this.#unplaced) !== NONE;
   }
 
-  /** Checks whether the current command cannot be sent to this shard now. */
-  mustWait(backend: object | null, shard: number, database: number): boolean {
+  /** Checks whether the current command cannot be sent to this destination now. */
+  mustWait(backend: object | null, lane: number, database: number): boolean {
     const blocking =
       this.failed |
-      (this.#isElsewhere(backend, shard, database) ? this.#sent : NONE) |
+      (this.#isElsewhere(backend, lane, database) ? this.#sent : NONE) |
       (this.#plainOperations > 0 ? PLAIN : NONE) |
       (this.#orderedOperations > 0 ? ORDERED : NONE);
     return (blocking & this.#awaited) !== 0;
   }
 
   /** Records where the current command goes. If this is not called, it counts as going anywhere. */
-  recordSent(backend: object | null, shard: number, database: number): void {
+  recordSent(backend: object | null, lane: number, database: number): void {
     if (this.#unplaced === NONE) return;
     if (this.#sent === NONE) {
       this.#backend = backend;
-      this.#shard = shard;
+      this.#lane = lane;
       this.#database = database;
-    } else if (this.#isElsewhere(backend, shard, database)) this.#backend = null;
+    } else if (this.#isElsewhere(backend, lane, database)) this.#backend = null;
     this.#sent |= this.#unplaced;
     this.#unplaced = NONE;
   }
 
-  #isElsewhere(backend: object | null, shard: number, database: number): boolean {
+  #isElsewhere(backend: object | null, lane: number, database: number): boolean {
     if (backend === null || backend !== this.#backend) return true;
-    return shard !== this.#shard || database !== this.#database;
+    return lane !== this.#lane || database !== this.#database;
   }
 
   /** Records that the current command has become an operation. Returns its kind, for `endOperation`. */

@@ -23,6 +23,7 @@ import type {
 } from '../../src/sockets/transport.ts';
 import { createControl } from '../control/control-fixture.ts';
 import { createNetwork } from '../../src/serving/network.ts';
+import { skipRecords } from './without-records.ts';
 
 /**
  * Event loop turns needed for all pending work to finish. Batching, connecting and sending each take their own
@@ -150,13 +151,11 @@ export class ScriptedLoop implements TransportFactory {
   #connectingCount = 0;
 
   constructor(given: ProxyServerOptions = {}) {
-    // The scripted servers have no records of transactions to read.
-    const internalLimits = { commitsAtomically: 0, ...given.internalLimits };
+    skipRecords();
     const options = resolveOptions({
       backendConnNum: 1,
       backendConnNumLarge: 1,
       ...given,
-      internalLimits,
     });
     this.#loop = new DataLoop(options);
     this.#loop.transports = this;

@@ -284,7 +284,7 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
   TRANSACTION_STUCK: () =>
     'Bring that shard back, or repair the network between its proxy and the others. The keys are then unlocked without further steps',
   CANNOT_COMMIT: () =>
-    'Give every server Redis 7 or later or Valkey, at least 16 "databases", and the command or permission that the message names. Until then, give the keys of a command the same {tag}',
+    'Give every server Redis 7 or later or Valkey, at least 16 databases, and the command or permission that the message names. Until then, give the keys of a command the same {tag}',
   LATENCY_HIGH: ({ cluster }, { cli }) =>
     `Run "${cli} slowlog ${cluster}", and stop the client that sends the slow commands. If there are none, check the CPU and the network of the shard's hosts`,
   MEMORY_HIGH: freeMemory,

@@ -15,7 +15,11 @@ function createProxy(shard: number, reason?: string): ProxyStatus {
 test('status names the masters that cannot commit, and what they lack', () => {
   const proxies = [createProxy(1, 'no EVAL'), createProxy(2, 'no EVAL'), createProxy(3)];
   const message: unknown = expect.stringMatching(/h1:2.*h2:2 cannot commit atomically: no EVAL/);
-  expect(findUnfitServers(proxies, { cluster: DEMO })).toMatchObject([{ severity: 'warning', message }]);
-  expect(findUnfitServers(proxies, { cluster: DEMO, isAsync: true })).toMatchObject([{ severity: 'info', message }]);
+  expect(findUnfitServers(proxies, { cluster: DEMO })).toMatchObject([
+    { severity: 'warning', message },
+  ]);
+  expect(findUnfitServers(proxies, { cluster: DEMO, isAsync: true })).toMatchObject([
+    { severity: 'info', message },
+  ]);
   expect(findUnfitServers(proxies.slice(0, 1), { cluster: DEMO })).toEqual([]);
 });

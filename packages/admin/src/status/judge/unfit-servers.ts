@@ -15,9 +15,11 @@ export function findUnfitServers(
   );
   if (unfit.length === 0 || listShards(proxies).length < 2) return [];
   const failing = isAsync === true ? 'Moves and scripts across shards' : 'Writes across shards';
-  return Array.from(groupBy(unfit, ({ reason }) => reason), ([reason, own]) =>
-    createFinding('CANNOT_COMMIT', isAsync === true ? 'info' : 'warning', own[0].server, {
-      message: `Redis server ${nameSome(own.map(({ server }) => server))} cannot commit atomically: ${reason}. ${failing} fail there`,
-    }),
+  return Array.from(
+    groupBy(unfit, ({ reason }) => reason),
+    ([reason, own]) =>
+      createFinding('CANNOT_COMMIT', isAsync === true ? 'info' : 'warning', own[0].server, {
+        message: `Redis server ${nameSome(own.map(({ server }) => server))} cannot commit atomically: ${reason}. ${failing} fail there`,
+      }),
   );
 }

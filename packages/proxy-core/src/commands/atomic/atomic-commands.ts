@@ -11,6 +11,7 @@ import { LoopLocks } from './loop-locks.ts';
 import {
   decodeMessage,
   encodeMessage,
+  failWith,
   LATER,
   parseRequest,
   REPLY_INVALID_REQUEST,
@@ -24,6 +25,8 @@ import { runDirectly } from './run-directly.ts';
 import { Scheduler } from './scheduler.ts';
 import { ShardLinks } from './shard-links.ts';
 import { ShardSide } from './shard-side.ts';
+import { isResharded } from './shard-map.ts';
+import { REPLY_RESHARDED } from '../../protocol/replies.ts';
 
 export class LoopAtomicCommands implements AtomicCommands<Client> {
   readonly locks: LoopLocks;
@@ -49,9 +52,7 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
 
   get isAvailable(): boolean {
     const { options, table } = this.#servers.standalone;
-    return (
-      options.upstream === null && table.clusterName !== null && options.commitsAtomically !== 0
-    );
+    return options.upstream === null && table.clusterName !== null;
   }
 
   /** True while something depends on timely ticks. */
@@ -80,6 +81,7 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
   async #handle(request: Request): Promise<Response> {
     const { table, loops, logger } = this.#servers.cluster;
     if (request.cluster !== table.clusterName) return LATER;
+    if (isResharded(this.#servers.cluster, request)) return failWith('rejected', REPLY_RESHARDED);
     try {
       if (request.verb === 'run') return await runDirectly(this.#servers, request);
       if (this.#side !== null) return await this.#side.participant.handle(request);

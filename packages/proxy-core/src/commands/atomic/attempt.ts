@@ -149,6 +149,7 @@ export class Attempt {
       hasScripts: common.hasScripts === true,
       user: common.user,
       isWholeShard: share.isWholeShard || undefined,
+      slotCount: share.slotCount,
       measuresExpiry: !isAlone || undefined,
     };
     return links.send({
@@ -461,6 +462,7 @@ export class Attempt {
       lent: [...share.lent],
       borrowed: [],
       isWholeShard: share.isWholeShard || undefined,
+      slotCount: share.slotCount,
       spansDatabases: inputs !== null || undefined,
       readsKeys: share.isAwaited || share.getsBack || undefined,
       isConditional: share.getsBack || watched !== null || undefined,

@@ -37,6 +37,8 @@ export interface Part extends TransactionInfo {
   readonly unsaved?: readonly string[] | undefined;
   /** For the home: true if a copy that has expired by its clock keeps the time that it had left. */
   readonly toleratesSkew?: boolean | undefined;
+  /** See `AtomicCommand.slotCount`. */
+  readonly slotCount?: number | undefined;
   /** True if its keys may be in other databases too. */
   readonly spansDatabases?: boolean | undefined;
   /** With WATCH: the keys of this shard that are watched, and the time at which the first of all expires. */
@@ -61,6 +63,7 @@ export type DirectPart = Pick<
   | 'hasScripts'
   | 'user'
   | 'isWholeShard'
+  | 'slotCount'
 > & {
   /** True if its age must also count the time until one of its keys expires. */
   readonly measuresExpiry?: boolean | undefined;

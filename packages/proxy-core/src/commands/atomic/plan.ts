@@ -18,6 +18,7 @@ export class Share {
   readonly lent: Map<string, LendMode> = new Map();
   needsMemory = false;
   isWholeShard = false;
+  slotCount: number | undefined;
   /** True if its own commands may change a key, and if those of the home may change one that it lends. */
   writes = false;
   getsBack = false;
@@ -89,6 +90,9 @@ export function planShares({ commands, locked, shards, largest, onReply }: PlanI
       share.receivers.push(receive);
       share.needsMemory ||= needsMemory;
       share.isWholeShard ||= command.usesAnyKey;
+      // Commands that disagree were described by different tables, and no shard has 0 slots.
+      const { slotCount = share.slotCount } = command;
+      share.slotCount = (share.slotCount ?? slotCount) === slotCount ? slotCount : 0;
       share.writes ||= !command.isRead;
       // An MSET that does not divide lacks its last value, and fails.
       share.isAwaited ||= id !== COMMAND_ID.MSET || !divides;

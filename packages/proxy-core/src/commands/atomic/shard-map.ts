@@ -3,8 +3,8 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { Routes } from '../../request/routes.ts';
 import { type RoutingTable, SLOT_UNCOVERED, toPeerIndex } from '../../routing/routing-table.ts';
-import { isLocal } from '../../routing/slot-shards.ts';
-import { DONE, LATER, type Response } from './messages.ts';
+import { countShardSlots, getShards, isLocal } from '../../routing/slot-shards.ts';
+import { DONE, LATER, type Request, type Response } from './messages.ts';
 
 /** Returns the proxy that has a slot, `null` if that is this one, or `undefined` if none has. */
 export function findOwner(table: RoutingTable, slot: number): NodeAddress | null | undefined {
@@ -30,4 +30,11 @@ export function checkServed({ slots, table }: Routes, wanted: readonly number[])
   const address = findOwner(table, first);
   if (address === undefined) return LATER;
   return address === null ? DONE : { status: 'moved', address };
+}
+
+/** Checks whether a request is meant for all slots of a local shard, but that has gained or lost some. */
+export function isResharded({ table }: Routes, { slot, part, direct }: Request): boolean {
+  const expected = (part ?? direct)?.slotCount;
+  if (expected === undefined || findOwner(table, slot) !== null) return false;
+  return countShardSlots(table).get(getShards(table)[slot] ?? -1) !== expected;
 }

@@ -3,7 +3,7 @@ import { COMMAND_ID, isScript, SLOT_NONE } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { requireDefined } from '@undermoon/runtime';
 import { NO_SCRIPT } from '../../forwarding/prepare-scripts.ts';
-import { errorReply, execAbortReply, REPLY_OK } from '../../protocol/replies.ts';
+import { errorReply, execAbortReply, REPLY_OK, REPLY_RESHARDED } from '../../protocol/replies.ts';
 import type { AtomicCommand, Inputs, OperationResult } from '../../request/atomic.ts';
 import type { Client } from '../../request/context.ts';
 import { failClient } from '../../request/fail-client.ts';
@@ -16,12 +16,15 @@ import type { Operation } from './operation.ts';
 import { REPLY_AFTER_FAILURE } from '../../forwarding/write-kinds.ts';
 import { isOutageError } from '../../stats/error-classes.ts';
 
+const RESHARDED_RETRY_MS = 20;
 const REPLY_NO_SCRIPT = errorReply(NO_SCRIPT);
 
 export interface Submission extends Partial<
   Pick<Operation, 'isTransaction' | 'hasScripts' | 'user' | 'watched' | 'earlier'>
 > {
   readonly commands: readonly AtomicCommand[];
+  /** For commands that depend on the routing table. If that was out of date, they are replaced and tried again. */
+  readonly describeAgain?: () => readonly AtomicCommand[];
   /** Builds the client's reply. */
   readonly toReply: (result: OperationResult) => Buffer | Promise<Buffer>;
 }
@@ -50,7 +53,12 @@ export function submit(client: Client, submission: Submission): void {
     if (Buffer.isBuffer(reply)) fill(reply);
     else reply.then(fill, (error: unknown) => failClient(client, error));
   };
-  const operation = createOperation(client, submission, finish, findObstacle);
+  const operation = createOperation(
+    client,
+    submission,
+    retryAfterResharding(client, submission, finish),
+    findObstacle,
+  );
   session.slowPath |= SLOW_PATH.OPERATIONS;
   const tracked = client.tracking === null ? null : trackReads(client, commands);
   const wasGated = order.isGated;
@@ -61,7 +69,38 @@ export function submit(client: Client, submission: Submission): void {
   });
   order.update(client.pendingReplies);
   if (order.isGated && !wasGated) context.loop.flushAtTurnEnd(order);
-  if (tracked !== null) client.holdInput();
+  if (tracked !== null || submission.describeAgain !== undefined) client.holdInput();
+  // The keys that a script does not declare cannot be tracked, so the client must not keep what it has read.
+  const isUntracked = ({ id, usesAnyKey }: AtomicCommand): boolean =>
+    usesAnyKey && id >= 0 && isScript(id);
+  if (client.tracking?.options.isBroadcast === false && commands.some(isUntracked))
+    client.tracking.onGap(null);
+}
+
+/** Wraps `finish`, so that an operation with `describeAgain` is repeated until the routing table has caught up. */
+function retryAfterResharding(
+  client: Client,
+  submission: Submission,
+  finish: Operation['finish'],
+): Operation['finish'] {
+  const { describeAgain, watched = null } = submission;
+  if (describeAgain === undefined) return finish;
+  const { loop, clock, timeouts, atomic } = client.context;
+  const earlier = { needsLocks: true, startMs: loop.runningMs };
+  const onResult = (result: OperationResult): void => {
+    if (!Buffer.isBuffer(result) || !result.includes(REPLY_RESHARDED.subarray(1)))
+      return finish(result);
+    // The watch may have been used up.
+    if (watched !== null) return finish(null);
+    const isOver = loop.runningMs - earlier.startMs >= timeouts.deadlines.commandWaitMs;
+    if (isOver || client.isClosed || client.context.stopped.aborted) return finish(result);
+    clock.after(RESHARDED_RETRY_MS, () =>
+      atomic.run(
+        createOperation(client, { ...submission, commands: describeAgain(), earlier }, onResult),
+      ),
+    );
+  };
+  return onResult;
 }
 
 /**

@@ -9,7 +9,6 @@ import type { AtomicCommand, OperationResult } from '../../request/atomic.ts';
 import type { Client } from '../../request/context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import type { Transaction } from '../../session/transaction.ts';
-import { describeCommand } from '../atomic/operation.ts';
 import { needsHome } from '../atomic/plan.ts';
 import { getShards } from '../../routing/slot-shards.ts';
 import { getOnlyReply, submit } from '../atomic/submit.ts';
@@ -21,25 +20,27 @@ import { findPath, getMode, getSpread, splitsTransactions } from '../../forwardi
 import type { Path } from '../../forwarding/choose-path.ts';
 import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { mayOvertake } from '../../forwarding/write-kinds.ts';
-
-function describe(client: Client, transaction: Transaction): AtomicCommand[] {
-  const anySlot = [Math.max(0, transaction.slot)];
-  return transaction.forwarded.map(({ command, slots }) =>
-    describeCommand(client, command, slots.length > 0 ? slots : anySlot),
-  );
-}
+import { locksWholeShards } from '../cross-shard/whole-shards.ts';
+import { describeForShards, describeQueued } from './describe-transaction.ts';
 
 /** Checks whether the transaction takes the commit protocol. */
 export function isCommitted(client: Client, transaction: Transaction): boolean {
   const { watching, session } = client;
   const { canBeSplit, isForAll, isPacked, hasSeveralSlots } = transaction;
-  if (isForAll || isPacked || transaction.database !== null) return false;
+  if (isPacked || transaction.database !== null) return false;
+  if (needsWholeShards(client, transaction)) return true;
+  if (isForAll) return false;
   if (watching === null && !hasSeveralSlots) return joinsOperations(client, transaction);
   if (!canBeSplit) return false;
   if (!isSharded(client)) return false;
   if (findExecPath(client, transaction) === 'commit') return true;
   if (watching !== null || getMode(client) !== 'replicated') return false;
   return (session.operations?.count ?? 0) > 0 || mayOvertakeWrites(client, transaction);
+}
+
+function needsWholeShards(client: Client, transaction: Transaction): boolean {
+  const { isForAll, isFlushingLater, canBeSplit } = transaction;
+  return (isForAll || isFlushingLater) && canBeSplit && locksWholeShards(client);
 }
 
 /** Checks whether a transaction for one slot becomes an operation, instead of waiting for the writes that it follows. */
@@ -70,7 +71,7 @@ function findExecPath(client: Client, transaction: Transaction): Path {
     path === 'parts' &&
     spread === 'shards' &&
     getMode(client) !== 'unlocked' &&
-    describe(client, transaction).some((command) => needsHome(command, shards));
+    describeQueued(client, transaction).some((command) => needsHome(command, shards));
   return isIndivisible ? findPath(client, 'indivisible-transaction', spread) : path;
 }
 
@@ -91,7 +92,7 @@ export function parkExecForLocks(client: Client): Buffer | 'parked' | null {
   if (transaction === null || !context.loop.keyLocks.hasAny) return null;
   if (transaction.isAborted || transaction.forwardedCount === 0) return null;
   if (isCommitted(client, transaction)) return null;
-  const commands = describe(client, transaction);
+  const commands = describeQueued(client, transaction);
   const keys = [...commands.flatMap((command) => command.keys), ...(watching?.keys ?? [])];
   const usesAnyKey = commands.some((command) => command.usesAnyKey);
   return parkForLockedKeys(client, { keys, usesAnyKey }, transaction.slot);
@@ -105,22 +106,32 @@ export function execAtomically(
 ): void {
   const { session, context, watching, tracking } = client;
   cacheTransactionScripts(client, transaction);
-  const commands = describe(client, transaction);
+  const isForShards = needsWholeShards(client, transaction);
+  // Next to a client's script, the proxy's own would be confined to one database too.
+  const flushesAll = isForShards && transaction.isFlushingLater && !transaction.hasScripts;
+  if (flushesAll) transaction.isFlushingLater = false;
+  let description = isForShards ? describeForShards(client, transaction, flushesAll) : null;
+  const describeAgain = (): readonly AtomicCommand[] =>
+    (description = describeForShards(client, transaction, flushesAll)).commands;
+  const commands = description?.commands ?? describeQueued(client, transaction);
   const encodeNull = (): Buffer => encodeClientReply(client, (writer) => writer.nullArray());
   if (watching?.isBroken === true) {
     client.reply(encodeNull());
     return client.afterReplies(() => endWatch(client, false));
   }
   if (transaction.isFlushingScripts) flushEverywhere(context);
+  const join = (replies: readonly Buffer[]): Buffer | Promise<Buffer> => {
+    const reply = Buffer.concat([Buffer.from(`*${replies.length}\r\n`), ...replies]);
+    return transaction.locals.length + transaction.published.length === 0
+      ? reply
+      : finishReply(client, transaction, reply);
+  };
   const toReply = (result: OperationResult): Buffer | Promise<Buffer> => {
     timed?.end();
     if (watching !== null) endWatch(client, false);
     if (result === null) return encodeNull();
     if (Buffer.isBuffer(result) || transaction.isPacked) return getOnlyReply(result);
-    const reply = Buffer.concat([Buffer.from(`*${result.length}\r\n`), ...result]);
-    return transaction.locals.length + transaction.published.length === 0
-      ? reply
-      : finishReply(client, transaction, reply);
+    return description === null ? join(result) : description.merge(result).then(join);
   };
   // A CLIENT CACHING in the transaction reaches no server, so all of its reads are tracked.
   if (tracking?.options.isOptIn === true) tracking.isCaching = true;
@@ -135,6 +146,7 @@ export function execAtomically(
       mayBeUnchanged: () => watching.peek(),
     },
     toReply,
+    ...(isForShards && { describeAgain }),
   });
   if (tracking?.options.isOptIn === true) tracking.isCaching = false;
   // Local commands, such as SELECT, and the end of the watch change the state in which the next command runs.

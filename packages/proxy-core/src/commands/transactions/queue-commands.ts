@@ -222,7 +222,7 @@ export function queueKeyless(
 }
 
 /**
- * Flushes the client's database in the transaction, and the others, which the transaction cannot see, before its reply.
+ * Flushes the client's database in the transaction, and the others before its reply, unless EXEC commits them too.
  */
 function queueFlushAll(client: Client, args: readonly Buffer[]): void {
   if (!hasValidFlushMode(args)) return queueLocal(client, args, REPLY_SYNTAX);
@@ -237,7 +237,9 @@ function queueFlushAll(client: Client, args: readonly Buffer[]): void {
   if (transaction === null || transaction.isAborted || (isForwarded && reachesAllServers)) return;
   transaction.isFlushingLater = true;
   const kept = args.map((arg) => transaction.retain(arg));
-  transaction.completeLocally(kept, () => flushOtherDatabases(client, kept));
+  transaction.completeLocally(kept, () =>
+    transaction.isFlushingLater ? flushOtherDatabases(client, kept) : Promise.resolve(REPLY_OK),
+  );
 }
 
 /**
