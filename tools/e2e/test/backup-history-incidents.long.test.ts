@@ -238,7 +238,9 @@ it('a lost last index is reported, instead of giving older data', async () => {
   await archivers.waitForNewPoint();
   await archivers.stop();
   const archive = new MemoryArchive(archivers.archive);
-  for (const name of archive.list('index/')) if (!kept.has(name)) archive.objects.delete(name);
+  // Merged deltas do not last.
+  for (const name of [...archive.list('index/'), ...archive.list('deltas/')])
+    if (!kept.has(name)) archive.objects.delete(name);
 
   const shell = openShell(archive);
   const verification = await shell.run('undermoon backup verify archive');

@@ -359,10 +359,11 @@ describe.each(VARIANTS)('$name, $shape.shards shards', (variant) => {
       const archive = new MemoryArchive(testbed.archivers.archive);
       const { to } = getSpan('steady writes');
       const { timeline, offset } = findMark(await expectCorrect(to), slot);
-      const [name = '', other = ''] = archive.list(`logs/${timeline}/`).filter((segment) => {
+      const [name = ''] = archive.list(`logs/${timeline}/`).filter((segment) => {
         const [start = 0, end = 0] = path.basename(segment).split('-').map(Number);
         return start < end && start < offset;
       });
+      const other = archive.list('logs/').find((segment) => segment !== name) ?? '';
       if (damage === 'missing') archive.objects.delete(name);
       else if (damage === 'altered') archive.alter(name);
       else archive.objects.set(name, archive.get(other));

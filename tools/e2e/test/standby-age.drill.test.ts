@@ -10,7 +10,7 @@ import { programFile } from '../src/programs.ts';
 import { AgedStore } from '../src/standby/aged-store.ts';
 import { DAY_MS, generateHistory } from '../src/standby/generate-history.ts';
 import { NumberedWrites } from '../src/standby/numbered-writes.ts';
-import { startSite, type Site } from '../src/standby/site.ts';
+import { startEmptySite, startSite, type Site } from '../src/standby/site.ts';
 
 const SHAPE = { shards: 3, replicas: 0, preset: 'production', coordinators: 1 } as const;
 const WAIT = { timeoutMs: 600_000, intervalMs: 20 };
@@ -24,7 +24,11 @@ it.each([1, 7])(
   'meets its targets with %i days of history and 100 MB',
   { timeout: 1_200_000 },
   async (days) => {
-    const [primary, second] = await Promise.all([startSite(SHAPE), startSite(SHAPE)]);
+    const [primary, second, target] = await Promise.all([
+      startSite(SHAPE),
+      startEmptySite(SHAPE),
+      startSite(SHAPE),
+    ]);
     const source = new MemoryArchive();
     await initBackup({ ...primary.options, ...source.connect() });
     // A master counts its offset only from its first replica on.
@@ -60,7 +64,7 @@ it.each([1, 7])(
     };
     const run = async (site: Site, line: string): Promise<void> => {
       const program = start(site, line);
-      expect(await program.ended, program.stderr).toMatchObject({ code: 0 });
+      expect.soft(await program.ended, program.stderr).toMatchObject({ code: 0 });
     };
     const startUntil = async (site: Site, line: string, text: string): Promise<RunningProgram> => {
       const program = start(site, line);
@@ -103,8 +107,8 @@ it.each([1, 7])(
     await until('the catalog is stored', () => store.has('bounds/catalog'), WAIT);
     await measure('backup list', 3000, () => run(primary, 'backup list ARCHIVE'));
     await measure('status', 3000, () => run(primary, 'status'));
-    await measure('restore', 60_000, () => run(second, 'backup restore ARCHIVE demo --yes'));
-    await second.local.brokerClient.deleteCluster('demo');
+    await measure('restore', 60_000, () => run(target, 'backup restore ARCHIVE demo --yes'));
+    await target.stop();
     let standby = await measure('new standby', 60_000, () => startStandby());
 
     await stop(standby);
