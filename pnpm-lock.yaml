@@ -1008,6 +1008,9 @@ importers:
       '@undermoon/proxy-core':
         specifier: workspace:*
         version: link:../../packages/proxy-core
+      '@undermoon/resp':
+        specifier: workspace:*
+        version: link:../../packages/resp
       '@undermoon/runtime':
         specifier: workspace:*
         version: link:../../packages/runtime

@@ -1,9 +1,9 @@
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
-import { planScenario } from './faults/plan.ts';
+import { planSeed, THEMES } from './faults/plan-transactions.ts';
 import { formatTime } from './format-time.ts';
 import { runSeeds } from './run-seeds.ts';
-import { type Count, run } from './run.ts';
+import { type Count, runAsync } from './run.ts';
 import type { SeedResult } from './seed-worker.ts';
 import { shrink } from './shrink.ts';
 
@@ -14,6 +14,8 @@ single-master, durability, failover, tolerance, self-healing and epochs.
   pnpm sim --seed 17              run one seed and print its trace
   pnpm sim --seed 17 --shrink     first reduce it to the fewest faults that violate the rule
 
+  --transactions <theme>
+                      add transactions across shards: ${THEMES.join(', ')}
   --first <seed>      first seed (default 1)
   --threads <count>   worker threads (default: number of cores)
 `;
@@ -38,6 +40,10 @@ const ROWS: readonly (readonly [Count, string])[] = [
   ['graceWrites', 'by a demoted master'],
   ['destroyed', 'lost with their last copy'],
   ['lost', 'lost otherwise'],
+  ['transactions', 'transactions across shards'],
+  ['recoveries', 'parts recovered'],
+  ['repairs', 'parts repeated'],
+  ['evictions', 'records evicted'],
 ];
 
 const { values } = parseArgs({
@@ -45,23 +51,27 @@ const { values } = parseArgs({
     incidents: { type: 'string', default: '1000' },
     first: { type: 'string', default: '1' },
     seed: { type: 'string' },
+    transactions: { type: 'string' },
     shrink: { type: 'boolean', default: false },
     threads: { type: 'string', default: String(availableParallelism()) },
     help: { type: 'boolean', default: false },
   },
 });
+const theme = THEMES.find((name) => name === values.transactions);
+if (theme !== values.transactions)
+  throw new Error(`--transactions: unknown theme ${values.transactions}`);
 if (values.help) print(USAGE);
 else if (values.seed === undefined) await runMany();
-else traceSeed(parsePositiveInteger('seed', values.seed));
+else await traceSeed(parsePositiveInteger('seed', values.seed));
 
-function traceSeed(seed: number): void {
-  let scenario = planScenario(seed, INCIDENTS_PER_SEED);
+async function traceSeed(seed: number): Promise<void> {
+  let scenario = planSeed(theme, seed, INCIDENTS_PER_SEED);
   if (values.shrink) {
-    const { violation } = run(scenario);
+    const { violation } = await runAsync(scenario);
     if (violation === null) return print(`seed ${seed} violates no rule`);
-    scenario = shrink(scenario, violation.rule);
+    scenario = await shrink(scenario, violation.rule);
   }
-  if (run(scenario, print).violation !== null) process.exitCode = 1;
+  if ((await runAsync(scenario, print)).violation !== null) process.exitCode = 1;
   if (values.shrink) print(JSON.stringify(scenario));
 }
 
@@ -72,7 +82,7 @@ async function runMany(): Promise<void> {
   const count = Math.ceil(parsePositiveInteger('incidents', values.incidents) / INCIDENTS_PER_SEED);
   const first = parsePositiveInteger('first', values.first);
   const threads = parsePositiveInteger('threads', values.threads);
-  await runSeeds({ first, count, incidents: INCIDENTS_PER_SEED, threads }, (result) => {
+  await runSeeds({ first, count, incidents: INCIDENTS_PER_SEED, theme, threads }, (result) => {
     results.push(result);
     if (performance.now() - reportedAt >= PROGRESS_MS) {
       reportedAt = performance.now();
@@ -112,7 +122,7 @@ function summarize(results: readonly SeedResult[], seconds: number): void {
   const failed = results.filter(({ violation }) => violation !== null).length;
   if (failed === 0) return print('\nNo rule was violated.');
   print(
-    `\n${failed} seeds violated a rule. For a minimal trace, run: pnpm sim --seed <seed> --shrink`,
+    `\n${failed} seeds violated a rule. For a minimal trace, run: pnpm sim ${theme === undefined ? '' : `--transactions ${theme} `}--seed <seed> --shrink`,
   );
   process.exitCode = 1;
 }

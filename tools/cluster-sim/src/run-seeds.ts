@@ -7,12 +7,13 @@ export interface SeedRange {
   readonly count: number;
   /** Simulated incidents per seed. */
   readonly incidents: number;
+  readonly theme: SeedJob['theme'];
   readonly threads: number;
 }
 
 /** Runs seeds on worker threads and reports each result as it arrives. Rejects if a worker fails. */
 export async function runSeeds(
-  { first, count, incidents, threads }: SeedRange,
+  { first, count, incidents, theme, threads }: SeedRange,
   onResult: (result: SeedResult) => void,
 ): Promise<void> {
   let next = first;
@@ -24,7 +25,7 @@ export async function runSeeds(
           resolve(worker.terminate().then(() => undefined));
           return;
         }
-        const job: SeedJob = { seed: next++, incidents };
+        const job: SeedJob = { seed: next++, incidents, theme };
         worker.postMessage(job);
       };
       worker.on('error', reject);

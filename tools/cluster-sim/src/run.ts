@@ -1,6 +1,7 @@
 // Runs the incidents of a scenario in sequence, each until its faults have ended and the cluster is healthy. Idle
 // time between them is skipped.
 
+import assert from 'node:assert/strict';
 import type { StoreState } from '@undermoon/broker-core/core/state/model';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { FailoverWatch, findHealthProblem, findUnusableServer } from './checks/health.ts';
@@ -44,7 +45,9 @@ export type Count =
   | 'destroyed'
   | 'lost'
   | 'transactions'
-  | 'recoveries';
+  | 'recoveries'
+  | 'evictions'
+  | 'repairs';
 
 const POLL_INTERVAL_MS = 250;
 /** Time for the components to re-establish contact after skipped time. */
@@ -53,36 +56,64 @@ const WAKE_MS = 750;
 const HEAL_MS = 120_000;
 const OPERATOR_MS = 20_000;
 
-/** Runs a scenario until the first violation. `onLine` receives a trace. */
+/** Pauses after each event that has left promises to settle. */
+type Steps<T = void> = Generator<void, T, void>;
+
+/** Runs a scenario without transactions until the first violation. `onLine` receives a trace. */
 export function run(scenario: Scenario, onLine?: (line: string) => void): RunResult {
+  const step = simulate(scenario, onLine).next();
+  assert.ok(step.done, 'a scenario with transactions needs runAsync');
+  return step.value;
+}
+
+/** Like `run`, for any scenario. The commit protocol uses promises, which all settle before the next event. */
+export async function runAsync(
+  scenario: Scenario,
+  onLine?: (line: string) => void,
+): Promise<RunResult> {
+  const steps = simulate(scenario, onLine);
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    // A tick that a microtask requests comes after all microtasks.
+    await new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
+  }
+}
+
+function* simulate(scenario: Scenario, onLine?: (line: string) => void): Steps<RunResult> {
   const world = new World(scenario, onLine);
   const { broker, ledger, queue } = world;
   const watch = new FailoverWatch(world);
   let incidents = 0;
   let skippedMs = 0;
   world.start();
-  heal(world, watch);
+  yield* heal(world, watch);
   broker.backup = broker.state;
   for (const { idleMs, restoresBroker = false, faults } of scenario.incidents) {
     if (world.violation !== null) break;
     world.isWriting = false;
-    advance(world, watch, POLL_INTERVAL_MS);
+    yield* advance(world, watch, POLL_INTERVAL_MS);
     queue.skip(idleMs);
     skippedMs += idleMs;
     watch.reset();
     world.isWriting = true;
-    advance(world, watch, WAKE_MS);
+    yield* advance(world, watch, WAKE_MS);
     const { state } = broker;
-    if (restoresBroker) restoreBroker(world, watch, broker.backup);
+    if (restoresBroker) yield* restoreBroker(world, watch, broker.backup);
     broker.backup = state;
-    runFaults(world, watch, faults);
-    heal(world, watch);
+    yield* runFaults(world, watch, faults);
+    yield* heal(world, watch);
     if (world.violation === null) incidents++;
   }
-  heal(world, watch, () => findHealthProblem(world) ?? findUnusableServer(world), 'convergence');
+  yield* heal(
+    world,
+    watch,
+    () => findHealthProblem(world) ?? findUnusableServer(world),
+    'convergence',
+  );
   if (scenario.hasTransactions) {
     world.isWriting = false;
-    heal(world, watch, () => world.transactions.findUnfinished(), 'atomicity');
+    yield* heal(world, watch, () => world.transactions.findUnfinished(), 'atomicity');
     if (world.violation === null) world.transactions.check();
   }
   const counts = {
@@ -103,8 +134,10 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
     decisions: world.operatorDecisions,
     destroyed: ledger.destroyed,
     lost: ledger.lost,
-    transactions: world.transactions.acknowledged.size,
+    transactions: world.transactions.acknowledged,
     recoveries: world.transactions.recovered,
+    evictions: world.transactions.evicted,
+    repairs: world.transactions.repeated,
   };
   return {
     violation: world.violation,
@@ -118,18 +151,18 @@ export function run(scenario: Scenario, onLine?: (line: string) => void): RunRes
 }
 
 /** Only the proxies can tell the broker that its state is stale, so the faults start after it has asked them. */
-function restoreBroker(world: World, watch: FailoverWatch, backup: StoreState): void {
-  heal(world, watch);
+function* restoreBroker(world: World, watch: FailoverWatch, backup: StoreState): Steps {
+  yield* heal(world, watch);
   world.trace(() => `FAULT: the broker is restored to epoch ${backup.globalEpoch}`);
   world.broker.process.kill();
   world.broker.start(backup);
-  heal(world, watch, () =>
+  yield* heal(world, watch, () =>
     world.broker.isListening && !world.broker.isBehind ? null : 'the broker has not recovered',
   );
 }
 
 /** Runs until every fault has ended. Those whose transition has not occurred when the cluster is healthy are skipped. */
-function runFaults(world: World, watch: FailoverWatch, faults: readonly Fault[]): void {
+function* runFaults(world: World, watch: FailoverWatch, faults: readonly Fault[]): Steps {
   const onFault = watchTolerance(world, faults);
   let running = 0;
   const schedule = (fault: Fault): void => {
@@ -156,24 +189,24 @@ function runFaults(world: World, watch: FailoverWatch, faults: readonly Fault[])
   trigger();
   const isRunning = (): boolean => running > 0 && world.violation === null;
   while (isRunning()) {
-    while (isRunning()) advance(world, watch, POLL_INTERVAL_MS);
-    heal(world, watch, () => (isRunning() ? null : findHealthProblem(world)));
+    while (isRunning()) yield* advance(world, watch, POLL_INTERVAL_MS);
+    yield* heal(world, watch, () => (isRunning() ? null : findHealthProblem(world)));
   }
   waiting = [];
 }
 
-function heal(
+function* heal(
   world: World,
   watch: FailoverWatch,
   findProblem = (): string | null => findHealthProblem(world),
   rule: Rule = 'self-healing',
-): void {
+): Steps {
   for (let passedMs = 0; world.violation === null; passedMs += POLL_INTERVAL_MS) {
     const problem = findProblem();
     if (problem === null) return;
     if (passedMs > 0 && passedMs % OPERATOR_MS === 0) chooseBetweenRivals(world);
     if (passedMs >= HEAL_MS) world.fail(rule, problem);
-    else advance(world, watch, POLL_INTERVAL_MS);
+    else yield* advance(world, watch, POLL_INTERVAL_MS);
   }
 }
 
@@ -214,7 +247,12 @@ function chooseBetweenRivals(world: World): void {
   }
 }
 
-function advance(world: World, watch: FailoverWatch, durationMs: number): void {
-  world.queue.runFor(durationMs, () => world.violation !== null);
+function* advance(world: World, watch: FailoverWatch, durationMs: number): Steps {
+  const isOver = (): boolean => world.violation !== null || world.hasPromises;
+  for (let leftMs = world.queue.runFor(durationMs, isOver); world.hasPromises;) {
+    yield;
+    world.hasPromises = false;
+    if (world.violation === null) leftMs = world.queue.runFor(leftMs, isOver);
+  }
   watch.check();
 }

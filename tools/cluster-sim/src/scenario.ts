@@ -55,6 +55,10 @@ export type FaultDetails =
   | { readonly kind: 'masters-down'; readonly target: Target }
   /** Every machine in the target's zone, including brokers and coordinators, loses power. */
   | { readonly kind: 'zone-down'; readonly target: Target }
+  /** All hosts lose power at once, and keep their disks. */
+  | { readonly kind: 'power-loss' }
+  /** The masters are full, and keep evicting records of transactions. */
+  | { readonly kind: 'eviction'; readonly seed: number }
   | {
       readonly kind: 'link';
       readonly target: Target;
@@ -126,8 +130,10 @@ export interface Scenario {
   readonly shape: Shape;
   /** `recreate_lost_shards`. It needs a shape without replicas, and no persistence. */
   readonly isCache?: boolean;
-  /** Clients also send transactions across shards. No fault may then destroy data, because it would take records along. */
+  /** Clients also send transactions across shards. No fault may then destroy a disk, because it would take records along. */
   readonly hasTransactions?: boolean;
+  /** The servers have a policy under which the fault `eviction` can happen. */
+  readonly mayEvictRecords?: boolean;
   /** The number of servers on each host, all behind one proxy. The hosts take turns among the zones. */
   readonly hosts: readonly number[];
   /** A second cluster. Its `hosts` are registered after the first was created, and the `spares` after both. */

@@ -1,19 +1,21 @@
 import type { Rule } from './checks/rule.ts';
-import { run } from './run.ts';
+import { runAsync } from './run.ts';
 import type { Scenario, Incident } from './scenario.ts';
 
 /** Removes incidents and faults that are not needed to violate the same rule. */
-export function shrink(scenario: Scenario, rule: Rule): Scenario {
-  const runUntilViolation = (incidents: readonly Incident[]): readonly Incident[] | null => {
-    const { violation, counts } = run({ ...scenario, incidents });
+export async function shrink(scenario: Scenario, rule: Rule): Promise<Scenario> {
+  const runUntilViolation = async (
+    incidents: readonly Incident[],
+  ): Promise<readonly Incident[] | null> => {
+    const { violation, counts } = await runAsync({ ...scenario, incidents });
     return violation?.rule === rule ? incidents.slice(0, counts.incidents + 1) : null;
   };
-  let best = runUntilViolation(scenario.incidents);
+  let best = await runUntilViolation(scenario.incidents);
   if (best === null) throw new Error('the scenario violates no rule');
   for (let isSmaller = true; isSmaller;) {
     isSmaller = false;
     for (const candidate of smallerThan(best)) {
-      const left = runUntilViolation(candidate);
+      const left = await runUntilViolation(candidate);
       if (left === null) continue;
       best = left;
       isSmaller = true;

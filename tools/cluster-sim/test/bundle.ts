@@ -4,11 +4,11 @@ import path from 'node:path';
 import { createRequire } from 'node:module';
 import { build, type Plugin } from 'esbuild';
 import { expect } from 'vitest';
-import type { run } from '../src/run.ts';
+import type * as Simulator from '../src/run.ts';
 import type { Patch } from './mutants.ts';
 
 /** Bundles the simulator together with the product's source, and patches that on the way. */
-export async function bundle(patches: readonly Patch[]): Promise<typeof run> {
+export async function bundle(patches: readonly Patch[]): Promise<typeof Simulator> {
   const applied: Patch[] = [];
   const plugin: Plugin = {
     name: 'mutate',
@@ -44,7 +44,7 @@ export async function bundle(patches: readonly Patch[]): Promise<typeof run> {
       patches.filter((patch) => !applied.includes(patch)),
       'patches that no longer match the source',
     ).toEqual([]);
-    return (createRequire(import.meta.url)(outfile) as { run: typeof run }).run;
+    return createRequire(import.meta.url)(outfile) as typeof Simulator;
   } finally {
     await rm(directory, { recursive: true });
   }

@@ -42,7 +42,7 @@ const SETUP: Omit<Scenario, 'incidents'> = {
 
 const WITH_SPARES = { hosts: [2, 2, 2, 2] };
 
-const runOriginal = await bundle([]);
+const { run: runOriginal } = await bundle([]);
 
 describe('the simulated cluster', () => {
   it('violates no rule in random incidents', { timeout: 120_000 }, () => {
@@ -230,7 +230,7 @@ describe('the simulated cluster', () => {
           (seed) => runOne({ ...scenario, seed }).violation ?? [],
         );
       expect(listViolations(runOriginal)).toEqual([]);
-      const rules = listViolations(await bundle(mutant.patches)).map(({ rule }) => rule);
+      const rules = listViolations((await bundle(mutant.patches)).run).map(({ rule }) => rule);
       expect(rules).toContain(mutant.violates);
     },
   );

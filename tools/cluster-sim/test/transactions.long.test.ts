@@ -1,54 +1,40 @@
-// The commit protocol of transactions across shards, on top of the real failover and migration protocols.
-import { sizeForTier } from '@undermoon/testkit';
+// The real commit protocol of transactions across shards, on top of the real failover and migration protocols.
 import { expect, it } from 'vitest';
-import { planTransactionScenario } from '../src/faults/plan.ts';
+import { planSeed, type Theme, THEMES } from '../src/faults/plan-transactions.ts';
+import type { Count, RunResult } from '../src/run.ts';
 import { bundle } from './bundle.ts';
-import type { Patch } from './mutants.ts';
+import { COMMIT_MUTANTS } from './commit-mutants.ts';
 
-const INCIDENTS = 6;
+const INCIDENTS = 4;
+const SEEDS = { original: 8, mutant: 200 };
 const TIMEOUT = { timeout: 600_000 };
-const PARTICIPANT = 'model/participant.ts';
 
-/** The protocol without one of its rules. */
-const MUTANTS: Readonly<Record<string, Patch>> = {
-  relock: { file: PARTICIPANT, from: 'this.#relock(record);', to: ';' },
-  'confirm-before-answer': {
-    file: PARTICIPANT,
-    from: 'proxy.confirm(this.#node, entry.value ?? null, () => reply(state));',
-    to: 'reply(state);',
-  },
-  'record-refusal': { file: PARTICIPANT, from: "else if (verb === 'ask')", to: 'else if (false)' },
-  'no-abort-on-timeout': {
-    file: 'protocol/transaction-record.ts',
-    from: "others.includes(null) ? null : 'commit'",
-    to: "others.includes(null) ? 'abort' : 'commit'",
-  },
-  'remember-until-all': { file: PARTICIPANT, from: 'answer !== null && ', to: '' },
-  'handover-after-records': {
-    file: 'model/migrations.ts',
-    from: 'node.participant.hasRecords(source.keys) ||',
-    to: '',
-  },
+/** What must have happened in the runs of each theme. */
+const EXPECTED: Readonly<Record<Theme, readonly Count[]>> = {
+  failures: ['recoveries', 'promotions'],
+  switchovers: ['recoveries', 'promotions'],
+  migrations: ['migrations'],
+  evictions: ['recoveries', 'evictions'],
+  'power-losses': ['recoveries', 'repairs'],
 };
 
-const listSeeds = (length: number): number[] => Array.from({ length }, (_, index) => index + 1);
-
-it('violates no rule in random incidents', TIMEOUT, async () => {
-  const run = await bundle([]);
-  const seeds = listSeeds(sizeForTier({ full: 10, long: 300 }));
-  const results = seeds.map((seed) => ({ seed, ...run(planTransactionScenario(seed, INCIDENTS)) }));
-  const failed = results.filter(({ violation }) => violation !== null);
-  expect(failed.map(({ seed, violation }) => ({ seed, violation }))).toEqual([]);
-  for (const name of ['transactions', 'recoveries', 'promotions', 'migrations'] as const)
-    expect(
-      results.some(({ counts }) => counts[name] > 0),
-      `no ${name}`,
-    ).toBe(true);
+it.each(THEMES)('violates no rule in random %s', TIMEOUT, async (theme) => {
+  const { runAsync } = await bundle([]);
+  const results: RunResult[] = [];
+  for (let seed = 1; seed <= SEEDS.original; seed++) {
+    results.push(await runAsync(planSeed(theme, seed, INCIDENTS)));
+    expect(results.at(-1)?.violation, `seed ${seed}`).toBeNull();
+  }
+  const missing = EXPECTED[theme].filter((name) =>
+    results.every(({ counts }) => counts[name] === 0),
+  );
+  expect(missing).toEqual([]);
 });
 
-it.each(Object.entries(MUTANTS))('violates atomicity without %s', TIMEOUT, async (_, patch) => {
-  const run = await bundle([patch]);
-  const isViolated = (seed: number): boolean =>
-    run(planTransactionScenario(seed, INCIDENTS)).violation?.rule === 'atomicity';
-  expect(listSeeds(60).some(isViolated)).toBe(true);
+it.each(COMMIT_MUTANTS)('loses or tears a transaction without $rule', TIMEOUT, async (mutant) => {
+  const { runAsync } = await bundle([mutant]);
+  let violation: RunResult['violation'] = null;
+  for (let seed = 1; seed <= SEEDS.mutant && violation === null; seed++)
+    ({ violation } = await runAsync(planSeed(mutant.theme, seed, INCIDENTS)));
+  expect(['atomicity', 'durability']).toContain(violation?.rule);
 });

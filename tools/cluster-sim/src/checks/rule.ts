@@ -12,8 +12,9 @@ export type Rule =
    */
   | 'durability'
   /**
-   * A transaction across shards writes all of its keys once, or none if it was not acknowledged. Nothing else writes a
-   * locked key, and no lock or record outlasts the faults. Its scenarios lose no data.
+   * A transaction across shards writes all of its keys once, or none: all if it was acknowledged, unless a power loss
+   * has taken it, and none if it was turned away. Nothing else writes a locked key, the locks agree with the states of
+   * their holds, the protocol logs no error, and no lock or record outlasts the faults.
    */
   | 'atomicity'
   /**

@@ -32,8 +32,8 @@ export class EventQueue {
     return event;
   }
 
-  /** Runs the events of the next `durationMs`, stopping early if `isOver` returns `true`. */
-  runFor(durationMs: number, isOver: () => boolean = () => false): void {
+  /** Runs the events of the next `durationMs`, stopping early if `isOver` returns `true`. Returns the time left. */
+  runFor(durationMs: number, isOver: () => boolean = () => false): number {
     const end = this.#now + durationMs;
     for (let next = this.#heap[0]; next !== undefined && next.at <= end; next = this.#heap[0]) {
       this.#removeFirst();
@@ -41,9 +41,10 @@ export class EventQueue {
       this.#now = next.at;
       this.#count++;
       next.run();
-      if (isOver()) return;
+      if (isOver()) return end - this.#now;
     }
     this.#now = end;
+    return 0;
   }
 
   /**

@@ -22,6 +22,8 @@ interface Victim {
   readonly masters: readonly RedisServer[];
 }
 
+/** About as long as a transaction is prepared. */
+const EVICTION_INTERVAL_MS = 10;
 const NOTHING: Revert = () => undefined;
 
 /** Injects a fault, and returns a function that reverts it. */
@@ -38,6 +40,10 @@ export function inject(world: World, fault: FaultDetails): Revert {
   switch (fault.kind) {
     case 'partition':
       return partition(world, new SeededRandom(fault.seed), fault.density);
+    case 'power-loss':
+      return powerOff(world, listHosts(world), true);
+    case 'eviction':
+      return evictRecords(world, new SeededRandom(fault.seed));
     case 'coordinator-down':
       return restart(coordinator);
     case 'coordinator-frozen':
@@ -107,8 +113,7 @@ function injectAt(world: World, victim: Victim, fault: TargetedFault): Revert {
     case 'host-down':
       return powerOff(world, [machine], fault.keepsDisk);
     case 'host-degraded': {
-      const hosts = world.proxies.map(({ process }) => process.machine);
-      const others = (fault.reachesControl ? hosts : world.machines).filter(
+      const others = (fault.reachesControl ? listHosts(world) : world.machines).filter(
         (each) => each !== machine,
       );
       let revert = impair(world, [machine], others, 'both', fault.fault);
@@ -153,6 +158,26 @@ function injectAt(world: World, victim: Victim, fault: TargetedFault): Revert {
     default:
       return unreachable(fault);
   }
+}
+
+function listHosts({ proxies }: World): Machine[] {
+  return proxies.map(({ process }) => process.machine);
+}
+
+function evictRecords(world: World, random: SeededRandom): Revert {
+  let isFull = true;
+  const evict = (): void => {
+    if (!isFull) return;
+    world.queue.after(random.between(0, EVICTION_INTERVAL_MS), evict);
+    for (const server of world.proxies.flatMap(({ servers }) => servers)) {
+      if (!server.isWritable || !server.process.isActive) continue;
+      const deleted = [...server.data.records.keys()].filter(() => random.chance(0.5));
+      if (deleted.length > 0) server.execute({ deleted });
+      world.transactions.evicted += deleted.length;
+    }
+  };
+  evict();
+  return () => void (isFull = false);
 }
 
 /** Repeats a request to the broker until it succeeds. */

@@ -270,16 +270,3 @@ function planFault(random: SeededRandom, setup: Setup, target: Target): FaultDet
     weighted.flatMap(([weight, details]) => Array.from({ length: weight }, () => details)),
   );
 }
-
-/** Like `planScenario`, with transactions across shards, and without the settings and faults that lose writes. */
-export function planTransactionScenario(seed: number, incidentCount: number): Scenario {
-  const scenario = planScenario(seed, incidentCount);
-  const incidents = scenario.incidents.map((incident) => ({
-    ...incident,
-    faults: incident.faults
-      .filter((fault) => fault.kind !== 'configure' || fault.field !== 'durability')
-      .map((fault) => ('keepsDisk' in fault ? { ...fault, keepsDisk: true } : fault)),
-  }));
-  const durability = seed % 2 === 0 ? 'replicated' : 'replicated_strict';
-  return { ...scenario, incidents, durability, persistence: 'always', hasTransactions: true };
-}
