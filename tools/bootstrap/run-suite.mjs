@@ -37,6 +37,7 @@ const SUITES = {
       summary: 'histories of stock clients, checked by Porcupine',
       install: (setting) => fetchFromConda('go', setting),
     },
+    mutants: { summary: 'faults that the tests of the proxy must notice' },
     drill: {
       summary: 'what status says about random faults',
       install: (setting) => installMissingPackages(setting, ['gcc', 'libc6-dev']),

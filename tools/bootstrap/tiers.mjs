@@ -147,6 +147,24 @@ const repeatFault = (fault, size, campaign, ...flags) => ({
  */
 export const LIFE_CYCLE_SEEDS = [5, 7, 8, 14, 21];
 
+/** Each brings back one fault. linearizability-controls.test.ts checks that none is missing. */
+export const LINEARIZABILITY_CONTROLS = [
+  'async',
+  'no-receipts',
+  'unchecked-reads',
+  'no-relock',
+  'open-gate',
+  'blocked-moves',
+  'undeclared-keys',
+  'no-deadline',
+  'no-saved-keys',
+  'own-ttls',
+  'unlocked-flushes',
+  'unlocked-counts',
+  'evicted-records',
+  'unordered-writes',
+];
+
 /** Fault injection, differential tests and the speed guard, which read neither the docs nor test files. @type {Record<string, Step | Step[]>} */
 const LONG_SUITES = {
   'generated-drill': {
@@ -174,12 +192,8 @@ const LONG_SUITES = {
   // The seeds cover both replicated modes, each with one and two replicas, and with one and three threads.
   linearizability: [
     ...['1', '2', '3', '4', '7'].map((seed) => ['--seed', seed]),
-    ...['async', 'no-receipts', 'unchecked-reads', 'no-relock'].map((control) => [
-      '--seed',
-      '0',
-      '--control',
-      control,
-    ]),
+    ...['0', '2'].map((seed) => ['--seed', seed, '--scene', 'all']),
+    ...LINEARIZABILITY_CONTROLS.map((control) => ['--seed', '0', '--control', control]),
   ].map((flags) => ({
     title: ['histories checked by Porcupine', ...flags].join(' '),
     args: ['run', 'e2e', 'linearizability', ...flags],
@@ -432,6 +446,15 @@ export const TIERS = {
     drill: {
       inputs: allExcept(),
       steps: [vitestStep('drill', 'drills', '--no-file-parallelism', '--exclude=**/standby-age*')],
+    },
+    mutants: {
+      inputs: allExcept('**/*.md'),
+      steps: [
+        {
+          title: 'faults that the tests of the proxy must notice',
+          args: ['run', 'e2e', 'mutants'],
+        },
+      ],
     },
     'previous-release': {
       inputs: allExcept('**/*.md'),

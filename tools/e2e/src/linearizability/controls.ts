@@ -7,6 +7,8 @@ export interface Control {
   readonly patches: readonly Patch[];
 }
 
+const NO_SHARD_LOCKS: Patch = ['share.isWholeShard ||= command.usesAnyKey;', ''];
+
 export const CONTROLS = {
   /** The durability, instead of a defect. */
   async: { scene: SCENES.unconfirmed, patches: [] },
@@ -24,6 +26,53 @@ export const CONTROLS = {
   'no-relock': {
     scene: SCENES.relock,
     patches: [['master.locks.request(hold, true);', 'return;']],
+  },
+  /** The writes that wait for a lock reach a master that has dropped it in a switchover. */
+  'open-gate': {
+    scene: SCENES.switchover,
+    patches: [['this.#hasDroppedLocks ||= hadLocks;', '']],
+  },
+  /** A blocked move stays in the server when its destination is locked. */
+  'blocked-moves': {
+    scene: SCENES.blocking,
+    patches: [['if (movesIntoLock(', 'if (false && movesIntoLock(']],
+  },
+  /** A script waits only for the locks of the keys that it names. */
+  'undeclared-keys': {
+    scene: SCENES.undeclared,
+    patches: [['return isOwn !== false ||', 'return true ||']],
+  },
+  /** A transaction commits although a watched key has expired since the check of the watch. */
+  'no-deadline': {
+    scene: SCENES.watchedExpiry,
+    patches: [['const deadlineMs = Math.min(...times);', 'const deadlineMs = Infinity;']],
+  },
+  /** A part does not find the keys that have expired since its prepare. */
+  'no-saved-keys': {
+    scene: SCENES.watchedExpiry,
+    patches: [['if (!hasSavedKeys) return { before,', 'if (true) return { before,']],
+  },
+  /** Each shard counts a TTL from the time at which it runs its part. */
+  'own-ttls': {
+    scene: SCENES.sharedExpiry,
+    patches: [['const timed = parseTimed(command);', 'const timed = null;']],
+  },
+  /** A flush locks nothing. */
+  'unlocked-flushes': { scene: SCENES.flushes, patches: [NO_SHARD_LOCKS] },
+  /** A transaction with DBSIZE or KEYS locks only the keys that it names. */
+  'unlocked-counts': { scene: SCENES.counts, patches: [NO_SHARD_LOCKS] },
+  /** A record is the first key to be evicted, and a part without one counts as done. */
+  'evicted-records': {
+    scene: SCENES.cache,
+    patches: [
+      ['if options.countsUses then', 'if false then'],
+      ['await this.#runUnrecorded(hold,', '{ status: "committed" } ?? this.#runUnrecorded(hold,'],
+    ],
+  },
+  /** No write waits for the earlier ones of its pipeline. */
+  'unordered-writes': {
+    scene: SCENES.pipelines,
+    patches: [['return (blocking & this.#awaited) !== 0;', 'return false;']],
   },
 } as const satisfies Record<string, Control>;
 

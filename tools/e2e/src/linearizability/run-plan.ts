@@ -52,19 +52,19 @@ async function findFarTag(cluster: ChaosCluster, tag: string): Promise<string> {
   }
 }
 
-/** A record that stays would keep its keys locked, or its slots from migrating. Only refusals may, because they expire. */
-async function untilForgotten(cluster: ChaosCluster): Promise<void> {
+/** Waits until no record has a field. A prepared one has `part`, and all but the refusals, which expire, have `info`. */
+async function untilNoRecordHas(cluster: ChaosCluster, field: 'part' | 'info'): Promise<void> {
   // A server that has been replaced keeps its old data until it joins a shard again.
   for (const { address } of (await cluster.fetchShards()).flat()) {
     await withClient(`redis://${address}/15`, (client) => {
       const hasNone = async (): Promise<true> => {
         for (const key of await client.keys('undermoon:txn:*')) {
-          const info = await client.hget(key, 'info');
-          if (info !== null) throw new Error(`it has ${info}`);
+          if ((await client.hexists(key, field)) === 1)
+            throw new Error(`it has ${await client.hget(key, 'info')}`);
         }
         return true;
       };
-      return until(`${address} forgets its transactions`, hasNone, {
+      return until(`${address} finishes its transactions`, hasNone, {
         timeoutMs: RECOVERY_MS,
         intervalMs: 200,
       });
@@ -82,7 +82,13 @@ export async function runPlan(plan: Plan): Promise<boolean> {
   let hasPassed = true;
   for (const scene of scenes) {
     const random = seededRandom(seed).fork(scene.name);
-    if (!(await runScene(cluster, scene, random, control !== undefined))) hasPassed = false;
+    if (
+      !(await runScene(cluster, scene, random, {
+        isControl: control !== undefined,
+        isLast: scene === scenes.at(-1),
+      }))
+    )
+      hasPassed = false;
   }
   await cluster.stop();
   return hasPassed;
@@ -93,7 +99,7 @@ async function runScene(
   cluster: ChaosCluster,
   scene: Scene,
   random: SeededRandom,
-  isControl: boolean,
+  { isControl, isLast }: { readonly isControl: boolean; readonly isLast: boolean },
 ): Promise<boolean> {
   const { name, steps, operationsMin } = scene;
   const startMs = performance.now();
@@ -117,8 +123,10 @@ async function runScene(
     }
     // Next to the clients, or to the locks that they leave, one of these reads could time out.
     await workload.stop();
-    await untilForgotten(cluster);
+    await untilNoRecordHas(cluster, 'part');
     await workload.readAllKeys();
+    // A record that stays would keep its slots from migrating. Each waits for the disks first.
+    if (isLast && !isControl) await untilNoRecordHas(cluster, 'info');
   } catch (caught) {
     error = getErrorMessage(caught);
   }
