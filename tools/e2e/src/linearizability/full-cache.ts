@@ -8,7 +8,7 @@ import { type Command, createIoredis } from './connections.ts';
 const LIMIT = { 'redis.maxmemory': '16mb', 'redis.maxmemory-policy': 'allkeys-lfu' };
 const NO_LIMIT = { 'redis.maxmemory': '0', 'redis.maxmemory-policy': 'noeviction' };
 const ENTRY = 'x'.repeat(8000);
-const ENTRIES_PER_BATCH = { filling: 200, full: 4 };
+const ENTRIES_PER_BATCH = { filling: 200, full: 16 };
 const FILL = { timeoutMs: 60_000, intervalMs: 1 };
 
 /**

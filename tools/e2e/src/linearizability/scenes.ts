@@ -55,7 +55,7 @@ const CALM = repeat<FaultName>(6, 'none');
 export const SCENES = {
   unconfirmed: { ...createScene('unconfirmed', ['kill', 'unplug']), hasSingleKeys: true },
   relock: createScene('relock', ['kill-lender', 'kill-lender']),
-  switchover: createScene('switchover', repeat(8, 'drain')),
+  switchover: createScene('switchover', repeat(14, 'drain')),
   pipelines: createScene('pipelines', ['cut-pipeline', 'cut-pipeline']),
   blocking: createScene('blocking', CALM, QUEUE, [
     ...repeat(2, PUSH, ...REAPERS),
@@ -74,7 +74,7 @@ export const SCENES = {
   ]),
   flushes: createScene('flushes', CALM, DATABASE, [...FLUSHES, ...repeat(2, MSET, MGET), SET_GET]),
   counts: createScene('counts', CALM, DATABASE, [...COUNTS, ...GROUP_FORMS]),
-  cache: createScene('cache', ['fill-cache'], CACHE, GROUP_FORMS),
+  cache: createScene('cache', repeat(5, 'fill-cache'), CACHE, GROUP_FORMS),
 } as const satisfies Record<string, Scene>;
 
 /** Plans every operation under every fault. Flushes and evictions would hide lost writes, so they follow on their own. */
@@ -97,6 +97,6 @@ export function planMixedScenes(random: SeededRandom, replicas: number): Scene[]
   return [
     { name: 'mixed', hasSingleKeys: true, families, steps, operationsMin },
     createScene('database', ['none', 'none'], DATABASE, [...FLUSHES, ...COUNTS, ...GROUP_FORMS]),
-    SCENES.cache,
+    createScene('cache', ['fill-cache'], CACHE, GROUP_FORMS),
   ];
 }
