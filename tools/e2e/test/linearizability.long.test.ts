@@ -1,7 +1,6 @@
 // `pnpm e2e linearizability` compares a cluster with a specification. This compares the specification with one server.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { setTimeout as wait } from 'node:timers/promises';
 
 import { seededRandom, startRedis } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';
@@ -10,7 +9,7 @@ import { buildChecker, runChecker } from '../src/linearizability/porcupine.ts';
 import { planMixedScenes } from '../src/linearizability/scenes.ts';
 import { Workload } from '../src/linearizability/workload.ts';
 
-const HISTORY_MS = 3000;
+const OPERATIONS = 1000;
 
 it.for(planMixedScenes(seededRandom(1), 1))(
   'accepts the history of one server in the scene $name, but not with a wrong reply',
@@ -23,7 +22,7 @@ it.for(planMixedScenes(seededRandom(1), 1))(
     await using server = await startRedis();
     const hosts = [{ getAddress: () => server.address }];
     const workload = new Workload(hosts, seededRandom(1), { hasSingleKeys: false, families });
-    await wait(HISTORY_MS);
+    await expect.poll(() => workload.groups.history.length).toBeGreaterThan(OPERATIONS);
     await workload.untilServed();
     await workload.stop();
     await workload.readAllKeys();

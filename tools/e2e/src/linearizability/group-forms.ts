@@ -18,7 +18,7 @@ local start = now()
 while now() < start + ARGV[2] do end
 ${WRITE_SCRIPT}`;
 
-export const listGets = (keys: readonly string[]): Step[] => keys.map((key) => ['get', key]);
+const listGets = (keys: readonly string[]): Step[] => keys.map((key) => ['get', key]);
 export const listSets = (keys: readonly string[], value: string): Step[] =>
   keys.map((key) => ['set', key, value]);
 
@@ -30,7 +30,7 @@ export function sendForList(
   return connection.send('', [name, ...args]) as Promise<unknown[]>;
 }
 
-export function readAll(turn: GroupTurn): Promise<readonly string[]> {
+function readAll(turn: GroupTurn): Promise<readonly string[]> {
   return turn.record(listGets(turn.keys), () => sendForList(turn, 'MGET', ...turn.keys));
 }
 
