@@ -1,5 +1,6 @@
 import type { Change, ChangePosition, WriteCommand } from './change.ts';
 import { ReplicationError } from './errors.ts';
+import { hideBorrowing } from './hide-borrowing.ts';
 import type { RdbEntry } from './rdb-entry.ts';
 import type { ReplicatedCommand } from './replicated-command.ts';
 import type { ReplicationHandlers } from './session-options.ts';
@@ -93,7 +94,8 @@ export class ChangeCollector {
     }
     this.#transaction = null;
     const position = this.#advance(offset);
-    if (commands.length > 0) this.#emit({ type: 'write', commands, position }, bytes);
+    const shown = hideBorrowing(commands);
+    if (shown.commands.length > 0) this.#emit({ type: 'write', ...shown, position }, bytes);
   }
 
   /** Returns a copy of the new position, which the consumer may modify. */

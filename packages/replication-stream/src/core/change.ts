@@ -59,6 +59,11 @@ export interface WriteCommand {
 export interface WriteChange {
   readonly type: 'write';
   readonly commands: readonly WriteCommand[];
+  /**
+   * In an undermoon cluster, the keys of other shards that the commands could read, as payloads for RESTORE. Their own
+   * shards report their changes.
+   */
+  readonly inputs?: readonly { readonly key: Buffer; readonly dump: Buffer }[];
   /** The position after these commands. */
   readonly position: ChangePosition;
 }
