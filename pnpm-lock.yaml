@@ -864,6 +864,9 @@ importers:
         specifier: workspace:*
         version: link:../slots
     devDependencies:
+      '@undermoon/replication-stream':
+        specifier: workspace:*
+        version: link:../replication-stream
       '@undermoon/testkit':
         specifier: workspace:*
         version: link:../../tools/testkit

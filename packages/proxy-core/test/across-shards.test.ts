@@ -2,61 +2,29 @@
 import { EventEmitter, once } from 'node:events';
 import { encodeCommand } from '@undermoon/resp';
 import { stringKeySlot } from '@undermoon/slots';
-import { RawClient, type RedisServer, seededRandom, startRedis } from '@undermoon/testkit';
-import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { seededRandom } from '@undermoon/testkit';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
+import {
+  A,
+  ask,
+  B,
+  C,
+  D,
+  type Line,
+  listRecords,
+  NEXT_TO_A,
+  REPLICATED,
+  useFourShards,
+} from './four-shards.ts';
 import { read as readReplies } from './plugins/plugin-fixture.ts';
-import { keysIn, Shards, type SlotAssignment, TextClient, TWO_EACH } from './shards.ts';
+import { keysIn, type Shards, type SlotAssignment, type TextClient, TWO_EACH } from './shards.ts';
 import { freeze } from './use-replicated.ts';
 
-const REPLICATED = { config: [['durability', 'replicated']] as [string, string][] };
-/** One key on each of the four shards. */
-const [A = '', B = '', C = '', D = ''] = TWO_EACH.flatMap(([range]) => keysIn(range, 1));
-const [, NEXT_TO_A = ''] = keysIn(TWO_EACH[0]![0], 2);
 const SWAP = `local a, b = redis.call('GET', KEYS[1]), redis.call('GET', KEYS[2])
 redis.call('SET', KEYS[1], b) redis.call('SET', KEYS[2], a) return {a, b}`;
 
-type Line = string | readonly string[];
-let servers: RedisServer[];
-let plain: RedisServer;
-
-beforeAll(async () => {
-  [plain, ...servers] = (await Promise.all(Array.from({ length: 5 }, () => startRedis()))) as [
-    RedisServer,
-    ...RedisServer[],
-  ];
-});
-afterAll(() => Promise.all([plain, ...servers].map((server) => server.stop())));
-beforeEach(async () => {
-  for (const server of [plain, ...servers]) await ask(server, 'CONFIG SET maxmemory 0', 'FLUSHALL');
-});
-
-async function ask({ address }: RedisServer, ...lines: Line[]): Promise<string[]> {
-  await using client = await RawClient.connect(address);
-  return await new TextClient(client).query(...lines);
-}
-
-async function start(options: ProxyServerOptions, owners = TWO_EACH): Promise<Shards> {
-  const shards = await Shards.startProxies(servers, options);
-  onTestFinished(async () => {
-    await shards.closeClients();
-    for (const proxy of shards.proxies) proxy.destroy();
-  });
-  if (owners.length > 0) await shards.sendMetadata(owners, REPLICATED);
-  return shards;
-}
-
-/** Lists the prepared and committed records of a server. */
-async function listRecords(server: RedisServer): Promise<string> {
-  const script = `return (function(found) for _, key in ipairs(redis.call('KEYS', 'undermoon:txn:*')) do
-    if redis.call('HEXISTS', key, 'info') == 1 then table.insert(found, key) end end return found end)({})`;
-  return (await ask(server, 'SELECT 15', ['EVAL', script, '0']))[1]!;
-}
-
-async function expectNoRecords(): Promise<void> {
-  const list = () => Promise.all(servers.map((server) => listRecords(server)));
-  await expect.poll(list, { timeout: 20_000 }).toEqual(['[]', '[]', '[]', '[]']);
-}
+const { servers, start, expectNoRecords } = useFourShards();
 
 describe.each([1, 2])('with %i threads', (threads) => {
   test('random pipelines get the replies of a plain server', async () => {
@@ -105,7 +73,7 @@ describe.each([1, 2])('with %i threads', (threads) => {
       const lines = Array.from({ length: 12 }, createStep).flat();
       const [got, expected] = await Promise.all([
         clients[round % 2]!.query(...lines),
-        ask(plain, ...lines),
+        ask(servers[4]!, ...lines),
       ]);
       const label = (reply: string, i: number): string => `${String(lines[i])} -> ${reply}`;
       expect(got.map(label)).toEqual(expected.map(label));
@@ -239,10 +207,10 @@ describe.each([0, 1])('a read of a client that does not pipeline, on proxy %i', 
     const [reader, writer] = [await shards.connect(proxy), await shards.connect(proxy)];
     const [a, d] = ['a'.repeat(300_000), 'd'.repeat(200_000)];
     for (const line of [`SET ${A} ${a}`, `SET ${C} c`, `SET ${D} ${d}`, `RPUSH ${B} list`])
-      await Promise.all([writer.query(line), ask(plain, line)]);
+      await Promise.all([writer.query(line), ask(servers[4]!, line)]);
     for (const name of ['MGET', 'EXISTS']) {
       const line = `${name} ${D} ${A} missing ${B} ${C} ${D}`;
-      expect(await reader.query(line)).toEqual(await ask(plain, line));
+      expect(await reader.query(line)).toEqual(await ask(servers[4]!, line));
     }
   });
 });
@@ -281,7 +249,7 @@ test.each<[string, Line[]]>([
   ],
 ])('%s gets the replies of a plain server', async (_, lines) => {
   const client = await (await start({})).connect();
-  expect(await client.query(...lines)).toEqual(await ask(plain, ...lines));
+  expect(await client.query(...lines)).toEqual(await ask(servers[4]!, ...lines));
 });
 
 test('a full server rejects a command as a whole, but not one that frees memory', async () => {
@@ -430,7 +398,7 @@ test('SORT finds weights and values on every shard, in several batches', async (
     `LRANGE ${D} 0 -1`,
   ];
   const client = await (await start({})).connect();
-  expect(await client.query(...lines)).toEqual(await ask(plain, ...lines));
+  expect(await client.query(...lines)).toEqual(await ask(servers[4]!, ...lines));
 });
 
 describe('while a shard does not answer a transaction', () => {

@@ -91,6 +91,13 @@ export class ConnectionLocks {
     return gate !== null && (this.#loop.keyLocks.hasAny || !gate.isRelocked) && !ignoresLocks;
   }
 
+  /** Returns the lock that a command on this key would wait for. */
+  findKey(key: Buffer): KeyLock | null {
+    const { options, binding } = this.#connection;
+    const marks = options.gate?.unconfirmed.marks;
+    return marks ? this.#loop.keyLocks.findKey(marks, binding.database, key, 0, key.length) : null;
+  }
+
   /** If the batch must wait, returns `true`, and has it sent again when that may have changed. */
   hold(bytes: Buffer, end: number): boolean {
     const { keyLocks } = this.#loop;

@@ -120,6 +120,8 @@ const KINDS = {
   'tenure-ended': ignore as Action<{ server: NodeAddress; hadLocks: boolean }>,
   /** Grants no new lock on a server until the present ones have ended, or one is stale. */
   'pause-locks': ignore as Action<{ server: NodeAddress }>,
+  /** Waits until a server's disk has everything that it has written, if it keeps an AOF. `false` if that has failed. */
+  'sync-disk': some as Query<boolean, { server: NodeAddress }>,
   /** PUBSUB CHANNELS and SHARDCHANNELS: returns the names that have subscribers. */
   topics: union as ListQuery<string, OnPort<{ of: TopicKind; pattern: string | null }>>,
   /** PUBSUB NUMSUB and SHARDNUMSUB: returns the number of subscribers for each name. */

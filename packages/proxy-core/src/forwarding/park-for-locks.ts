@@ -45,6 +45,29 @@ function getView({ context, session }: Client, group: BackendGroup | undefined):
   return { locks: context.loop.keyLocks, marks: unconfirmed.marks, sources, database };
 }
 
+/**
+ * For a step of a command that the proxy emulates. Calls `send` as soon as no key is locked on the server of its slot,
+ * or the hold time has passed.
+ */
+export function whenKeysFree(
+  client: Client,
+  keys: readonly Buffer[],
+  slots: readonly number[],
+  send: () => void,
+  sinceMs: number = client.context.loop.runningMs,
+): void {
+  const { loop, groups, table, timeouts } = client.context;
+  const mayWait =
+    loop.keyLocks.hasAny && loop.runningMs - sinceMs < timeouts.deadlines.commandWaitMs;
+  for (const [i, key] of mayWait ? keys.entries() : []) {
+    const view = getView(client, groups[table.slots[slots[i] ?? -1] ?? -1]);
+    const lock = view?.locks.findKey(view.marks, view.database, key, 0, key.length);
+    if (lock)
+      return loop.keyLocks.wait(lock, () => whenKeysFree(client, keys, slots, send, sinceMs));
+  }
+  send();
+}
+
 /** Parks the client if a lock forbids its command on the server of `slot`, or on any if that is negative. */
 export function parkForLocks(client: Client, call: Call, slot: number): Verdict {
   const { context, session } = client;

@@ -192,6 +192,7 @@ function createServerHandlers({
   | 'relocked'
   | 'tenure-ended'
   | 'pause-locks'
+  | 'sync-disk'
 > {
   return {
     settle: ({ server }, respond) =>
@@ -211,6 +212,7 @@ function createServerHandlers({
     unlock: (request, respond) => respond(getAtomic().locks.remove(request)),
     relocked: (request, respond) => respond(getAtomic().locks.onRelocked(request)),
     'tenure-ended': (request, respond) => respond(getAtomic().locks.onTenureEnded(request)),
+    'sync-disk': ({ server }, respond) => void getAtomic().syncDisk(server).then(respond),
     'pause-locks': ({ server }, respond) => getAtomic().pauseLocks(server, respond),
   };
 }

@@ -23,6 +23,7 @@ import type { Operation } from './operation.ts';
 import type { Coordinator } from './run-batch.ts';
 import { runDirectly } from './run-directly.ts';
 import { Scheduler } from './scheduler.ts';
+import { fetchFacts, syncDisk } from './server-records.ts';
 import { ShardLinks } from './shard-links.ts';
 import { ShardSide } from './shard-side.ts';
 import { isResharded } from './shard-map.ts';
@@ -108,6 +109,12 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
   pauseLocks(server: NodeAddress, callback: () => void): void {
     if (this.#side === null) callback();
     else this.#side.holds.pause(server, callback);
+  }
+
+  /** Handles the request `sync-disk`. */
+  async syncDisk(address: NodeAddress): Promise<boolean> {
+    const server = { context: this.#servers.standalone, group: { address } };
+    return this.#side !== null && syncDisk(server, await fetchFacts(server).catch(() => null));
   }
 
   awaitHandover(server: NodeAddress | null, callback: (isOver: boolean) => void): void {

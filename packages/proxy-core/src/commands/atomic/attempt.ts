@@ -27,6 +27,7 @@ import { encodeRedo } from './redo.ts';
 const ID_PREFIX = randomBytes(9).toString('base64url');
 let idCount = 0;
 const RETRY_MS = 20;
+const PING = encodeCommand(['PING']);
 const RESTORE = Buffer.from('\r\nRESTORE\r\n');
 const REPLY_LOST = errorReply(
   'ERR connection to a shard was lost, the command has been committed but its reply is missing',
@@ -164,10 +165,29 @@ export class Attempt {
   }
 
   async runWithLocks(): Promise<Outcome> {
-    const outcome = (await this.#lock()) ?? (await (this.#isRead ? this.#read() : this.#write()));
+    const outcome =
+      (await this.#checkShards()) ??
+      (await this.#lock()) ??
+      (await (this.#isRead ? this.#read() : this.#write()));
     // What is left are locks and prepared parts of an attempt that one shard has turned away.
     for (const share of this.#engaged) void this.#call('abort', share);
     return outcome;
+  }
+
+  /** A whole shard must not stay locked for one that is already down. A home keeps no lock while it waits. */
+  async #checkShards(): Promise<Outcome | null> {
+    if (!this.#lenders.some(({ isWholeShard }) => isWholeShard)) return null;
+    const responses = await Promise.all(this.#shares.map((share) => this.#runOwn(share, [], PING)));
+    const failures = listFailures(this.#shares, responses.map(withoutEffect), 'done');
+    return failures.length > 0 ? failures : null;
+  }
+
+  /** Runs one command of the coordinator's own, which writes these keys. */
+  #runOwn({ slot, slots }: Share, keys: readonly string[], body: Buffer): Promise<Response> {
+    const { links, common } = this.#options;
+    const own = { keys, slots: [...slots], count: 1, isRead: false, hasScripts: false };
+    const direct = { ...common, ...own, isTransaction: false };
+    return links.call({ verb: 'run', id: '', slot, direct, body, mayWait: true });
   }
 
   /** Takes the contended locks. With WATCH it takes all, because only then can the watched keys no longer change. */
@@ -381,17 +401,12 @@ export class Attempt {
   }
 
   /** A cache that has evicted the record of a part may have skipped it. Its keys must not keep their old values. */
-  async #evict({ slot, keys, slots }: Share): Promise<void> {
-    const { links, common, context, isOver } = this.#options;
-    if (keys.size === 0) return;
-    const body = encodeCommand([
-      'UNLINK',
-      ...Array.from(keys, (key) => Buffer.from(key, 'latin1')),
-    ]);
-    const own = { keys: [...keys], slots: [...slots], count: 1, isRead: false, hasScripts: false };
-    const direct = { ...common, ...own, isTransaction: false };
-    const call = { verb: 'run', id: '', slot, direct, body, mayWait: true } as const;
-    while ((await links.call(call)).status !== 'done' && !isOver())
+  async #evict(share: Share): Promise<void> {
+    const { context, isOver } = this.#options;
+    const keys = [...share.keys];
+    if (keys.length === 0) return;
+    const body = encodeCommand(['UNLINK', ...keys.map((key) => Buffer.from(key, 'latin1'))]);
+    while ((await this.#runOwn(share, keys, body)).status !== 'done' && !isOver())
       await sleep(context.clock, RETRY_MS);
   }
 
@@ -430,7 +445,7 @@ export class Attempt {
     if (watched === null) return {};
     const times = [...this.#locked.values()].map(({ expiresAtMs = Infinity }) => expiresAtMs);
     const deadlineMs = Math.min(...times);
-    const isClockAhead = (this.#locked.get(share)?.atMs ?? 0) >= deadlineMs;
+    const isClockAhead = (this.#locked.get(share)?.atMs ?? 0) > deadlineMs;
     return {
       watched: [...new Set(watched.keys).intersection(share.keys)],
       ...(deadlineMs < Infinity && { deadlineMs, isClockAhead }),

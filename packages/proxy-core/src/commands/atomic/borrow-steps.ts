@@ -99,10 +99,11 @@ export async function runHome(
     const payload = copies[i]?.[2];
     return Buffer.isBuffer(payload) && (payload[0] ?? 0) >= FIRST_TYPE_WITH_TTLS;
   };
-  // After a copy has failed, the commands have run on other values than the lenders have.
+  // After a copy has failed, the commands have run on other values than the lenders have. For a coordinator of 0.2, the
+  // lenders save no keys.
   const unsaved = isError(borrowed)
     ? keys
-    : [...(part.unsaved ?? []), ...keys.filter(hasFieldTtls)];
+    : [...(part.unsaved ?? keys), ...keys.filter(hasFieldTtls)];
   return describeCommit({ ...part, unsaved }, body, { borrowed, own, returned });
 }
 

@@ -8,9 +8,12 @@ import type { RecordName, ShardCaller, ShardHost } from './ports.ts';
 
 /** Bounds the length of one command. */
 const DELETIONS_MAX = 1000;
+/** Records wait this long in any case, so that one sync covers many, and a disk's own cache has time too. */
+const KEEP_MS = 1000;
 
 interface Kept extends RecordName {
   readonly master: Master;
+  readonly sinceMs: number;
   /** The number of shards that have not synced it. */
   unsyncedCount: number;
 }
@@ -36,14 +39,17 @@ export class Retention {
   /** Every shard of the transaction must have committed. */
   keep(master: Master, { id, slot, shards: slots }: TransactionInfo): void {
     const shards = new Set(slots.map((each) => this.#host.findShard(each)));
-    const kept = { id, slot, master, unsyncedCount: shards.size };
+    const kept = { id, slot, master, sinceMs: this.#host.nowMs, unsyncedCount: shards.size };
     for (const shard of shards) getOrCreate(this.#unsynced, shard, () => []).push(kept);
   }
 
   tick(): void {
-    for (const [shard, records] of this.#unsynced) {
-      if (this.#asked.has(shard)) continue;
-      this.#unsynced.delete(shard);
+    const { nowMs } = this.#host;
+    for (const [shard, waiting] of this.#unsynced) {
+      if (this.#asked.has(shard) || nowMs - (waiting[0]?.sinceMs ?? 0) < 1.5 * KEEP_MS) continue;
+      const count = waiting.findLastIndex(({ sinceMs }) => nowMs - sinceMs >= KEEP_MS) + 1;
+      const records = waiting.splice(0, count);
+      if (waiting.length === 0) this.#unsynced.delete(shard);
       this.#asked.add(shard);
       this.#watch(this.#sync(shard, records).finally(() => this.#asked.delete(shard)));
     }

@@ -1,17 +1,18 @@
 // Reads the state of a master's bookkeeping database and its disk, on the control connection, which needs no permit.
 import { randomBytes } from 'node:crypto';
-import { BOOKKEEPING_KEYS, TRANSACTION_COUNTER } from '@undermoon/cluster-meta';
+import { BOOKKEEPING_KEYS, type NodeAddress, TRANSACTION_COUNTER } from '@undermoon/cluster-meta';
 import { TRANSACTION_PREFIX, type TransactionInfo } from '@undermoon/migration/internal';
 import { encodeCommand, parseInfo } from '@undermoon/resp';
 import { requireDefined, sleep } from '@undermoon/runtime';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 import { CHECK_SERVER, UPDATE_RECORD } from '../../protocol/commit-scripts.ts';
 import { getBulkPayload, isError, splitElements } from '../../protocol/replies.ts';
+import type { ProxyContext } from '../../request/context.ts';
 import { EXEC, exchange, findError, MULTI, readExec } from './exchange.ts';
 import { EMPTY, splitBulks } from './messages.ts';
 import type { DiskPosition, StoredRecord } from './ports.ts';
 import { decodeRedo, type RedoEntry } from './redo.ts';
-import { encodeScript, SELECT_0, SELECT_RECORDS, type Server, TRANSIENT } from './server-calls.ts';
+import { encodeScript, SELECT_0, SELECT_RECORDS, TRANSIENT } from './server-calls.ts';
 
 const SCAN_COUNT = 100;
 const SYNC_POLL_MS = 100;
@@ -27,6 +28,11 @@ const INFO = ['server', 'memory', 'persistence', 'stats'].map((section) =>
 
 /** A lasting error of the server, as opposed to a reply that is missing now. */
 export class ServerProblem extends Error {}
+
+interface Server {
+  readonly context: ProxyContext;
+  readonly group: { readonly address: NodeAddress };
+}
 
 /** The fields of a hash. */
 type Fields = ReadonlyMap<string, Buffer>;
@@ -213,8 +219,9 @@ export async function markRun(server: Server, runId: string): Promise<void> {
   await ask(server, [encodeCounterUpdate('run', runId)]);
 }
 
-/** Resolves with `true` once the server's AOF has all earlier writes on disk. */
-export async function syncDisk(server: Server): Promise<boolean> {
+/** Resolves with `true` once the server's AOF has all earlier writes on disk, or at once if it has none. */
+export async function syncDisk(server: Server, facts: ServerFacts | null): Promise<boolean> {
+  if (facts?.hasAof !== true) return facts !== null;
   const { clock } = server.context;
   // WAITAOF is about the last write of its connection, and does not block inside a transaction.
   const marked = await ask(server, [CLIENT_ID, encodeCounterUpdate('synced', Date.now())]);

@@ -196,8 +196,7 @@ export class ServerStore implements ShardStore, Server {
   }
 
   async sync(): Promise<boolean> {
-    const facts = await this.#getFacts();
-    return facts !== null && (!facts.hasAof || records.syncDisk(this));
+    return records.syncDisk(this, await this.#getFacts());
   }
 
   listRedo(lineage: string): Promise<RedoEntry[] | null> {

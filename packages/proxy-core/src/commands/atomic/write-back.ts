@@ -105,6 +105,7 @@ function findEffect(
     case COMMAND_ID.UNLINK:
       return [name, key];
     case COMMAND_ID.MSET:
+      return ['SET', key, next];
     case COMMAND_ID.MSETNX:
       return unless(reply.equals(ZERO), ['SET', key, next]);
     case COMMAND_ID.MSETEX: {

@@ -61,6 +61,14 @@ export function batchKeys<T extends { readonly key: Buffer }>(
 
 /** Resolves with a `KEY_STATE` for each key. Any failure, including a redirect, makes it unknown. */
 async function probeKeys(connection: BackendConnection, keys: readonly Buffer[]): Promise<string> {
+  // The waiters of all other keys would wait for a lock too.
+  const locked = connection.locks.mayApply ? keys.map((key) => connection.locks.findKey(key)) : [];
+  if (locked.some((lock) => lock !== null)) {
+    const free = keys.filter((_, i) => locked[i] === null);
+    const states = free.length === 0 ? '' : await probeKeys(connection, free);
+    let at = 0;
+    return locked.map((lock) => (lock === null ? states.charAt(at++) : KEY_STATE.UNKNOWN)).join('');
+  }
   const { isProxy } = connection.options.kind;
   const command = [...(isProxy ? ['UMCTL'] : []), 'EXISTS', ...keys];
   // Counted in advance, so that the server never reports a miss that is not known to be the proxy's.

@@ -3,6 +3,7 @@
 import { encodeCommand } from '@undermoon/resp';
 import { sleep } from '@undermoon/runtime';
 import { getBulkPayload, isError, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
+import { whenKeysFree } from '../../forwarding/park-for-locks.ts';
 import { getKeySlot, isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
 import type { Client } from '../../request/context.ts';
 import { fetchReplies } from './fan-out-call.ts';
@@ -29,20 +30,24 @@ export async function sendByKey(
  * Sends `commands[i]` to the owner of `keys[i]`. Returns `blocked`, without sending anything, if any of the slots
  * is blocked.
  */
-export async function sendEachByKey(
+export function sendEachByKey(
   client: Client,
   keys: readonly Buffer[],
   commands: readonly Buffer[],
 ): Promise<readonly Buffer[] | 'blocked'> {
   const { context } = client;
   const slots = keys.map((key) => getKeySlot(client, key, 0, key.length));
-  if (isAnySlotBlocked(context, slots)) return 'blocked';
-  // A negative target has no backend, and its command gets an error reply.
-  const targets = slots.map((slot) => context.table.slots[slot] ?? -1);
-  return fetchReplies(
-    client,
-    commands.map((command, i) => ({ target: targets[i] ?? -1, slot: slots[i], command })),
-  );
+  const send = (): Promise<readonly Buffer[]> | 'blocked' => {
+    if (isAnySlotBlocked(context, slots)) return 'blocked';
+    // A negative target has no backend, and its command gets an error reply.
+    const targets = slots.map((slot) => context.table.slots[slot] ?? -1);
+    return fetchReplies(
+      client,
+      commands.map((command, i) => ({ target: targets[i] ?? -1, slot: slots[i], command })),
+    );
+  };
+  // They must be sent during the wake-up, before the next transaction takes a key.
+  return new Promise((resolve) => whenKeysFree(client, keys, slots, () => resolve(send())));
 }
 
 export interface RestoreOptions {

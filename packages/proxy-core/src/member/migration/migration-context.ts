@@ -43,6 +43,8 @@ export interface MigrationContext extends ServerAccess {
    * With `null`, waits only for the table. Resolves to false if that could not be confirmed.
    */
   settle(server: NodeAddress | null): Promise<boolean>;
+  /** Resolves with `true` once the server's AOF, if it has one, has all earlier writes on disk. */
+  syncDisk(server: NodeAddress): Promise<boolean>;
   /** Publishes the routing table again, after a change in which slots are served or blocked, or have leftover keys. */
   onRoutes(): void;
   /**

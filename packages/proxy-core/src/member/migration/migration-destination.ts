@@ -74,7 +74,7 @@ export class MigrationDestination {
   #run: string | null | undefined = undefined;
   /** A message that names the replicas still behind `REPLICA_WAIT_MS` after the handover. `null` before then. */
   #replicaWait: string | null = null;
-  /** True once the replicas have caught up. The source may then delete its keys. */
+  /** True once the replicas and the disk have caught up. The source may then delete its keys. */
   #isSafe = false;
   readonly #context: MigrationContext;
   readonly #store: RecordStore;
@@ -424,10 +424,7 @@ export class MigrationDestination {
     if (role.kind === 'master' && target !== null) {
       const needed = this.#context.listNeededReplicas(this.end.meta.dstNodeAddress);
       const behind = findReplicasBehind(this.#replicas, role.replicas, target, needed);
-      if (behind.length === 0) {
-        this.#isSafe = true;
-        return;
-      }
+      if (behind.length === 0) return this.#watchDisk(run);
       const count = role.replicas.length;
       // Replicas report their offsets only once per second, so the first poll asks them to do it now.
       if (offset === null && count > 0) void this.#store.requestReplicaAcks(count);
@@ -438,6 +435,15 @@ export class MigrationDestination {
     }
     const delayMs = computePollDelayMs(clock.monotonicMs() - since);
     this.#cancelTimer = clock.after(delayMs, () => void this.#watchReplicas(target, since));
+  }
+
+  /** A power loss would otherwise take the end of the copy, after the source has deleted its keys. */
+  async #watchDisk(run: string | null | undefined): Promise<void> {
+    const isSynced = await this.#context.syncDisk(this.end.meta.dstNodeAddress);
+    if (this.#isStopped || this.#ownership !== 'owner' || run !== this.#run) return;
+    this.#isSafe = isSynced;
+    if (!isSynced)
+      this.#cancelTimer = this.#context.clock.after(RETRY_MS, () => void this.#watchDisk(run));
   }
 }
 

@@ -80,6 +80,8 @@ export class SlotMigrator {
       getSharedSource: (server) => this.#getSharedSource(server),
       getRunId: (server) => this.#routed.runs.get(server),
       settle: (server) => this.#settle(server),
+      syncDisk: (server) =>
+        new Promise((resolve) => this.#options.queryLoops({ kind: 'sync-disk', server }, resolve)),
       sweep: (server, sweep) => this.#sweep(server, sweep),
       onAborted: (server) => this.#leftovers.get(server)?.recheck(),
       endTransfers: (server) => this.#endTransfers(server),
