@@ -16,11 +16,14 @@ export function allocateKeyMarks(): Int32Array {
 
 /** Returns the numbers that stand for Latin-1 keys in a server's marks and locks. */
 export function hashKeys(marks: KeyMarks, keys: readonly string[]): number[] {
-  return keys.map((key) => {
-    if (key.length > SCRATCH.length) return marks.hash(Buffer.from(key, 'latin1'), 0, key.length);
-    for (let i = 0; i < key.length; i++) SCRATCH[i] = key.charCodeAt(i);
-    return marks.hash(SCRATCH, 0, key.length);
-  });
+  const hashes: number[] = [];
+  for (let at = 0; at < keys.length; at++) {
+    const key = keys[at]!;
+    const bytes = key.length > SCRATCH.length ? Buffer.allocUnsafe(key.length) : SCRATCH;
+    for (let i = 0; i < key.length; i++) bytes[i] = key.charCodeAt(i);
+    hashes.push(marks.hash(bytes, 0, key.length));
+  }
+  return hashes;
 }
 
 /** Returns a monotonic time that all threads share, in microseconds. It wraps around, so only differences count. */
