@@ -33,7 +33,8 @@ test.for(Object.keys(TABLE) as CommandKind[])('chooses the path of the kind %s',
     );
   const refused = MODES.map(() => 'refused refused refused');
   expect(tabulate('standalone')).toEqual(TABLE[kind]);
-  expect(tabulate('forwarding')).toEqual(kind === 'script' ? refused : TABLE[kind]);
+  const forwarding = kind === 'divisible' ? TABLE[kind].with(1, 'direct parts parts') : TABLE[kind];
+  expect(tabulate('forwarding')).toEqual(kind === 'script' ? refused : forwarding);
   expect(tabulate('splitting')).toEqual(kind === 'divisible' ? TABLE[kind] : refused);
   expect(tabulate('cluster')).toEqual(refused);
   expect(tabulate('standalone', false)).toEqual(

@@ -62,8 +62,10 @@ export function choosePath(
   switch (kind) {
     case 'divisible':
       if (spread === 'local') return 'direct';
-      // Only the protocol lets another proxy run several slots at once, or say that they have moved apart.
-      return mode === 'replicated' || (hasLocks && spread === 'peer') ? 'commit' : 'parts';
+      if (mode === 'replicated') return 'commit';
+      // Only the protocol lets another proxy run several slots at once. Active redirection also serves next to proxies
+      // of undermoon 0.6, which lack it.
+      return hasLocks && spread === 'peer' && port !== 'forwarding' ? 'commit' : 'parts';
     case 'combining':
       return hasLocks ? 'commit' : 'copies';
     case 'indivisible':
