@@ -8,20 +8,20 @@ import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 import { CHECK_SERVER, UPDATE_RECORD } from '../../protocol/commit-scripts.ts';
 import { getBulkPayload, isError, splitElements } from '../../protocol/replies.ts';
 import type { ProxyContext } from '../../request/context.ts';
-import { EXEC, exchange, findError, MULTI, readExec } from './exchange.ts';
+import { exchange, findError } from './exchange.ts';
 import { EMPTY, splitBulks } from './messages.ts';
 import type { DiskPosition, StoredRecord } from './ports.ts';
 import { decodeRedo, type RedoEntry } from './redo.ts';
 import { encodeScript, SELECT_0, SELECT_RECORDS, TRANSIENT } from './server-calls.ts';
 
 const SCAN_COUNT = 100;
-const SYNC_POLL_MS = 100;
-/** A server that syncs every second may skip one while its disk is busy. */
-const SYNC_DELAY_MS = 3000;
-/** With `appendfsync no`, Linux writes the file within 30 seconds, and the server never says so. */
-const SYNC_WAIT_MS = 35_000;
-const CLIENT_ID = encodeCommand(['CLIENT', 'ID']);
-const CHECK_SYNC = [CLIENT_ID, MULTI, encodeCommand(['WAITAOF', 1, 0, 0]), EXEC];
+const SYNC_POLL_MS = 20;
+/** A second, and the server's timer. */
+const SYNC_PERIOD_MS = 1200;
+/** Linux writes a file within 30 seconds by itself. */
+const WRITEBACK_MS = 35_000;
+const GET_FSYNC = encodeCommand(['CONFIG', 'GET', 'appendfsync']);
+const INFO_PERSISTENCE = encodeCommand(['INFO', 'persistence']);
 const INFO = ['server', 'memory', 'persistence', 'stats'].map((section) =>
   encodeCommand(['INFO', section]),
 );
@@ -182,15 +182,6 @@ export function createLineage(): string {
   return randomBytes(6).toString('base64url');
 }
 
-/** Sets fields of the counter, which gets a lineage if it has none. */
-function encodeCounterUpdate(...fields: (string | number)[]): Buffer {
-  return encodeScript(
-    UPDATE_RECORD,
-    [TRANSACTION_COUNTER],
-    ['lineage', createLineage(), ...fields],
-  );
-}
-
 /**
  * Finds out whether the server may have lost transactions with the end of its AOF. That is noted in the counter, so
  * that it also holds for a replica that copies the server now.
@@ -216,25 +207,34 @@ export async function checkRestart(
  * still serve reads. At worst it is repaired once more, which changes nothing.
  */
 export async function markRun(server: Server, runId: string): Promise<void> {
-  await ask(server, [encodeCounterUpdate('run', runId)]);
+  const fields = ['lineage', createLineage(), 'run', runId];
+  await ask(server, [encodeScript(UPDATE_RECORD, [TRANSACTION_COUNTER], fields)]);
 }
 
-/** Resolves with `true` once the server's AOF has all earlier writes on disk, or at once if it has none. */
+/**
+ * Resolves with `true` once the server's AOF has all earlier writes on disk, or at once if it has none. WAITAOF would not
+ * do: Redis 7.0 lacks it, and with `everysec` Valkey 9.1 answers it before the next sync is due.
+ */
 export async function syncDisk(server: Server, facts: ServerFacts | null): Promise<boolean> {
   if (facts?.hasAof !== true) return facts !== null;
   const { clock } = server.context;
-  // WAITAOF is about the last write of its connection, and does not block inside a transaction.
-  const marked = await ask(server, [CLIENT_ID, encodeCounterUpdate('synced', Date.now())]);
-  if (marked === null || findError(marked) !== undefined) return false;
-  for (let waitedMs = 0; waitedMs < SYNC_WAIT_MS; waitedMs += SYNC_POLL_MS) {
-    await sleep(clock, SYNC_POLL_MS);
-    const connection = server.context.dedicated.control(server.group.address);
-    const replies = await exchange(server.context, connection, CHECK_SYNC, CHECK_SYNC.length, true);
-    if (!Array.isArray(replies) || String(replies[0]) !== String(marked[0])) return false;
-    const [reply] = readExec(replies) ?? [];
-    // Redis 7.0 lacks the command.
-    if (reply === undefined || isError(reply)) return sleep(clock, SYNC_DELAY_MS).then(() => true);
-    if (String(splitElements(reply)[0]) !== ':0\r\n') return true;
+  const [setting] = (await ask(server, [GET_FSYNC])) ?? [];
+  if (setting === undefined) return false;
+  const policy = isError(setting) ? 'everysec' : String(splitBulks(setting)[1]);
+  if (policy === 'always') return true;
+  if (policy === 'no') return sleep(clock, WRITEBACK_MS).then(() => true);
+  // A sync that is under way may have missed the writes. The next one starts within a second of its end.
+  if (!(await awaitIdleDisk(server))) return false;
+  await sleep(clock, SYNC_PERIOD_MS);
+  return awaitIdleDisk(server);
+}
+
+async function awaitIdleDisk(server: Server): Promise<boolean> {
+  for (let waitedMs = 0; waitedMs < WRITEBACK_MS; waitedMs += SYNC_POLL_MS) {
+    const [reply] = (await ask(server, [INFO_PERSISTENCE])) ?? [];
+    if (reply === undefined || isError(reply)) return false;
+    if (!Number(parseInfo(getBulkPayload(reply)).get('aof_pending_bio_fsync'))) break;
+    await sleep(server.context.clock, SYNC_POLL_MS);
   }
   return true;
 }
