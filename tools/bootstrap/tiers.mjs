@@ -159,8 +159,7 @@ export const LINEARIZABILITY_CONTROLS = [
   'no-deadline',
   'no-saved-keys',
   'own-ttls',
-  'unlocked-flushes',
-  'unlocked-counts',
+  'no-shard-locks',
   'evicted-records',
   'unordered-writes',
 ];

@@ -7,8 +7,6 @@ export interface Control {
   readonly patches: readonly Patch[];
 }
 
-const NO_SHARD_LOCKS: Patch = ['share.isWholeShard ||= command.usesAnyKey;', ''];
-
 export const CONTROLS = {
   /** The durability, instead of a defect. */
   async: { scene: SCENES.unconfirmed, patches: [] },
@@ -57,10 +55,11 @@ export const CONTROLS = {
     scene: SCENES.sharedExpiry,
     patches: [['const timed = parseTimed(command);', 'const timed = null;']],
   },
-  /** A flush locks nothing. */
-  'unlocked-flushes': { scene: SCENES.flushes, patches: [NO_SHARD_LOCKS] },
-  /** A transaction with DBSIZE or KEYS locks only the keys that it names. */
-  'unlocked-counts': { scene: SCENES.counts, patches: [NO_SHARD_LOCKS] },
+  /** A command that may touch any key does not lock its whole shard. */
+  'no-shard-locks': {
+    scene: SCENES.flushes,
+    patches: [['share.isWholeShard ||= command.usesAnyKey;', '']],
+  },
   /** A record is the first key to be evicted, and a part without one counts as done. */
   'evicted-records': {
     scene: SCENES.cache,

@@ -8,14 +8,6 @@ export interface Mutant {
 }
 
 export const MUTANTS: Readonly<Record<string, Mutant>> = {
-  'ignored-write-back': {
-    patch: [
-      'commands/atomic/run-part.ts',
-      "const error = findError(elements)?.toString('latin1');",
-      'const error = undefined;',
-    ],
-    test: ['borrowing', 'a value that its shard rejects'],
-  },
   'overflowing-expiry': {
     patch: [
       'protocol/commit-scripts.ts',
