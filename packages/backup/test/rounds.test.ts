@@ -216,6 +216,7 @@ it('restores from deltas, and adopts those of an archiver that was killed', asyn
     return (await loadExport({ ...options, location: '' })).get('b');
   };
   const { archiver, addPoint } = await startArchiver();
+  const rival = await startArchiver();
   await addPoint();
   const merged = await archive.list('logs/');
   const times: number[] = [];
@@ -236,6 +237,12 @@ it('restores from deltas, and adopts those of an archiver that was killed', asyn
     problems: [],
     newestIntactTime: times[2],
   });
+
+  await rival.addPoint();
+  await rival.archiver.close();
+  const reader = archive.withoutDeltas();
+  expect((await selectPoint(reader, { at: times[1] })).time).toBe(times[1]);
+  expect(await restore(times[1])).toBe('2');
 
   // The first archiver is never heard of again.
   await (await startArchiver()).addPoint();

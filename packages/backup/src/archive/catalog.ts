@@ -26,11 +26,14 @@ export async function listOutline(
   archive: Archive,
   needsDetail: (series: IndexEntry) => boolean = () => false,
 ): Promise<IndexEntry[]> {
-  const { names, isLast } = await archive.listPage('index/');
+  const [{ names, isLast }, all] = await Promise.all([
+    archive.listPage('index/'),
+    readBlocks(archive),
+  ]);
   const oldest = names.flatMap((name) => parseIndexName(name) ?? []);
   if (isLast) return oldest;
   const listed = names.at(-1);
-  const blocks = (await readBlocks(archive)).filter(({ until }) => until > (listed ?? ''));
+  const blocks = all.filter(({ until }) => until > (listed ?? ''));
   const read = async ([i, block]: [number, Block]): Promise<IndexEntry[]> => {
     const entries = parseBlock(block);
     if (i > 0 && !entries.some((entry) => entry.oldest && needsDetail(entry))) return entries;

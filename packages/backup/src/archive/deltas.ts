@@ -94,6 +94,27 @@ export async function loadDeltas(
   return entries;
 }
 
+/**
+ * Loads the deltas with the last point at or before a time, if their archiver has not merged them although another has
+ * stored newer indexes.
+ * @param indexes All of them, or their outline.
+ */
+export async function loadOvertakenDeltas(
+  archive: Archive,
+  indexes: readonly IndexEntry[],
+  at: number,
+): Promise<IndexEntry[]> {
+  const isCandidate = ({ isFull, firstTime }: IndexEntry): boolean => isFull && firstTime <= at;
+  const merged = new Map(indexes.map(({ run, last }) => [run, last]));
+  const newest = indexes.at(-1)?.last ?? 0;
+  const found = (await listDeltas(archive, indexes.findLast(isCandidate)?.first ?? 0)).findLast(
+    (one) => isCandidate(one) && one.last <= newest && one.last > (merged.get(one.run) ?? -1),
+  );
+  if (found === undefined) return [];
+  const loaded = await loadDeltas(archive, found.last - 1, { run: found.run });
+  return loaded.filter(({ name }) => name === found.name);
+}
+
 /** A delta without its key must not pass for the end of the archive. */
 export function throwIfLocked(errors: readonly ObjectError[]): void {
   const locked = errors.find(({ code }) => code === 'WRONG_KEY');

@@ -7,7 +7,7 @@ import { CLOCK_SKEW_MAX_MS, toTime } from '../time.ts';
 import { ignoreUnreadable, type Archive } from './archive.ts';
 import { describeBreak, isEmptied, type Break } from './breaks.ts';
 import { listOutline } from './catalog.ts';
-import { loadDeltas } from './deltas.ts';
+import { loadDeltas, loadOvertakenDeltas } from './deltas.ts';
 import { getMasterOffset, parseIndexName, type IndexEntry, type Mark } from './layout.ts';
 import { findLostIndexes, listChainStarts } from './lost-indexes.ts';
 import { ALL_SLOTS, findMissingSlots, listRounds, GAP_MS } from './rounds.ts';
@@ -115,7 +115,8 @@ async function select(
   const errors: ObjectError[] = [];
   const isOld = at !== null && merged !== undefined && at <= merged.lastTime;
   const deltas = await loadDeltas(archive, merged?.last ?? 0, { errors });
-  const entries = stored.concat(deltas);
+  const overtaken = at === null ? [] : await loadOvertakenDeltas(archive, stored, at);
+  const entries = stored.concat(overtaken, deltas);
   // Like an unreadable index, the last delta must not silently give older data.
   const unreadable = errors.find(({ object }) => {
     const { last = 0, firstTime = 0 } = parseIndexName(object) ?? {};
