@@ -6,7 +6,7 @@ import { A, ask, B, C, D, type Line, useFourShards } from './four-shards.ts';
 import { TextClient } from './shards.ts';
 import { replyToStrings } from './standalone-fixture.ts';
 
-const { servers, start } = useFourShards(['--notify-keyspace-events', 'KA']);
+const { servers, start, stick } = useFourShards(['--notify-keyspace-events', 'KA']);
 /** Runs at the shard of `A`, and borrows the other three keys. */
 const script = (body: string): Line => [
   'EVAL',
@@ -157,6 +157,15 @@ test('a key stays locked until its shard accepts the value that goes back', asyn
   expect(await client.query(`GET ${B}`)).toEqual([expect.stringContaining('a key is locked')]);
   await allow();
   await expect.poll(() => client.query(`GET ${B}`), { timeout: 10_000 }).toEqual(['1']);
+});
+
+test('a command that fails when it goes back is an error', async () => {
+  const client = await (await start()).connect(0);
+  const increment = ['EVAL', "return redis.call('INCR', ARGV[1])", '2', D, A, A];
+  const { thaw, replies } = await stick(client, 'MULTI', increment, `INCR {${A}}other`, 'EXEC');
+  await ask(servers[0]!, `RPUSH ${A} unexpected`);
+  thaw();
+  expect((await replies).at(-1)).toMatch(/could not be copied between shards: WRONGTYPE/);
 });
 
 test('random scripts leave the values of a plain server', async () => {

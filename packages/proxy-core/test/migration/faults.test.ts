@@ -55,6 +55,14 @@ test.each([
   await pollUntil(async () => (await fixture.finished(1)).length > 0);
 });
 
+test("lets the broker commit only after a sync of the destination's AOF", async () => {
+  await using destination = await RawClient.connect(fixture.redis[1]!.address);
+  await destination.command('CONFIG', 'SET', 'appendonly', 'yes', 'appendfsync', 'everysec');
+  const startMs = performance.now();
+  await handOver();
+  expect(performance.now() - startMs).toBeGreaterThan(1000);
+});
+
 test('reports the new owner on both sides before the broker commits', async () => {
   await handOver();
   for (const index of [0, 1]) {

@@ -23,7 +23,7 @@ const SPREAD = {
   second: undefined,
 };
 
-/** A migration does not wait for the disks, so none accompanies a power loss. */
+/** The model of a migration does not wait for the disks, so none accompanies a power loss. */
 const PLANNED: readonly Fault['kind'][] = ['drain', 'balance', 'vacate'];
 
 /** Without a theme, the scenario has no transactions. */

@@ -65,8 +65,9 @@ function parseTimed(command: Buffer): Timed | null {
   const [named, optionsAt] = [NAMED.get(id), OPTIONS_AT.get(id)];
   if ((named ?? optionsAt) === undefined || (id === COMMAND_ID.SET && scanner.argc < 5))
     return null;
-  let args: (Buffer | string)[] = splitBulks(command);
-  const [, key = command, second, third] = splitBulks(command);
+  const given = splitBulks(command);
+  const [, key = command, second, third] = given;
+  let args: (Buffer | string)[] = given;
   if (named !== undefined) {
     const [unit, family] = named;
     const encode: Timed['encode'] = (to, value) =>
@@ -94,6 +95,14 @@ function parseTimed(command: Buffer): Timed | null {
   };
 }
 
+/** Returns the index of the last command that has each argument. A script may take a key from any of them. */
+function findLastUses(commands: readonly Buffer[]): Map<string, number> {
+  const uses = new Map<string, number>();
+  for (const [index, command] of commands.entries())
+    for (const arg of splitBulks(command)) uses.set(arg.toString('latin1'), index);
+  return uses;
+}
+
 /**
  * Rewrites commands so that their times count from `atMs`. One that the server would reject, or that deletes its key at
  * once, stays as it is.
@@ -103,6 +112,7 @@ export function pinExpiries(
   { atMs, nowMs }: { readonly atMs: number; readonly nowMs: number },
 ): { commands: Buffer[]; pins: Pin[] } {
   const pins: Pin[] = [];
+  let lastUses: ReadonlyMap<string, number> | undefined;
   const commands = given.map((command, index) => {
     const timed = parseTimed(command);
     if (timed === null || !/^[1-9]\d{0,15}$/.test(String(timed.value))) return command;
@@ -110,7 +120,7 @@ export function pinExpiries(
     const expiresAtMs = Number(timed.value) * unitMs + (isTime ? 0 : atMs);
     if (expiresAtMs <= atMs || expiresAtMs > TIME_MS_MAX) return command;
     const isUsedAgain = (key: Buffer): boolean =>
-      given.some((later, i) => i > index && later.includes(key));
+      ((lastUses ??= findLastUses(given)).get(key.toString('latin1')) ?? 0) > index;
     if (expiresAtMs > Math.max(atMs, nowMs) + MARGIN_MS || !timed.keys.some(isUsedAgain))
       return isTime ? command : timed.encode('PXAT', expiresAtMs);
     const ttlMs = expiresAtMs - atMs;
