@@ -235,3 +235,14 @@ test("each shard's change feed has the writes to its own keys, and no others", a
   ]);
   expect(lender).toEqual([`RPUSH {${B}}list job`, `DEL {${B}}old`, `SADD ${B} y`]);
 });
+
+test.each<[Line[]]>([
+  [['FLUSHDB', `RPUSH ${A} job`, `LMOVE ${A} ${B} LEFT LEFT`]],
+  [[`MSETNX ${A} 1 ${B} 2`, 'FLUSHDB']],
+  [[script("call('SET', b, 1)"), ['EVAL', "redis.call('INCR', ARGV[1] .. '')", '1', `{${B}}x`, B]]],
+])('a transaction is refused if another command could use a lent key: %s', async (lines) => {
+  const client = await (await start()).connect(0);
+  await client.query(`SET ${C} kept`);
+  expect((await client.query('MULTI', ...lines, 'EXEC')).at(-1)).toContain('CROSSSLOT');
+  expect(await client.query('KEYS *')).toEqual([`[${C}]`]);
+});

@@ -253,3 +253,25 @@ test('scripts with undeclared keys get their turn among overlapping transactions
   isDone = true;
   await load;
 });
+
+test('a pipeline locks no healthy key for a shard that is known to be silent', async () => {
+  const shards = await start();
+  const [first, second, reader] = await Promise.all([0, 0, 0].map((i) => shards.connect(i)));
+  const { thaw, replies } = await stick(first!, `MSET ${A} 1 ${D} 1`);
+  await expect
+    .poll(() => shards.proxies[0]!.stats().transactions.stuck[0]?.waitedMs, { timeout: 10_000 })
+    .toBeGreaterThan(400);
+  const pipeline = second!.query(`INCR ${C}`, `INCR ${B}`, `INCR {${D}}other`, `INCR {${B}}last`);
+  await reader!.query(`DEL {${B}}none {${C}}none`);
+  expect(await reader!.query(`EXISTS ${B} {${B}}last`)).toEqual(['0']);
+  thaw();
+  expect([await replies, await pipeline]).toEqual([['OK'], ['1', '1', '1', '1']]);
+});
+
+test('MSET writes nothing if one server denies it', async () => {
+  const client = await (await start()).connect(0);
+  await ask(servers[1]!, 'ACL SETUSER default -mset');
+  onTestFinished(async () => void (await ask(servers[1]!, 'ACL SETUSER default +mset')));
+  expect(await client.query(`MSET ${A} 1 ${B} 1`)).toEqual([expect.stringContaining('NOPERM')]);
+  expect(await client.query(`EXISTS ${A} ${B}`)).toEqual(['0']);
+});

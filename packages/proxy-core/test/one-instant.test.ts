@@ -1,5 +1,4 @@
 // Keys that expire, or are evicted, while a transaction across shards is under way.
-import { setTimeout as wait } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { A, ask, B, C, D, type Line, listRecords, useFourShards } from './four-shards.ts';
 import { freeze } from './use-replicated.ts';
@@ -43,7 +42,8 @@ test.each<[string, Line[]]>([
     const client = await (await start()).connect(0);
     const at = Date.now() + 600;
     await client.query(`SET ${A} 1 PXAT ${at}`, `SET ${D} 1 PXAT ${at}`, ...lines);
-    await wait(100);
+    // A read takes no locks only if its keys have not just been written.
+    await expect.poll(async () => Number(await ask(servers[0]!, `PTTL ${A}`))).toBeLessThan(500);
     const thaw = freeze(servers[3]!);
     onTestFinished(thaw);
     const replies = client.query(...lines);
@@ -52,6 +52,41 @@ test.each<[string, Line[]]>([
     expect((await replies).at(-1)).toBe('[(nil) (nil)]');
   },
 );
+
+test.each<[string, Line[]]>([
+  ['a transaction', ['MULTI', `SET ${B} 0 EX 1 NX`, `INCR ${B}`, `INCR ${A}`, 'EXEC']],
+  [
+    'a script',
+    [
+      [
+        'EVAL',
+        "redis.call('SET', KEYS[2], 0, 'EX', 1, 'NX') redis.call('INCR', KEYS[2])",
+        '2',
+        A,
+        B,
+      ],
+    ],
+  ],
+])('SET NX in %s does not extend the time of a key that exists', async (_, lines) => {
+  const client = await (await start()).connect(0);
+  await client.query(`DEL ${A} ${B}`);
+  const at = Date.now() + 990;
+  await client.query(`SET ${B} 0 PXAT ${at}`);
+  await client.query(...lines);
+  expect(await client.query(`PEXPIRETIME ${B}`)).toEqual([`${at}`]);
+});
+
+test('a borrowed counter that expires meanwhile does not lose its TTL', async () => {
+  const client = await (await start()).connect(0);
+  await client.query(['HSET', C, ...Array.from({ length: 2000 }, (_, i) => [`f${i}`, '1']).flat()]);
+  const limiter = `local count = redis.call('INCR', KEYS[2])
+    if count == 1 then redis.call('PEXPIRE', KEYS[2], 20) end return count`;
+  for (let windows = 0; windows < 60;) {
+    const [count] = await client.query(['EVAL', limiter, '3', A, B, C]);
+    if (count === '1') windows++;
+    expect(await client.query(`PTTL ${B}`)).not.toEqual(['-1']);
+  }
+});
 
 describe('a key that expires while its part is prepared', () => {
   test('fails the transaction if it is watched', async () => {
@@ -149,7 +184,7 @@ describe('on a server that fills up while a part is prepared', () => {
         `SMOVE ${D} ${A} job`,
         `SMOVE ${A} ${D} none`,
       );
-      await wait(round % 10);
+      for (let i = 0; i < round % 10; i++) await ask(servers[0]!, 'PING');
       await ask(servers[0]!, `CONFIG SET maxmemory ${1e8 + round}`);
       expect(await moves).toEqual(['1', '1', '0']);
       await expectNoRecords();

@@ -2,7 +2,7 @@
 import { globSync } from 'node:fs';
 import { stat, truncate } from 'node:fs/promises';
 import { describe, expect, test } from 'vitest';
-import { A, ask, B, C, D, type Line, REPLICATED, useFourShards } from './four-shards.ts';
+import { A, B, C, D, type Line, REPLICATED, useFourShards } from './four-shards.ts';
 import { type Shards, TWO_EACH } from './shards.ts';
 
 const { servers, start, expectNoRecords } = useFourShards(['--appendonly', 'yes']);
@@ -21,9 +21,7 @@ async function losePower(shards: Shards, cuts: readonly (() => Promise<void>)[])
   await Promise.all(servers.slice(0, 4).map((server) => server.restart()));
 }
 
-/** The servers then report no sync, so every record is still there at the power loss. */
-async function startWithoutSync(): Promise<Shards> {
-  for (const server of servers) await ask(server, 'CONFIG SET appendfsync no');
+async function startWithKeys(): Promise<Shards> {
   const shards = await start();
   await (
     await shards.connect(0)
@@ -33,7 +31,7 @@ async function startWithoutSync(): Promise<Shards> {
 
 describe.each([[[0]], [[3]], [[0, 1]]])('if the shards %j lose their last writes', (lost) => {
   test('every transaction is whole, and in its order', async () => {
-    const shards = await startWithoutSync();
+    const shards = await startWithKeys();
     const client = await shards.connect(0);
     const cuts = await Promise.all(lost.map((index) => measureAof(index)));
     const lines: Line[][] = [
@@ -57,8 +55,48 @@ describe.each([[[0]], [[3]], [[0, 1]]])('if the shards %j lose their last writes
   });
 });
 
+test.each<[string, Line[]]>([
+  [
+    'a script',
+    [
+      [
+        'EVAL',
+        "redis.call('SADD', KEYS[2], redis.call('SPOP', KEYS[1]), redis.call('XADD', KEYS[3], '*', 'f', 1))",
+        '3',
+        `{${A}}free`,
+        `{${D}}taken`,
+        `{${A}}log`,
+      ],
+    ],
+  ],
+  [
+    'a transaction',
+    [
+      'MULTI',
+      `SPOP {${A}}free 3`,
+      `SUNIONSTORE {${A}}all {${A}}free {${D}}taken`,
+      `INCR ${D}`,
+      'EXEC',
+    ],
+  ],
+])('a home that repeats %s makes the same choices', async (_, lines) => {
+  const shards = await startWithKeys();
+  const client = await shards.connect(0);
+  await client.query([
+    'SADD',
+    `{${A}}free`,
+    ...Array.from({ length: 200 }, (_unused, i) => `${i}`),
+  ]);
+  const cut = await measureAof(0);
+  await client.query(...lines);
+  const reads = [`SORT {${A}}free`, `XRANGE {${A}}log - +`, `SORT {${D}}taken ALPHA`];
+  const before = await client.query(...reads);
+  await losePower(shards, [cut]);
+  expect(await (await (await start()).connect(0)).query(...reads)).toEqual(before);
+});
+
 test('a restarted master waits for a shard that may have its parts, and says so', async () => {
-  const shards = await startWithoutSync();
+  const shards = await startWithKeys();
   const cut = await measureAof(0);
   await (await shards.connect(0)).query('MULTI', `DECR ${A}`, `INCR ${D}`, 'EXEC');
   await losePower(shards, [cut]);
@@ -73,7 +111,6 @@ test('a restarted master waits for a shard that may have its parts, and says so'
 });
 
 test('the records go once all disks have them', async () => {
-  for (const server of servers) await ask(server, 'CONFIG SET appendfsync everysec');
   const client = await (await start()).connect(0);
   expect(await client.query(`MSET ${A} 1 ${D} 1`, `RENAME ${A} ${C}`)).toEqual(['OK', 'OK']);
   await expectNoRecords();

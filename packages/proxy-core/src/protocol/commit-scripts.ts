@@ -80,6 +80,10 @@ export interface RecordOptions {
   readonly saves?: 'allkeys' | 'volatile' | undefined;
   /** True for a prolonged wait, in which large keys are saved early too. */
   readonly isLate?: boolean | undefined;
+  /** The indexes in `KEYS` of the keys that existed when they were lent. */
+  readonly found?: readonly number[] | undefined;
+  /** True if the client may get its `OK` before the part runs, so that the server must not deny it then. */
+  readonly promisesMset?: boolean | undefined;
   readonly liftsLimit?: boolean | undefined;
   readonly toleratesSkew?: boolean | undefined;
   /** True if only the digests of the copies show what the commands have changed. */
@@ -106,7 +110,7 @@ if options.countsUses then
   redis.set_repl(redis.REPL_ALL)
 end`;
 
-/** Fills `saved` with the record's fields for the keys that could vanish, and `unsaved` with those that are too large. */
+/** Fills `saved` with the record's fields for the keys that could vanish, and `unsaved` with those that are too large or gone. */
 const FIND_SAVED = `
 local saved, unsaved = {}, {}
 if #KEYS > 1 then call('SELECT', options.database) end
@@ -120,6 +124,9 @@ for i = 2, #KEYS do
     if payload then saved['saved:' .. (i - 2)] = ${formatTime('expiry')} .. ' ' .. payload
     else unsaved[#unsaved + 1] = key end
   end
+end
+for _, i in ipairs(options.found or {}) do
+  if call('EXISTS', KEYS[i]) == 0 then unsaved[#unsaved + 1] = KEYS[i] end
 end
 ${SELECT}`;
 const STORE_SAVED = `for field, value in pairs(saved) do call('HSET', record, field, value) end`;
@@ -170,7 +177,7 @@ return { now, first < 2 ^ 50 and now + first or 0 }`,
 
 /**
  * Stores `ARGV[2]` as the info and `ARGV[3]` as the part, and saves the other keys if they could vanish. Returns the
- * state, the time, the stamp, whether it has saved any, and the keys that are too large for that.
+ * state, the time, the stamp, whether it has saved any, and the keys that it could not save.
  */
 export const PREPARE: Buffer = define(
   false,
@@ -178,6 +185,9 @@ export const PREPARE: Buffer = define(
 ${OPTIONS}
 ${FIND_SAVED}
 if isOverdue or call('EXISTS', record) == 1 then return { 'refused' } end
+if options.promisesMset and not redis.acl_check_cmd('MSET', record, '') then
+  return redis.error_reply("NOPERM a shard's server does not let the proxy run MSET")
+end
 if options.liftsLimit then ${LIFT} end
 local reply = redis.pcall('HSET', record, 'info', ARGV[2], 'part', ARGV[3], 'at', at)
 if type(reply) == 'table' then return reply end
@@ -253,12 +263,12 @@ end
 return 1`,
 );
 
-/** Makes `KEYS[2]` expire at `ARGV[2]`, if it has just got the time to live `ARGV[1]`. */
+/** Makes `KEYS[2]` expire at `ARGV[2]`, if it has just got the time to live `ARGV[1]`. An older time is never extended. */
 export const PIN_EXPIRY: Buffer = define(
   false,
   `
-local left = call('PTTL', KEYS[2])
-if left >= 0 and math.abs(left - ARGV[1]) < 100 then call('PEXPIREAT', KEYS[2], ARGV[2]) end
+local left, ttl = call('PTTL', KEYS[2]), tonumber(ARGV[1])
+if left >= 0 and left <= ttl and left > ttl - 50 then call('PEXPIREAT', KEYS[2], ARGV[2], 'LT') end
 return 1`,
 );
 

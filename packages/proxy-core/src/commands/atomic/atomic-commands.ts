@@ -44,7 +44,13 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
     const { standalone: context } = servers;
     const links = new ShardLinks(context, (request) => this.#handle(request));
     this.#servers = servers;
-    this.#coordinator = { context, links, hotKeys: new Map(), isStopped: false };
+    this.#coordinator = {
+      context,
+      links,
+      hotKeys: new Map(),
+      hasSlowBatch: false,
+      isStopped: false,
+    };
     this.#scheduler = new Scheduler(this.#coordinator);
     this.locks = new LoopLocks(servers);
     this.#host = new LocalHost(servers);

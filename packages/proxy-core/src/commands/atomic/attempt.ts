@@ -69,6 +69,8 @@ export interface AttemptOptions {
   readonly contended: ReadonlySet<number>;
   /** False if it must hear at once of a lock that may last, because others wait with it. */
   readonly waitsWhenStuck: boolean;
+  /** True if other attempts are waiting for long, perhaps for a shard that this one needs too. */
+  readonly suspectsOutage: boolean;
   readonly watched: WatchedKeys | null;
   /** The plan of the operation's `Inputs`, and the step that completes `plan` from its replies, or returns `false`. */
   readonly inputs: { readonly plan: Plan; readonly apply: () => boolean } | null;
@@ -174,9 +176,10 @@ export class Attempt {
     return outcome;
   }
 
-  /** A whole shard must not stay locked for one that is already down. A home keeps no lock while it waits. */
+  /** Healthy shards must not stay locked for one that is already down. A home keeps no lock while it waits. */
   async #checkShards(): Promise<Outcome | null> {
-    if (!this.#lenders.some(({ isWholeShard }) => isWholeShard)) return null;
+    const isWary = this.#options.suspectsOutage && this.#shares.length > 1;
+    if (!isWary && !this.#lenders.some(({ isWholeShard }) => isWholeShard)) return null;
     const responses = await Promise.all(this.#shares.map((share) => this.#runOwn(share, [], PING)));
     const failures = listFailures(this.#shares, responses.map(withoutEffect), 'done');
     return failures.length > 0 ? failures : null;
@@ -292,20 +295,19 @@ export class Attempt {
     const response = failure === undefined ? null : await this.#resolveDoubt(failures);
     if (failure !== undefined && response !== null) return [{ share: failure.share, response }];
     if (home !== null) deliver(home, atHome?.body);
-    if (home !== null) this.#keep(home, atHome ?? undefined, copies);
-    await this.#commit(this.#listCommits(responses, atHome), atHome?.error);
+    await this.#commit(this.#listCommits(responses, atHome, copies), atHome?.error);
     return 'done';
   }
 
   /** Notes what a shard needs to repeat its step, if it has an AOF. */
-  #keep(share: Share, response: Response | undefined, input: Buffer): void {
+  #keep(share: Share, response: Response | undefined, input: Buffer, repeatable?: Buffer): void {
     const { slot, commands, writes, getsBack } = share;
     if (response?.stamp === undefined || !(writes || getsBack)) return;
+    const body = repeatable ?? join(commands) ?? EMPTY;
     const home =
       share === this.#options.plan.home
-        ? { count: commands.length, borrowed: this.#listBorrowed() }
+        ? { count: splitReplies(body).length, borrowed: this.#listBorrowed() }
         : null;
-    const body = join(commands) ?? EMPTY;
     this.#redo.set(share, encodeRedo({ stamp: response.stamp, slot, body, input, home }));
   }
 
@@ -315,16 +317,19 @@ export class Attempt {
     return others.length === 0 ? undefined : Buffer.concat(others);
   }
 
-  #listCommits(prepared: readonly Response[], atHome: Response | null): Commit[] {
+  #listCommits(prepared: readonly Response[], atHome: Response | null, copies: Buffer): Commit[] {
+    const { home } = this.#options.plan;
     const fields = atHome?.status === 'committed' ? splitBulks(atHome.copies ?? EMPTY) : null;
+    const findCommands = ({ slot }: Share): Buffer | undefined =>
+      fields?.find((_, i) => i % 2 === 1 && Number(fields[i - 1]) === slot);
+    if (home !== null) this.#keep(home, atHome ?? undefined, copies, findCommands(home));
     const backs = this.#lenders.map((share, index) => {
       if (fields === null) return atHome === null ? EMPTY : undefined;
-      const at = fields.findIndex((field, i) => i % 2 === 0 && Number(field) === share.slot);
-      const back = (at < 0 ? undefined : fields[at + 1]) ?? EMPTY;
+      const back = findCommands(share) ?? EMPTY;
       this.#keep(share, prepared[index], back);
       return back;
     });
-    const atMs = findInstant([...prepared, atHome]);
+    const atMs = findInstant(atHome === null ? prepared : [atHome]);
     return this.#lenders.map((share, i) => ({
       back: backs[i],
       atMs,

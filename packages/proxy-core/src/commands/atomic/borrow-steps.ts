@@ -19,7 +19,7 @@ import {
   SELECT_RECORDS,
   type Server as BareServer,
 } from './server-calls.ts';
-import { hasFunctionCall, planWriteBack, readLogs } from './write-back.ts';
+import { hasFunctionCall, listRepeatable, planWriteBack, readLogs } from './write-back.ts';
 
 type Server = BareServer & { readonly limit: MemoryLimit };
 
@@ -36,7 +36,14 @@ export async function lendKeys(server: Server, part: Part, countsUses: boolean):
   if (reply[0] === 0x3a) return { status: 'large', size: Number(reply.toString('latin1', 1)) };
   const [copies, counters = EMPTY] = splitElements(reply);
   const frequencies = splitElements(counters).map((each) => Number(each.toString('latin1', 1)));
-  return { status: 'done', copies, frequencies: countsUses ? frequencies : undefined };
+  const values = part.isRead ? [] : splitBulks(copies ?? EMPTY);
+  const found = keys.filter((_, i) => (values[3 * i + 2]?.length ?? 0) > 1);
+  return {
+    status: 'done',
+    copies,
+    frequencies: countsUses ? frequencies : undefined,
+    found: found.length > 0 ? found : undefined,
+  };
 }
 
 /** Returns each borrowed key's arguments for `BORROW`, or `null` if a lender has not sent them all. */
@@ -46,7 +53,10 @@ function listCopies({ borrowed, frequencies }: Part, copies: Buffer): (Buffer | 
   return borrowed.map((_, i) => [...values.slice(3 * i, 3 * i + 3), frequencies?.[i] ?? -1]);
 }
 
-/** See `ShardStore.runHome`. The response's `copies` has each shard, followed by the commands for it. */
+/**
+ * See `ShardStore.runHome`. The response's `copies` has each shard, followed by the commands for it. Those
+ * for the home itself repeat its step after a power loss.
+ */
 export async function runHome(
   server: Server,
   part: Part,
@@ -95,15 +105,17 @@ export async function runHome(
     return failWith('unknown', returned);
   }
   const own = elements.slice(1 + enclosed.extraCount).slice(0, part.count);
-  const hasFieldTtls = (_: string, i: number): boolean => {
-    const payload = copies[i]?.[2];
+  const endMs = Math.max(Date.now(), isError(borrowed) ? 0 : Number(getBulkPayload(borrowed)));
+  const mayDifferAtLender = (_: string, i: number): boolean => {
+    const [, expiry, payload] = copies[i] ?? [];
+    if (Number(expiry) > 0 && Number(expiry) <= endMs) return true;
     return Buffer.isBuffer(payload) && (payload[0] ?? 0) >= FIRST_TYPE_WITH_TTLS;
   };
   // After a copy has failed, the commands have run on other values than the lenders have. For a coordinator of 0.2, the
   // lenders save no keys.
   const unsaved = isError(borrowed)
     ? keys
-    : [...(part.unsaved ?? keys), ...keys.filter(hasFieldTtls)];
+    : [...(part.unsaved ?? keys), ...keys.filter(mayDifferAtLender)];
   return describeCommit({ ...part, unsaved }, body, { borrowed, own, returned });
 }
 
@@ -117,12 +129,16 @@ function describeCommit(
   const backs = new Map<number, Buffer>();
   for (let i = 0; i < fields.length; i += 2) backs.set(Number(fields[i]), fields[i + 1] ?? EMPTY);
   const { replies, executed } = readLogs(body, own, part.protocol);
+  const commands = planWriteBack(part, executed, backs);
+  const isStamped = getBulkPayload(stamp).length > 0;
+  // A script's log lacks its writes to undeclared keys.
+  if (isStamped && part.isWholeShard !== true) commands.set(part.slot, listRepeatable(executed));
   return {
     status: 'committed',
     body: Buffer.concat(replies),
-    copies: encodeCommand([...planWriteBack(part, executed, backs)].flat()),
+    copies: encodeCommand([...commands].flat()),
     backs,
-    stamp: String(getBulkPayload(stamp)) || undefined,
+    stamp: isStamped ? String(getBulkPayload(stamp)) : undefined,
     ...(isError(borrowed)
       ? { error: borrowed.toString('latin1') }
       : { atMs: Number(getBulkPayload(borrowed)) }),

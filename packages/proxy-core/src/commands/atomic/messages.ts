@@ -28,6 +28,8 @@ export interface Part extends TransactionInfo {
   /** The keys that the home gets copies of, and the largest total size to send. */
   readonly lent: readonly (readonly [key: string, mode: LendMode])[];
   readonly lentBytesMax: number;
+  /** Added by the shard: the lent keys that have a value. */
+  readonly found?: readonly string[] | undefined;
   /** For the home: the keys of the request's copies. */
   readonly borrowed: readonly (readonly [key: string, mode: LendMode, shard: number])[];
   /** For the home: the highest version of DUMP payloads that the other shards can restore. */
@@ -178,7 +180,9 @@ export interface Response extends Payload {
   readonly expiresAtMs?: number | undefined;
   /** The LFU counter of each lent key. */
   readonly frequencies?: readonly number[] | undefined;
-  /** The keys that could expire or be evicted before the part runs, and are too large to be saved. */
+  /** From a shard's store: see `Part.found`. */
+  readonly found?: readonly string[] | undefined;
+  /** The keys that could expire or be evicted before the part runs, and are too large to be saved, or gone already. */
   readonly unsaved?: readonly string[] | undefined;
   readonly hasSavedKeys?: boolean | undefined;
   /** True if the server's policy lets it evict the record. */

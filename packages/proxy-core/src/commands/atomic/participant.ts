@@ -141,10 +141,10 @@ export class Participant {
       hold.backs = backs;
       response = ran;
     } else {
-      const lent = await store.lend(part);
+      const { found, ...lent } = await store.lend(part);
       if (lent.status !== 'done') response = lent;
       else if (hold.state === 'locked')
-        response = { ...lent, ...(await store.prepare(part, body)) };
+        response = { ...lent, ...(await store.prepare({ ...part, found }, body)) };
       else response = LATER;
     }
     hold.atMs = response.atMs;

@@ -25,6 +25,9 @@ const DELAY_MS_MAX = 50;
 /** For how long a key that was found locked is waited for at the first attempt. */
 const HOT_MS = 1000;
 const HOT_KEYS_MAX = 10_000;
+const REPLY_UNORDERED = errorReply(
+  'CROSSSLOT the transaction copies a key between shards, and has another command that may use any key of that shard, such as FLUSHDB or KEYS; send that command separately, or use the same {tag} in the keys',
+);
 
 /** What the batches of one event loop share. */
 export interface Coordinator {
@@ -33,6 +36,8 @@ export interface Coordinator {
   readonly links: ShardLinks;
   /** The `DataLoop.nowMs` until which each key counts as contended. */
   readonly hotKeys: Map<string, number>;
+  /** True while a batch has been running for as long as makes a lock stale. */
+  hasSlowBatch: boolean;
   isStopped: boolean;
 }
 
@@ -109,6 +114,9 @@ class BatchRun {
       if (this.#isAbandoned())
         return this.#operations.length === 1 && this.#reject(REPLY_ABANDONED);
       const plan = this.#plan();
+      // A lender runs its own commands after it has lent its keys, and before they come back, whatever their order was.
+      if (plan?.shares.some(({ isWholeShard, lent }) => isWholeShard && lent.size > 0) === true)
+        return this.#operations.length === 1 && this.#reject(REPLY_UNORDERED);
       const attempt = plan && this.#createAttempt(plan);
       let outcome: Outcome = [];
       // A transaction that is going to fail must not wait in line, or make others wait.
@@ -243,6 +251,7 @@ class BatchRun {
       common,
       contended: this.#contended,
       waitsWhenStuck: this.#wasStuck,
+      suspectsOutage: this.#coordinator.hasSlowBatch,
       watched,
       inputs: inputs && this.#planInputs(plan, inputs),
       isOver: this.#isOver,

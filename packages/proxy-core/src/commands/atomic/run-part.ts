@@ -25,6 +25,10 @@ import {
 const GUARD_AT = 2;
 const QUEUE_AT = 4;
 
+export function startsWithMset(commands: Buffer): boolean {
+  return /^\*\d+\r\n\$4\r\nMSET\r/i.test(commands.toString('latin1', 0, 24));
+}
+
 /** Returns the queued commands that precede and follow those of the client and the home. */
 function encodeFrame(run: PartRun): { before: Buffer[]; after: Buffer[] } {
   const { info, redo, atMs, hasSavedKeys, mayLackRecordUntilMs } = run;
@@ -88,7 +92,10 @@ export async function runPart(
   if (state === 'missing') return { status: 'refused', atMs: Number(at) };
   const queued = all.slice(QUEUE_AT + first).slice(0, own.length);
   const error = findError(all);
-  if (error === undefined || TRANSIENT.test(String(error)) || findError(queued) === undefined)
+  // The client of a plain MSET may have its `OK` already, so the part waits until the server allows it again.
+  const mayFailAlone =
+    findError(queued) !== undefined && !given.every((each) => startsWithMset(each));
+  if (error === undefined || TRANSIENT.test(String(error)) || !mayFailAlone)
     return { status: 'later', error: error?.toString('latin1') };
   // The server lacks a command, or denies it. The others are committed, so it fails alone, like an error at run time.
   const accepted = given.filter((_, i) => !isError(requireDefined(queued[i])));

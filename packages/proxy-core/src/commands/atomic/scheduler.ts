@@ -77,6 +77,7 @@ export class Scheduler implements TurnFlush {
 
   tick(): void {
     const { loop, timeouts } = this.#coordinator.context;
+    this.#noteSlowBatch();
     for (const running of this.#running) {
       const waitedMs = loop.runningMs - running.sinceMs;
       if (waitedMs >= STALE_MS) this.#releaseKeys(running);
@@ -88,6 +89,12 @@ export class Scheduler implements TurnFlush {
           finish(REPLY_UNKNOWN);
       }
     }
+  }
+
+  #noteSlowBatch(): void {
+    const [oldest] = this.#running;
+    const { runningMs } = this.#coordinator.context.loop;
+    this.#coordinator.hasSlowBatch = runningMs - (oldest?.sinceMs ?? runningMs) >= STALE_MS;
   }
 
   /** Must be called once all operations of a client's batch have finished. */
@@ -242,6 +249,7 @@ export class Scheduler implements TurnFlush {
       for (const client of last.keys()) failClient(client, error);
     }
     this.#running.delete(running);
+    this.#noteSlowBatch();
     for (const client of last.keys()) this.#onReplied(client, batch);
     this.#releaseKeys(running);
   }

@@ -18,8 +18,8 @@ const SCAN_COUNT = 100;
 const SYNC_POLL_MS = 20;
 /** A second, and the server's timer. */
 const SYNC_PERIOD_MS = 1200;
-/** Linux writes a file within 30 seconds by itself. */
-const WRITEBACK_MS = 35_000;
+/** After this long, the caller hears that the disk is behind, and can ask again. */
+const SYNC_WAIT_MS = 30_000;
 const GET_FSYNC = encodeCommand(['CONFIG', 'GET', 'appendfsync']);
 const INFO_PERSISTENCE = encodeCommand(['INFO', 'persistence']);
 const INFO = ['server', 'memory', 'persistence', 'stats'].map((section) =>
@@ -212,8 +212,8 @@ export async function markRun(server: Server, runId: string): Promise<void> {
 }
 
 /**
- * Resolves with `true` once the server's AOF has all earlier writes on disk, or at once if it has none. WAITAOF would not
- * do: Redis 7.0 lacks it, and with `everysec` Valkey 9.1 answers it before the next sync is due.
+ * Resolves with `true` once the server's AOF has all earlier writes on disk, or at once if it never syncs one.
+ * WAITAOF would not do: Redis 7.0 lacks it, and with `everysec` Valkey 9.1 answers it before the next sync is due.
  */
 export async function syncDisk(server: Server, facts: ServerFacts | null): Promise<boolean> {
   if (facts?.hasAof !== true) return facts !== null;
@@ -221,8 +221,7 @@ export async function syncDisk(server: Server, facts: ServerFacts | null): Promi
   const [setting] = (await ask(server, [GET_FSYNC])) ?? [];
   if (setting === undefined) return false;
   const policy = isError(setting) ? 'everysec' : String(splitBulks(setting)[1]);
-  if (policy === 'always') return true;
-  if (policy === 'no') return sleep(clock, WRITEBACK_MS).then(() => true);
+  if (policy !== 'everysec') return true;
   // A sync that is under way may have missed the writes. The next one starts within a second of its end.
   if (!(await awaitIdleDisk(server))) return false;
   await sleep(clock, SYNC_PERIOD_MS);
@@ -230,11 +229,11 @@ export async function syncDisk(server: Server, facts: ServerFacts | null): Promi
 }
 
 async function awaitIdleDisk(server: Server): Promise<boolean> {
-  for (let waitedMs = 0; waitedMs < WRITEBACK_MS; waitedMs += SYNC_POLL_MS) {
+  for (let waitedMs = 0; waitedMs < SYNC_WAIT_MS; waitedMs += SYNC_POLL_MS) {
     const [reply] = (await ask(server, [INFO_PERSISTENCE])) ?? [];
     if (reply === undefined || isError(reply)) return false;
-    if (!Number(parseInfo(getBulkPayload(reply)).get('aof_pending_bio_fsync'))) break;
+    if (!Number(parseInfo(getBulkPayload(reply)).get('aof_pending_bio_fsync'))) return true;
     await sleep(server.context.clock, SYNC_POLL_MS);
   }
-  return true;
+  return false;
 }

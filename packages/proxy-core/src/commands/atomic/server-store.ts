@@ -12,7 +12,7 @@ import { isLifted, MemoryLimit } from './memory-limit.ts';
 import { DONE, EMPTY, failWith, LATER, type Part, type Response, splitBulks } from './messages.ts';
 import type { OpenedStore, PartRun, RecordName, ShardStore } from './ports.ts';
 import type { RedoEntry } from './redo.ts';
-import { runPart } from './run-part.ts';
+import { runPart, startsWithMset } from './run-part.ts';
 import { call, encodeCall, encodeInfo, encodeScript, type Server } from './server-calls.ts';
 import * as records from './server-records.ts';
 
@@ -131,8 +131,12 @@ export class ServerStore implements ShardStore, Server {
   async prepare(part: Part, body: Buffer, count?: number): Promise<Response> {
     const options = await this.#getOptions(part, count);
     if (options === null) return LATER;
-    const args = [JSON.stringify(options), encodeInfo(part), body];
     const keys = part.readsKeys === true ? part.keys : [];
+    const lent = new Set(part.found);
+    const found =
+      lent.size === 0 ? undefined : keys.flatMap((key, i) => (lent.has(key) ? i + 2 : []));
+    const promisesMset = startsWithMset(body) || undefined;
+    const args = [JSON.stringify({ ...options, found, promisesMset }), encodeInfo(part), body];
     const reply = await call(this, encodeCall(scripts.PREPARE, part, keys, args));
     if (!Buffer.isBuffer(reply)) return reply;
     const elements = splitElements(reply);

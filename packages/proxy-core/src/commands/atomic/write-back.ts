@@ -89,6 +89,39 @@ function findEntryId(args: readonly Buffer[]): number {
   return at;
 }
 
+/** Puts what a command has chosen by chance, or by the clock, into its arguments. Returns `null` if it did nothing. */
+function fixChoice(id: number, args: readonly Buffer[], reply: Buffer): (Buffer | string)[] | null {
+  const isList = reply[0] === 0x2a || reply[0] === 0x7e;
+  const chosen = (isList ? splitElements(reply) : [reply])
+    .filter((each) => each[0] === 0x24 && each[1] !== 0x2d)
+    .map(getBulkPayload);
+  const [first] = chosen;
+  if (first === undefined) return null;
+  return id === COMMAND_ID.XADD
+    ? args.with(findEntryId(args), first)
+    : ['SREM', args[1] ?? EMPTY, ...chosen];
+}
+
+/** A script's log has no replies that are lists. */
+function hasKnownChoice(id: number, args: readonly Buffer[], reply: Buffer): boolean {
+  return (
+    id === COMMAND_ID.XADD || (id === COMMAND_ID.SPOP && (args.length === 2 || !reply.equals(ZERO)))
+  );
+}
+
+/** Returns commands that have the same effect again, also where a script has read the clock or drawn a number. */
+export function listRepeatable(executed: readonly Executed[]): Buffer {
+  const commands = executed.flatMap(({ command, reply }) => {
+    const id = identify(command);
+    if (id >= 0 && hasFlag(id, COMMAND_FLAG.READONLY)) return [];
+    const args = splitBulks(command);
+    if (reply === null || !hasKnownChoice(id, args, reply)) return command;
+    const fixed = fixChoice(id, args, reply);
+    return fixed === null ? [] : encodeCommand(fixed);
+  });
+  return commands.length === 0 ? encodeCommand(['PING']) : Buffer.concat(commands);
+}
+
 /** @param index The key's position among the command's keys, and `at` among its arguments. */
 function findEffect(
   id: number,
@@ -128,7 +161,7 @@ function findEffect(
       return unless(element === null, effect);
     }
     case COMMAND_ID.XADD:
-      return unless(element === null, args.with(findEntryId(args), element ?? EMPTY));
+      return fixChoice(id, args, reply) ?? 'none';
     case COMMAND_ID.GEOSEARCHSTORE:
     case COMMAND_ID.ZRANGESTORE:
       return unless(index > 0, null);

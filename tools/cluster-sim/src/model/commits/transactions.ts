@@ -152,6 +152,7 @@ export class Transactions {
       common: COMMON,
       contended,
       waitsWhenStuck: number % 2 === 0,
+      suspectsOutage: false,
       watched: null,
       inputs: null,
       isOver,
