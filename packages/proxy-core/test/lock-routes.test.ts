@@ -3,7 +3,18 @@ import { stringKeySlot } from '@undermoon/slots';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { allocateKeyMarks, hashKeys, KeyMarks } from '../src/event-loop/key-marks.ts';
 import type { ProxyServerOptions } from '../src/index.ts';
-import { A, ask, B, C, D, type Line, NEXT_TO_A, REPLICATED, useFourShards } from './four-shards.ts';
+import {
+  A,
+  ask,
+  B,
+  C,
+  D,
+  type Line,
+  listRecords,
+  NEXT_TO_A,
+  REPLICATED,
+  useFourShards,
+} from './four-shards.ts';
 import { connectAsAdmin } from './program-proxy.ts';
 import { freeze } from './use-replicated.ts';
 import { keysIn, type Shards, TextClient, TWO_EACH } from './shards.ts';
@@ -262,7 +273,8 @@ test('a pipeline locks no healthy key for a shard that is known to be silent', a
     .poll(() => shards.proxies[0]!.stats().transactions.stuck[0]?.waitedMs, { timeout: 10_000 })
     .toBeGreaterThan(400);
   const pipeline = second!.query(`INCR ${C}`, `INCR ${B}`, `INCR {${D}}other`, `INCR {${B}}last`);
-  await reader!.query(`DEL {${B}}none {${C}}none`);
+  await reader!.query(`MGET {${B}}none {${C}}none`);
+  expect(await listRecords(servers[1]!)).toBe('[]');
   expect(await reader!.query(`EXISTS ${B} {${B}}last`)).toEqual(['0']);
   thaw();
   expect([await replies, await pipeline]).toEqual([['OK'], ['1', '1', '1', '1']]);
