@@ -146,9 +146,7 @@ export class Archiver {
     // Until this, a primary that returns after a promotion takes writes that are lost.
     if (mode === 'continuous' && (await this.checkPromotion())) await this.report(STALE_AFTER_MS);
     const [, newest] = await Promise.all([archive.checkKey(), listNewestIndexes(archive)]);
-    const range = [(newest[0]?.last ?? 0) - 1, Infinity] as const;
-    const adopted = mode === 'continuous' ? await adoptDeltas(archive, newest, range) : [];
-    this.#indexes = newest.concat(adopted).toSorted((a, b) => a.last - b.last);
+    this.#indexes = mode === 'continuous' ? await this.#adoptOrMakeRoom(newest) : newest;
     await Promise.all([
       this.uploader.sequence.load(archive, this.#indexes),
       this.#index.load(this.#indexes),
@@ -317,6 +315,22 @@ export class Archiver {
     this.#isClosed = true;
     this.#servers.close();
     await this.follower.close();
+  }
+
+  /** Returns the newest indexes with those of the adopted deltas. On a full disk, retention has to come first. */
+  async #adoptOrMakeRoom(newest: readonly IndexEntry[]): Promise<IndexEntry[]> {
+    const { archive, keepMs } = this.#options;
+    const adopt = async (indexes: readonly IndexEntry[]): Promise<IndexEntry[]> => {
+      const adopted = await adoptDeltas(archive, indexes, [(indexes[0]?.last ?? 0) - 1, Infinity]);
+      return indexes.concat(adopted).toSorted((a, b) => a.last - b.last);
+    };
+    try {
+      return await adopt(newest);
+    } catch (error) {
+      const mayBeFull = error instanceof BackupError && error.code === 'STORE';
+      if (!mayBeFull || (await deleteExpired(archive, keepMs)) === 0) throw error;
+      return await adopt(await listNewestIndexes(archive));
+    }
   }
 
   /** Updates the catalog, and removes what killed archivers have left. */
