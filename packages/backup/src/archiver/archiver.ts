@@ -327,6 +327,9 @@ export class Archiver {
     try {
       return await adopt(newest);
     } catch (error) {
+      // A timeline without its key is replaced by a new snapshot. `sweepDeltas` keeps its deltas, and reports them.
+      if (isUnreadable(error) && parseTimeline(error.object) !== null)
+        return await listNewestIndexes(archive);
       const mayBeFull = error instanceof BackupError && error.code === 'STORE';
       if (!mayBeFull || (await deleteExpired(archive, keepMs)) === 0) throw error;
       return await adopt(await listNewestIndexes(archive));

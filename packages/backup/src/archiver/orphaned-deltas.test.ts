@@ -10,11 +10,13 @@ import {
   writeRound,
   writeTimeline,
 } from '../../test/memory-archive.ts';
+import { openArchive } from '../archive/archive.ts';
 import { EMPTY_TREND } from '../archive/breaks.ts';
 import { encodeDelta } from '../archive/deltas.ts';
 import { formatIndexName } from '../archive/layout.ts';
 import { BackupError } from '../errors.ts';
 import type { ObjectStore } from '../store/object-store.ts';
+import { sweepDeltas } from './orphaned-deltas.ts';
 import { Servers } from './servers.ts';
 
 /** Returns an archive with a point per second up to 5000, and one at 6000 that is only in a delta. */
@@ -67,4 +69,18 @@ it('starts on a full disk if a shorter retention makes room for the deltas', asy
   await expect(start(60_000)).rejects.toThrow('ENOSPC');
   await start(2000);
   expect((await archive.listIndexes()).map(({ last }) => last)).toEqual([3000, 4000, 5000, 6000]);
+});
+
+it('keeps the deltas of a timeline whose key it lacks', async () => {
+  const { archive, objects, timeline, delta } = await createAbandonedArchive();
+  const beforeRotation = await openArchive({ location: archive.store, key: 'cd'.repeat(32) });
+  await beforeRotation.write(`timelines/${timeline}`, await archive.readTimeline(timeline));
+  const marks = [createMark(3_600_000)];
+  const fields = { archiverTime: 3_600_000, isFull: true, hasBreak: false, run: 'b' };
+  const index = { previous: null, marks, trend: EMPTY_TREND };
+  await archive.write(formatIndexName(marks, fields), index);
+  await expect(sweepDeltas(archive, await archive.listIndexes())).rejects.toMatchObject({
+    code: 'WRONG_KEY',
+  });
+  expect(objects.has(delta)).toBe(true);
 });

@@ -5,7 +5,7 @@ import { Buffer } from 'node:buffer';
 import { groupBy } from '@undermoon/runtime';
 
 import { ignoreUnreadable, type Archive } from '../archive/archive.ts';
-import { listDeltas, loadDeltas } from '../archive/deltas.ts';
+import { listDeltas, loadDeltas, throwIfLocked } from '../archive/deltas.ts';
 import {
   createName,
   formatIndexName,
@@ -17,6 +17,7 @@ import {
   type Segment,
 } from '../archive/layout.ts';
 import { listRounds } from '../archive/rounds.ts';
+import type { ObjectError } from '../errors.ts';
 import { joinBatches, type Batch } from './batches.ts';
 
 /** A delta that is this much older than the newest index has no reader, and its archiver is gone. */
@@ -111,12 +112,14 @@ async function adoptRun(
   return adopted;
 }
 
-/** Returns `null` if the timeline's header is unreadable. */
+/** Returns `null` if the timeline's header is damaged. */
 async function continueTimeline(archive: Archive, parent: string): Promise<Continuation | null> {
+  const errors: ObjectError[] = [];
   const [header, all] = await Promise.all([
-    archive.readTimeline(parent).catch(ignoreUnreadable),
+    archive.readTimeline(parent).catch((error: unknown) => ignoreUnreadable(error, errors)),
     archive.listSegments(parent),
   ]);
+  throwIfLocked(errors);
   if (header === null) return null;
   const stored = all.findLast(({ contents }) => contents === undefined);
   const start = stored?.to ?? header.start;
