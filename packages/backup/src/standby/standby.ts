@@ -78,6 +78,7 @@ export class Standby {
   #copiedConfig: ArchivedConfig | null = null;
   /** The newest point that any server has been at, or was heading for. */
   #sequence = 0;
+  #hasBegunPromotion = false;
   /** Since when each shard has found no log up to a new snapshot, on the monotonic clock. */
   readonly #waitingSince = new Map<number, number>();
   /** The shards whose log up to a new snapshot is damaged. */
@@ -101,8 +102,9 @@ export class Standby {
     return shards.find(({ difference }) => difference !== null)?.difference ?? null;
   }
 
-  /** Says that the servers have been at a point, although they may have no position now. */
+  /** Says that a promotion has begun at a point, which the servers may still have without a position. */
   recall(sequence: number): void {
+    this.#hasBegunPromotion = true;
     this.#sequence = Math.max(this.#sequence, sequence);
   }
 
@@ -125,7 +127,8 @@ export class Standby {
   async advance(archive: Archive, { isThorough, repairs }: AdvanceOptions): Promise<void> {
     const { layout, points } = this.#options;
     this.isUpToDate = false;
-    for (const { position } of layout.shards.values()) this.recall(position?.sequence ?? 0);
+    for (const { position } of layout.shards.values())
+      this.#sequence = Math.max(this.#sequence, position?.sequence ?? 0);
     await this.#resumeHold();
     const newest = await points.fetchNewest(archive, isThorough);
     const stop = await this.#findStop(archive, newest);
@@ -245,7 +248,10 @@ export class Standby {
 
   async #planMove(archive: Archive, mark: Mark): Promise<Move | null> {
     const shard = this.#options.layout.shards.get(mark.shard);
-    if (!shard?.position) return { mark, path: null };
+    if (!shard?.position) {
+      if (this.#hasBegunPromotion) this.#guard.checkReplacement(mark.shard);
+      return { mark, path: null };
+    }
     const { position, reader } = shard;
     if (this.#options.isFixed && position.sequence > mark.sequence) return { mark, path: null };
     const isSameHistory = position.replicationId === mark.replicationId;
