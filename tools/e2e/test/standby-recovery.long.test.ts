@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import {
   demoteCluster,
   getStandby,
+  previewFailback,
   promoteStandby,
   runStandby,
   type ObjectStore,
@@ -271,4 +272,18 @@ it('refuses a switchover in which one of the last commands is rejected, and then
   expect(refusal).toContain('has rejected commands');
   await follow(second, refusal, /promote/);
   expect(await second.use((client) => client.lrange('jobs', 0, -1))).toEqual(['job']);
+});
+
+it('does not call a forced promotion lossless, because it may have skipped a rejected command', async () => {
+  const { primary, second, location, archiver } = await startPair({ shards: 1, replicas: 0 });
+  await second.startStandby(location).reachNow();
+  await plantKey(second, 'jobs');
+  await primary.use((client) => client.rpush('jobs', 'job'));
+  await demoteCluster(primary.options);
+  await archiver.stop();
+  await promoteStandby({ ...second.options, force: true });
+  const back = new MemoryArchive().connect().location;
+  await second.startArchiver(back);
+  const options = { ...primary.options, previousLocation: location, location: back, key: KEY };
+  expect(await previewFailback(options)).toMatchObject({ isLossless: false });
 });

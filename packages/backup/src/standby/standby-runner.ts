@@ -165,13 +165,14 @@ export class StandbyRunner {
     // The mark stops the old primary, so from there on, withdrawing the request would leave no primary.
     if (this.#request !== mode) throw new BackupError('INTERRUPTED', 'the promotion was withdrawn');
     if (isFencing) {
-      await this.#mark(archive, false);
+      await this.#mark(archive, this.#requireHeld());
       // The primary may have stored more until now, or have been made writable again. See archiver/role-watch.ts.
       await this.#catchUp(archive, mode);
-      await this.#mark(archive, true);
+      await this.#mark(archive, this.#requireHeld());
       await standby.copyConfig();
     }
-    const { time, marks } = this.#requireHeld().point;
+    const held = this.#requireHeld();
+    const { time, marks } = held.point;
     if (marks.some(({ isSkewed }) => isSkewed))
       logger.warn(
         {},
@@ -180,7 +181,13 @@ export class StandbyRunner {
     if (!this.#hasLease) throw new BackupError('INTERRUPTED', 'another process runs the standby');
     this.#isPromoting = true;
     try {
-      await this.#commit(await standby.finish(mode === 'planned'));
+      const shards = await standby.finish(mode === 'planned');
+      // The servers are masters now, so the promotion goes on. A failback then only asks for a confirmation.
+      if (isFencing && mode === 'planned')
+        await this.#mark(archive, held, true).catch((error: unknown) =>
+          logger.warn({ error: getErrorMessage(error) }, 'cannot record that no write was lost'),
+        );
+      await this.#commit(shards);
     } catch (error) {
       this.#isPromoting = false;
       throw error;
@@ -214,16 +221,14 @@ export class StandbyRunner {
     throw new BackupError('REFUSED', message);
   }
 
-  /** @param isSettled True once the point is certain. Until then, the mark must not claim that nothing is lost. */
-  async #mark(archive: Archive, isSettled: boolean): Promise<void> {
+  /** @param isFinal Claims that nothing is lost, which is known only once the servers have accepted the last commands. */
+  async #mark(archive: Archive, { point }: HeldPoint, isFinal = false): Promise<void> {
     const { layout, standby, points, logger } = this.#options;
-    const { point, config } = this.#requireHeld();
     const promotion = {
       clusterId: layout.clusterId ?? '',
       time: point.startTime,
       sequence: point.sequence,
-      isFinal:
-        isSettled && standby.isUpToDate && config.role === 'demoted' && standby.difference === null,
+      isFinal,
     };
     // The configuration of a point before a break may have expired.
     const newest = standby.isUpToDate
