@@ -152,7 +152,7 @@ test('an idle cluster has no statistics, and a workload counts once', async () =
   const [near, far] = proxies as [ProxyServer, ProxyServer];
   await using watcher = await connectAsAdmin(far);
   const watching = watcher.command('MONITOR');
-  // Each proxy looks after the move journals of the other once per minute.
+  // After a minute, each proxy asks the other about its move journals.
   await advance(62);
   await watching;
   for (const proxy of proxies)

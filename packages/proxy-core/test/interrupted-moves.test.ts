@@ -104,9 +104,9 @@ describe.concurrent('an interrupted move', { timeout: 120_000 }, () => {
       /cmdstat_hgetall:calls=[4-9]/.test(String(await direct.query(renew!, 'INFO commandstats')));
     await until('the journal has been polled four times', isPolled, PATIENT);
     expect(await client.query('LLEN {b}list')).toEqual(['0']);
-    // The first server has eight journals. The empty ones were looked at once.
+    // The first server has eight journals, and no counter of transactions. What is missing was looked for once.
     const [info = ''] = await direct.query('INFO commandstats');
     const count = (name: string) => Number(new RegExp(`${name}:calls=(\\d+)`).exec(info)?.[1]);
-    expect(count('memory\\|usage') - count('hgetall')).toBeOneOf([7, 8]);
+    expect(count('memory\\|usage') - count('hgetall')).toBeOneOf([8, 9]);
   });
 });

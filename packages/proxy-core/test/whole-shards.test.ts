@@ -95,12 +95,13 @@ test('a transaction sees its own writes on all shards, and no stray key', async 
       'KEYS {*',
       'FLUSHDB',
       `SET ${A} 2`,
-      `RENAME ${A} ${D}`,
+      `DEL ${A}`,
+      `SET ${D} 2`,
       'KEYS *',
       'RANDOMKEY',
       'DBSIZE',
     ),
-  ).toBe(`[4 [] OK OK OK [${D}] ${D} 1]`);
+  ).toBe(`[4 [] OK OK 1 OK [${D}] ${D} 1]`);
 });
 
 test('SCAN and commands for the servers themselves follow the commit', async () => {

@@ -46,5 +46,6 @@ test('does not scan again after other changes of the metadata', async () => {
   await expect.poll(() => server.query(`GET ${RECORD_KEY}`)).not.toEqual([RECORD]);
   const [, count, stats] = await server.query('SELECT 0', 'DBSIZE', 'INFO commandstats');
   expect(count).toBe('0');
-  expect(stats).toContain('cmdstat_scan:calls=1,');
+  // The other one looks for records of transactions.
+  expect(stats).toContain('cmdstat_scan:calls=2,');
 });

@@ -29,6 +29,7 @@ globals:
   ONE_SHARD_ONLY: { any: true }
   OTHER_DATABASE: { any: true }
   READS_ALL_KEYS: { any: true }
+  READ_COMMANDS: { any: true }
   READ_WRITE_PROBE: { any: true }
   RESERVED_CHANNEL_PREFIX: { any: true }
   RESERVED_KEY_PREFIX: { any: true }

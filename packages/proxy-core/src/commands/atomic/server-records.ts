@@ -94,7 +94,7 @@ export async function hasRecordDatabase(server: Server): Promise<boolean | null>
 
 /** Throws `ServerProblem` unless the server can run the protocol's scripts. Returns `false` if it cannot answer now. */
 export async function checkServer(server: Server): Promise<boolean> {
-  const [reply] = (await demand(server, [encodeScript(CHECK_SERVER, [])])) ?? [];
+  const [reply] = (await demand(server, [encodeScript(CHECK_SERVER, [TRANSACTION_COUNTER])])) ?? [];
   if (String(reply) === ':0\r\n') throw new ServerProblem('it needs Redis 7 or Valkey');
   return reply !== undefined;
 }
@@ -182,6 +182,16 @@ export function createLineage(): string {
   return randomBytes(6).toString('base64url');
 }
 
+async function fetchCounter(server: Server): Promise<Fields | null> {
+  const send = async (...words: string[]): Promise<Buffer | undefined> =>
+    (await demandInRecords(server, [encodeCommand([...words, TRANSACTION_COUNTER])]))?.[0];
+  // Unlike a read, this counts as no keyspace miss.
+  const size = await send('MEMORY', 'USAGE');
+  if (size?.[0] !== 0x3a) return size === undefined ? null : new Map();
+  const reply = await send('HGETALL');
+  return reply === undefined ? null : toFields(reply);
+}
+
 /**
  * Finds out whether the server may have lost transactions with the end of its AOF. That is noted in the counter, so
  * that it also holds for a replica that copies the server now.
@@ -190,10 +200,8 @@ export async function checkRestart(
   server: Server,
   { runId, hasAof, hasReplicated }: ServerFacts,
 ): Promise<{ restartedAt: DiskPosition | null } | null> {
-  const read = encodeCommand(['HGETALL', TRANSACTION_COUNTER]);
-  const [reply] = (await demandInRecords(server, [read])) ?? [];
-  if (reply === undefined) return null;
-  const fields = toFields(reply);
+  const fields = await fetchCounter(server);
+  if (fields === null) return null;
   const [lineage, run] = [fields.get('lineage'), String(fields.get('run'))];
   const isRestarted = lineage !== undefined && (run === '' || (run !== runId && !hasReplicated));
   if (run !== runId && (hasAof || lineage !== undefined))

@@ -25,7 +25,10 @@ const PEER_POLL_MS = 60_000;
 const EXPIRED_POLLS_MIN = 2;
 /** An entry without a temporary key stays for this many polls, because the move may still be in a socket buffer. */
 const RETAINED_POLLS = 30;
-const REPLY_NOT_POLLING = Buffer.from('+NO\r\n');
+const REPLY_NOT_READING = Buffer.from('+NO\r\n');
+/** A proxy of 0.2, which can still add entries, goes on polling unless it gets `OK`. */
+const REPLY_READING = Buffer.from('+ONCE\r\n');
+const NOTHING_TO_READ = /^(?:\$-1|\+OK|\+ONCE)/;
 
 interface Journal {
   readonly key: Buffer;
@@ -77,12 +80,14 @@ export class MoveJournals {
     const seen = new Map<string, { counter: string; polls: number }>();
     // A failed poll starts the count again, because renewals have probably failed too.
     journal.seen = seen;
-    if (!group.isProxy) {
-      // Unlike a read, this counts as no keyspace miss.
-      const size = await new Promise<string | null>((resolve) => {
-        sendTextCommand(dedicated.control(group.address), ['MEMORY', 'USAGE', key], resolve);
+    if (!group.isProxy || before.size === 0) {
+      // Unlike a read, these count as no keyspace miss, and as no request of a client.
+      const probe = group.isProxy ? ['UMCTL', 'JOURNALS'] : ['MEMORY', 'USAGE', key];
+      const answer = await new Promise<string | null>((resolve) => {
+        sendTextCommand(dedicated.control(group.address), probe, resolve);
       });
-      if (size === null || /^(?:\$-1|-LOADING|-BUSY)/.test(size)) return size === '$-1';
+      if (answer === null || /^-(?:LOADING|BUSY)/.test(answer)) return false;
+      if (NOTHING_TO_READ.test(answer)) return true;
     }
     const reply = await sendByKey(this.#client, key, ['HGETALL', key]);
     // An upstream's user that may not read the journal has not written it either.
@@ -109,9 +114,11 @@ export class MoveJournals {
   }
 }
 
-/** Handles UMCTL JOURNALS, with which a proxy of 0.2 asks whether this one keeps polling the journals on its servers. */
+/** Handles UMCTL JOURNALS, with which another proxy asks whether this one reads the journals on its servers. */
 export function handleJournalQuery(client: Client): void {
-  client.reply(REPLY_NOT_POLLING);
+  client.reply(
+    client.context.addresses.standaloneAddress === null ? REPLY_NOT_READING : REPLY_READING,
+  );
 }
 
 /** Names a journal with the first numeric hash tag that falls into its range of slots. */
