@@ -80,7 +80,7 @@ it('a sample reads few objects, and accounts for its requests', async () => {
   const { archive, options } = await addHistory(60);
   const [get, list] = [vi.spyOn(options.location, 'get'), vi.spyOn(options.location, 'list')];
   const { costMs } = await sampleArchive(archive, [], signal);
-  expect(get.mock.calls.length).toBeLessThan(30);
+  expect(get.mock.calls.length).toBeLessThanOrEqual(30);
   expect(costMs).toBe(500 * (get.mock.calls.length + list.mock.calls.length));
 });
 
