@@ -231,11 +231,12 @@ const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
     example: [['READWRITE']],
   },
   {
-    name: 'a command for all shards in a transaction that needs locks',
-    reason: 'Only named keys can be locked, so such a transaction must divide among the shards.',
+    name: 'a command for all shards in a transaction that copies keys',
+    reason:
+      'It could use a key while another shard has a copy, so such a transaction must divide among the shards.',
     request:
       /\b(?:bgrewriteaof|bgsave|dbsize|debug|flushall|flushdb|keys|lastsave|latency|latency histogram|memory purge|pfselftest|randomkey|save|scan)\b/i,
-    ours: /^-EXECABORT .* CROSSSLOT Keys in transaction/,
+    ours: /^-EXECABORT .* CROSSSLOT (?:Keys in transaction|the transaction copies a key)/,
     theirs: /^\*/,
     example: [['MULTI'], ['DBSIZE'], ['RENAME', 'a', 'b'], ['EXEC']],
   },
