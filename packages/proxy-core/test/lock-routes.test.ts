@@ -1,4 +1,5 @@
 // Every route on which a master runs a write, against a lock that is held.
+import { encodeCommand } from '@undermoon/resp';
 import { stringKeySlot } from '@undermoon/slots';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { allocateKeyMarks, hashKeys, KeyMarks } from '../src/event-loop/key-marks.ts';
@@ -286,4 +287,24 @@ test('MSET writes nothing if one server denies it', async () => {
   onTestFinished(async () => void (await ask(servers[1]!, 'ACL SETUSER default +mset')));
   expect(await client.query(`MSET ${A} 1 ${B} 1`)).toEqual([expect.stringContaining('NOPERM')]);
   expect(await client.query(`EXISTS ${A} ${B}`)).toEqual(['0']);
+});
+
+test('a part is recovered although a shard of the same proxy keeps asking about it', async () => {
+  const shards = await start();
+  const admin = new TextClient(await connectAsAdmin(shards.proxies[0]!));
+  onTestFinished(() => admin.client.close());
+  const slots = [A, B].map((key) => stringKeySlot(key));
+  const send = async (verb: string, key: string, patienceMs: number): Promise<unknown> => {
+    const slot = stringKeySlot(key);
+    const name = { id: 'orphan', slot, cluster: 'test', epoch: 99 };
+    const own = { keys: [key], slots: [slot], shards: slots, home: null, lent: [], user: null };
+    const part = { ...name, ...own, database: 0, protocol: 2, patienceMs };
+    const [fields, body] = verb === 'prepare' ? [{ part }, encodeCommand(['INCR', key])] : [{}, ''];
+    const header = JSON.stringify({ ...name, verb, ...fields });
+    return (await admin.query(['UMCTL', 'COMMIT', '1', header, body, '']))[0];
+  };
+  await expect.poll(() => send('prepare', A, 2000)).toContain('"prepared"');
+  await expect.poll(() => send('prepare', B, 2500)).toContain('"prepared"');
+  expect(await send('commit', A, 0)).toContain('"committed"');
+  await expect.poll(() => ask(servers[1]!, `GET ${B}`), { timeout: 10_000 }).toEqual(['1']);
 });

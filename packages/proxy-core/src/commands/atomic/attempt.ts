@@ -295,7 +295,8 @@ export class Attempt {
     const response = failure === undefined ? null : await this.#resolveDoubt(failures);
     if (failure !== undefined && response !== null) return [{ share: failure.share, response }];
     if (home !== null) deliver(home, atHome?.body);
-    await this.#commit(this.#listCommits(responses, atHome, copies), atHome?.error);
+    const homeError = atHome?.status === 'committed' ? atHome.error : undefined;
+    await this.#commit(this.#listCommits(responses, atHome, copies), homeError);
     return 'done';
   }
 

@@ -61,6 +61,8 @@ export class Hold implements LockHolder, LockScope {
   syncNumber = 0;
   /** True if an attempt to run the commands has had no answer, or an earlier process may have made one. */
   mayHaveRun = false;
+  /** The error of the last such attempt, which is logged once. */
+  lastError: string | undefined = '';
   isRecovering = false;
   /** A slot of each shard whose answer it lacks, and the `ShardHost.nowMs` of the first request. Oldest first. */
   readonly awaited: Map<number, number> = new Map();

@@ -29,6 +29,7 @@ export class Participant {
   readonly #retention: Retention;
   /** The last request of each transaction that has one in progress. They run one at a time. */
   readonly #running = new Map<string, Promise<Response>>();
+  readonly #questions = new WeakSet<Promise<Response>>();
   /** The latest refusals, oldest first. A full server may evict their records. */
   readonly #refusals = new Set<string>();
 
@@ -38,8 +39,10 @@ export class Participant {
     this.#retention = retention;
   }
 
+  /** A question does not count, or a shard that keeps asking would keep the transaction from being recovered. */
   isBusyWith(hold: Hold): boolean {
-    return this.#running.has(hold.name);
+    const running = this.#running.get(hold.name);
+    return running !== undefined && !this.#questions.has(running);
   }
 
   async handle(request: Request): Promise<Response> {
@@ -49,6 +52,7 @@ export class Participant {
     const step = (): Promise<Response> => this.#step(request, this.#holds.all.get(name));
     const running = this.#running.get(name)?.then(step, step) ?? step();
     this.#running.set(name, running);
+    if (request.verb === 'ask') this.#questions.add(running);
     let response: Response;
     try {
       response = await running;
@@ -188,7 +192,15 @@ export class Participant {
     let response = await store.runPart(run);
     if (response.status === 'refused') response = await this.#runUnrecorded(hold, run, response);
     hold.mayHaveRun ||= response.status === 'unknown';
-    if (response.status !== 'committed') return { ...LATER, error: response.error };
+    if (response.status !== 'committed') {
+      if (response.error !== hold.lastError)
+        this.#host.logger.warn(
+          { transaction: hold.name, error: response.error },
+          'a committed part cannot run yet',
+        );
+      hold.lastError = response.error;
+      return { ...LATER, error: response.error };
+    }
     const { body, error, isMissing } = response;
     if (error !== undefined)
       this.#host.logger.error({ transaction: hold.name, error }, 'a value was not written back');
