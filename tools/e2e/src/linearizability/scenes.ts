@@ -95,7 +95,7 @@ export function planMixedScenes(random: SeededRandom, replicas: number): Scene[]
   ];
   const operationsMin = steps.length * OPERATIONS_PER_STEP_MIN.all;
   return [
-    { name: 'mixed', hasSingleKeys: true, families, steps, operationsMin },
+    { name: 'mixed', hasSingleKeys: true, restFactor: 5, families, steps, operationsMin },
     createScene('database', ['none', 'none'], DATABASE, [...FLUSHES, ...COUNTS, ...GROUP_FORMS]),
     createScene('cache', ['fill-cache'], CACHE, GROUP_FORMS),
   ];

@@ -9,6 +9,7 @@ import { type Family, type Group, type GroupForm, Groups, type Side } from './gr
 import { formatReply, OPEN_WRITES_MAX, readClockUs, TIMEOUT_MS } from './history.ts';
 
 const PAUSE_MS_MAX = 80;
+const REST_MS_MAX = 1000;
 const RETRY_PAUSE_MS = 250;
 const SERVED = { timeoutMs: 30_000, intervalMs: 50 };
 
@@ -49,6 +50,11 @@ type Entry = Pick<DataHost, 'getAddress'>;
 export interface Cast {
   /** Adds a client for each combination of library, port and form on single keys. */
   readonly hasSingleKeys: boolean;
+  /**
+   * A client rests this many times as long as its turn took. Otherwise a large cast saturates a small machine, until
+   * commands on contended keys time out without a fault. Default: 0.
+   */
+  readonly restFactor?: number;
   /** Each form has one client, and the libraries take turns. */
   readonly families: readonly (readonly [Family, readonly GroupForm[]])[];
 }
@@ -61,6 +67,7 @@ export class Workload {
   readonly errors: string[] = [];
   readonly #random: SeededRandom;
   readonly #hosts: readonly Entry[];
+  readonly #restFactor: number;
   readonly #clients: Client[] = [];
   readonly #loops: Promise<void>[] = [];
   readonly #keys: Key[] = [];
@@ -73,6 +80,7 @@ export class Workload {
     this.groups = new Groups(random.fork('groups'));
     this.#hosts = hosts;
     this.#random = random;
+    this.#restFactor = cast.restFactor ?? 0;
     this.useNewKeys(1);
     for (const [library, create] of Object.entries(LIBRARIES)) {
       for (const port of ['proxy', 'standalone'] as const) {
@@ -194,7 +202,8 @@ export class Workload {
       // The commands have their own timeout, so that a write is recorded before its turn ends.
       await within('a turn', client.takeTurn(connection), 4 * TIMEOUT_MS);
       client.servedUs = startedUs;
-      await wait(this.#random.int(PAUSE_MS_MAX));
+      const restMs = Math.min(REST_MS_MAX, (this.#restFactor * (readClockUs() - startedUs)) / 1000);
+      await wait(restMs + this.#random.int(PAUSE_MS_MAX));
     }
   }
 
