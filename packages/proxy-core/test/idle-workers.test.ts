@@ -130,7 +130,8 @@ describe('in a cluster', () => {
     const keys = createKeys();
     const commands = Array.from({ length: 200 }, (_, i) => {
       const order = keys.map((__, n) => keys[(i + n) % keys.length]);
-      return `BRPOP ${order.join(' ')} 1.2`;
+      // This spans two checks. A worker whose keys a stall has kept from being checked polls for itself.
+      return `BRPOP ${order.join(' ')} 2.5`;
     });
     const monitor = await shards.connect(1);
     await monitor.query('MONITOR');
