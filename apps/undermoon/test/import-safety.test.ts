@@ -69,6 +69,33 @@ async function rehearse(
   }
 }
 
+it('writes no key that a script across shards has borrowed', async () => {
+  const { client, url } = await startSource();
+  // These are on different shards, and the script runs where the larger one is.
+  await client.mset('a', 'x'.repeat(300_000), 'b', 'old');
+  const script = `local function now() local time = redis.call('TIME') return time[1] + time[2] / 1e6 end
+local ends = now() + 0.6
+while now() < ends do end
+redis.call('SET', KEYS[2], redis.call('GET', KEYS[2]) .. ' and script')
+return redis.call('GET', KEYS[2])`;
+  const { address } = (await cluster.getNodes()).find(
+    ({ role, slots }) => role === 'master' && slots[0]?.ranges[0]?.[0] === 0,
+  )!;
+  const lender = new Redis(`redis://${address}/15`);
+  onTestFinished(() => lender.disconnect());
+  const isLent = async (): Promise<boolean> => {
+    const keys = await lender.keys('undermoon:txn:*');
+    return (await Promise.all(keys.map((key) => lender.hexists(key, 'part')))).includes(1);
+  };
+  await rehearse(url, {}, async () => {
+    const reply = db0.eval(script, 2, 'a', 'b');
+    await expect.poll(isLent, { interval: 5, timeout: 10_000 }).toBe(true);
+    await client.set('b', 'new');
+    expect(await reply).toBe('old and script');
+  });
+  expect(await db0.get('b')).toBe('new');
+});
+
 it('refuses other imports while one runs, and applies each write once', async () => {
   const { server, client, url } = await startSource();
   await client.multi().set('orders', 0).exec();

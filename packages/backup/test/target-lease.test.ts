@@ -32,7 +32,7 @@ it('goes to exactly one of several candidates, and to the next once it is releas
   expect(results.flatMap((one) => (one.status === 'rejected' ? [String(one.reason)] : []))).toEqual(
     Array.from({ length: 2 }, (): unknown => expect.stringContaining(`(process ${process.pid} on`)),
   );
-  leases[0]!.release();
+  await leases[0]!.release();
   await acquire();
 });
 
@@ -45,12 +45,28 @@ it('respects an import of 0.1, which has no lease', async () => {
 it('fences a holder whose lease has expired', async () => {
   const { cluster, acquire, address } = await startCluster();
   const first = await acquire();
-  const writer = new ImportClient(address, cluster.access, 0, first.clientName);
+  const writer = new ImportClient(address, cluster.access, 0, first);
   onTestFinished(() => writer.close());
   await writer.call('SET', 'key', '1');
   await acquire(0);
   await expect(writer.call('SET', 'key', '2')).rejects.toThrow('did not reply');
   await expect(first.check()).rejects.toThrow('lost the lease');
+});
+
+it('writes only once the prepared transactions have run', async () => {
+  const { cluster, client, acquire, address } = await startCluster();
+  const record = 'undermoon:txn:earlier:0';
+  await client.command('SELECT', '15');
+  await client.command('HSET', record, 'info', '{}', 'part', '');
+  const writer = new ImportClient(address, cluster.access, 15, await acquire());
+  onTestFinished(() => writer.close());
+  const seen = writer.callText('HEXISTS', record, 'part');
+  // It has given up its first turn, so that the stuck transaction keeps no others waiting.
+  const observer = new ImportClient(address, cluster.access, 15);
+  onTestFinished(() => observer.close());
+  await expect.poll(() => observer.callText('HLEN', 'undermoon:txn:import')).toBe('1');
+  await client.command('HDEL', record, 'part');
+  expect(await seen).toBe('0');
 });
 
 it('is lost by a flush of its database, even if the keys are written again', async () => {

@@ -9,7 +9,7 @@ export type { KeyDecision, KeyWrite } from './import/key-owners.ts';
 export type { LeftOut } from './import/left-out.ts';
 export { MoveResolver } from './import/move-resolver.ts';
 export type { DumpedValue, InternalKey, Resolution, ResolvedKey } from './import/move-resolver.ts';
-export type { TransferEndpoint } from './protocol/server-link.ts';
+export type { TransferEndpoint, WriteGate } from './protocol/server-link.ts';
 export { startShardTransfer } from './transfer/shard-transfer.ts';
 export type { ShardTransfer, ShardTransferOptions } from './transfer/shard-transfer.ts';
 export { SharedSource } from './source/shared-source.ts';

@@ -17,6 +17,7 @@ export { formatRecord, parseRecord } from './protocol/migration-record.ts';
 export {
   decideTransaction,
   formatTransactionKey,
+  IMPORT_TURN_KEY,
   TRANSACTION_PREFIX,
 } from './protocol/transaction-record.ts';
 export type { TransactionInfo, TransactionState } from './protocol/transaction-record.ts';

@@ -1,4 +1,5 @@
 // Every route on which a master runs a write, against a lock that is held.
+import { IMPORT_TURN_KEY } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
 import { stringKeySlot } from '@undermoon/slots';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -35,8 +36,11 @@ const PLUGINS: ProxyServerOptions = {
   ],
 };
 
-/** Locks `A` as the coordinator of a transaction does, and returns the function that releases it. */
-async function lock(shards: Shards, fields: object = {}): Promise<() => Promise<unknown>> {
+/** Locks `A` as the coordinator of a transaction does, and returns the function that takes the next step. */
+async function lock(
+  shards: Shards,
+  fields: object = {},
+): Promise<(verb?: string) => Promise<unknown>> {
   const client = new TextClient(await connectAsAdmin(shards.proxies[0]!));
   onTestFinished(() => client.client.close());
   const slot = stringKeySlot(A);
@@ -47,7 +51,7 @@ async function lock(shards: Shards, fields: object = {}): Promise<() => Promise<
       await client.query(['UMCTL', 'COMMIT', '1', JSON.stringify({ ...name, ...request }), '', ''])
     )[0];
   await expect.poll(() => send({ verb: 'lock', part })).toContain('"done"');
-  return () => send({ verb: 'release' });
+  return (verb = 'release') => send({ verb, part });
 }
 
 /** Gives commands that were sent earlier the time to reach the first shard, through either proxy. */
@@ -188,6 +192,41 @@ test('a command that waits for a lock does not reach a master that has lost its 
   await Promise.all(replies);
   expect(await readList()).toBe('[old]');
   expect(await ask(servers[1]!, `LRANGE ${A} 0 -1`)).toEqual(['[new]']);
+});
+
+describe("an import's turn", () => {
+  const inRecords = async (line: string): Promise<unknown> =>
+    (await ask(servers[0]!, 'SELECT 15', line.replace('KEY', IMPORT_TURN_KEY)))[1];
+
+  test.each<[string, Line[]]>([
+    ['watches', [`WATCH ${A}`, 'MULTI', `RPUSH ${A} new`, `INCR ${D}`, 'EXEC']],
+    ['lends', [`RENAME ${A} ${D}`]],
+  ])('is asked to end by a transaction that %s a key', async (_, lines) => {
+    const shards = await prepare({});
+    await inRecords(`HSET KEY turn first until ${Date.now() + 600_000}`);
+    const replies = (await shards.connect(1)).query(...lines);
+    await expect.poll(() => inRecords('HEXISTS KEY wanted')).toBe('1');
+    expect(await observe(shards, () => inRecords('HDEL KEY until'), replies)).toEqual(HELD);
+  });
+
+  test('ends by itself if the import has died', async () => {
+    const shards = await prepare({});
+    await inRecords(`HSET KEY turn first until ${Date.now() + 50}`);
+    expect(await (await shards.connect(1)).query(`RENAME ${A} ${D}`)).toEqual(['OK']);
+    expect(await inRecords('HKEYS KEY')).not.toContain('until');
+  });
+
+  test.each([
+    ['first', 'prepared'],
+    ['second', 'later'],
+  ])('%s leaves a part %s whose watch was checked after the first', async (turn, status) => {
+    const shards = await prepare({});
+    await inRecords('HSET KEY turn first');
+    const fields = { watched: [A], isConditional: true, lent: [], home: null, shards: [] };
+    const send = await lock(shards, fields);
+    await inRecords(`HSET KEY turn ${turn}`);
+    expect(await send('prepare')).toContain(`"status":"${status}"`);
+  });
 });
 
 describe('while a key is stuck', () => {

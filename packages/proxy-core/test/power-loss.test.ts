@@ -30,7 +30,7 @@ async function startWithKeys(): Promise<Shards> {
 }
 
 describe.each([[[0]], [[3]], [[0, 1]]])('if the shards %j lose their last writes', (lost) => {
-  test('every transaction is whole, and in its order', async () => {
+  test('every transaction is atomic, and in its order', async () => {
     const shards = await startWithKeys();
     const client = await shards.connect(0);
     const cuts = await Promise.all(lost.map((index) => measureAof(index)));

@@ -18,6 +18,14 @@ import type { SourceReply } from './source-server.ts';
 /** A command name and its arguments. */
 export type Command = readonly [name: string, ...args: (string | Uint8Array)[]];
 
+/** On whose behalf a connection writes. */
+export interface Writer {
+  /** The name of the connection in CLIENT LIST. */
+  readonly clientName: string;
+  /** Runs a request once the writer may. Default: at once. */
+  inTurn?<T>(request: () => Promise<T>): Promise<T>;
+}
+
 const CONNECT_TIMEOUT_MS = 5000;
 /** How long a server may take to reply, or keep replying BUSY or LOADING. */
 const REPLY_TIMEOUT_MS = 60_000;
@@ -29,15 +37,12 @@ export class ImportClient {
   readonly #client: RedisControlClient;
   readonly #access: NodeAccess;
   readonly #serverDatabase: number;
-  readonly #name: string | undefined;
+  readonly #writer: Writer | undefined;
   #opened: Promise<ControlResult<null>> | null = null;
 
-  /**
-   * @param serverDatabase The database in which all commands run.
-   * @param name The name of the connection in CLIENT LIST.
-   */
-  constructor(address: string, access: NodeAccess, serverDatabase: number, name?: string) {
-    this.#name = name;
+  /** @param serverDatabase The database in which all commands run. */
+  constructor(address: string, access: NodeAccess, serverDatabase: number, writer?: Writer) {
+    this.#writer = writer;
     this.#serverDatabase = serverDatabase;
     this.address = address;
     this.#access = access;
@@ -81,7 +86,13 @@ export class ImportClient {
    */
   async tryCall(...command: Command): Promise<ControlResult> {
     const opened = await (this.#opened ??= this.#open());
-    return this.#checkReplied(opened.ok ? await this.#client.request(command) : opened);
+    return this.#checkReplied(
+      opened.ok ? await this.#inTurn(() => this.#client.request(command)) : opened,
+    );
+  }
+
+  #inTurn<T>(request: () => Promise<T>): Promise<T> {
+    return this.#writer?.inTurn?.(request) ?? request();
   }
 
   /**
@@ -92,7 +103,7 @@ export class ImportClient {
   async tryCallAll(bytes: Uint8Array, ends: readonly number[]): Promise<ControlResult[]> {
     const deadline = performance.now() + REPLY_TIMEOUT_MS;
     this.#checkReplied(await (this.#opened ??= this.#open()));
-    const results = await this.#client.requestAll(bytes, ends.length);
+    const results = await this.#inTurn(() => this.#client.requestAll(bytes, ends.length));
     for (let i = 0; i < results.length; i++) {
       for (
         let delayMs = 0;
@@ -101,7 +112,7 @@ export class ImportClient {
       ) {
         await wait(delayMs);
         const command = bytes.subarray(ends[i - 1] ?? 0, ends[i]);
-        results.splice(i, 1, ...(await this.#client.requestAll(command, 1)));
+        results.splice(i, 1, ...(await this.#inTurn(() => this.#client.requestAll(command, 1))));
       }
     }
     return results.map((result) => this.#checkReplied(result));
@@ -138,7 +149,7 @@ export class ImportClient {
     if (!connected.ok) return connected;
     const send = (...command: Command): Promise<unknown> =>
       this.#retry(command, async () => this.#checkReplied(await this.#client.request(command)));
-    if (this.#name !== undefined) await send('CLIENT', 'SETNAME', this.#name);
+    if (this.#writer !== undefined) await send('CLIENT', 'SETNAME', this.#writer.clientName);
     if (this.#serverDatabase !== 0) await send('SELECT', `${this.#serverDatabase}`);
     return connected;
   }

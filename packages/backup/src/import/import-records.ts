@@ -186,10 +186,12 @@ export class ImportRecords {
 
 /** Connects to the masters that have a bookkeeping database. Kvrocks accepts SELECT, but stays in database 0. */
 async function withMasters<T>(
-  { nodes, access, clientName }: TargetServers,
+  { nodes, access, lease }: TargetServers,
   callback: (clients: readonly ImportClient[]) => Promise<T>,
 ): Promise<T> {
-  const clients = nodes.map(({ address }) => new ImportClient(address, access, 0, clientName));
+  // No transaction has these keys, so they need no turn.
+  const writer = lease && { clientName: lease.clientName };
+  const clients = nodes.map(({ address }) => new ImportClient(address, access, 0, writer));
   const select = async (client: ImportClient): Promise<ImportClient[]> => {
     if (/^kvrocks_version:/m.test(await client.callText('INFO', 'server'))) return [];
     return (await client.tryCall('SELECT', `${BOOKKEEPING_DATABASE}`)).ok ? [client] : [];

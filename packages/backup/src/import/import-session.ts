@@ -147,6 +147,7 @@ export class ImportSession {
             address: node.address,
             credentials: target.access.credentials,
             tls: target.access.tls,
+            gate: lease?.turns,
           },
           slots,
           database: from.serverDatabase,

@@ -12,7 +12,6 @@ export interface ImportTarget extends TargetServers {
   readonly owners?: KeyOwners;
   /** Default: `fail`. */
   readonly onDuplicate?: DuplicatePolicy | undefined;
-  /** Default: other writers are not excluded. */
   readonly lease?: TargetLease;
   /** Called once in sync and after the last write. Throws if the cluster may lack data. */
   readonly verify?: () => Promise<void>;

@@ -7,7 +7,7 @@ import { hasSlot, keySlot, SLOT_COUNT } from '@undermoon/slots';
 import { getDatabaseSlot, listDatabasesInSlots, toServerDatabase } from '@undermoon/slots/internal';
 import { parseInfo } from '@undermoon/resp';
 
-import { ImportClient } from './import-client.ts';
+import { ImportClient, type Writer } from './import-client.ts';
 import type { DatabaseMap } from './import-options.ts';
 import { getSlotRanges } from './import-source.ts';
 
@@ -25,8 +25,8 @@ export interface TargetServers {
   readonly access: NodeAccess;
   /** Its database for each selected one of the source. Default: all are imported, and keep their numbers. */
   readonly databases?: DatabaseMap | undefined;
-  /** The name of the connections, by which their lease is enforced. */
-  readonly clientName?: string;
+  /** Default: other writers are not excluded. */
+  readonly lease?: Writer;
 }
 
 /** Returns the database of the cluster that a database of the source is imported into. */
@@ -56,9 +56,9 @@ export class TargetClients {
 
   /** Returns a client for each master of `listOwners`. */
   list(database: number): readonly ImportClient[] {
-    const { access, clientName } = this.#target;
+    const { access, lease } = this.#target;
     return (this.#clients[database] ??= listOwners(this.#target, database).map(
-      ({ address }) => new ImportClient(address, access, toServerDatabase(database), clientName),
+      ({ address }) => new ImportClient(address, access, toServerDatabase(database), lease),
     ));
   }
 

@@ -7,12 +7,13 @@ import { hostname } from 'node:os';
 import { setTimeout as wait } from 'node:timers/promises';
 
 import { AdminError } from '@undermoon/admin';
-import { sleep } from '@undermoon/runtime';
+import { sleep, withDeadline } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { toServerDatabase } from '@undermoon/slots/internal';
 
 import { FlushWatch } from './flush-watch.ts';
-import { ImportClient, withClient } from './import-client.ts';
+import { ImportClient, withClient, type Writer } from './import-client.ts';
+import { ImportTurns } from './import-turns.ts';
 import { listOwners, type TargetServers } from './target-clients.ts';
 
 /** What holds a lease. */
@@ -41,11 +42,13 @@ const RETRY_DELAY_MS = 100;
 const HOLDER_NAME = /^um-(?:copy|lease)-import-([\da-f]{8})(?:-v1\/(\w+)\/([\w.-]*)\/(\d+))?/;
 
 /** The exclusive right to import or restore into a cluster. It is also lost if a watched database is flushed. */
-export class TargetLease {
+export class TargetLease implements Writer {
   /** The prefix for the `taskId` of transfers, by which they are fenced. */
   readonly taskId: string;
   /** The name for other connections that write. */
   readonly clientName: string;
+  /** The gate for transfers. */
+  readonly turns: ImportTurns;
   /** Rejects once the lease is lost. */
   readonly lost: Promise<never>;
   readonly #cluster: Cluster;
@@ -60,6 +63,7 @@ export class TargetLease {
     this.clientName = `um-copy-${this.taskId}`;
     this.#cluster = cluster;
     this.#clients = clients;
+    this.turns = new ImportTurns(id, clients, (error) => this.#end(error));
     const { signal } = this.#ended;
     this.lost = once(signal, 'abort').then((): never => {
       throw signal.reason;
@@ -75,10 +79,10 @@ export class TargetLease {
     leaseSeconds: number = LEASE_SECONDS,
   ): Promise<TargetLease> {
     const id = randomBytes(4).toString('hex');
-    const name = `um-lease-import-${id}-v1/${kind}/${hostname().replaceAll(/[^\w.-]/g, '')}/${process.pid}`;
+    const clientName = `um-lease-import-${id}-v1/${kind}/${hostname().replaceAll(/[^\w.-]/g, '')}/${process.pid}`;
     return retryWhileHeld(cluster, async () => {
       const clients = cluster.nodes.map(
-        ({ address }) => new ImportClient(address, cluster.access, 0, name),
+        ({ address }) => new ImportClient(address, cluster.access, 0, { clientName }),
       );
       let holder: Holder | null = null;
       try {
@@ -127,9 +131,22 @@ export class TargetLease {
     this.#ended.signal.throwIfAborted();
   }
 
+  /** @throws AdminError IMPORT if the lease is lost first */
+  async inTurn<T>(request: () => Promise<T>): Promise<T> {
+    const { turns } = this;
+    while (!turns.enter())
+      await Promise.race([new Promise<void>((resolve) => turns.whenOpen(resolve)), this.lost]);
+    try {
+      return await request();
+    } finally {
+      turns.leave();
+    }
+  }
+
   /** Call it once nothing is written anymore. */
-  release(): void {
+  async release(): Promise<void> {
     this.#end(new AdminError('IMPORT', `the lease on cluster ${this.#cluster.name} was released`));
+    await withDeadline(systemClock, RENEWAL_INTERVAL_MS, this.turns.stop(), () => undefined);
     for (const client of this.#clients) client.close();
     for (const { client } of this.#watches) client.close();
   }

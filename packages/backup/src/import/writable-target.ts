@@ -64,9 +64,9 @@ export async function withLeasedTarget<T>(
   const lease = await TargetLease.acquire(target, kind);
   try {
     await checkConflicts(target, options);
-    return await work({ ...target, lease, clientName: lease.clientName });
+    return await work({ ...target, lease });
   } finally {
-    lease.release();
+    await lease.release();
   }
 }
 

@@ -24,6 +24,18 @@ export interface TransferEndpoint {
   readonly credentials?: RedisCredentials | null;
   /** The `run_id` that the source must have. `null` rejects every server; `undefined` accepts any. */
   readonly runId?: string | null | undefined;
+  /** Decides when requests may be sent. Default: always. */
+  readonly gate?: WriteGate | undefined;
+}
+
+/** Holds back the requests to a server, and knows which are in flight. */
+export interface WriteGate {
+  /** Returns `true` if a request may be sent now. `leave` must then follow its reply, or the end of its connection. */
+  enter(): boolean;
+  /** Counts a request as no longer in flight. */
+  leave(): void;
+  /** Calls `callback` once, when `enter` may succeed again. */
+  whenOpen(callback: () => void): void;
 }
 
 export interface LinkOptions {
@@ -133,6 +145,8 @@ export class ServerLink {
 
   readonly #pending: (PendingRequest | undefined)[] = [];
   #firstPending = 0;
+  /** The last of the pending requests, which wait for the gate. */
+  readonly #held: Buffer[] = [];
 
   #writeBuffer: Buffer = Buffer.allocUnsafeSlow(WRITE_BUFFER_BYTES);
   #writeStart = 0;
@@ -221,6 +235,19 @@ export class ServerLink {
     if (this.pendingCount === 0) this.readAt = this.#options.clock.monotonicMs();
     this.#pending.push({ frame, onReply, options, retryUntil, replyCount: 0, firstError: null });
     this.sentCount += (options.skipped ?? 0) + 1;
+    this.#pass(frame);
+  }
+
+  #pass(frame: Buffer): void {
+    const { gate } = this.#options.server;
+    if (gate === undefined || (this.#held.length === 0 && gate.enter())) return this.#write(frame);
+    if (this.#held.push(frame) > 1) return;
+    gate.whenOpen(() => {
+      if (!this.#isEnded) for (const each of this.#held.splice(0)) this.#pass(each);
+    });
+  }
+
+  #write(frame: Buffer): void {
     if (frame.length <= BATCHED_FRAME_BYTES_MAX) {
       if (this.#writeEnd + frame.length > this.#writeBuffer.length) {
         this.#flush();
@@ -399,6 +426,7 @@ export class ServerLink {
     if (index < (pending.options.skipped ?? 0)) return;
     // Otherwise the request's buffers would survive until a full garbage collection.
     this.#pending[this.#firstPending++] = undefined;
+    this.#options.server.gate?.leave();
     if (this.#firstPending >= 1024 && this.#firstPending * 2 > this.#pending.length) {
       this.#pending.splice(0, this.#firstPending);
       this.#firstPending = 0;
@@ -459,6 +487,7 @@ export class ServerLink {
   #onClose(): void {
     const isReported = this.#isOpen && !this.#isEnded;
     this.#isEnded = true;
+    for (let i = this.#held.length; i < this.pendingCount; i++) this.#options.server.gate?.leave();
     this.#settleClosed();
     if (isReported) this.#options.onDown(`${this.#options.server.address}: ${this.#reason}`, false);
   }
@@ -477,7 +506,8 @@ export function findUnresponsive(links: readonly ServerLink[]): TransferProgress
  */
 async function closeClient(options: Omit<LinkOptions, 'onDown'>, clientId: string): Promise<void> {
   const replyTimeoutMs = options.connectTimeoutMs;
-  const link = new ServerLink({ ...options, replyTimeoutMs, onDown: () => undefined });
+  const server = { ...options.server, gate: undefined };
+  const link = new ServerLink({ ...options, server, replyTimeoutMs, onDown: () => undefined });
   const opened = await link.open();
   if (opened.ok) await Promise.race([link.call(['CLIENT', 'KILL', 'ID', clientId]), link.closed]);
   link.destroy();

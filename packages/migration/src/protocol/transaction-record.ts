@@ -17,6 +17,12 @@
 /** Starts the key of every record. */
 export const TRANSACTION_PREFIX = 'undermoon:txn:';
 
+/**
+ * A hash with the last turn of an import on this server: its name `turn`, the server's time `until` while it lasts, and
+ * `wanted` once a transaction waits for its end. It is not replicated, and expires.
+ */
+export const IMPORT_TURN_KEY = 'undermoon:txn:import';
+
 /** The ACL user whose rights confine the scripts of a part. */
 export interface TransactionUser {
   readonly kind: 'strict' | 'sandbox';

@@ -8,6 +8,7 @@ const ENDPOINT_NAMES = {
   tls: 0,
   credentials: 0,
   runId: 0,
+  gate: 0,
 } satisfies Record<keyof TransferEndpoint, 0>;
 
 /** Throws INVALID_OPTION for an unknown field or a malformed address. `path` is the name of the option. */

@@ -4,6 +4,7 @@
 // A server does not enforce `maxmemory` once a script has written, so deleting a missing key lifts it.
 import { Buffer } from 'node:buffer';
 import { TRANSACTION_COUNTER } from '@undermoon/cluster-meta';
+import { IMPORT_TURN_KEY } from '@undermoon/migration/internal';
 import type { RequestScanner } from '@undermoon/resp';
 import { BOOKKEEPING_DATABASE } from '@undermoon/slots/internal';
 
@@ -70,6 +71,8 @@ export interface RecordOptions {
   /** The step must not happen from this time on, unless the clock was past it before. */
   readonly deadline?: number | undefined;
   readonly isClockAhead?: boolean | undefined;
+  /** The step must not happen if an import has had another turn than this one. */
+  readonly importTurn?: string | undefined;
   /** For a server with an AOF: the lineage if it has none yet, its process, and the number of a step that is repeated. */
   readonly lineage?: string | undefined;
   readonly run?: string | undefined;
@@ -93,6 +96,10 @@ export interface RecordOptions {
 const OPTIONS = `local options = cjson.decode(ARGV[1]) ${NOW}
 local at = string.format('%d', math.min(now, (options.deadline or math.huge) - 1))
 local isOverdue = options.deadline and now >= options.deadline and not options.isClockAhead`;
+
+/** The records must be selected. */
+const MUST_REFUSE = `isOverdue or call('EXISTS', record) == 1
+  or options.importTurn and options.importTurn ~= (call('HGET', '${IMPORT_TURN_KEY}', 'turn') or '')`;
 
 /** Sets `stamp`, and keeps a new record from being the first key that LFU evicts. The records must be selected. */
 const FINISH_RECORD = `
@@ -175,6 +182,21 @@ end
 return { now, first < 2 ^ 50 and now + first or 0 }`,
 );
 
+/** Returns the name of an import's last turn, or 0 while that lasts. `KEYS[1]` is `IMPORT_TURN_KEY`. */
+export const READ_IMPORT_TURN: Buffer = define(
+  true,
+  `
+${SELECT}
+local turn, ends = unpack(call('HMGET', record, 'turn', 'until'))
+if not ends then return turn or '' end
+${NOW}
+redis.set_repl(redis.REPL_NONE)
+${LIFT}
+if now < tonumber(ends) then call('HSET', record, 'wanted', '') return 0 end
+call('HDEL', record, 'until')
+return turn`,
+);
+
 /**
  * Stores `ARGV[2]` as the info and `ARGV[3]` as the part, and saves the other keys if they could vanish. Returns the
  * state, the time, the stamp, whether it has saved any, and the keys that it could not save.
@@ -184,7 +206,7 @@ export const PREPARE: Buffer = define(
   `
 ${OPTIONS}
 ${FIND_SAVED}
-if isOverdue or call('EXISTS', record) == 1 then return { 'refused' } end
+if ${MUST_REFUSE} then return { 'refused' } end
 if options.promisesMset and not redis.acl_check_cmd('MSET', record, '') then
   return redis.error_reply("NOPERM a shard's server does not let the proxy run MSET")
 end
@@ -351,7 +373,7 @@ export const GUARD_HOME: Buffer = define(
   false,
   `
 ${OPTIONS}
-local reply = (isOverdue or call('EXISTS', record) == 1) and 'refused' or 'ok'
+local reply = (${MUST_REFUSE}) and 'refused' or 'ok'
 redis.set_repl(redis.REPL_NONE)
 for i = 2, #ARGV, 4 do
   local ttl, expiry, payload = unpack(ARGV, i, i + 2)

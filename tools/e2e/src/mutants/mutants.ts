@@ -40,13 +40,29 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     patch: ['commands/atomic/server-store.ts', 'if (isLifted(facts.memoryLimit))', 'if (false)'],
     test: ['one-instant', 'a crash has left lifted'],
   },
+  'overwritten-limit': {
+    patch: [
+      'commands/atomic/memory-limit.ts',
+      'const wanted = ((during === limit + LIFT ? before : during) ?? limit) % LIFT;',
+      'const wanted = limit;',
+    ],
+    test: ['one-instant', 'new limit is not undone'],
+  },
+  'split-writes': {
+    patch: ['forwarding/choose-path.ts', "if (mode === 'replicated') return 'commit';", ''],
+    test: ['unfit-servers', 'is refused if a server has too few databases'],
+  },
+  'ignored-turns': {
+    patch: ['protocol/commit-scripts.ts', 'or options.importTurn and', 'or false and'],
+    test: ['lock-routes', 'whose watch was checked after the first'],
+  },
   'no-repair': {
     patch: [
       'commands/atomic/server-records.ts',
       'restartedAt: isRestarted ?',
       'restartedAt: false ?',
     ],
-    test: ['power-loss', 'every transaction is whole'],
+    test: ['power-loss', 'every transaction is atomic'],
   },
   'hashed-locks': {
     patch: ['event-loop/key-locks.ts', '(lock) => lock.hasKey(key)', '() => true'],

@@ -55,6 +55,8 @@ export class Hold implements LockHolder, LockScope {
   /** The server's time at the prepare. */
   atMs: number | undefined;
   hasSavedKeys = false;
+  /** The last turn of an import before its keys were read. */
+  importTurn: string | undefined;
   /** The `ShardHost.nowMs` from which keys that are about to expire have to be saved again. */
   savesAtMs = 0;
   /** The sync that brings its record to the disk. */

@@ -101,7 +101,9 @@ export class Participant {
     const response = await (verb === 'read'
       ? this.#read(locked.hold, part, request)
       : part.watched !== undefined
-        ? master.store.measureExpiry(part.watched, part.database)
+        ? this.#readBetweenImports(locked.hold, () =>
+            master.store.measureExpiry(part.watched ?? [], part.database),
+          )
         : DONE);
     if (response.status !== 'done') this.#holds.end(locked.hold);
     return { ...response, key: locked.key };
@@ -135,20 +137,36 @@ export class Participant {
     return failure ?? { ...expiry, ...lent, body: read.body };
   }
 
+  /** Runs the first step on whose result a write depends. Its prepare fails if an import has had a turn since. */
+  async #readBetweenImports(hold: Hold, read: () => Promise<Response>): Promise<Response> {
+    const { store } = hold.master;
+    const [turn, response] = await Promise.all([hold.importTurn ?? store.readImportTurn(), read()]);
+    if (typeof turn !== 'string') return turn;
+    hold.importTurn = turn;
+    return response;
+  }
+
   async #prepare(hold: Hold, part: Part, request: Request): Promise<Response> {
     const { store } = hold.master;
     const { body = EMPTY, copies = EMPTY, redo } = request;
     let response: Response;
     if (part.home === part.slot) {
       hold.isFinishing = true;
-      const { backs, ...ran } = await store.runHome(part, { body, copies, redo });
+      const { backs, ...ran } = await store.runHome(
+        { ...part, importTurn: hold.importTurn },
+        { body, copies, redo },
+      );
       hold.backs = backs;
       response = ran;
     } else {
-      const { found, ...lent } = await store.lend(part);
+      const lend = (): Promise<Response> => store.lend(part);
+      const { found, ...lent } = await (part.isConditional === true
+        ? this.#readBetweenImports(hold, lend)
+        : lend());
+      const { importTurn } = hold;
       if (lent.status !== 'done') response = lent;
       else if (hold.state === 'locked')
-        response = { ...lent, ...(await store.prepare({ ...part, found }, body)) };
+        response = { ...lent, ...(await store.prepare({ ...part, found, importTurn }, body)) };
       else response = LATER;
     }
     hold.atMs = response.atMs;
@@ -193,12 +211,14 @@ export class Participant {
     if (response.status === 'refused') response = await this.#runUnrecorded(hold, run, response);
     hold.mayHaveRun ||= response.status === 'unknown';
     if (response.status !== 'committed') {
-      if (response.error !== hold.lastError)
+      // A short delay is no problem, and after a switchover the next master runs it.
+      if (hold.isStale && master.isCurrent && response.error !== hold.lastError) {
         this.#host.logger.warn(
           { transaction: hold.name, error: response.error },
           'a committed part cannot run yet',
         );
-      hold.lastError = response.error;
+        hold.lastError = response.error;
+      }
       return { ...LATER, error: response.error };
     }
     const { body, error, isMissing } = response;

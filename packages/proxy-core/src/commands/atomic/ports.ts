@@ -56,6 +56,8 @@ export interface ShardStore {
   open(): Promise<OpenedStore | null>;
   /** Returns `done`, with the server's time and that of the first expiry among the keys. */
   measureExpiry(keys: readonly string[], database: number): Promise<Response>;
+  /** Returns the name of an import's last turn, or `later` during one, which is then asked to end. */
+  readImportTurn(): Promise<string | Response>;
   /** Returns `done` with the copies of the lent keys, or `large`. */
   lend(part: Part): Promise<Response>;
   /** Runs a part that only reads, on the copies if it is the home. */

@@ -1,6 +1,10 @@
 // The steps of the commit protocol on a local master. See `ports.ts`.
 import { TRANSACTION_COUNTER } from '@undermoon/cluster-meta';
-import { formatTransactionKey, type TransactionInfo } from '@undermoon/migration/internal';
+import {
+  formatTransactionKey,
+  IMPORT_TURN_KEY,
+  type TransactionInfo,
+} from '@undermoon/migration/internal';
 import { toServerDatabase } from '@undermoon/slots/internal';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import * as scripts from '../../protocol/commit-scripts.ts';
@@ -21,6 +25,7 @@ const FACTS_MS = 1000;
 const REPLY_OTHER_VERSIONS = errorReply(
   'ERR the command needs to copy values between shards whose servers have different versions; finish their upgrade, or use the same {tag} in all its keys',
 );
+const REPLY_IMPORTING = errorReply('TRYAGAIN an import or a restore is writing to the shard');
 
 export class ServerStore implements ShardStore, Server {
   readonly context: ProxyContext;
@@ -92,6 +97,7 @@ export class ServerStore implements ShardStore, Server {
       database: toServerDatabase(info.database),
       deadline: info.deadlineMs,
       isClockAhead: info.isClockAhead,
+      importTurn: info.importTurn,
       toleratesSkew: info.toleratesSkew,
       liftsLimit: info.needsMemory !== true,
       countsUses: facts.policy.endsWith('-lfu'),
@@ -113,6 +119,12 @@ export class ServerStore implements ShardStore, Server {
   async measureExpiry(keys: readonly string[], database: number): Promise<Response> {
     const reply = await call(this, encodeExpiryProbe(keys, database), true);
     return Buffer.isBuffer(reply) ? { ...DONE, ...parseExpiry(reply) } : withoutEffect(reply);
+  }
+
+  async readImportTurn(): Promise<string | Response> {
+    const reply = await call(this, encodeScript(scripts.READ_IMPORT_TURN, [IMPORT_TURN_KEY]), true);
+    if (!Buffer.isBuffer(reply)) return withoutEffect(reply);
+    return reply[0] === 0x3a ? failWith('later', REPLY_IMPORTING) : String(getBulkPayload(reply));
   }
 
   async lend(part: Part): Promise<Response> {

@@ -91,6 +91,10 @@ export class StoreModel implements ShardStore {
     return Promise.resolve({ ...DONE, atMs: this.#host.wallMs });
   }
 
+  readImportTurn(): Promise<string> {
+    return Promise.resolve('');
+  }
+
   lend({ lent }: Part): Promise<Response> {
     if (lent.length === 0) return Promise.resolve(DONE);
     const copies = encodeCommand(lent.flatMap(([key]) => [0, 0, key]));
