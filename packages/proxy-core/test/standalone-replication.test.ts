@@ -127,6 +127,32 @@ describe('the reader port', () => {
     for (const client of clients) expect(await run(client, 'GET b')).toBe('low');
   });
 
+  test('changes no setting, user, script or other client', async () => {
+    const [low] = await startPairs();
+    const admin = await connect(low.proxy.standaloneAddress);
+    const digest = await run(admin, `SCRIPT LOAD ${GET}`);
+    const id = await run(admin, 'ACL SETUSER app on; CLIENT ID');
+    const client = await connect(low.proxy.readerAddress);
+    const changes = `CONFIG SET maxmemory 5mb; CONFIG RESETSTAT; CONFIG REWRITE
+      ACL SETUSER app off; ACL DELUSER app; ACL LOAD; ACL SAVE; ACL LOG reset
+      CLIENT KILL ID ${id}; CLIENT PAUSE 1; CLIENT UNPAUSE; CLIENT UNBLOCK ${id}
+      SCRIPT FLUSH; SCRIPT KILL; FUNCTION KILL; SLOWLOG RESET; LATENCY RESET; MEMORY PURGE
+      SAVE; BGSAVE; BGREWRITEAOF; DEBUG SLEEP 0; PUBLISH news a; SPUBLISH news a`;
+    for (const line of changes.split(/; |\n */)) {
+      expect(await run(client, line), line).toBe(READONLY);
+      expect(await run(client, `MULTI; ${line}; EXEC`), line).toMatch(/^EXECABORT/);
+    }
+    expect(await run(client, "EVAL return(redis.call('PUBLISH','news','a')) 0")).toContain(
+      READONLY,
+    );
+    expect(await run(client, 'CONFIG GET maxmemory')).toBe('[maxmemory 0]');
+    expect(await run(admin, `EVALSHA ${digest} 1 b`)).toBe('low');
+    const reads = `ACL LOG 1; ACL USERS; CLIENT LIST; CLIENT SETNAME a; COMMAND; COMMAND COUNT; DBSIZE; TIME
+      SLOWLOG GET; MEMORY USAGE b; OBJECT HELP; PUBSUB CHANNELS; SCRIPT LOAD ${GET}; WATCH b; SUBSCRIBE news`;
+    for (const line of reads.split(/; |\n */))
+      expect((await client.command(...line.split(' '))).type, line).not.toBe('error');
+  });
+
   test('acts as a replica, and rejects writes on every route', async () => {
     const [low] = await startPairs({
       controlPassword: 'control-password',

@@ -1,11 +1,10 @@
-// Keeps the clients of the reader port from writing. Any of their commands may run on a master, so this cannot be left
-// to the replicas.
+// Keeps the clients of the reader port from changing anything. Any of their commands may run on a master, so this cannot
+// be left to the replicas.
 import {
-  COMMAND_FLAG,
+  argumentIs,
   COMMAND_ID,
   commandName,
   getArgViews,
-  hasFlag,
   isArityOk,
   isScript,
   isWritingScript,
@@ -13,17 +12,15 @@ import {
 } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { isServiceProbe } from '../auth/authorize.ts';
+import { isDiscoveredReaderCommand, isReaderCommand } from '../auth/reader-commands.ts';
 import { findCachedCommand } from '../forwarding/discovered-lookup.ts';
 import { isDiscoveredArityOk } from '../protocol/discovered-command.ts';
 import { errorReply, isError, REPLY_READONLY, splitElements } from '../protocol/replies.ts';
 import type { Span } from '../request/client.ts';
 import type { Client } from '../request/context.ts';
 
-/** Commands without the write flag that can change data or wrap other commands, and those that replicas reject. */
-const REJECTED: ReadonlyMap<number, Buffer> = new Map([
-  [COMMAND_ID.DEBUG, REPLY_READONLY],
-  [COMMAND_ID.UMCTL, REPLY_READONLY],
-  [COMMAND_ID.UMFORWARD, REPLY_READONLY],
+/** The commands that a replica rejects with another error than READONLY. */
+const ERRORS: ReadonlyMap<number, Buffer> = new Map([
   [COMMAND_ID.WAIT, errorReply('ERR WAIT cannot be used with replica instances.')],
   [COMMAND_ID.WAITAOF, errorReply('ERR WAITAOF cannot be used with replica instances.')],
 ]);
@@ -43,14 +40,14 @@ export function checkReaderCommand(
   if (id >= 0) {
     // A wrong arity gets its own error later. UMCTL PROBE is a health check, which this port answers too.
     if (!isArityOk(id, scanner.argc) || isServiceProbe(id, bytes, scanner)) return null;
-    return hasFlag(id, COMMAND_FLAG.WRITE) ? REPLY_READONLY : (REJECTED.get(id) ?? null);
+    const isReset =
+      id === COMMAND_ID.ACL_LOG && scanner.argc > 2 && argumentIs('RESET', bytes, scanner, 2);
+    return isReaderCommand(id) && !isReset ? null : (ERRORS.get(id) ?? REPLY_READONLY);
   }
   // The command table lacks this command. If no server has described it yet, it is checked again after the lookup.
   const command = findCachedCommand(context, scanner, bytes);
   if (!command || !isDiscoveredArityOk(command, scanner.argc)) return null;
-  // If the server has renamed EVAL, EVALSHA or FCALL, the call does not get its `_RO` form.
-  const isWrite = command.flags.has('write') || isWritingScript(command.originalName ?? '');
-  return isWrite ? REPLY_READONLY : null;
+  return isDiscoveredReaderCommand(command) ? null : REPLY_READONLY;
 }
 
 /**

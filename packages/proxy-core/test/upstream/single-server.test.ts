@@ -108,12 +108,15 @@ test('keeps a renamed CLIENT or WATCH off the shared connections', async () => {
 
 test('passes no write from the reader port to the server', async () => {
   const args = [...KEYLESS_WRITE, '--rename-command', 'EVAL', 'lua'];
+  args.push('--rename-command', 'SCRIPT', 'cache', '--rename-command', 'STRLEN', 'length');
   const { proxy, direct } = await start({ readerAddress: '127.0.0.1:0' }, args);
   await direct('SET', 'k', '1');
   const reader = await useClient({ address: proxy.readerAddress ?? '' });
   const script = 'lua return(redis.call("del","k")) 1 k';
   for (const line of ['MOVE k 1', 'SWAPDB 0 1', 'COPY k c DB 1', MIGRATE, 'index.drop', script])
     expect(String(await run(reader, line)), line).toMatch(/^-READONLY/);
+  expect(await reader('cache', 'FLUSH')).toMatch(/^-READONLY/);
+  expect(String(await reader('length', 'k'))).toBe('1');
   expect(await reader('GET', 'k')).toBe('1');
 });
 
