@@ -153,7 +153,7 @@ function findEndpoints({ admin, invocation }: Call, cluster: string): Promise<Cl
 function printEndpoints({ endpoints, unreachable }: ClusterEndpoints): void {
   const rows = endpoints.map(({ kind, purpose, addresses, command }) => [
     kind,
-    `${nameSome(addresses)}\n${purpose}:\n  ${command}`,
+    [nameSome(addresses), `${purpose}:`, `  ${command}`],
   ]);
   printText(`\n${formatTable(['PORT', 'WHERE TO CONNECT'], rows)}`);
   if (unreachable.length > 0)

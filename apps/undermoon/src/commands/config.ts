@@ -89,7 +89,10 @@ async function show({ broker, invocation }: Call): Promise<void> {
     setting.value ?? 'not set',
     setting.default ?? '-',
     // Wrapped, so that the table fits in about 100 columns.
-    setting.description.replaceAll(/(.{1,44})(?: |$)/g, '$1\n').trimEnd(),
+    setting.description
+      .replaceAll(/(.{1,44})(?: |$)/g, '$1\n')
+      .trimEnd()
+      .split('\n'),
   ]);
   printText(formatTable(['SETTING', 'VALUE', 'DEFAULT', 'DESCRIPTION'], rows));
 }

@@ -1,7 +1,7 @@
 import { diagnose, type Diagnosis } from '@undermoon/admin';
 
 import { usage, type Command, type Invocation } from '../command-line.ts';
-import { hasColor, printJson, printText } from '../output/print.ts';
+import { hasColor, printJson, printText, toPlainText } from '../output/print.ts';
 import {
   formatProblems,
   getTextStyle,
@@ -61,7 +61,7 @@ function formatDiagnosis({ checks, isDevelopment }: Diagnosis, invocation: Invoc
   const style = getTextStyle(hasColor(invocation.env));
   const overview = checks.map(({ name, status, summary }) => {
     const label = paint(status.padEnd(LABEL_WIDTH), STATUS_COLORS[status], style);
-    return `${label}${name.padEnd(NAME_WIDTH)}${summary}`;
+    return `${label}${name.padEnd(NAME_WIDTH)}${toPlainText(summary)}`;
   });
   const problems = checks.flatMap((check) => addConnectionFlags(invocation, check.problems));
   const critical = problems.filter(({ severity }) => severity === 'critical');

@@ -9,12 +9,20 @@ import { formatShape } from '@undermoon/broker-api/internal';
 import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
 import { formatBytes, formatDuration } from '@undermoon/runtime';
 
-import { formatOwner, formatTable, paint, paintHealth, type TableStyle } from './status-table.ts';
+import {
+  type Cell,
+  type CellLine,
+  formatOwner,
+  formatTable,
+  paintCell,
+  paintHealth,
+  type TableStyle,
+} from './status-table.ts';
 import { formatAmount, formatCount } from './units.ts';
 
 interface Column<Row> {
   readonly isNumeric?: boolean;
-  readonly format: (row: Row, style: TableStyle) => string;
+  readonly format: (row: Row, style: TableStyle) => Cell;
 }
 
 /** More servers than this are counted instead of listed. */
@@ -29,7 +37,7 @@ const SHARD_COLUMNS = {
   MASTER: { format: ({ master }, style) => formatServer(master, style) },
   REPLICAS: {
     format: ({ replicas }, style) =>
-      replicas.map((each) => formatServer(each, style)).join('\n') || '-',
+      replicas.length === 0 ? '-' : replicas.map((each) => formatServer(each, style)),
   },
   LAG: { isNumeric: true, format: formatLag },
   KEYS: { isNumeric: true, format: ({ master }) => formatCount(master.keyCount) },
@@ -103,9 +111,9 @@ function formatColumns<Name extends string, Row>(
   return formatTable(head, cells, numeric).split('\n');
 }
 
-function formatFailing({ service }: ShardView, style: TableStyle): string {
+function formatFailing({ service }: ShardView, style: TableStyle): CellLine {
   const failing = (['reads', 'writes'] as const).filter((access) => service[access] === 'failing');
-  return failing.length === 0 ? '-' : paint(failing.join('+'), 'bad', style);
+  return failing.length === 0 ? '-' : paintCell(failing.join('+'), 'bad', style);
 }
 
 function formatSlotRanges({ slots, slotCount }: ShardMember): string {
@@ -113,12 +121,12 @@ function formatSlotRanges({ slots, slotCount }: ShardMember): string {
   return slots.length <= SLOTS_WIDTH_MAX ? slots : `${slotCount} slots`;
 }
 
-function formatServer(server: ShardMember, style: TableStyle): string {
-  return isUnresponsive(server) ? paint(server.address, 'bad', style) : server.address;
+function formatServer(server: ShardMember, style: TableStyle): CellLine {
+  return isUnresponsive(server) ? paintCell(server.address, 'bad', style) : server.address;
 }
 
 /** Shows the replica that is worst off. */
-function formatLag({ master, replicas }: ShardView, style: TableStyle): string {
+function formatLag({ master, replicas }: ShardView, style: TableStyle): CellLine {
   const worst =
     replicas.find(isUnresponsive) ??
     replicas.find((each) => !each.isInSync && !each.isIncoming) ??
@@ -126,28 +134,30 @@ function formatLag({ master, replicas }: ShardView, style: TableStyle): string {
   return worst === undefined ? '-' : formatReplicaLag(master, worst, style);
 }
 
-function formatLags({ master, replicas }: ShardView, style: TableStyle): string {
-  return replicas.map((replica) => formatReplicaLag(master, replica, style)).join('\n') || '-';
+function formatLags({ master, replicas }: ShardView, style: TableStyle): Cell {
+  return replicas.length === 0
+    ? '-'
+    : replicas.map((each) => formatReplicaLag(master, each, style));
 }
 
-function formatReplicaLag(master: ShardMember, replica: ShardMember, style: TableStyle): string {
-  if (isUnresponsive(replica)) return paint(replica.condition ?? 'down', 'bad', style);
-  if (replica.fullSync) return paint(formatFullSync(replica.fullSync), 'caution', style);
+function formatReplicaLag(master: ShardMember, replica: ShardMember, style: TableStyle): CellLine {
+  if (isUnresponsive(replica)) return paintCell(replica.condition ?? 'down', 'bad', style);
+  if (replica.fullSync) return paintCell(formatFullSync(replica.fullSync), 'caution', style);
   if (replica.isIncoming) return 'joining';
   if (isUnresponsive(master)) return '-';
-  if (replica.lagging) return paint('lagging', 'caution', style);
+  if (replica.lagging) return paintCell('lagging', 'caution', style);
   if (replica.isOutOfSync || replica.replication?.isLinkUp === false) {
-    return paint('syncing', 'caution', style);
+    return paintCell('syncing', 'caution', style);
   }
   return formatDuration(master.lagMs);
 }
 
-function formatMemory(master: ShardMember, style: TableStyle): string {
-  if (isUnresponsive(master)) return paint(master.condition ?? 'down', 'bad', style);
+function formatMemory(master: ShardMember, style: TableStyle): CellLine {
+  if (isUnresponsive(master)) return paintCell(master.condition ?? 'down', 'bad', style);
   const { memoryBytes, maxMemoryBytes, isFull } = master;
   if (memoryBytes === null || maxMemoryBytes === null) return formatBytes(memoryBytes);
   const text = `${formatBytes(memoryBytes)} ${Math.floor((100 * memoryBytes) / maxMemoryBytes)}%`;
-  return isFull ? paint(text, 'bad', style) : text;
+  return isFull ? paintCell(text, 'bad', style) : text;
 }
 
 /** Servers on the host of their proxy are shown by port. */

@@ -18,6 +18,11 @@ export function printJson(value: unknown): void {
   process.stdout.write(`${JSON.stringify(value)}\n`);
 }
 
+/** Replaces every control character, so that a name can neither color its line nor start a new one. */
+export function toPlainText(text: string): string {
+  return text.replaceAll(/[\p{Cc}\p{Bidi_C}\p{Zl}\p{Zp}]/gu, '\uFFFD');
+}
+
 /** Replaces control characters, which names and messages from servers may contain. It keeps lines, tabs and the colors of `paint`. */
 export function toPrintable(text: string): string {
   // oxlint-disable-next-line no-control-regex -- colors start with ESC

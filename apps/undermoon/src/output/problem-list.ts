@@ -1,5 +1,6 @@
 import type { ReportedProblem } from '@undermoon/broker-api/client';
 
+import { toPlainText } from './print.ts';
 import { paint, type TableStyle } from './status-table.ts';
 
 /** The style and the width of text. */
@@ -48,7 +49,8 @@ export function formatProblems(problems: readonly ReportedProblem[], style: Text
 export function wrap(label: string, text: string, columns: number): string[] {
   const lines: string[] = [];
   let line = '';
-  for (const [word] of text.matchAll(/(?:"[^"]*"|\S)+/g)) {
+  for (const [match] of text.matchAll(/(?:"[^"]*"|\S)+/g)) {
+    const word = toPlainText(match);
     if (line !== '' && label.length + line.length + 1 + word.length > columns) {
       lines.push(line);
       line = '';

@@ -2,7 +2,8 @@ import type { NodeStatus, ProxyStatus } from '@undermoon/admin';
 import { parseClusterName, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import { expect, it } from 'vitest';
 
-import { formatStatusTable } from './status-table.ts';
+import { wrap } from './problem-list.ts';
+import { formatStatusTable, formatTable, paintCell } from './status-table.ts';
 
 const address = (port: number): NodeAddress => parseNodeAddress(`h:${port}`)!;
 
@@ -94,4 +95,19 @@ it('shows replica addresses and migrating slots', () => {
     ['', 'h:12', '2', 'replica'],
     ['h:2', '-', 'demo', '5', 'ok', 'h:21', '2', 'master', '8192-16383'],
   ]);
+});
+
+it('shows names as text, and keeps its own colors and lines', () => {
+  const painted = paintCell('a\nb', 'bad', { hasColor: true });
+  const rows = [
+    ['~\u001B[31mred*', 'one\ntwo\t'],
+    [painted, ['first', 'second\r']],
+  ];
+  expect(formatTable(['NAME', 'ZONE'], rows).split('\n')).toEqual([
+    'NAME        ZONE',
+    '~\uFFFD[31mred*  one\uFFFDtwo\uFFFD',
+    '\u001B[31ma\uFFFDb\u001B[0m         first',
+    '            second\uFFFD',
+  ]);
+  expect(wrap('', 'zone "one\n\u001B[31mtwo"', 80)).toEqual(['zone "one\uFFFD\uFFFD[31mtwo"']);
 });

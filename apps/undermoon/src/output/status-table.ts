@@ -8,10 +8,18 @@ import {
 } from '@undermoon/admin/internal';
 import Table from 'cli-table3';
 
+import { toPlainText } from './print.ts';
+
 /** Table rendering options. */
 export interface TableStyle {
   readonly hasColor: boolean;
 }
+
+/** One line of a cell. A string is always shown as plain text, so a color needs `paintCell`. */
+export type CellLine = string | { readonly text: string; readonly color: keyof typeof COLORS };
+
+/** A cell of a table: one line, or several. */
+export type Cell = CellLine | CellLine[];
 
 const RESET = '\u001B[0m';
 const COLORS = {
@@ -37,7 +45,7 @@ export function formatStatusTable(
 /** Formats a borderless table. The columns named in `numeric` are aligned to the right. */
 export function formatTable(
   head: readonly string[],
-  rows: readonly (readonly string[])[],
+  rows: readonly (readonly Cell[])[],
   numeric: readonly string[] = [],
 ): string {
   const table = new Table({
@@ -46,12 +54,18 @@ export function formatTable(
     style: { head: [], border: [], compact: true, 'padding-left': 0, 'padding-right': 2 },
     chars: NO_LINES,
   });
-  for (const row of rows) table.push([...row]);
+  for (const row of rows) table.push(row.map(formatCell));
   return table
     .toString()
     .split('\n')
     .map((line) => line.trimEnd())
     .join('\n');
+}
+
+function formatCell(cell: Cell): string {
+  if (Array.isArray(cell)) return cell.map(formatCell).join('\n');
+  if (typeof cell === 'string') return toPlainText(cell);
+  return paint(toPlainText(cell.text), cell.color, { hasColor: true });
 }
 
 const NO_LINES = {
@@ -86,7 +100,7 @@ export function formatOwner({
   return cluster ?? (isFailed ? '-' : '(spare)');
 }
 
-function formatProxyRows(proxy: ProxyStatus, hasReplicas: boolean, style: TableStyle): string[][] {
+function formatProxyRows(proxy: ProxyStatus, hasReplicas: boolean, style: TableStyle): Cell[][] {
   const head = [
     proxy.address,
     ...(hasReplicas ? [proxy.replicaAddress ?? '-'] : []),
@@ -101,24 +115,29 @@ function formatProxyRows(proxy: ProxyStatus, hasReplicas: boolean, style: TableS
   ]);
 }
 
-function formatNodeCells(proxy: ProxyStatus, node: NodeStatus, style: TableStyle): string[] {
+function formatNodeCells(proxy: ProxyStatus, node: NodeStatus, style: TableStyle): Cell[] {
   if (proxy.cluster === null) {
-    return ['', proxy.isFailed ? '' : paint('free', 'faint', style), ''];
+    return ['', proxy.isFailed ? '' : paintCell('free', 'faint', style), ''];
   }
   const role = isUnresponsive(node)
-    ? paint(node.condition ?? 'unreachable', 'bad', style)
+    ? paintCell(node.condition ?? 'unreachable', 'bad', style)
     : isUnused(node)
-      ? paint('free', 'faint', style)
+      ? paintCell('free', 'faint', style)
       : node.role + (node.fullSync ? ` (${formatFullSync(node.fullSync)})` : '');
   return [String(node.shard ?? ''), role, formatSlotsWithMigrations(node.slots, node.migrations)];
 }
 
 /** Colors the health of a proxy. */
-export function paintHealth(health: ProxyHealth, style: TableStyle): string {
-  return paint(health, health === 'ok' || health === 'drained' ? 'good' : 'bad', style);
+export function paintHealth(health: ProxyHealth, style: TableStyle): CellLine {
+  return paintCell(health, health === 'ok' || health === 'drained' ? 'good' : 'bad', style);
 }
 
-/** Colors text if the style allows it. */
+/** Colors a line of a cell if the style allows it. */
+export function paintCell(text: string, color: keyof typeof COLORS, style: TableStyle): CellLine {
+  return style.hasColor ? { text, color } : text;
+}
+
+/** Colors text outside a table if the style allows it. */
 export function paint(text: string, color: keyof typeof COLORS, { hasColor }: TableStyle): string {
   return hasColor ? `${COLORS[color]}${text}${RESET}` : text;
 }

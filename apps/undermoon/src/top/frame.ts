@@ -16,6 +16,7 @@ import {
   SEVERITY_COLORS,
   type TextStyle,
 } from '../output/problem-list.ts';
+import { toPlainText } from '../output/print.ts';
 import { formatTable, paint } from '../output/status-table.ts';
 import { formatCount } from '../output/units.ts';
 
@@ -91,7 +92,8 @@ function formatFittingProblems(
     .slice(0, Math.max(1, rows - 2))
     .map(
       ({ severity, message }) =>
-        paint(severity.padEnd(LABEL_WIDTH), SEVERITY_COLORS[severity], style) + message,
+        paint(severity.padEnd(LABEL_WIDTH), SEVERITY_COLORS[severity], style) +
+        toPlainText(message),
     );
   const rest = problems.length > brief.length ? `${problems.length - brief.length} more, and ` : '';
   return ['', ...brief, `${' '.repeat(LABEL_WIDTH)}"undermoon status" shows ${rest}the fixes`];
