@@ -14,7 +14,7 @@ LABEL org.opencontainers.image.title="undermoon" \
   org.opencontainers.image.revision="${REVISION}"
 ADD .release/image/undermoon.tar /opt/
 ENV NODE_ENV=production PATH=/opt/undermoon/node_modules/.bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-# Directory for the broker's metadata. Nothing else is written, so the root file system can be read-only.
+# Directory for the broker's metadata and audit log. Nothing else is written, so the root file system can be read-only.
 RUN install -d -o node -g node /var/lib/undermoon
 WORKDIR /var/lib/undermoon
 # The user node. Kubernetes can verify runAsNonRoot only for a numeric ID.

@@ -75,12 +75,12 @@ x-control: &control
         get 7799 /readyz && get 9699 /health
     interval: 15s
     start_period: 5m
-  volumes: [credentials:/credentials:ro, etcd-credentials:/etcd-credentials:ro]
   environment:
     <<: *environment
     # The coordinator would warn about variables that only the broker knows.
     BROKER_FLAGS: >-
       --address 0.0.0.0:7799 --metrics-address 0.0.0.0:9799 --token-file /credentials/broker-token
+      --audit-file /var/lib/undermoon/audit.log
       --storage-type etcd --etcd-endpoints etcd-a:2379,etcd-b:2379,etcd-c:2379
       --etcd-tls --etcd-ca-file /etcd-credentials/etcd.crt
       --etcd-cert-file /etcd-credentials/etcd.crt --etcd-key-file /etcd-credentials/etcd.key
@@ -269,6 +269,10 @@ services:
     volumes: [redis-a:/data, redis-credentials:/credentials:ro]
   control-a:
     <<: *control
+    volumes:
+      - control-a:/var/lib/undermoon
+      - credentials:/credentials:ro
+      - etcd-credentials:/etcd-credentials:ro
     command:
       - undermoon-broker $$BROKER_FLAGS --advertise-address control-a:7799
       - undermoon-coordinator --metrics-address 0.0.0.0:9699 --reporter-id control-a --broker-address control-a:7799,control-b:7799,control-c:7799
@@ -293,6 +297,10 @@ services:
     volumes: [redis-b:/data, redis-credentials:/credentials:ro]
   control-b:
     <<: *control
+    volumes:
+      - control-b:/var/lib/undermoon
+      - credentials:/credentials:ro
+      - etcd-credentials:/etcd-credentials:ro
     command:
       - undermoon-broker $$BROKER_FLAGS --advertise-address control-b:7799
       - undermoon-coordinator --metrics-address 0.0.0.0:9699 --reporter-id control-b --broker-address control-b:7799,control-c:7799,control-a:7799
@@ -317,6 +325,10 @@ services:
     volumes: [redis-c:/data, redis-credentials:/credentials:ro]
   control-c:
     <<: *control
+    volumes:
+      - control-c:/var/lib/undermoon
+      - credentials:/credentials:ro
+      - etcd-credentials:/etcd-credentials:ro
     command:
       - undermoon-broker $$BROKER_FLAGS --advertise-address control-c:7799
       - undermoon-coordinator --metrics-address 0.0.0.0:9699 --reporter-id control-c --broker-address control-c:7799,control-a:7799,control-b:7799
@@ -398,6 +410,9 @@ volumes:
   etcd-credentials:
   proxy-credentials:
   redis-credentials:
+  control-a:
+  control-b:
+  control-c:
   etcd-a:
   etcd-b:
   etcd-c:

@@ -27,7 +27,7 @@ function createVolumes(): string {
 /** Replaces the mount points of a service in `text` with the directories of its volumes. */
 function relocate(text: string, service: string, root: string): string {
   const mounts = services[service]?.volumes?.map((volume) => volume.split(':')) ?? [];
-  return text.replaceAll(/(?<=^| )\/[\w-]+/g, (target) => {
+  return text.replaceAll(/(?<=^| )\/(?:var\/lib\/)?[\w-]+/g, (target) => {
     const source = mounts.find((mount) => mount[1] === target)?.[0];
     return source === undefined ? target : path.join(root, source);
   });
@@ -129,6 +129,7 @@ it.skipIf(!hasOpenssl)(
       });
       expect(JSON.parse(await program.firstLine)).toMatchObject({ event: 'ready' });
     }
+    expect(readdirSync(path.join(root, 'control-a'))).toContain('audit.log');
   },
 );
 

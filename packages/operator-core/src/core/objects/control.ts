@@ -61,6 +61,9 @@ export function buildControlObjects(resource: Undermoon): KubernetesObject[] {
   ];
 }
 
+/** It is on the node's disk. A claim would tie the broker to a node or a zone, and keep it from being replaced. */
+const AUDIT_MOUNT = { name: 'audit', mountPath: '/var/lib/undermoon' };
+
 function buildBrokerRbac(resource: Undermoon): KubernetesObject[] {
   const { broker, metadata } = getObjectNames(resource);
   const group = 'rbac.authorization.k8s.io';
@@ -100,6 +103,7 @@ function buildBrokerSet(resource: Undermoon): KubernetesObject {
       UNDERMOON_STORAGE_TYPE: 'kubernetes',
       UNDERMOON_KUBERNETES_CONFIG_MAP: metadata,
       UNDERMOON_KUBERNETES_NAMESPACE: resource.namespace,
+      UNDERMOON_AUDIT_FILE: `${AUDIT_MOUNT.mountPath}/audit.log`,
       UNDERMOON_ENABLE_ORDERED_PROXY: 'true',
       UNDERMOON_TOKEN_FILE: getSecretPath('broker-token'),
       UNDERMOON_CONTROL_PASSWORD_FILE: getSecretPath('control-password'),
@@ -172,13 +176,17 @@ function buildCoordinatorDeployment(resource: Undermoon): KubernetesObject {
 }
 
 function statelessPod(resource: Undermoon, component: ControlComponent, container: Json): Json {
+  const mounts = component === 'broker' ? [AUDIT_MOUNT] : [];
   return {
     ...buildPodDefaults(resource),
     ...buildPlacement(resource, component),
     tolerations: [...resource.spec.tolerations, ...FAST_EVICTION_TOLERATIONS],
     terminationGracePeriodSeconds: 10,
-    containers: [{ ...container, volumeMounts: [mountSecrets()] }],
-    volumes: [buildSecretVolume(resource, ['broker-token', 'control-password'])],
+    containers: [{ ...container, volumeMounts: [mountSecrets(), ...mounts] }],
+    volumes: [
+      buildSecretVolume(resource, ['broker-token', 'control-password']),
+      ...mounts.map(({ name }) => ({ name, emptyDir: {} })),
+    ],
   };
 }
 

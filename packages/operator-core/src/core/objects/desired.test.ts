@@ -273,3 +273,16 @@ test('restores with the modules of the cluster, and without client Services', ()
   const services = Object.keys(objects).filter((name) => name.startsWith('Service '));
   expect(services).toEqual(['Service um-broker', 'Service um-storage']);
 });
+
+test("writes the brokers' audit log to the node's disk", () => {
+  const { spec } = (
+    build({})['StatefulSet um-broker'] as {
+      template: { spec: { volumes: object[]; containers: [Record<string, object[]>] } };
+    }
+  ).template;
+  const [{ env, volumeMounts }] = spec.containers;
+  const value = '/var/lib/undermoon/audit.log';
+  expect(env).toContainEqual({ name: 'UNDERMOON_AUDIT_FILE', value });
+  expect(volumeMounts).toContainEqual({ name: 'audit', mountPath: '/var/lib/undermoon' });
+  expect(spec.volumes).toContainEqual({ name: 'audit', emptyDir: {} });
+});

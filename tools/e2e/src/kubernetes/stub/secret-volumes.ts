@@ -17,7 +17,10 @@ const containerSchema = z.object({
 const podSchema = z.object({
   containers: z.tuple([containerSchema]),
   volumes: z.array(
-    z.object({ name: z.string(), projected: z.object({ sources: z.array(sourceSchema) }) }),
+    z.object({
+      name: z.string(),
+      projected: z.object({ sources: z.array(sourceSchema) }).optional(),
+    }),
   ),
 });
 const secretSchema = z.object({ data: z.record(z.string(), z.string()) }).nullable();
@@ -37,7 +40,7 @@ export function mountSecretVolumes(
   for (const { name, mountPath } of volumeMounts) {
     const directory = path.join(root, mountPath);
     mkdirSync(directory, { recursive: true });
-    const sources = volumes.find((volume) => volume.name === name)?.projected.sources ?? [];
+    const sources = volumes.find((volume) => volume.name === name)?.projected?.sources ?? [];
     for (const { secret } of sources) {
       const found = store.get({ plural: 'secrets', namespace, name: secret.name });
       for (const item of secret.items) {
