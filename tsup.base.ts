@@ -1,4 +1,4 @@
-import { copyFile, cp, readFile, writeFile } from 'node:fs/promises';
+import { copyFile, cp, glob, readFile, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { defineConfig, type Options } from 'tsup';
@@ -88,4 +88,28 @@ export async function copySwaggerUi(): Promise<void> {
     'dist/swagger-ui/NOTICE',
     'Swagger UI, copyright SmartBear Software Inc., Apache License 2.0, as distributed in @fastify/swagger-ui.\n',
   );
+}
+
+const COMMON_JS_IMPORT = /^import .* from "(?:fastify|prom-client|undici)";$/m;
+const BUNDLE_SUPPORT = `// In an ES bundle, the CommonJS dependencies cannot load the modules of Node.js, unless there is a global require.
+// Anywhere else, this file does nothing.
+try {
+  require('node:assert');
+} catch {
+  globalThis.require = process.getBuiltinModule('node:module').createRequire(process.execPath);
+}
+`;
+
+/**
+ * Lets an application put a built library into an ES bundle without a banner, although it imports CommonJS packages.
+ * The package's `sideEffects` must list `dist/bundle-support.cjs`.
+ */
+export async function supportEsBundles(): Promise<void> {
+  await writeFile('dist/bundle-support.cjs', BUNDLE_SUPPORT);
+  for await (const file of glob('dist/**/*.js')) {
+    const code = await readFile(file, 'utf8');
+    if (!COMMON_JS_IMPORT.test(code)) continue;
+    const support = path.relative(path.dirname(file), 'dist/bundle-support.cjs');
+    await writeFile(file, `import "./${support}";\n${code}`);
+  }
 }

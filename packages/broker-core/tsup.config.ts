@@ -1,6 +1,6 @@
-import { copySwaggerUi, lib } from '../../tsup.base.ts';
+import { copySwaggerUi, lib, supportEsBundles } from '../../tsup.base.ts';
 
 export default lib({
   entry: ['src/index.ts', 'src/etcd.ts', 'src/internal.ts', 'src/core.ts'],
-  onSuccess: copySwaggerUi,
+  onSuccess: () => supportEsBundles().then(copySwaggerUi),
 });

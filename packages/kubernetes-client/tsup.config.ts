@@ -1,3 +1,3 @@
-import { lib } from '../../tsup.base.ts';
+import { lib, supportEsBundles } from '../../tsup.base.ts';
 
-export default lib();
+export default lib({ onSuccess: supportEsBundles });

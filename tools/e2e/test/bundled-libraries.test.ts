@@ -1,4 +1,4 @@
-// The libraries inside an application that esbuild has bundled, in a process of its own.
+// The built libraries inside an application that esbuild has bundled, in a process of its own.
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, realpath, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -10,9 +10,6 @@ import { build } from 'esbuild';
 import { expect, it, onTestFinished } from 'vitest';
 
 const ZSTD = '@bokuweb/zstd-wasm';
-/** The broker's dependencies are CommonJS modules, which need `require` in an ES bundle. */
-const REQUIRE_BANNER =
-  "import { createRequire as createBundleRequire } from 'node:module'; const require = createBundleRequire(import.meta.url);";
 
 /** Never calls `process.exit`, so it ends only if `close` releases everything. */
 const APPLICATION = `
@@ -49,6 +46,7 @@ async function main() {
     threads: await createProxyServer({ address, threads: 2 }).listen().catch((error) => error.message),
     page: await (await fetch(broker.url)).text(),
     warnings: warnings.join(),
+    hasRequire: 'require' in globalThis,
     signals: process.eventNames().filter((name) => String(name).startsWith('SIG')),
   };
   await Promise.all([proxy.close(), coordinator.close(), broker.close()]);
@@ -73,9 +71,7 @@ it.each(['esm', 'cjs'] as const)(
       stdin: { contents: APPLICATION, resolveDir: import.meta.dirname },
       bundle: true,
       platform: 'node',
-      conditions: ['@undermoon/source'],
       external: [ZSTD],
-      banner: { js: format === 'esm' ? REQUIRE_BANNER : '' },
       logLevel: 'error',
       format,
       outfile,
@@ -95,6 +91,7 @@ it.each(['esm', 'cjs'] as const)(
       threads: expect.stringContaining('Mark @undermoon/proxy-core as external') as unknown,
       page: expect.stringContaining('files of the web console are missing') as unknown,
       warnings: expect.stringContaining('files of the web console are missing') as unknown,
+      hasRequire: format === 'esm',
       signals: [],
     });
   },
