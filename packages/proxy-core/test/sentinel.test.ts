@@ -11,7 +11,8 @@ import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
 import { RELAXED_TIMEOUTS, setCluster } from './fixture.ts';
 import { createProxyServer } from './program-proxy.ts';
 import { replyToString, replyToStrings } from './standalone-fixture.ts';
-import { useRedis } from './upstream/helpers.ts';
+import { useProxy, useRedis } from './upstream/helpers.ts';
+import { query } from './use-replicated.ts';
 
 const SOON = { timeout: 20_000, interval: 10 };
 const ANY = '127.0.0.1:0';
@@ -110,6 +111,17 @@ async function listen(
 }
 
 const toSwitches = (client: Redis) => client.subscribe('+switch-master');
+
+test('a proxy in front of the Sentinel ports keeps transactions across shards, and databases', async () => {
+  const { proxies, split } = await startCluster();
+  await split();
+  const sentinel = proxies.map((proxy) => `redis://${sentinelOf(proxy)}`);
+  const front = await useProxy({ upstream: { sentinel, name: 'test' } });
+  const client = await connect(front.address);
+  const lines = 'MULTI, INCR a, INCRBY b 2, EXEC, SELECT 1, INCRBY a 5, SELECT 0, MGET a b';
+  const replies = await Promise.all(lines.split(', ').map((line) => query(client, line)));
+  expect(replies).toEqual(['OK', 'QUEUED', 'QUEUED', '[1 2]', 'OK', '5', 'OK', '[1 2]']);
+});
 
 test('names the standalone, Sentinel and reader ports', async () => {
   const { proxies, split } = await startCluster();
