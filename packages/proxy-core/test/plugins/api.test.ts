@@ -257,7 +257,7 @@ describe('built-in plugins', () => {
     expect(await run(client, 'object encoding a', 'incr a', 'eval return(7) 1 a')).toEqual([
       like(/^NOPERM the 'object\|encoding'/),
       '1',
-      allowScripts ? '7' : like(/^NOPERM/),
+      allowScripts ? '7' : like(/^NOPERM the 'eval' .* a script could run .*allowScripts/),
     ]);
   });
 

@@ -23,9 +23,16 @@ export function denyCommands(
   checkOptionNames('denyCommands', options, { allowScripts: 0 });
   const { allowScripts = false } = options;
   check('denyCommands', typeof allowScripts === 'boolean', 'allowScripts must be a boolean');
+  const reason = ', because a script could run the commands that it denies (see allowScripts)';
+  const isImplied = (name: string): boolean =>
+    !allowScripts &&
+    SCRIPTS.includes(name) &&
+    !commands.some((each) => each.toLowerCase() === name);
   return {
     name: 'deny-commands',
     match: allowScripts ? commands : [...commands, ...SCRIPTS],
-    onCommand: ({ name }) => ({ error: `NOPERM the '${name}' command is disabled on this proxy` }),
+    onCommand: ({ name }) => ({
+      error: `NOPERM the '${name}' command is disabled on this proxy${isImplied(name) ? reason : ''}`,
+    }),
   };
 }
