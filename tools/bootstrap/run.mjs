@@ -16,6 +16,7 @@ import { ensureRedisServer } from './redis-server.mjs';
 import { runInPlace } from './run-child.mjs';
 import { formatResults, runSteps, runTarget } from './run-steps.mjs';
 import { selectServer } from './select-server.mjs';
+import { writeToTerminal } from './terminal.mjs';
 import { listCoverageSteps, TIERS } from './tiers.mjs';
 import { fetchTool } from './tools.mjs';
 
@@ -25,10 +26,13 @@ const PNPM_VERSION = String(manifest.packageManager).replace(/^pnpm@/, '');
 /** The nx projects that build the commands and install the bundled Valkey. */
 const WITH_BUNDLED_SERVER = 'tag:type:app,@undermoon/release';
 const startedAt = Date.now();
+/** True while npm builds this clone for an installation from git, and hides the output. */
+let isOutputHidden = false;
 
 /** @param {string} text */
 function note(text) {
   const seconds = ((Date.now() - startedAt) / 1000).toFixed(1).padStart(5);
+  if (isOutputHidden && writeToTerminal(`undermoon [${seconds} s] ${text}`)) return;
   // On stderr, so that `npm start --silent -- --json` has only the program's own output on stdout.
   console.error(`[${seconds} s] ${text}`);
 }
@@ -226,6 +230,8 @@ async function finishNpmInstall() {
     await import('./refuse-install.mjs');
   // For a git URL, npm runs this script twice, and packs after the second run.
   if (_PACOTE_NO_PREPARE_ !== undefined && !isFromGit) return;
+  isOutputHidden = isFromGit;
+  if (isFromGit) note('building from source, which takes a few minutes');
   // They describe npm's installation. Only those about the network also apply to this one.
   for (const name of Object.keys(process.env))
     if (/^npm_(?!config_.*(?:registry|proxy|ca(?:file)?$|ssl|userconfig))/i.test(name))
@@ -238,6 +244,7 @@ async function finishNpmInstall() {
   const env = prepare();
   if (!isFromGit) return;
   buildAll(env);
+  note('packing');
   execSource(env, ['tools/release/src/git-package/cli.ts']);
 }
 

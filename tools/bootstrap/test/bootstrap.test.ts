@@ -314,3 +314,28 @@ describe('runInPlace', () => {
     expect(await once(wrapper, 'close')).toEqual([3, null]);
   });
 });
+
+describe('writeToTerminal', () => {
+  const code = `import('${new URL('../terminal.mjs', import.meta.url).href}').then((m) => console.log(String(m.writeToTerminal('building'))))`;
+
+  it.runIf(process.platform === 'linux' && existsSync('/usr/bin/script'))(
+    'reaches the terminal although the output is redirected',
+    () => {
+      const env = { ...process.env, SHELL: '/bin/sh', NODE: process.execPath, CODE: code };
+      const args = ['-qec', '"$NODE" -e "$CODE" > output 2>&1', '/dev/null'];
+      const shown = execFileSync('/usr/bin/script', args, {
+        cwd: root,
+        env,
+        encoding: 'utf8',
+        stdio: ['ignore', 'pipe', 'pipe'],
+      });
+      expect(shown).toContain('\rbuilding\r\n');
+      expect(readFileSync(path.join(root, 'output'), 'utf8')).toBe('true\n');
+    },
+  );
+
+  it('reports a process without a terminal', async () => {
+    const child = spawn(process.execPath, ['-e', code], { detached: true });
+    expect(String(await once(child.stdout, 'data'))).toContain('false');
+  });
+});
