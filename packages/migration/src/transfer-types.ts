@@ -30,6 +30,8 @@ export interface TransferProgress {
   /** Number of keys scanned, out of roughly `keysTotal`. Includes keys in other slots. */
   readonly keysListed: number;
   readonly keysTotal: number;
+  /** Approximate number of the scanned keys that still have to be sent. The scan runs ahead of the copy. */
+  readonly keysQueued: number;
   /** Number of values sent, including repeats. */
   readonly keysCopied: number;
   readonly bytesSent: number;

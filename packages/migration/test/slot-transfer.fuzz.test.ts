@@ -226,6 +226,18 @@ describe.skipIf(valkey === null)('a transfer between Valkey servers', () => {
     expect(await fixture.findMismatches()).toEqual([]);
   }, 60_000);
 
+  it('counts the keys that it has listed but not sent', async () => {
+    await fixture.source.command('DEBUG', 'POPULATE', '2000', 'key', '1000');
+    const transfer = fixture.startTransfer();
+    transfer.setSpeed({ limit: 1000 });
+    await vi.waitUntil(() => transfer.progress.keysCopied > 0, { interval: 1, timeout: 50_000 });
+    const { keysQueued, keysCopied } = transfer.progress;
+    expect(keysQueued).toBeGreaterThan(keysCopied);
+    transfer.setSpeed({});
+    expect(await transfer.ready).toMatchObject({ ok: true });
+    expect(transfer.progress.keysQueued).toBe(0);
+  }, 60_000);
+
   it('keeps the field expiries of a hash that is copied in parts', async () => {
     const { source, destination } = fixture;
     const key = Array.from({ length: 100 }, (_, i) => `hash:${i}`).find(isMoving) ?? '';

@@ -36,9 +36,16 @@ export const NO_PROGRESS: Omit<MigrationProgress, 'from' | 'to' | 'state'> = {
 
 /** Estimates an unfinished transfer, from 0 to 0.99. Large values come last and may be most of the data. */
 export function estimateCopiedFraction(
-  copy: Readonly<Record<'keysListed' | 'keysTotal' | 'bytesSent' | 'largeBytesLeft', number>>,
+  copy: Readonly<
+    Record<
+      'keysListed' | 'keysTotal' | 'keysQueued' | 'keysCopied' | 'bytesSent' | 'largeBytesLeft',
+      number
+    >
+  >,
 ): number {
-  const { keysListed, keysTotal, bytesSent, largeBytesLeft } = copy;
+  const { keysListed, keysTotal, keysQueued, keysCopied, bytesSent, largeBytesLeft } = copy;
   const sent = largeBytesLeft === 0 ? 1 : bytesSent / (bytesSent + largeBytesLeft);
-  return Math.min(0.99, (sent * keysListed) / Math.max(1, keysTotal));
+  // The scan runs ahead, and under a rate limit can list every key before it has sent any.
+  const copied = keysQueued === 0 ? 1 : keysCopied / (keysCopied + keysQueued);
+  return Math.min(0.99, (sent * copied * keysListed) / Math.max(1, keysTotal));
 }

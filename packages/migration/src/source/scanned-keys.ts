@@ -8,6 +8,8 @@ import { ReplyReader } from '../protocol/reply-reader.ts';
 export class ScannedKeys {
   /** Number of keys scanned so far, in all slots. */
   scannedCount = 0;
+  /** Number of those that are in the moving slots. */
+  selectedCount = 0;
   readonly partitions: ScanPartitions;
   readonly #isMoving: (slot: number) => boolean;
   readonly #batches: KeyFrames[] = [];
@@ -38,6 +40,7 @@ export class ScannedKeys {
       const end = keyStart + length;
       reply.at = end + 2;
       if (!this.#isMoving(uncheckedKeySlot(bytes, keyStart, end))) continue;
+      this.selectedCount += 1;
       if (batch === undefined || batch.count >= keysMax) {
         // Size the buffer after the previous batch.
         batch = new KeyFrames('scanned', batch && batch.end + (batch.end >> 4));

@@ -118,6 +118,7 @@ class DatabaseTransfers implements ShardTransfer {
         findUnresponsive([this.#link]),
       keysListed: sum('keysListed'),
       keysTotal: sum('keysTotal'),
+      keysQueued: sum('keysQueued'),
       keysCopied: sum('keysCopied'),
       bytesSent: sum('bytesSent'),
       lagBytes: sum('lagBytes'),

@@ -307,6 +307,7 @@ export const NO_PROGRESS: Omit<TransferProgress, 'restarts'> = {
   phase: 'connecting',
   keysListed: 0,
   keysTotal: 0,
+  keysQueued: 0,
   keysCopied: 0,
   bytesSent: 0,
   lagBytes: 0,

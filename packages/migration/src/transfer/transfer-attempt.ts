@@ -213,11 +213,13 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     const behind = Math.max(0, this.#sourceOffset - (received ?? this.#sourceOffset));
     // Count each pending key as one byte, so that the lag is 0 only when nothing is left.
     const keysLeft = (sequencer?.recopies.size ?? 0) + (sequencer?.recopies.staleFields.bytes ?? 0);
+    const selected = this.#reader?.keys.selectedCount ?? 0;
     return {
       phase: sequencer === null ? 'connecting' : this.#isScanned ? 'following' : 'copying',
       // Keys at the boundary of two scan partitions can be listed twice.
       keysListed: Math.min(this.#reader?.keys.scannedCount ?? 0, this.#keysTotal),
       keysTotal: this.#keysTotal,
+      keysQueued: this.#isScanned ? 0 : Math.max(0, selected - this.#keysCopied),
       keysCopied: this.#keysCopied,
       bytesSent: this.#bytesSent,
       lagBytes: behind + (sequencer?.bufferedBytes ?? 0) + this.#writer.inFlightBytes + keysLeft,
