@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
+import { planAction } from '@undermoon/admin';
 import { createBroker, type Broker } from '@undermoon/broker-core';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 
@@ -137,6 +138,33 @@ it('rebalances, pauses and cancels', async () => {
     isPaused: false,
     migrations: [{ isRunning: true, state: 'unknown', done: null, problem: '' }],
   });
+});
+
+it.each([
+  [1, 'could not be cancelled'],
+  [2, 'Too late: all slots of cluster demo had already migrated'],
+])('says whether a cancellation after %d migrations has kept any slot', async (count, text) => {
+  const admin = { broker: broker.client };
+  await skewWeights();
+  await run('cluster rebalance demo --detach');
+  const plan = await planAction({ ...admin, action: { kind: 'cancel', cluster: 'demo' } });
+  for (let n = 0; n < count; n++)
+    await broker.client.commitMigration(
+      (await broker.client.migrations('demo')).migrations[0]!.task,
+    );
+  expect((await plan.run(admin)).message).toContain(text);
+});
+
+it('refuses to plan the drain of both proxies of a shard, unless it may wait', async () => {
+  const { nodes } = (await broker.client.proxy(PROXY))!;
+  const partner = nodes.find(({ role }) => role === 'master')!.peers[0]!.proxyAddress;
+  const dump = JSON.stringify(await broker.client.metadata());
+  const edited = dump.replace(`"proxy_address":"${partner}"`, '$&,"drained":true');
+  await broker.client.restoreMetadata(JSON.parse(edited), { isStandby: true });
+  const advice = `on a drained proxy. First run "undermoon proxy undrain ${partner}`;
+  const { code, stdout, stderr } = await run(`proxy drain ${PROXY} --dry-run`);
+  expect([code, stdout, stderr]).toEqual([1, '', expect.stringContaining(advice)]);
+  await expectDryRun(`proxy drain ${PROXY} --wait 5`, 'Wait until a replica of');
 });
 
 it('sets and reports rate limits, except in a dry run', async () => {

@@ -1,4 +1,5 @@
 // The commands whose plan or result depends on what running proxies report.
+import { planAction } from '@undermoon/admin';
 import { createBroker } from '@undermoon/broker-core';
 import { getSyncState } from '@undermoon/cluster-meta';
 import { EmbeddedCluster } from '@undermoon/embedded-cluster';
@@ -80,3 +81,16 @@ it('evens out memory only after a confirmation', async () => {
   expect(await listMasters()).not.toEqual(before);
   expect(await client.command('EXISTS', ...KEYS)).toMatchObject({ value: KEYS.length });
 });
+
+it('says that a cancellation after the last migration is too late', async () => {
+  const broker = cluster.brokerClient;
+  await cluster.waitUntilHealthy();
+  await broker.changeShape('demo', { shards: 1 });
+  const plan = await planAction({ broker, action: { kind: 'cancel', cluster: 'demo' } });
+  const fetchPhase = async () => (await broker.clusterInfo('demo')).shape?.phase;
+  await expect.poll(fetchPhase, { interval: 5, timeout: 50_000 }).toMatch(/cleanup|complete/);
+  expect(await plan.run({ broker })).toMatchObject({
+    message: expect.stringMatching(/^Too late/) as unknown,
+    isPartial: true,
+  });
+}, 60_000);

@@ -113,7 +113,9 @@ function drain(call: Call): Promise<number> {
     const message = `the masters of ${address} have no replicas, and are being copied to free servers. This continues if you interrupt the command`;
     process.stderr.write(`${message}\n`);
   };
-  return runAction(call, { kind: 'drain', proxy: address, waitMs: seconds * 1000, onMove });
+  // A pod that is about to stop waits like this until the other one of its shard is back.
+  const waiting = { waitMs: seconds * 1000, awaitsUndrain: seconds > 0 };
+  return runAction(call, { kind: 'drain', proxy: address, ...waiting, onMove });
 }
 
 function undrain(call: Call): Promise<number> {

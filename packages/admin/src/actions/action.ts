@@ -17,7 +17,11 @@ export interface ActionFields {
   pause: { readonly cluster: string };
   resume: { readonly cluster: string };
   cancel: { readonly cluster: string };
-  drain: { readonly proxy: string } & Pick<DrainOptions, 'waitMs' | 'onMove'>;
+  drain: {
+    readonly proxy: string;
+    /** If the proxies of all replicas of a master are drained, waits `waitMs` for one to be undrained instead of refusing. */
+    readonly awaitsUndrain?: boolean | undefined;
+  } & Pick<DrainOptions, 'waitMs' | 'onMove'>;
   undrain: { readonly proxy: string };
   failover: { readonly proxy: string } & Pick<FailoverOptions, 'node' | 'force'>;
   configure: Pick<SettingsOptions, 'cluster' | 'settings'>;

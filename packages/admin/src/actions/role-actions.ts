@@ -51,26 +51,44 @@ export async function planMasterBalance(
 
 export async function planDrain(
   broker: BrokerClient,
-  { proxy: address, waitMs = 0, onMove }: Action<'drain'>,
+  { proxy: address, waitMs = 0, awaitsUndrain, onMove }: Action<'drain'>,
   signal: AbortSignal,
 ): Promise<ActionPlan> {
   // Planning and running share `waitMs`, because either can find the broker unavailable.
   const deadline = performance.now() + waitMs;
-  const { cluster, nodes } = await pollBroker(() => {
+  const { cluster, masters, drained } = await pollBroker(() => {
     throwIfAborted(signal);
-    return fetchProxy(broker, address);
+    return fetchMasters(broker, address);
   }, waitMs);
   const remainingMs = Math.max(0, deadline - performance.now());
-  const masters = nodes.filter(isShardMaster);
+  const listSuccessors = ({ peers }: NodeMeta) =>
+    peers.filter(({ proxyAddress }) => !drained.has(proxyAddress));
+  const isStranded = (master: NodeMeta): boolean =>
+    master.peers.length > 0 && listSuccessors(master).length === 0;
+  const obstacles = masters
+    .filter(isStranded)
+    .map(
+      ({ address: master, peers }) =>
+        `every replica of ${master} is on a drained proxy. First run "undermoon proxy undrain ${peers[0]?.proxyAddress}"`,
+    );
+  if (obstacles.length > 0 && awaitsUndrain !== true)
+    throw new AdminError('REFUSED', `cannot drain ${address}: ${obstacles[0]}`);
+  const describeStep = (master: NodeMeta): string =>
+    isStranded(master)
+      ? `Wait until a replica of ${master.address} is undrained, and promote it`
+      : describePromotion(
+          { ...master, peers: listSuccessors(master) },
+          'a free server, after a full sync',
+        );
   return {
     cluster,
     summary: `Move all masters off proxy ${address}, so that its host can be restarted.`,
     command: `undermoon proxy drain ${address}`,
-    steps: [
-      ...masters.map((master) => describePromotion(master, 'a free server, after a full sync')),
-      'Give the proxy no masters until it is undrained',
+    steps: [...masters.map(describeStep), 'Give the proxy no masters until it is undrained'],
+    warnings: [
+      ...obstacles,
+      ...warnOfStaleReplicas(masters, 'The drain fails unless one catches up.'),
     ],
-    warnings: warnOfStaleReplicas(masters, 'The drain fails unless one catches up.'),
     run: async (admin) => {
       const undo = `To undo this, run "undermoon proxy undrain ${address}".`;
       try {
@@ -92,6 +110,14 @@ export async function planDrain(
       }
     },
   };
+}
+
+/** Fetches the masters of a proxy, and the addresses of the drained proxies, which cannot take any over. */
+async function fetchMasters(broker: BrokerClient, address: string) {
+  const { cluster, nodes } = await fetchProxy(broker, address);
+  const masters = nodes.filter(isShardMaster);
+  const drained = new Set<string>(masters.length === 0 ? [] : await broker.drainedProxies());
+  return { cluster, masters, drained };
 }
 
 export async function planUndrain(

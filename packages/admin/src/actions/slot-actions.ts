@@ -6,8 +6,10 @@ import {
 } from '@undermoon/broker-api/client';
 import { formatBytes } from '@undermoon/runtime';
 
+import { fetchCluster } from '../clusters/fetch-cluster.ts';
 import { planRebalance, rebalanceCluster } from '../clusters/scale-cluster.ts';
 import { runOperation } from '../context.ts';
+import { isSlotOwnedBy } from '../migrations/slot-ownership.ts';
 import { formatSlots } from '../slot-ranges.ts';
 import type { Action, ActionPlan } from './action.ts';
 import { describeChange, formatCommand } from './describe-change.ts';
@@ -113,8 +115,19 @@ export async function planCancel(
 ): Promise<ActionPlan> {
   const { isMigrating, shape } = await broker.clusterInfo(cluster);
   const command = `undermoon cluster migrations ${cluster} --cancel`;
+  const isEmpty = !isMigrating && (shape?.phase ?? 'complete') === 'complete';
   const run: ActionPlan['run'] = async (admin) => {
-    const left = await runOperation(admin, [], (context) => cancel(context.broker, cluster));
+    const left = await runOperation(admin, [], (context) =>
+      cancel(context.broker, cluster, isEmpty),
+    );
+    if (left === 'too-late') {
+      const message = `Too late: all slots of cluster ${cluster} had already migrated, and stay at their destination.`;
+      return {
+        message,
+        warnings: ['To move them back, scale or rebalance the cluster.'],
+        isPartial: true,
+      };
+    }
     if (left === 0) return { message: `The slot migrations of cluster ${cluster} were cancelled.` };
     const message = `${left} of the migrations could not be cancelled and will finish.`;
     const reason =
@@ -122,8 +135,7 @@ export async function planCancel(
     return { message, warnings: [reason], isPartial: true };
   };
   const common = { cluster, command, run };
-  if (!isMigrating && (shape?.phase ?? 'complete') === 'complete')
-    return { ...common, summary: `Cluster ${cluster} has no slot migrations.`, isEmpty: true };
+  if (isEmpty) return { ...common, summary: `Cluster ${cluster} has no slot migrations.`, isEmpty };
   return {
     ...common,
     summary: `Cancel the slot migrations of cluster ${cluster}, and any change of its shape.`,
@@ -135,15 +147,36 @@ export async function planCancel(
   };
 }
 
-/** Returns the number of migrations that continue. */
-async function cancel(broker: BrokerClient, cluster: string): Promise<number> {
-  const { length: before } = (await broker.migrations(cluster)).migrations;
+/**
+ * Returns the number of migrations that continue, or `too-late` if they have all finished.
+ * @param wasIdle The plan had nothing to cancel either.
+ */
+async function cancel(
+  broker: BrokerClient,
+  cluster: string,
+  wasIdle: boolean,
+): Promise<number | 'too-late'> {
+  const { migrations: before } = await broker.migrations(cluster);
+  const { shape } = await broker.clusterInfo(cluster);
   try {
     await broker.cancelMigrations(cluster);
   } catch (error) {
-    const isTooLate = error instanceof BrokerClientError && error.code === 'MIGRATION_RUNNING';
-    if (isTooLate && before > 0) return before;
+    const code = error instanceof BrokerClientError ? error.code : null;
+    if (code === 'MIGRATION_RUNNING' && before.length > 0) return before.length;
+    if (code === 'MIGRATION_TASK_NOT_FOUND' && !wasIdle) return 'too-late';
     throw error;
   }
-  return (await broker.migrations(cluster)).migrations.length;
+  const left = (await broker.migrations(cluster)).migrations.length;
+  if (left > 0 || (before.length === 0 && shape?.phase !== 'cleanup')) return left;
+  // The broker also accepts the request while it only cleans up after the migrations, so the effect decides.
+  const { nodes } = await fetchCluster(broker, cluster);
+  const hasStayed = before.some(
+    ({
+      task: {
+        slots: { ranges, tag },
+      },
+    }) => tag.kind !== 'none' && isSlotOwnedBy(nodes, ranges[0]?.[0] ?? 0, tag.meta.srcNodeAddress),
+  );
+  const after = (await broker.clusterInfo(cluster)).shape;
+  return hasStayed || after?.desiredReplicas !== shape?.desiredReplicas ? 0 : 'too-late';
 }
