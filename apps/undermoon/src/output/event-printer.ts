@@ -107,8 +107,9 @@ function formatEvent({ time, severity, message, actor }: TimelineEvent): string 
   return formatLine(time, severity, `${message}${actor === null ? '' : `  (by ${actor})`}`);
 }
 
-function formatIncident({ startedAt, endedAt, state, severity, summary }: Incident): string {
-  const seconds = Math.round(((endedAt ?? startedAt) - startedAt) / 1000);
+function formatIncident(incident: Incident): string {
+  const { startedAt, endedAt, resolvedAt, state, severity, summary } = incident;
+  const seconds = Math.round(((resolvedAt ?? endedAt ?? startedAt) - startedAt) / 1000);
   const after = seconds === 0 ? '' : `, ${state} after ${formatDuration(seconds * 1000)}`;
   return formatLine(
     startedAt,

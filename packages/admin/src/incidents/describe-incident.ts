@@ -41,12 +41,14 @@ export function describeIncident(
   const hasEffect = effect.outages.length + effect.failedCommands + effect.losses.length > 0;
   const isCritical = hasEffect || facts.some((fact) => isHarmful(fact, facts));
   const impact = effect.summary === 'none' ? 'no effect on clients' : effect.summary;
+  const resolvedAt = Math.max(startedAt, end, faultEnd);
   return {
     id: events[0]?.id ?? 0,
     severity: isCritical ? 'critical' : 'warning',
     state: end === Infinity ? 'ongoing' : faultEnd === Infinity ? 'mitigated' : 'resolved',
     startedAt,
     endedAt: end === Infinity ? null : Math.max(startedAt, end),
+    resolvedAt: resolvedAt === Infinity ? null : resolvedAt,
     hosts,
     clusters: [...new Set(events.flatMap(({ cluster }) => cluster ?? []))],
     title,

@@ -117,6 +117,16 @@ it('blames both ends of a broken link only until its target is found to be down'
   expect(findIncidents(toTimeline([link, down]))).toMatchObject([{ hosts: ['a'] }]);
 });
 
+it('is resolved only once the host is back, although clients were served long before', () => {
+  const dead = killHost(0, 'a', 1);
+  const end = during(12, HOUR, 'PROXY_FAILED', 'a:1', { cluster: null, isRemoved: false }).slice(1);
+  const back = at(HOUR, 'proxy-recovered', { proxy: 'a:1' });
+  expect(findIncidents(toTimeline([dead]))).toMatchObject([{ resolvedAt: null }]);
+  expect(findIncidents(toTimeline([dead, end, back]))).toMatchObject([
+    { state: 'resolved', endedAt: 12_000, resolvedAt: HOUR * 1000 },
+  ]);
+});
+
 it('says that a host came back only if it did', () => {
   const end = (isRemoved: boolean) =>
     during(12, HOUR, 'PROXY_FAILED', 'a:1', { cluster: null, isRemoved }).slice(1);

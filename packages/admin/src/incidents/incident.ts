@@ -18,6 +18,8 @@ export interface Incident {
   readonly startedAt: number;
   /** When the effect on clients ended or, without one, when the cause was gone or replaced. `null` while it is ongoing. */
   readonly endedAt: number | null;
+  /** When nothing of it remained, which can be long after `endedAt`. `null` unless it is resolved. */
+  readonly resolvedAt: number | null;
   /** The hosts at fault. Empty if the cause is unknown or is not on a host. */
   readonly hosts: readonly string[];
   readonly clusters: readonly string[];

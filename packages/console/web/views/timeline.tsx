@@ -113,7 +113,8 @@ function IncidentItem({
   events: readonly Event[];
   isBrief?: boolean | undefined;
 }) {
-  const { severity, state, startedAt, endedAt, clusters, title, effect, resolution } = incident;
+  const { severity, state, startedAt, clusters, title, effect, resolution } = incident;
+  const endedAt = incident.resolvedAt ?? incident.endedAt;
   const tones = { ongoing: severity, mitigated: 'warning', resolved: 'ok' } as const;
   const duration = formatWholeSeconds((endedAt ?? getServerTime()) - startedAt);
   const isInstant = endedAt !== null && endedAt - startedAt < 500;
