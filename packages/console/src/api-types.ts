@@ -168,6 +168,8 @@ export interface Overview {
     readonly critical: number;
   };
   readonly hostCount: number;
+  /** The addresses of the proxies that are drained. */
+  readonly drainedProxies: readonly string[];
   /** What could fail now without an outage. `null` if unknown, or if the caller is limited to clusters. */
   readonly margin: Margin | null;
   /** Running and recent actions of this console, newest first. */

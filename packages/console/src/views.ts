@@ -62,6 +62,7 @@ export function buildOverview(
       failed: proxies.filter(({ isFailed, isReported }) => isFailed || isReported).length,
       critical: severities.filter((severity) => severity === 'critical').length,
     },
+    drainedProxies: proxies.flatMap(({ address, isDrained }) => (isDrained ? address : [])),
     margin: scope === null ? frame.margin : null,
     hostCount: new Set(proxies.map(({ host }) => host)).size,
   };
@@ -153,7 +154,7 @@ export function buildClusterView(
       };
     }),
     migrations: cluster.migration?.migrations.slice(0, LIST_LENGTH_MAX) ?? [],
-    ...describeAccess(frame.snapshot.proxies, name, isSharded),
+    ...describeAccess(frame.snapshot, name, isSharded),
     commands: cluster.monitored.commands,
     backup: findBackup(frame, name),
   };

@@ -5,6 +5,7 @@ import { freePort, startProgram, startRedis } from '@undermoon/testkit';
 import { describe, test } from 'vitest';
 import { programFile } from '../src/programs.ts';
 import { ConsolePage, findChromium, launchChromium } from '../src/console/console-page.ts';
+import { MAINTENANCE_SCENARIOS } from '../src/console/maintenance-scenarios.ts';
 import { SCENARIOS } from '../src/console/scenarios.ts';
 import { SHAPE_SCENARIOS } from '../src/console/shape-scenarios.ts';
 import { ShopTraffic } from '../src/console/shop-traffic.ts';
@@ -37,6 +38,19 @@ async function testShapes(): Promise<void> {
   await using browser = await launchChromium(CHROMIUM);
   const view = await ConsolePage.open(browser, cluster.brokerUrl, null);
   await runScenarios(SHAPE_SCENARIOS, { cluster, view });
+}
+
+async function testMaintenance(): Promise<void> {
+  await using cluster = await startCluster({
+    shards: 1,
+    replicas: 1,
+    sharding: false,
+    spareProxies: 0,
+    secure: true,
+  });
+  await using browser = await launchChromium(CHROMIUM);
+  const view = await ConsolePage.open(browser, cluster.brokerUrl, null);
+  await runScenarios(MAINTENANCE_SCENARIOS, { cluster, view });
 }
 
 async function testUpstream(): Promise<void> {
@@ -82,6 +96,7 @@ async function runScenarios<Testbed extends { readonly view: ConsolePage }>(
 /* oxlint-disable vitest/expect-expect -- the assertions are in the scenarios */
 describe.skipIf(CHROMIUM === '')('the web console', { timeout: 900_000 }, () => {
   test('shows a proxy in upstream mode', testUpstream);
+  test('guides the restart of a host', testMaintenance);
   test('changes the shape of a cluster', testShapes);
   test('operates a cluster under load', testConsole);
 });

@@ -8,13 +8,14 @@ interface ClientSetup {
   readonly caFile: string | null;
   /** The seeds are standalone ports, of which a client takes the first. */
   readonly isStandalone?: boolean;
+  /** The seeds are Sentinel ports, which know the cluster under this name. */
+  readonly masterName?: string | undefined;
 }
 
-/** Returns, for each client library, the lines of a program that leave a connected client in the variable `client`. */
-export function formatClientCode(
-  setup: ClientSetup,
-): Record<'ioredis' | 'node-redis' | 'redis-py', string[]> {
-  const { seeds, password, caFile } = setup;
+type ClientCode = Record<'ioredis' | 'node-redis' | 'redis-py', string[]>;
+
+/** Returns the pieces that the code for every kind of port shares. */
+function formatPieces({ seeds, password, caFile }: ClientSetup) {
   // A JSON string is also a valid literal in JavaScript and Python.
   const ca = JSON.stringify(caFile);
   const isFile = password !== null && 'file' in password;
@@ -31,6 +32,16 @@ export function formatClientCode(
   ];
   const pythonLogin = `${source ? ', password=password' : ''}${caFile ? `, ssl=True, ssl_ca_certs=${ca}` : ''}`;
   const listOptions = (tls: string): string[] => compact([source && 'password', caFile && tls]);
+  const nodes = seeds.map(({ host, port }) => `{ host: "${host}", port: ${port} }`);
+  return { source, ca, imports, reads, pythonReads, pythonLogin, listOptions, nodes };
+}
+
+/** Returns, for each client library, the lines of a program that leave a connected client in the variable `client`. */
+export function formatClientCode(setup: ClientSetup): ClientCode {
+  if (setup.masterName !== undefined) return formatSentinelCode(setup, setup.masterName);
+  const { seeds, caFile } = setup;
+  const { source, imports, reads, pythonReads, pythonLogin, listOptions, nodes } =
+    formatPieces(setup);
   const [first] = seeds;
   if (setup.isStandalone === true && first !== undefined) {
     const address = `host: "${first.host}", port: ${first.port}`;
@@ -53,7 +64,6 @@ export function formatClientCode(
       ]),
     };
   }
-  const nodes = seeds.map(({ host, port }) => `{ host: "${host}", port: ${port} }`);
   const pythonNodes = seeds.map(({ host, port }) => `ClusterNode("${host}", ${port})`);
   const formatOptions = (tls: string): string | null =>
     (source || caFile) && `{ ${listOptions(tls).join(', ')} }`;
@@ -75,6 +85,42 @@ export function formatClientCode(
       'from redis.cluster import ClusterNode, RedisCluster',
       ...pythonReads,
       `client = RedisCluster(startup_nodes=[${pythonNodes.join(', ')}]${pythonLogin})`,
+    ]),
+  };
+}
+
+function formatSentinelCode(setup: ClientSetup, masterName: string): ClientCode {
+  const { seeds, caFile } = setup;
+  const { source, ca, imports, reads, pythonReads, pythonLogin, listOptions, nodes } =
+    formatPieces(setup);
+  const name = JSON.stringify(masterName);
+  const tls = 'tls: { ca }, sentinelTLS: { ca }, enableTLSForSentinelMode: true';
+  const socket = 'socket: { tls: true, ca }';
+  const nodeOptions = compact([
+    caFile && `sentinelClientOptions: { ${socket} }`,
+    (source || caFile) && `nodeClientOptions: { ${listOptions(socket).join(', ')} }`,
+  ]);
+  const addresses = seeds.map(({ host, port }) => `("${host}", ${port})`);
+  const pythonTls = caFile ? `, "ssl": True, "ssl_ca_certs": ${ca}` : '';
+  return {
+    ioredis: compact([
+      `${imports}import { Redis } from "ioredis";`,
+      ...reads,
+      `const sentinels = [${nodes.join(', ')}];`,
+      `const client = new Redis({ ${[`name: ${name}`, 'sentinels', ...listOptions(tls)].join(', ')} });`,
+    ]),
+    'node-redis': compact([
+      `${imports}import { createSentinel } from "redis";`,
+      ...reads,
+      `const sentinelRootNodes = [${nodes.join(', ')}];`,
+      `const client = createSentinel({ ${[`name: ${name}`, 'sentinelRootNodes', ...nodeOptions].join(', ')} });`,
+      'await client.on("error", console.error).connect();',
+    ]),
+    'redis-py': compact([
+      'from redis import Sentinel',
+      ...pythonReads,
+      `sentinel = Sentinel([${addresses.join(', ')}], sentinel_kwargs={"socket_timeout": 1, "retry": None${pythonTls}})`,
+      `client = sentinel.master_for(${name}${pythonLogin})`,
     ]),
   };
 }

@@ -11,6 +11,7 @@ import { quoteForShell } from '@undermoon/runtime';
 
 import { runAbortable, type ClusterOptions } from '../context.ts';
 import { withMonitor } from '../monitor/cluster-monitor.ts';
+import { getInstructions, type InstallationState } from '../status/describe/installation.ts';
 import type { ProxyStatus } from '../status/snapshot.ts';
 import { formatClientCode } from './client-code.ts';
 
@@ -55,33 +56,51 @@ export function fetchEndpoints(options: ClusterOptions, shell: Shell): Promise<C
 export interface ClusterAccess {
   /** The Sentinel port has no URL, because clients do not agree on a format. */
   readonly endpoints: readonly (Endpoint & { readonly url: string | null })[];
+  /** Where the password and `ca.crt` come from, if they are needed, in one sentence each. */
+  readonly credentials: readonly string[];
   /** The lines of a program that connects, by client library. */
   readonly clientCode: Readonly<Record<string, readonly string[]>>;
 }
 
-/** Describes how applications connect to a cluster. Without sharding, only the standalone port accepts any keys together. */
+/**
+ * Describes how applications connect to a cluster. Without sharding, only the standalone port accepts any keys together,
+ * so it comes first, and the code finds it through Sentinel, which outlasts any one host.
+ */
 export function describeAccess(
-  all: readonly ProxyStatus[],
+  state: InstallationState & { readonly proxies: readonly ProxyStatus[] },
   cluster: string,
   isSharded: boolean,
 ): ClusterAccess {
+  const all = state.proxies;
   const { hasTls, hasPassword } = selectProxies(all, cluster);
   const prefix = `${hasTls ? 'rediss' : 'redis'}://${hasPassword ? 'default:PASSWORD@' : ''}`;
-  const endpoints = listEndpoints(all, cluster).map((endpoint) => ({
-    ...endpoint,
-    url: endpoint.kind === 'sentinel' ? null : `${prefix}${endpoint.addresses[0]}`,
-  }));
-  const isStandalone = !isSharded && endpoints.some(({ kind }) => kind === 'standalone');
-  const port = endpoints.find(({ kind }) => kind === (isStandalone ? 'standalone' : 'cluster'));
+  const isPreferred = ({ kind }: Endpoint): number => Number(!isSharded && kind === 'standalone');
+  const endpoints = listEndpoints(all, cluster)
+    .toSorted((a, b) => isPreferred(b) - isPreferred(a))
+    .map((endpoint) => ({
+      ...endpoint,
+      url: endpoint.kind === 'sentinel' ? null : `${prefix}${endpoint.addresses[0]}`,
+    }));
+  const { findPassword, findCa } = getInstructions(state);
+  const credentials = [
+    ...(hasPassword
+      ? [`PASSWORD and REDIS_PASSWORD stand for the client password: ${findPassword}.`]
+      : []),
+    ...(hasTls ? [`The file ${CA_FILE} is the certificate of the cluster's CA: ${findCa}.`] : []),
+  ];
+  const port = (isSharded ? ['cluster'] : ['sentinel', 'standalone', 'cluster'])
+    .map((wanted) => endpoints.find(({ kind }) => kind === wanted))
+    .find((each) => each !== undefined);
   const seeds = port?.addresses.slice(0, 3) ?? [];
-  if (seeds.length === 0) return { endpoints, clientCode: {} };
+  if (seeds.length === 0) return { endpoints, credentials, clientCode: {} };
   const clientCode = formatClientCode({
     seeds: seeds.map((seed) => ({ host: getAddressHost(seed), port: getAddressPort(seed) })),
     password: hasPassword ? { variable: 'REDIS_PASSWORD' } : null,
     caFile: hasTls ? CA_FILE : null,
-    isStandalone,
+    isStandalone: port?.kind === 'standalone',
+    masterName: port?.kind === 'sentinel' ? cluster : undefined,
   });
-  return { endpoints, clientCode };
+  return { endpoints, credentials, clientCode };
 }
 
 /** Selects a cluster's working proxies, preferably undrained ones. If none replies, it selects those that the broker knows. */

@@ -72,8 +72,12 @@ function Dialog({ initial }: { initial: Draft }) {
     dialog.current?.showModal();
     if (!hasFields) void steps.advance();
   }, []);
-  // The preview takes the focus, so that it is read out and a repeated Enter confirms nothing.
-  useLayoutEffect(() => dialog.current?.querySelector<HTMLElement>('.preview')?.focus(), [preview]);
+  // The preview takes the focus, so that it is read out and a repeated Enter confirms nothing. Back removes its own
+  // button, so the first field takes the focus then.
+  useLayoutEffect(
+    () => dialog.current?.querySelector<HTMLElement>('.preview, input, button')?.focus(),
+    [preview],
+  );
   const submit = (event: Event) => {
     event.preventDefault();
     void steps.advance();

@@ -32,12 +32,21 @@ export function OperationBadge({ operation: { state } }: { operation: Operation 
 
 /** Follows the user's own actions on every view. One that was dismissed returns with its result. */
 export function OperationToasts({ overview }: { overview: Overview | null }) {
-  const { operations = [], clusters = [] } = overview ?? {};
+  const { operations = [], clusters = [], drainedProxies = [] } = overview ?? {};
   const session = useContext(SessionContext);
   const toKey = ({ id, state }: Operation) => `${id} ${state}`;
+  // Whoever stops the host may come back to this page much later.
+  const isInForce = ({ id, action, state }: Operation) =>
+    action.kind === 'drain' &&
+    state === 'succeeded' &&
+    drainedProxies.includes(action.proxy) &&
+    operations.find((each) => 'proxy' in each.action && each.action.proxy === action.proxy)?.id ===
+      id;
   const visible = operations
     .filter(({ actor }) => actor === session?.actor)
-    .filter(({ state, endedAt }) => getServerTime() - (endedAt ?? 0) < LINGER_MS[state])
+    .filter(
+      (each) => isInForce(each) || getServerTime() - (each.endedAt ?? 0) < LINGER_MS[each.state],
+    )
     .filter((operation) => !dismissed.value.includes(toKey(operation)))
     .slice(0, 3);
   const renderProgress = ({ action, cluster, state }: Operation) => {

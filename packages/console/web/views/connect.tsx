@@ -3,7 +3,7 @@ import { nameSome } from '@undermoon/runtime';
 
 import { usePoll } from '../api.ts';
 import { Card, Command, Segmented } from '../components/basics.tsx';
-import { Loaded } from '../components/shared.tsx';
+import { Loaded, Message } from '../components/shared.tsx';
 import { capitalize } from '../lib/format.ts';
 import type { ClusterProps } from './cluster-page.tsx';
 
@@ -13,8 +13,13 @@ export function ConnectView({ cluster: { name } }: ClusterProps) {
   return (
     <Card title="Ports and code" hint={name}>
       <Loaded from={details}>
-        {({ endpoints, clientCode }) => (
+        {({ endpoints, credentials, clientCode }) => (
           <>
+            {credentials.map((text) => (
+              <p key={text} class="muted">
+                <Message text={text} />
+              </p>
+            ))}
             {endpoints.map(({ kind, purpose, addresses, url, command }) => (
               <div key={kind} class="endpoint">
                 <div>

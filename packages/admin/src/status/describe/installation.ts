@@ -41,6 +41,9 @@ export interface Instructions {
   readonly cli: string;
   /** How to edit the custom resource, as the end of a sentence. Empty outside Kubernetes. */
   readonly edit: string;
+  /** Where to get the clients' password, as a clause. `findCa` is the same for the CA's certificate. */
+  readonly findPassword: string;
+  readonly findCa: string;
   /** Where the open file limit of a proxy is set. */
   readonly fileLimit: string;
   /** The command that shows the rules for connections between components, if one is known. */
@@ -78,6 +81,8 @@ function describeManualSetup(state: InstallationState, cli = 'undermoon'): Instr
     remove: (proxy) => `unregister it with "${cli} proxy remove ${proxy}"`,
     cli,
     edit: '',
+    findPassword: 'it is the setting password of the proxies, or that of an ACL user',
+    findCa: 'it is the file in the setting tls_ca_file of the proxies',
     fileLimit: 'LimitNOFILE in its systemd unit, or ulimit -n',
     scale: (cluster, shape) => {
       const convert = hasShards(state, cluster) ? '' : `"${cli} cluster convert ${cluster}" and `;
@@ -116,6 +121,8 @@ function describeUp(state: InstallationState, directory: string): Instructions {
     ...describeManualSetup(state),
     kind: 'up',
     launcherDirectory: directory,
+    findPassword: `it is in ${directory}/credentials/password`,
+    findCa: `copy ${directory}/credentials/ca.crt`,
     start: () => ` with "undermoon local start ${flag}"`,
     log: () => ` in ${directory}/logs`,
     addSpare: (cluster) =>
@@ -151,6 +158,8 @@ function describeMachines(state: InstallationState): Instructions {
   return {
     ...describeManualSetup(state),
     kind: 'machines',
+    findPassword: 'it is in /etc/undermoon/credentials/password on every machine',
+    findCa: 'copy /etc/undermoon/ca.crt from any machine',
     start: run('systemctl start'),
     restart: run('systemctl restart'),
     log: run('journalctl -e -u', ' -u '),
@@ -187,6 +196,7 @@ function describeCompose(state: InstallationState): Instructions {
   return {
     ...describeManualSetup(state, cli),
     kind: 'compose',
+    findPassword: 'run "docker compose exec -T control-c cat /credentials/password"',
     start: run('up --detach'),
     // "docker compose restart" would ignore changes to compose.yaml.
     restart: run('up --detach --no-deps --force-recreate'),
@@ -228,6 +238,8 @@ function describeKubernetes(
   return {
     ...manual,
     kind: 'kubernetes',
+    findPassword: `it is the key password of the Secret ${name}-passwords in the namespace ${namespace}, unless the resource names its own Secret`,
+    findCa: 'it is the key ca.crt of the Secret in tls.secretName',
     start: (component, address) =>
       ` by removing the cause that "${kubectl} describe pod ${select(component, address)}" shows`,
     restart: (component, address) => ` with "${kubectl} delete pod ${select(component, address)}"`,
