@@ -58,6 +58,17 @@ it('fails a write or deletion that is denied, but not the deletion of a missing 
   expect(requests[1]?.headers['content-md5']).toBe('jXd/OF09/siBXSD3SWAm3A==');
 });
 
+it.each([
+  ['keeps the object', [200, 412], true],
+  ['has one already', [412], true],
+  ['ignores the condition', [200, 200], false],
+  ['rejects the condition', [501], false],
+])('knows whether a write is conditional if the store %s', async (_, statuses, isConditional) => {
+  const { store, requests } = await serve(statuses.map((status) => reply(status)));
+  expect(await store.putIfAbsent!('a', Buffer.from('data'))).toBe(isConditional);
+  expect(requests.map(({ headers }) => headers['if-none-match'])).toEqual(statuses.map(() => '*'));
+});
+
 it('rejects a prefix that leaves its folder', () => {
   expect(() => createS3Store({ bucket: 'b', prefix: 'a/../b' })).toThrow('Invalid S3 prefix');
 });

@@ -22,8 +22,8 @@ export interface ObjectStore {
   /** Deletes up to 1,000 objects in one request. Resolves with false if the store cannot, and `delete` is used instead. */
   deleteMany?(names: readonly string[], signal?: AbortSignal): Promise<boolean>;
   /**
-   * Like `put`, but atomically keeps an object that exists. Resolves with false if the store cannot, and has written
-   * nothing. Without it, two standbys that are promoted at the same moment can both succeed.
+   * Like `put`, but atomically keeps an object that exists. Resolves with false if the store cannot, in which case it
+   * may have written the object anyway. Without it, two standbys that are promoted at the same moment can both succeed.
    */
   putIfAbsent?(name: string, bytes: Uint8Array, signal?: AbortSignal): Promise<boolean>;
 }

@@ -91,8 +91,10 @@ export function createS3Store(options: S3StoreOptions): ObjectStore {
     async putIfAbsent(name, body, signal) {
       const headers = { 'if-none-match': '*' };
       try {
-        await sendRequest(connection, { method: 'PUT', url: toUrl(name), body, headers, signal });
-        return true;
+        // A store that ignores the header accepts the second request too.
+        for (let i = 0; i < 2; i++)
+          await sendRequest(connection, { method: 'PUT', url: toUrl(name), body, headers, signal });
+        return false;
       } catch (error) {
         return (error instanceof S3Error && error.status === 412) || ignoreUnsupported(error);
       }
