@@ -26,6 +26,8 @@ const REQUIREMENTS: readonly FlagRequirement[] = [
   },
   { commands: ['cluster migrations'], names: ['limit', 'speed'], ...excludeFlag('dry-run') },
   { commands: ['backup restore'], names: ['yes'], ...excludeFlag('dry-run') },
+  { commands: ['standby demote'], names: ['force'], ...requireFlag('undo'), isError: true },
+  { commands: ['standby demote'], names: ['yes'], ...requireFlag('force') },
   { commands: ['standby promote'], names: ['unfenced', 'yes'], ...requireFlag('force') },
   { commands: ['backup verify'], names: ['temp-dir', 'backend-tls'], ...requireFlag('replay') },
   { commands: ['backup export', 'backup verify'], names: ['temp-dir'], ...excludeFlag('scratch') },

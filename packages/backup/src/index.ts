@@ -73,6 +73,6 @@ export { getStandby, promoteStandby } from './standby/promote.ts';
 export type { PromoteOptions } from './standby/promote.ts';
 export type { WaitOptions } from './standby/wait-until.ts';
 export { demoteCluster, enableStandby, undoDemotion } from './standby/demote.ts';
-export type { DemoteOptions, EnableStandbyOptions } from './standby/demote.ts';
+export type { DemoteOptions, EnableStandbyOptions, UndoDemotionOptions } from './standby/demote.ts';
 export { previewFailback } from './standby/failback.ts';
 export type { FailbackOptions, FailbackPreview } from './standby/failback.ts';

@@ -189,6 +189,46 @@ test('a backup token fences a cluster only while a standby of its archive is ena
   await client.call('changeRole', { params, body: { from: 'fenced', to: 'primary' } });
   await enable();
   expect(await tryFencing()).toBe(true);
-  await useArchive('a2');
-  expect(isSuperseded((await client.cluster(DEMO))!.config)).toBe(false);
+});
+
+test.each(['fenced', 'demoted', 'superseded'])(
+  'a cluster that is %s leaves its archive only with consent',
+  async (state) => {
+    const { client } = await setUp();
+    await client.createCluster(DEMO, { shards: 2 });
+    const useArchive = (id: string) => client.changeClusterConfig(DEMO, { backup_archive_id: id });
+    await useArchive('a1');
+    await client.call('changeRole', { params, body: { from: 'primary', to: 'fenced' } });
+    if (state === 'demoted')
+      await client.call('changeRole', { params, body: { from: 'fenced', to: 'demoted' } });
+    if (state === 'superseded')
+      await client.reportBackup(DEMO, { ...BACKUP_REPORT, isSuperseded: true });
+    for (const id of ['a2', '']) await expect(useArchive(id)).rejects.toThrow('--undo" first');
+    await client.call('changeRole', { params, body: { from: 'demoted', to: 'fenced' } });
+    const body = { from: 'fenced', to: 'primary', leavesArchive: true } as const;
+    await client.call('changeRole', { params, body });
+    const { config } = (await client.cluster(DEMO))!;
+    expect([config.role, config.superseded, await client.backups()]).toEqual([
+      undefined,
+      undefined,
+      [],
+    ]);
+    await useArchive('a2');
+  },
+);
+
+test("a standby's last point outlasts its process, but not its archive", async () => {
+  const { shape, report, getRole } = await setUp();
+  const getLast = async () => (await getRole())?.lastSequence;
+  await shape();
+  // As 0.2 does.
+  await report({ pointTime: 90 });
+  await report({ phase: 'loading' });
+  expect(await getLast()).toBe(90);
+  await report({ pointTime: 99, sequence: 100, phase: 'stopped' });
+  await shape({ runner: 'second' });
+  await report({ runner: 'second', phase: 'loading' });
+  expect(await getLast()).toBe(100);
+  await shape({ runner: 'second', archiveId: 'a2', replacesData: true });
+  expect(await getLast()).toBeUndefined();
 });

@@ -4,9 +4,11 @@ import { once } from 'node:events';
 import {
   demoteCluster,
   getStandby,
+  initBackup,
   previewFailback,
   promoteStandby,
   runStandby,
+  undoDemotion,
   type ObjectStore,
 } from '@undermoon/backup';
 import { startFaultRelay, startProgram, until } from '@undermoon/testkit';
@@ -192,6 +194,60 @@ it('promotes only one of two standbys that find no mark', async () => {
   expect(results.toSorted()).toEqual([expect.stringContaining('another standby'), 'promoted']);
 });
 
+/** Restarts a shard of the primary empty, and waits for a point after that. */
+async function causeBreak(primary: Site, archive: MemoryArchive): Promise<void> {
+  const { nodes } = (await primary.local.brokerClient.cluster('demo'))!;
+  const { address } = nodes.find(({ shard }) => shard === 1)!;
+  await listServers(primary)
+    .find((server) => server.address === address)!
+    .restart();
+  const isBreak = (name: string): boolean => name.includes('-full-break');
+  await until('a point after the break', () => [...archive.objects.keys()].some(isBreak), WAIT);
+}
+
+it.each(['restarted', 'been made masters'])(
+  'stops before a break although all of its servers have %s while its process was down',
+  async (event) => {
+    const { primary, second, archive, location } = await startPair();
+    const first = second.startStandby(location);
+    await first.reachNow();
+    await first.stop();
+    await causeBreak(primary, archive);
+    // The latter is what an unfenced promotion leaves if it is interrupted.
+    for (const server of listServers(second))
+      await (event === 'restarted'
+        ? server.restart()
+        : queryText(server.address, 'REPLICAOF', 'NO', 'ONE'));
+    const standby = second.startStandby(location);
+    await until('a point', () => standby.time > 0, WAIT);
+    await promoteStandby({ ...second.options, force: true });
+    expect(await second.readStrings()).toEqual(DATA);
+  },
+);
+
+it('takes writes again only once its standby knows, or with consent', async () => {
+  const { primary, second, location, archiver } = await startPair({ shards: 1, replicas: 0 });
+  await second.startStandby(location).reachNow();
+  await demoteCluster(primary.options);
+  const other = { ...primary.options, ...new MemoryArchive().connect(), key: KEY, force: true };
+  const refusal = await initBackup(other).then(() => 'changed', String);
+  await follow(primary, refusal, /--undo$/);
+  const isFinal = async () => (await getStandby(second.options)).report?.isFinal;
+  await until('the standby knows', async () => (await isFinal()) === false, WAIT);
+  await expect(promoteStandby({ ...second.options, timeoutMs: 0 })).rejects.toThrow('final point');
+
+  await demoteCluster(primary.options);
+  await archiver.stop();
+  const advice = await undoDemotion({ ...primary.options, timeoutMs: 0 }).then(
+    () => 'undone',
+    String,
+  );
+  expect(await takesWrites(primary)).toBe(false);
+  await follow(primary, advice, /--force$/, ' --yes');
+  expect(await takesWrites(primary)).toBe(true);
+  await initBackup({ ...other, force: false });
+});
+
 it.each(['stopped', 'running'])(
   'holds the point before a break that it meets while %s, even once that has expired',
   async (state) => {
@@ -201,13 +257,7 @@ it.each(['stopped', 'running'])(
     if (state === 'stopped') await standby.stop();
     await primary.use((client) => client.set('last', 'write'));
     await archiver.reachNow();
-    const { nodes } = (await primary.local.brokerClient.cluster('demo'))!;
-    const { address } = nodes.find(({ shard }) => shard === 1)!;
-    await listServers(primary)
-      .find((server) => server.address === address)!
-      .restart();
-    const isBreak = (name: string): boolean => name.includes('-full-break');
-    await until('a point after the break', () => [...archive.objects.keys()].some(isBreak), WAIT);
+    await causeBreak(primary, archive);
     if (state === 'stopped') standby = second.startStandby(location);
     await untilError(second, /keeps its data/);
     await Promise.all([standby.stop(), archiver.stop()]);
@@ -260,7 +310,7 @@ it('loads a shard again that has rejected a command, even if its process ends ri
   expect(await second.use((client) => client.lrange('jobs', 0, -1))).toEqual(['job']);
 });
 
-it('refuses a switchover in which one of the last commands is rejected, and then loses nothing', async () => {
+it('refuses a switchover in which one of the last commands is rejected before it marks the archive, and then loses nothing', async () => {
   const { primary, second, location, archiver } = await startPair({ shards: 1, replicas: 0 });
   await second.startStandby(location).reachNow();
   await plantKey(second, 'jobs');
@@ -270,7 +320,8 @@ it('refuses a switchover in which one of the last commands is rejected, and then
   await archiver.stop();
   const refusal = await promoteStandby(second.options).then(() => 'promoted', String);
   expect(refusal).toContain('has rejected commands');
-  await follow(second, refusal, /promote/);
+  expect(await location.get('promotion')).toBeNull();
+  await promoteStandby(second.options);
   expect(await second.use((client) => client.lrange('jobs', 0, -1))).toEqual(['job']);
 });
 

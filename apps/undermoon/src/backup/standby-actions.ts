@@ -96,11 +96,22 @@ export function enable(invocation: Invocation): Promise<number> {
 
 /** `undermoon standby demote`. */
 export function demote(invocation: Invocation): Promise<number> {
+  const force = invocation.has('force');
   return runRoleChange(invocation, describeInterruptedDemotion, async (options, waits, output) => {
     const { cluster } = options;
     if (invocation.has('undo')) {
-      await backup.undoDemotion({ ...options, ...waits });
-      return output.print({ cluster, role: 'primary' }, `cluster ${cluster} takes writes again`);
+      if (force) {
+        output.announce(
+          'The backup to its archive ends. A standby of that archive is not told, and can take writes too, so delete it.',
+        );
+        await requireConfirmation(invocation, `Let cluster ${cluster} take writes?`);
+      }
+      await backup.undoDemotion({ ...options, ...waits, force });
+      return output.print(
+        { cluster, role: 'primary' },
+        `cluster ${cluster} takes writes again`,
+        ...(force ? describeStepAfterPromotion(invocation, cluster) : []),
+      );
     }
     const { time, isSuperseded } = await backup.demoteCluster({ ...options, ...waits });
     output.print(

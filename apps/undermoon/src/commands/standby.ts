@@ -93,6 +93,11 @@ export const STANDBY_COMMANDS: readonly Command[] = [
     summary: 'Make a primary refuse writes, and archive its final point.',
     flags: [
       { name: 'undo', doc: 'Take writes again, unless a standby has been promoted' },
+      {
+        name: 'force',
+        doc: 'With --undo: the archive or the promoted standby is lost, so leave the archive, after a prompt',
+      },
+      YES_FLAG,
       TIMEOUT_FLAG,
       ...BROKER_FLAGS,
     ],

@@ -130,8 +130,6 @@ export interface Promotion {
   readonly time: number;
   /** True if it has all that were ever acknowledged. */
   readonly isFinal: boolean;
-  /** That of the standby's point. 0.2 does not record it. */
-  readonly sequence?: number;
 }
 
 /** What the name of an index says about it. */

@@ -1,14 +1,14 @@
 import type { BackupReport, BrokerClient } from '@undermoon/broker-api/client';
 import { expect, it } from 'vitest';
 
-import { demoteCluster } from './demote.ts';
+import { demoteCluster, undoDemotion } from './demote.ts';
 
 /** A demoted cluster whose archiver has not confirmed that yet. */
 function createSite() {
   const report: Partial<BackupReport> = { mode: 'continuous', newestTime: 5, error: null };
   const broker = {
     cluster: async () => ({ name: 'demo', epoch: 7, nodes: [], config: { role: 'demoted' } }),
-    call: async () => undefined,
+    call: async () => ({ roles: [] }),
     backups: async () => [{ cluster: 'demo', report }],
   } as unknown as BrokerClient;
   return { report, options: { broker, cluster: 'demo' } };
@@ -33,5 +33,11 @@ it.each([false, true])(
 it('suspects the archiver after the timeout', async () => {
   await expect(demoteCluster({ ...createSite().options, timeoutMs: 1 })).rejects.toThrow(
     'since. Check that "undermoon backup run" of this release is running',
+  );
+});
+
+it('does not undo a demotion that no archive can confirm', async () => {
+  await expect(undoDemotion(createSite().options)).rejects.toThrow(
+    /has no archive.*--undo --force/,
   );
 });

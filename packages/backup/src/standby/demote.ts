@@ -11,7 +11,7 @@ import { waitUntil, type WaitOptions } from './wait-until.ts';
 
 const OPTION_NAMES = ['cluster', 'timeoutMs', 'onWait'] as const;
 
-/** Options of `demoteCluster` and `undoDemotion`. They need an `admin` token. */
+/** Options of `demoteCluster`. It needs an `admin` token. */
 export interface DemoteOptions extends ClusterOptions, WaitOptions {}
 
 /**
@@ -47,22 +47,38 @@ export function demoteCluster(
   });
 }
 
+/** Options of `undoDemotion`. It needs an `admin` token. */
+export interface UndoDemotionOptions extends DemoteOptions {
+  /**
+   * Does not wait for the archiver, and ends the cluster's backup to that archive. Use it only if the archive or the
+   * promoted standby is gone for good, because nothing then keeps a standby from taking writes too. Default: false.
+   */
+  readonly force?: boolean | undefined;
+}
+
 /**
  * Lets a demoted cluster take writes again, once its archiver has confirmed that no standby has been promoted.
- * @throws BackupError REFUSED if one has, TIMEOUT or INTERRUPTED
+ * @throws BackupError REFUSED if one has or the cluster has no archive, TIMEOUT or INTERRUPTED
  */
-export function undoDemotion(options: DemoteOptions): Promise<void> {
-  return runOperation(options, OPTION_NAMES, async (context) => {
+export function undoDemotion(options: UndoDemotionOptions): Promise<void> {
+  return runOperation(options, [...OPTION_NAMES, 'force'], async (context) => {
     const { broker } = context;
     const { cluster } = options;
     const role = await readRole(broker, cluster);
-    if (role !== 'primary') {
+    if (role !== 'primary' && options.force === true) {
+      await changeRole(broker, cluster, 'demoted', 'fenced');
+      const body = { from: 'fenced', to: 'primary', leavesArchive: true } as const;
+      await broker.call('changeRole', { params: { name: cluster }, body });
+    } else if (role !== 'primary') {
       if ((await findRole(broker, cluster))?.isSuperseded === true)
         throw createSupersededError(cluster);
+      if ((await getCluster(broker, cluster)).config.backupArchiveId === undefined) {
+        const message = `cluster ${cluster} has no archive, so it cannot tell whether a standby is promoted. Run "undermoon backup init" with the archive of its demotion, and start that backup. ${describeForce(cluster)}`;
+        throw new BackupError('REFUSED', message);
+      }
       const epoch = await changeRole(broker, cluster, 'demoted', 'fenced');
-      const hasArchive = (await getCluster(broker, cluster)).config.backupArchiveId !== undefined;
-      const report = hasArchive ? await waitForArchiver(broker, options, 'fenced', epoch) : null;
-      if (report?.isSuperseded === true) {
+      const report = await waitForArchiver(broker, options, 'fenced', epoch);
+      if (report.isSuperseded === true) {
         // A promotion that has yet to finish needs the final point.
         if (role === 'demoted') await changeRole(broker, cluster, 'fenced', 'demoted');
         throw createSupersededError(cluster);
@@ -93,8 +109,12 @@ export function enableStandby(options: EnableStandbyOptions): Promise<void> {
 }
 
 function createSupersededError(cluster: string): BackupError {
-  const message = `a standby of cluster ${cluster} has been promoted, or has begun to be, so this one stays fenced. If no site takes writes, run "undermoon standby promote ${cluster}" at the other site. Then make this cluster a standby of the new primary. If that site is gone for good, start a new archive with "undermoon backup init --force", run its backup, and try again`;
+  const message = `a standby of cluster ${cluster} has been promoted, or has begun to be, so this one stays fenced. If no site takes writes, run "undermoon standby promote ${cluster}" at the other site. Then make this cluster a standby of the new primary. If that site is gone for good, run "undermoon standby demote ${cluster} --undo --force"`;
   return new BackupError('REFUSED', message);
+}
+
+function describeForce(cluster: string): string {
+  return `If the archive is gone for good, delete the standby, and run "undermoon standby demote ${cluster} --undo --force"`;
 }
 
 async function readRole(
@@ -144,6 +164,7 @@ async function waitForArchiver(
     return `cluster ${options.cluster} refuses writes, but its archiver has not stored a point since${cause}`;
   };
   const advice = 'Check that "undermoon backup run" of this release is running';
-  await waitUntil(options, findObstacle, advice);
+  const wayOut = role === 'fenced' ? `. ${describeForce(options.cluster)}` : '';
+  await waitUntil(options, findObstacle, advice + wayOut);
   return report;
 }

@@ -12,6 +12,7 @@ import { systemClock } from '@undermoon/runtime/node';
 import type { Archive } from '../archive/archive.ts';
 import { BackupError } from '../errors.ts';
 import type { Points } from './points.ts';
+import { findRole } from './promote.ts';
 import type { StandbyLayout } from './standby-layout.ts';
 import type { HeldPoint, Standby } from './standby.ts';
 
@@ -103,12 +104,15 @@ export class StandbyRunner {
   }
 
   async #step(): Promise<number | null> {
-    const { standby, layout, logger, isResumed } = this.#options;
+    const { broker, cluster, standby, layout, logger, isResumed } = this.#options;
     const archive = this.#getArchive();
     const mode = this.#promotionError === null ? this.#request : null;
     let error: string | null = null;
     try {
-      if (isResumed && layout.clusterId === null) await layout.read();
+      if (isResumed && layout.clusterId === null) {
+        standby.recall((await findRole(broker, cluster))?.lastSequence ?? 0);
+        await layout.read();
+      }
       if (mode !== null || performance.now() - this.#checkedAt >= CHECK_INTERVAL_MS) {
         await standby.check();
         this.#checkedAt = performance.now();
@@ -148,12 +152,9 @@ export class StandbyRunner {
     return (this.#interruptible = archive.withStore(archive.store, either));
   }
 
-  /** An interrupted promotion may have taken the servers' positions. The mark still says which point they had. */
   async #readOwnMark(archive: Archive): Promise<boolean> {
     const mark = await archive.readPromotion();
-    if (mark?.clusterId !== this.#options.layout.clusterId) return false;
-    this.#options.standby.recall(mark.sequence ?? 0);
-    return true;
+    return mark?.clusterId === this.#options.layout.clusterId;
   }
 
   async #promote(archive: Archive, mode: Mode): Promise<number> {
@@ -213,12 +214,14 @@ export class StandbyRunner {
     }
     await standby.check();
     const { config } = this.#requireHeld();
-    if (mode !== 'planned') return;
-    this.#checkMatch();
-    if (standby.isUpToDate && config.role === 'demoted') return;
-    const message =
-      'the primary has not been demoted at the newest point. Run "undermoon standby demote" at the primary';
-    throw new BackupError('REFUSED', message);
+    if (mode === 'planned' && !(standby.isUpToDate && config.role === 'demoted')) {
+      const message =
+        'the primary has not been demoted at the newest point. Run "undermoon standby demote" at the primary';
+      throw new BackupError('REFUSED', message);
+    }
+    // Until the mark, a failure leaves the old primary as it is.
+    await standby.applyTails();
+    if (mode === 'planned') this.#checkMatch();
   }
 
   /** @param isFinal Claims that nothing is lost, which is known only once the servers have accepted the last commands. */
@@ -227,7 +230,6 @@ export class StandbyRunner {
     const promotion = {
       clusterId: layout.clusterId ?? '',
       time: point.startTime,
-      sequence: point.sequence,
       isFinal,
     };
     // The configuration of a point before a break may have expired.
@@ -287,7 +289,7 @@ export class StandbyRunner {
       if (!isResumed && layout.clusterId === null) continue;
       try {
         const report = this.#describe();
-        const news = JSON.stringify({ ...report, pointTime: null });
+        const news = JSON.stringify({ ...report, pointTime: null, sequence: null });
         if (news !== sent || performance.now() - sentAt >= REPORT_INTERVAL_MS) {
           await this.#send(report);
           [sent, sentAt, this.#hasLease] = [news, performance.now(), true];
@@ -321,6 +323,7 @@ export class StandbyRunner {
       runner,
       phase: shown === null ? 'loading' : isFixed ? 'holding' : 'following',
       pointTime: shown?.point.time ?? null,
+      ...(shown && { sequence: shown.point.sequence }),
       isFinal: shown?.config.role === 'demoted' && standby.difference === null,
       ...(!isFixed && shown?.config.canFence === false && { canFence: false }),
       missingReplicas: shards.reduce((sum, shard) => sum + shard.missingReplicas, 0),

@@ -62,6 +62,8 @@ export class StandbyShard {
   readonly reader: LogReader = new LogReader();
   /** The servers other than the head that do not replicate from it, as of the last `check`. */
   missingReplicas = 0;
+  /** True if no server had keys at the last `check`, and all replied. */
+  isEmpty = false;
   /** Why a server is unusable, or `null`. */
   #serverError: string | null = null;
   readonly #options: ShardOptions;
@@ -123,6 +125,9 @@ export class StandbyShard {
     this.#serverError = null;
     await this.#send(Buffer.alloc(0)).catch(() => undefined);
     const samples = await this.#sample();
+    this.isEmpty =
+      samples.length === this.#servers.length &&
+      samples.every(([, info]) => info.get('loading') === '0' && !hasKeys(info));
     const usable = samples
       .filter(([, info]) => this.#isReplaying(info))
       .toSorted(([, a], [, b]) => getOffset(b) - getOffset(a));
@@ -138,6 +143,12 @@ export class StandbyShard {
         .then(() => sample[0].followServer(head))
         .catch((error: unknown) => (this.#serverError = getErrorMessage(error)));
     }
+  }
+
+  /** Brings `difference` up to date for the head. Unlike `check`, it fails if that does not reply. */
+  async checkHead(): Promise<void> {
+    const { server } = this.#requireHead();
+    await this.#recordRejections([[server, await server.fetchInfo()]]);
   }
 
   /** Checks whether loading the shard from a mark's snapshot can end a difference. */
@@ -340,8 +351,7 @@ export class StandbyShard {
 
   /** The broker avoids servers with foreign data, but only as far as it has surveyed them. */
   async #checkErasable([server, info]: Sample): Promise<void> {
-    const isEmpty = ![...info.keys()].some((name) => /^db\d+$/.test(name));
-    if (isEmpty || info.get('role') !== 'master' || (await server.hasOwner())) return;
+    if (!hasKeys(info) || info.get('role') !== 'master' || (await server.hasOwner())) return;
     throw server.createError(
       'has keys that are not from a cluster. Empty it, if they are not needed',
     );
@@ -397,6 +407,10 @@ function needsMaster(info: Info, master: StandbyServer): boolean {
 
 function isLinked(info: Info, master: StandbyServer): boolean {
   return isFollowing(info, master) && info.get('master_link_status') === 'up';
+}
+
+function hasKeys(info: Info): boolean {
+  return [...info.keys()].some((name) => /^db\d+$/.test(name));
 }
 
 function getOffset(info: Info): number {

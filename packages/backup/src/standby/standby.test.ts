@@ -1,5 +1,5 @@
 import { silentLogger } from '@undermoon/runtime';
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 
 import { ScriptedArchive } from '../../test/scripted-archive.ts';
 import { Points } from './points.ts';
@@ -7,13 +7,16 @@ import { Standby, type StandbyOptions } from './standby.ts';
 
 const DAY_MS = 86_400_000;
 
-it('keeps the data of an interrupted promotion after the break behind it has expired', async () => {
+it.each([
+  ['keeps data without a position', false, 'keeps its data'],
+  ['loads empty servers', true, 'it began to load'],
+])('%s once the breaks after its last point may have expired', async (_, isEmpty, outcome) => {
   const scripted = new ScriptedArchive();
   scripted.time = 10 * DAY_MS;
   await scripted.mark(await scripted.addTimeline());
-  const request = vi.fn<() => Promise<void>>(() => Promise.reject(new Error('it began to load')));
-  // The promotion has made the servers masters, which ends their position and the hold in it.
-  const layout = { shards: new Map([[1, { position: null }]]), request };
+  const request = (): Promise<void> => Promise.reject(new Error('it began to load'));
+  // A restart or a promotion ends the servers' position and the hold in it.
+  const layout = { shards: new Map([[1, { position: null, isEmpty }]]), request };
   const standby = new Standby({
     layout,
     points: new Points(undefined),
@@ -24,6 +27,5 @@ it('keeps the data of an interrupted promotion after the break behind it has exp
   standby.recall(DAY_MS);
   await expect(
     standby.advance(scripted.archive, { isThorough: true, repairs: false }),
-  ).rejects.toMatchObject({ code: 'BREAK' });
-  expect(request).not.toHaveBeenCalled();
+  ).rejects.toThrow(outcome);
 });

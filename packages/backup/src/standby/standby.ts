@@ -38,8 +38,16 @@ export interface StandbyOptions {
 export interface HeldPoint {
   readonly point: Point;
   readonly config: ArchivedConfig;
-  /** By shard: its offset, and the rest of its log. */
-  readonly tails: ReadonlyMap<number, { readonly offset: number; readonly log: readonly Buffer[] }>;
+  /** By shard. */
+  readonly tails: ReadonlyMap<number, Tail>;
+}
+
+/** The log from a shard's position to its mark. */
+interface Tail {
+  readonly offset: number;
+  readonly log: readonly Buffer[];
+  /** Where that is in the archive. Empty for the tail of a hold. */
+  readonly pieces: readonly Piece[];
 }
 
 export interface AdvanceOptions {
@@ -60,7 +68,7 @@ interface Download {
   readonly mark: Mark;
   readonly last: Piece | undefined;
   readonly log: Buffer;
-  readonly tail: readonly Buffer[];
+  readonly tail: Omit<Tail, 'offset'>;
 }
 
 /**
@@ -78,7 +86,6 @@ export class Standby {
   #copiedConfig: ArchivedConfig | null = null;
   /** The newest point that any server has been at, or was heading for. */
   #sequence = 0;
-  #hasBegunPromotion = false;
   /** Since when each shard has found no log up to a new snapshot, on the monotonic clock. */
   readonly #waitingSince = new Map<number, number>();
   /** The shards whose log up to a new snapshot is damaged. */
@@ -102,9 +109,8 @@ export class Standby {
     return shards.find(({ difference }) => difference !== null)?.difference ?? null;
   }
 
-  /** Says that a promotion has begun at a point, which the servers may still have without a position. */
+  /** Names the point of an earlier process. After a restart or a promotion, the servers may have it without a position. */
   recall(sequence: number): void {
-    this.#hasBegunPromotion = true;
     this.#sequence = Math.max(this.#sequence, sequence);
   }
 
@@ -155,6 +161,29 @@ export class Standby {
   }
 
   /**
+   * Applies as much of the tails as every cut has, so that `difference` covers it. For a final point, that includes all
+   * acknowledged writes. The standby can still go on to later points.
+   */
+  async applyTails(): Promise<void> {
+    const held = this.#requireHeld();
+    const { marks } = held.point;
+    // A hold is stored with its tail.
+    if (marks.some((mark) => this.#getShard(mark).position?.hold)) return;
+    // Otherwise, the cut needs the records that were deleted during the round.
+    const isInstant = marks.every(({ settledOffset }) => settledOffset === undefined);
+    this.#held = null;
+    const tails = await settle(
+      marks.map(async (mark) => {
+        const tail = requireDefined(held.tails.get(mark.shard));
+        const to = Math.min(mark.offset, isInstant ? Infinity : (mark.earliestOffset ?? 0));
+        return [mark.shard, await this.#applyTail(mark, tail, to)] as const;
+      }),
+    );
+    this.#held = { ...held, tails: new Map(tails) };
+    await settle(marks.map((mark) => this.#getShard(mark).checkHead()));
+  }
+
+  /**
    * Ends the replay at the held point, and makes the heads masters.
    * @param mustMatch Fails if a server rejects one of the last commands.
    */
@@ -181,6 +210,19 @@ export class Standby {
         return { id: mark.shard, slots: mark.slots, servers };
       }),
     );
+  }
+
+  /** Applies a tail up to an offset, and returns the rest. */
+  async #applyTail(mark: Mark, tail: Tail, to: number): Promise<Tail> {
+    const last = tail.pieces.findLast(({ from }) => from < to);
+    if (last === undefined || to <= tail.offset) return tail;
+    const [log, bytes] = [Buffer.concat(tail.log), to - tail.offset];
+    await this.#getShard(mark).apply(
+      log.subarray(0, bytes),
+      getEnd({ ...last, to }),
+      mark.sequence,
+    );
+    return { offset: to, log: [log.subarray(bytes)], pieces: tail.pieces };
   }
 
   /** Takes one step. Returns true if it has reached the goal. */
@@ -249,7 +291,7 @@ export class Standby {
   async #planMove(archive: Archive, mark: Mark): Promise<Move | null> {
     const shard = this.#options.layout.shards.get(mark.shard);
     if (!shard?.position) {
-      if (this.#hasBegunPromotion) this.#guard.checkReplacement(mark.shard);
+      if (shard !== undefined && !shard.isEmpty) this.#guard.checkReplacement(mark.shard);
       return { mark, path: null };
     }
     const { position, reader } = shard;
@@ -292,9 +334,9 @@ export class Standby {
         if (last !== undefined) await this.#getShard(mark).apply(log, getEnd(last), point.sequence);
       }),
     );
-    const tails = downloads.map(({ mark, tail: log }) => {
+    const tails = downloads.map(({ mark, tail }) => {
       const offset = this.#getShard(mark).position?.offset ?? -1;
-      return [mark.shard, { offset, log }] as const;
+      return [mark.shard, { ...tail, offset }] as const;
     });
     this.#held = { point, config, tails: new Map(tails) };
     this.#sequence = point.sequence;
@@ -321,11 +363,12 @@ export class Standby {
 
   async #download(archive: Archive, { mark, path }: Move): Promise<Download> {
     const { pieces = [], passesSnapshot = false } = path ?? {};
-    const [settled] = splitTail(pieces, mark);
+    const [settled, rest] = splitTail(pieces, mark);
     try {
       const parts = await this.#getShard(mark).reader.download(archive, pieces);
       const log = Buffer.concat(parts.slice(0, settled.length));
-      return { mark, last: settled.at(-1), log, tail: parts.slice(settled.length) };
+      const tail = { log: parts.slice(settled.length), pieces: rest };
+      return { mark, last: settled.at(-1), log, tail };
     } catch (error) {
       if (isDamage(error) && passesSnapshot) this.#damaged.add(mark.shard);
       throw error;
@@ -364,7 +407,7 @@ export class Standby {
     const tails = point.marks.flatMap(({ shard }) => {
       const { offset = 0, hold: own } = layout.shards.get(shard)?.position ?? {};
       if (own?.point.sequence !== point.sequence) return [];
-      return [[shard, { offset, log: [Buffer.from(own.tail, 'base64')] }] as const];
+      return [[shard, { offset, log: [Buffer.from(own.tail, 'base64')], pieces: [] }] as const];
     });
     if (tails.length < point.marks.length) return;
     if (this.held?.point.sequence !== point.sequence)

@@ -53,6 +53,8 @@ const standbyReportSchema = wireObject({
   phase: z.enum(['loading', 'following', 'holding', 'stopped']),
   /** The time of the point that a promotion would have, in Unix milliseconds on the primary's clocks, or `null`. */
   pointTime: countSchema.nullable(),
+  /** That point's sequence in the archive. 0.2 does not send it. */
+  sequence: countSchema.optional(),
   /** True if the primary had been demoted at that point, so that it lacks no acknowledged write. */
   isFinal: z.boolean(),
   /** False if the primary's broker would ignore a promotion, because no standby was enabled there. */
@@ -76,6 +78,8 @@ export const storedStandbySchema = storedObject({
   /** When that was last heard from, in Unix milliseconds on the broker's clock. */
   seenAt: z.number(),
   report: typed<StandbyReport>(standbyReportSchema).nullable(),
+  /** The sequence of the last point that was reported. The servers may still have it after they have lost their positions. */
+  lastSequence: countSchema.optional(),
   promotion: promotionSchema.nullable(),
   /** When the promotion was requested, on the broker's clock. */
   requestedAt: z.number(),
@@ -95,6 +99,8 @@ const roleStatusSchema = wireObject({
   archiveId: z.string().nullable(),
   location: z.string().nullable(),
   report: typed<StandbyReport>(standbyReportSchema).nullable(),
+  /** The sequence in the archive of the last point that a standby has had, even if it has none now. */
+  lastSequence: countSchema.optional(),
   /** True if its process has reported within the last five seconds. */
   isRunning: z.boolean(),
   /** The age of its point at the last report, or now if its process is not running. It includes any difference between the sites' clocks. */
@@ -141,7 +147,12 @@ export const STANDBY_ROUTES = defineRoutes('clusters', {
     role: 'admin',
     scope: 'cluster',
     summary: 'Takes one step between the roles primary, fenced and demoted.',
-    body: wireObject({ from: writableRoleSchema, to: writableRoleSchema }),
+    body: wireObject({
+      from: writableRoleSchema,
+      to: writableRoleSchema,
+      /** Makes it a primary without its archive, although a standby of that may be or become one too. */
+      leavesArchive: z.boolean().optional(),
+    }),
     codes: ROLE_CODES,
   },
   enableStandby: {

@@ -7,7 +7,6 @@ import {
   nextEpoch,
   REDIS_FIELD_PREFIX,
   REDIS_UNSET_FIELD,
-  resetConfigField,
   type ClusterName,
 } from '@undermoon/cluster-meta';
 import { err } from '@undermoon/runtime';
@@ -143,14 +142,21 @@ export function changeConfig(
   const version = nextEpoch(state.globalEpoch);
   const updated = isStricter ? endLagging(cluster, version) : cluster;
   const isSameArchive = config.backupArchiveId === cluster.config.backupArchiveId;
-  if (!isSameArchive && config.role === 'standby') {
-    const message = `cluster ${name} is a standby; promote it before you back it up`;
-    return rejected(state, 'ROLE_MISMATCH', message);
-  }
+  const obstacle = isSameArchive ? null : findArchiveObstacle(cluster);
+  if (obstacle !== null) return rejected(state, 'ROLE_MISMATCH', obstacle);
   const next = isSameArchive ? state : withBackup(state, name, null);
-  // No standby of a new archive has been promoted.
-  if (!isSameArchive) config = resetConfigField(config, 'superseded');
   return done(bumpCluster(next, { ...updated, config }), [{ kind: 'config-changed', name }]);
+}
+
+/**
+ * Says why a cluster cannot change its archive. After a demotion, only that archive can tell a standby that the cluster
+ * takes writes again, or tell the cluster that the standby does.
+ */
+function findArchiveObstacle({ name, config }: StoredCluster): string | null {
+  const { role, backupArchiveId } = config;
+  if (role === 'standby') return `cluster ${name} is a standby; promote it before you back it up`;
+  if (role === undefined || backupArchiveId === undefined) return null;
+  return `cluster ${name} is ${role}, so it keeps the archive that its standby follows; run "undermoon standby demote ${name} --undo" first`;
 }
 
 export function clusterNotFound(state: StoreState, name: ClusterName): StoreStep {

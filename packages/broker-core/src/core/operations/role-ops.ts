@@ -3,7 +3,7 @@ import type { RoleStatus, StoredStandby } from '@undermoon/broker-api';
 import { isSuperseded, type ClusterName } from '@undermoon/cluster-meta';
 import { done, rejected, type StoreCommands, type StoreStep } from '../state/command.ts';
 import { bumpCluster } from '../state/epoch.ts';
-import type { StoreState } from '../state/model.ts';
+import { withBackup, type StoreState } from '../state/model.ts';
 import { clusterNotFound } from './cluster-ops.ts';
 
 /** How long the process of a standby may be silent before another may take its place. */
@@ -14,7 +14,7 @@ const PROMOTION_REQUEST_MS = 60_000;
 /** Changes the role if it is still `from`. The caller has checked what the step needs at the proxies and in the archive. */
 export function changeRole(
   state: StoreState,
-  { name, from, to }: StoreCommands['change-role'],
+  { name, from, to, leavesArchive = false }: StoreCommands['change-role'],
 ): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
@@ -24,7 +24,7 @@ export function changeRole(
     const message = `cluster ${name} has the role ${role}, and cannot go from ${from} to ${to}`;
     return rejected(state, 'ROLE_MISMATCH', message);
   }
-  if (to === 'primary' && state.backups?.get(name)?.isSuperseded === true) {
+  if (to === 'primary' && !leavesArchive && state.backups?.get(name)?.isSuperseded === true) {
     const message = `a standby of cluster ${name} has been promoted, so both would take writes`;
     return rejected(state, 'ROLE_MISMATCH', message);
   }
@@ -32,7 +32,10 @@ export function changeRole(
   const config =
     to === 'primary' ? primary : { ...(role === 'primary' ? primary : rest), role: to };
   const event = { kind: 'config-changed', name, role: to } as const;
-  return done(bumpCluster(state, { ...cluster, config }), [event]);
+  if (to !== 'primary' || !leavesArchive)
+    return done(bumpCluster(state, { ...cluster, config }), [event]);
+  const { backupArchiveId: _archive, ...alone } = primary;
+  return done(bumpCluster(withBackup(state, name, null), { ...cluster, config: alone }), [event]);
 }
 
 /** Has a cluster whose standby was promoted let its clients go. A primary is fenced by that. */
@@ -46,6 +49,12 @@ export function supersede(state: StoreState, name: ClusterName): StoreStep {
 
 export function isRunning({ seenAt, report }: StoredStandby, nowMs: number): boolean {
   return report?.phase !== 'stopped' && Math.abs(nowMs - seenAt) < RUNNER_LEASE_MS;
+}
+
+/** A report has no point while the standby loads. One of 0.2 has only the time, which is not after the sequence. */
+export function getLastSequence(record: StoredStandby): Pick<StoredStandby, 'lastSequence'> {
+  const lastSequence = record.report?.sequence ?? record.report?.pointTime ?? record.lastSequence;
+  return lastSequence === undefined ? {} : { lastSequence };
 }
 
 /** Returns the status of each cluster that is not a primary. */
@@ -66,6 +75,7 @@ export function listRoles(state: StoreState, nowMs: number): RoleStatus[] {
       archiveId,
       location,
       report,
+      ...(standby && getLastSequence(standby)),
       isRunning: isAlive,
       lagMs: pointTime === null ? null : Math.max(0, Math.round(time - pointTime)),
       promotion: isRequested ? standby.promotion : null,

@@ -29,7 +29,7 @@ import { createEmptyCluster, withBackup, type StoreState } from '../state/model.
 import { createShard, storeShards, withoutPlan } from '../state/shape.ts';
 import { countServers } from '../state/shard.ts';
 import { clusterNotFound } from './cluster-ops.ts';
-import { isRunning } from './role-ops.ts';
+import { getLastSequence, isRunning } from './role-ops.ts';
 
 const RESHAPING: ReadonlySet<StoreCommand['kind']> = new Set([
   'change-shape',
@@ -75,6 +75,7 @@ export function shapeStandby(
   const isSame = isSameArchive && formatShards(cluster) === formatShards(before);
   const next = withStandby(isSame ? state : storeShards(state, cluster), name, {
     ...standby,
+    ...(isSameArchive && getLastSequence(record)),
     archiveId,
     location,
     runner,
@@ -95,8 +96,9 @@ export function reportStandby(
     const refusal = checkRunner(name, record, report.runner, receivedAt);
     if (refusal !== null) return failed(state, refusal);
     const failure = report.hasPromotionFailed && { promotion: null, promotionError: report.error };
-    const next = { ...record, runner: report.runner, seenAt: receivedAt, report, ...failure };
-    return done(withStandby(state, name, next), []);
+    const seen = { runner: report.runner, seenAt: receivedAt, report };
+    const next = { ...record, ...getLastSequence(record), ...seen, ...failure };
+    return done(withStandby(state, name, { ...next, ...getLastSequence(next) }), []);
   });
 }
 

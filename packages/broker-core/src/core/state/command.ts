@@ -173,6 +173,7 @@ export interface StoreCommands {
     name: ClusterName;
     from: 'primary' | 'fenced' | 'demoted';
     to: 'primary' | 'fenced' | 'demoted';
+    leavesArchive?: boolean | undefined;
   };
   /** Changes only the timeline. */
   'record-problems': { events: readonly ProblemEvent[] };

@@ -55,7 +55,9 @@ export function planBackup(
     // The token tells the operator's archiver from one that a user runs elsewhere.
     const isLeftOver = state.store?.tokens.has(ARCHIVER_TOKEN) === true;
     const isGone = deployment === undefined && pods.every(hasFinished);
-    const steps = isLeftOver && isGone ? [{ kind: 'end-backup' } as const] : [];
+    // The broker keeps the archive of a demoted cluster.
+    const isDemoted = getRole(state) === 'fenced' || getRole(state) === 'demoted';
+    const steps = isLeftOver && isGone && !isDemoted ? [{ kind: 'end-backup' } as const] : [];
     return { ...restore, hasArchiver: false, steps: [...restore.steps, ...steps] };
   }
   if (getRole(state) === 'standby') {

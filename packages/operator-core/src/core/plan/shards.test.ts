@@ -18,8 +18,10 @@ import {
   SPEC,
   TWO,
 } from '../../../test/state-fixture.ts';
+import { ARCHIVER_TOKEN } from '../names.ts';
 import { buildDesiredObjects } from '../objects/desired.ts';
 import { parseUndermoon } from '../resource.ts';
+import { planBackup } from './backup.ts';
 import { findShrinkBlocker } from './capacity.ts';
 import { findLayoutChange } from './layout-change.ts';
 import type { ObservedPod, ObservedState } from './observed-state.ts';
@@ -39,6 +41,7 @@ interface Options {
   /** The broker's setting. */
   readonly sharding?: boolean;
   readonly role?: StoredCluster['config']['role'];
+  readonly superseded?: true;
 }
 
 const listShardPods = ([shards, replicas]: Shape): string[][] =>
@@ -50,7 +53,7 @@ const listPods = (shape: Shape): string[] => listShardPods(shape).flat();
 function createShardStore(
   current: Shape,
   known: readonly string[],
-  { planned, drained, sharding = true, role }: Options,
+  { planned, drained, sharding = true, role, superseded }: Options,
 ): MetaStore {
   const base = createStore({ chunks: 1, known: TWO });
   const [[cluster], [proxy]] = [[...base.clusters.values()], [...base.proxies.values()]];
@@ -69,7 +72,12 @@ function createShardStore(
   const members = [...new Set([...listPods(current), ...listPods(planned ?? current)])];
   const shaped: StoredCluster = {
     ...cluster,
-    config: { ...cluster.config, sharding, ...(role && { role }) },
+    config: {
+      ...cluster.config,
+      sharding,
+      ...(role && { role }),
+      ...(superseded && { superseded }),
+    },
     layout: 'shards',
     replicas: (planned ?? current)[1],
     shards: toShards(current),
@@ -374,5 +382,36 @@ describe('a standby', () => {
   ] as const)('replaces a cluster with the role %s: %s', (role, hasRunner) => {
     const state = observe([1, 1], [1, 1], { spec, role });
     expect(planStandby(state, [], new Map())).toMatchObject({ hasRunner, discards: false });
+  });
+});
+
+describe('a former primary', () => {
+  /** None of its pods is ready. */
+  function observeClosed(options: Options): ObservedState {
+    const state = observe([1, 1], [1, 1], { role: 'demoted', ...options });
+    return { ...state, pods: state.pods.map((pod) => ({ ...pod, isReady: false })) };
+  }
+
+  test('needs only running pods once it is superseded, because it closes its ready ports', () => {
+    const state = observeClosed({ superseded: true });
+    expect(getStatus(state).readyPods).toBe('2/2');
+    expect(getStatus(observeClosed({})).readyPods).toBe('0/2');
+    const pods = state.pods.map((pod, i) => ({ ...pod, isRunning: i > 0 }));
+    expect(getStatus({ ...state, pods }).readyPods).toBe('1/2');
+  });
+
+  test('has its pods drained one at a time once it is superseded', () => {
+    expect(planStepKinds(observeClosed({ superseded: true, outdated: true }))).toEqual(['drain']);
+  });
+
+  test.each([
+    [undefined, [{ kind: 'end-backup' }]],
+    ['fenced', []],
+    ['demoted', []],
+  ] as const)('ends a removed backup only if the broker allows it: %s', (role, steps) => {
+    const state = observe([1, 1], [1, 1], { role });
+    const tokens = new Map([[ARCHIVER_TOKEN, {}]]) as unknown as MetaStore['tokens'];
+    const store = { ...state.store!, tokens };
+    expect(planBackup({ ...state, store }, [], new Map()).steps).toEqual(steps);
   });
 });
