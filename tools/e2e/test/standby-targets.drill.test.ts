@@ -48,12 +48,13 @@ async function startCommand(
   };
 }
 
-/** Returns how old the archive's newest point was, for every 10 ms of a period. The names of the indexes have both times. */
-async function listAges({ near }: SharedArchive, from: number, to: number): Promise<number[]> {
-  const points = (await near.store.list('index/'))
+/** Returns how old the archive's newest point was, for every 10 ms of a period. The names of indexes and deltas have both times. */
+function listAges({ far }: SharedArchive, from: number, to: number): number[] {
+  const points = far.uploads
     .filter((name) => name.includes('-full'))
-    .map((name) => name.split('-').map(Number))
-    .map(([, time = 0, , , sentAt = 0]) => ({ time, storedAt: sentAt + ONE_WAY_MS }));
+    .map((name) => path.basename(name).split('-').map(Number))
+    .map(([, time = 0, , , sentAt = 0]) => ({ time, storedAt: sentAt + ONE_WAY_MS }))
+    .toSorted((a, b) => a.time - b.time);
   return Array.from({ length: (to - from) / 10 }, (_, i) => from + 10 * i).map(
     (now) => now - (points.findLast(({ storedAt }) => storedAt <= now)?.time ?? NaN),
   );
@@ -114,7 +115,7 @@ it.skipIf(findSeaweedFs() === null)(
           )
           .join(' '),
       );
-      const [ages, lags] = [await listAges(archive, from, to), lagsMs].map(
+      const [ages, lags] = [listAges(archive, from, to), lagsMs].map(
         (all) => `${getQuantile(all, 0.5)} / ${getQuantile(all, 1)} ms`,
       );
       console.info(

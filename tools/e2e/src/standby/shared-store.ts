@@ -12,6 +12,8 @@ interface StoreLink {
   readonly env: Readonly<Record<string, string>>;
   /** The requests so far. A listing counts as LIST. */
   readonly counts: Map<string, number>;
+  /** The paths of the uploads so far. A listing would lack the deltas that have been merged. */
+  readonly uploads: readonly string[];
   /** Loses what is in flight, and refuses later requests. */
   cutOff(): void;
 }
@@ -36,13 +38,15 @@ export async function startSharedStore(): Promise<() => Promise<SharedArchive>> 
 
 async function link(server: S3Server, prefix: string, delayMs: number): Promise<StoreLink> {
   const counts = new Map<string, number>();
+  const uploads: string[] = [];
   const relay = await startFaultRelay({
     target: { port: Number(new URL(server.endpoint).port) },
     intercept: () => (bytes) => {
-      const [, method, query] =
-        /^(GET|PUT) \/[^\s?]*(\?list)?/.exec(bytes.toString('latin1', 0, 400)) ?? [];
+      const [, method, path = '', query] =
+        /^(GET|PUT) (\/[^\s?]*)(\?list)?/.exec(bytes.toString('latin1', 0, 400)) ?? [];
       const name = query === undefined ? method : 'LIST';
       if (name !== undefined) counts.set(name, (counts.get(name) ?? 0) + 1);
+      if (name === 'PUT') uploads.push(path);
       return { bytes };
     },
   });
@@ -56,6 +60,7 @@ async function link(server: S3Server, prefix: string, delayMs: number): Promise<
     store: createS3Store({ bucket: server.bucket, prefix, endpoint, credentials }),
     env: { ...server.env, AWS_ENDPOINT_URL: endpoint, AWS_ENDPOINT_URL_S3: endpoint },
     counts,
+    uploads,
     cutOff() {
       relay.refuse(true);
       relay.cut();
