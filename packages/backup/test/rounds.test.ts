@@ -167,6 +167,8 @@ it('never has a write without the one that was acknowledged before it on another
       const [first = 0, second = 0] = await Promise.all(
         round.toSorted((a, b) => a.shard - b.shard).map(readNumber),
       );
+      for (const { isSkewed = false, earliestOffset } of round)
+        expect(earliestOffset !== undefined).toBe(isSkewed);
       if (!round.some(({ isSkewed }) => isSkewed)) leads.push(first - second);
     }
   }

@@ -79,6 +79,8 @@ export interface Mark {
   readonly offset: number;
   /** Its offset before any mark of the round was taken. Other shards may lack their parts of later writes. Default: `offset`. */
   readonly settledOffset?: number;
+  /** Its offset before the round, if that is skewed. No cut needs a record that was deleted earlier. 0.2 does not store it. */
+  readonly earliestOffset?: number;
   /** How far the master was beyond `offset` with nothing but pings, which are not worth an object. Default: 0. */
   readonly idleBytes?: number;
   readonly slots: SlotRanges;

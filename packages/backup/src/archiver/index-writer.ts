@@ -247,7 +247,11 @@ function isPoint({ marks }: PendingRound): boolean {
 /** Moves the marks whose bytes have arrived from `waiting` to `marks`. */
 function cover(round: PendingRound, timelines: readonly Parent[]): void {
   round.waiting = round.waiting.filter((pending) => {
-    const { rejectedCount = 0, state: _, earliestOffset: __, ...mark } = pending;
+    const { rejectedCount = 0, state: _, earliestOffset, ...rest } = pending;
+    const mark = {
+      ...rest,
+      ...(rest.isSkewed && earliestOffset !== undefined && { earliestOffset }),
+    };
     const timeline = timelines.findLast(
       (one) => leadsTo(one, pending) && mark.offset <= one.end + (one.idleBytes ?? 0),
     );

@@ -1,7 +1,10 @@
+import type { Buffer } from 'node:buffer';
+
 import { silentLogger } from '@undermoon/runtime';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 
 import { ScriptedArchive } from '../../test/scripted-archive.ts';
+import { LogReader, type LogPlace } from './log-path.ts';
 import { Points } from './points.ts';
 import { Standby, type StandbyOptions } from './standby.ts';
 
@@ -29,3 +32,40 @@ it.each([
     standby.advance(scripted.archive, { isThorough: true, repairs: false }),
   ).rejects.toThrow(outcome);
 });
+
+it.each([
+  ['one instant', false, ['before', 'during', 'after']],
+  ['a skewed round', true, ['before']],
+])(
+  'applies only the log that every cut has ahead of a promotion at %s',
+  async (_, isSkewed, keys) => {
+    const scripted = new ScriptedArchive();
+    const timeline = await scripted.addTimeline();
+    await scripted.append(timeline, 'SET before 1', 'SET during 1', 'SET after 1');
+    await scripted.mark(timeline);
+    const point = await new Points(undefined).fetchNewest(scripted.archive);
+    const skew = isSkewed && { earliestOffset: 32, settledOffset: 64 };
+    const marks = point.marks.map((mark) => ({ ...mark, ...skew }));
+    const { name, replicationId } = timeline;
+    let applied = '';
+    const shard = {
+      reader: new LogReader(),
+      position: { replicationId, offset: 0, timeline: name, listFrom: 0 },
+      async apply(log: Buffer, place: LogPlace) {
+        applied += String(log);
+        shard.position = place;
+      },
+      checkHead: async () => undefined,
+    };
+    const standby = new Standby({
+      layout: { shards: new Map([[1, shard]]), request: async () => undefined },
+      points: { fetchNewest: async () => ({ ...point, marks }) },
+    } as unknown as StandbyOptions);
+    vi.spyOn(standby, 'copyConfig').mockResolvedValue();
+    await standby.advance(scripted.archive, { isThorough: true, repairs: false });
+    // A promotion does this before and after its mark.
+    for (let i = 0; i < 2; i++) await standby.applyTails();
+    expect(applied.match(/[a-z]+/g)).toEqual(keys);
+    expect(standby.held?.tails.get(1)?.offset).toBe(applied.length);
+  },
+);
