@@ -4,8 +4,9 @@ import { silentLogger } from '@undermoon/runtime';
 import { expect, it, vi } from 'vitest';
 
 import { ScriptedArchive } from '../../test/scripted-archive.ts';
-import { LogReader, type LogPlace } from './log-path.ts';
+import { LogReader } from './log-path.ts';
 import { Points } from './points.ts';
+import type { LogPlace } from './position.ts';
 import { Standby, type StandbyOptions } from './standby.ts';
 
 const DAY_MS = 86_400_000;
