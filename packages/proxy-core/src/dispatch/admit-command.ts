@@ -12,11 +12,13 @@ import { parkForReplies } from '../forwarding/command-order.ts';
 import type { Client } from '../request/context.ts';
 import type { Session } from '../session/session.ts';
 import { isPeerProxy } from '../forwarding/escaped-errors.ts';
-import { findWriteKind } from '../forwarding/write-kinds.ts';
+import { COMMON_KINDS, findWriteKind, UNCOMMON } from '../forwarding/write-kinds.ts';
 import { WRITE_KIND } from '../session/write-order.ts';
 
 /** The value of `readsSinceWrite` for reads that precede their pipeline's write. No window is that large. */
 const WRITE_AHEAD = -(2 ** 30);
+const { NONE } = WRITE_KIND;
+const { SET } = COMMAND_ID;
 
 /**
  * Chooses the queue for the command that was scanned last, or returns `false` if it has to wait.
@@ -35,19 +37,25 @@ export function admitCommand(
 ): boolean {
   const { session, context } = client;
   if (inFlight > 0 && !hasRoom(session, id, inFlight)) return false;
-  const { loop, table } = context;
-  let isRead: boolean;
-  if (id === COMMAND_ID.EXEC) isRead = session.transaction?.isWriting !== true;
-  // Another proxy's questions share a connection with its clients' reads, which must not follow them to the writes.
-  else if (id === COMMAND_ID.UMCTL) isRead = !argumentIs('TRANSACTION', bytes, loop.scanner, 1);
-  else isRead = !needsAck(id, bytes, loop.scanner, loop.sentDiscovered);
+  let kind = id < 0 ? UNCOMMON : COMMON_KINDS[id]!;
+  let isRead = kind === NONE;
+  const keyIndex = isByHead ? 0 : 1;
+  const { loop } = context;
+  if (kind === UNCOMMON || (id === SET && loop.scanner.argc > keyIndex + 2)) {
+    isRead = isReadCommand(client, id, bytes);
+    kind = findWriteKind(id, isRead, bytes, loop.scanner, keyIndex);
+  }
   if (inFlight > 0 && !admitToQueue(session, id, inFlight, isRead)) return false;
-  let kind = findWriteKind(id, isRead, bytes, loop.scanner, isByHead ? 0 : 1);
   // A queued command counts at its EXEC, and another proxy has ordered the writes of each of its clients itself.
-  const isQueued = session.transaction !== null && id !== COMMAND_ID.EXEC;
-  if (kind !== WRITE_KIND.NONE && (isQueued || isPeerProxy(client))) kind = WRITE_KIND.NONE;
-  session.writeOrder.admit(kind, inFlight === 0);
+  if (
+    kind !== NONE &&
+    ((session.transaction !== null && id !== COMMAND_ID.EXEC) || isPeerProxy(client))
+  )
+    kind = NONE;
+  const { writeOrder } = session;
+  if ((kind | writeOrder.kind) !== NONE || inFlight === 0) writeOrder.admit(kind, inFlight === 0);
   if (inFlight === 0) {
+    const { table } = context;
     // A pipeline that is going to write starts with the writes, which saves it a round trip. With `replicated_strict`,
     // its first reads would then wait through an outage of the replicas.
     const looksAhead =
@@ -58,6 +66,13 @@ export function admitCommand(
     session.readsSinceWrite = isBeforeWrite ? WRITE_AHEAD : 0;
   }
   return true;
+}
+
+function isReadCommand({ session, context: { loop } }: Client, id: number, bytes: Buffer): boolean {
+  if (id === COMMAND_ID.EXEC) return session.transaction?.isWriting !== true;
+  // Another proxy's questions share a connection with its clients' reads, which must not follow them to the writes.
+  if (id === COMMAND_ID.UMCTL) return !argumentIs('TRANSACTION', bytes, loop.scanner, 1);
+  return !needsAck(id, bytes, loop.scanner, loop.sentDiscovered);
 }
 
 /** Checks whether a command may join the queue of those in flight. */
@@ -77,7 +92,7 @@ function admitToQueue(session: Session, id: number, inFlight: number, isRead: bo
 
 /** Like `admitCommand`, if reads have no connections of their own. Some may still be in flight on such connections. */
 export function admitToOneQueue(session: Session, id: number, inFlight: number): boolean {
-  if (session.writeOrder.kind !== WRITE_KIND.NONE) session.writeOrder.admit(WRITE_KIND.NONE, true);
+  if (session.writeOrder.kind !== NONE) session.writeOrder.admit(NONE, true);
   if (inFlight > 0) return hasRoom(session, id, inFlight) && !session.usesReadQueue;
   session.usesReadQueue = false;
   return true;

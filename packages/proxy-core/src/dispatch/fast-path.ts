@@ -60,7 +60,6 @@ import { mayBeLockedKey } from '../forwarding/park-for-locks.ts';
 import { parkForTurn } from './park-for-turn.ts';
 import { recordWrite } from '../forwarding/record-writes.ts';
 import { toReadOnlyCall } from './reader-port.ts';
-import { WRITE_KIND } from '../session/write-order.ts';
 import { findLane } from '../forwarding/write-kinds.ts';
 
 /**
@@ -81,6 +80,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
   if (signal.sequence[0] !== signal.seen) signal.drain();
   const { scanner, heads, run, keyLocks } = loop;
   const { session, meter } = client;
+  const { writeOrder } = session;
   let pos = start;
   // The open run has the `runCount` commands in `bytes[runStart, pos)`.
   let runStart = start;
@@ -147,7 +147,7 @@ export function dispatch(client: Client, bytes: Buffer, start: number, length: n
     if (
       target >= 0 &&
       ((keyLocks.hasAny && mayBeLocked(client, target, bytes)) ||
-        (session.writeOrder.kind !== WRITE_KIND.NONE && !keepsWriteOrder(client, target)) ||
+        (writeOrder.kind !== 0 && !keepsWriteOrder(client, target)) ||
         (isHooked &&
           !passesPlugins(client, id, { bytes, start: pos, end }, target, runCount === 0)))
     ) {
@@ -209,12 +209,8 @@ function mayBeLocked({ context }: Client, target: number, bytes: Buffer): boolea
 
 /** Records the destination of the write that was routed last. Returns `false` instead if it could overtake another. */
 function keepsWriteOrder({ context, session }: Client, target: number): boolean {
-  const { writeOrder, database } = session;
   const group = context.groups[target]!;
-  const lane = findLane(context, group, routed.slot);
-  if (writeOrder.mustWait(group, lane, database)) return false;
-  writeOrder.recordSent(group, lane, database);
-  return true;
+  return session.writeOrder.trySend(group, findLane(context, group, routed.slot), session.database);
 }
 
 /** Like `forwardRun`, for the run that `loop.run` describes. */

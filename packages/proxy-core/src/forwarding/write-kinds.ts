@@ -27,6 +27,13 @@ const KINDS = Uint8Array.from(COMMAND_NAMES, (name, id) => {
   const wrapsWrites = name === 'exec' || name === 'umforward' || isWritingScript(name);
   return wrapsWrites || hasFlag(id, COMMAND_FLAG.WRITE) ? ORDERED : NONE;
 });
+/** The entry of `COMMON_KINDS` for a command that needs `findWriteKind`. */
+export const UNCOMMON = 8;
+/** The kinds of the plain commands on data, which are reads if they have none. SET may have options. */
+export const COMMON_KINDS: Uint8Array = KINDS.map((kind, id) => {
+  if (hasFlag(id, COMMAND_FLAG.READONLY)) return NONE;
+  return hasFlag(id, COMMAND_FLAG.WRITE) ? kind : UNCOMMON;
+});
 const LOWER_CASE = 0x20;
 const [LETTER_E, LETTER_K, LETTER_P] = [0x65, 0x6b, 0x70];
 

@@ -212,6 +212,8 @@ export class ReplyMerger {
   error: Buffer | null = null;
   /** True once a part has failed. */
   hasFailed = false;
+  /** After a merge: the sum, or the number of elements that are not null. 0 after a failure. */
+  foundCount = 0;
   /** Times the command for the slow log until the replies are merged. `null` if it is not sampled. */
   timer: { end(): void } | null = null;
 
@@ -234,6 +236,7 @@ export class ReplyMerger {
     // `total` sums the integers, or the lengths of the arrays. For arrays, the span of each element is recorded too, so
     // that the elements can then be copied in the order of the client's keys.
     let total = 0;
+    let nullCount = 0;
     for (let pos = start; pos < end;) {
       // Another type is usually an error. A negative integer or a null array cannot be merged either.
       if (bytes[pos] !== marker) return pickReply(bytes, pos, end, pool);
@@ -245,6 +248,7 @@ export class ReplyMerger {
       if (isSum) continue;
       for (let i = total - value; i < total; i++) {
         spans[2 * i] = pos;
+        if (bytes[pos] !== BULK_MARKER || bytes[pos + 1] === MINUS) nullCount++;
         pos = skipElement(bytes, pos, end);
         spans[2 * i + 1] = pos;
       }
@@ -252,6 +256,7 @@ export class ReplyMerger {
     // Arrays must have one element per key in total, and a sum cannot exceed the number of keys.
     if (total < elementCount || total > positions.length)
       return pool.copy(UNEXPECTED_REPLY, 0, UNEXPECTED_REPLY.length);
+    this.foundCount = total - nullCount;
     const out = pool.acquire(LINE_BYTES_MAX + end - start);
     out.appendLine(marker, total);
     for (let key = 0; key < elementCount; key++) {

@@ -26,8 +26,6 @@ export class WriteOrder {
   failureCount = 0;
   /** The kinds of those writes. Cleared when the client's next input arrives, which may be its reaction. */
   failed: number = NONE;
-  /** The kinds for which the current command waits. */
-  #awaited: number = NONE;
   /** The kind of the current command, until it is known where it has gone. */
   #unplaced: number = NONE;
   /** The kinds of the writes that may be in flight, apart from operations. */
@@ -45,7 +43,11 @@ export class WriteOrder {
     else if (this.#unplaced !== NONE) this.recordSent(null, -1, 0);
     this.kind = kind;
     this.#unplaced = kind & WRITES;
-    this.#awaited = kind === NONE ? NONE : kind === PLAIN ? ORDERED : WRITES;
+  }
+
+  /** The kinds for which the current command waits. */
+  get #awaited(): number {
+    return this.kind === NONE ? NONE : this.kind === PLAIN ? ORDERED : WRITES;
   }
 
   /** True if the current command must not run, because a write that it would have waited for has failed. */
@@ -71,6 +73,18 @@ export class WriteOrder {
       (this.#plainOperations > 0 ? PLAIN : NONE) |
       (this.#orderedOperations > 0 ? ORDERED : NONE);
     return (blocking & this.#awaited) !== 0;
+  }
+
+  /** Like `recordSent`, but returns `false` instead if the command must wait. */
+  trySend(backend: object, lane: number, database: number): boolean {
+    const isClear = (this.failed | this.#plainOperations | this.#orderedOperations) === 0;
+    // The usual case: it follows the earlier writes.
+    if (isClear && !this.#isElsewhere(backend, lane, database)) {
+      this.#sent |= this.#unplaced;
+      this.#unplaced = NONE;
+    } else if (this.mustWait(backend, lane, database)) return false;
+    else this.recordSent(backend, lane, database);
+    return true;
   }
 
   /** Records where the current command goes. If this is not called, it counts as going anywhere. */

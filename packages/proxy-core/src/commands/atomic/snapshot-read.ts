@@ -31,8 +31,6 @@ const CR = 0x0d;
 const LF = 0x0a;
 const MEASURING_HEAD = Buffer.from('*4\r\n$5\r\nUMCTL\r\n$4\r\nREAD\r\n');
 const MEASURING_TAIL = Buffer.from('$6\r\nEXPIRY\r\n');
-/** A null among the elements of a reply, in RESP2 and in RESP3. A value can look the same, which only costs time. */
-const NULLS = { 2: Buffer.from('\n$-1\r\n'), 3: Buffer.from('\n_\r\n') };
 /** The number of reads that measure after the last one that had to. */
 const MEASURING_READS = 100;
 let measuringCount = 0;
@@ -82,7 +80,6 @@ class SnapshotRead {
   readonly #parts: Part[] = [];
   readonly #startUs = readMicroseconds();
   readonly #startMs: number;
-  readonly #keyCount: number;
   readonly #measuresExpiry = measuringCount > 0;
   #pendingCount = 0;
   /** True once the commit protocol has taken over. */
@@ -95,7 +92,6 @@ class SnapshotRead {
     this.#merger = merger;
     this.#timed = timed;
     this.#startMs = loop.runningMs;
-    this.#keyCount = client.context.keys.count;
     this.#command = loop.arena.blocks.copy(span.bytes, span.start, span.end);
     this.#reserved = client.reserveReply();
     // A later write must not run before a second attempt.
@@ -155,18 +151,6 @@ class SnapshotRead {
     return true;
   }
 
-  /** Checks whether the reply to MGET or EXISTS may have both keys that exist and keys that do not. */
-  #isMixed({ bytes, start, end }: Block): boolean {
-    if (bytes[start] !== ARRAY_MARKER) {
-      const count = Number(bytes.toString('latin1', start + 1, end - 2));
-      return count > 0 && count < this.#keyCount;
-    }
-    const none = NULLS[this.#client.session.protocol];
-    const reply = bytes.subarray(start, end);
-    const noneBytes = reply.indexOf(LF) + 1 + this.#keyCount * (none.length - 1);
-    return reply.length !== noneBytes && reply.includes(none);
-  }
-
   #reply(): void {
     const { loop, counters } = this.#client.context;
     const { blocks } = loop.arena;
@@ -177,7 +161,8 @@ class SnapshotRead {
     for (let i = 0; i < parts.length; i++) parts[i]!.moveReply(replies);
     const merged = this.#merger.merge(replies.bytes, replies.start, replies.end, blocks);
     blocks.release(replies);
-    const isMixed = parts.length > 1 && this.#isMixed(merged);
+    const { foundCount, positions } = this.#merger;
+    const isMixed = parts.length > 1 && foundCount > 0 && foundCount < positions.length;
     measuringCount = isMixed ? MEASURING_READS : Math.max(0, measuringCount - 1);
     if (isMixed && !this.#measuresExpiry) {
       blocks.release(merged);
