@@ -119,3 +119,16 @@ test.each([
 ])('avoids the tail calls in %s', (source, expected) => {
   expect(avoidTailCalls(source)).toBe(expected ?? source);
 });
+
+test.each([
+  ["'RPOPLPUSH', KEYS[1], KEYS[2]", true],
+  ["'LMOVE', KEYS[1], KEYS[2], 'LEFT', ARGV[1]", true],
+  ["'DEL', KEYS[1], KEYS[2], KEYS[3]", true],
+  ["'RPOPLPUSH', KEYS[1], ARGV[1]", false],
+  ["'RPOPLPUSH', KEYS[1], KEYS[2] .. ':done'", false],
+  ["'DEL', KEYS[1], KEYS[2], ARGV[1]", false],
+  ["'MSET', KEYS[1], KEYS[2], ARGV[1], 1", false],
+  ["'COPY', KEYS[1], KEYS[2], 'DB', 1", false],
+])('a call with %s uses only declared keys: %s', (args, isDeclared) => {
+  expect(analyze(`return redis.call(${args})`).usesDeclaredKeysOnly).toBe(isDeclared);
+});

@@ -1,7 +1,16 @@
 // The guard (`wrapper/create-guard.ts`) stops a script in database 0 when it uses a key outside its server's slots.
 // This file has what the proxy must know about the guard, and finds the scripts that need none.
 import { Buffer } from 'node:buffer';
-import { COMMAND_ID, lookupCommand, singleKeyIndex } from '@undermoon/commands';
+import {
+  COMMAND_ID,
+  COMMAND_KEY_FINDER,
+  FIRST_KEY,
+  KEY_FINDER,
+  KEY_STEP,
+  LAST_KEY,
+  lookupCommand,
+  singleKeyIndex,
+} from '@undermoon/commands';
 import { SLOT_COUNT } from '@undermoon/slots';
 import { findCodeStart, stripCommentsAndStrings } from './script-text.ts';
 
@@ -32,14 +41,16 @@ export const KEYSPACE_COMMANDS = ' flushall flushdb dbsize randomkey keys scan '
 /** Longer scripts get every check without being analyzed. */
 export const ANALYZED_BYTES_MAX: number = 1024 * 1024;
 
-/** Commands whose arguments are all keys. */
-const FIRST_KEYS: ReadonlySet<number> = new Set([
-  COMMAND_ID.DEL,
-  COMMAND_ID.EXISTS,
-  COMMAND_ID.MGET,
-  COMMAND_ID.TOUCH,
-  COMMAND_ID.UNLINK,
-]);
+/** Checks whether a command has no other keys than its first `count` arguments. With `isAll`, it has no further ones. */
+function hasKeysWithin(id: number, count: number, isAll: boolean): boolean {
+  if (singleKeyIndex(id) === 1) return true;
+  const finder = COMMAND_KEY_FINDER[id];
+  const isListed = finder === KEY_FINDER.FIXED || finder === KEY_FINDER.RANGE;
+  // COPY can name another database.
+  if (!isListed || FIRST_KEY[id] !== 1 || KEY_STEP[id] !== 1 || id === COMMAND_ID.COPY)
+    return false;
+  return LAST_KEY[id] === -1 ? isAll : LAST_KEY[id] === 2 && count >= 2;
+}
 
 /**
  * Returns the slot of the first key if the reply says that a guarded script without declared keys aborted because that
@@ -51,9 +62,9 @@ export function parseNonLocalSlot(reply: Buffer): number | null {
   return found === null ? null : Number(found[1]);
 }
 
-/** Matches `redis.call('name', KEYS[i]`, or the same with a variable as the key, and the `,` or `)` after it. */
+/** Matches `redis.call('name', KEYS[i]`, or the same with a variable as the key, any further `KEYS[i]`, and the `,` or `)`. */
 const CALL =
-  /\bredis\s*\.\s*p?call\s*\(\s*(['"])(\w+)\1\s*,\s*(?:KEYS\s*\[\s*\w+\s*\]|(\w+))\s*([,)])/g;
+  /\bredis\s*\.\s*p?call\s*\(\s*(['"])(\w+)\1\s*,\s*(?:KEYS\s*\[\s*\w+\s*\]|(\w+))(?:\s*,\s*KEYS\s*\[\s*\w+\s*\])*\s*([,)])/g;
 /** Matches a local variable that aliases a declared key, as in `local key = KEYS[1]`, if the statement ends there. */
 const NAMED_KEY = /\blocal\s+(\w+)\s*=\s*KEYS\s*\[\s*\w+\s*\]\s*(?=;|$|(?!and\b|or\b)[A-Za-z_])/g;
 /** Matches the uses of `redis` and `KEYS` that access no key. */
@@ -78,8 +89,8 @@ export function usesDeclaredKeysOnly(body: Buffer): boolean {
   const rest = stripCommentsAndStrings(body.toString('latin1', findCodeStart(body)))
     .replace(CALL, (call, _quote, name: string, key: string | undefined, end: string) => {
       const id = lookupCommand(Buffer.from(name), 0, name.length);
-      // The first argument is the only key: the command has no other, or the call ends after it.
-      const isKnown = id >= 0 && (singleKeyIndex(id) === 1 || (end === ')' && FIRST_KEYS.has(id)));
+      const keyCount = call.slice(0, -1).split(',').length - 1;
+      const isKnown = id >= 0 && hasKeysWithin(id, keyCount, end === ')');
       if (isKnown && key !== undefined) used.add(key);
       return isKnown ? end : call;
     })
