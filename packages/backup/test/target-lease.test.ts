@@ -69,6 +69,20 @@ it('writes only once the prepared transactions have run', async () => {
   expect(await seen).toBe('0');
 });
 
+it('pauses for as long as a refused transaction has needed', async () => {
+  const { cluster, client, acquire, address } = await startCluster();
+  const writer = new ImportClient(address, cluster.access, 15, await acquire());
+  const observer = new ImportClient(address, cluster.access, 15);
+  onTestFinished(() => [writer, observer].forEach((each) => each.close()));
+  await writer.call('PING');
+  await client.command('SELECT', '15');
+  const startMs = performance.now();
+  await client.command('HSET', 'undermoon:txn:import', 'wanted', '', 'needed', '300');
+  await expect.poll(() => observer.callText('HEXISTS', 'undermoon:txn:import', 'until')).toBe('0');
+  await writer.call('PING');
+  expect(performance.now() - startMs).toBeGreaterThan(600);
+});
+
 it('is lost by a flush of its database, even if the keys are written again', async () => {
   const { client, acquire } = await startCluster();
   await client.command('SET', 'key', '1');

@@ -201,6 +201,7 @@ describe("an import's turn", () => {
   test.each<[string, Line[]]>([
     ['watches', [`WATCH ${A}`, 'MULTI', `RPUSH ${A} new`, `INCR ${D}`, 'EXEC']],
     ['lends', [`RENAME ${A} ${D}`]],
+    ['sorts', [`SORT ${SIBLING} BY weight_* STORE ${A}`]],
   ])('is asked to end by a transaction that %s a key', async (_, lines) => {
     const shards = await prepare({});
     await inRecords(`HSET KEY turn first until ${Date.now() + 600_000}`);
@@ -226,6 +227,8 @@ describe("an import's turn", () => {
     const send = await lock(shards, fields);
     await inRecords(`HSET KEY turn ${turn}`);
     expect(await send('prepare')).toContain(`"status":"${status}"`);
+    // The import learns how long a pause it would have needed.
+    expect(await inRecords('HEXISTS KEY needed')).toBe(status === 'later' ? '1' : '0');
   });
 });
 

@@ -23,7 +23,7 @@ export interface Writer {
   /** The name of the connection in CLIENT LIST. */
   readonly clientName: string;
   /** Runs a request once the writer may. Default: at once. */
-  inTurn?<T>(request: () => Promise<T>): Promise<T>;
+  inTurn?<T>(address: string, request: () => Promise<T>): Promise<T>;
 }
 
 const CONNECT_TIMEOUT_MS = 5000;
@@ -92,7 +92,7 @@ export class ImportClient {
   }
 
   #inTurn<T>(request: () => Promise<T>): Promise<T> {
-    return this.#writer?.inTurn?.(request) ?? request();
+    return this.#writer?.inTurn?.(this.address, request) ?? request();
   }
 
   /**

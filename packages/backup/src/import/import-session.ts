@@ -147,7 +147,7 @@ export class ImportSession {
             address: node.address,
             credentials: target.access.credentials,
             tls: target.access.tls,
-            gate: lease?.turns,
+            gate: lease?.getTurns(node.address),
           },
           slots,
           database: from.serverDatabase,

@@ -7,7 +7,7 @@ import { hostname } from 'node:os';
 import { setTimeout as wait } from 'node:timers/promises';
 
 import { AdminError } from '@undermoon/admin';
-import { sleep, withDeadline } from '@undermoon/runtime';
+import { requireDefined, sleep, withDeadline } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { toServerDatabase } from '@undermoon/slots/internal';
 
@@ -47,12 +47,11 @@ export class TargetLease implements Writer {
   readonly taskId: string;
   /** The name for other connections that write. */
   readonly clientName: string;
-  /** The gate for transfers. */
-  readonly turns: ImportTurns;
   /** Rejects once the lease is lost. */
   readonly lost: Promise<never>;
   readonly #cluster: Cluster;
   readonly #clients: readonly ImportClient[];
+  readonly #turns: ReadonlyMap<string, ImportTurns>;
   readonly #watches: FlushWatch[] = [];
   readonly #ended = new AbortController();
   #renewal: Promise<void> = Promise.resolve();
@@ -63,7 +62,8 @@ export class TargetLease implements Writer {
     this.clientName = `um-copy-${this.taskId}`;
     this.#cluster = cluster;
     this.#clients = clients;
-    this.turns = new ImportTurns(id, clients, (error) => this.#end(error));
+    const schedule = { id, pauseEndsMs: 0, onError: (error: unknown) => this.#end(error) };
+    this.#turns = new Map(clients.map((each) => [each.address, new ImportTurns(each, schedule)]));
     const { signal } = this.#ended;
     this.lost = once(signal, 'abort').then((): never => {
       throw signal.reason;
@@ -131,9 +131,14 @@ export class TargetLease implements Writer {
     this.#ended.signal.throwIfAborted();
   }
 
+  /** Returns the gate for the writes to a master. */
+  getTurns(address: string): ImportTurns {
+    return requireDefined(this.#turns.get(address));
+  }
+
   /** @throws AdminError IMPORT if the lease is lost first */
-  async inTurn<T>(request: () => Promise<T>): Promise<T> {
-    const { turns } = this;
+  async inTurn<T>(address: string, request: () => Promise<T>): Promise<T> {
+    const turns = this.getTurns(address);
     while (!turns.enter())
       await Promise.race([new Promise<void>((resolve) => turns.whenOpen(resolve)), this.lost]);
     try {
@@ -146,7 +151,8 @@ export class TargetLease implements Writer {
   /** Call it once nothing is written anymore. */
   async release(): Promise<void> {
     this.#end(new AdminError('IMPORT', `the lease on cluster ${this.#cluster.name} was released`));
-    await withDeadline(systemClock, RENEWAL_INTERVAL_MS, this.turns.stop(), () => undefined);
+    const stopped = Promise.all(this.#turns.values().map((turns) => turns.stop()));
+    await withDeadline(systemClock, RENEWAL_INTERVAL_MS, stopped, () => []);
     for (const client of this.#clients) client.close();
     for (const { client } of this.#watches) client.close();
   }

@@ -19,7 +19,8 @@ export const TRANSACTION_PREFIX = 'undermoon:txn:';
 
 /**
  * A hash with the last turn of an import on this server: its name `turn`, the server's time `until` while it lasts, and
- * `wanted` once a transaction waits for its end. It is not replicated, and expires.
+ * `wanted` once a transaction waits for its end. `needed` is the longest time in milliseconds that a refused one had
+ * taken, and `expired` says that `until` has been extended once. It is not replicated, and expires.
  */
 export const IMPORT_TURN_KEY = 'undermoon:txn:import';
 

@@ -25,12 +25,15 @@ export interface CommitScript {
 }
 
 const BY_LENGTH = new Map<number, CommitScript>();
+/** Lets the hot path skip the lookup for most scripts of clients. */
+const IS_LENGTH_USED = new Uint8Array(4096);
 
 function define(isRead: boolean, source: string): Buffer {
   let padded = `local call, record = redis.call, KEYS[1]${source}`;
   while (BY_LENGTH.has(padded.length)) padded += ' ';
   const text = Buffer.from(padded);
   BY_LENGTH.set(text.length, { text, isRead });
+  IS_LENGTH_USED[text.length % IS_LENGTH_USED.length] = 1;
   return text;
 }
 
@@ -43,6 +46,7 @@ export function findCommitScript(bytes: Buffer, frame: RequestScanner): CommitSc
   if (frame.argc < 2) return undefined;
   const start = frame.argStart[1] ?? 0;
   const end = frame.argEnd[1] ?? 0;
+  if (IS_LENGTH_USED[(end - start) % IS_LENGTH_USED.length] === 0) return undefined;
   const script = BY_LENGTH.get(end - start);
   return script?.text.compare(bytes, start, end) === 0 ? script : undefined;
 }
@@ -73,6 +77,8 @@ export interface RecordOptions {
   readonly isClockAhead?: boolean | undefined;
   /** The step must not happen if an import has had another turn than this one. */
   readonly importTurn?: string | undefined;
+  /** For how long its keys have been locked. */
+  readonly lockedForMs?: number | undefined;
   /** For a server with an AOF: the lineage if it has none yet, its process, and the number of a step that is repeated. */
   readonly lineage?: string | undefined;
   readonly run?: string | undefined;
@@ -97,9 +103,18 @@ const OPTIONS = `local options = cjson.decode(ARGV[1]) ${NOW}
 local at = string.format('%d', math.min(now, (options.deadline or math.huge) - 1))
 local isOverdue = options.deadline and now >= options.deadline and not options.isClockAhead`;
 
-/** The records must be selected. */
-const MUST_REFUSE = `isOverdue or call('EXISTS', record) == 1
-  or options.importTurn and options.importTurn ~= (call('HGET', '${IMPORT_TURN_KEY}', 'turn') or '')`;
+/** Sets `mustRefuse`, and tells an import how long a pause the step needs. The records must be selected. */
+const CHECK_REFUSAL = `
+local mustRefuse = isOverdue or call('EXISTS', record) == 1
+if options.importTurn then
+  local turn, needed = unpack(call('HMGET', '${IMPORT_TURN_KEY}', 'turn', 'needed'))
+  mustRefuse = mustRefuse or options.importTurn ~= (turn or '')
+  if turn and turn ~= options.importTurn and options.lockedForMs >= tonumber(needed or 0) then
+    redis.set_repl(redis.REPL_NONE)
+    ${LIFT}
+    call('HSET', '${IMPORT_TURN_KEY}', 'needed', options.lockedForMs)
+  end
+end`;
 
 /** Sets `stamp`, and keeps a new record from being the first key that LFU evicts. The records must be selected. */
 const FINISH_RECORD = `
@@ -182,7 +197,10 @@ end
 return { now, first < 2 ^ 50 and now + first or 0 }`,
 );
 
-/** Returns the name of an import's last turn, or 0 while that lasts. `KEYS[1]` is `IMPORT_TURN_KEY`. */
+/**
+ * Returns the name of an import's last turn, or 0 while that lasts. `KEYS[1]` is `IMPORT_TURN_KEY`. One that has expired
+ * gets a little more time, in case it was this server that has stalled.
+ */
 export const READ_IMPORT_TURN: Buffer = define(
   true,
   `
@@ -193,6 +211,10 @@ ${NOW}
 redis.set_repl(redis.REPL_NONE)
 ${LIFT}
 if now < tonumber(ends) then call('HSET', record, 'wanted', '') return 0 end
+if call('HSETNX', record, 'expired', '') == 1 then
+  call('HSET', record, 'until', string.format('%d', now + 200))
+  return 0
+end
 call('HDEL', record, 'until')
 return turn`,
 );
@@ -206,7 +228,8 @@ export const PREPARE: Buffer = define(
   `
 ${OPTIONS}
 ${FIND_SAVED}
-if ${MUST_REFUSE} then return { 'refused' } end
+${CHECK_REFUSAL}
+if mustRefuse then return { 'refused' } end
 if options.promisesMset and not redis.acl_check_cmd('MSET', record, '') then
   return redis.error_reply("NOPERM a shard's server does not let the proxy run MSET")
 end
@@ -373,7 +396,8 @@ export const GUARD_HOME: Buffer = define(
   false,
   `
 ${OPTIONS}
-local reply = (${MUST_REFUSE}) and 'refused' or 'ok'
+${CHECK_REFUSAL}
+local reply = mustRefuse and 'refused' or 'ok'
 redis.set_repl(redis.REPL_NONE)
 for i = 2, #ARGV, 4 do
   local ttl, expiry, payload = unpack(ARGV, i, i + 2)

@@ -53,7 +53,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     test: ['unfit-servers', 'is refused if a server has too few databases'],
   },
   'ignored-turns': {
-    patch: ['protocol/commit-scripts.ts', 'or options.importTurn and', 'or false and'],
+    patch: ['protocol/commit-scripts.ts', 'if options.importTurn then', 'if false then'],
     test: ['lock-routes', 'whose watch was checked after the first'],
   },
   'no-repair': {

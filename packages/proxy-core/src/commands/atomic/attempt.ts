@@ -486,7 +486,7 @@ export class Attempt {
       slotCount: share.slotCount,
       spansDatabases: inputs !== null || undefined,
       readsKeys: share.isAwaited || share.getsBack || undefined,
-      isConditional: share.getsBack || watched !== null || undefined,
+      isConditional: share.getsBack || watched !== null || inputs !== null || undefined,
       ...this.#describeWatch(share),
       ...common,
       isRead: this.#isRead,

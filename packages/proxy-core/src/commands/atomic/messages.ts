@@ -30,8 +30,9 @@ export interface Part extends TransactionInfo {
   readonly lentBytesMax: number;
   /** Added by the shard: the lent keys that have a value. */
   readonly found?: readonly string[] | undefined;
-  /** Added by the shard: see `Hold.importTurn`. */
+  /** Added by the shard: see `Hold.importTurn`. Its keys have been locked for `lockedForMs`. */
   readonly importTurn?: string | undefined;
+  readonly lockedForMs?: number | undefined;
   /** For the home: the keys of the request's copies. */
   readonly borrowed: readonly (readonly [key: string, mode: LendMode, shard: number])[];
   /** For the home: the highest version of DUMP payloads that the other shards can restore. */

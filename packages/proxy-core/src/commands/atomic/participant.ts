@@ -100,11 +100,7 @@ export class Participant {
     if (verb === 'prepare') return this.#prepare(locked.hold, part, request);
     const response = await (verb === 'read'
       ? this.#read(locked.hold, part, request)
-      : part.watched !== undefined
-        ? this.#readBetweenImports(locked.hold, () =>
-            master.store.measureExpiry(part.watched ?? [], part.database),
-          )
-        : DONE);
+      : this.#beginReads(locked.hold, part));
     if (response.status !== 'done') this.#holds.end(locked.hold);
     return { ...response, key: locked.key };
   }
@@ -137,6 +133,20 @@ export class Participant {
     return failure ?? { ...expiry, ...lent, body: read.body };
   }
 
+  /** The coordinator goes on to check a watch, or to read the inputs of its commands. */
+  async #beginReads(hold: Hold, { watched, spansDatabases, database }: Part): Promise<Response> {
+    if (watched === undefined && spansDatabases !== true) return DONE;
+    const { store } = hold.master;
+    return this.#readBetweenImports(hold, async () =>
+      watched === undefined ? DONE : store.measureExpiry(watched, database),
+    );
+  }
+
+  #addTurn(part: Part, { importTurn, lockedMs }: Hold): Part {
+    if (importTurn === undefined) return part;
+    return { ...part, importTurn, lockedForMs: Math.ceil(this.#host.nowMs - lockedMs) };
+  }
+
   /** Runs the first step on whose result a write depends. Its prepare fails if an import has had a turn since. */
   async #readBetweenImports(hold: Hold, read: () => Promise<Response>): Promise<Response> {
     const { store } = hold.master;
@@ -152,10 +162,11 @@ export class Participant {
     let response: Response;
     if (part.home === part.slot) {
       hold.isFinishing = true;
-      const { backs, ...ran } = await store.runHome(
-        { ...part, importTurn: hold.importTurn },
-        { body, copies, redo },
-      );
+      const { backs, ...ran } = await store.runHome(this.#addTurn(part, hold), {
+        body,
+        copies,
+        redo,
+      });
       hold.backs = backs;
       response = ran;
     } else {
@@ -163,10 +174,12 @@ export class Participant {
       const { found, ...lent } = await (part.isConditional === true
         ? this.#readBetweenImports(hold, lend)
         : lend());
-      const { importTurn } = hold;
       if (lent.status !== 'done') response = lent;
       else if (hold.state === 'locked')
-        response = { ...lent, ...(await store.prepare({ ...part, found, importTurn }, body)) };
+        response = {
+          ...lent,
+          ...(await store.prepare(this.#addTurn({ ...part, found }, hold), body)),
+        };
       else response = LATER;
     }
     hold.atMs = response.atMs;

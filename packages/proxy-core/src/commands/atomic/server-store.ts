@@ -98,6 +98,7 @@ export class ServerStore implements ShardStore, Server {
       deadline: info.deadlineMs,
       isClockAhead: info.isClockAhead,
       importTurn: info.importTurn,
+      lockedForMs: info.lockedForMs,
       toleratesSkew: info.toleratesSkew,
       liftsLimit: info.needsMemory !== true,
       countsUses: facts.policy.endsWith('-lfu'),
