@@ -129,13 +129,16 @@ export class MemoryArchive {
     this.#write(`snapshots/${timeline}/${pad(0)}`, file);
   }
 
-  /** The deltas after the last index count as indexes. */
+  /** The deltas after the last index of their own archiver count as indexes. */
   #listIndexes(): { marks: Mark[] }[] {
     const names = this.list('index/');
-    const merged = `deltas/${names.at(-1)?.slice('index/'.length, 'index/'.length + 16)}~`;
+    const getRun = (name: string): string | undefined => name.split('-').at(-2);
+    const getLast = (name: string): number => Number.parseInt(path.basename(name), 10);
+    const merged = new Map(names.map((name) => [getRun(name), getLast(name)]));
+    const isUnmerged = (name: string): boolean => getLast(name) > (merged.get(getRun(name)) ?? -1);
     return [
       ...names.map((name) => this.#readJson(name) as { marks: Mark[] }),
-      ...this.list('deltas/').flatMap((name) => (name > merged ? this.#readDelta(name) : [])),
+      ...this.list('deltas/').flatMap((name) => (isUnmerged(name) ? this.#readDelta(name) : [])),
     ];
   }
 
