@@ -304,7 +304,7 @@ client|help => type
 client|id => type
 client|info => type
 client|setinfo (LIB-NAME | LIB-VER) <word>
-client|setname <word>
+! client|setname <word> [<word>]
 cluster|help => type
 cluster|info => type
 cluster|keyslot <k>
