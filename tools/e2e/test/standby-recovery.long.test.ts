@@ -270,7 +270,7 @@ it.each(['stopped', 'running'])(
     ])
       archive.objects.delete(name);
     second.startStandby(location);
-    await untilError(second, /keeps its data.*promote --force/);
+    await untilError(second, /keeps its data.*promote demo --force/);
     await promoteStandby({ ...second.options, force: true });
     expect(await second.readStrings()).toEqual({ ...DATA, last: 'write' });
   },

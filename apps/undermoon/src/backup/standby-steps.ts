@@ -10,7 +10,7 @@ export function describeStepAfterDemotion(
 ): string[] {
   if (isSuperseded)
     return [
-      "\nIts standby has been promoted. Next, follow the new primary's archive:",
+      "\nIts standby has been promoted, or has begun to be. Once it takes writes, follow the new primary's archive:",
       formatWithArchive(invocation, ['standby', 'run', cluster]),
     ];
   return [

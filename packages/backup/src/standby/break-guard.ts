@@ -7,7 +7,9 @@ import { findPointBefore, listBreaksAfter, type Point } from './points.ts';
 const NAMED_MS = 12 * 3_600_000;
 
 const FOLLOW =
-  'To follow the primary instead, which replaces that data, restart the standby with options.acceptBreaks';
+  'To follow the primary instead, which replaces that data, restart the standby with --accept-breaks';
+/** Starts the error of a standby that has stopped before a break. */
+export const KEEPS_DATA = 'the standby keeps its data';
 
 /** A break that a standby must not pass. */
 export interface Stop {
@@ -47,7 +49,7 @@ export class BreakGuard {
   checkReplacement(shard: number): void {
     if (!this.#isBlind) return;
     const reason = `shard ${shard} has another history at the primary, and the archive no longer shows whether it lost data`;
-    throw createStopError(reason, false);
+    throw createStopError(reason, null);
   }
 }
 
@@ -56,13 +58,11 @@ async function isCache(archive: Archive, { config }: Point): Promise<boolean> {
   return (await archive.readConfig(config)).settings['recreate_lost_shards'] === 'true';
 }
 
-/** @param hasPoint True if the standby can be promoted. */
-export function createStopError(reason: string, hasPoint: boolean): BackupError {
-  const use = hasPoint
-    ? 'To use that data, run "undermoon standby promote --force"'
-    : 'The archive no longer has what a promotion needs, so to use that data, save it from each Redis server with "redis-cli --rdb", and import the files';
-  return new BackupError(
-    'BREAK',
-    `the standby keeps its data, because ${reason}. ${use}. ${FOLLOW}`,
-  );
+/** @param promotable The cluster's name, or `null` if the standby cannot be promoted. */
+export function createStopError(reason: string, promotable: string | null): BackupError {
+  const use =
+    promotable !== null
+      ? `To use that data, run "undermoon standby promote ${promotable} --force". Until then, its key counts lack the last five seconds`
+      : 'The archive no longer has what a promotion needs, so to use that data, save it from each Redis server with "redis-cli --rdb", and import the files';
+  return new BackupError('BREAK', `${KEEPS_DATA}, because ${reason}. ${use}. ${FOLLOW}`);
 }

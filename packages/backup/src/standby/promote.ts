@@ -4,9 +4,11 @@ import type { BrokerClient, RoleStatus } from '@undermoon/broker-api/client';
 
 import { getCluster } from '../archiver/cluster-archive.ts';
 import { BackupError } from '../errors.ts';
+import { KEEPS_DATA } from './break-guard.ts';
 import { waitUntil, type WaitOptions } from './wait-until.ts';
 
-const NOT_RUNNING = 'the standby\'s process is not running. Start "undermoon standby run"';
+const NOT_RUNNING =
+  'the standby\'s process is not running. Start "undermoon standby run" again, with the same arguments';
 
 /** Options of `promoteStandby`. It needs an `admin` token. */
 export interface PromoteOptions extends ClusterOptions, WaitOptions {
@@ -82,6 +84,8 @@ function findObstacle({ isRunning, report }: RoleStatus, isForced: boolean): str
   const cause = report?.error ? `: ${report.error}` : '';
   if (report === null || report.phase === 'loading') return `the standby is still loading${cause}`;
   if (isForced || report.isFinal || report.phase === 'holding') return null;
+  // A demotion would not help, and this error has its own advice.
+  if (report.error?.startsWith(KEEPS_DATA) === true) return report.error;
   return `the standby does not have the primary's final point${cause}. Run "undermoon standby demote" at the primary, or if that is lost, use options.force`;
 }
 

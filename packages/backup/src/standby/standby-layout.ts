@@ -21,11 +21,13 @@ export class StandbyLayout {
   readonly shards: Map<number, StandbyShard> = new Map();
   /** The cluster's ID, once it is a standby of this archive. */
   clusterId: string | null = null;
+  readonly cluster: string;
   readonly #options: LayoutOptions;
   #lastRequest = '';
 
   constructor(options: LayoutOptions) {
     this.#options = options;
+    this.cluster = options.cluster;
   }
 
   /** Takes over the servers that the broker has for the standby. */

@@ -384,7 +384,7 @@ export class Standby {
   /** Stores the held point in the servers, where it outlasts this process and the archive's retention. */
   async #hold({ reason }: Stop): Promise<never> {
     const { held } = this;
-    if (held === null) throw createStopError(reason, false);
+    if (held === null) throw createStopError(reason, null);
     const { point, config, tails } = held;
     await settle(
       point.marks.map((mark) => {
@@ -392,7 +392,7 @@ export class Standby {
         return this.#getShard(mark).hold({ reason, point, config, tail });
       }),
     );
-    throw createStopError(reason, true);
+    throw createStopError(reason, this.#options.layout.cluster);
   }
 
   /** Throws if all shards have the same point from `#hold`, and makes that the held one. */
@@ -412,7 +412,7 @@ export class Standby {
     if (tails.length < point.marks.length) return;
     if (this.held?.point.sequence !== point.sequence)
       this.#held = { point, config, tails: new Map(tails) };
-    throw createStopError(reason, true);
+    throw createStopError(reason, this.#options.layout.cluster);
   }
 
   async #readConfig(archive: Archive, name: string): Promise<ArchivedConfig> {
