@@ -63,6 +63,17 @@ it('a spare serves its cluster until it is released or the cluster is deleted', 
   await expectClosed(cluster.proxies, () => cluster.brokerClient.deleteCluster(cluster.name));
 });
 
+it('a spare writes across shards after a slot migration', async () => {
+  await using cluster = await EmbeddedCluster.start({ spareProxies: 3 });
+  await cluster.scale({ shards: 3 });
+  const members = await cluster.getMembers();
+  const spare = cluster.proxies.find((proxy) => !members.includes(proxy))!;
+  await expect.poll(() => write(spare.standaloneAddress), SOON).toBe('simple');
+  await using client = await RawClient.connect(spare.standaloneAddress);
+  const pairs = Array.from({ length: 40 }, (_, i) => `key${i}`);
+  expect(await client.command('MSET', ...pairs)).toMatchObject({ type: 'simple' });
+});
+
 it("a spare leaves a cluster with its own users, whose clients cannot log in to the spare's next one", async () => {
   await using cluster = await EmbeddedCluster.start({ spareProxies: 1 });
   const { address, standaloneAddress } = cluster.proxies[2]!;

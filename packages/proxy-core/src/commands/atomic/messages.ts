@@ -118,7 +118,7 @@ export interface Request extends Payload {
   /** Names the participant, which is the shard that has this slot. */
   readonly slot: number;
   readonly cluster: string | null;
-  /** The epoch of the sender's routing table. */
+  /** The epoch of the sender's slots. */
   readonly epoch: number;
   readonly part?: Part;
   /** Takes the place of `part` for `run`. */

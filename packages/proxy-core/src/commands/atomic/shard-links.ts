@@ -72,7 +72,7 @@ export class ShardLinks {
   }
 
   #send(address: NodeAddress | null, call: Call): Promise<Response> {
-    const { clusterName: cluster, epoch } = this.#context.table;
+    const { clusterName: cluster, slotsEpoch: epoch } = this.#context.table;
     const request = { ...call, cluster, epoch };
     return address === null ? this.#handleLocally(request) : this.#sendToPeer(address, request);
   }
