@@ -4,6 +4,12 @@ import {
   type ClusterConfig,
   type MigrationConfig,
 } from './cluster-config.ts';
+import {
+  formatPrefixChange,
+  formatPrefixes,
+  parsePrefixChange,
+  parsePrefixes,
+} from './key-prefixes.ts';
 import { quote } from './quote.ts';
 import {
   checkRedisSettingValue,
@@ -59,6 +65,15 @@ const BOOLEAN: Domain<boolean> = {
 export const DURABILITIES = ['async', 'replicated', 'replicated_strict'] as const;
 
 const ROLE = oneOf(['primary', 'fenced', 'demoted', 'standby']);
+
+const PREFIX_COMMANDS = 'the commands "undermoon cluster prefix"';
+
+/** The features that an earlier release must not ignore, each with a check of whether a cluster uses it. */
+const FEATURES: Readonly<Record<string, (config: ClusterConfig) => boolean>> = {
+  no_sharding: ({ sharding }) => !sharding,
+  role: ({ role }) => role !== undefined,
+  key_prefixes: ({ keyPrefixes, prefixChange }) => (keyPrefixes ?? prefixChange) !== undefined,
+};
 
 const COMPRESSION_RISKS = {
   disabled: 'Clients will read existing compressed values as raw Zstandard frames.',
@@ -195,17 +210,48 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
     },
   },
   {
+    name: 'key_prefixes',
+    doc: 'Prefixes whose keys share a slot unless they have a hash tag, as in "bull:* rq:*".',
+    expected: 'prefixes that each end with *, separated by spaces',
+    jsonSchema: { type: 'string' },
+    managedBy: PREFIX_COMMANDS,
+    findRisk: () => null,
+    getValue: ({ keyPrefixes }) => formatPrefixes(keyPrefixes),
+    withValue: ({ keyPrefixes: _previous, ...config }, value) => {
+      const keyPrefixes = parsePrefixes(value);
+      return keyPrefixes && (keyPrefixes.length === 0 ? config : { ...config, keyPrefixes });
+    },
+  },
+  {
+    name: 'key_prefix_change',
+    doc: 'While keys move to the slots of new prefixes: the epoch at which that began, a colon, and the new key_prefixes.',
+    expected: 'an epoch, a colon and prefixes',
+    jsonSchema: { type: 'string' },
+    managedBy: PREFIX_COMMANDS,
+    findRisk: () => null,
+    getValue: ({ prefixChange }) => formatPrefixChange(prefixChange),
+    withValue: ({ prefixChange: _previous, ...config }, value) => {
+      if (value === '') return config;
+      const prefixChange = parsePrefixChange(value);
+      return prefixChange && { ...config, prefixChange };
+    },
+  },
+  {
     name: 'required_features',
     doc: 'Features in use that a release must support to read this configuration.',
     expected: 'a feature that this release supports',
     jsonSchema: { type: 'string' },
-    managedBy: 'the settings `sharding` and `role`',
+    managedBy: 'the settings `sharding`, `role` and `key_prefixes`',
     // Like every field with a risk, it makes a configuration with an unknown value unreadable.
     findRisk: () => null,
-    getValue: ({ sharding, role }) =>
-      [...(sharding ? [] : ['no_sharding']), ...(role ? ['role'] : [])].join(),
-    withValue: (config, value) =>
-      ['', '[]', 'no_sharding', 'role', 'no_sharding,role'].includes(String(value)) ? config : null,
+    getValue: (config) =>
+      Object.keys(FEATURES)
+        .filter((name) => FEATURES[name]?.(config))
+        .join(),
+    withValue: (config, value) => {
+      const names = ['', '[]'].includes(String(value)) ? [] : String(value).split(',');
+      return names.every((name) => Object.hasOwn(FEATURES, name)) ? config : null;
+    },
   },
 ];
 
@@ -352,7 +398,15 @@ export function parseValue(text: string): string | number | boolean {
 function field<
   K extends Exclude<
     keyof ClusterConfig,
-    'migration' | 'redis' | 'redisLocked' | 'backupArchiveId' | 'role' | 'superseded' | 'unknown'
+    | 'keyPrefixes'
+    | 'prefixChange'
+    | 'migration'
+    | 'redis'
+    | 'redisLocked'
+    | 'backupArchiveId'
+    | 'role'
+    | 'superseded'
+    | 'unknown'
   >,
 >(
   name: string,

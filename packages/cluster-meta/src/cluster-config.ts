@@ -50,6 +50,13 @@ export interface ClusterConfig {
   readonly migrationFixedBytesPerSecond: number;
   /** Suspends slot transfers and handovers. Set by the broker while migrations are paused; encoded only if true. */
   readonly isMigrationPaused: boolean;
+  /**
+   * The prefixes whose keys in database 0 share a slot, sorted. Absent if there are none. Use `getKeyPlacement` to find
+   * the slot of a key.
+   */
+  readonly keyPrefixes?: readonly string[];
+  /** Present while keys move to the slots of new `keyPrefixes`. Commands for those keys wait meanwhile. */
+  readonly prefixChange?: PrefixChange;
   /** Parameters that proxies apply to every Redis server of the cluster. Absent if there are none. */
   readonly redis?: RedisSettings;
   /**
@@ -68,6 +75,14 @@ export interface ClusterConfig {
    * never applied. Absent if there are none.
    */
   readonly unknown?: Readonly<Record<string, unknown>>;
+}
+
+/** A change of `keyPrefixes` that has begun. */
+export interface PrefixChange {
+  /** The epoch at which it began. */
+  readonly id: number;
+  /** The `keyPrefixes` after it. */
+  readonly prefixes: readonly string[];
 }
 
 /** Pacing of the undermoon 0.6.2 migration protocol. */

@@ -304,3 +304,12 @@ export {
   PROBE_WAIT_MS,
 } from './umctl/service-probe.ts';
 export type { ProbedBackend, ProbeReply } from './umctl/service-probe.ts';
+export type { PrefixChange } from './cluster-config.ts';
+export {
+  DEFAULT_KEY_PREFIXES,
+  findPrefixProblem,
+  formatPrefixes,
+  getKeyPlacement,
+  listMovingPrefixes,
+  parsePrefixes,
+} from './key-prefixes.ts';

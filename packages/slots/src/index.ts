@@ -3,6 +3,7 @@
  * @packageDocumentation
  */
 export { crc16 } from './crc16.ts';
+export { isKeyPrefix, KeyPlacement } from './key-placement.ts';
 export { keySlot, stringKeySlot } from './key-slot.ts';
 export { parseSlotId, SLOT_COUNT } from './slot-id.ts';
 export type { SlotId } from './slot-id.ts';

@@ -32,12 +32,18 @@ export function stringKeySlot(key: string): SlotId {
 
 /** Slow path for a key that contains `{`. */
 function hashTaggedKey(bytes: Uint8Array, start: number, end: number): SlotId {
+  const tagStart = findHashTag(bytes, start, end);
+  if (tagStart < 0) return hashToSlot(crc16Unchecked(bytes, start, end));
+  let close = tagStart;
+  while (bytes[close] !== CLOSE_BRACE) close++;
+  return hashToSlot(crc16Unchecked(bytes, tagStart, close));
+}
+
+/** Returns the offset at which the hash tag of the key `bytes[start, end)` starts, or -1 if it has none. */
+export function findHashTag(bytes: Uint8Array, start: number, end: number): number {
   let open = start;
-  while (bytes[open] !== OPEN_BRACE) open++;
+  while (open < end && bytes[open] !== OPEN_BRACE) open++;
   let close = open + 1;
   while (close < end && bytes[close] !== CLOSE_BRACE) close++;
-  const hasTag = close < end && close > open + 1;
-  return hashToSlot(
-    hasTag ? crc16Unchecked(bytes, open + 1, close) : crc16Unchecked(bytes, start, end),
-  );
+  return close < end && close > open + 1 ? open + 1 : -1;
 }

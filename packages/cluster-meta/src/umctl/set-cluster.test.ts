@@ -343,6 +343,8 @@ describe('the CONFIG part is read leniently', () => {
     'compression_strategy',
     'failover_max_loss',
     'recreate_lost_shards',
+    'key_prefixes',
+    'key_prefix_change',
     'required_features',
   ])('never guesses %s', (name) => {
     expect(() => config(`${name} newer`)).toThrow(`UnknownValue: config: ${name}: not`);

@@ -93,7 +93,12 @@ export function deleteCluster(state: StoreState, name: ClusterName): StoreStep {
 }
 
 /** Proxies receive these as config fields, but only their own commands may change them. */
-const MANAGED_FIELDS: readonly string[] = ['migration_paused', 'role'];
+const MANAGED_FIELDS: readonly string[] = [
+  'migration_paused',
+  'role',
+  'key_prefixes',
+  'key_prefix_change',
+];
 
 /** Redis settings can always change, because a migration may be waiting for a higher `maxmemory`. */
 function canChangeDuringMigration(key: string): boolean {
