@@ -144,6 +144,19 @@ describe('in a cluster', () => {
     }
   });
 
+  test('workers that arrive during a probe of their keys share the next one', async () => {
+    const [a, , c] = createKeys();
+    const workers = await Promise.all(Array.from({ length: 50 }, open));
+    await queryAll(shards.redis, 'CONFIG RESETSTAT');
+    clock.stop();
+    const thaw = freeze(shards.redis[2]!);
+    const replies = workers.map((worker) => worker.query(`LMPOP 2 ${a} ${c} LEFT`));
+    await (await open()).query(`GET ${a}`);
+    thaw();
+    expect(new Set((await Promise.all(replies)).flat())).toEqual(new Set(['(nil)']));
+    expect(await countCalls([shards.redis[2]!], OF_WORKERS)).toBeLessThan(10);
+  });
+
   test('workers with keys of their own are checked in batches', async () => {
     const keys = Array.from({ length: 25 }, createKeys);
     const replies = await block(

@@ -133,8 +133,7 @@ export class ProbeLinks {
   /** See `probeKeys`. With `isTracked`, the next change of each key whose state is known will be reported. */
   async probe(group: BackendGroup, keys: readonly Buffer[], isTracked: boolean): Promise<string> {
     const link = this.#use(group.address, isTracked);
-    if (link.connection === null) return KEY_STATE.UNKNOWN.repeat(keys.length);
-    const states = await probeKeys(link.connection, keys);
+    const states = await link.probe(keys);
     if (!isTracked && !states.includes(KEY_STATE.UNKNOWN)) link.hasWorked = true;
     return states;
   }
@@ -180,6 +179,8 @@ class ProbeLink implements DedicatedConnectionHolder {
   readonly #context: ProxyContext;
   readonly #onChange: ChangeListener | null;
   #reservation: DedicatedConnection | null;
+  /** The last probe of each list of keys, until it has a result. */
+  readonly #probes = new Map<string, { isSent: boolean; readonly states: Promise<string> }>();
 
   /** @param onChange Turns tracking on. */
   constructor(context: ProxyContext, address: NodeAddress, onChange: ChangeListener | null) {
@@ -204,6 +205,28 @@ class ProbeLink implements DedicatedConnectionHolder {
   /** `null` once the link is closed, or if no connection was available. */
   get connection(): BackendConnection | null {
     return this.#reservation?.connection ?? null;
+  }
+
+  /**
+   * See `probeKeys`. Those who ask for the same keys during a probe share the next one. Otherwise workers that arrive
+   * together would make each other's probes late, and then poll each key.
+   */
+  probe(keys: readonly Buffer[]): Promise<string> {
+    const name = keys.map((key) => `${key.length}:${key.toString('latin1')}`).join('');
+    const last = this.#probes.get(name);
+    if (last?.isSent === false) return last.states;
+    const { promise: states, resolve } = Promise.withResolvers<string>();
+    const probe = { isSent: false, states };
+    const send = async (): Promise<string> => {
+      const { connection } = this;
+      probe.isSent = true;
+      const found = connection && (await probeKeys(connection, keys));
+      if (this.#probes.get(name) === probe) this.#probes.delete(name);
+      return found ?? KEY_STATE.UNKNOWN.repeat(keys.length);
+    };
+    this.#probes.set(name, probe);
+    resolve(last ? last.states.then(send) : send());
+    return states;
   }
 
   close(): void {
