@@ -109,6 +109,9 @@ async function reboot(host: Host): Promise<void> {
 test('refuses a server that its configuration file makes a replica', SLOW, async () => {
   const config = [`replicaof 127.0.0.1 ${await freePort()}`];
   const [site, host] = await Promise.all([startSite(), startHost(1, { config })]);
+  // The server is silent during the first check, as on a busy host.
+  process.kill(host.server.pid, 'SIGSTOP');
+  setTimeout(() => process.kill(host.server.pid, 'SIGCONT'), 600);
   await expect(site.add(host)).rejects.toThrow(/is a replica.*Remove "replicaof"/);
   await expect(site.add(host, true)).rejects.toThrow(/cannot erase.*"replicaof"/);
   await queryText(host.server.address, 'REPLICAOF', 'NO', 'ONE');

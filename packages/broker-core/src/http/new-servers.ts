@@ -1,12 +1,16 @@
-import { isOccupied, type NodeAddress } from '@undermoon/cluster-meta';
+import { type ExistingData, isOccupied, type NodeAddress } from '@undermoon/cluster-meta';
 import { addProxy } from '../core/operations/proxy-ops.ts';
 import { listPlacedServers, refuseServers } from '../core/placement/occupied-servers.ts';
 import type { StoreCommand, StoreError } from '../core/state/command.ts';
 import { findProxyCluster, type StoreState } from '../core/state/model.ts';
+import type { ProxyGateway } from '../proxies/proxy-gateway.ts';
 import { identifyServers, listDuplicates } from '../surveys/duplicate-servers.ts';
 import type { RouteContext } from './route-definition.ts';
 
 type AddProxy = Extract<StoreCommand, { kind: 'add-proxy' }>;
+
+/** A proxy waits 0.4 s for a server in each check. */
+const CHECKS_MAX = 5;
 
 /** Refuses a change that gives a proxy a server whose run ID is already registered. `next` is the state after it. */
 export async function checkIdentities(
@@ -41,7 +45,7 @@ export async function checkNewServers(
 ): Promise<StoreError | null> {
   const known = state.proxies.get(command.address)?.nodeAddresses ?? [];
   const added = listAccepted(state, command).filter((server) => !known.includes(server));
-  const found = (await options.proxyGateway.fetchExistingData(command.address, added)) ?? [];
+  const found = (await inspect(options.proxyGateway, command.address, added)) ?? [];
   const refused = found.filter(({ kind }) => ['foreign', 'duplicate', 'loading'].includes(kind));
   return refuseServers(refused, `${command.address} --redis ${command.nodeAddresses.join()}`);
 }
@@ -65,7 +69,7 @@ export async function eraseServers(
       !placed.includes(server) ||
       statuses?.some(({ node, needsReset }) => node === server && needsReset),
   );
-  const found = statuses && (await proxyGateway.fetchExistingData(address, unused));
+  const found = statuses && (await inspect(proxyGateway, address, unused));
   if (found === null)
     return cannotErase(servers.join(', '), `proxy ${address} is unreachable or runs undermoon 0.6`);
   const unready = found.filter(({ kind }) => kind === 'loading' || kind === 'unknown');
@@ -80,6 +84,18 @@ export async function eraseServers(
     if (problem !== null) error ??= cannotErase(data.server, problem);
   }
   return error;
+}
+
+/** Asks a proxy for the data of its servers, and again while one of them is silent, as on a busy host. */
+async function inspect(
+  gateway: ProxyGateway,
+  proxy: NodeAddress,
+  servers: readonly NodeAddress[],
+): Promise<readonly ExistingData[] | null> {
+  for (let attempt = 1; ; attempt++) {
+    const found = await gateway.fetchExistingData(proxy, servers);
+    if (attempt === CHECKS_MAX || !found?.some(({ kind }) => kind === 'unknown')) return found;
+  }
 }
 
 /** Lists the servers that the registration names and would keep. There are none if it would fail. */

@@ -13,6 +13,7 @@ import type { RedisControlClient } from '@undermoon/resp/node';
 import { decodeArg, writeError } from '../control/command-args.ts';
 import type { ControlCall } from '../control/control-state.ts';
 import { findInfoField } from '../protocol/info-field.ts';
+import { isRejected } from '../sockets/is-rejected.ts';
 import type { ControlState } from './member-state.ts';
 import { readInventory } from './replication/owner-mark.ts';
 import { toExistingData } from './replication/ownership.ts';
@@ -183,7 +184,9 @@ async function inspect(
   const inventory = await readInventory(client, { server, proxy: options.announceAddress });
   const data = toExistingData(server, inventory);
   const isNew = typeof inventory !== 'string' && inventory.mark === null && !inventory.alias;
-  if (!isNew || !(await isConfiguredReplica(client))) return data;
+  const isReplica = isNew && (await isConfiguredReplica(client));
+  if (isReplica === 'unknown') return data ?? toExistingData(server, isReplica);
+  if (!isReplica) return data;
   return {
     keyCount: 0,
     libraryCount: 0,
@@ -198,12 +201,14 @@ async function inspect(
  * Checks whether a configuration file may have made a server a replica. After a restart, such a server would sync before
  * any proxy has checked its master's data.
  */
-async function isConfiguredReplica(client: RedisControlClient): Promise<boolean> {
+async function isConfiguredReplica(client: RedisControlClient): Promise<boolean | 'unknown'> {
   const reply = await client.request(['INFO']);
+  if (!reply.ok && !isRejected(reply)) return 'unknown';
   const info = parseInfo((reply.ok && getReplyText(reply.value)) || '');
   // Port 0 is the placeholder with which a replica resumes from its snapshot.
   if (Number(info.get('master_port') ?? 0) === 0 || !info.get('config_file')) return false;
-  return (await readLoginOwner(client)) !== 'proxy';
+  const owner = await readLoginOwner(client);
+  return owner === 'unknown' ? owner : owner !== 'proxy';
 }
 
 /** Returns a client even if it cannot connect. Its requests then fail, so callers need no separate check. */
