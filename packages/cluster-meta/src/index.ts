@@ -278,6 +278,7 @@ export {
   findLinkFaults,
   LINK_REPORT_CODEC,
   LINK_TARGETS_CODEC,
+  LINK_CHECK_MS_MAX,
   LINKS_MAX,
   LinkTracker,
   parseLinkCheck,

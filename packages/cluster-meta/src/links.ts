@@ -96,6 +96,9 @@ export interface LinkCheck {
 /** The maximum number of targets in one check, and of links in one report. */
 export const LINKS_MAX = 256;
 
+/** The longest that a broker takes to check links: it connects to a proxy twice, which then tries each target twice. */
+export const LINK_CHECK_MS_MAX = 10_000;
+
 const TEXT_LENGTH_MAX = 300;
 
 /** Returns the target for the control port or the cluster port of a proxy, for a Redis server, or for a broker. */

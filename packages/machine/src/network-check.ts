@@ -15,6 +15,7 @@ import {
   toLinkTarget,
   type BrokenLink,
   type LinkTarget,
+  LINK_CHECK_MS_MAX,
 } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 
@@ -103,7 +104,9 @@ async function checkInbound(
 ): Promise<Failure[]> {
   const close = await system.listen(targets.map(({ address }) => address));
   const body = { targets, sources: peers.map(({ proxyAddress }) => proxyAddress) };
-  const { reports } = await broker.call('checkLinks', { body }).finally(close);
+  const { reports } = await broker
+    .call('checkLinks', { body, waitMs: LINK_CHECK_MS_MAX })
+    .finally(close);
   return reports.flatMap(({ name, links }) => {
     const source = getAddressHost(name.replace(/^\w+:\/\//, ''));
     return links.filter(isConnectFailure).map((link) => ({ source, link }));

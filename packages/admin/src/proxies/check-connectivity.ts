@@ -4,6 +4,7 @@ import type { BrokerClient, MetaStore, StoredProxy } from '@undermoon/broker-api
 import { LINK_SOURCES_MAX } from '@undermoon/broker-api/internal';
 import {
   describeLink,
+  LINK_CHECK_MS_MAX,
   LINKS_MAX,
   toLinkTarget,
   type BrokenLink,
@@ -140,5 +141,5 @@ function checkLinks(
   sources: readonly NodeAddress[],
 ) {
   const body = { targets: targets.slice(0, LINKS_MAX), sources: [...sources] };
-  return broker.call('checkLinks', { body });
+  return broker.call('checkLinks', { body, waitMs: LINK_CHECK_MS_MAX });
 }
