@@ -10,9 +10,11 @@ import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 
 /** Nothing fails here, so a replica that a slow machine stalls for a second or two must stay in sync. */
 const TIMEOUT = { failure_timeout_ms: 20_000 };
+/** A master waits for a third of a lease before it reports its replica. */
+const LEASE = { lease_ms: 9000 };
 
 const running = useCluster(() =>
-  startTestCluster({ settings: { broker: TIMEOUT, coordinator: TIMEOUT } }),
+  startTestCluster({ settings: { broker: TIMEOUT, coordinator: { ...TIMEOUT, ...LEASE } } }),
 );
 
 /** Sends commands one at a time, because node-redis does not follow redirects within a pipeline. */

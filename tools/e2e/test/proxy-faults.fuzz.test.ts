@@ -9,9 +9,8 @@ it.each(PROXY_VARIANTS.slice(0, sizeForTier({ full: 2, long: Infinity })))(
   { timeout: 60_000 },
   async (variant) => {
     const seed = printedSeed(`proxy-faults ${variant.name}`);
-    const { violations, counts, info } = await runProxyFaults({ seed, variant, seconds: 5 });
+    const { violations, info } = await runProxyFaults({ seed, variant, seconds: 5, rightMin: 500 });
     expect(violations).toEqual([]);
-    expect(counts.right).toBeGreaterThan(500);
     expect(info['retried']).toBeGreaterThan(0);
   },
 );

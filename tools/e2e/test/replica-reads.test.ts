@@ -30,24 +30,26 @@ afterAll(() => {
 /** This client alternates between masters and replicas. */
 const TAKES_TURNS = 'node-redis useReplicas';
 
-async function openReaders(): Promise<void> {
-  const nodes = running().proxies.map(({ port }) => ({ host: '127.0.0.1', port }));
-  const ioredis = new Cluster(nodes, { scaleReads: 'slave', slotsRefreshInterval: 1000 });
-  ioredis.on('error', () => undefined);
-  const nodeRedis = createCluster({
+const listNodes = () => running().proxies.map(({ port }) => ({ host: '127.0.0.1', port }));
+
+function openIoredis(): Reader {
+  const client = new Cluster(listNodes(), { scaleReads: 'slave', slotsRefreshInterval: 1000 });
+  client.on('error', () => undefined);
+  return {
+    name: 'ioredis scaleReads',
+    get: (key) => client.get(key),
+    close: () => client.disconnect(),
+  };
+}
+
+async function openNodeRedis(nodes = listNodes()): Promise<Reader> {
+  const client = createCluster({
     rootNodes: nodes.map((socket) => ({ socket })),
     useReplicas: true,
   });
-  nodeRedis.on('error', () => undefined);
-  await nodeRedis.connect();
-  readers.push(
-    {
-      name: 'ioredis scaleReads',
-      get: (key) => ioredis.get(key),
-      close: () => ioredis.disconnect(),
-    },
-    { name: TAKES_TURNS, get: (key) => nodeRedis.get(key), close: () => nodeRedis.destroy() },
-  );
+  client.on('error', () => undefined);
+  await client.connect();
+  return { name: TAKES_TURNS, get: (key) => client.get(key), close: () => client.destroy() };
 }
 
 const getKey = (index: number): string => `read:${index}`;
@@ -55,7 +57,7 @@ const getValue = (index: number): string => `value ${index}`;
 
 /** Writes every key and waits until all replicas have it. */
 async function writeKeys(): Promise<void> {
-  const writer = new Cluster(running().proxies.map(({ port }) => ({ host: '127.0.0.1', port })));
+  const writer = new Cluster(listNodes());
   try {
     for (let i = 0; i < KEY_COUNT; i++) await writer.set(getKey(i), getValue(i));
   } finally {
@@ -148,7 +150,7 @@ async function untilFromReplicas(reader: Reader, someMin = KEY_COUNT / 4): Promi
 describe('clients that read from replicas', { timeout: 120_000 }, () => {
   it('find the replicas when each proxy has a master', async () => {
     await writeKeys();
-    await openReaders();
+    readers.push(openIoredis(), await openNodeRedis());
     for (const reader of readers) expect(await untilFromReplicas(reader)).toBeGreaterThan(0);
   });
 
@@ -173,6 +175,10 @@ describe('clients that read from replicas', { timeout: 120_000 }, () => {
     }
     for (const reader of readers)
       await expect.poll(() => readAll(reader)).toEqual(new Set(['right']));
+    // node-redis reloads its map only after an error, and the last one may have come before the spare did.
+    readers.pop()!.close();
+    readers.push(await openNodeRedis([{ host: '127.0.0.1', port: survivor!.port }]));
+    expect(await readAll(readers.at(-1)!)).toEqual(new Set(['right']));
     for (const { address } of spare!.redis) expect(await queryText(address, 'DBSIZE')).toBe('0');
     for (const unblock of blocks) unblock();
     await untilHealthy(running(), HEALTHY_MS);

@@ -49,6 +49,8 @@ export interface ProxyFaultsOptions {
   readonly seed: number;
   readonly variant: ProxyVariant;
   readonly seconds: number;
+  /** The run also lasts until this many replies were right, however slow the machine is. */
+  readonly rightMin?: number;
 }
 
 export interface ProxyFaultsResult {
@@ -69,6 +71,7 @@ export async function runProxyFaults({
   seed,
   variant,
   seconds,
+  rightMin = 0,
 }: ProxyFaultsOptions): Promise<ProxyFaultsResult> {
   const random = seededRandom(seed).fork(variant.name);
   const testbed = await startTestbed(random, variant.options);
@@ -81,7 +84,8 @@ export async function runProxyFaults({
     return new FaultClient({ ...own, timeoutMs: BATCH_TIMEOUT_MS, counts, violations });
   });
   const untilMs = performance.now() + seconds * 1000;
-  const isOver = (): boolean => performance.now() >= untilMs || violations.length > 0;
+  const isOver = (): boolean =>
+    (performance.now() >= untilMs && counts.right >= rightMin) || violations.length > 0;
   const work = clients.map(async (client) => {
     while (!isOver()) await client.batch();
   });
