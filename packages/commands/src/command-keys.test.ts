@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { stringKeySlot } from '@undermoon/slots';
+import { KeyPlacement, stringKeySlot } from '@undermoon/slots';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
@@ -238,7 +238,7 @@ describe('findCommonSlot', () => {
     const { bytes, frame, id } = request(line);
     const keys = new KeyPositions();
     locateKeys(id, bytes, frame, keys);
-    return findCommonSlot(bytes, frame, keys);
+    return findCommonSlot(bytes, frame, keys, new KeyPlacement([]));
   }
 
   test('returns the slot that all keys share', () => {

@@ -1,4 +1,4 @@
-import { uncheckedKeySlot } from '@undermoon/slots/internal';
+import type { KeyPlacement } from '@undermoon/slots';
 import { argumentIs, integerArgument } from './command-argument.ts';
 import {
   checkCondition,
@@ -216,13 +216,18 @@ function requiresPositiveNumKeys(id: number): boolean {
   }
 }
 
-/** Returns the slot shared by all keys, SLOT_NONE or SLOTS_DIFFER. */
-export function findCommonSlot(bytes: Uint8Array, frame: CommandFrame, keys: KeyPositions): number {
+/** Returns the slot that all keys share in a cluster with this placement, SLOT_NONE or SLOTS_DIFFER. */
+export function findCommonSlot(
+  bytes: Uint8Array,
+  frame: CommandFrame,
+  keys: KeyPositions,
+  placement: KeyPlacement,
+): number {
   const { indexes, count } = keys;
   let slot = SLOT_NONE;
   for (let i = 0; i < count; i++) {
     const argument = indexes[i]!;
-    const next = uncheckedKeySlot(bytes, frame.argStart[argument]!, frame.argEnd[argument]!);
+    const next = placement.getSlot(bytes, frame.argStart[argument]!, frame.argEnd[argument]!);
     if (slot >= 0 && next !== slot) return SLOTS_DIFFER;
     slot = next;
   }

@@ -9,6 +9,5 @@ export {
   toClientDatabase,
   toServerDatabase,
 } from './databases.ts';
-export { MOVING_SLOT } from './key-placement.ts';
 export { uncheckedKeySlot } from './key-slot.ts';
 export { latin1KeySlot } from './name-slot.ts';

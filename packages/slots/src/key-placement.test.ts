@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { expect, test } from 'vitest';
-import { isKeyPrefix, KeyPlacement, MOVING_SLOT } from './key-placement.ts';
+import { isKeyPrefix, KeyPlacement } from './key-placement.ts';
 import { keySlot } from './key-slot.ts';
 
 const placement = new KeyPlacement(['bull:', 'rq:']);
@@ -29,13 +29,6 @@ test.each([
 
 test('rules apply to database 0 only', () => {
   expect(placement.getKeySlot('bull:1', 2)).toBe(keySlot('2'));
-});
-
-test('a moving prefix wins over a rule, and a hash tag over both', () => {
-  const moving = new KeyPlacement(['bull:', 'rq:'], ['rq:', 'jobs:']);
-  const keys = ['rq:1', 'jobs:1', 'bull:1', 'rq:{a}'];
-  const slots = [MOVING_SLOT, MOVING_SLOT, keySlot('bull:'), keySlot('a')];
-  expect(keys.map((key) => moving.getKeySlot(key))).toEqual(slots);
 });
 
 test.each(['', 'a b', '{a', 'a}', 'a*', 'a\n', 'é', 'a'.repeat(129)])('%j is no prefix', (text) => {

@@ -4,11 +4,7 @@ import { Buffer } from 'node:buffer';
 import { checkInteger, checkOffsets, checkString, invalidArgument, toBytes } from './arguments.ts';
 import { getDatabaseSlot } from './databases.ts';
 import { findHashTag, stringKeySlot, uncheckedKeySlot } from './key-slot.ts';
-import { SLOT_COUNT, type SlotId } from './slot-id.ts';
-
-/** The slot of a key that is on its way between two placements. No shard has it, and no range contains it. */
-// oxlint-disable-next-line typescript/no-unsafe-type-assertion -- it takes the place of a slot
-export const MOVING_SLOT: SlotId = SLOT_COUNT as SlotId;
+import type { SlotId } from './slot-id.ts';
 
 /** Printable ASCII without the characters of hash tags and patterns. */
 const PREFIX = /^[^\0- {}*?[\]\\\x7f-\uffff]{1,128}$/;
@@ -36,17 +32,16 @@ export class KeyPlacement {
 
   /**
    * @param prefixes The cluster's rules. None may start with another.
-   * @param moving Prefixes whose keys are in `MOVING_SLOT` instead.
    * @throws TypeError INVALID_ARGUMENT if `isKeyPrefix` rejects one.
    */
-  constructor(prefixes: readonly string[], moving: readonly string[] = []) {
-    if (![prefixes, moving].every((list) => Array.isArray(list) && list.every(isKeyPrefix)))
+  constructor(prefixes: readonly string[]) {
+    if (!prefixes?.every?.(isKeyPrefix))
       throw invalidArgument('prefixes', 'an array of key prefixes', prefixes);
     this.prefixes = prefixes;
-    this.#rules = [...moving, ...prefixes].map((prefix, index) => ({
+    this.#rules = prefixes.map((prefix) => ({
       prefix,
       bytes: Buffer.from(prefix, 'latin1'),
-      slot: index < moving.length ? MOVING_SLOT : stringKeySlot(prefix),
+      slot: stringKeySlot(prefix),
     }));
     for (const { prefix } of this.#rules) this.#firstBytes[prefix.charCodeAt(0)] = 1;
   }

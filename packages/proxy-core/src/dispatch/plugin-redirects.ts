@@ -79,5 +79,5 @@ function findSlot(
   if (id === COMMAND_ID.SPUBLISH) return getChannelSlot(client, scanner, span, id);
   if (COMMAND_FAMILY[id] !== FAMILY.KEYS || !isCallable(id)) return SLOT_NONE;
   const hasKeys = isArityOk(id, scanner.argc) && findKeys(id, bytes, scanner, context.keys) > 0;
-  return hasKeys ? findCommonSlot(bytes, scanner, context.keys) : SLOT_NONE;
+  return hasKeys ? findCommonSlot(bytes, scanner, context.keys, context.placement) : SLOT_NONE;
 }

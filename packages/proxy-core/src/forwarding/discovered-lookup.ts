@@ -91,7 +91,7 @@ export function getDiscoveredSlot(
   if (command === null || command === undefined) return SLOT_NONE;
   const { keys } = context;
   const isKnown = findDiscoveredKeys(command, bytes, scanner, keys) !== KEYS_UNKNOWN;
-  return isKnown ? findCommonSlot(bytes, scanner, keys) : SLOT_NONE;
+  return isKnown ? findCommonSlot(bytes, scanner, keys, context.placement) : SLOT_NONE;
 }
 
 /** Returns the description of the request's subcommand, or else `command`. Returns `null` for an unsafe name. */

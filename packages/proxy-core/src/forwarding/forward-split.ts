@@ -31,6 +31,7 @@ const splitter = new CommandSplitter();
 /** Tells the splitter which keys of one client's command may share a part. */
 class ClientRoutes implements SplitRoutes {
   readonly slots: Int16Array;
+  readonly placement: ProxyContext['placement'];
   /** True once another proxy has been given a part with several slots. */
   hasPeerPart = false;
   readonly #client: Client;
@@ -41,6 +42,7 @@ class ClientRoutes implements SplitRoutes {
 
   constructor(client: Client, by: ProxyContext, maySpanSlots: boolean) {
     this.slots = by.slots;
+    this.placement = by.placement;
     this.#client = client;
     this.#by = by;
     this.#isAlone = maySpanSlots && client.isAlone;

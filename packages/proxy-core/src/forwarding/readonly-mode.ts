@@ -63,7 +63,8 @@ export function findReadonlyTarget(client: Client, scanner: RequestScanner, byte
   if (mayReplicateInexactly(client, id, scanner, bytes)) return -1;
   if (findKeys(id, bytes, scanner, keys) <= 0) return -1;
   const { database, databaseSlot } = client.session;
-  const slot = database !== 0 ? databaseSlot : findCommonSlot(bytes, scanner, keys);
+  const slot =
+    database !== 0 ? databaseSlot : findCommonSlot(bytes, scanner, keys, client.context.placement);
   if (slot < 0) return -1;
   const target = slots[slot]!;
   // The replicas follow the masters in `groups`. A write for a replica is left to the slow path, which redirects it.

@@ -7,7 +7,6 @@ import {
   SLOTS_DIFFER,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import type { Client } from '../request/context.ts';
 
 /** By command id, 1 if the command may write. */
@@ -25,7 +24,7 @@ export function recordWrite(client: Client, id: number, slot: number): void {
  * @param id Negative for a discovered command that may write.
  */
 export function recordWrites(
-  { session: { writes }, context: { keys, clock } }: Client,
+  { session: { writes }, context: { keys, clock, placement } }: Client,
   id: number,
   slot: number,
   { argStart, argEnd }: RequestScanner,
@@ -38,6 +37,6 @@ export function recordWrites(
   writes.mayUsePeers = true;
   for (let i = 0; i < keys.count && !writes.isFull; i++) {
     const index = keys.indexes[i] ?? 0;
-    writes.add(uncheckedKeySlot(bytes, argStart[index] ?? 0, argEnd[index] ?? 0), clock);
+    writes.add(placement.getSlot(bytes, argStart[index] ?? 0, argEnd[index] ?? 0), clock);
   }
 }

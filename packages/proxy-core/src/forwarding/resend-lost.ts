@@ -85,7 +85,8 @@ function splitAgain(
 ): readonly Buffer[] {
   // True if the reply goes to the client, directly or through a sink that only passes it on.
   const isRelayed = sink === resender || sink.isReplaceable === true;
-  const plan = isRelayed && resender.underlying.hasSplits ? splitBySlot(bytes) : null;
+  const { hasSplits, context } = resender.underlying;
+  const plan = isRelayed && hasSplits ? splitBySlot(bytes, context.placement) : null;
   if (plan === null) return [bytes];
   const [name = '', ...keys] = splitElements(bytes).map(getBulkPayload);
   // The elements of the replies must keep the order of the keys.
@@ -213,7 +214,12 @@ class Router {
   }
 
   /** Returns `false` if the command has no keys. */
-  #addKeySlots({ loop }: ProxyContext, id: number, bytes: Buffer, slots: Set<number>): boolean {
+  #addKeySlots(
+    { loop, placement }: ProxyContext,
+    id: number,
+    bytes: Buffer,
+    slots: Set<number>,
+  ): boolean {
     const scanner = this.#scanner;
     // For a command that the command table lacks, use the server's description with which it was sent.
     const discovered = id < 0 ? resolveDiscovered(loop.sentDiscovered, bytes, scanner) : undefined;
@@ -221,7 +227,8 @@ class Router {
       ? findDiscoveredKeys(discovered, bytes, scanner, this.#keys) > 0
       : id >= 0 && findKeys(id, bytes, scanner, this.#keys) > 0;
     if (!hasKeys) return false;
-    for (const slot of getKeySlots({ keys: this.#keys }, scanner, bytes)) slots.add(slot);
+    for (const slot of getKeySlots({ keys: this.#keys, placement }, scanner, bytes))
+      slots.add(slot);
     return true;
   }
 }

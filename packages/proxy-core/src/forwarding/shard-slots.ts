@@ -10,7 +10,7 @@ import {
   SLOTS_DIFFER,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { getDatabaseSlot, uncheckedKeySlot } from '@undermoon/slots/internal';
+import { getDatabaseSlot } from '@undermoon/slots/internal';
 import { type Binding, usesDatabase } from '../protocol/binding.ts';
 import { getSplitRule } from '../protocol/split-command.ts';
 import { REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';
@@ -75,7 +75,7 @@ export function isForShard(client: Client, id: number): boolean {
 /** Returns the slot of the key `bytes[start, end)` in the session's database. */
 export function getKeySlot(client: Client, bytes: Buffer, start: number, end: number): number {
   const slot = getWholeSlot(client);
-  return slot === SLOT_NONE ? uncheckedKeySlot(bytes, start, end) : slot;
+  return slot === SLOT_NONE ? client.context.placement.getSlot(bytes, start, end) : slot;
 }
 
 /** Returns the slot that routes a command with keys in `slot`. A single upstream server takes keys of any slots. */
@@ -94,16 +94,16 @@ export function findRoutingSlot(
   bytes: Buffer,
 ): number {
   const { context, session } = client;
-  const { keys, slots, table } = context;
+  const { keys, slots, table, placement } = context;
   if (!isSharded(client)) return getWholeCommandSlot(client, id);
-  let slot = toRoutingSlot(context, findCommonSlot(bytes, scanner, keys));
+  let slot = toRoutingSlot(context, findCommonSlot(bytes, scanner, keys, placement));
   if (slot !== SLOTS_DIFFER || !isPeerProxy(client)) return slot;
   if (mayIgnoreSlots(client)) return UNSHARDED_SLOT;
   // Another proxy has sent keys of several slots. Accept them only as a part of a split command, all on one server.
   if (session.transaction !== null || getSplitRule(id, bytes, scanner) === null) return slot;
   for (let i = 0; i < keys.count; i++) {
     const index = keys.indexes[i] ?? 0;
-    const next = uncheckedKeySlot(bytes, scanner.argStart[index] ?? 0, scanner.argEnd[index] ?? 0);
+    const next = placement.getSlot(bytes, scanner.argStart[index] ?? 0, scanner.argEnd[index] ?? 0);
     if (i > 0 && slots[next] !== slots[slot]) return SLOTS_DIFFER;
     slot = next;
   }
@@ -113,24 +113,24 @@ export function findRoutingSlot(
 
 /** Returns the slot of the first key in `context.keys`, which is in database 0. */
 export function getFirstSlot(
-  { keys }: Pick<ProxyContext, 'keys'>,
+  { keys, placement }: Pick<ProxyContext, 'keys' | 'placement'>,
   { argStart, argEnd }: RequestScanner,
   bytes: Buffer,
 ): number {
   const argument = keys.indexes[0] ?? 0;
-  return uncheckedKeySlot(bytes, argStart[argument] ?? 0, argEnd[argument] ?? 0);
+  return placement.getSlot(bytes, argStart[argument] ?? 0, argEnd[argument] ?? 0);
 }
 
 /** Returns the slots of the keys in `context.keys`, which are in database 0. */
 export function getKeySlots(
-  { keys }: Pick<ProxyContext, 'keys'>,
+  { keys, placement }: Pick<ProxyContext, 'keys' | 'placement'>,
   { argStart, argEnd }: RequestScanner,
   bytes: Buffer,
 ): ReadonlySet<number> {
   const slots = new Set<number>();
   for (let i = 0; i < keys.count; i++) {
     const argument = keys.indexes[i] ?? 0;
-    slots.add(uncheckedKeySlot(bytes, argStart[argument] ?? 0, argEnd[argument] ?? 0));
+    slots.add(placement.getSlot(bytes, argStart[argument] ?? 0, argEnd[argument] ?? 0));
   }
   return slots;
 }

@@ -41,5 +41,5 @@ function findReadSlot(client: Client, scanner: RequestScanner, bytes: Buffer): n
   const id = resolveCommand(bytes, scanner);
   if (id < 0 || !hasFlag(id, COMMAND_FLAG.READONLY) || !isArityOk(id, scanner.argc)) return -1;
   const hasKeys = findKeys(id, bytes, scanner, context.keys) > 0;
-  return hasKeys ? findCommonSlot(bytes, scanner, context.keys) : -1;
+  return hasKeys ? findCommonSlot(bytes, scanner, context.keys, context.placement) : -1;
 }

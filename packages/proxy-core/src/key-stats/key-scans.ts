@@ -1,7 +1,6 @@
 import type { KeyMemory, NodeAddress } from '@undermoon/cluster-meta';
 import { escapeBytes } from '@undermoon/resp/internal';
 import { type Clock, err, ok, type Outcome } from '@undermoon/runtime';
-import { databaseKeySlot } from '@undermoon/slots/internal';
 import { formatKeyName, type StoredKey } from './key-names.ts';
 import type { MemoryTally } from './memory-tally.ts';
 import type { MemoryScanner } from './memory-scanner.ts';
@@ -92,7 +91,7 @@ export class KeyScans {
           head: key,
           length: key.length,
           database,
-          slot: databaseKeySlot(database, key),
+          slot: this.#scanner.getPlacement().getKeySlot(key, database),
         }),
         type: escapeBytes(type),
         bytes,

@@ -2,6 +2,7 @@
 // binding of the connection that it was first sent on.
 
 import {
+  COMMAND_ID,
   isScript,
   locateKeys,
   lookupCommand,
@@ -44,6 +45,7 @@ import type { Binding } from '../protocol/binding.ts';
 import { sendAsking } from '../backend/reply-text.ts';
 import { ENVELOPE_SIZE, unwrapScriptReply, wrapScript } from './script-envelope.ts';
 import { getWholeCommandSlot, toRoutingSlot } from '../forwarding/shard-slots.ts';
+import { CHANNELS } from '../protocol/channel-slots.ts';
 
 /**
  * Follows redirects for a command until it gets a final reply. If neither the redirect nor the command has a slot,
@@ -84,7 +86,7 @@ export function sendToSlotOwner(
   onReply: ReplyCallback,
   slot: number = toRoutingSlot(client.context, findCommandSlot(client, binding, command)),
 ): void {
-  const plan = slot === SLOTS_DIFFER ? splitBySlot(command) : null;
+  const plan = slot === SLOTS_DIFFER ? splitBySlot(command, client.context.placement) : null;
   if (plan === null)
     return client.context.redirects.again(
       new FollowedCommand(client, { binding, command, slot }, onReply),
@@ -237,6 +239,11 @@ export function findCommandSlot(client: Client, binding: Binding, command: Buffe
   // The command is not built in, but a server may have described its keys, as for the commands of modules.
   if (id < 0) return getDiscoveredSlot(context, scanner, command, container);
   return locateKeys(id, command, scanner, keys) > 0
-    ? findCommonSlot(command, scanner, keys)
+    ? findCommonSlot(
+        command,
+        scanner,
+        keys,
+        id === COMMAND_ID.SPUBLISH ? CHANNELS : context.placement,
+      )
     : SLOT_NONE;
 }

@@ -138,7 +138,7 @@ export class FollowedReplies implements FollowingSink {
     const isRejectedPart =
       kind.isProxy &&
       REPLY_CROSSSLOT.equals(reply) &&
-      splitBySlot(source.copyRepliedCommand()) !== null;
+      splitBySlot(source.copyRepliedCommand(), context.placement) !== null;
     if (isRejectedPart) source.singleSlotUntilMs = context.loop.runningMs + SINGLE_SLOT_MS;
     const redirection = isRejectedPart ? NO_OWNER : parseRedirection(reply, kind);
     if (redirection === null) return this.take(source, reply, null);

@@ -1,7 +1,6 @@
 // Keeps a standalone client's messages to one channel in order. A transaction publishes on its own shard, at the instant
 // of its writes, and subscribers get each server's messages on another link. So a message for another server than the
 // one before it waits until the subscribers' proxies have flushed their links to that one.
-import { keySlot } from '@undermoon/slots';
 import { LONGER_WAIT_FACTOR, waitBriefly } from '../backend/brief-wait.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { getMode } from '../forwarding/find-path.ts';
@@ -11,6 +10,7 @@ import { hasOneShard } from '../routing/routing-table.ts';
 import { getShards } from '../routing/slot-shards.ts';
 import { type MessageSource, SentMessages } from '../session/sent-messages.ts';
 import type { Transaction } from '../session/transaction.ts';
+import { CHANNELS } from '../protocol/channel-slots.ts';
 
 /** A client that has used this many channels flushes, so that they can be forgotten. */
 const CHANNELS_MAX = 256;
@@ -111,5 +111,5 @@ function flush(client: Client, sent: SentMessages, others: readonly string[]): P
 }
 
 function toSlot(channel: Buffer): number {
-  return keySlot(channel, 0, channel.length);
+  return CHANNELS.getKeySlot(channel);
 }

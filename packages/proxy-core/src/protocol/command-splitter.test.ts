@@ -1,17 +1,18 @@
 import { encodeCommand } from '@undermoon/resp';
-import { SLOT_COUNT, stringKeySlot } from '@undermoon/slots';
+import { KeyPlacement, SLOT_COUNT, stringKeySlot } from '@undermoon/slots';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { getBulkPayload, splitElements } from './replies.ts';
 import { planSplit, splitBySlot } from './split-command.ts';
 
+const placement = new KeyPlacement([]);
 const decode = (command: Buffer): string[] =>
   splitElements(command).map((arg) => String(getBulkPayload(arg)));
 const slots = Int16Array.from({ length: SLOT_COUNT }, (_, slot) => (slot % 5) - 1);
 const isSingleSlot = (target: number): boolean => target >= 2;
 
 function checkMget(keys: readonly string[]): void {
-  const plan = planSplit(encodeCommand(['MGET', ...keys]), { slots, isSingleSlot });
+  const plan = planSplit(encodeCommand(['MGET', ...keys]), { slots, placement, isSingleSlot });
   const parts = plan?.parts ?? [];
   const getGroup = (key: string): string => {
     const target = slots[stringKeySlot(key)] ?? 0;
@@ -46,7 +47,7 @@ test('makes one part per server or slot, and merges the values in the order of t
 });
 
 test('repeats the options of MSETEX in each part', () => {
-  const plan = splitBySlot(encodeCommand('MSETEX 3 a 1 b 2 a 3 EX 9'.split(' ')));
+  const plan = splitBySlot(encodeCommand('MSETEX 3 a 1 b 2 a 3 EX 9'.split(' ')), placement);
   expect(plan?.parts.map(({ command }) => decode(command).join(' '))).toEqual([
     'MSETEX 2 a 1 a 3 EX 9',
     'MSETEX 1 b 2 EX 9',
@@ -54,7 +55,9 @@ test('repeats the options of MSETEX in each part', () => {
 });
 
 test('does not repeat long options', () => {
-  expect(splitBySlot(encodeCommand(`MSETEX 2 a 1 b 2 ${'x'.repeat(200)}`.split(' ')))).toBeNull();
+  expect(
+    splitBySlot(encodeCommand(`MSETEX 2 a 1 b 2 ${'x'.repeat(200)}`.split(' ')), placement),
+  ).toBeNull();
 });
 
 test.for([
@@ -67,7 +70,7 @@ test.for([
   ['MGET a b', ['*1\r\n_', '*0'], '-ERR a server sent an unexpected reply'],
   ['MGET a b', ['*-1', '*1\r\n_'], '-ERR a server sent an unexpected reply'],
 ] as const)('%s: merges %j', ([command, replies, expected]) => {
-  const plan = splitBySlot(encodeCommand(command.split(' ')));
+  const plan = splitBySlot(encodeCommand(command.split(' ')), placement);
   const merged = plan?.merge(
     plan.parts,
     replies.map((reply) => Buffer.from(`${reply}\r\n`)),

@@ -3,8 +3,7 @@
 import { Buffer } from 'node:buffer';
 import type { CommandFrame, KeyPositions } from '@undermoon/commands';
 import { scanReply } from '@undermoon/resp';
-import { SLOT_COUNT } from '@undermoon/slots';
-import { uncheckedKeySlot } from '@undermoon/slots/internal';
+import { type KeyPlacement, SLOT_COUNT } from '@undermoon/slots';
 import { type Block, type BlockPool, LINE_BYTES_MAX } from './block-pool.ts';
 import { errorReply } from './replies.ts';
 
@@ -18,6 +17,7 @@ export interface SplitRule {
 export interface SplitRoutes {
   /** The index of each slot's backend. Keys with a negative one go into parts with the target -1. */
   readonly slots: Int16Array;
+  readonly placement: KeyPlacement;
   /** Checks whether a backend gets one part per slot, rather than one for all its keys. */
   isSingleSlot(target: number, slot: number): boolean;
   /** Returns the first slot of a slot's shard if each shard of its backend gets its own parts, or else -1. */
@@ -135,7 +135,8 @@ export class CommandSplitter {
     this.#partCount = 0;
     for (let key = 0; key < count; key++) {
       const index = indexes[key]!;
-      const part = this.#getPart(uncheckedKeySlot(bytes, argStart[index]!, argEnd[index]!), routes);
+      const slot = routes.placement.getSlot(bytes, argStart[index]!, argEnd[index]!);
+      const part = this.#getPart(slot, routes);
       if (part.keyCount++ === 0) part.firstKey = key;
       else nextKeys[part.lastKey] = key;
       part.lastKey = key;

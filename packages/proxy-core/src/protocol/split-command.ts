@@ -13,7 +13,7 @@ import {
 import { countElements, isError } from './replies.ts';
 import { Buffer } from 'node:buffer';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import { SLOT_COUNT } from '@undermoon/slots';
+import { type KeyPlacement, SLOT_COUNT } from '@undermoon/slots';
 import { BlockPool } from './block-pool.ts';
 import {
   CommandSplitter,
@@ -48,7 +48,7 @@ const KEYS = new KeyPositions();
 /** A pool without memory: each block is a new buffer that starts at offset 0, and need not be released. */
 const UNPOOLED = new BlockPool();
 /** Routes that yield one part per slot. All parts get the placeholder target 0. */
-const BY_SLOT: SplitRoutes = { slots: new Int16Array(SLOT_COUNT), isSingleSlot: () => true };
+const BY_SLOT = { slots: new Int16Array(SLOT_COUNT), isSingleSlot: () => true };
 /** The options are repeated in every part, so long ones could multiply the size of a command. */
 const MSETEX_OPTIONS_BYTES_MAX = 128;
 const COLON = 0x3a;
@@ -119,8 +119,8 @@ export function planSplit(command: Buffer, routes: SplitRoutes): Plan | null {
 }
 
 /** Splits a command into one per slot. Returns `null` if all keys share a slot or the command cannot be split. */
-export function splitBySlot(command: Buffer): Plan | null {
-  const plan = planSplit(command, BY_SLOT);
+export function splitBySlot(command: Buffer, placement: KeyPlacement): Plan | null {
+  const plan = planSplit(command, { ...BY_SLOT, placement });
   return plan?.parts.length === 1 ? null : plan;
 }
 

@@ -1,5 +1,6 @@
 // A slot is blocked while its commands have to wait for a new routing table, for example during a handover.
 
+import type { KeyPlacement } from '@undermoon/slots';
 import type { Compression } from '../protocol/compressed-arguments.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
@@ -14,6 +15,8 @@ export interface Routes {
   readonly isStandalone: boolean;
   /** Assigns each slot to a backend, or to another proxy that clients are redirected to. */
   table: RoutingTable;
+  /** Gives the slot of each key, by the table's prefix rules. */
+  placement: KeyPlacement;
   /** The routing table's slot array, or a copy of it in which some slots are marked as blocked. */
   slots: Int16Array;
   /** `null` if values are not compressed. */

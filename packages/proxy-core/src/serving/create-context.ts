@@ -4,6 +4,7 @@ import { randomBytes, randomInt } from 'node:crypto';
 import { KeyPositions } from '@undermoon/commands';
 import { RequestScanner } from '@undermoon/resp';
 import { type Logger, LoginThrottle } from '@undermoon/runtime';
+import { getKeyPlacement } from '@undermoon/cluster-meta';
 import { DenialLog } from '../auth/denial-log.ts';
 import { refreshClient } from '../dispatch/user-refresh.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
@@ -107,6 +108,7 @@ export function createInitialContext(
     readerGroups: [],
     slotScans: { count: 0 },
     table: EMPTY_TABLE,
+    placement: getKeyPlacement(EMPTY_TABLE.config),
     slots: EMPTY_TABLE.slots,
     compression: null,
     groups: [],

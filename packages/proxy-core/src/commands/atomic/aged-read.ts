@@ -5,7 +5,6 @@
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID, lookupCommand } from '@undermoon/commands';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { NEVER_RESENT, sendOnce } from '../../backend/reply-text.ts';
@@ -189,13 +188,18 @@ class PeerRead extends AgedRead {
 }
 
 /** Returns a slot of the backend that has all keys of a command, or -1 if none has, or it is no such read. */
-function findReadSlot({ slots }: ProxyContext, bytes: Buffer, start: number, end: number): number {
+function findReadSlot(
+  { slots, placement }: ProxyContext,
+  bytes: Buffer,
+  start: number,
+  end: number,
+): number {
   if (scanner.scan(bytes, start, end) !== end || scanner.argc < 2 || scanner.isInline) return -1;
   const { argc, argStart, argEnd } = scanner;
   if (!isAgedRead(lookupCommand(bytes, argStart[0]!, argEnd[0]!))) return -1;
-  const slot = uncheckedKeySlot(bytes, argStart[1]!, argEnd[1]!);
+  const slot = placement.getSlot(bytes, argStart[1]!, argEnd[1]!);
   for (let i = 2; i < argc; i++)
-    if (slots[uncheckedKeySlot(bytes, argStart[i]!, argEnd[i]!)] !== slots[slot]) return -1;
+    if (slots[placement.getSlot(bytes, argStart[i]!, argEnd[i]!)] !== slots[slot]) return -1;
   return slot;
 }
 

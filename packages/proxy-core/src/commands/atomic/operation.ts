@@ -16,12 +16,13 @@ import { needsAck } from '../../backend/command-keys.ts';
 import { findReach } from '../../backend/lock-rules.ts';
 import { toExactWrite } from '../../forwarding/exact-writes.ts';
 import { findScript } from '../../forwarding/prepare-scripts.ts';
-import { getKeySlot } from '../../forwarding/shard-slots.ts';
+import { getKeySlot, isSharded } from '../../forwarding/shard-slots.ts';
 import { findDiscoveredKeys, resolveDiscovered } from '../../protocol/discovered-command.ts';
 import { getSplitRule, lacksLastValue } from '../../protocol/split-command.ts';
 import type { AtomicCommand, Operation as OperationOf } from '../../request/atomic.ts';
 import type { Client } from '../../request/context.ts';
 import { splitBulks } from './messages.ts';
+import { CHANNELS } from '../../protocol/channel-slots.ts';
 
 export type Operation = OperationOf<Client>;
 
@@ -90,7 +91,10 @@ export function describeCommand(
     const start = requireDefined(scanner.argStart[index]);
     const end = requireDefined(scanner.argEnd[index]);
     keys.push(given.toString('latin1', start, end));
-    slots.push(getKeySlot(client, given, start, end));
+    const isChannel = id === COMMAND_ID.SPUBLISH && isSharded(client);
+    slots.push(
+      isChannel ? CHANNELS.getSlot(given, start, end) : getKeySlot(client, given, start, end),
+    );
   }
   const isRead = !needsAck(id, given, scanner, sentDiscovered) && id !== COMMAND_ID.SPUBLISH;
   const runsLua = id >= 0 && isScript(id);

@@ -2,6 +2,7 @@
 // together with every command that uses one of those keys.
 import { COMMAND_ID, readKeyword } from '@undermoon/commands';
 import { getOrCreate, requireDefined } from '@undermoon/runtime';
+import type { KeyPlacement } from '@undermoon/slots';
 import { collectReplies, planSplit } from '../../protocol/split-command.ts';
 import type { AtomicCommand as Command } from '../../request/atomic.ts';
 import { type LendMode, splitBulks } from './messages.ts';
@@ -51,6 +52,7 @@ export interface PlanInput {
   readonly locked: readonly (readonly [key: string, slot: number])[];
   /** The shard of each slot. */
   readonly shards: Int16Array;
+  readonly placement: KeyPlacement;
   /** The shard with the largest values, if that is known. */
   readonly largest: number | null;
   readonly onReply: (index: number, reply: Buffer) => void;
@@ -65,7 +67,14 @@ export function needsHome({ slots, divides }: Command, shards: Int16Array): bool
   return !divides && slots.some((slot) => shards[slot] !== shards[requireDefined(slots[0])]);
 }
 
-export function planShares({ commands, locked, shards, largest, onReply }: PlanInput): Plan {
+export function planShares({
+  commands,
+  locked,
+  shards,
+  placement,
+  largest,
+  onReply,
+}: PlanInput): Plan {
   const shares = new Map<number, Share>();
   const getShare = (shard: number): Share => getOrCreate(shares, shard, () => new Share(shard));
   const addKey = (key: string | undefined, slot: number): void => {
@@ -111,7 +120,7 @@ export function planShares({ commands, locked, shards, largest, onReply }: PlanI
       );
     } else {
       const split = requireDefined(
-        planSplit(bytes, { slots: shards, isSingleSlot: () => false }) ?? undefined,
+        planSplit(bytes, { slots: shards, placement, isSingleSlot: () => false }) ?? undefined,
       );
       const collect = collectReplies(split, receive);
       split.parts.forEach((part, i) =>

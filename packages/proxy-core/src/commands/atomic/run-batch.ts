@@ -1,6 +1,5 @@
 // Runs operations as one transaction, and learns from each attempt that a shard turns away.
 import { formatBytes, requireDefined, sleep } from '@undermoon/runtime';
-import { latin1KeySlot } from '@undermoon/slots/internal';
 import {
   errorReply,
   execAbortReply,
@@ -177,12 +176,13 @@ class BatchRun {
   /** Returns `null` while a slot has no owner. */
   #plan(): Plan | null {
     const shards = this.#getShards();
+    const { placement } = this.#coordinator.context;
     const { watched, inputs } = this.#first;
     const locked =
       inputs?.reads.flatMap(({ keys, slots }) =>
         keys.map((key, i) => [key, requireDefined(slots[i])] as const),
       ) ??
-      watched?.keys.map((key) => [key, latin1KeySlot(key)] as const) ??
+      watched?.keys.map((key) => [key, placement.getLatin1Slot(key)] as const) ??
       [];
     const isCovered = (slot: number): boolean => requireDefined(shards[slot]) >= 0;
     if (
@@ -195,6 +195,7 @@ class BatchRun {
       commands: this.#commands,
       locked,
       shards,
+      placement,
       largest: this.#largest?.shard ?? null,
       onReply,
     });
@@ -210,8 +211,9 @@ class BatchRun {
       return derived !== null;
     };
     const shards = this.#getShards();
+    const { placement } = this.#coordinator.context;
     return {
-      plan: planShares({ commands: reads, locked: [], shards, largest: null, onReply }),
+      plan: planShares({ commands: reads, locked: [], shards, placement, largest: null, onReply }),
       apply,
     };
   }

@@ -39,9 +39,11 @@ const splitter = new CommandSplitter();
 /** Gives each shard one part. */
 class ShardRoutes implements SplitRoutes {
   readonly slots: Int16Array;
+  readonly placement: ProxyContext['placement'];
   readonly #groups: ProxyContext['groups'];
 
-  constructor({ slots, groups }: ProxyContext) {
+  constructor({ slots, placement, groups }: ProxyContext) {
+    this.placement = placement;
     this.slots = slots;
     this.#groups = groups;
   }

@@ -2,7 +2,6 @@
 // another proxy (a peer) or a node of an upstream Redis Cluster.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
-import { keySlot } from '@undermoon/slots';
 import { groupBy, requireDefined } from '@undermoon/runtime';
 import { copyArgs } from '@undermoon/commands';
 import { isRedirectionTo, parseRedirection } from '../../routing/read-redirection.ts';
@@ -217,10 +216,10 @@ class Watch implements Watching, DedicatedConnectionHolder {
 
   /** Watches each key on its shard, and resolves with the client's reply. After a failure, EXEC fails. */
   async addAcross(keys: readonly Buffer[], shards: Int16Array): Promise<Buffer> {
-    const { groups, table } = this.#client.context;
+    const { groups, table, placement } = this.#client.context;
     const sent: Promise<unknown>[] = [];
     let reply = REPLY_OK;
-    const located = keys.map((key) => ({ key, slot: keySlot(key, 0, key.length) }));
+    const located = keys.map((key) => ({ key, slot: placement.getKeySlot(key) }));
     for (const [shard, members] of groupBy(located, ({ slot }) => shards[slot])) {
       const [{ slot }] = members;
       const own = members.map(({ key }) => key);
@@ -299,7 +298,7 @@ class Watch implements Watching, DedicatedConnectionHolder {
    */
   #addAtPeer(connection: BackendConnection, keys: readonly Buffer[], spansSlots: boolean): void {
     const isWhole = spansSlots && acceptsAnyShards(this.#client);
-    const parts = spansSlots && !isWhole ? groupKeysBySlot(keys) : [keys];
+    const parts = spansSlots && !isWhole ? groupKeysBySlot(this.#client, keys) : [keys];
     let remaining = parts.length;
     const failures: (string | null)[] = [];
     const onReply = (text: string | null): void => {
@@ -424,6 +423,6 @@ class Watch implements Watching, DedicatedConnectionHolder {
   }
 }
 
-function groupKeysBySlot(keys: readonly Buffer[]): Buffer[][] {
-  return [...groupBy(keys, (key) => keySlot(key, 0, key.length)).values()];
+function groupKeysBySlot({ context }: Client, keys: readonly Buffer[]): Buffer[][] {
+  return [...groupBy(keys, (key) => context.placement.getKeySlot(key)).values()];
 }

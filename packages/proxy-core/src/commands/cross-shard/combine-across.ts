@@ -5,7 +5,6 @@
 // its largest input, in one script with its copies (see `copying-read.ts`).
 import { randomBytes } from 'node:crypto';
 import { COMMAND_FLAG, COMMAND_ID, commandName, hasFlag } from '@undermoon/commands';
-import { keySlot } from '@undermoon/slots';
 import { createKeyInSameSlot } from './key-in-slot.ts';
 import { COPY_PREFIX, COPYING_READ } from '../../protocol/copying-read.ts';
 import { getBulkPayload, isError, REPLY_OK } from '../../protocol/replies.ts';
@@ -90,7 +89,7 @@ export function combineAcross(
 /** Names the temporary keys that are needed. */
 function planCopies({ context }: Client, { home, args, keyIndexes }: Command): Copies {
   const { table } = context;
-  const getSlot = (key: Buffer): number => keySlot(key, 0, key.length);
+  const getSlot = (key: Buffer): number => context.placement.getKeySlot(key);
   const homeSlot = getSlot(home);
   const slots = keyIndexes.map((index) => getSlot(args[index] ?? home));
   const { isSingleSlot } = getBackendKind(table, table.slots[homeSlot] ?? -1);
@@ -99,7 +98,8 @@ function planCopies({ context }: Client, { home, args, keyIndexes }: Command): C
   const copies = new Map<number, Buffer>();
   for (const [i, index] of keyIndexes.entries()) {
     if (isNative || slots[i] === homeSlot) continue;
-    copies.set(index, createKeyInSameSlot(home, COPY_PREFIX + randomBytes(8).toString('hex')));
+    const name = COPY_PREFIX + randomBytes(8).toString('hex');
+    copies.set(index, createKeyInSameSlot(home, name, context.placement));
   }
   return copies;
 }

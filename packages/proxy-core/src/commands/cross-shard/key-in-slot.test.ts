@@ -1,14 +1,15 @@
 import { Buffer } from 'node:buffer';
-import { keySlot } from '@undermoon/slots';
+import { KeyPlacement } from '@undermoon/slots';
 import { expect, test } from 'vitest';
 import { createKeyInSameSlot } from './key-in-slot.ts';
 
-const getSlot = (key: Uint8Array): number => keySlot(key, 0, key.length);
+const placement = new KeyPlacement(['rq:']);
+const getSlot = (key: Uint8Array): number => placement.getKeySlot(key);
 
-test.each(['a', 'rq:queue:{default}', '{a}{b}', 'a{b', '{}a{', 'x{}y', '{{a}', 'a}b', ''])(
+test.each(['a', 'rq:a', 'rq:queue:{default}', '{a}{b}', 'a{b', '{}a{', 'x{}y', '{{a}', 'a}b', ''])(
   'creates a key in the same slot as %j',
   (text) => {
     const key = Buffer.from(text);
-    expect(getSlot(createKeyInSameSlot(key, 'moving:1'))).toBe(getSlot(key));
+    expect(getSlot(createKeyInSameSlot(key, 'moving:1', placement))).toBe(getSlot(key));
   },
 );

@@ -1,6 +1,6 @@
 // Names the temporary keys of emulated cross-shard commands, which must be on the same server as a client's key.
 import { Buffer } from 'node:buffer';
-import { keySlot, stringKeySlot } from '@undermoon/slots';
+import { type KeyPlacement, stringKeySlot } from '@undermoon/slots';
 
 const OPEN = 0x7b;
 const CLOSE = 0x7d;
@@ -25,9 +25,14 @@ export function findSlotTag(slot: number): string {
 }
 
 /** Creates a key that starts with `name` and hashes to the same slot as `key`. */
-export function createKeyInSameSlot(key: Uint8Array, name: string): Buffer {
-  const own = getHashTag(key);
+export function createKeyInSameSlot(
+  key: Uint8Array,
+  name: string,
+  placement: KeyPlacement,
+): Buffer {
+  const prefix = placement.findPrefix(key, 0, key.length);
+  const own = prefix === null ? getHashTag(key) : Buffer.from(prefix);
   const isUsable = own.length > 0 && !own.includes(CLOSE);
-  const tag = isUsable ? own : Buffer.from(findSlotTag(keySlot(key, 0, key.length)));
+  const tag = isUsable ? own : Buffer.from(findSlotTag(placement.getKeySlot(key)));
   return Buffer.concat([Buffer.from(`${name}:{`), tag, Buffer.from('}')]);
 }

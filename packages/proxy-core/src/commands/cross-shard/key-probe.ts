@@ -3,7 +3,6 @@
 // `key-watcher.ts` uses these probes for blocking commands whose keys are on several servers.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_NONE } from '@undermoon/commands';
-import { keySlot } from '@undermoon/slots';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type {
@@ -38,14 +37,14 @@ interface KeyBatch<T> {
 
 /** Divides keys by their server or proxy, and on a Redis Cluster by their slot. */
 export function batchKeys<T extends { readonly key: Buffer }>(
-  { slots, groups, table }: ProxyContext,
+  { slots, groups, table, placement }: ProxyContext,
   items: Iterable<T>,
 ): readonly KeyBatch<T>[] {
   const batches: KeyBatch<T>[] = [];
   // The batch that is being filled for each slot (on a Redis Cluster) or backend index.
   const open = new Map<number, KeyBatch<T>>();
   for (const item of items) {
-    const slot = keySlot(item.key, 0, item.key.length);
+    const slot = placement.getKeySlot(item.key);
     const target = slots[slot] ?? -1;
     const id = getServerKind(table).isSingleSlot ? slot : target;
     let batch = open.get(id);

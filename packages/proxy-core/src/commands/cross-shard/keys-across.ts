@@ -4,7 +4,6 @@
 // The targets of other proxies start at `table.peerStart`. A slot is blocked during its handover to another server.
 import { copyArgs, COMMAND_ID, isScript, readKeyword } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import { getValueUse, usesStringValues } from '../../protocol/compressed-arguments.ts';
 import { getSplitRule, lacksLastValue } from '../../protocol/split-command.ts';
 import type { SplitRule } from '../../protocol/command-splitter.ts';
@@ -67,7 +66,7 @@ function findSpread(context: ProxyContext, scanner: RequestScanner, bytes: Buffe
   let first = -1;
   for (let i = 0; i < keys.count; i++) {
     const index = keys.indexes[i] ?? 0;
-    const slot = uncheckedKeySlot(bytes, argStart[index] ?? 0, argEnd[index] ?? 0);
+    const slot = context.placement.getSlot(bytes, argStart[index] ?? 0, argEnd[index] ?? 0);
     if (i === 0) first = slot;
     else if (shards[slot] !== shards[first]) return 'shards';
   }

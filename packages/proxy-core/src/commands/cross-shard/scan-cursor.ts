@@ -60,14 +60,14 @@ export interface ScanStep {
  * over.
  * @param getNode Names the node that has a target. Targets with the same name count as one, and unnamed ones are
  * skipped.
- * @param tracksSlots `false` ignores slots that move between the same nodes.
+ * @param prefixes The prefix rules, whose change moves keys too. `null` ignores slots that move between the same nodes.
  * @returns `null` if the cursor is invalid.
  */
 export function findScanStep(
   cursor: string,
   slots: Int16Array,
   getNode: (target: number) => string | undefined,
-  tracksSlots = true,
+  prefixes: readonly string[] | null = [],
 ): ScanStep | null {
   const given = parseCursor(cursor);
   if (given === null) return null;
@@ -82,7 +82,7 @@ export function findScanStep(
     previous = node;
   }
   // The slot function (CRC16) serves only as a hash here.
-  const offset = stringKeySlot(tracksSlots ? layout : [...targets.keys()].join());
+  const offset = stringKeySlot(prefixes ? layout + prefixes.join() : [...targets.keys()].join());
   const nodes = Array.from(targets.values(), (target, i) => ({
     target,
     position: 1 + ((offset + i) % POSITION_COUNT),

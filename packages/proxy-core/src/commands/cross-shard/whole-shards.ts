@@ -8,7 +8,7 @@ import { COMMAND_ID } from '@undermoon/commands';
 import { TAGGED_COMMANDS } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
 import { getOrCreate, requireDefined } from '@undermoon/runtime';
-import { getDatabaseSlot, toServerDatabase, uncheckedKeySlot } from '@undermoon/slots/internal';
+import { getDatabaseSlot, toServerDatabase } from '@undermoon/slots/internal';
 import { getMode } from '../../forwarding/find-path.ts';
 import { filterKeyList, type KeyFilter } from '../../protocol/key-list.ts';
 import { getBulkPayload, isError, REPLY_SLOT_DOWN, splitElements } from '../../protocol/replies.ts';
@@ -91,7 +91,7 @@ export function expandForShards(client: Client, id: number, args: readonly Buffe
     const isOwn =
       (index: number): KeyFilter =>
       (bytes, start, end) =>
-        shards[uncheckedKeySlot(bytes, start, end)] === commands[index]?.slots[0];
+        shards[client.context.placement.getSlot(bytes, start, end)] === commands[index]?.slots[0];
     return replies.find((reply) => isError(reply)) ?? mergeListings(client, id, replies, isOwn);
   };
   return { commands, merge };

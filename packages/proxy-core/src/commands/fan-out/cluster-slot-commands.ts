@@ -8,7 +8,7 @@ import {
   type RespValue,
   ValueDecoder,
 } from '@undermoon/resp';
-import { keySlot, SLOT_COUNT } from '@undermoon/slots';
+import { SLOT_COUNT } from '@undermoon/slots';
 import { sleep } from '@undermoon/runtime';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import { REPLY_NO_CONNECTION } from '../../backend/dedicated-pool.ts';
@@ -102,7 +102,7 @@ async function scanSlotKeys(
   { slot, keysMax }: SlotQuery,
   server: NodeAddress,
 ): Promise<ReadonlySet<string> | Buffer> {
-  const { clock, dedicated, options } = client.context;
+  const { clock, dedicated, options, placement } = client.context;
   const { slotScanTimeoutMs, slotScanBytesMax } = options;
   const startedMs = clock.monotonicMs();
   await sleep(client.context.clock, 0);
@@ -122,7 +122,7 @@ async function scanSlotKeys(
       const page = await fetchPage(reservation.connection, cursor);
       if (Buffer.isBuffer(page)) return page;
       for (const { value } of page.keys) {
-        if (keySlot(value, 0, value.length) !== slot || isHiddenKey(client, value, 0, value.length))
+        if (placement.getKeySlot(value) !== slot || isHiddenKey(client, value, 0, value.length))
           continue;
         found.add(value.toString('latin1'));
         bytes += value.length + KEY_BYTES;

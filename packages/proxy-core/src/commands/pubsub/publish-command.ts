@@ -1,7 +1,6 @@
 // PUBLISH and SPUBLISH. The message is published on one Redis server, and no other proxy or thread is asked for its
 // subscribers. A peer is another proxy.
 import { SLOT_NONE } from '@undermoon/commands';
-import { keySlot } from '@undermoon/slots';
 import { parseRedirection } from '../../routing/read-redirection.ts';
 import { isError, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
@@ -17,6 +16,7 @@ import type { ReroutedSink } from '../../forwarding/resend-lost.ts';
 import { connectionFor } from '../../forwarding/server-connection.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import { isInCluster } from '../../request/routes.ts';
+import { CHANNELS } from '../../protocol/channel-slots.ts';
 
 const CACHED_INTEGER_COUNT = 256;
 const CACHED_INTEGERS: readonly Buffer[] = Array.from(
@@ -53,7 +53,7 @@ function findPublisher(
 }
 
 function getSlot(channel: Buffer): number {
-  return keySlot(channel, 0, channel.length);
+  return CHANNELS.getKeySlot(channel);
 }
 
 /**

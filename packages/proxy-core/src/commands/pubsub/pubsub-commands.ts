@@ -26,6 +26,7 @@ import { publish } from './publish-command.ts';
 import { checkSameShard } from '../../forwarding/shard-slots.ts';
 import { checkCommandSlot, checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { isReplicatedHere } from '../../request/routes.ts';
+import { CHANNELS } from '../../protocol/channel-slots.ts';
 
 const NOT_ONE_REPLY =
   'subscription confirmations cannot be part of the EXEC reply; send it before MULTI or after EXEC';
@@ -72,7 +73,7 @@ export function getChannelSlot(
     id === COMMAND_ID.SPUBLISH ||
     (SUBSCRIPTIONS.get(id)?.[0] === 'shard' && !allowsCrossSlot(client));
   if (!isSlotBound || locateKeys(id, span.bytes, scanner, keys) <= 0) return SLOT_NONE;
-  return findCommonSlot(span.bytes, scanner, keys);
+  return findCommonSlot(span.bytes, scanner, keys, CHANNELS);
 }
 
 /** Returns the error for a Pub/Sub command, or `null` if it may be run or queued. */

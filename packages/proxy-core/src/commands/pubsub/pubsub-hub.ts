@@ -1,7 +1,5 @@
 import { MARK_CHANNEL_PREFIX } from '@undermoon/migration/internal';
 import { RespWriter } from '@undermoon/resp';
-import { keySlot } from '@undermoon/slots';
-import { latin1KeySlot } from '@undermoon/slots/internal';
 import {
   asPush,
   readMessagePayload,
@@ -33,6 +31,7 @@ import {
   type SubscriberLinksOptions,
 } from './subscriber-links.ts';
 import type { PubsubStats } from '../../stats/proxy-stats.ts';
+import { CHANNELS } from '../../protocol/channel-slots.ts';
 
 const EMPTY = Buffer.alloc(0);
 const IN_NO_CLUSTER = errorReply(
@@ -120,7 +119,7 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
 
   findPublisher(channel: Buffer): BackendGroup | undefined {
     // Without a local server, the proxy that owns the channel's slot publishes.
-    const index = this.#publishers[0] ?? this.#routes?.slots[keySlot(channel, 0, channel.length)];
+    const index = this.#publishers[0] ?? this.#routes?.slots[CHANNELS.getKeySlot(channel)];
     return this.#groups[index ?? -1];
   }
 
@@ -143,7 +142,7 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
     this.#links.useTable(table);
     if (isUnassigned(table)) this.#closeSubscribers();
     for (const topic of this.book.all('shard')) {
-      const slot = latin1KeySlot(topic.name);
+      const slot = CHANNELS.getLatin1Slot(topic.name);
       // A negative value means that no local server owns the slot.
       if ((table.slots[slot] ?? -1) < 0) this.#evict(topic, [...topic.members, ...topic.links]);
       const former = topic.owner;
@@ -476,7 +475,8 @@ export class PubsubHub implements Pubsub, LinkListener<Client> {
       const { subscriptions } = client.session;
       // Standalone clients know no slots, and a replica keeps serving the channels of its master.
       const staysSubscribed =
-        client.context.isStandalone || isReplicatedHere(client.context, latin1KeySlot(name));
+        client.context.isStandalone ||
+        isReplicatedHere(client.context, CHANNELS.getLatin1Slot(name));
       if ((staysSubscribed && !client.session.isPeerLink) || subscriptions === null) continue;
       this.#end(client, subscriptions, 'shard', name);
       const writer = new RespWriter(client.session.protocol);
@@ -549,8 +549,12 @@ function checkShardOwner(
   names: readonly string[],
 ): Buffer | null {
   const [name] = names;
-  if (kind !== 'shard' || name === undefined || isReplicatedHere(context, latin1KeySlot(name)))
+  if (
+    kind !== 'shard' ||
+    name === undefined ||
+    isReplicatedHere(context, CHANNELS.getLatin1Slot(name))
+  )
     return null;
   // Returns MOVED or an error unless the slot is served here. `true` means that a local replica does not count.
-  return checkSlotServed(context, latin1KeySlot(name), true);
+  return checkSlotServed(context, CHANNELS.getLatin1Slot(name), true);
 }

@@ -1,6 +1,7 @@
 // Decides from which servers a subscriber gets messages, and which keyspace notifications are passed on to it.
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { getDatabaseSlot, latin1KeySlot, toClientDatabase } from '@undermoon/slots/internal';
+import { getDatabaseSlot, toClientDatabase } from '@undermoon/slots/internal';
+import { getKeyPlacement } from '@undermoon/cluster-meta';
 import type { RoutingTable } from '../../routing/routing-table.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
 import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
@@ -53,10 +54,11 @@ export function parseKeyEvent(
 export function isServedKey(
   { key, database }: KeyEvent,
   server: NodeAddress,
-  { slots, localNodes }: Pick<RoutingTable, 'slots' | 'localNodes'>,
+  { slots, localNodes, config }: Pick<RoutingTable, 'slots' | 'localNodes' | 'config'>,
 ): boolean {
   // Only database 0 is sharded by key. Every other database lives in one slot.
-  const slot = database === 0 ? latin1KeySlot(key) : getDatabaseSlot(database);
+  const slot =
+    database === 0 ? getKeyPlacement(config).getLatin1Slot(key) : getDatabaseSlot(database);
   // Migrations and transactions across shards use reserved keys among those of clients.
   return localNodes[slots[slot] ?? -1] === server && !key.startsWith(RESERVED_KEY_PREFIX);
 }

@@ -5,7 +5,6 @@
 // in planned work, a link opens before it becomes active, and is flushed afterwards.
 import { randomUUID } from 'node:crypto';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { latin1KeySlot } from '@undermoon/slots/internal';
 import type { ProxyOptions } from '../../options/options.ts';
 import { RESERVED_CHANNEL_PREFIX } from '../../protocol/reserved-names.ts';
 import { toPeerIndex, type RoutingTable, SLOT_UNCOVERED } from '../../routing/routing-table.ts';
@@ -21,6 +20,7 @@ import {
   SubscriberLink,
   type LinkOptions,
 } from './subscriber-link.ts';
+import { CHANNELS } from '../../protocol/channel-slots.ts';
 
 const SHARD_RETRY_MS = 500;
 /** How long a link outlasts its reason. A proxy may get new metadata later, and roles arrive before slots. */
@@ -385,7 +385,7 @@ export class SubscriberLinks<S> implements LinkOwner {
 
   #findOwner(name: string): NodeAddress | null {
     const table = this.#table;
-    return table && findAddress(table, table.slots[latin1KeySlot(name)] ?? SLOT_UNCOVERED);
+    return table && findAddress(table, table.slots[CHANNELS.getLatin1Slot(name)] ?? SLOT_UNCOVERED);
   }
 
   /** A proxy that has left the table keeps its link, but gets no new one. */

@@ -2,8 +2,8 @@
 import { resolveCommand } from '@undermoon/commands';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import { groupBy } from '@undermoon/runtime';
+import type { KeyPlacement } from '@undermoon/slots';
 import { collectReplies, getFirstSplitKey, splitBySlot } from '../../protocol/split-command.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
 import type { Routes } from '../../request/routes.ts';
@@ -21,22 +21,29 @@ export interface ShardCommand {
 }
 
 /** Returns the slot of the first key of a command that can be split, such as MSET. */
-export function findFirstSlot(scanner: RequestScanner, command: Buffer): number {
+export function findFirstSlot(
+  scanner: RequestScanner,
+  command: Buffer,
+  placement: KeyPlacement,
+): number {
   scanner.scan(command, 0, command.length);
   const key = getFirstSplitKey(resolveCommand(command, scanner));
-  return uncheckedKeySlot(command, scanner.argStart[key] ?? 0, scanner.argEnd[key] ?? 0);
+  return placement.getSlot(command, scanner.argStart[key] ?? 0, scanner.argEnd[key] ?? 0);
 }
 
 /** Replaces commands such as MSET by one command for each of their slots. Other commands stay as they are. */
-export function splitMultiSlotCommands(commands: readonly ShardCommand[]): readonly ShardCommand[] {
+export function splitMultiSlotCommands(
+  commands: readonly ShardCommand[],
+  placement: KeyPlacement,
+): readonly ShardCommand[] {
   const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
   return commands.flatMap((original) => {
-    const split = original.slots.length > 1 ? splitBySlot(original.command) : null;
+    const split = original.slots.length > 1 ? splitBySlot(original.command, placement) : null;
     if (split === null) return [original];
     const collect = collectReplies(split, original.onReply);
     return split.parts.map(({ command }, index) => ({
       command,
-      slots: [findFirstSlot(scanner, command)],
+      slots: [findFirstSlot(scanner, command, placement)],
       pinnedTo: null,
       onReply: (reply: Buffer) => collect(index, reply),
     }));

@@ -1,7 +1,6 @@
 // A server that is out of memory rejects a whole transaction. One that spans shards would then run in part, so its
 // servers are asked first whether they accept writes: all at once, at most once per tick, and without their replicas.
 import { COMMAND_FLAG, findKeys, hasFlag, resolveCommand, SLOT_NONE } from '@undermoon/commands';
-import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { sendTextCommand } from '../../backend/reply-text.ts';
 import { isOneShard } from '../../forwarding/shard-slots.ts';
@@ -50,7 +49,7 @@ function probeShards(context: ProxyContext, transaction: Transaction): Promise<B
     if (!needsMemory || findKeys(id, command, scanner, keys) <= 0) continue;
     for (const index of keys.indexes.subarray(0, keys.count)) {
       const key = command.subarray(scanner.argStart[index], scanner.argEnd[index]);
-      const slot = uncheckedKeySlot(key, 0, key.length);
+      const slot = context.placement.getKeySlot(key);
       const group = groups[table.slots[slot] ?? -1];
       const shard = group?.getShard(slot) ?? -1;
       // `loop.nowMs` advances only with the event loop's periodic tick.
@@ -66,7 +65,7 @@ function probeShards(context: ProxyContext, transaction: Transaction): Promise<B
 export function handleWritable(client: Client, [, , key]: readonly Buffer[]): void {
   if (key === undefined) return client.reply(REPLY_INVALID_SUBCOMMAND);
   const { context } = client;
-  const slot = uncheckedKeySlot(key, 0, key.length);
+  const slot = context.placement.getKeySlot(key);
   const group = context.groups[context.table.slots[slot] ?? -1];
   // The transaction itself will be redirected.
   if (group === undefined || group.isProxy) return client.reply(REPLY_OK);

@@ -11,8 +11,25 @@ local find, try = string.find, base.pcall
 local hasAllSlots, isWholeNode = find(slots, ALL_SLOTS, 1, true) == 1, find(slots, WHOLE_NODE, 1, true)
 local hasRun, abortReply = false, nil
 
+-- The rule that has matched last, which is likely to match again.
+local lastPrefix
+
+-- Returns what decides the slot of a key, as in KeyPlacement.
 local function getTag(key)
-  return type(key) == 'number' and string.format('%.17g', key) or string.match(key, '^[^{]*{([^}]+)}') or key
+  if type(key) == 'number' then
+    key = string.format('%.17g', key)
+  end
+  local tag = string.match(key, '^[^{]*{([^}]+)}')
+  if tag or lastPrefix and string.sub(key, 1, #lastPrefix) == lastPrefix then
+    return tag or lastPrefix
+  end
+  for prefix in string.gmatch(slots, '{([^}]+)}') do
+    if string.sub(key, 1, #prefix) == prefix then
+      lastPrefix = prefix
+      return prefix
+    end
+  end
+  return key
 end
 
 -- By hash tag, the slot if it is on another server, or else false.
@@ -40,7 +57,7 @@ local function findRemoteSlot(key)
   end
   local slot = crc % SLOT_COUNT
   remoteSlots[tag] = slot
-  for first, last in string.gmatch(slots, '(%d+)-(%d+)') do
+  for first, last in string.gmatch(string.match(slots, '^[%d,-]*'), '(%d+)-(%d+)') do
     if slot >= tonumber(first) and slot <= tonumber(last) then
       remoteSlots[tag] = false
     end
