@@ -10,6 +10,7 @@ import {
   parseInfo,
   type RespValue,
 } from '@undermoon/resp';
+import { KeyPlacement } from '@undermoon/slots';
 import {
   chooseSeed,
   findRedis7,
@@ -292,7 +293,7 @@ describe.for([
     await untilElapsed(TIMER_MAX_MS);
     expect((await exportBackup({ ...options, allowEmpty: true })).leftOut).toEqual([]);
     const restores: Command[] = [];
-    for await (const items of readRdbFile(options.file)) {
+    for await (const items of readRdbFile(options.file, new KeyPlacement([]))) {
       for (const item of items) {
         if (item.type !== 'key') continue;
         const { database, key, entry } = item;

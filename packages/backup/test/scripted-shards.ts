@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 
 import { readRdbFile } from '@undermoon/migration/internal';
-import type { SlotRanges } from '@undermoon/slots';
+import { KeyPlacement, type SlotRanges } from '@undermoon/slots';
 import { findEngine } from '@undermoon/testkit';
 
 import { formatPartName, type Timeline } from '../src/archive/layout.ts';
@@ -46,7 +46,7 @@ export async function exportStrings(
     const { plan, leftOut } = await exportBackup({ ...archive.options, engine, file, ...options });
     const values: Record<string, string> = {};
     const expiries: Record<string, number> = {};
-    for await (const items of readRdbFile(file)) {
+    for await (const items of readRdbFile(file, new KeyPlacement([]))) {
       for (const item of items) {
         if (item.type !== 'key') continue;
         values[item.key] = String(item.entry.string());

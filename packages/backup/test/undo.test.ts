@@ -6,6 +6,7 @@ import path from 'node:path';
 import { RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/cluster-meta';
 import { readRdbFile } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
+import { KeyPlacement } from '@undermoon/slots';
 import { findEngine } from '@undermoon/testkit';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
 
@@ -59,7 +60,7 @@ async function exportKeys(options: Partial<ExportOptions>): Promise<string[]> {
   });
   warnings.push(...report.plan.warnings, ...report.leftOut.map(({ message }) => message));
   const keys = [];
-  for await (const items of readRdbFile(file)) {
+  for await (const items of readRdbFile(file, new KeyPlacement([]))) {
     for (const item of items) {
       if (item.type !== 'key') keys.push(item.type);
       else

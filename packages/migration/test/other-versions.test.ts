@@ -1,4 +1,4 @@
-import { stringKeySlot } from '@undermoon/slots';
+import { KeyPlacement, stringKeySlot } from '@undermoon/slots';
 import { findRedis7, findRedis8, findValkey, RawClient, startRedis } from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
 import { startSlotTransfer } from '../src/transfer/slot-transfer.ts';
@@ -22,6 +22,7 @@ describe.skipIf(Object.values(ENGINES).includes(null))('another version', () => 
     await using transfer = startSlotTransfer({
       source: { address: source.address },
       destination: { address: destination.address },
+      placement: new KeyPlacement([]),
       slots: [[SLOT, SLOT]],
     });
     expect(await transfer.ready).toMatchObject({ ok: true });

@@ -3,7 +3,7 @@ import { RawClient, startRedis } from '@undermoon/testkit';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { startShardTransfer, type SlotTransfer } from '../src/index.ts';
 import { findDifferences, scanKeys } from './compare-servers.ts';
-import { fill, TransferFixture } from './transfer-fixture.ts';
+import { fill, PLACEMENT, TransferFixture } from './transfer-fixture.ts';
 
 const DONE = { ok: true, value: undefined };
 const FINISH_OPTIONS = { timeoutMs: 50_000 };
@@ -15,6 +15,7 @@ function startTransfer(destination = fixture.addresses.destination): SlotTransfe
   const transfer = startShardTransfer({
     ...fixture.addresses,
     destination,
+    placement: PLACEMENT,
     slots: [
       [4000, 5000],
       [8192, 16_383],
@@ -56,6 +57,18 @@ it('transfers the databases of the slots over one stream, while they are written
     'db16',
   ]);
   expect(await readInfo(fixture.source, 'stats')).toContain('sync_partial_ok:1\r');
+});
+
+it("transfers the keys with a rule's prefix by the slot of that prefix", async () => {
+  // The slot of "jobs:" is among the transferred ones, and that of "bull:" is not.
+  const moved = Array.from({ length: 20 }, (_, i) => `jobs:q:${i}`);
+  const keys = [...moved, ...moved.map((key) => key.replace('jobs:', 'bull:'))];
+  for (const key of keys.filter((_, i) => i % 2 === 0)) await write(0, 'SET', key, 'scanned');
+  const transfer = startTransfer();
+  expect(await transfer.ready).toEqual(DONE);
+  for (const key of keys.filter((_, i) => i % 2 === 1)) await write(0, 'SET', key, 'replayed');
+  expect(await transfer.finish(FINISH_OPTIONS)).toEqual(DONE);
+  expect(new Set(await scanKeys(fixture.destination))).toEqual(new Set(moved));
 });
 
 it('does not finish without a database that has just got its first key', async () => {

@@ -1,5 +1,5 @@
 import { RequestScanner } from '@undermoon/resp';
-import { stringKeySlot } from '@undermoon/slots';
+import { keySlot, stringKeySlot } from '@undermoon/slots';
 import type { SeededRandom } from '@undermoon/testkit';
 import { WriteSequencer, type Batch } from '../src/ordering/write-sequencer.ts';
 import { FakeServer, type Value } from './fake-server.ts';
@@ -51,7 +51,7 @@ export class SimulatedTransfer {
       recopyKeysMax,
       bufferedBytesMax,
       frameBytesMax: 60,
-      isMoving: (slot) => slot === MOVING_SLOT,
+      isMoving: (bytes, start, end) => keySlot(bytes, start, end) === MOVING_SLOT,
       output: {
         forward: (frame, keys) => {
           const args = this.#decodeArgs(frame);

@@ -17,7 +17,7 @@ import {
 import { describe, expect, it, vi } from 'vitest';
 import type { TransferLimits } from '../src/transfer-types.ts';
 import { startSlotTransfer, type SlotTransfer } from '../src/transfer/slot-transfer.ts';
-import { getAddress, TransferFixture, fill, isMoving } from './transfer-fixture.ts';
+import { getAddress, PLACEMENT, TransferFixture, fill, isMoving } from './transfer-fixture.ts';
 import { RandomWriter, randomLargeWrite, randomWrite } from './random-writes.ts';
 
 const seed = chooseSeed(process.env['TRANSFER_SEED']);
@@ -171,6 +171,7 @@ it.skipIf(findOpenssl() === null)('transfers over TLS and Unix sockets', async (
     startSlotTransfer({
       source: { address: getAddress({ address }), tls },
       destination: { address: getAddress(destination), socketPath },
+      placement: PLACEMENT,
       slots: [[0, SLOT_COUNT - 1]],
       taskId: 'test',
       clock: systemClock,

@@ -1,4 +1,5 @@
 import { systemClock } from '@undermoon/runtime/node';
+import { KeyPlacement } from '@undermoon/slots';
 import { keySlot, RawClient, startRedis } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { sweepSlots } from '../src/index.ts';
@@ -17,6 +18,7 @@ it.each([8192, 16_380])(
     const kept = KEYS.filter((key) => !isSwept(keySlot(key)));
     const sweep = sweepSlots({
       server: { address: redis.address },
+      placement: new KeyPlacement([]),
       isSwept,
       name: 'sweep',
       clock: systemClock,
@@ -25,3 +27,19 @@ it.each([8192, 16_380])(
     expect(await client.command('EXISTS', ...kept)).toMatchObject({ value: kept.length });
   },
 );
+
+it("deletes a key with a rule's prefix only with the slot of that prefix", async () => {
+  await using redis = await startRedis();
+  await using client = await RawClient.connect(redis.address);
+  await client.command('MSET', 'bull:q:1', '', 'bull:q:2', '', 'bull:{q}:3', '');
+  const placement = new KeyPlacement(['bull:']);
+  const options = {
+    server: { address: redis.address },
+    placement,
+    name: 'sweep',
+    clock: systemClock,
+  };
+  await sweepSlots({ ...options, isSwept: (slot) => slot !== keySlot('bull:') }).done;
+  expect(await client.command('EXISTS', 'bull:q:1', 'bull:q:2')).toMatchObject({ value: 2 });
+  expect(await sweepSlots({ ...options, isSwept: () => true }).done).toMatchObject({ value: 2 });
+});

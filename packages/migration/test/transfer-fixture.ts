@@ -2,7 +2,7 @@ import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand } from '@undermoon/resp';
 import { type Clock, silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { stringKeySlot } from '@undermoon/slots';
+import { KeyPlacement } from '@undermoon/slots';
 import { RawClient, type RedisServer, startRedis, startRedisCluster } from '@undermoon/testkit';
 import { afterEach, beforeEach } from 'vitest';
 import {
@@ -13,7 +13,8 @@ import {
 import { findDifferences, scanKeys } from './compare-servers.ts';
 
 const LAST_SLOT = 8191;
-export const isMoving = (key: string): boolean => stringKeySlot(key) <= LAST_SLOT;
+export const PLACEMENT: KeyPlacement = new KeyPlacement(['bull:', 'jobs:']);
+export const isMoving = (key: string): boolean => PLACEMENT.getKeySlot(key) <= LAST_SLOT;
 
 /** Starts two servers for each test and transfers half of the slots from the first to the second. */
 export class TransferFixture {
@@ -78,6 +79,7 @@ export class TransferFixture {
   startTransfer(options: Partial<SlotTransferOptions> = {}): SlotTransfer {
     const transfer = startSlotTransfer({
       ...this.addresses,
+      placement: PLACEMENT,
       slots: [[0, LAST_SLOT]],
       taskId: 'test',
       clock: systemClock,

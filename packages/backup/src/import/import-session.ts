@@ -23,7 +23,7 @@ import {
 import { buildRestorePayload, createLeftOut } from '@undermoon/migration/internal';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { intersectRanges, type SlotRanges } from '@undermoon/slots';
+import { intersectRanges, KeyPlacement, type SlotRanges } from '@undermoon/slots';
 import { toServerDatabase } from '@undermoon/slots/internal';
 
 import { DUPLICATE_ADVICE } from './duplicates.ts';
@@ -149,6 +149,7 @@ export class ImportSession {
             tls: target.access.tls,
             gate: lease?.getTurns(node.address),
           },
+          placement: new KeyPlacement([]),
           slots,
           database: from.serverDatabase,
           destinationDatabase: toServerDatabase(to),

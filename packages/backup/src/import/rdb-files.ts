@@ -8,7 +8,7 @@ import {
   readRdbFile,
   type RdbFileItem,
 } from '@undermoon/migration/internal';
-import { listSlots, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+import { KeyPlacement, listSlots, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { getErrorMessage, isInstance } from '@undermoon/runtime';
 
 import {
@@ -194,7 +194,7 @@ export async function visitItems(
   afterBatch?: () => Promise<void>,
 ): Promise<void> {
   try {
-    for await (const items of readRdbFile(path)) {
+    for await (const items of readRdbFile(path, new KeyPlacement([]))) {
       throwIfAborted(signal);
       for (const item of items) onItem(item);
       await afterBatch?.();

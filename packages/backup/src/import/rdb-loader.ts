@@ -12,7 +12,7 @@ import {
   quoteKey,
   type RdbFileItem,
 } from '@undermoon/migration/internal';
-import { listSlots, SLOT_COUNT } from '@undermoon/slots';
+import { KeyPlacement, listSlots, SLOT_COUNT } from '@undermoon/slots';
 import { getDatabaseSlot, latin1KeySlot } from '@undermoon/slots/internal';
 
 import type { Duplicates, RankedSource } from './duplicates.ts';
@@ -102,7 +102,9 @@ const isSelected = ({ databases }: ImportTarget, database: number): boolean =>
 
 function createResolver(files: readonly CheckedFile[], target: ImportTarget): MoveResolver {
   const internalKeys = files.flatMap((file) => file.internalKeys);
-  return new MoveResolver(internalKeys, ({ database }) => isSelected(target, database));
+  return new MoveResolver(internalKeys, new KeyPlacement([]), ({ database }) =>
+    isSelected(target, database),
+  );
 }
 
 /** Lists the databases of the files that are imported, in ascending order. */

@@ -8,7 +8,7 @@ import {
 } from '@undermoon/migration';
 import { classifyInternalKey, JOURNAL_BYTES_MAX } from '@undermoon/migration/internal';
 import { getReplyText } from '@undermoon/resp';
-import { hasSlot } from '@undermoon/slots';
+import { hasSlot, KeyPlacement } from '@undermoon/slots';
 import { latin1KeySlot } from '@undermoon/slots/internal';
 
 import { ImportClient } from './import-client.ts';
@@ -45,7 +45,7 @@ export async function resolveSourceMoves(
       // A journal exists only while it has entries.
       if (kind !== 'journal' || value !== null) internalKeys.push({ ...one, value });
     }
-    const resolver = new MoveResolver(internalKeys, () => true);
+    const resolver = new MoveResolver(internalKeys, new KeyPlacement([]), () => true);
     for (const key of resolver.neededKeys) {
       for (const { address, slots } of servers) {
         const isOwner = hasSlot(slots, latin1KeySlot(key.key));

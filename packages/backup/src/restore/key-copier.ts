@@ -17,7 +17,7 @@ import {
   readRdbFile,
 } from '@undermoon/migration/internal';
 import { openReplicationStream, type RdbEntry } from '@undermoon/replication-stream';
-import { hasSlot } from '@undermoon/slots';
+import { hasSlot, KeyPlacement } from '@undermoon/slots';
 import { databaseKeySlot, toClientDatabase } from '@undermoon/slots/internal';
 
 import type { Mark } from '../archive/layout.ts';
@@ -133,7 +133,9 @@ export class KeyCopier {
       ({ database, key }) =>
         !this.#hasOversizedValue || classifyInternalKey(database, key) !== 'journal',
     );
-    const resolver = new MoveResolver(internalKeys, (key) => this.#isMatch(key));
+    const resolver = new MoveResolver(internalKeys, new KeyPlacement([]), (key) =>
+      this.#isMatch(key),
+    );
     const file = resolver.neededKeys.length > 0 ? await this.#copyAgain(resolver) : null;
     const { keys, warnings, leftOut } = resolver.finish();
     if (file !== null) {
@@ -236,7 +238,7 @@ export class KeyCopier {
     try {
       await rename(this.#output.file, earlier);
       const file = (this.#file = new KeyFile(this.#output, this.#file.version));
-      for await (const items of readRdbFile(earlier)) {
+      for await (const items of readRdbFile(earlier, new KeyPlacement([]))) {
         if (this.#options.signal?.aborted)
           throw new BackupError('INTERRUPTED', 'the operation was aborted');
         for (const item of items) {

@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
 import { convertDump } from '@undermoon/replication-stream';
 import { encodeCommand } from '@undermoon/resp';
-import { latin1KeySlot } from '@undermoon/slots/internal';
+import { type KeySelector, isNameSelected } from '../protocol/key-selector.ts';
 import { ReplyReader } from '../protocol/reply-reader.ts';
 import type { ServerLink } from '../protocol/server-link.ts';
 
@@ -44,7 +44,7 @@ export function detectDumpFormat(sample: Buffer): DumpFormat {
 export async function fetchTargetFormat(
   source: ServerLink,
   destination: ServerLink,
-  isMoving: (slot: number) => boolean,
+  isMoving: KeySelector,
 ): Promise<DumpFormat | null> {
   const [from, to] = await Promise.all([fetchBuild(source), fetchBuild(destination)]);
   if (from === to) return null;
@@ -65,8 +65,8 @@ async function fetchBuild(link: ServerLink): Promise<string> {
 }
 
 /** Picks a key in the transferred slots, if there are any, because the destination's clients do not see those yet. */
-function findUnusedKey(isMoving: (slot: number) => boolean): string {
+function findUnusedKey(isMoving: KeySelector): string {
   let tag = 0;
-  while (tag < TAG_MAX && !isMoving(latin1KeySlot(`${tag}`))) tag++;
+  while (tag < TAG_MAX && !isNameSelected(isMoving, `{${tag}}`)) tag++;
   return `{${tag}}${randomUUID()}`;
 }

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { buildDump, readDumpElements } from '@undermoon/replication-stream';
 import { encodeCommand } from '@undermoon/resp';
+import { KeyPlacement } from '@undermoon/slots';
 import { expect, it } from 'vitest';
 import { MoveResolver, type DumpedValue } from './move-resolver.ts';
 
@@ -27,6 +28,7 @@ function resolve(entry: string, keys: Record<string, string>, origin = 'file') {
       { ...internal, key: 'undermoon:journal:{0}', value: { payload, expiresAt: -1 } },
       { ...internal, key: TEMPORARY, value: toValue(moved) },
     ],
+    new KeyPlacement([]),
     () => true,
   );
   for (const [key, text] of Object.entries(others))

@@ -4,7 +4,7 @@
 import type { Buffer } from 'node:buffer';
 import { buildDump, readDumpElements } from '@undermoon/replication-stream';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import { latin1KeySlot } from '@undermoon/slots/internal';
+import type { KeyPlacement } from '@undermoon/slots';
 import { isDeepEqual } from '@undermoon/runtime/node';
 import { classifyInternalKey, isInternalKey, type ClientKey } from './cluster-keys.ts';
 import { quoteKey } from '../protocol/error-replies.ts';
@@ -86,13 +86,20 @@ export class MoveResolver {
   readonly #existing = new Set<string>();
   readonly #held = new Map<string, HeldKey>();
 
-  /** @param isSelected Returns `false` for keys that are not imported. Moves from those are ignored. */
-  constructor(internalKeys: readonly InternalKey[], isSelected: (key: ClientKey) => boolean) {
+  /**
+   * @param placement The rules of the source.
+   * @param isSelected Returns `false` for keys that are not imported. Moves from those are ignored.
+   */
+  constructor(
+    internalKeys: readonly InternalKey[],
+    placement: KeyPlacement,
+    isSelected: (key: ClientKey) => boolean,
+  ) {
     this.#isSelected = isSelected;
     const entries = new Map<string, JournalEntry>();
     for (const internal of internalKeys) {
       if (classifyInternalKey(internal.database, internal.key) !== 'journal') continue;
-      const parsed = parseJournal(internal.value);
+      const parsed = parseJournal(internal.value, placement);
       for (const entry of parsed) if (entry !== null) entries.set(entry.temporary, entry);
       if (parsed.includes(null)) this.#addReserved(internal);
     }
@@ -212,14 +219,20 @@ function buildMerged({ kind, elements }: NonNullable<HeldKey['merged']>): Buffer
 }
 
 /** Has a `null` for everything that no proxy would have written. */
-function parseJournal(value: DumpedValue | null): (JournalEntry | null)[] {
+function parseJournal(value: DumpedValue | null, placement: KeyPlacement): (JournalEntry | null)[] {
   const hash = value && readDumpElements(value.payload);
   if (hash?.kind !== 'hash') return [null];
   const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
-  return hash.elements.filter((_, i) => i % 2 === 0).map((field) => parseEntry(field, scanner));
+  return hash.elements
+    .filter((_, i) => i % 2 === 0)
+    .map((field) => parseEntry(field, scanner, placement));
 }
 
-function parseEntry(field: Buffer, scanner: RequestScanner): JournalEntry | null {
+function parseEntry(
+  field: Buffer,
+  scanner: RequestScanner,
+  placement: KeyPlacement,
+): JournalEntry | null {
   if (scanner.scan(field, 0, field.length) !== field.length || scanner.argc !== ENTRY_FIELDS)
     return null;
   const [name, from = '', to = '', temporary = '', detail = ''] = Array.from(
@@ -229,7 +242,7 @@ function parseEntry(field: Buffer, scanner: RequestScanner): JournalEntry | null
   const kind = KINDS.find((one) => one === name);
   if (kind === undefined || isInternalKey(from) || isInternalKey(to)) return null;
   if (classifyInternalKey(0, temporary) !== 'moving') return null;
-  if (latin1KeySlot(temporary) !== latin1KeySlot(from)) return null;
+  if (placement.getLatin1Slot(temporary) !== placement.getLatin1Slot(from)) return null;
   return {
     kind,
     // Only database 0 has more than one slot.

@@ -7,8 +7,8 @@ import {
   type RdbEntry,
   type RdbItem,
 } from '@undermoon/replication-stream';
-import type { SlotRanges } from '@undermoon/slots';
-import { BOOKKEEPING_DATABASE, databaseKeySlot, toClientDatabase } from '@undermoon/slots/internal';
+import type { KeyPlacement, SlotRanges } from '@undermoon/slots';
+import { BOOKKEEPING_DATABASE, toClientDatabase } from '@undermoon/slots/internal';
 import { classifyInternalKey, isInternalKey } from './cluster-keys.ts';
 import type { DumpFormat } from '../destination/dump-format.ts';
 import { parseRecord } from '../protocol/migration-record.ts';
@@ -24,7 +24,7 @@ export type RdbFileItem =
       readonly database: number;
       /** As latin1. */
       readonly key: string;
-      /** The slot that a cluster stores the key in. */
+      /** The key's slot under the `placement` given to `readRdbFile`. */
       readonly slot: number;
       /** The value and its expiry time. Valid only until the next item is requested. */
       readonly entry: RdbEntry;
@@ -60,16 +60,21 @@ const AOF_BASE =
 /**
  * Reads the contents of an RDB file in batches; finish each before you request the next. It leaves out the proxies'
  * bookkeeping. A file that has some is from a cluster's server, whose databases from 16 up are the clients' from 15 up.
+ * @param placement The rules of the cluster whose server wrote the file.
  * @throws Error if the file cannot be read, or is not a complete RDB file
  */
-export async function* readRdbFile(path: string): AsyncGenerator<Iterable<RdbFileItem>> {
+export async function* readRdbFile(
+  path: string,
+  placement: KeyPlacement,
+): AsyncGenerator<Iterable<RdbFileItem>> {
   const chunks = createReadStream(path, { highWaterMark: CHUNK_BYTES });
-  const file: FileState = { origin: 'unknown', hasScripts: false };
+  const file: FileState = { placement, origin: 'unknown', hasScripts: false };
   for await (const items of readRdbBatches(chunks)) yield translateItems(items, file);
 }
 
 /** A file has its databases in ascending order, so `BOOKKEEPING_DATABASE` shows its origin before that matters. */
 interface FileState {
+  readonly placement: KeyPlacement;
   origin: 'unknown' | 'cluster' | 'other';
   hasScripts: boolean;
 }
@@ -104,7 +109,7 @@ function* translateItems(items: Iterable<RdbItem>, file: FileState): Generator<R
     }
     const database =
       (file.origin === 'cluster' ? toClientDatabase(entry.database) : null) ?? entry.database;
-    const slot = databaseKeySlot(database, entry.keyBytes, entry.keyStart, entry.keyEnd);
+    const slot = file.placement.getKeySlot(entry.keyBytes, database, entry.keyStart, entry.keyEnd);
     yield { type: isInternal ? 'internal' : 'key', database, key: name, slot, entry };
   }
 }

@@ -6,7 +6,7 @@ import {
   locateKeys,
   resolveCommand,
 } from '@undermoon/commands';
-import { uncheckedKeySlot, latin1KeySlot } from '@undermoon/slots/internal';
+import { type KeySelector, isNameSelected } from '../protocol/key-selector.ts';
 import { NOT_STARTED, RecopyQueue } from './recopy-queue.ts';
 import {
   findKeyWrittenToDatabase,
@@ -70,7 +70,7 @@ export type SequencerError =
   | 'OFFSET_WENT_BACK';
 
 export interface SequencerOptions<Values> {
-  readonly isMoving: (slot: number) => boolean;
+  readonly isMoving: KeySelector;
   /** The source database. Default: 0. */
   readonly database?: number;
   /** Empties the destination database. Set it if that has no other keys, so that FLUSHDB needs no restart. */
@@ -356,7 +356,7 @@ export class WriteSequencer<Values> {
     for (let i = 0; i < positions.count; i++) {
       const index = positions.indexes[i] ?? 0;
       const [start = 0, end = 0] = [argStart[index], argEnd[index]];
-      if (!this.#options.isMoving(uncheckedKeySlot(bytes, start, end))) continue;
+      if (!this.#options.isMoving(bytes, start, end)) continue;
       keys.push(bytes.toString('latin1', start, end));
     }
     return keys;
@@ -536,7 +536,7 @@ export class WriteSequencer<Values> {
   }
 
   #isMoving(key: string): boolean {
-    return this.#options.isMoving(latin1KeySlot(key));
+    return isNameSelected(this.#options.isMoving, key);
   }
 
   #mark(key: string): void {

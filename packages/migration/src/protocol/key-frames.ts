@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { uncheckedKeySlot } from '@undermoon/slots/internal';
+import { keySlot } from '@undermoon/slots';
 import type { Batch } from '../ordering/write-sequencer.ts';
 
 const BYTES = 4 * 1024;
@@ -46,12 +46,12 @@ export class KeyFrames implements Batch {
     return this.#strings;
   }
 
-  /** Splits the keys into one batch per slot. */
+  /** Splits the keys into one batch per slot of a Redis Cluster, which has no prefix rules. */
   bySlot(): readonly KeyFrames[] {
     const batches = new Map<number, KeyFrames>();
     for (const [index, end] of this.ends.entries()) {
       const start = this.getStart(index);
-      const slot = uncheckedKeySlot(this.bytes, this.bytes.indexOf(LF, start) + 1, end - 2);
+      const slot = keySlot(this.bytes, this.bytes.indexOf(LF, start) + 1, end - 2);
       let batch = batches.get(slot);
       if (batch === undefined) batches.set(slot, (batch = new KeyFrames(this.kind)));
       batch.add(this.#view, start, end);

@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer';
-import { uncheckedKeySlot } from '@undermoon/slots/internal';
 import { KeyFrames, createView } from '../protocol/key-frames.ts';
+import type { KeySelector } from '../protocol/key-selector.ts';
 import { ScanPartitions, type ScanPartition } from './scan-partitions.ts';
 import { ReplyReader } from '../protocol/reply-reader.ts';
 
@@ -11,11 +11,11 @@ export class ScannedKeys {
   /** Number of those that are in the moving slots. */
   selectedCount = 0;
   readonly partitions: ScanPartitions;
-  readonly #isMoving: (slot: number) => boolean;
+  readonly #isMoving: KeySelector;
   readonly #batches: KeyFrames[] = [];
 
   /** @param keyCount The server's key count if it scans in Redis' order, or 0 to disable partitioning. */
-  constructor(isMoving: (slot: number) => boolean, keyCount: number) {
+  constructor(isMoving: KeySelector, keyCount: number) {
     this.#isMoving = isMoving;
     this.partitions = new ScanPartitions(keyCount);
   }
@@ -39,7 +39,7 @@ export class ScannedKeys {
       const keyStart = reply.at;
       const end = keyStart + length;
       reply.at = end + 2;
-      if (!this.#isMoving(uncheckedKeySlot(bytes, keyStart, end))) continue;
+      if (!this.#isMoving(bytes, keyStart, end)) continue;
       this.selectedCount += 1;
       if (batch === undefined || batch.count >= keysMax) {
         // Size the buffer after the previous batch.

@@ -16,6 +16,7 @@ import type { DestinationWriter } from '../destination/destination-writer.ts';
 import type { ValuePart } from '../large-values/large-value-copier.ts';
 import { LargeValues } from '../large-values/large-values.ts';
 import type { WriteSequencer } from '../ordering/write-sequencer.ts';
+import type { KeySelector } from '../protocol/key-selector.ts';
 import type { SharedScan } from './shared-scan.ts';
 import type { SourceInfo } from './source-info.ts';
 import { SourceTransactions } from './source-transactions.ts';
@@ -28,7 +29,7 @@ export interface ReaderOptions extends SourceInfo {
   readonly onRejected: (reason: string) => void;
   readonly onProgress: () => void;
   readonly scan: SharedScan;
-  readonly isMoving: (slot: number) => boolean;
+  readonly isMoving: KeySelector;
   readonly database: number;
   /** Larger values are copied in parts. */
   readonly valueBytesMax: number;

@@ -6,11 +6,11 @@ import { err, ok, sleep, withDeadline, type Clock, type Outcome } from '@undermo
 import { systemClock } from '@undermoon/runtime/node';
 import { hasSlot, SLOT_COUNT } from '@undermoon/slots';
 import {
-  latin1KeySlot,
   listDatabasesInSlots,
   toClientDatabase,
   toServerDatabase,
 } from '@undermoon/slots/internal';
+import { validatePlacement } from '../protocol/key-selector.ts';
 import { findUnresponsive, ServerLink } from '../protocol/server-link.ts';
 import { SharedSource } from '../source/shared-source.ts';
 import { ExpiryEvents } from './expiry-events.ts';
@@ -31,7 +31,7 @@ import {
 /** Options of `startShardTransfer`. */
 export type ShardTransferOptions = Omit<
   SlotTransferOptions,
-  'database' | 'destinationDatabase' | 'owner' | 'expiries'
+  'database' | 'destinationDatabase' | 'owner' | 'expiries' | 'within'
 >;
 
 /** A transfer between two servers of an undermoon cluster. */
@@ -55,6 +55,7 @@ const PHASES = ['ended', 'connecting', 'copying', 'following'] as const;
  * belong to the slots. The destination must have no keys in those, and a failure in any of them ends the transfer.
  */
 export function startShardTransfer(options: ShardTransferOptions): ShardTransfer {
+  validatePlacement(options.placement, 'placement');
   return new DatabaseTransfers(options);
 }
 
@@ -97,7 +98,7 @@ class DatabaseTransfers implements ShardTransfer {
       source: this.#link,
       isMoving: (database, key) =>
         database === 0
-          ? hasSlot(options.slots, latin1KeySlot(key))
+          ? hasSlot(options.slots, options.placement.getLatin1Slot(key))
           : this.#transfers.has(toClientDatabase(database) ?? -1),
     });
     void this.#run();

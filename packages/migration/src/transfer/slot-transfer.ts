@@ -9,7 +9,13 @@ import {
   type Outcome,
 } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { countSlots, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+import {
+  countSlots,
+  hasSlot,
+  SLOT_COUNT,
+  type KeyPlacement,
+  type SlotRanges,
+} from '@undermoon/slots';
 import { TransferAttempt, type AttemptEnd } from './transfer-attempt.ts';
 import {
   DEFAULT_TRANSFER_LIMITS,
@@ -20,6 +26,12 @@ import {
   type TransferSpeed,
 } from '../transfer-types.ts';
 import type { KeyOwner } from '../import/key-owners.ts';
+import {
+  selectSlots,
+  validatePlacement,
+  type KeySelector,
+  type PlacedSlots,
+} from '../protocol/key-selector.ts';
 import type { TransferEndpoint } from '../protocol/server-link.ts';
 import { SharedSource } from '../source/shared-source.ts';
 import { sweepSlots, type SlotSweep } from './sweep-slots.ts';
@@ -31,7 +43,14 @@ export interface SlotTransferOptions {
   /** Pass the same object to all transfers from one source to share a stream and a scan. Default: not shared. */
   readonly shared?: SharedSource;
   readonly destination: TransferEndpoint;
+  /** The rules that decide which keys are in `slots`. Plain servers and Redis Cluster have `new KeyPlacement([])`. */
+  readonly placement: KeyPlacement;
   readonly slots: SlotRanges;
+  /**
+   * Copies only the keys that are also in these slots, for a source whose cluster has other rules than the destination's.
+   * Default: all keys in `slots`.
+   */
+  readonly within?: PlacedSlots | undefined;
   /** The database of the source server. Default: 0. */
   readonly database?: number;
   /**
@@ -100,7 +119,9 @@ const OPTION_NAMES = {
   source: 0,
   shared: 0,
   destination: 0,
+  placement: 0,
   slots: 0,
+  within: 0,
   database: 0,
   destinationDatabase: 0,
   taskId: 0,
@@ -120,13 +141,15 @@ type ResolvedOptions = SlotTransferOptions &
 
 /**
  * Starts a transfer. If it fails or is stopped, the keys copied so far remain on the destination.
- * @throws RangeError with the code `INVALID_OPTION` for an unknown option or a malformed address.
+ * @throws RangeError with the code `INVALID_OPTION` for an unknown option, a missing `placement` or a malformed address.
  */
 export function startSlotTransfer(options: SlotTransferOptions): SlotTransfer {
   rejectUnknownOptions(options, OPTION_NAMES);
   rejectUnknownOptions(options.limits ?? {}, DEFAULT_TRANSFER_LIMITS, 'limits');
   validateEndpoint(options.source, 'source');
   validateEndpoint(options.destination, 'destination');
+  validatePlacement(options.placement, 'placement');
+  if (options.within !== undefined) validatePlacement(options.within.placement, 'within.placement');
   const { taskId = randomUUID(), clock = systemClock, logger = silentLogger } = options;
   return new Transfer({ ...options, taskId, clock, logger });
 }
@@ -135,7 +158,7 @@ class Transfer implements SlotTransfer {
   readonly ready: Promise<Outcome<void, TransferErrorCode>>;
   readonly #options: ResolvedOptions;
   readonly #limits: TransferLimits;
-  readonly #isMoving: (slot: number) => boolean;
+  readonly #isMoving: KeySelector;
   readonly #running: Promise<void>;
   #settleReady: (outcome: Outcome<void, TransferErrorCode>) => void = () => undefined;
   #attempt: TransferAttempt | null = null;
@@ -153,9 +176,12 @@ class Transfer implements SlotTransfer {
   constructor(options: ResolvedOptions) {
     this.#options = options;
     this.#limits = { ...DEFAULT_TRANSFER_LIMITS, ...options.limits };
-    const moving = new Uint8Array(SLOT_COUNT);
-    for (const [start, end] of options.slots) moving.fill(1, start, end + 1);
-    this.#isMoving = (slot) => moving[slot] === 1;
+    const isInSlots = selectSlots(options);
+    const isWithin = options.within && selectSlots(options.within);
+    this.#isMoving =
+      isWithin === undefined
+        ? isInSlots
+        : (bytes, start, end) => isInSlots(bytes, start, end) && isWithin(bytes, start, end);
     this.ready = new Promise((resolve) => (this.#settleReady = resolve));
     this.#running = this.#run();
   }
@@ -234,7 +260,8 @@ class Transfer implements SlotTransfer {
       this.#sweep = sweepSlots({
         server: destination,
         database: destinationDatabase,
-        isSwept: this.#isMoving,
+        placement: this.#options.placement,
+        isSwept: (slot) => hasSlot(slots, slot),
         name,
         clock,
       });

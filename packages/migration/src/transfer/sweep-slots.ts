@@ -3,6 +3,7 @@ import { TAGGED_COMMANDS } from '@undermoon/cluster-meta';
 import { type Clock, err, ok, type Outcome, rejectUnknownOptions } from '@undermoon/runtime';
 import { getDatabaseSlot, listDatabasesInSlots, toServerDatabase } from '@undermoon/slots/internal';
 import { parseInfo } from '@undermoon/resp';
+import type { KeyPlacement } from '@undermoon/slots';
 import { createLatencyProbe } from '../pacing/latency-probe.ts';
 import { RateController } from '../pacing/rate-controller.ts';
 import type { ScanPartition } from '../source/scan-partitions.ts';
@@ -10,6 +11,7 @@ import { fetchSourceInfo } from '../source/source-info.ts';
 import { ScannedKeys } from '../source/scanned-keys.ts';
 import type { KeyFrames } from '../protocol/key-frames.ts';
 import { PACE_MIN } from '../pacing/transfer-pace.ts';
+import { validatePlacement } from '../protocol/key-selector.ts';
 import { DEFAULT_TRANSFER_LIMITS } from '../transfer-types.ts';
 import { ServerLink, type TransferEndpoint } from '../protocol/server-link.ts';
 import { validateEndpoint } from './validate-endpoint.ts';
@@ -21,6 +23,8 @@ export type SweepErrorCode = 'LOST' | 'REFUSED' | 'STOPPED';
 /** Options of `sweepSlots`. */
 export interface SweepOptions {
   readonly server: TransferEndpoint;
+  /** The cluster's rules for the slot of a key. Plain servers have `new KeyPlacement([])`. */
+  readonly placement: KeyPlacement;
   /** Selects the slots whose keys are deleted. */
   readonly isSwept: (slot: number) => boolean;
   /** The server database whose keys are deleted. Default: 0. */
@@ -43,6 +47,7 @@ export interface SlotSweep extends AsyncDisposable {
 
 const OPTION_NAMES = {
   server: 0,
+  placement: 0,
   isSwept: 0,
   database: 0,
   includesDatabases: 0,
@@ -65,6 +70,7 @@ const BYTES_PER_KEY = { deleted: 64, scanned: 16 } as const;
 export function sweepSlots(options: SweepOptions): SlotSweep {
   rejectUnknownOptions(options, OPTION_NAMES);
   validateEndpoint(options.server, 'server');
+  validatePlacement(options.placement, 'placement');
   return new Sweep(options);
 }
 
@@ -119,7 +125,7 @@ class Sweep implements SlotSweep {
   }
 
   async #run(): Promise<Outcome<number, SweepErrorCode>> {
-    const { isSwept, database: first = 0, includesDatabases = false } = this.#options;
+    const { placement, isSwept, database: first = 0, includesDatabases = false } = this.#options;
     const opened = await this.#link.open();
     if (!opened.ok) {
       return err(opened.code === 'REFUSED' ? 'REFUSED' : 'LOST', opened.message);
@@ -136,7 +142,10 @@ class Sweep implements SlotSweep {
         this.#isPaced = true;
         void this.#rate.run();
       }
-      const keys = new ScannedKeys(isSelected, isLikeRedis ? keysTotal : 0);
+      const keys = new ScannedKeys(
+        (bytes, start, end) => isSelected(placement.getSlot(bytes, start, end)),
+        isLikeRedis ? keysTotal : 0,
+      );
       await this.#sweepDatabase(keys);
       if (this.#isStopped) return err('STOPPED', 'the sweep was stopped');
     }

@@ -1,7 +1,6 @@
 import type { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
 import { err, ok, type Clock, type Outcome } from '@undermoon/runtime';
-import { latin1KeySlot } from '@undermoon/slots/internal';
 import {
   WriteSequencer,
   type Batch,
@@ -34,6 +33,7 @@ import { SourceFollower, type FollowStart } from '../source/source-follower.ts';
 import { SourceReader } from '../source/source-reader.ts';
 import { fetchSourceInfo, type SourceInfo } from '../source/source-info.ts';
 import { WriteTranslator } from '../destination/write-translator.ts';
+import { type KeySelector, isNameSelected } from '../protocol/key-selector.ts';
 import { selectDatabase } from '../protocol/select-database.ts';
 import type { ExpiryEvents } from './expiry-events.ts';
 
@@ -41,7 +41,7 @@ export interface AttemptOptions {
   readonly source: TransferEndpoint;
   readonly shared: SharedSource;
   readonly destination: TransferEndpoint;
-  readonly isMoving: (slot: number) => boolean;
+  readonly isMoving: KeySelector;
   readonly database: number;
   readonly destinationDatabase: number;
   /** True if all keys of the destination database come from this transfer. */
@@ -479,7 +479,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     if (this.#writer.isIdle) owned.release(recopies);
     const { isMoving } = this.#options;
     const requested = owned.takeRequested(recopies);
-    sequencer.onFailedWrite(requested.filter((key) => isMoving(latin1KeySlot(key))));
+    sequencer.onFailedWrite(requested.filter((key) => isNameSelected(isMoving, key)));
     if (!isScanned || !owned.hasStaleKeys) return;
     void owned
       .deleteStaleKeys(this.#destination, this.#writer, recopies, () => this.#isEnded)

@@ -3,7 +3,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { SharedSource, SlotSweep } from '@undermoon/migration';
 import type { Logger } from '@undermoon/runtime';
-import type { SlotRanges } from '@undermoon/slots';
+import type { KeyPlacement, SlotRanges } from '@undermoon/slots';
 import type { MemberDeadlines } from '../../control/member-deadlines.ts';
 import type { TaskEnd } from './task-end.ts';
 import type { RecordStore, ServerAccess } from './record-store.ts';
@@ -34,6 +34,8 @@ export interface MigrationContext extends ServerAccess {
    * See `ServerRuns`.
    */
   getRunId(server: NodeAddress): string | null | undefined;
+  /** Returns the cluster's rules for the slot of a key, which do not change during a migration. */
+  getPlacement(): KeyPlacement;
   /** Returns the reader and writer of a server's record. */
   getStore(server: NodeAddress): RecordStore;
   /** Returns the state that all transfers from one server share. */

@@ -354,6 +354,7 @@ export class MigrationSource {
       },
       shared: this.#context.getSharedSource(meta.srcNodeAddress),
       destination: servers.getTransferEndpoint(meta.dstNodeAddress),
+      placement: this.#context.getPlacement(),
       slots,
       taskId,
       clock,

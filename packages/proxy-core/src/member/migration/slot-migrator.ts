@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import {
+  getKeyPlacement,
   NO_PROGRESS,
   type Heartbeat,
   type MigrationProgress,
@@ -68,6 +69,8 @@ export class SlotMigrator {
   #isUpdating = false;
   /** The routing table last published to the event loops. */
   #routed: RoutingTable = EMPTY_TABLE;
+  /** That of the latest metadata, which arrives before `#routed` is built from it. */
+  #placement = getKeyPlacement(EMPTY_TABLE.config);
 
   constructor(options: SlotMigratorOptions) {
     this.#options = options;
@@ -77,6 +80,7 @@ export class SlotMigrator {
         if (!this.#isUpdating) options.onRoutes();
       },
       getStore: (server) => this.#getStore(server),
+      getPlacement: () => this.#placement,
       getSharedSource: (server) => this.#getSharedSource(server),
       getRunId: (server) => this.#routed.runs.get(server),
       settle: (server) => this.#settle(server),
@@ -92,6 +96,7 @@ export class SlotMigrator {
 
   /** Applies new metadata. Called before the event loops receive the new routing table. */
   onTable(table: RoutingTable): void {
+    this.#placement = getKeyPlacement(table.config);
     this.#isUpdating = true;
     const ends = listTaskEnds(table);
     const previousSources = new Map(this.#sources);
@@ -342,6 +347,7 @@ export class SlotMigrator {
     for (const [start, end] of ranges) marks.fill(1, start, end + 1);
     return sweepSlots({
       server: servers.getOwnTransferEndpoint(address),
+      placement: this.#placement,
       isSwept: (slot) => marks[slot] === 1 && isNeeded(),
       // Each client database other than 0 belongs to one slot, and is deleted with it.
       includesDatabases: true,
