@@ -20,6 +20,11 @@ export const JSON_FIELDS: Readonly<Record<string, string>> = {
     'changes (name, from, to), risks, notes, pending (proxies that have not confirmed), warnings (from Redis servers)',
   'cluster config unset':
     'changes (name, from, to), risks, notes, pending (proxies that have not confirmed), warnings (from Redis servers)',
+  'cluster prefix list': 'prefixes: prefix, slot, master, state (active, adding or removing)',
+  'cluster prefix add':
+    'first plan, with changes, pausedKeys, movedKeys, movedBytes and isEstimate; then prefixes, unless nothing changes',
+  'cluster prefix remove':
+    'first plan, with changes, pausedKeys, movedKeys, movedBytes and isEstimate; then prefixes, unless nothing changes',
   'metadata dump': 'dumped',
   'metadata restore': 'restored',
   forget: 'forgotten',

@@ -131,3 +131,5 @@ export type {
 export { watchCluster } from './status/watch-cluster.ts';
 export type { WatchClusterOptions } from './status/watch-cluster.ts';
 export type { UpstreamProxyOptions } from './upstream-proxy.ts';
+export { changeKeyPrefixes, listKeyPrefixes, planKeyPrefixes } from './clusters/key-prefixes.ts';
+export type { PrefixOptions, PrefixPlan, PrefixRule } from './clusters/key-prefixes.ts';

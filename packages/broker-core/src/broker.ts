@@ -43,6 +43,7 @@ import { ScaleJobs } from './jobs/scale-jobs.ts';
 import { SpareSurvey } from './surveys/spare-survey.ts';
 import { StoreRunner } from './store/store-runner.ts';
 import { WatchHub } from './store/watch-hub.ts';
+import { PrefixLoop } from './jobs/prefix-loop.ts';
 
 /** Creates a broker. Nothing is opened until `start()` or `listen()`. Throws INVALID_OPTION naming the invalid option. */
 export function createBroker(options: BrokerOptions = {}): Broker {
@@ -59,6 +60,7 @@ interface Components {
   readonly forwarding: Server.Forwarding | null;
   readonly recovery: RoleRecovery;
   readonly reconciler: ReconcileLoop;
+  readonly prefixes: PrefixLoop;
   readonly links: Server.LinkSurvey;
   readonly clientPorts: ClientPortLoop;
   readonly applyContext: () => ApplyContext;
@@ -178,6 +180,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     this.#mount.open(running.app);
     running.replicator.start();
     running.reconciler.wake();
+    running.prefixes.wake();
     running.clientPorts.wake();
     if (isShared(storage)) storage.announce(this.#advertisedUrl ?? '');
     void this.#memberWatch.run(this.#options, running.reporters, this.#advertisedUrl);
@@ -289,6 +292,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     replicator.stop();
     recovery.stop();
     running.reconciler.stop();
+    running.prefixes.stop();
     running.clientPorts.stop();
     this.#memberWatch.stop();
     running.links.stop();
@@ -360,6 +364,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       onCommitted: (before, after) => {
         hub.publish(before, after);
         reconciler.wake();
+        prefixes.wake();
         clientPorts.wake();
       },
       aroundSave: (save) => metrics.timeSave(save),
@@ -369,6 +374,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     const isActive = (): boolean => runner.isWriter && !metrics.isStandby;
     const loop = { ...options, runner, context: applyContext, isActive };
     const reconciler = new ReconcileLoop({ ...loop, switchingClusters: this.#switchingClusters });
+    const prefixes = new PrefixLoop(loop);
     const links = this.#createLinkSurvey(runner, isActive);
     const clientPorts = new ClientPortLoop({ ...loop, reporters, links });
     const scaleJobs = new ScaleJobs({ ...options, runner });
@@ -399,7 +405,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
     app.addHook('preClose', async () => spares.stop());
     this.#closeConnectionsWhenClosing(app);
     const forwarding = this.#installForwarding(app);
-    return { ...context, app, forwarding, reconciler };
+    return { ...context, app, forwarding, reconciler, prefixes };
   }
 
   #createLinkSurvey(runner: StoreRunner, isLeader: () => boolean): Server.LinkSurvey {

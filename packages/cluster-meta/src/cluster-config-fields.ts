@@ -224,8 +224,8 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
   },
   {
     name: 'key_prefix_change',
-    doc: 'While keys move to the slots of new prefixes: the epoch at which that began, a colon, and the new key_prefixes.',
-    expected: 'an epoch, a colon and prefixes',
+    doc: 'While keys move to the slots of new prefixes: the epoch at which that began, its phase and the new key_prefixes, separated by colons.',
+    expected: 'an epoch, a phase and prefixes',
     jsonSchema: { type: 'string' },
     managedBy: PREFIX_COMMANDS,
     findRisk: () => null,

@@ -83,6 +83,13 @@ export interface PrefixChange {
   readonly id: number;
   /** The `keyPrefixes` after it. */
   readonly prefixes: readonly string[];
+  /**
+   * - `pausing`: proxies finish the commands in flight, and let no new one use the keys.
+   * - `copying`: each master fetches the keys that it will have.
+   * - `deleting`: each master deletes those that it will not have.
+   * - `undoing`: the copy has failed, so each master deletes what it has fetched.
+   */
+  readonly phase: 'pausing' | 'copying' | 'deleting' | 'undoing';
 }
 
 /** Pacing of the undermoon 0.6.2 migration protocol. */

@@ -309,8 +309,16 @@ export type { PrefixChange } from './cluster-config.ts';
 export {
   DEFAULT_KEY_PREFIXES,
   findPrefixProblem,
+  formatPrefixChange,
   formatPrefixes,
   getKeyPlacement,
   listMovingPrefixes,
   parsePrefixes,
 } from './key-prefixes.ts';
+export {
+  encodePrefixStep,
+  encodePrefixStepResult,
+  parsePrefixStep,
+  parsePrefixStepResult,
+} from './umctl/prefix-step.ts';
+export type { PrefixStep, PrefixStepResult, SettledMaster } from './umctl/prefix-step.ts';

@@ -16,6 +16,7 @@ export const DEFAULT_KEY_PREFIXES: readonly string[] = [
 ];
 
 const PREFIXES_MAX = 64;
+const PHASES = ['pausing', 'copying', 'deleting', 'undoing'] as const;
 
 type Rules = Pick<ClusterConfig, 'keyPrefixes' | 'prefixChange'>;
 
@@ -28,10 +29,12 @@ export function getKeyPlacement({ keyPrefixes }: Rules): KeyPlacement {
   return getOrCreate(PLACEMENTS, keyPrefixes, () => new KeyPlacement(keyPrefixes));
 }
 
-/** Lists the prefixes that a change in progress adds or removes. */
-export function listMovingPrefixes({ keyPrefixes, prefixChange }: Rules): string[] {
-  if (prefixChange === undefined) return [];
-  return [...new Set(keyPrefixes).symmetricDifference(new Set(prefixChange.prefixes))].toSorted();
+/** Lists the prefixes that only one of two sets of rules has. By default, the second is that of the change in progress. */
+export function listMovingPrefixes(
+  { keyPrefixes = [], prefixChange }: Rules,
+  other: readonly string[] = prefixChange?.prefixes ?? keyPrefixes,
+): string[] {
+  return [...new Set(keyPrefixes).symmetricDifference(new Set(other))].toSorted();
 }
 
 /** Says why these prefixes cannot be the rules of a cluster, or returns `null` if they can. */
@@ -63,13 +66,18 @@ export function parsePrefixes(text: unknown): string[] | null {
   return isValid ? prefixes : null;
 }
 
+/** Returns the value of the setting `key_prefix_change`. */
 export function formatPrefixChange(change: PrefixChange | undefined): string {
-  return change === undefined ? '' : `${change.id}:${formatPrefixes(change.prefixes)}`;
+  return change === undefined
+    ? ''
+    : `${change.id}:${change.phase}:${formatPrefixes(change.prefixes)}`;
 }
 
 /** Reverses `formatPrefixChange` for a change. Returns `null` for any other text. */
 export function parsePrefixChange(text: unknown): PrefixChange | null {
-  const [, id, list] = (typeof text === 'string' && /^(\d{1,15}):(.*)$/.exec(text)) || [];
+  const [, id, name, list] =
+    (typeof text === 'string' && /^(\d{1,15}):(\w+):(.*)$/.exec(text)) || [];
+  const phase = PHASES.find((each) => each === name);
   const prefixes = parsePrefixes(list);
-  return prefixes && { id: Number(id), prefixes };
+  return prefixes && phase ? { id: Number(id), prefixes, phase } : null;
 }

@@ -15,6 +15,7 @@ const MODULES: readonly (readonly [words: readonly string[], load: Loader])[] = 
   [['cluster'], async () => (await import('./cluster.ts')).CLUSTER_COMMANDS],
   [['cluster'], async () => (await import('./scale.ts')).SCALE_COMMANDS],
   [['cluster'], async () => (await import('./config.ts')).CONFIG_COMMANDS],
+  [['cluster'], async () => (await import('./prefix.ts')).PREFIX_COMMANDS],
   [['user'], async () => (await import('./user.ts')).USER_COMMANDS],
   [['import'], async () => (await import('./import.ts')).IMPORT_COMMAND],
   [['backup'], async () => (await import('./backup.ts')).BACKUP_COMMANDS],

@@ -8,7 +8,7 @@ import type { DrainOptions, FailoverOptions } from '../proxies/role-changes.ts';
 
 /** The fields of each kind of action. They mean the same as the options of the operation that carries it out. */
 export interface ActionFields {
-  create: Omit<CreateClusterOptions, keyof AdminOptions>;
+  create: Omit<CreateClusterOptions, keyof AdminOptions | 'keyPrefixes'>;
   /** Without a count, it waits for the change that is in progress. */
   scale: Pick<ScaleOptions, 'cluster' | 'shards' | 'replicas' | 'force' | 'detach'>;
   /** `masters` moves the master roles back to their preferred servers. The others migrate slots. */

@@ -1,5 +1,5 @@
 import type { ClusterPlan, NewCluster } from '@undermoon/broker-api/client';
-import { CLUSTER_DEFAULTS, DURABILITIES as MODES } from '@undermoon/cluster-meta';
+import { formatPrefixes, CLUSTER_DEFAULTS, DURABILITIES as MODES } from '@undermoon/cluster-meta';
 import {
   checkPositiveInteger,
   invalidArgument,
@@ -10,6 +10,7 @@ import {
 import { AdminError } from '../errors.ts';
 import { countKeysWithFallback } from '../key-counts.ts';
 import { checkShapeOptions, rethrowShapeError, type ShapeOptions } from './shape-request.ts';
+import { readPrefixes } from './key-prefixes.ts';
 
 /** The values of a cluster's `durability` setting. */
 export const DURABILITIES: readonly string[] = MODES;
@@ -22,6 +23,7 @@ const OPTION_NAMES = [
   'durability',
   'sharding',
   'recreateLostShards',
+  'keyPrefixes',
 ] as const;
 
 /** Options of `createCluster`. It needs `shards` or `nodes`, and `replicas` defaults to 1. */
@@ -34,6 +36,8 @@ export interface CreateClusterOptions extends ClusterOptions, ShapeOptions {
   readonly sharding?: boolean | undefined;
   /** The setting `recreate_lost_shards`, which needs `replicas: 0`. Default: false. */
   readonly recreateLostShards?: boolean | undefined;
+  /** The prefixes whose keys share a slot. Default: those of common job queues, or none with `nodes`. */
+  readonly keyPrefixes?: readonly string[] | undefined;
 }
 
 /** The result of `createCluster`. */
@@ -81,7 +85,8 @@ function readRequest(options: CreateClusterOptions): NewCluster {
     throw invalidArgument('durability', DURABILITIES.join(', '), options.durability);
   }
   const { sharding, recreateLostShards } = options;
-  return { ...readSize(options), durability, sharding, recreateLostShards };
+  const keyPrefixes = options.keyPrefixes && formatPrefixes(readPrefixes(options.keyPrefixes));
+  return { ...readSize(options), durability, sharding, recreateLostShards, keyPrefixes };
 }
 
 function readSize(options: CreateClusterOptions): NewCluster {

@@ -73,7 +73,7 @@ export async function runQueries<Result>(
  * Sends a command to all proxies of a cluster, directly if possible, and otherwise through the broker.
  * @throws AdminError REFUSED if the cluster does not exist, or if no proxy gives a valid reply
  */
-async function queryProxies<T>(
+export async function queryProxies<T>(
   context: Context,
   name: string,
   query: ProxyQuery<T>,

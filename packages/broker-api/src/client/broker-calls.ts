@@ -332,6 +332,8 @@ export type NewCluster = (ClusterShape | { readonly nodeNumber: number }) & {
   readonly sharding?: boolean | undefined;
   /** Replaces a lost master by an empty server. Needs `replicas: 0`. Default: false. */
   readonly recreateLostShards?: boolean | undefined;
+  /** The prefix rules, as in `bull:* rq:*`. Default: those of common job queues, or none with `nodeNumber`. */
+  readonly keyPrefixes?: string | undefined;
 };
 
 /** Set `isForced` to skip the safety checks and accept possible data loss. */

@@ -147,7 +147,7 @@ function tokenCalls({ call }: RouteCalls): TokenCalls {
 
 /** An option that was dropped silently could leave the cluster with a weaker durability than was asked for. */
 function checkNewCluster(options: unknown, extra: readonly unknown[] = []): void {
-  const settings = ['durability', 'sharding', 'recreateLostShards'];
+  const settings = ['durability', 'sharding', 'recreateLostShards', 'keyPrefixes'];
   const known = ['shards', 'replicas', 'nodeNumber', ...settings];
   const message =
     extra.length > 0

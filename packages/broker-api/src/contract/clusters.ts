@@ -144,6 +144,8 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
         durability: omitNull(z.enum(DURABILITIES).nullable()),
         sharding: z.boolean().optional(),
         recreateLostShards: z.boolean().optional(),
+        /** The setting `key_prefixes`. Default: those of common job queues, or none with `node_number`. */
+        keyPrefixes: z.string().optional(),
       },
       {},
       createCreationObject,
@@ -247,6 +249,7 @@ export const CLUSTER_ROUTES = defineRoutes('clusters', {
       'ROLE_MISMATCH',
       'INVALID_SHAPE',
       'DURABILITY_UNSUPPORTED',
+      'VERSIONS_DIFFER',
     ],
   },
   balanceCluster: {

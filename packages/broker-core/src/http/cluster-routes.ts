@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import type { ConfigChanges, StoredCluster } from '@undermoon/broker-api';
 import { fitsInMemory, isIdle } from '@undermoon/broker-api/internal';
 import {
+  parsePrefixes,
   CLUSTER_DEFAULTS,
   findServerValue,
   parseClusterName,
@@ -60,6 +61,11 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
       const message = 'node_number: required, unless shards is given';
       return { ok: false, code: 'INVALID_BODY', message, field: 'node_number' };
     }
+    const keyPrefixes = parsePrefixes(body.keyPrefixes ?? '');
+    if (keyPrefixes === null) {
+      const message = 'key_prefixes: expected prefixes that each end with *, separated by spaces';
+      return { ok: false, code: 'INVALID_BODY', message, field: 'key_prefixes' };
+    }
     const requested = {
       kind: 'create-cluster',
       name,
@@ -67,6 +73,7 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
       durability,
       sharding,
       recreateLostShards,
+      keyPrefixes,
       ...size,
     } as const;
     // The tools of undermoon 0.6.2 create clusters by node count, and cannot ask for the only mode that its proxies have.

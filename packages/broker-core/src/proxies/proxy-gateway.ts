@@ -13,6 +13,7 @@ import type { ProxyAccess } from './proxy-command.ts';
 import { relayKeys, relayStatus } from './relay-status.ts';
 import { requestCancel } from './request-cancel.ts';
 import { fetchSlotStats, type FetchSlotStats } from './sample-cluster.ts';
+import { lacksPrefixes, requestPrefixStep } from './prefix-steps.ts';
 
 /** A request whose last parameter, the `ProxyAccess`, is already bound. */
 type WithAccess<Request> = Request extends (...args: [...infer Args, ProxyAccess]) => infer Result
@@ -41,6 +42,8 @@ export interface ProxyGateway {
     targets: readonly LinkTarget[],
     clock: Clock,
   ) => ReturnType<typeof checkLinks>;
+  readonly lacksPrefixes: WithAccess<typeof lacksPrefixes>;
+  readonly requestPrefixStep: WithAccess<typeof requestPrefixStep>;
   readonly requestCancel: WithAccess<typeof requestCancel>;
 }
 
@@ -63,6 +66,8 @@ export function createProxyGateway(access: ProxyAccess): ProxyGateway {
     relayStatus: (proxy) => relayStatus(proxy, access),
     relayKeys: (proxy, cluster, command) => relayKeys(proxy, cluster, command, access),
     checkLinks: (proxy, targets, clock) => checkLinks(proxy, targets, access, clock),
+    lacksPrefixes: (proxy) => lacksPrefixes(proxy, access),
+    requestPrefixStep: (proxy, step) => requestPrefixStep(proxy, step, access),
     requestCancel: (task) => requestCancel(task, access),
   };
 }

@@ -140,7 +140,7 @@ export class AuditLog {
     // A standby repeats this request for as long as it lacks servers.
     if (command.kind === 'shape-standby' && events.length === 0) return;
     // The timeline has the broker's own steps.
-    if (command.kind === 'reconcile') return;
+    if (command.kind === 'reconcile' || command.kind === 'advance-prefixes') return;
     // Every coordinator relays the same requests until they are confirmed, so only the applied ones are logged.
     if (command.kind === 'sync-shards') {
       for (const event of events) {

@@ -327,6 +327,7 @@ function describeClusterEvent(event: ClusterEvent, { command }: PendingChange): 
     case 'nodes-removed':
       return { kind, message: `${event.nodeNumber} nodes were removed from cluster ${name}.` };
     case 'config-changed': {
+      if (event.summary) return { kind, message: event.summary };
       if (event.role) return { kind, message: `The role of cluster ${name} is now ${event.role}.` };
       // These were accepted, so they are settings that any token of the cluster can read.
       const changes =

@@ -15,10 +15,37 @@ export function checkSupport(
   step: StoreStep,
   gateway: ProxyGateway,
 ): Promise<StoreError | null> | null {
-  const migration = checkMigrationSupport(before, step, gateway);
-  const durability = checkDurabilitySupport(before, step, gateway);
-  if (migration === null) return durability;
-  return migration.then((error) => error ?? durability);
+  const checks = [checkMigrationSupport, checkDurabilitySupport, checkPrefixSupport]
+    .map((check) => check(before, step, gateway))
+    .filter((check) => check !== null);
+  if (checks.length === 0) return null;
+  return Promise.all(checks).then((errors) => errors.find((error) => error !== null) ?? null);
+}
+
+/** Rejects the first prefix rule of a cluster that has a proxy of an earlier release, which would refuse its metadata. */
+function checkPrefixSupport(
+  before: StoreState,
+  { state, events }: StoreStep,
+  { lacksPrefixes }: ProxyGateway,
+): Promise<StoreError | null> | null {
+  const event = events.find(({ kind }) => REQUESTS.has(kind));
+  const cluster = event && 'name' in event ? state.clusters.get(event.name) : undefined;
+  if (!cluster || !hasPrefixes(cluster) || hasPrefixes(before.clusters.get(cluster.name)))
+    return null;
+  const proxies = cluster.proxies.filter((proxy) => !state.failedProxies.has(proxy));
+  return mapInBatches(proxies, lacksPrefixes).then((lacks) => {
+    const old = proxies.find((_, index) => lacks[index]);
+    if (old === undefined) return null;
+    const instead = before.clusters.has(cluster.name)
+      ? ''
+      : ', or create the cluster with an empty key_prefixes';
+    const message = `proxy ${old} runs a release without prefix rules. Upgrade all proxies and coordinators first${instead}`;
+    return { ok: false, code: 'VERSIONS_DIFFER', message };
+  });
+}
+
+function hasPrefixes(cluster: StoredCluster | undefined): boolean {
+  return (cluster?.config.keyPrefixes ?? cluster?.config.prefixChange) !== undefined;
 }
 
 /**

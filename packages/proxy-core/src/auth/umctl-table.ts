@@ -42,6 +42,7 @@ const SUBCOMMANDS = {
   REPLUSER: { permission: 'CONTROL', runsOn: 'control' },
   SENTINEL: { permission: 'CONTROL', runsOn: 'control' },
   SETCLUSTER: { permission: 'CONTROL', runsOn: 'control' },
+  PREFIXES: { permission: 'CONTROL', runsOn: 'control' },
   SETREPL: { permission: 'CONTROL', runsOn: 'control' },
   SHUTDOWN: { permission: 'CONTROL', runsOn: 'control' },
   SLOTSTATS: { permission: 'CONTROL', runsOn: 'control' },

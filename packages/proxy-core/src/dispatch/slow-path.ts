@@ -46,6 +46,8 @@ import { parkForOtherDatabases } from '../forwarding/database-order.ts';
 import { parkToLeaveMirror } from '../forwarding/bind-client.ts';
 import { addReadonlyErrors } from './reader-port.ts';
 import { REPLY_AFTER_FAILURE } from '../forwarding/write-kinds.ts';
+import { parkForMovingKeys } from './moving-keys.ts';
+import { parkForPlacedKeys } from '../forwarding/placed-keys.ts';
 
 /** Runs any command that the fast path did not handle, applying checks in the same order as Redis. */
 export function handleSlowPath(client: Client, scanner: RequestScanner, span: Span): Progress {
@@ -147,6 +149,11 @@ function callHandler(client: Client, scanner: RequestScanner, span: Span): Progr
     rejectCommand(client, id, REPLY_AFTER_FAILURE);
     return 'done';
   }
+  const { prefixPause, placement, isStandalone } = client.context;
+  if (prefixPause.isOn && parkForMovingKeys(client, { scanner, span, id })) return 'parked';
+  const mayForward =
+    client.session.forwardsPlacedKeys || (!isStandalone && placement.prefixes.length > 0);
+  if (mayForward && parkForPlacedKeys(client, { scanner, span, id })) return 'parked';
   if (parkForOtherDatabases(client, id) || parkForOperations(client, id)) return 'parked';
   if (id === COMMAND_ID.FLUSHDB || id === COMMAND_ID.FLUSHALL)
     client.context.counters[FLUSH_REQUESTS]!++;

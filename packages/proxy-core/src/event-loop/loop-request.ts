@@ -102,6 +102,8 @@ const KINDS = {
    * `server` is `null`, waits only for the table. Counts the connections for which this could not be confirmed.
    */
   settle: sum as Query<number, { server: NodeAddress | null }>,
+  /** Counts the clients that may still use a key that this change of the prefix rules moves. See `prefix-pause.ts`. */
+  'moving-keys': sum as Query<number, { change: string }>,
   /**
    * Counts the replies pending from `master`. With `isNow`, also abandons them and stops using the master until
    * metadata with this epoch arrives.

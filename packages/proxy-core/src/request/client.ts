@@ -39,6 +39,8 @@ export const NO_REPLY: Buffer = Buffer.alloc(0);
 export interface Blocking {
   /** The slot that routes the command, if it waits on one server. */
   readonly slot?: number;
+  /** Returns its keys, perhaps among its other arguments. */
+  listNames?(): readonly Buffer[];
   /** Implements CLIENT UNBLOCK. `callback` receives whether the command was unblocked, possibly synchronously. */
   unblock(reason: 'TIMEOUT' | 'ERROR', callback: (isEnded: boolean) => void): void;
   /** Ends the command with an error reply, unless it has already got its result. Not every command supports this. */

@@ -45,8 +45,14 @@ export function sendDeferredNotifications(client: Client, container: number): vo
  * change its meaning.
  */
 export function stopForwarding(client: Client): void {
-  const { port, isReadonly, isRedirected } = client.session;
-  const mode = { port, isReadonly, isRedirected, wantsMigrationNotifications: false };
+  const { port, isReadonly, isRedirected, forwardsPlacedKeys } = client.session;
+  const mode = {
+    port,
+    isReadonly,
+    isRedirected,
+    forwardsPlacedKeys,
+    wantsMigrationNotifications: false,
+  };
   client.context = client.context.getContext(mode);
 }
 

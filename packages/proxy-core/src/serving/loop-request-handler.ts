@@ -62,6 +62,7 @@ function createHandlers(parts: LoopParts): Handlers {
     pause: sync(({ isForAll, forMs }, { clock }) =>
       clients.pause({ isForAll, untilMs: clock.monotonicMs() + forMs }),
     ),
+    'moving-keys': sync(({ change }, { prefixPause }) => prefixPause.countBusy(change)),
     unpause: sync(() => clients.unpause()),
     unblock: ({ client: id, port, reason }, respond) => {
       const client = clients.find(id);

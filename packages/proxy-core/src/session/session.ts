@@ -79,6 +79,10 @@ export const SLOW_PATH = {
   LOCKED: 4_194_304,
   /** The cluster is not a primary. See `cluster-role.ts`. */
   ROLE: 8_388_608,
+  /** The prefix rules are changing. See `moving-keys.ts`. */
+  MOVING_KEYS: 16_777_216,
+  /** `forwardsPlacedKeys` is set. */
+  PLACED_KEYS: 33_554_432,
 } as const;
 
 const NO_PREFIX = Buffer.alloc(0);
@@ -148,6 +152,8 @@ export class Session {
   isPeerLink = false;
   /** Set if the client is another proxy that asked for redirects, even if clients of this port never get them. */
   isRedirected = false;
+  /** Set while a cluster client uses keys that a prefix rule has placed elsewhere. See `placed-keys.ts`. */
+  forwardsPlacedKeys = false;
   /** Set if the client is another proxy or the control plane, and has logged in as such. Set by `logIn`. */
   isSystemUser = false;
   /** Set if the client shares the proxy's login for the upstream. Set by `logIn`. */

@@ -35,6 +35,7 @@ import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/chunk
 import { computeSlotQuotas } from '../placement/plan-slots.ts';
 import { createShard, findSettingConflict, getShapeStatus, storeShards } from '../state/shape.ts';
 import { planShape } from './shape-ops.ts';
+import { beginPrefixChange } from './prefix-ops.ts';
 
 /** Creates a cluster from free proxies and distributes all slots across its masters by weight. */
 export function createCluster(
@@ -42,7 +43,7 @@ export function createCluster(
   command: Extract<StoreCommand, { kind: 'create-cluster' }>,
   context: ApplyContext,
 ): StoreStep {
-  const { name, durability } = command;
+  const { name, durability, keyPrefixes = [] } = command;
   if (state.enableOrderedProxy && state.clusters.size > 0) {
     const message = 'ordered mode supports only one cluster';
     return rejected(state, 'ONE_CLUSTER_ALREADY_EXISTED', message);
@@ -56,6 +57,7 @@ export function createCluster(
     durability: durability ?? CLUSTER_DEFAULTS.durability,
     sharding: command.sharding ?? defaults.sharding,
     recreateLostShards: command.recreateLostShards ?? defaults.recreateLostShards,
+    ...(keyPrefixes.length > 0 && { keyPrefixes }),
   };
   const empty = { ...createEmptyCluster(name, config), ...(command.id && { id: command.id }) };
   let cluster: StoredCluster | StoreError;
@@ -92,7 +94,7 @@ export function deleteCluster(state: StoreState, name: ClusterName): StoreStep {
   return done(next, [{ kind: 'cluster-deleted', name }]);
 }
 
-/** Proxies receive these as config fields, but only their own commands may change them. */
+/** Proxies receive these as config fields, but only their own commands may change them. `key_prefixes` comes alone. */
 const MANAGED_FIELDS: readonly string[] = [
   'migration_paused',
   'role',
@@ -117,6 +119,9 @@ export function changeConfig(
 ): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
+  const [first] = changes;
+  if (changes.length === 1 && first?.[0].toLowerCase() === 'key_prefixes')
+    return beginPrefixChange(state, cluster, first[1]);
   if (
     isMigrating(cluster) &&
     changes.some(([key]) => !canChangeDuringMigration(key.toLowerCase()))

@@ -64,6 +64,7 @@ export interface StoreCommands {
     durability?: Durability | null | undefined;
     sharding?: boolean | undefined;
     recreateLostShards?: boolean | null | undefined;
+    keyPrefixes?: readonly string[] | undefined;
     id?: string;
   } & ({ nodeNumber: number } | { shards: number; replicas: number });
   /** See `ShapeRequest`. */
@@ -88,6 +89,8 @@ export interface StoreCommands {
     agreed?: readonly MigrationTask[];
   };
   'delete-cluster': { name: ClusterName };
+  /** The proxies have ended a phase of a change of the prefix rules at this epoch of the cluster, or have failed. */
+  'advance-prefixes': { name: ClusterName; epoch: Epoch; failure: string | null };
   'change-config': { name: ClusterName; changes: ConfigChanges };
   /** Stores a user unless it differs from `previous` by now. Both have hashes only. */
   'set-user': { name: ClusterName; user: ClusterUser; previous: ClusterUser | null };
@@ -242,7 +245,7 @@ export interface StoreEvents {
   'cluster-created': { name: ClusterName; nodeNumber: number };
   'cluster-deleted': { name: ClusterName };
   /** `role` is set if that is what has changed. */
-  'config-changed': { name: ClusterName; role?: string };
+  'config-changed': { name: ClusterName; role?: string; summary?: string };
   'user-set': { name: ClusterName; user: string };
   'user-deleted': { name: ClusterName; user: string };
   'cluster-balanced': { name: ClusterName };

@@ -26,7 +26,7 @@ import { Scheduler } from './scheduler.ts';
 import { fetchFacts, syncDisk } from './server-records.ts';
 import { ShardLinks } from './shard-links.ts';
 import { ShardSide } from './shard-side.ts';
-import { isResharded } from './shard-map.ts';
+import { isMisplaced, isResharded } from './shard-map.ts';
 import { REPLY_RESHARDED } from '../../protocol/replies.ts';
 
 export class LoopAtomicCommands implements AtomicCommands<Client> {
@@ -87,7 +87,8 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
 
   async #handle(request: Request): Promise<Response> {
     const { table, loops, logger } = this.#servers.cluster;
-    if (request.cluster !== table.clusterName) return LATER;
+    if (request.cluster !== table.clusterName || isMisplaced(this.#servers.cluster, request))
+      return LATER;
     if (isResharded(this.#servers.cluster, request)) return failWith('rejected', REPLY_RESHARDED);
     try {
       if (request.verb === 'run') return await runDirectly(this.#servers, request);
@@ -125,10 +126,12 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
 
   awaitHandover(server: NodeAddress | null, callback: (isOver: boolean) => void): void {
     // With several event loops, the slots are blocked before the table that lists their handover is in use.
-    const { slots, table } = this.#servers.cluster;
-    if (this.#side === null || server === null || slots === table.slots) callback(true);
-    else
-      this.#side.holds.awaitHandover(server, (slot) => slots[slot] !== table.slots[slot], callback);
+    const { slots, table, prefixPause } = this.#servers.cluster;
+    const { isSealed } = prefixPause;
+    const isLeaving = (slot: number): boolean => isSealed || slots[slot] !== table.slots[slot];
+    if (this.#side === null || server === null || (slots === table.slots && !isSealed))
+      callback(true);
+    else this.#side.holds.awaitHandover(server, isLeaving, callback);
   }
 
   /** Only the first event loop has any. The oldest come first. */

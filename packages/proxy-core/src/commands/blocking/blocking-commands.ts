@@ -6,7 +6,12 @@ import { COMMAND_FLAG, COMMAND_ID, hasFlag, resolveCommand, SLOT_NONE } from '@u
 import { parseBlockingTimeoutMs, shortenTimeout } from './blocking-timeout.ts';
 import { resolveLastIds } from './last-ids.ts';
 import { parseRedirection } from '../../routing/read-redirection.ts';
-import { errorReply, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
+import {
+  getBulkPayload,
+  splitElements,
+  errorReply,
+  REPLY_SLOT_DOWN,
+} from '../../protocol/replies.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import {
   closeConnection,
@@ -191,6 +196,10 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     }
     this.client.expectReplies(connection);
     this.client.afterReplies(() => this.#finish());
+  }
+
+  listNames(): readonly Buffer[] {
+    return splitElements(this.#command).map(getBulkPayload);
   }
 
   /** Implements CLIENT UNBLOCK. `callback` gets `true` if the server has unblocked the command. */

@@ -96,6 +96,10 @@ export class PollingCall implements Blocking, KeyWaiter {
     return new Promise((resolve) => this.#wakers.push(resolve));
   }
 
+  listNames(): readonly Buffer[] {
+    return this.#command.keys;
+  }
+
   unblock(reason: 'TIMEOUT' | 'ERROR', callback: (isEnded: boolean) => void): void {
     this.fail(reason === 'ERROR' ? UNBLOCKED : this.#command.timeoutReply());
     callback(true);

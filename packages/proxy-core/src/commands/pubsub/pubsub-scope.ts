@@ -1,7 +1,8 @@
 // Decides from which servers a subscriber gets messages, and which keyspace notifications are passed on to it.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getDatabaseSlot, toClientDatabase } from '@undermoon/slots/internal';
-import { getKeyPlacement } from '@undermoon/cluster-meta';
+import { listMovingPrefixes, getKeyPlacement } from '@undermoon/cluster-meta';
+import { KeyPlacement } from '@undermoon/slots';
 import type { RoutingTable } from '../../routing/routing-table.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
 import { RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
@@ -59,6 +60,11 @@ export function isServedKey(
   // Only database 0 is sharded by key. Every other database lives in one slot.
   const slot =
     database === 0 ? getKeyPlacement(config).getLatin1Slot(key) : getDatabaseSlot(database);
+  // The old copies of keys that have moved to the slots of new prefix rules.
+  if (database === 0 && config.prefixChange?.phase === 'deleting') {
+    const moving = new KeyPlacement(listMovingPrefixes(config));
+    if (moving.findPrefix(Buffer.from(key, 'latin1'), 0, key.length) !== null) return false;
+  }
   // Migrations and transactions across shards use reserved keys among those of clients.
   return localNodes[slots[slot] ?? -1] === server && !key.startsWith(RESERVED_KEY_PREFIX);
 }

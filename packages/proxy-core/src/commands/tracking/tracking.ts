@@ -1,4 +1,4 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { listMovingPrefixes, type NodeAddress } from '@undermoon/cluster-meta';
 import {
   encodeAllKeysPayload,
   type InvalidationPayload,
@@ -205,7 +205,10 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     }
     const isLosingParts =
       splitBefore !== null && (splitBy === null || isLosing(splitBefore, splitBy.table));
-    if (isLosing(before, table) || isLosingParts) this.onGap(null);
+    // A key that does not exist is tracked only on the shard that used to have it.
+    const hasNewRules =
+      listMovingPrefixes(before.config, table.config.keyPrefixes ?? []).length > 0;
+    if (isLosing(before, table) || isLosingParts || hasNewRules) this.onGap(null);
   }
 
   onTick(): void {

@@ -26,6 +26,7 @@ import {
   type MigrationVerb,
   MigrationDestination,
 } from './migration-destination.ts';
+import { PrefixMover } from '../prefixes/prefix-mover.ts';
 
 /** Replaces the names of keys in a migration's status. */
 const HIDDEN_KEY = 'a key (named in the log of the source proxy)';
@@ -53,6 +54,7 @@ export interface SlotMigratorOptions extends ServerAccess {
  * it, so their progress overrides the metadata in the routing table.
  */
 export class SlotMigrator {
+  readonly prefixes: PrefixMover;
   readonly #options: SlotMigratorOptions;
   readonly #context: MigrationContext;
   readonly #sources = new Map<string, MigrationSource>();
@@ -92,12 +94,14 @@ export class SlotMigrator {
       reportStall: (end, reason) => this.#reportStall(end, reason),
       clearStall: (end) => this.#clearStall(end),
     };
+    this.prefixes = new PrefixMover(this.#context, options.queryLoops);
   }
 
   /** Applies new metadata. Called before the event loops receive the new routing table. */
   onTable(table: RoutingTable): void {
     this.#placement = getKeyPlacement(table.config);
     this.#isUpdating = true;
+    this.prefixes.onTable(table);
     const ends = listTaskEnds(table);
     const previousSources = new Map(this.#sources);
     const previousDestinations = new Map(this.#destinations);
@@ -232,6 +236,7 @@ export class SlotMigrator {
   }
 
   stop(): void {
+    this.prefixes.stop();
     for (const source of this.#sources.values()) source.stop();
     for (const destination of this.#destinations.values()) destination.stop();
     for (const leftovers of this.#leftovers.values()) leftovers.stop();

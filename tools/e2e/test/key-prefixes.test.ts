@@ -1,0 +1,145 @@
+import { changeKeyPrefixes, listKeyPrefixes, planKeyPrefixes } from '@undermoon/admin';
+import { keySlot } from '@undermoon/testkit';
+import { Cluster } from 'ioredis';
+import { expect, onTestFinished, test } from 'vitest';
+import { programFile } from '../src/programs.ts';
+import { runTool } from '../src/run-tool.ts';
+import { startIdleCluster } from '../src/test-cluster.ts';
+import { connect, countUp, expectStored, hasSlot } from './prefix-fixture.ts';
+import { useCluster } from './use-cluster.ts';
+
+const PATIENT = { failure_timeout_ms: 20_000 };
+const SLOW = { timeout: 120_000 };
+
+const running = useCluster(() =>
+  startIdleCluster({
+    shards: 2,
+    spareProxies: 1,
+    settings: { broker: PATIENT, coordinator: PATIENT },
+  }),
+);
+
+const getOptions = () => ({ ...running().adminOptions, cluster: running().name });
+const getPort = (index: number): string => running().proxies[index]!.standaloneAddress;
+const listKeys = (prefix: string, length: number): string[] =>
+  Array.from({ length }, (_, index) => `${prefix}${index}`);
+
+async function findMaster(key: string) {
+  const { nodes = [] } = (await running().brokerClient.cluster(running().name)) ?? {};
+  return nodes.find(({ slots }) => slots.some(({ ranges }) => hasSlot(ranges, keySlot(key))))!;
+}
+
+test('a rule moves its keys under load, and so does its removal', SLOW, async () => {
+  const client = connect(getPort(0));
+  const [stored, counters] = [listKeys('jobs:stored:', 1500), listKeys('jobs:counter:', 8)];
+  const tagged = listKeys('jobs:{', 8).map((start) => `${start}}`);
+  await client.mset([...stored, ...tagged].flatMap((key) => [key, key]));
+  const large = listKeys('jobs:large:', 4);
+  for (const key of large) await client.rpush(key, ...listKeys('x'.repeat(1000), 3000));
+  const expiresAtMs = Date.now() + 3_600_000;
+  for (const key of large) await client.pexpireat(key, expiresAtMs);
+  const all = [...stored, ...counters, ...tagged, ...large];
+  const loads = [0, 1, 2].map((index) => countUp(getPort(index), counters));
+  await expect.poll(() => client.exists(counters)).toBe(counters.length);
+  const worker = connect(getPort(0));
+  const popped = worker.blpop('jobs:wait', 0);
+  const watcher = connect(getPort(0));
+  await watcher.watch('jobs:watched');
+  await expect.poll(() => client.call('CLIENT', 'LIST')).toMatch(/cmd=blpop/);
+
+  const plan = await planKeyPrefixes({ ...getOptions(), add: ['jobs:*'] });
+  const { address } = await findMaster('jobs:');
+  const own = await connect(address).keys('jobs:[^{]*');
+  expect(plan).toMatchObject({ changes: [{ prefix: 'jobs:', master: address, state: 'adding' }] });
+  if (!plan.isEstimate) expect(plan.movedKeys).toBe(all.length - tagged.length - own.length);
+
+  await changeKeyPrefixes({ ...getOptions(), add: ['jobs:'] });
+  await expectStored(running(), 'jobs:', all, (key) => (tagged.includes(key) ? key : 'jobs:'));
+  expect(await popped).toBeNull();
+  expect(await watcher.multi().set('jobs:watched', 'x').exec()).toBeNull();
+  await changeKeyPrefixes({ ...getOptions(), remove: ['jobs:'] });
+  await expectStored(running(), 'jobs:', all, (key) => key);
+
+  const results = await Promise.all(loads.map((load) => load.stop()));
+  expect(results.flatMap(({ errors }) => errors)).toEqual([]);
+  const sums = counters.map((key) =>
+    results.reduce((sum, { counts }) => sum + counts.get(key)!, 0),
+  );
+  expect(await client.mget(counters)).toEqual(sums.map(String));
+  expect(await client.mget(stored)).toEqual(stored);
+  for (const key of large)
+    expect([await client.llen(key), await client.pexpiretime(key)]).toEqual([3000, expiresAtMs]);
+  await client.flushall();
+});
+
+test('only the keys of the rule wait, and a copy that fails is undone', SLOW, async () => {
+  const client = connect(getPort(0));
+  const keys = listKeys('full:', 40);
+  await client.mset(keys.flatMap((key) => [key, key]));
+  const { address, proxyAddress } = await findMaster('full:');
+  const target = connect(address);
+  // This holds the copy, without keeping the proxy from its health checks.
+  await target.call('CLIENT', 'PAUSE', '60000', 'WRITE');
+  const change = changeKeyPrefixes({ ...getOptions(), add: ['full:'] }).catch(String);
+  await expect.poll(() => target.call('CLIENT', 'LIST')).toMatch(/cmd=restore/);
+  const others = await Promise.all(listKeys('other:', 10).map(findMaster));
+  const other = `other:${others.findIndex((each) => each.proxyAddress !== proxyAddress)}`;
+  let isAnswered = false;
+  const paused = connect(getPort(1)).mget(keys);
+  void paused.then(() => (isAnswered = true));
+  expect(await connect(getPort(1)).set(other, 'x')).toBe('OK');
+  await expect(running().scale({ shards: 3 })).rejects.toThrow(/is moving the keys full:\*/);
+  expect(isAnswered).toBe(false);
+
+  await target.config('SET', 'maxmemory', '1');
+  await target.call('CLIENT', 'UNPAUSE');
+  expect(await change).toMatch(/stay as they were: .*RESTORE of a key .*OOM/);
+  await target.config('SET', 'maxmemory', '0');
+  expect(await paused).toEqual(keys);
+  await expectStored(running(), 'full:', keys, (key) => key);
+  expect(await listKeyPrefixes(getOptions())).not.toContainEqual(
+    expect.objectContaining({ prefix: 'full:' }),
+  );
+  await client.flushall();
+});
+
+test('cluster clients and scripts reach placed keys, also after a scale-out', SLOW, async () => {
+  const args = ['cluster', 'prefix', 'add', 'demo', 'mail:', '--broker', running().brokerUrl];
+  const added = await runTool(process.execPath, [programFile('undermoon'), ...args], {
+    timeoutMs: 60_000,
+  });
+  expect(added).toMatchObject({ code: 0, stdout: expect.stringMatching(/mail: .* adding/) });
+  const cluster = new Cluster(running().seeds, { maxRedirections: 1 });
+  onTestFinished(() => cluster.disconnect());
+  const keys = listKeys('mail:', 12);
+  for (const key of keys) {
+    expect(await cluster.multi().rpush(key, 'a', 'b').llen(key).exec()).toEqual([
+      [null, 2],
+      [null, 2],
+    ]);
+    expect(await cluster.blpop(key, 1)).toEqual([key, 'a']);
+    expect(await cluster.eval("return redis.call('LLEN', KEYS[1])", 1, key)).toBe(1);
+    expect(await cluster.exists(key, `{${key}}:lock`)).toBe(1);
+  }
+  // Any other key is still redirected.
+  const node = connect(running().proxies[0]!.address);
+  const replies = await Promise.all(
+    keys.flatMap((key) => [node.llen(key), node.llen(`other:${key}`).catch(String)]),
+  );
+  expect(new Set(replies.filter((_, index) => index % 2 === 0))).toEqual(new Set([1]));
+  expect(replies).toContainEqual(expect.stringContaining('MOVED'));
+
+  const client = connect(getPort(1));
+  const add = `local id = redis.call('INCR', KEYS[1]) redis.call('SET', ARGV[1] .. id, id) return id`;
+  const jobs = listKeys('mail:job:', 21).slice(1);
+  for (const _ of jobs) await client.eval(add, 1, 'mail:id', 'mail:job:');
+  // The slots of these prefixes are spread widely, so a scale-out moves some of them.
+  const queues = listKeys('queue', 9).map((name) => `${name}:`);
+  await changeKeyPrefixes({ ...getOptions(), add: queues });
+  const queued = queues.flatMap((prefix) => listKeys(prefix, 20));
+  await client.mset(queued.flatMap((key) => [key, key]));
+  await running().scale({ shards: 3 }, { timeoutMs: 100_000 });
+  expect(await client.mget(queued)).toEqual(queued);
+  await expectStored(running(), 'queue', queued, (key) => key.replace(/\d+$/, ''));
+  await expectStored(running(), 'mail:', [...keys, ...jobs, 'mail:id'], () => 'mail:');
+});
