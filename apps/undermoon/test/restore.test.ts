@@ -552,6 +552,21 @@ it('skips the leftovers of a migration, and names the data of an unlisted move',
   expect([await db0!.mget('a', 'b'), await db1!.dbsize()]).toEqual([['new', '1'], 0]);
 });
 
+it('tells the leftovers of a migration by the key prefixes of their cluster', async () => {
+  // "bull:" is in slot 5179, and "bull:q:2" in slot 12001.
+  await createSource(
+    'old',
+    ['mset', 'a', 'old', 'bull:q:2', 'job'],
+    ...createRecord('handed-over'),
+  );
+  await createSource('new', ['set', 'a', 'new'], ...createRecord('taken'));
+  const files = ['old.rdb', 'new.rdb'].map((name) => path.join(sandbox.directory, name));
+  await expect(load(['old.rdb', 'new.rdb'])).rejects.toThrow(/"bull:q:2".*--source-prefixes/);
+  const flags = ['--source-prefixes', 'bull:*', '--broker', sandbox.broker];
+  expect(await runCommand(['import', 'demo', ...files, ...flags])).toMatchObject({ code: 0 });
+  expect(await db0!.mget('a', 'bull:q:2')).toEqual(['new', 'job']);
+});
+
 it.skipIf(redisCli === null)(
   'restores the backup of a scaled cluster with two databases into a smaller one',
   async () => {

@@ -1,18 +1,23 @@
 import { toAddress } from '@undermoon/admin/internal';
 import { BrokerClientError } from '@undermoon/broker-api/client';
-import { DEFAULT_CLUSTER_CONFIG, type NodeMeta } from '@undermoon/cluster-meta';
+import { DEFAULT_CLUSTER_CONFIG, type ClusterConfig, type NodeMeta } from '@undermoon/cluster-meta';
 import { parseInfo } from '@undermoon/resp';
 import { startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
+import { readManifest } from '../src/archive/archive.ts';
 import { ALL_SLOTS } from '../src/archive/rounds.ts';
+import { selectNewest } from '../src/archive/select-point.ts';
 import type { Archiver } from '../src/archiver/archiver.ts';
 import { createArchiver } from './create-archiver.ts';
 import { createMemoryArchive } from './memory-archive.ts';
 
 /** Archives one master. Its broker has a new epoch for each request, and changes the record of the shard, which is lagging, as given. */
-async function startArchiver(change: (epoch: number) => object): Promise<Archiver> {
+async function startArchiver(
+  change: (epoch: number) => object,
+  getSettings: () => Partial<ClusterConfig> = () => ({}),
+): Promise<Archiver> {
   const server = await startRedis({ args: ['--repl-diskless-sync', 'no'] });
   const client = new Redis(server.port, server.host);
   const masterRunId = parseInfo(await client.info()).get('run_id');
@@ -37,7 +42,12 @@ async function startArchiver(change: (epoch: number) => object): Promise<Archive
         masterRunId,
         ...change(epoch),
       };
-      return Promise.resolve({ name: 'demo', epoch, config, nodes: [{ ...node, sync }] });
+      return Promise.resolve({
+        name: 'demo',
+        epoch,
+        config: { ...config, ...getSettings() },
+        nodes: [{ ...node, sync }],
+      });
     },
   };
   const archiver = createArchiver(broker, {
@@ -91,3 +101,32 @@ it('reports a failure of the broker or the store until it ends', async () => {
   await archiver.maintain();
   expect(archiver.error).toBeNull();
 });
+
+it('makes no point while the prefixes change, and then one that earlier releases refuse', async () => {
+  const prefixChange = { id: 1, prefixes: ['bull:'] };
+  let getSettings = (): Partial<ClusterConfig> => ({});
+  const archiver = await startArchiver(
+    () => ({}),
+    () => getSettings(),
+  );
+  const { archive } = archiver.uploader;
+  const runRound = async (): Promise<number | null> => {
+    await archiver.mark();
+    await archiver.upload({ isLast: true });
+    return archiver.newestTime;
+  };
+  await expect.poll(runRound, { timeout: 30_000 }).not.toBeNull();
+  const before = archiver.newestTime;
+  expect(await readManifest(archive.store)).toMatchObject({ format: 1 });
+  // The change begins within the first of these rounds, and ends within the last.
+  const reads = [{}, ...Array.from({ length: 4 }, () => ({ prefixChange }))];
+  getSettings = () => reads.shift() ?? { keyPrefixes: prefixChange.prefixes };
+  for (let round = 0; round < 3; round++) expect(await runRound()).toBe(before);
+  await expect.poll(runRound, { timeout: 30_000 }).not.toBe(before);
+  const { marks, config } = await selectNewest(archive);
+  expect(marks).toMatchObject([{ keyPrefixes: ['bull:'] }]);
+  expect(await readManifest(archive.store)).toMatchObject({ format: 2 });
+  expect((await archive.readConfig(config)).settings).toMatchObject({
+    required_features: 'key_prefixes',
+  });
+}, 90_000);

@@ -8,10 +8,11 @@ import { countKeys } from '@undermoon/admin/internal';
 import {
   CLUSTER_CODEC,
   DEFAULT_CLUSTER_CONFIG,
-  type NodeMeta,
+  getKeyPlacement,
   parseClusterName,
   parseEpoch,
   parseNodeAddress,
+  type NodeMeta,
 } from '@undermoon/cluster-meta';
 import { stringKeySlot } from '@undermoon/slots';
 import { findEngine, findRedis7, findRedis8, findValkey, startRedis } from '@undermoon/testkit';
@@ -68,6 +69,7 @@ async function createTarget(...servers: readonly Server[]): Promise<ImportTarget
     name: parseClusterName('demo')!,
     nodes,
     access: { credentials: null, tls: null },
+    placement: getKeyPlacement({}),
     masters: () => Promise.resolve(nodes),
   };
   await checkTargets(target);

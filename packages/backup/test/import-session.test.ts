@@ -1,4 +1,5 @@
 import {
+  getKeyPlacement,
   parseClusterName,
   parseNodeAddress,
   UNTRACKED,
@@ -275,6 +276,7 @@ it('prevents a timed-out CONFIG SET from taking effect after the rollback', asyn
 function parseTarget(nodes: readonly NodeMeta[], masters: ImportTarget['masters']): ImportTarget {
   return {
     name: parseClusterName('demo')!,
+    placement: getKeyPlacement({}),
     nodes,
     access: { credentials: null, tls: null },
     masters,

@@ -1,9 +1,15 @@
 import { randomInt } from 'node:crypto';
 
-import { parseClusterName, parseNodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
+import {
+  getKeyPlacement,
+  parseClusterName,
+  parseNodeAddress,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 import { KeyOwners } from '@undermoon/migration';
 import { JOURNAL_BYTES_MAX } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
+import { KeyPlacement } from '@undermoon/slots';
 import { startRedis, type RedisServerOptions } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished } from 'vitest';
@@ -12,7 +18,9 @@ import { DUPLICATE_ADVICE } from '../src/import/duplicates.ts';
 import type { ImportSession } from '../src/import/import-session.ts';
 import type { ImportTarget } from '../src/import/import-target.ts';
 import { parseImportSources } from '../src/import/import-source.ts';
+import type { SourceServer } from '../src/import/source-server.ts';
 import { compareKeys } from '../src/import/verify-import.ts';
+import { HIGH, LOW } from './memory-archive.ts';
 import { startSession } from './start-session.ts';
 
 type Server = Awaited<ReturnType<typeof start>>;
@@ -38,7 +46,13 @@ function createTarget({ server }: Server): ImportTarget {
   const slots = [{ ranges: [[0, 16_383]], tag: { kind: 'none' } }] as const;
   const nodes: NodeMeta[] = [{ address, proxyAddress: address, slots, role: 'master', peers: [] }];
   const access = { credentials: null, tls: null };
-  return { name: parseClusterName('demo')!, nodes, access, masters: () => Promise.resolve(nodes) };
+  return {
+    name: parseClusterName('demo')!,
+    nodes,
+    placement: getKeyPlacement({}),
+    access,
+    masters: () => Promise.resolve(nodes),
+  };
 }
 
 async function startImport(sources: readonly Server[], target: Server, onConflict = 'skip') {
@@ -341,3 +355,64 @@ it('finds a master through Sentinel, and rejects it as a second source', async (
   await expect(find(sentinel.url)).rejects.toThrow('is a Sentinel');
   await expect(find(`${url}/main`, `redis://localhost:${port}`)).rejects.toThrow('twice');
 });
+
+it.for([
+  { from: ['bull:'], to: [] },
+  { from: [], to: ['bull:'] },
+  { from: ['bull:', 'jobs:'], to: ['bull:q:', 'jobs:'] },
+])(
+  'imports the shards of a cluster with the prefixes $from into one with $to',
+  async ({ from, to }) => {
+    const [sources, masters] = await Promise.all([
+      Promise.all([start(), start()]),
+      Promise.all([start(), start()]),
+    ]);
+    const [placement, sourcePlacement] = [new KeyPlacement(to), new KeyPlacement(from)];
+    const getShard = (rules: KeyPlacement, key: string): number =>
+      Number(rules.getKeySlot(key) > 8191);
+    const keys = ['bull:q:', 'bull:{q}:', 'jobs:', 'key:'].flatMap((prefix) =>
+      Array.from({ length: 10 }, (_, i) => `${prefix}${i}`),
+    );
+    const write = (key: string): Promise<unknown> =>
+      // The other shard has a copy, as after a slot migration.
+      Promise.all(
+        sources.map(({ client }, i) =>
+          client.set(key, i === getShard(sourcePlacement, key) ? key : 'stray'),
+        ),
+      );
+    await Promise.all(keys.filter((_, i) => i % 2 === 0).map(write));
+    const plain = parseImportSources(sources.map(({ url }) => url));
+    let keyPrefixes = from;
+    const servers = async (): Promise<SourceServer[]> =>
+      (await plain.servers()).map((server, i) =>
+        Object.assign(server, { slots: [LOW, HIGH][i]!, keyPrefixes, isShard: true }),
+      );
+    const nodes = masters.map((master, i) =>
+      Object.assign({}, createTarget(master).nodes[0]!, {
+        slots: [{ ranges: [LOW, HIGH][i]!, tag: { kind: 'none' } }] as const,
+      }),
+    );
+    const target = {
+      ...createTarget(masters[0]),
+      nodes,
+      placement,
+      masters: () => Promise.resolve(nodes),
+    };
+    const session = await startSession({ name: 'the source', servers }, target);
+    onTestFinished(() => session.stop());
+    await session.ready();
+    await Promise.all(keys.filter((_, i) => i % 2 === 1).map(write));
+    keyPrefixes = ['rq:'];
+    await expect(session.follow(new AbortController().signal)).rejects.toThrow(
+      'changed its key prefixes',
+    );
+    keyPrefixes = from;
+    await session.catchUp(30_000);
+    for (const [i, { client }] of masters.entries()) {
+      const own = keys.filter((key) => getShard(placement, key) === i);
+      expect([await client.dbsize(), await client.mget(own)]).toEqual([own.length, own]);
+    }
+    const report = await compareKeys(await servers(), target, new AbortController().signal);
+    expect(report).toMatchObject({ keys: keys.length, differences: [] });
+  },
+);

@@ -2,7 +2,12 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 
-import { parseClusterName, parseNodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
+import {
+  getKeyPlacement,
+  parseClusterName,
+  parseNodeAddress,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 import type { SlotRanges } from '@undermoon/slots';
 import { findEngine, startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
@@ -47,7 +52,13 @@ async function startAll(forA: Command[], forB: Command[]) {
   const nodes: NodeMeta[] = [{ address, proxyAddress: address, slots, role: 'master', peers: [] }];
   const access = { credentials: null, tls: null };
   const name = parseClusterName('demo')!;
-  const target: ImportTarget = { name, nodes, access, masters: () => Promise.resolve(nodes) };
+  const target: ImportTarget = {
+    name,
+    nodes,
+    placement: getKeyPlacement({}),
+    access,
+    masters: () => Promise.resolve(nodes),
+  };
   return { a, b, copy: copy.client, target };
 }
 
@@ -69,7 +80,10 @@ async function importFiles(forA: Command[], forB: Command[], skewSeconds = 0) {
   const options = { signal, clockOffsetMs: 0, onWarning: (text: string) => warnings.push(text) };
   vi.stubEnv('UNDERMOON_ENGINE', findEngine().path);
   onTestFinished(() => void vi.unstubAllEnvs());
-  const files = await resolveFileTransactions(await checkFiles(paths, options), options);
+  const files = await resolveFileTransactions(
+    await checkFiles(paths, { ...options, targetPlacement: target.placement }),
+    options,
+  );
   const encodings = await fetchEncodings(target.nodes[0]!.address, target.access);
   const load = { files, target, signal, encodings, duplicates: null, rejected: null };
   const clock = { clockOffsetMs: 0, leadMs: 0 };

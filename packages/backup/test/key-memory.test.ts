@@ -1,5 +1,6 @@
 import path from 'node:path';
 
+import { getKeyPlacement } from '@undermoon/cluster-meta';
 import { startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished } from 'vitest';
@@ -29,7 +30,7 @@ it('estimates the memory of an RDB file, and errs on the high side', async () =>
     await client.save();
     let estimate = 0;
     await visitItems(
-      path.join(server.dataDir, 'dump.rdb'),
+      { path: path.join(server.dataDir, 'dump.rdb'), placement: getKeyPlacement({}) },
       new AbortController().signal,
       (item) => {
         if (item.type === 'key') estimate += estimateEntry(item.entry, new Map());

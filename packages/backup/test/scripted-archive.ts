@@ -55,6 +55,8 @@ export class ScriptedArchive {
   );
   /** The time of the next marks. */
   time = 1000;
+  /** Their prefix rules. */
+  keyPrefixes: readonly string[] | undefined;
   #previous: string | null = null;
   readonly #timelines: ScriptedTimeline[] = [];
 
@@ -88,7 +90,10 @@ export class ScriptedArchive {
   }
 
   /** Stores one segment. A command is a list of arguments, or arguments separated by spaces. */
-  async append(timeline: ScriptedTimeline, ...commands: (string | string[])[]): Promise<void> {
+  async append(
+    timeline: ScriptedTimeline,
+    ...commands: (string | (string | Buffer)[])[]
+  ): Promise<void> {
     const bytes = Buffer.concat(
       commands.map((args) => encodeCommand(Array.isArray(args) ? args : args.split(' '))),
     );
@@ -108,7 +113,7 @@ export class ScriptedArchive {
 
   /** Stores an index with one round of marks, and advances the time by a second. */
   async mark(...timelines: ScriptedTimeline[]): Promise<void> {
-    const { time } = this;
+    const { time, keyPrefixes } = this;
     const config = `config/${createName(time)}`;
     const marks = timelines.map(
       ({ name, replicationId, shard, end, slots, hasVectorWrites, settledOffset }) =>
@@ -120,6 +125,7 @@ export class ScriptedArchive {
           offset: end,
           slots,
           config,
+          ...(keyPrefixes && { keyPrefixes }),
           ...(hasVectorWrites && { hasVectorWrites }),
           ...(settledOffset !== undefined && { settledOffset }),
         }),

@@ -1,4 +1,4 @@
-import { parseNodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
+import { getKeyPlacement, parseNodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
 import { RawClient, startRedis } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';
 
@@ -15,7 +15,12 @@ async function startCluster() {
   const address = parseNodeAddress(server.address)!;
   const slots = [{ ranges: [[0, 16_383]], tag: { kind: 'none' } }] as const;
   const nodes: NodeMeta[] = [{ address, proxyAddress: address, slots, role: 'master', peers: [] }];
-  const cluster = { name: 'demo', nodes, access: { credentials: null, tls: null } };
+  const cluster = {
+    name: 'demo',
+    nodes,
+    placement: getKeyPlacement({}),
+    access: { credentials: null, tls: null },
+  };
   const acquire = async (leaseSeconds?: number): Promise<TargetLease> => {
     const lease = await TargetLease.acquire(cluster, 'restore', leaseSeconds);
     onTestFinished(() => lease.release());

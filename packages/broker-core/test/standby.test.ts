@@ -85,6 +85,30 @@ test('a standby keeps its data while it grows, and its proxies get no roles for 
   expect(clusterConfigFields(config)).toContainEqual(['required_features', 'role']);
 });
 
+test('a standby has the key prefixes of its point, and no others', async () => {
+  const { client, shape, getShards } = await setUp();
+  const getPrefixes = async () => (await client.cluster(DEMO))?.config.keyPrefixes;
+  await shape();
+  expect(await getPrefixes()).toBeUndefined();
+  await shape({ keyPrefixes: 'rq:*' });
+  expect(await getPrefixes()).toEqual(['rq:']);
+  await expect(shape({ keyPrefixes: 'rq' })).rejects.toThrow('key_prefixes');
+  const shards = getShards().map(({ id, slots, servers }) => ({
+    id,
+    slots,
+    servers: servers.map(({ address }) => ({ address, runId: 'a'.repeat(40) })),
+  }));
+  await client.call('promoteStandby', {
+    params,
+    body: { runner: 'first', shards, keyPrefixes: 'bull:*' },
+  });
+  expect(await getPrefixes()).toEqual(['bull:']);
+  // A failback replaces them.
+  await client.call('changeRole', { params, body: { from: 'primary', to: 'fenced' } });
+  await shape({ archiveId: 'a2', replacesData: true });
+  expect(await getPrefixes()).toBeUndefined();
+});
+
 test('in ordered mode, the shards of a standby have the servers of their positions', async () => {
   const { client, broker } = await startBroker({ enableOrderedProxy: true });
   for (const index of [0, 1, 3, 4, 6, 7]) {

@@ -10,6 +10,7 @@ import type {
   LeftOut,
   VerifyImportOptions,
 } from '@undermoon/backup';
+import { parsePrefixes } from '@undermoon/cluster-meta';
 
 import { usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
@@ -81,6 +82,12 @@ export const IMPORT_COMMAND: Command = {
       isAdvanced: true,
     },
     {
+      name: 'source-prefixes',
+      value: 'list',
+      doc: 'For RDB files saved during a slot migration: the key prefixes of their cluster, such as "bull:* rq:*"',
+      isAdvanced: true,
+    },
+    {
       name: 'speed',
       value: 'MB/s',
       doc: 'Fixed transfer rate, even if it slows the source (default: adaptive)',
@@ -131,6 +138,7 @@ async function runImport(call: Call): Promise<number | void> {
     throw usage(
       'cannot import files and running servers together. Import the files first, then the servers with --on-conflict replace, or with --on-conflict skip to keep the values of the files',
     );
+  if (invocation.has('source-prefixes')) throw usage('--source-prefixes needs RDB files');
   const options = { ...common, source, ...readSourceLogins(invocation) };
   const isVerifyOnly = invocation.has('verify') && !invocation.has('cut-over');
   return isVerifyOnly ? runVerify(call, options) : runLiveImport(call, options);
@@ -175,6 +183,16 @@ function readExtraPolicy(invocation: Invocation): ExtraPolicy | undefined {
   throw usage(`--on-extra: expected delete or keep, got ${JSON.stringify(text)}`);
 }
 
+function readSourcePrefixes(invocation: Invocation): readonly string[] | undefined {
+  const text = invocation.text('source-prefixes');
+  if (text === null) return undefined;
+  const prefixes = parsePrefixes(text);
+  if (prefixes !== null) return prefixes;
+  throw usage(
+    `--source-prefixes: expected a list such as "bull:* rq:*", got ${JSON.stringify(text)}`,
+  );
+}
+
 async function runFileImport(
   { invocation }: Call,
   options: CommonImportOptions,
@@ -186,9 +204,10 @@ async function runFileImport(
   if (flag !== undefined)
     throw new CommandError('USAGE', `--${flag} needs a running source, not an RDB file`);
   const { cluster } = options;
+  const sourcePrefixes = readSourcePrefixes(invocation);
   const { importRdbFile } = await import('@undermoon/backup');
   const { keys, expiredKeys, skippedKeys, leftOut } = await withStopSignals(({ signal }) =>
-    importRdbFile({ ...options, signal, path, onWarning: printWarning }),
+    importRdbFile({ ...options, signal, path, sourcePrefixes, onWarning: printWarning }),
   );
   const expired = expiredKeys === 0 ? '' : ` (${expiredKeys} more had expired)`;
   const exceptions = expired + describeSkipped(skippedKeys) + describeLeftOut(leftOut);

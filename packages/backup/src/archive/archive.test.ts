@@ -71,7 +71,7 @@ describe('objects', () => {
   it.for([
     ['{"format":1,"id', 'truncated or altered'],
     ['null', 'truncated or altered'],
-    ['{"format":2}', 'a newer release'],
+    ['{"format":3}', 'a newer release'],
   ] as const)('the manifest %s is rejected', async ([manifest, message]) => {
     const { archive, objects } = await createMemoryArchive();
     objects.set('archive.json', Buffer.from(manifest));

@@ -11,8 +11,8 @@ import { outlastOutages } from '../store/outlast-outages.ts';
 import { decrypt, encrypt, findKey, loadKeys } from './encryption.ts';
 import {
   FORMAT,
+  formatHeader,
   formatLogPartName,
-  formatManifest,
   formatPartName,
   formatSegmentPattern,
   isObjectName,
@@ -22,6 +22,7 @@ import {
   parseIndexName,
   parseNameSequence,
   parseSegmentName,
+  PREFIX_FORMAT,
   PROMOTION_NAME,
   type ArchivedConfig,
   type Bound,
@@ -107,10 +108,11 @@ export async function readManifest(
   const bytes = await store.get(MANIFEST_NAME, signal);
   if (bytes === null) return null;
   const { format, id, cluster } = parseObject(bytes.toString());
-  if (format === FORMAT && typeof id === 'string' && typeof cluster === 'string') {
+  const isKnown = format === FORMAT || format === PREFIX_FORMAT;
+  if (isKnown && typeof id === 'string' && typeof cluster === 'string') {
     if (/^[\w@-]+$/.test(id + cluster)) return { format, id, cluster };
   }
-  if (typeof format === 'number' && format > FORMAT)
+  if (typeof format === 'number' && format > PREFIX_FORMAT)
     throw createTooNewError(store, `format ${format}`);
   const message = `${MANIFEST_NAME} in ${store.location} is truncated or altered. ${MANIFEST_FIX}`;
   throw new BackupError('DAMAGED', message);
@@ -164,7 +166,7 @@ export class Archive {
     contents: Buffer | Timeline | Index | ArchivedConfig | Bound | Catalog,
   ): Promise<void> {
     const bytes = Buffer.isBuffer(contents) ? contents : Buffer.from(JSON.stringify(contents));
-    const encrypted = await encrypt(this.#keys, formatManifest(this.manifest), name, bytes);
+    const encrypted = await encrypt(this.#keys, formatHeader(this.manifest), name, bytes);
     await this.store.put(name, encrypted, this.signal);
   }
 
@@ -172,7 +174,7 @@ export class Archive {
   async read(name: string): Promise<Buffer> {
     const bytes = await this.store.get(name, this.signal);
     if (bytes === null) throw this.createMissingError(name);
-    const result = await decrypt(this.#keys, formatManifest(this.manifest), name, bytes);
+    const result = await decrypt(this.#keys, formatHeader(this.manifest), name, bytes);
     if (typeof result !== 'string') return result;
     const reason = {
       DAMAGED: 'is truncated, altered or from another archive',
@@ -300,7 +302,7 @@ export class Archive {
     onRisk?: () => void,
   ): Promise<boolean> {
     const { store, signal } = this;
-    const header = formatManifest(this.manifest);
+    const header = formatHeader(this.manifest);
     const [model, existing] = await Promise.all([store.get(recent, signal), this.readPromotion()]);
     if (existing !== null && existing.clusterId !== promotion.clusterId) return false;
     const current = model && findKey(this.#keys, header, model);

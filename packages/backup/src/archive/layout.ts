@@ -1,6 +1,6 @@
 // The objects of an archive. See docs/design/migration-and-backup.md#backup.
 //
-//   archive.json                                   Manifest, in plain text; also the first line of every other object
+//   archive.json                                   Manifest, in plain text; with format 1, the first line of every other object
 //   timelines/<timeline>                           Timeline, stored after its snapshot and before its log
 //   snapshots/<timeline>/<n>                       a part of the RDB file
 //   logs/<timeline>/<from>-<to>-<sequence>[-<db>]  whole commands of the replication stream
@@ -12,7 +12,7 @@
 //   bounds/catalog                                 Catalog; see catalog.ts
 //   promotion                                      Promotion
 //
-// Other than the bounds and the promotion, objects never change, and each name has one writer, so two archivers need no lock.
+// Other than the manifest, the bounds and the promotion, objects never change, and each name has one writer, so two archivers need no lock.
 // Everything is ordered by sequence (see archiver/sequence.ts), never by time. Times are milliseconds since the Unix
 // epoch on the servers' clocks. Numbers are padded, so that names sort by them.
 //
@@ -28,6 +28,8 @@ import type { Trend } from './breaks.ts';
 export const MANIFEST_NAME = 'archive.json';
 export const PROMOTION_NAME = 'promotion';
 export const FORMAT = 1;
+/** The format of an archive whose marks may have `keyPrefixes`. Only `archive.json` has it, so that older objects stay valid. */
+export const PREFIX_FORMAT = 2;
 /** The maximum size of an object of the log. */
 export const LOG_PART_BYTES: number = 4.5 * 1024 * 1024;
 
@@ -84,6 +86,8 @@ export interface Mark {
   /** How far the master was beyond `offset` with nothing but pings, which are not worth an object. Default: 0. */
   readonly idleBytes?: number;
   readonly slots: SlotRanges;
+  /** The cluster's prefix rules, which decide what keys are in `slots`. The marks of a round have the same. Default: none. */
+  readonly keyPrefixes?: readonly string[];
   /** The master's number of keys by database, and the memory of its data. Both include slots that are migrating. */
   readonly keys: Readonly<Record<number, number>>;
   readonly bytes: number;
@@ -217,6 +221,11 @@ export function isObjectName(name: string): boolean {
 
 export function formatManifest({ format, id, cluster }: Manifest): Buffer {
   return Buffer.from(`${JSON.stringify({ format, id, cluster })}\n`);
+}
+
+/** Returns the first line of every encrypted object. */
+export function formatHeader(manifest: Manifest): Buffer {
+  return formatManifest({ ...manifest, format: FORMAT });
 }
 
 /** Creates a name for a timeline or a configuration. */

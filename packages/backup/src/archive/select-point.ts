@@ -2,6 +2,7 @@ import { formatDuration, formatTime } from '@undermoon/runtime';
 import { formatRanges, intersectRanges, subtractRanges, type SlotRanges } from '@undermoon/slots';
 
 import { BackupError, type ObjectError } from '../errors.ts';
+import { hasSamePrefixes } from '../prefix-rules.ts';
 import { KeyFilter, type KeyFilterOptions } from './key-filter.ts';
 import { CLOCK_SKEW_MAX_MS, toTime } from '../time.ts';
 import { ignoreUnreadable, type Archive } from './archive.ts';
@@ -14,6 +15,8 @@ import { ALL_SLOTS, findMissingSlots, listRounds, GAP_MS } from './rounds.ts';
 
 /** The number of archiver processes whose last points are compared. */
 const RUNS_COMPARED = 4;
+const OTHER_PREFIXES =
+  'this point leaves out newer data of some shards, because the key prefixes were changed before all were archived again';
 
 /** Selects the point in time to restore. */
 export interface PointOptions {
@@ -127,7 +130,10 @@ async function select(
   const point = await (at === null ? findNewest(archive, full) : findAt(archive, full, at));
   const losses = await checkForLostIndex(archive, stored, point.marks[0], { at, canMix });
   const later = await findLaterMarks(archive, entries, point.marks[0], at);
-  const marks = selectMarks(canMix ? [...later.marks, ...point.marks] : point.marks);
+  // With marks from both sides of a change of the prefixes, a key could be taken twice, or not at all.
+  const rules = point.marks[0] ?? later.marks[0] ?? {};
+  const mixable = later.marks.filter((mark) => hasSamePrefixes(mark, rules));
+  const marks = selectMarks(canMix ? [...mixable, ...point.marks] : point.marks);
   const [newest] = marks;
   if (newest === undefined || findMissingSlots(marks).length > 0) {
     const problem =
@@ -138,7 +144,7 @@ async function select(
   }
   const { sequence, time, config } = newest;
   if (at !== null && !canMix) checkAge(time, later.marks, at);
-  const newer = (canMix ? [] : later.marks)
+  const newer = (canMix ? [] : mixable)
     .filter((mark) => !marks.some((own) => isSameHistory(mark, own) && !isAhead(mark, own)))
     .map((mark) => ({
       shard: mark.shard,
@@ -147,7 +153,7 @@ async function select(
       newerByMs: mark.sequence - sequence,
     }));
   // Once all points before a break have expired, there is nothing to choose.
-  const open = (canMix && later.marks.length > 0 ? later : point).breaks.filter(
+  const open = (canMix && mixable.length > 0 ? later : point).breaks.filter(
     ({ sequence: seenAt, lastPointTime }) =>
       seenAt <= sequence && lastPointTime !== null && full.some(({ first }) => first < seenAt),
   );
@@ -165,6 +171,7 @@ async function select(
     warnings: [
       ...losses,
       ...flushes,
+      ...(mixable.length < later.marks.length ? [OTHER_PREFIXES] : []),
       ...listWarnings(selection),
       ...(isAmbiguous ? [ambiguity] : []),
     ],

@@ -191,7 +191,7 @@ describe('retention', () => {
     await writeLastDay(archive, idle);
 
     expect(await deleteExpired(archive, Infinity)).toBe(0);
-    await archive.store.put('archive.json', Buffer.from('{"format":2}'));
+    await archive.store.put('archive.json', Buffer.from('{"format":3}'));
     await expect(deleteExpired(archive, DAY)).rejects.toMatchObject({ code: 'ARCHIVE_TOO_NEW' });
     await archive.store.put('archive.json', Buffer.from(JSON.stringify(archive.manifest)));
     await deleteExpired(archive, DAY);

@@ -14,6 +14,7 @@ import {
 } from '../archive/layout.ts';
 import { listKeyCounts } from '../archive/key-counts.ts';
 import { listPeriods } from '../archive/periods.ts';
+import { GAP_MS } from '../archive/rounds.ts';
 import { BackupError } from '../errors.ts';
 import { findBackup } from '../find-backup.ts';
 import { checkArchiveId, getCluster } from './cluster-archive.ts';
@@ -88,6 +89,8 @@ export class Archiver {
   /** Since when no round has found an instant, on the monotonic clock. */
   #skewedSince: number | null = null;
   #hasWarnedOfSkew = false;
+  /** Since when each round has found a change of the prefixes, on the monotonic clock. */
+  #movingSince: number | null = null;
   #config: ArchivedConfig = { settings: {}, users: [] };
   #configEpoch = -1;
   #indexes: readonly IndexEntry[] = [];
@@ -123,7 +126,11 @@ export class Archiver {
 
   /** True if the last round succeeded, and has been stored as a point. */
   get isUpToDate(): boolean {
-    return this.#index.newest?.last === this.#lastRound && this.#roundError === null;
+    return (
+      this.#index.newest?.last === this.#lastRound &&
+      this.#roundError === null &&
+      this.#movingSince === null
+    );
   }
 
   /** The most serious current problem. */
@@ -171,7 +178,10 @@ export class Archiver {
       const cluster = await this.#readCluster();
       if (this.#isClosed) return;
       const masters = cluster.nodes.filter(({ slots }) => slots.length > 0);
-      const earliest = masters.length > 1 ? await this.#servers.readSamples(masters) : null;
+      // While keys move to the slots of other prefixes, one can be on two shards. The streams are still archived.
+      const isMoving = cluster.config.prefixChange !== undefined;
+      const earliest =
+        masters.length > 1 && !isMoving ? await this.#servers.readSamples(masters) : null;
       const firstPassAt = performance.now();
       const instant = earliest && (await this.#findInstant(earliest, masters.length));
       const startedAt = performance.now();
@@ -189,7 +199,7 @@ export class Archiver {
         cluster.nodes,
         survey.samples,
       );
-      if (reference !== undefined) {
+      if (reference !== undefined && !isMoving) {
         const round = {
           sequence,
           firstPassAt,
@@ -207,7 +217,7 @@ export class Archiver {
       const failed = cluster.nodes.find((n) => n.slots.length > 0 && failures.has(n.address));
       this.#roundError = failed
         ? `cannot archive Redis master ${failed.address}: ${failures.get(failed.address)}`
-        : null;
+        : this.#describeMove(isMoving);
       await this.follower.follow(cluster.nodes, survey);
     } catch (error) {
       if (!(error instanceof BrokerClientError)) throw error;
@@ -230,6 +240,7 @@ export class Archiver {
         readManifest(archive.store, archive.signal),
       );
       if (manifest?.id !== archive.manifest.id) throw archive.createMissingError(MANIFEST_NAME);
+      this.#index.format = manifest.format;
     }
     const index = this.#index;
     if (isDelta) {
@@ -345,6 +356,13 @@ export class Archiver {
     const adopted = await sweepDeltas(archive, await listOutline(archive));
     if (adopted.length > 0)
       await updateCatalog(archive, newest, Math.min(...adopted.map(({ last }) => last)));
+  }
+
+  /** A change of the prefixes is a problem only once it leaves a gap. */
+  #describeMove(isMoving: boolean): string | null {
+    this.#movingSince = isMoving ? (this.#movingSince ?? performance.now()) : null;
+    if (this.#movingSince === null || performance.now() - this.#movingSince <= GAP_MS) return null;
+    return `there are no new points until cluster ${this.#options.cluster} has changed its key prefixes`;
   }
 
   /** Without all masters, the round is no point, and is not worth a pause. */

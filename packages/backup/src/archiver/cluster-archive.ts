@@ -10,7 +10,13 @@ import { getErrorCode, getErrorMessage } from '@undermoon/runtime';
 
 import { Archive, readManifest, type ArchiveOptions } from '../archive/archive.ts';
 import { loadKeys } from '../archive/encryption.ts';
-import { createName, FORMAT, formatManifest, MANIFEST_NAME } from '../archive/layout.ts';
+import {
+  createName,
+  FORMAT,
+  formatManifest,
+  MANIFEST_NAME,
+  PREFIX_FORMAT,
+} from '../archive/layout.ts';
 import { BackupError } from '../errors.ts';
 import { openStore } from '../store/open-store.ts';
 import { outlastOutages } from '../store/outlast-outages.ts';
@@ -45,7 +51,8 @@ export function initBackup(options: InitBackupOptions): Promise<InitBackupResult
       const store = outlastOutages(openStore(options.location), options.onWarning);
       const cluster = await getCluster(broker, options.cluster);
       const existing = await readManifest(store, signal);
-      const manifest = existing ?? { format: FORMAT, id: randomUUID(), cluster: cluster.name };
+      const format = cluster.config.keyPrefixes === undefined ? FORMAT : PREFIX_FORMAT;
+      const manifest = existing ?? { format, id: randomUUID(), cluster: cluster.name };
       const { backupArchiveId = manifest.id } = cluster.config;
       if (backupArchiveId !== manifest.id && options.force !== true) {
         throw new BackupError(

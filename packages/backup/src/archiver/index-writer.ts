@@ -7,7 +7,10 @@ import {
   createName,
   createSuffix,
   formatIndexName,
+  formatManifest,
+  MANIFEST_NAME,
   parseIndexName,
+  PREFIX_FORMAT,
   type ArchivedConfig,
   type DeltaSegment,
   type IndexEntry,
@@ -71,8 +74,10 @@ export class IndexWriter {
   keySamples: Trend['keySamples'] = [];
   /** The indexes that it has stored. The caller may remove them. */
   readonly stored: IndexEntry[] = [];
-  /** Why the newest index could not be recorded as such, or `null`. */
-  error: string | null = null;
+  /** The format that `archive.json` was last known to have. */
+  format: number;
+  #boundError: string | null = null;
+  #formatError: string | null = null;
   readonly #uploader: Uploader;
   readonly #run = createSuffix();
   readonly #pending: PendingRound[] = [];
@@ -90,6 +95,12 @@ export class IndexWriter {
 
   constructor(uploader: Uploader) {
     this.#uploader = uploader;
+    this.format = uploader.archive.manifest.format;
+  }
+
+  /** Why the newest index or the format could not be recorded, or `null`. */
+  get error(): string | null {
+    return this.#formatError ?? this.#boundError;
   }
 
   /** True while a round waits to be stored. */
@@ -175,6 +186,7 @@ export class IndexWriter {
       if (!config.isStored) await this.#uploader.write(config.name, config.contents);
       config.isStored = true;
     }
+    if (rounds.some(({ marks }) => marks[0]?.keyPrefixes !== undefined)) await this.#raiseFormat();
     if (takeSegments !== undefined) {
       for (const batch of batches) await this.#storeDelta(batch, segments.splice(0));
       return;
@@ -232,11 +244,30 @@ export class IndexWriter {
     return entry;
   }
 
+  /**
+   * Keeps out the releases that know no prefixes. A store that forbids overwriting does not stop the backup: those
+   * releases then still refuse to restore such a point, because its configuration names a required feature.
+   */
+  async #raiseFormat(): Promise<void> {
+    if (this.format >= PREFIX_FORMAT) return;
+    const { store, manifest, signal } = this.#uploader.archive;
+    try {
+      await store.put(
+        MANIFEST_NAME,
+        formatManifest({ ...manifest, format: PREFIX_FORMAT }),
+        signal,
+      );
+      [this.format, this.#formatError] = [PREFIX_FORMAT, null];
+    } catch (error) {
+      this.#formatError = `cannot record that the archive has key prefixes: ${getErrorMessage(error)}. Allow overwriting ${MANIFEST_NAME}`;
+    }
+  }
+
   /** An outdated bound is still true, so a store that forbids overwriting does not stop the backup. */
   async #storeBound(): Promise<void> {
     this.#isBoundBehind = false;
     const writing = this.#uploader.archive.write(NEWEST_BOUND, { index: this.#previous });
-    this.error = await writing.then(() => null, getErrorMessage);
+    this.#boundError = await writing.then(() => null, getErrorMessage);
   }
 }
 

@@ -21,6 +21,7 @@ import { parseKeyCounts, toClientDatabase } from '@undermoon/slots/internal';
 
 import type { MasterState } from '../archive/breaks.ts';
 import { findMissingSlots } from '../archive/rounds.ts';
+import { pickPrefixes } from '../prefix-rules.ts';
 import { CLOCK_SKEW_MAX_MS } from '../time.ts';
 import type { Sample } from './decisions.ts';
 import type { PendingMark } from './index-writer.ts';
@@ -86,7 +87,7 @@ export function hasHandover(earliest: Samples | null, samples: Samples): boolean
 }
 
 export function createMarks(
-  { nodes }: ClusterMeta,
+  { nodes, config }: ClusterMeta,
   samples: Samples,
   { sequence, firstPassAt, startedAt, reference, earliest, instant, rejectedCounts }: RoundInfo,
 ): PendingMark[] {
@@ -123,6 +124,7 @@ export function createMarks(
       ...(isComplete && instant?.isExact === false && { isSkewed: true as const }),
       ...(earliestInfo && { earliestOffset: Number(earliestInfo.get('master_repl_offset')) }),
       slots,
+      ...pickPrefixes(config),
       keys: state.databases,
       bytes: Number(sample.info.get('used_memory_dataset') ?? 0),
       rejectedCount: rejectedCounts?.get(node.address) ?? 0,

@@ -2,13 +2,12 @@ import { AdminError } from '@undermoon/admin';
 import { throwIfAborted } from '@undermoon/admin/internal';
 import { isInternalKey, KeyTable, quoteKey } from '@undermoon/migration/internal';
 import { nameSome } from '@undermoon/runtime';
-import { hasSlot, intersectRanges } from '@undermoon/slots';
-import { latin1KeySlot } from '@undermoon/slots/internal';
+import { intersectRanges } from '@undermoon/slots';
 
 import { ImportClient } from './import-client.ts';
 import type { DuplicatePolicy } from './import-options.ts';
 import { scanPages } from './key-digest.ts';
-import { listSourceDatabases, type SourceServer } from './source-server.ts';
+import { listSourceDatabases, ownsKey, type SourceServer } from './source-server.ts';
 import { getTargetDatabase, type TargetServers } from './target-clients.ts';
 
 /** A database of a server or file. */
@@ -81,8 +80,9 @@ export async function findDuplicates(
       for await (const page of scanPages(client, ['SCAN'])) {
         throwIfAborted(signal);
         const keys = page
+          .filter((bytes) => ownsKey(source, bytes))
           .map((bytes) => bytes.toString('latin1'))
-          .filter((key) => !isInternalKey(key) && hasSlot(slots, latin1KeySlot(key)));
+          .filter((key) => !isInternalKey(key));
         for (const key of keys) duplicates.add(to, key, source);
       }
     } finally {

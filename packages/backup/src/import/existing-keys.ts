@@ -7,8 +7,6 @@ import { throwIfAborted } from '@undermoon/admin/internal';
 import type { KeyOwners } from '@undermoon/migration';
 import { isInternalKey } from '@undermoon/migration/internal';
 import { getReplyText } from '@undermoon/resp';
-import { hasSlot } from '@undermoon/slots';
-import { latin1KeySlot } from '@undermoon/slots/internal';
 
 import { ImportClient } from './import-client.ts';
 import type { ExtraPolicy } from './import-options.ts';
@@ -16,7 +14,12 @@ import type { EarlierImport } from './import-records.ts';
 import { scanPages } from './key-digest.ts';
 import { KeyList } from './key-list.ts';
 import { NOTHING_WRITTEN } from './outcome.ts';
-import { listSourceDatabases, type SourceDatabase, type SourceServer } from './source-server.ts';
+import {
+  listSourceDatabases,
+  ownsKey,
+  type SourceDatabase,
+  type SourceServer,
+} from './source-server.ts';
 import { getTargetDatabase, TargetClients, type TargetServers } from './target-clients.ts';
 
 interface ExistingKeysOptions {
@@ -158,11 +161,10 @@ export class ExistingKeys {
     const key = bytes.toString('latin1');
     const fate = this.#decide(database, key);
     if (fate === 'keep') return { database, key, bytes, fate, sources: [] };
-    const slot = latin1KeySlot(key);
     const sources = this.#sources.filter(
       (source) =>
         getTargetDatabase(this.#options.target, source.database) === database &&
-        hasSlot(source.slots, slot),
+        ownsKey(source, bytes),
     );
     return { database, key, bytes, fate, sources };
   }

@@ -118,7 +118,7 @@ async function complete(
   if (parts.length === 0) return file;
   const ids = new Set(parts.flatMap(({ info }) => listKeys(info).map(formatId)));
   const values = new Map<string, DumpedValue>();
-  await visitItems(file.path, signal, (item) => {
+  await visitItems(file, signal, (item) => {
     if (item.type === 'key' && ids.has(formatId(item))) values.set(formatId(item), copyValue(item));
   });
   const resolved: ResolvedKey[] = [];

@@ -20,6 +20,7 @@ import { ImportSession, INCOMPLETE_TARGET, type ImportProgress } from './import-
 import type { ImportTarget } from './import-target.ts';
 import { parseImportSources, type ImportSource } from './import-source.ts';
 import { addOutcome, INTERRUPTED_COPY } from './outcome.ts';
+import { outlastPrefixChange } from './prefix-change.ts';
 import { prepareImport, type PreparedImport } from './prepare-import.ts';
 import { retryWhileStalled } from './source-server.ts';
 import type { FencedServer } from './source-writes.ts';
@@ -133,7 +134,9 @@ export function importData(options: ImportOptions): Promise<ImportReport> {
     const onWarning = (message: string): void => options.onProgress?.({ type: 'warning', message });
     return withLeasedTarget(context, options, 'import', async (target) => {
       const prepared = await unlessAborted(context.signal, INTERRUPTED_COPY, async () => {
-        const servers = await retryWhileStalled(() => source.servers());
+        const servers = await outlastPrefixChange(context.signal, () =>
+          retryWhileStalled(() => source.servers()),
+        );
         return prepareImport(context, { ...options, source, servers, target, onWarning });
       });
       return runSession(source, prepared, { ...options, signal: context.signal }, onWarning);

@@ -1,5 +1,6 @@
 import { AdminError } from '@undermoon/admin';
-import { runOperation } from '@undermoon/admin/internal';
+import { invalidArgument, runOperation } from '@undermoon/admin/internal';
+import { findPrefixProblem } from '@undermoon/cluster-meta';
 
 import {
   checkImportOptions,
@@ -27,6 +28,12 @@ export interface RdbImportOptions extends CommonImportOptions {
    * unfinished transaction or move between shards that is resolved.
    */
   readonly onWarning?: ((message: string) => void) | undefined;
+  /**
+   * The key prefixes of the undermoon cluster that the files are from, such as `bull:`. They are needed only to tell which
+   * keys are copies, in files that were saved during a slot migration. Default: none, and such files are refused if
+   * the default prefixes or those of the target would change the result.
+   */
+  readonly sourcePrefixes?: readonly string[] | undefined;
   /** Leaves out the values that the cluster cannot read, and lists them in `leftOut`, instead of failing. Default: false. */
   readonly skipUnsupported?: boolean | undefined;
   /** Called while keys are written, with the size of the values. */
@@ -39,6 +46,7 @@ const OPTIONS = [
   'onWarning',
   'onProgress',
   'skipUnsupported',
+  'sourcePrefixes',
 ] as const;
 
 /**
@@ -54,8 +62,17 @@ const OPTIONS = [
 export function importRdbFile(options: RdbImportOptions): Promise<RdbImportReport> {
   return runOperation(options, OPTIONS, async (context) => {
     const paths = checkImportOptions(options, 'path', options.path);
-    const clock = await fetchTargetClock(await resolveWritableTarget(context, options));
-    const reading = { ...options, ...clock, signal: context.signal };
+    const { sourcePrefixes = [] } = options;
+    if (!Array.isArray(sourcePrefixes) || findPrefixProblem(sourcePrefixes) !== null)
+      throw invalidArgument('sourcePrefixes', 'the key prefixes of a cluster', sourcePrefixes);
+    const target = await resolveWritableTarget(context, options);
+    const clock = await fetchTargetClock(target);
+    const reading = {
+      ...options,
+      ...clock,
+      targetPlacement: target.placement,
+      signal: context.signal,
+    };
     const checking = checkFiles(paths, reading).then((all) =>
       resolveFileTransactions(all, reading),
     );

@@ -23,15 +23,17 @@ import {
 import { buildRestorePayload, createLeftOut } from '@undermoon/migration/internal';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { intersectRanges, KeyPlacement, type SlotRanges } from '@undermoon/slots';
 import { toServerDatabase } from '@undermoon/slots/internal';
 
+import { hasSamePrefixes } from '../prefix-rules.ts';
 import { DUPLICATE_ADVICE } from './duplicates.ts';
 import { getHeirName } from './existing-keys.ts';
 import type { ImportTarget } from './import-target.ts';
-import { getSlotRanges, type ImportSource } from './import-source.ts';
+import type { ImportSource } from './import-source.ts';
 import { fetchDumpFormat } from './import-client.ts';
 import { addOutcome } from './outcome.ts';
+import { PrefixChangeError } from './prefix-change.ts';
+import { listShares } from './shares.ts';
 import { resolveSourceMoves, toKeyBytes } from './source-moves.ts';
 import {
   listDatabases,
@@ -48,7 +50,7 @@ import {
 import { findReplicasToFence } from './source-replicas.ts';
 import { saveFences, SourceWrites, type FencedServer } from './source-writes.ts';
 import { waitUntilReplicated } from './target-replicas.ts';
-import { getTargetDatabase, listOwners, TargetClients } from './target-clients.ts';
+import { getTargetDatabase, TargetClients } from './target-clients.ts';
 
 /** The progress of the transfer from one source server to one master. */
 export interface ImportProgress {
@@ -135,7 +137,7 @@ export class ImportSession {
         one.server === server ? listShares(one, target) : [],
       );
       const shared = new SharedSource(() => shares.length);
-      return shares.map(({ node, from, slots }) => {
+      return shares.map(({ node, from, keys }) => {
         const { database } = from;
         const to = getTargetDatabase(target, database);
         const owner = this.#createOwner(from);
@@ -149,8 +151,7 @@ export class ImportSession {
             tls: target.access.tls,
             gate: lease?.getTurns(node.address),
           },
-          placement: new KeyPlacement([]),
-          slots,
+          ...keys,
           database: from.serverDatabase,
           destinationDatabase: toServerDatabase(to),
           taskId: `${taskId}-${database}`,
@@ -407,11 +408,12 @@ export class ImportSession {
    * master's writes would be missed.
    */
   async #checkSource(): Promise<void> {
-    const now = await this.#source.servers();
+    const now = await this.#source.servers().catch(adviseOnPrefixes(INCOMPLETE_TARGET));
     if (serializeOwners(now) !== serializeOwners(this.#servers)) {
       const problem = `${this.#source.name} changed its masters or slots during the import`;
       throw new AdminError('IMPORT', `${problem}. ${INCOMPLETE_TARGET}`);
     }
+    checkSourcePrefixes(this.#source, this.#servers, now, INCOMPLETE_TARGET);
     for (const [i, server] of this.#servers.entries()) {
       const imported = listDatabases([server]);
       const added = now[i]?.databases?.find((database) => !imported.includes(database));
@@ -435,21 +437,6 @@ export class ImportSession {
     const advice = owner.hasDuplicate ? `${DUPLICATE_ADVICE}. ` : '';
     return new AdminError(code, `${problem}. ${advice}${INCOMPLETE_TARGET}`);
   }
-}
-
-/** Lists the masters that get keys from a database of a source server, each with the slots of those keys. */
-function listShares(
-  from: SourceDatabase,
-  target: ImportTarget,
-): { node: NodeMeta; from: SourceDatabase; slots: SlotRanges }[] {
-  const to = getTargetDatabase(target, from.database);
-  return listOwners(target, to)
-    .map((node) => ({
-      node,
-      from,
-      slots: to === 0 ? intersectRanges(from.slots, getSlotRanges(node)) : from.slots,
-    }))
-    .filter((share) => share.slots.length > 0);
 }
 
 function isScanning({ progress: { phase } }: SlotTransfer): boolean {
@@ -478,11 +465,34 @@ async function finishAcrossRestarts(
  */
 export async function checkTargetOwners(target: ImportTarget, advice = ''): Promise<void> {
   const { name, nodes } = target;
-  if (serializeOwners(await target.masters()) === serializeOwners(nodes)) return;
+  const now = await target.masters().catch(adviseOnPrefixes(advice));
+  if (serializeOwners(now) === serializeOwners(nodes)) return;
   throw new AdminError(
     'IMPORT',
     `slots of cluster ${name} changed owner during the import (scaling or failover), so later writes would be lost. Wait until "undermoon status" shows it healthy with no migrations. ${advice}`.trim(),
   );
+}
+
+/** After a change of a source's prefixes, its keys are on other servers than those that they are read from. */
+export function checkSourcePrefixes(
+  { name }: ImportSource,
+  before: readonly SourceServer[],
+  now: readonly SourceServer[],
+  advice = '',
+): void {
+  if (before.every((server, i) => hasSamePrefixes(server, now[i] ?? server))) return;
+  throw new AdminError(
+    'IMPORT',
+    `${name} changed its key prefixes during the import. ${advice}`.trim(),
+  );
+}
+
+/** For `catch`. */
+function adviseOnPrefixes(advice: string): (cause: unknown) => never {
+  return (cause) => {
+    if (!(cause instanceof PrefixChangeError)) throw cause;
+    throw new AdminError('IMPORT', `${cause.message}. ${advice}`.trim(), { cause });
+  };
 }
 
 /**

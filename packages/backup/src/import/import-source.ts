@@ -16,7 +16,9 @@ import { parseRedisUrl, redactUrl, type RedisUrl } from '@undermoon/runtime';
 import { hasSlot, normalizeRanges, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { getDatabaseSlot, toClientDatabase } from '@undermoon/slots/internal';
 
+import { pickPrefixes } from '../prefix-rules.ts';
 import type { DatabaseMap } from './import-options.ts';
+import { checkPrefixes } from './prefix-change.ts';
 import { findClusterMasters } from './redis-cluster.ts';
 import {
   checkSourceServer,
@@ -226,17 +228,19 @@ async function fetchCluster(
 function getMasters(
   name: ClusterName,
   cluster: ClusterMeta | null,
-): readonly Pick<SourceServer, 'address' | 'slots' | 'replicas'>[] {
+): readonly Pick<SourceServer, 'address' | 'slots' | 'keyPrefixes' | 'replicas'>[] {
   const nodes = cluster?.nodes.filter(({ role, slots }) => role === 'master' && slots.length > 0);
-  if (nodes === undefined || nodes.length === 0) {
+  if (cluster === null || nodes === undefined || nodes.length === 0) {
     throw new AdminError('IMPORT', `cluster ${name} not found on the source broker`);
   }
   if (hasMigrations(nodes)) {
     throw new AdminError('IMPORT', `cannot import from cluster ${name} during a slot migration`);
   }
+  checkPrefixes(cluster);
   return nodes.map((node) => ({
     address: node.address,
     slots: getSlotRanges(node),
+    ...pickPrefixes(cluster.config),
     replicas: node.peers.map((peer) => peer.nodeAddress),
   }));
 }

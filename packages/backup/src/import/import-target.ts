@@ -19,7 +19,7 @@ export interface ImportTarget extends TargetServers {
   readonly onWarning?: (message: string) => void;
   /**
    * Fetches its current masters.
-   * @throws BrokerClientError if the broker cannot be queried
+   * @throws BrokerClientError if the broker cannot be queried, or PrefixChangeError if `placement` is outdated
    */
   masters(): Promise<readonly NodeMeta[]>;
 }

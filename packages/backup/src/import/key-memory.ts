@@ -6,13 +6,12 @@ import { throwIfAborted } from '@undermoon/admin/internal';
 import { parseServerUsage, type ServerUsage } from '@undermoon/cluster-meta';
 import type { RdbEntry } from '@undermoon/replication-stream';
 import { getReplyItems, getReplyText, parseInfo } from '@undermoon/resp';
-import { hasSlot, keySlot } from '@undermoon/slots';
 
 import { ImportClient, withClient } from './import-client.ts';
 import type { ConflictPolicy } from './import-options.ts';
 import { scanPages } from './key-digest.ts';
 import { NOTHING_WRITTEN } from './outcome.ts';
-import { listSourceDatabases, type SourceServer } from './source-server.ts';
+import { listSourceDatabases, ownsKey, type SourceServer } from './source-server.ts';
 import { getTargetDatabase, TargetClients, type TargetServers } from './target-clients.ts';
 import {
   canLoseKeys,
@@ -117,13 +116,14 @@ export async function estimateSources(
   const worstCase = masters.map((master) => projectMemory(master, totalBytes, totalBytes));
   if (describeShortage(worstCase) === null) return worstCase;
   const [added, sent] = [new Map<string, number>(), new Map<string, number>()];
-  for (const { server, database, serverDatabase, slots } of listSourceDatabases(servers)) {
+  for (const from of listSourceDatabases(servers)) {
+    const { server, database, serverDatabase } = from;
     const { usedBytes, startupBytes, keyCount } = await fetchUsage(server);
     const averageBytes = (usedBytes - startupBytes) / Math.max(1, keyCount);
     const source = new ImportClient(server.address, server, serverDatabase);
     const clients = new TargetClients(target);
     const add = async (key: Buffer): Promise<void> => {
-      if (!hasSlot(slots, keySlot(key, 0, key.length))) return;
+      if (!ownsKey(from, key)) return;
       const master = clients.locate(getTargetDatabase(target, database), key);
       const [bytes = averageBytes, existing = 0] = await Promise.all([
         measureKey(source, key),

@@ -1,14 +1,16 @@
 import { AdminError } from '@undermoon/admin';
 import { throwIfAborted } from '@undermoon/admin/internal';
+import { DEFAULT_KEY_PREFIXES, getKeyPlacement } from '@undermoon/cluster-meta';
 import type { DumpedValue, InternalKey, LeftOut, ResolvedKey } from '@undermoon/migration';
 import {
   classifyInternalKey,
   INTERNAL_KEYS_MAX,
   JOURNAL_BYTES_MAX,
+  quoteKey,
   readRdbFile,
   type RdbFileItem,
 } from '@undermoon/migration/internal';
-import { KeyPlacement, listSlots, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+import { listSlots, SLOT_COUNT, type KeyPlacement, type SlotRanges } from '@undermoon/slots';
 import { getErrorMessage, isInstance } from '@undermoon/runtime';
 
 import {
@@ -39,6 +41,8 @@ export interface CheckedFile extends RdbSummary {
   readonly isTrusted: boolean;
   /** The slots of each migration that left copies of keys in this file. */
   readonly leftovers: readonly SlotRanges[];
+  /** The rules of the cluster that it is from. They matter only for its `leftovers`. */
+  readonly placement: KeyPlacement;
   /** The slots that have keys. */
   readonly slots: ReadonlySet<number>;
   /** Its keys that are not client data. They are never imported. */
@@ -61,6 +65,9 @@ interface CheckOptions {
   readonly signal: AbortSignal;
   /** How far the cluster's clock is ahead of this host's. */
   readonly clockOffsetMs: number;
+  /** The prefix rules of the cluster that the files are from. Default: unknown. */
+  readonly sourcePrefixes?: readonly string[] | undefined;
+  readonly targetPlacement: KeyPlacement;
 }
 
 const OTHER_WAY = 'If a Redis server can load the file, import from that server instead.';
@@ -85,6 +92,10 @@ export async function checkFiles(
       files.push(await checkFile(path, libraries, options));
     }
   }
+  const assumption =
+    options.sourcePrefixes === undefined
+      ? '. If its cluster had key prefixes of its own, pass --source-prefixes'
+      : '';
   for (const file of files) {
     for (const ranges of file.leftovers) {
       const slots = listSlots(ranges).filter((slot) => file.slots.has(slot));
@@ -98,7 +109,9 @@ export async function checkFiles(
         const message = `${what}, but no other file has the keys of those slots. A file is missing, or the slots moved during the backup. Use another backup`;
         throw new AdminError('IMPORT', message);
       }
-      options.onWarning?.(`${what}; they are skipped, because another server owned their slots`);
+      options.onWarning?.(
+        `${what}; they are skipped, because another server owned their slots${assumption}`,
+      );
     }
   }
   return files;
@@ -111,6 +124,7 @@ export function trustFile(path: string, summary: RdbSummary): CheckedFile {
     path,
     isTrusted: true,
     leftovers: [],
+    placement: getKeyPlacement({}),
     slots: new Set(),
     internalKeys: [],
     savedAt: NaN,
@@ -124,8 +138,10 @@ export function trustFile(path: string, summary: RdbSummary): CheckedFile {
 async function checkFile(
   path: string,
   libraries: LibraryVersions,
-  { databases: selected, onWarning, signal, clockOffsetMs }: CheckOptions,
+  options: CheckOptions,
 ): Promise<CheckedFile> {
+  const { databases: selected, onWarning, signal, clockOffsetMs, sourcePrefixes } = options;
+  const placement = getKeyPlacement({ keyPrefixes: sourcePrefixes ?? [] });
   const [databases, slots] = [new Set<number>(), new Set<number>()];
   const leftovers: SlotRanges[] = [];
   const isLeftover = new Uint8Array(SLOT_COUNT);
@@ -135,7 +151,7 @@ async function checkFile(
   const incomplete = new Map<string, string>();
   const records = new Map<string, TransactionRecord | null>();
   let [valueBytes, journalBytes, savedAt] = [0, 0, NaN];
-  await visitItems(path, signal, (item) => {
+  await visitItems({ path, placement }, signal, (item) => {
     if (item.type === 'warning') onWarning?.(`${path}: ${item.message}`);
     if (item.type === 'incomplete') incomplete.set(item.cause, `${path}: ${item.message}`);
     if (item.type === 'leftovers') leftovers.push(item.slots);
@@ -164,6 +180,8 @@ async function checkFile(
     if (includes(item)) databases.add(item.database);
   });
   for (const slot of leftovers.flatMap(listSlots)) isLeftover[slot] = 1;
+  if (leftovers.length > 0 && sourcePrefixes === undefined)
+    await checkLeftoversAreKnown(path, isLeftover, options);
   const internalKeys = internal.filter(({ slot }) => isLeftover[slot] === 0).map(({ key }) => key);
   if (incomplete.has('aof-base') && (await isWholeAof(path).catch(() => false)))
     incomplete.delete('aof-base');
@@ -177,6 +195,7 @@ async function checkFile(
     databases,
     leftOut,
     leftovers,
+    placement,
     slots,
     internalKeys,
     valueBytes,
@@ -186,15 +205,34 @@ async function checkFile(
   return { ...contents, path, includes, resolved: [], isPortable: false, isTrusted: false };
 }
 
+/**
+ * A file names the slots of its leftovers, but not its cluster's prefixes. It is read as if there were none, unless the
+ * defaults or those of the target would make other keys leftovers.
+ */
+async function checkLeftoversAreKnown(
+  path: string,
+  isLeftover: Uint8Array,
+  { signal, targetPlacement }: CheckOptions,
+): Promise<void> {
+  const likely = [getKeyPlacement({ keyPrefixes: DEFAULT_KEY_PREFIXES }), targetPlacement];
+  await visitItems({ path, placement: getKeyPlacement({}) }, signal, (item) => {
+    if (item.type !== 'key' || item.database !== 0) return;
+    const { key, slot } = item;
+    if (likely.every((one) => isLeftover[one.getLatin1Slot(key)] === isLeftover[slot])) return;
+    const message = `${path} has copies of keys from a slot migration, and whether ${quoteKey(key)} is one depends on the key prefixes of its cluster. Pass those with --source-prefixes, or "" if it had none`;
+    throw new AdminError('IMPORT', message);
+  });
+}
+
 /** Calls `onItem` for each item of a file, and waits for `afterBatch` after every few hundred kilobytes. */
 export async function visitItems(
-  path: string,
+  { path, placement }: Pick<CheckedFile, 'path' | 'placement'>,
   signal: AbortSignal,
   onItem: (item: RdbFileItem) => void,
   afterBatch?: () => Promise<void>,
 ): Promise<void> {
   try {
-    for await (const items of readRdbFile(path, new KeyPlacement([]))) {
+    for await (const items of readRdbFile(path, placement)) {
       throwIfAborted(signal);
       for (const item of items) onItem(item);
       await afterBatch?.();

@@ -3,7 +3,7 @@ import type { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
 
 import { AdminError } from '@undermoon/admin';
-import { FORMAT_PROBE_PREFIX } from '@undermoon/cluster-meta';
+import { FORMAT_PROBE_PREFIX, getKeyPlacement } from '@undermoon/cluster-meta';
 import { MoveResolver, type ClientKey, type LeftOut, type ResolvedKey } from '@undermoon/migration';
 import {
   createLeftOut,
@@ -12,8 +12,8 @@ import {
   quoteKey,
   type RdbFileItem,
 } from '@undermoon/migration/internal';
-import { KeyPlacement, listSlots, SLOT_COUNT } from '@undermoon/slots';
-import { getDatabaseSlot, latin1KeySlot } from '@undermoon/slots/internal';
+import { listSlots, SLOT_COUNT } from '@undermoon/slots';
+import { getDatabaseSlot } from '@undermoon/slots/internal';
 
 import type { Duplicates, RankedSource } from './duplicates.ts';
 import { fetchDumpFormat, type ImportClient } from './import-client.ts';
@@ -102,7 +102,8 @@ const isSelected = ({ databases }: ImportTarget, database: number): boolean =>
 
 function createResolver(files: readonly CheckedFile[], target: ImportTarget): MoveResolver {
   const internalKeys = files.flatMap((file) => file.internalKeys);
-  return new MoveResolver(internalKeys, new KeyPlacement([]), ({ database }) =>
+  // Only the proxies of 0.1 left such moves, and they knew no prefixes.
+  return new MoveResolver(internalKeys, getKeyPlacement({}), ({ database }) =>
     isSelected(target, database),
   );
 }
@@ -206,7 +207,7 @@ export class RdbLoader {
     };
     // The servers execute one batch while the next is being read.
     let inFlight: Promise<unknown> = Promise.resolve();
-    await visitItems(file.path, signal, onItem, async () => {
+    await visitItems(file, signal, onItem, async () => {
       await inFlight;
       await onBatch?.();
       for (const library of libraries.splice(0)) await this.#loadLibrary(library, file.path);
@@ -235,10 +236,12 @@ export class RdbLoader {
 
   /** Returns the pipeline of the key's master. */
   #addKey(item: RdbKey | ResolvedKey, path: string, isTrusted: boolean): RestorePipeline {
-    const { onConflict, mode, rejected, duplicates, onKey } = this.#options;
+    const { target, onConflict, mode, rejected, duplicates, onKey } = this.#options;
     const { key: name, database } = item;
     const isRead = 'entry' in item;
-    const nameSlot = isRead && database === 0 ? item.slot : latin1KeySlot(name);
+    const nameSlot = isRead
+      ? target.placement.getSlot(item.entry.keyBytes, item.entry.keyStart, item.entry.keyEnd)
+      : target.placement.getLatin1Slot(name);
     const { to, pipeline = this.#bySlot[nameSlot] } = this.#getRoute(item);
     assert(pipeline !== undefined);
     if (duplicates !== null) {

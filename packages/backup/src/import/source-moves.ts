@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 
+import { getKeyPlacement } from '@undermoon/cluster-meta';
 import {
   MoveResolver,
   type DumpedValue,
@@ -8,12 +9,10 @@ import {
 } from '@undermoon/migration';
 import { classifyInternalKey, JOURNAL_BYTES_MAX } from '@undermoon/migration/internal';
 import { getReplyText } from '@undermoon/resp';
-import { hasSlot, KeyPlacement } from '@undermoon/slots';
-import { latin1KeySlot } from '@undermoon/slots/internal';
 
 import { ImportClient } from './import-client.ts';
 import { fetchTimeMs } from './key-digest.ts';
-import type { SourceServer } from './source-server.ts';
+import { ownsKey, type SourceServer } from './source-server.ts';
 
 /** An internal key that a running source had. Its origin is the server's address. */
 export type FoundKey = Omit<InternalKey, 'value'>;
@@ -45,10 +44,12 @@ export async function resolveSourceMoves(
       // A journal exists only while it has entries.
       if (kind !== 'journal' || value !== null) internalKeys.push({ ...one, value });
     }
-    const resolver = new MoveResolver(internalKeys, new KeyPlacement([]), () => true);
+    // Only the proxies of 0.1 left such moves, and they knew no prefixes.
+    const resolver = new MoveResolver(internalKeys, getKeyPlacement({}), () => true);
     for (const key of resolver.neededKeys) {
-      for (const { address, slots } of servers) {
-        const isOwner = hasSlot(slots, latin1KeySlot(key.key));
+      for (const server of servers) {
+        const { address, slots } = server;
+        const isOwner = ownsKey({ server, slots }, toKeyBytes(key.key));
         const value = isOwner ? await fetch(address, key.key) : null;
         if (value !== null) resolver.hold(address, key, () => value);
       }

@@ -3,11 +3,11 @@ import type { ConnectionOptions } from 'node:tls';
 
 import { AdminError, type Credentials } from '@undermoon/admin';
 import { NodeProbe } from '@undermoon/admin/internal';
-import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
+import { getKeyPlacement, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import { describeError, TRANSIENT_ERROR } from '@undermoon/migration/internal';
 import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
 import { isLoopbackHost } from '@undermoon/runtime/node';
-import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+import { hasSlot, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { toServerDatabase } from '@undermoon/slots/internal';
 
 /** A source master and the slots that it owns. */
@@ -17,6 +17,8 @@ export interface SourceServer {
   /** TLS options, or `null` for an unencrypted connection. */
   readonly tls: ConnectionOptions | null;
   readonly slots: SlotRanges;
+  /** The prefix rules of an undermoon cluster, which decide what keys are in those. Default: none. */
+  readonly keyPrefixes?: readonly string[];
   /** The databases to import, as the source's clients number them. Default: only database 0. */
   readonly databases?: readonly number[];
   /** True for a server of an undermoon cluster, which stores databases other than 0 whole, and some under another number. */
@@ -176,6 +178,14 @@ export function listSourceDatabases(servers: readonly SourceServer[]): readonly 
     const slots: SlotRanges = isUnsharded ? [[0, SLOT_COUNT - 1]] : server.slots;
     return { server, database, serverDatabase, slots, name, rank };
   });
+}
+
+/** Checks whether a key of a source database is its server's own, and not a copy that a slot migration has left. */
+export function ownsKey(
+  { server, slots }: Pick<SourceDatabase, 'server' | 'slots'>,
+  key: Uint8Array,
+): boolean {
+  return hasSlot(slots, getKeyPlacement(server).getKeySlot(key));
 }
 
 /** Returns the databases to import from any of the servers. */

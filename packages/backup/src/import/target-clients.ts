@@ -3,7 +3,7 @@ import type { Buffer } from 'node:buffer';
 import type { NodeAccess } from '@undermoon/admin';
 
 import type { NodeMeta } from '@undermoon/cluster-meta';
-import { hasSlot, keySlot, SLOT_COUNT } from '@undermoon/slots';
+import { hasSlot, SLOT_COUNT, type KeyPlacement } from '@undermoon/slots';
 import { getDatabaseSlot, listDatabasesInSlots, toServerDatabase } from '@undermoon/slots/internal';
 import { parseInfo } from '@undermoon/resp';
 
@@ -22,6 +22,8 @@ export function formatKey(key: Buffer): string {
 export interface TargetServers {
   /** The cluster's masters when the import started. */
   readonly nodes: readonly NodeMeta[];
+  /** The slots of its keys at that time. */
+  readonly placement: KeyPlacement;
   readonly access: NodeAccess;
   /** Its database for each selected one of the source. Default: all are imported, and keep their numbers. */
   readonly databases?: DatabaseMap | undefined;
@@ -63,7 +65,7 @@ export class TargetClients {
   }
 
   locate(database: number, key: Buffer): ImportClient {
-    const index = database === 0 ? this.#owners[keySlot(key, 0, key.length)] : 0;
+    const index = database === 0 ? this.#owners[this.#target.placement.getKeySlot(key)] : 0;
     const client = this.list(database)[index ?? 0];
     assert(client !== undefined);
     return client;

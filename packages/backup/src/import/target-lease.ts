@@ -109,6 +109,11 @@ export class TargetLease implements Writer {
     return this.check();
   }
 
+  /** Runs a watcher until the lease ends. If it rejects, the lease is lost with its error. */
+  endOnFailure(watch: (ended: AbortSignal) => Promise<void>): void {
+    watch(this.#ended.signal).catch((error: unknown) => this.#end(error));
+  }
+
   /**
    * Checks with the masters that the lease has been held, and nothing flushed, until now.
    * @throws AdminError IMPORT

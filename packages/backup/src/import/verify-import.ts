@@ -10,18 +10,19 @@ import {
   isInternalKey,
 } from '@undermoon/migration/internal';
 import { getReplyText } from '@undermoon/resp';
-import { keySlot, type SlotRanges } from '@undermoon/slots';
 
 import { ImportClient } from './import-client.ts';
 import { resolveSource, SOURCE_OPTIONS, type ImportOptions } from './import-data.ts';
-import { checkTargetOwners } from './import-session.ts';
+import { checkSourcePrefixes, checkTargetOwners } from './import-session.ts';
 import type { ImportTarget } from './import-target.ts';
 import { digestKey, fetchLibraries, scanPages, type DigestFeatures } from './key-digest.ts';
 import { fetchDumps, isSameDump } from './key-dumps.ts';
+import { outlastPrefixChange } from './prefix-change.ts';
 import { fetchValue, resolveSourceMoves, toKeyBytes, type FoundKey } from './source-moves.ts';
 import {
   listDatabases,
   listSourceDatabases,
+  ownsKey,
   retryWhileStalled,
   type SourceDatabase,
   type SourceServer,
@@ -87,10 +88,14 @@ export function verifyImport(options: VerifyImportOptions): Promise<VerifyImport
       databases,
       onDuplicate,
     };
-    const servers = await retryWhileStalled(() => source.servers());
+    const servers = await outlastPrefixChange(signal, () =>
+      retryWhileStalled(() => source.servers()),
+    );
     await checkDatabases(target, access.proxies, listDatabases(servers));
     const report = await compareKeys(servers, target, signal, onConflict !== 'fail');
     await checkTargetOwners(target);
+    if (servers.some(({ isShard }) => isShard))
+      checkSourcePrefixes(source, servers, await retryWhileStalled(() => source.servers()));
     return report;
   });
 }
@@ -158,12 +163,13 @@ class Comparison {
   /** Compares the results of the sources' unfinished moves, and reports the internal keys that an import leaves out. */
   async findUnresolved(servers: readonly SourceServer[]): Promise<void> {
     const found: FoundKey[] = [];
-    for (const { client, database, slots } of this.#sources) {
+    for (const source of this.#sources) {
+      const { client, database } = source;
       const names = new Set<string>();
       for await (const page of this.#scan(client, ['MATCH', `${RESERVED_KEY_PREFIX}*`])) {
         for (const bytes of page) {
           const key = bytes.toString('latin1');
-          if (!isInternalKey(key) || !ownsKey(slots, bytes)) continue;
+          if (!isInternalKey(key) || !ownsKey(source, bytes)) continue;
           const isKept = classifyInternalKey(database, key) !== 'bookkeeping';
           if (isKept && names.size < INTERNAL_KEYS_MAX) names.add(key);
         }
@@ -188,10 +194,10 @@ class Comparison {
   }
 
   /** Checks whether the target should have a key exactly as the source has it. */
-  #isCopied({ database, slots }: SourceDatabase, key: Buffer): boolean {
+  #isCopied(source: SourceDatabase, key: Buffer): boolean {
     const name = key.toString('latin1');
-    if (database === 0 && this.#resolved.has(name)) return false;
-    return !isInternalKey(name) && ownsKey(slots, key);
+    if (source.database === 0 && this.#resolved.has(name)) return false;
+    return !isInternalKey(name) && ownsKey(source, key);
   }
 
   /** Lists the sources whose keys take precedence over those of this one. */
@@ -330,19 +336,14 @@ async function listAbsent(
   sources: readonly OpenSource[],
   keys: readonly Buffer[],
 ): Promise<Buffer[]> {
-  const lists = sources.map(({ client, slots }) =>
+  const lists = sources.map((source) =>
     listExisting(
-      client,
-      keys.filter((key) => ownsKey(slots, key)),
+      source.client,
+      keys.filter((key) => ownsKey(source, key)),
     ),
   );
   const existing = new Set((await Promise.all(lists)).flat());
   return keys.filter((key) => !existing.has(key));
-}
-
-function ownsKey(slots: SlotRanges, key: Buffer): boolean {
-  const slot = keySlot(key, 0, key.length);
-  return slots.some(([start, end]) => slot >= start && slot <= end);
 }
 
 async function fetchFeatures(client: ImportClient): Promise<DigestFeatures> {

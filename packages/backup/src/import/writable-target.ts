@@ -7,11 +7,18 @@ import {
   unlessAborted,
   type Context,
 } from '@undermoon/admin/internal';
-import type { ClusterName, NodeMeta } from '@undermoon/cluster-meta';
+import {
+  getKeyPlacement,
+  type ClusterMeta,
+  type ClusterName,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 
+import type { PrefixRules } from '../prefix-rules.ts';
 import type { CommonImportOptions } from './import-options.ts';
 import type { ImportTarget } from './import-target.ts';
 import { INTERRUPTED_COPY } from './outcome.ts';
+import { checkPrefixes, outlastPrefixChange, watchPrefixes } from './prefix-change.ts';
 import { checkTargets } from './preflight.ts';
 import { checkNoLease, TargetLease, type LeaseKind } from './target-lease.ts';
 import { checkMaySkip, listUnfinished, updateUnfinished } from './unfinished-imports.ts';
@@ -21,18 +28,29 @@ export interface LeasedTarget extends ImportTarget {
   readonly lease: TargetLease;
 }
 
-/** @throws AdminError IMPORT unless the cluster exists and has no migrations */
+/**
+ * Waits for a change of the cluster's key prefixes to end.
+ * @throws AdminError IMPORT unless the cluster exists and has no migrations
+ */
 export async function resolveTarget(context: Context, name: ClusterName): Promise<ImportTarget> {
   const access = context.access.servers;
-  const masters = async (): Promise<readonly NodeMeta[]> => {
+  const fetchCluster = async (expected?: PrefixRules): Promise<ClusterMeta> => {
     const cluster = await context.broker.cluster(name);
     if (cluster === null) throw new AdminError('IMPORT', `cluster ${name} not found`);
-    return cluster.nodes.filter(({ role, slots }) => role === 'master' && slots.length > 0);
+    checkPrefixes(cluster, expected);
+    return cluster;
   };
-  const nodes = await masters();
+  const cluster = await outlastPrefixChange(context.signal, () => fetchCluster());
+  const nodes = listMasters(cluster);
   if (hasMigrations(nodes))
     throw new AdminError('IMPORT', `cannot import into cluster ${name} during a slot migration`);
-  return { name, nodes, access, masters };
+  const masters = async (): Promise<readonly NodeMeta[]> =>
+    listMasters(await fetchCluster(cluster.config));
+  return { name, nodes, placement: getKeyPlacement(cluster.config), access, masters };
+}
+
+function listMasters({ nodes }: ClusterMeta): readonly NodeMeta[] {
+  return nodes.filter(({ role, slots }) => role === 'master' && slots.length > 0);
 }
 
 /**
@@ -59,14 +77,33 @@ export async function withLeasedTarget<T>(
   kind: LeaseKind,
   work: (target: LeasedTarget) => Promise<T>,
 ): Promise<T> {
-  const target = await resolveCheckedTarget(context, options);
   // This comes first, so that nobody is advised to flush a cluster that is being written to.
-  const lease = await TargetLease.acquire(target, kind);
+  const [target, lease] = await outlastPrefixChange(context.signal, () =>
+    acquireTarget(context, options, kind),
+  );
   try {
+    lease.endOnFailure((ended) => watchPrefixes(() => target.masters(), ended));
     await checkConflicts(target, options);
     return await work({ ...target, lease });
   } finally {
     await lease.release();
+  }
+}
+
+/** The prefixes are read again with the lease, so any later change can see that on the masters. */
+async function acquireTarget(
+  context: Context,
+  options: CommonImportOptions,
+  kind: LeaseKind,
+): Promise<[ImportTarget, TargetLease]> {
+  const target = await resolveCheckedTarget(context, options);
+  const lease = await TargetLease.acquire(target, kind);
+  try {
+    await target.masters();
+    return [target, lease];
+  } catch (error) {
+    await lease.release();
+    throw error;
   }
 }
 

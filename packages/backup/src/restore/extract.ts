@@ -1,4 +1,5 @@
 import type { LeftOut } from '@undermoon/migration';
+import type { KeyPlacement } from '@undermoon/slots';
 import {
   countHistoryBytes,
   type Archive,
@@ -78,7 +79,11 @@ export async function extractKeys(
   archive: Archive,
   selection: DataSelection,
   output: Output,
-  options: ExtractOptions & { readonly clockOffsetMs?: number; readonly target?: ImportTarget },
+  options: ExtractOptions & {
+    readonly clockOffsetMs?: number;
+    readonly target?: ImportTarget;
+    readonly targetPlacement?: KeyPlacement;
+  },
 ): Promise<{ report: ExtractReport; stats: KeyStats; point: DataSelection }> {
   const { time, marks, otherMarks, keys } = selection;
   checkOptions(options);

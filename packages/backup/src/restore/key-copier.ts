@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';
 import { rename, rm } from 'node:fs/promises';
 
+import { getKeyPlacement } from '@undermoon/cluster-meta';
 import {
   MoveResolver,
   type ClientKey,
@@ -17,8 +18,8 @@ import {
   readRdbFile,
 } from '@undermoon/migration/internal';
 import { openReplicationStream, type RdbEntry } from '@undermoon/replication-stream';
-import { hasSlot, KeyPlacement } from '@undermoon/slots';
-import { databaseKeySlot, toClientDatabase } from '@undermoon/slots/internal';
+import { hasSlot, type KeyPlacement } from '@undermoon/slots';
+import { toClientDatabase } from '@undermoon/slots/internal';
 
 import type { Mark } from '../archive/layout.ts';
 import { BackupError } from '../errors.ts';
@@ -38,6 +39,8 @@ interface CopyOptions {
   readonly clockOffsetMs?: number;
   /** The size of the largest value that can be imported. Default: 512 MiB, which is the servers' limit. */
   readonly valueBytesMax?: number;
+  /** The slots by which `stats` counts the keys: those of the cluster that gets them. Default: those of the point. */
+  readonly targetPlacement?: KeyPlacement;
 }
 
 /** A key of the scratch server whose value is being read. */
@@ -59,6 +62,7 @@ export class KeyCopier {
   readonly #output: Output;
   readonly #options: CopyOptions;
   readonly #keys: KeySelection;
+  readonly #targetPlacement: KeyPlacement;
   /**
    * True if the pattern selects internal keys. They are then exported unchanged, so that an administrator can get at
    * their data.
@@ -73,6 +77,7 @@ export class KeyCopier {
     this.#output = output;
     this.#options = options;
     this.#keys = keys;
+    this.#targetPlacement = options.targetPlacement ?? keys.placement;
     this.#includesInternalKeys = !output.isForImport && isInternalKey(options.match ?? '');
   }
 
@@ -86,8 +91,7 @@ export class KeyCopier {
   /** Adds the keys of a mark from the server that has replayed it. */
   async copy(server: ScratchServer, mark: Mark, rejections: Rejections): Promise<void> {
     const isAffected = (key: ClientKey): boolean =>
-      hasSlot(mark.slots, databaseKeySlot(key.database, Buffer.from(key.key, 'latin1'))) &&
-      this.#isMatch(key);
+      hasSlot(mark.slots, getSlot(this.#keys.placement, key)) && this.#isMatch(key);
     this.#leftOut.push(...describeRejections(rejections, isAffected));
     const file = (this.#file ??= new KeyFile(this.#output, await server.fetchRdbVersion()));
     await server.call('CONFIG', 'SET', 'rdbcompression', this.#output.isForImport ? 'no' : 'yes');
@@ -133,7 +137,8 @@ export class KeyCopier {
       ({ database, key }) =>
         !this.#hasOversizedValue || classifyInternalKey(database, key) !== 'journal',
     );
-    const resolver = new MoveResolver(internalKeys, new KeyPlacement([]), (key) =>
+    // Only the proxies of 0.1 left such moves, and they knew no prefixes.
+    const resolver = new MoveResolver(internalKeys, getKeyPlacement({}), (key) =>
       this.#isMatch(key),
     );
     const file = resolver.neededKeys.length > 0 ? await this.#copyAgain(resolver) : null;
@@ -164,7 +169,7 @@ export class KeyCopier {
     let { expiresAt } = entry;
     const database = toClientDatabase(entry.database);
     if (database === null) return null;
-    const slot = databaseKeySlot(database, keyBytes, keyStart, keyEnd);
+    const slot = this.#keys.placement.getKeySlot(keyBytes, database, keyStart, keyEnd);
     if (!hasSlot(mark.slots, slot)) return null;
     const key = keyBytes.toString('latin1', keyStart, keyEnd);
     const kind = isInternalKey(key) ? classifyInternalKey(entry.database, key) : null;
@@ -187,7 +192,10 @@ export class KeyCopier {
     return {
       database,
       key,
-      slot,
+      slot:
+        this.#targetPlacement === this.#keys.placement
+          ? slot
+          : this.#targetPlacement.getKeySlot(keyBytes, database, keyStart, keyEnd),
       type: entry.type,
       expiresAt,
       isInternal,
@@ -238,7 +246,7 @@ export class KeyCopier {
     try {
       await rename(this.#output.file, earlier);
       const file = (this.#file = new KeyFile(this.#output, this.#file.version));
-      for await (const items of readRdbFile(earlier, new KeyPlacement([]))) {
+      for await (const items of readRdbFile(earlier, this.#targetPlacement)) {
         if (this.#options.signal?.aborted)
           throw new BackupError('INTERRUPTED', 'the operation was aborted');
         for (const item of items) {
@@ -268,9 +276,13 @@ export class KeyCopier {
   #writeResolved(file: KeyFile, key: ResolvedKey): void {
     const value = key.payload.subarray(1, -DUMP_FOOTER_BYTES);
     const type = key.payload.readUInt8();
-    const slot = databaseKeySlot(key.database, Buffer.from(key.key, 'latin1'));
+    const slot = getSlot(this.#targetPlacement, key);
     file.writeKey({ type }, key, key.expiresAt);
     file.writeBytes(value);
     this.stats.add({ ...key, slot, type }, value.length, false);
   }
+}
+
+function getSlot(placement: KeyPlacement, { database, key }: ClientKey): number {
+  return placement.getKeySlot(Buffer.from(key, 'latin1'), database);
 }

@@ -34,7 +34,10 @@ export class LogWarnings {
     const serverDatabase = (segments[index - 1] ?? root).database ?? 0;
     const place = { timeline: '', replicationId: '', offset: 0, discardedFrom: Infinity };
     const shard = createShard(slots);
-    const writes = this.#decoder.decode({ ...place, bytes, serverDatabase }, shard, slots);
+    const writes = this.#decoder.decode({ ...place, bytes, serverDatabase }, shard, {
+      nextSlots: slots,
+      placements: [this.#keys.placement],
+    });
     for (const { tenant, database, keys } of writes) {
       if (tenant === null || this.#flushedTenants.size > NAMED_MAX) continue;
       if (keys.some((key) => this.#keys.has(database ?? 0, key))) this.#flushedTenants.add(tenant);

@@ -136,6 +136,7 @@ function withPlan<T>(
         ...options,
         clockOffsetMs,
         target: masters,
+        targetPlacement: masters.placement,
       });
       const preview = await planLoad(context, {
         ...importing,

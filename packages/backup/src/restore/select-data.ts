@@ -1,7 +1,7 @@
 import type { Buffer } from 'node:buffer';
 
-import { hasSlot, unionRanges, type SlotRanges } from '@undermoon/slots';
-import { databaseKeySlot } from '@undermoon/slots/internal';
+import { getKeyPlacement } from '@undermoon/cluster-meta';
+import { hasSlot, unionRanges, type KeyPlacement, type SlotRanges } from '@undermoon/slots';
 
 import { ignoreUnreadable, type Archive } from '../archive/archive.ts';
 import { listOutline } from '../archive/catalog.ts';
@@ -61,7 +61,13 @@ export async function selectData(archive: Archive, options: DataOptions): Promis
     keyCounts: listKeyCounts(index?.trend.keySamples ?? [], entries[0]?.first, options.databases),
     marks,
     otherMarks: selection.marks.filter((mark) => !marks.includes(mark)),
-    keys: new KeySelection({ filter, touched, slots, isUnfiltered }),
+    keys: new KeySelection({
+      filter,
+      touched,
+      placement: getKeyPlacement(marks[0] ?? {}),
+      slots,
+      isUnfiltered,
+    }),
   };
 }
 
@@ -76,6 +82,7 @@ function checkOptions(options: DataOptions): void {
 interface SelectionParts {
   readonly filter: KeyFilter;
   readonly touched: TouchedKeys | null;
+  readonly placement: KeyPlacement;
   readonly slots: SlotRanges;
   readonly isUnfiltered: boolean;
 }
@@ -84,21 +91,22 @@ interface SelectionParts {
 export class KeySelection {
   readonly hasFunctions: boolean;
   readonly isUnfiltered: boolean;
+  /** The slots of the keys at the point. All marks of a selection have the same prefixes. */
+  readonly placement: KeyPlacement;
   readonly #parts: SelectionParts;
 
   constructor(parts: SelectionParts) {
     this.#parts = parts;
+    this.placement = parts.placement;
     this.isUnfiltered = parts.isUnfiltered;
     this.hasFunctions = parts.touched?.hasFunctions ?? parts.isUnfiltered;
   }
 
   has(database: number, key: Buffer): boolean {
     const { filter, touched, slots } = this.#parts;
-    return (
-      filter.hasKey(database, key) &&
-      hasSlot(slots, databaseKeySlot(database, key)) &&
-      touched?.has(database, key) !== false
-    );
+    if (!filter.hasKey(database, key)) return false;
+    const slot = this.placement.getKeySlot(key, database);
+    return hasSlot(slots, slot) && touched?.has(database, key, slot) !== false;
   }
 
   /**

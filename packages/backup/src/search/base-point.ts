@@ -9,6 +9,7 @@ import { parseNameSequence, type Mark } from '../archive/layout.ts';
 import type { PointOptions } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import { KeyFilter, type KeyFilterOptions } from '../archive/key-filter.ts';
+import { hasSamePrefixes } from '../prefix-rules.ts';
 import type { Surroundings } from './find-writes.ts';
 
 /** The newest point that has neither a write nor any part of its transaction. */
@@ -67,6 +68,7 @@ export class BasePoint {
     // A source's log does not show the handover, so nothing says how far it must run to match its destination.
     if (earlier === undefined || !isDeepEqual(earlier.slots, mark.slots))
       return `slots of shard ${mark.shard} migrated just before the write`;
+    if (!hasSamePrefixes(earlier, mark)) return 'the key prefixes changed just before the write';
     const offset = Math.min(earlier.settledOffset ?? earlier.offset, mark.offset);
     const history = mark.timeline === earlier.timeline ? null : await this.#findHistory(mark);
     if (history === null) return offset;

@@ -5,13 +5,14 @@ import { RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/cluster-meta';
 import { getKeyFlags, KeyPositions, resolveCommand } from '@undermoon/commands';
 import { isInternalKey, parseRecord } from '@undermoon/migration/internal';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import { hasSlot, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
 import {
-  BOOKKEEPING_DATABASE,
-  databaseKeySlot,
-  getDatabaseSlot,
-  toClientDatabase,
-} from '@undermoon/slots/internal';
+  hasSlot,
+  subtractRanges,
+  unionRanges,
+  type KeyPlacement,
+  type SlotRanges,
+} from '@undermoon/slots';
+import { BOOKKEEPING_DATABASE, getDatabaseSlot, toClientDatabase } from '@undermoon/slots/internal';
 
 import { findKeyIndexes, parseSelect } from '../replay/log-commands.ts';
 import { getTransactionId, isRecordKey } from '../transactions/records.ts';
@@ -40,7 +41,17 @@ export interface Write {
   readonly preparedAt: number | null;
   /** The slots that the shard had. */
   readonly slots: SlotRanges;
+  /** The rules by which `keys` are in those. For a write without keys, they are those at the start of its interval. */
+  readonly placement: KeyPlacement;
   readonly isDiscarded: boolean;
+}
+
+/** What the marks around a piece of a log say about its shard. */
+export interface MarkedState {
+  /** The shard's slots at its next mark. */
+  readonly nextSlots: SlotRanges;
+  /** The rules at its previous mark, followed by those at the next if they differ. A write can be under either. */
+  readonly placements: readonly [KeyPlacement, KeyPlacement?];
 }
 
 export interface DecoderOptions {
@@ -64,11 +75,9 @@ export class CommandDecoder {
     this.#options = options;
   }
 
-  /**
-   * Returns the writes of a piece, and keeps `shard` up to date.
-   * @param nextSlots The shard's slots at its next mark.
-   */
-  decode(piece: LogPiece, shard: Shard, nextSlots: SlotRanges): Write[] {
+  /** Returns the writes of a piece, and keeps `shard` up to date. */
+  decode(piece: LogPiece, shard: Shard, marked: MarkedState): Write[] {
+    const { nextSlots, placements } = marked;
     const { bytes, timeline, replicationId } = piece;
     const writes: Write[] = [];
     let selected = piece.serverDatabase;
@@ -86,19 +95,19 @@ export class CommandDecoder {
       if (name === 'EXEC') shard.transaction = null;
       if (shard.transaction === null) shard.part = undefined;
       else if (database === null && this.#scanner.argc > 2)
-        this.#noteRecord(name, shard, writes, nextSlots);
+        this.#noteRecord(name, shard, writes, marked);
       if (database === null) this.#notePrepared(name, shard, offset);
       shard.isDroppingCopies = this.#isDroppingCopies(name, shard);
       if (shard.isDroppingCopies) continue;
       if (name === 'SET' && database === null && this.#readArg(1) === RECORD_KEY)
         applyRecord(shard, this.#readArg(2));
-      if (spelling === TAGGED_COMMANDS.sweepKeys) this.#dropSweptSlots(shard, database, nextSlots);
+      if (spelling === TAGGED_COMMANDS.sweepKeys) this.#dropSweptSlots(shard, database, marked);
       const command = spelling === TAGGED_COMMANDS.flushAll ? 'FLUSHALL' : name;
       const isTenantFlush = TENANT_TAGS.includes(spelling);
       if (this.#options.names?.includes(command) === false && !isTenantFlush) continue;
       const target = KEYLESS_WRITES.has(name)
         ? findKeylessTarget(name, database, shard.clientSlots, nextSlots)
-        : this.#findKeys(name, database, shard.clientSlots);
+        : this.#findKeys(name, database, shard.clientSlots, placements);
       if (target === null) continue;
       writes.push({
         command,
@@ -111,6 +120,7 @@ export class CommandDecoder {
         transactionId: shard.part?.id ?? null,
         preparedAt: shard.part?.preparedAt ?? null,
         slots: shard.clientSlots,
+        placement: findPlacement(target, shard.clientSlots, placements),
         isDiscarded: offset >= piece.discardedFrom,
       });
     }
@@ -125,12 +135,12 @@ export class CommandDecoder {
   }
 
   /** Recognizes the start of a prepared part, and the end of a home's step. */
-  #noteRecord(name: string, shard: Shard, writes: Write[], nextSlots: SlotRanges): void {
+  #noteRecord(name: string, shard: Shard, writes: Write[], marked: MarkedState): void {
     const [key, field] = [this.#readArg(1), this.#readArg(2)];
     if (!isRecordKey(BOOKKEEPING_DATABASE, key) || shard.transaction === null) return;
     if (name === 'HDEL' && field === 'part')
       shard.part = { id: getTransactionId(key), preparedAt: shard.prepared.get(key) ?? -1 };
-    if (name === 'HSET' && field === 'info') dropBorrowedKeys(writes, shard.transaction, nextSlots);
+    if (name === 'HSET' && field === 'info') dropBorrowedKeys(writes, shard.transaction, marked);
   }
 
   #notePrepared(name: string, { prepared, transaction }: Shard, offset: number): void {
@@ -140,7 +150,12 @@ export class CommandDecoder {
   }
 
   /** @param database `null` in the proxies' own database. */
-  #findKeys(name: string, database: number | null, slots: SlotRanges): Target | null {
+  #findKeys(
+    name: string,
+    database: number | null,
+    slots: SlotRanges,
+    placements: Placements,
+  ): Target | null {
     if (database === null || name === 'SPUBLISH') return null;
     const scanner = this.#scanner;
     const { indexes, isGuess } = findKeyIndexes(this.#bytes, scanner, this.#positions);
@@ -152,16 +167,19 @@ export class CommandDecoder {
       if (id >= 0 && getKeyFlags(id, index, scanner.argc).includes('RO')) continue;
       const key = Buffer.from(text, 'latin1');
       // A wrong guess has an arbitrary slot, and slot migration never sends such a command.
-      if (isGuess || hasSlot(slots, databaseKeySlot(database, key))) keys.push(key);
+      if (isGuess || isInSlots(slots, placements, database, key)) keys.push(key);
     }
     return keys.length === 0 ? null : { database, keys, hasGuessedKeys: isGuess };
   }
 
   /** A source's log does not show a handover, only the cleanup after it. In a slot that stays, a client sent the tag. */
-  #dropSweptSlots(shard: Shard, database: number | null, nextSlots: SlotRanges): void {
+  #dropSweptSlots(shard: Shard, database: number | null, marked: MarkedState): void {
+    const { nextSlots, placements } = marked;
+    // The rules of a sweep are unknown if they change in the same interval.
+    if (placements[1] !== undefined) return;
     const { argc, argStart, argEnd } = this.#scanner;
     for (let i = 1; i < argc; i++) {
-      const slot = databaseKeySlot(database ?? 0, this.#bytes, argStart[i], argEnd[i]);
+      const slot = placements[0].getKeySlot(this.#bytes, database ?? 0, argStart[i], argEnd[i]);
       if (hasSlot(shard.clientSlots, slot) && !hasSlot(nextSlots, slot))
         shard.clientSlots = subtractRanges(shard.clientSlots, [[slot, slot]]);
     }
@@ -182,15 +200,43 @@ export class CommandDecoder {
 }
 
 type Target = Pick<Write, 'database' | 'keys' | 'hasGuessedKeys'>;
+type Placements = MarkedState['placements'];
+
+function isInSlots(
+  slots: SlotRanges,
+  placements: Placements,
+  database: number,
+  key: Buffer,
+): boolean {
+  return placements.some(
+    (one) => one !== undefined && hasSlot(slots, one.getKeySlot(key, database)),
+  );
+}
+
+/** A shard gets only writes to keys that it has under the rules in force. If it has them under both, either will do. */
+function findPlacement(
+  { database, keys }: Target,
+  slots: SlotRanges,
+  [before, after]: Placements,
+): KeyPlacement {
+  if (after === undefined) return before;
+  return keys.every((key) => hasSlot(slots, before.getKeySlot(key, database ?? 0)))
+    ? before
+    : after;
+}
 
 /**
  * Removes a home's copies from the writes of its step, which end the list. A copy is taken for a key of the shard if
  * its slot has migrated away, because a source's log does not show that.
  */
-function dropBorrowedKeys(writes: Write[], step: Stop, nextSlots: SlotRanges): void {
+function dropBorrowedKeys(
+  writes: Write[],
+  step: Stop,
+  { nextSlots, placements }: MarkedState,
+): void {
   for (const write of writes.splice(writes.findLastIndex(({ stop }) => stop !== step) + 1)) {
     const keys = write.keys.filter((key) =>
-      hasSlot(nextSlots, databaseKeySlot(write.database ?? 0, key)),
+      isInSlots(nextSlots, placements, write.database ?? 0, key),
     );
     if (write.hasGuessedKeys === true) writes.push(write);
     else if (keys.length > 0) writes.push({ ...write, keys });

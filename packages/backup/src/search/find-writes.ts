@@ -1,5 +1,4 @@
 import { listSlots, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
-import { databaseKeySlot } from '@undermoon/slots/internal';
 
 import type { Archive } from '../archive/archive.ts';
 import type { Mark } from '../archive/layout.ts';
@@ -152,7 +151,7 @@ class WriteFinder {
     if (keys === null) return;
     const slots = this.#writtenSlots.get(mark.sequence) ?? new Set<number>();
     this.#writtenSlots.set(mark.sequence, slots);
-    for (const key of keys) slots.add(databaseKeySlot(write.database ?? 0, key));
+    for (const key of keys) slots.add(write.placement.getKeySlot(key, write.database ?? 0));
     if (keys.length === 0) for (const slot of listSlots(write.slots)) slots.add(slot);
   }
 }

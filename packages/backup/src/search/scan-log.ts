@@ -1,3 +1,5 @@
+import { getKeyPlacement } from '@undermoon/cluster-meta';
+import { requireDefined } from '@undermoon/runtime';
 import { intersectRanges, subtractRanges, unionRanges, type SlotRanges } from '@undermoon/slots';
 
 import {
@@ -13,8 +15,15 @@ import type { Index, IndexEntry, Mark } from '../archive/layout.ts';
 import { listRounds } from '../archive/rounds.ts';
 import { selectMarks } from '../archive/select-point.ts';
 import { BackupError, type ObjectError } from '../errors.ts';
+import { hasSamePrefixes, pickPrefixes } from '../prefix-rules.ts';
 import type { Progress } from '../progress.ts';
-import { CommandDecoder, type DecoderOptions, type Write } from './command-decoder.ts';
+import {
+  CommandDecoder,
+  type DecoderOptions,
+  type MarkedState,
+  type Write,
+} from './command-decoder.ts';
+import { PrefixMoves } from './prefix-moves.ts';
 import { openShardLogs, type Shard, type ShardLog } from './shard-log.ts';
 
 /** A shard's log between two marks. */
@@ -82,18 +91,23 @@ export async function* scanLog(
   };
   for (const mark of owners) passMark(getLog(mark), mark);
   const decoder = new CommandDecoder(options);
+  let moves: PrefixMoves | null = null;
   let [doneBytes, estimate] = [0, 0];
   for (const log of new Set(logs.values())) estimate += log.countBytes(options.getEnd());
   for await (const round of readRounds(archive, indexes, start.sequence)) {
     const [first] = round;
     if (first === undefined || owners.every(({ sequence }) => sequence > options.getEnd())) return;
+    // The owners are newest first. A shard that has no mark in this round needs the moves later.
+    if (!hasSamePrefixes(owners[0] ?? first, first))
+      moves = await findMoves(archive, owners, round);
     const nextOwners = selectMarks([...round, ...owners]);
     const shards = new Set([...round, ...nextOwners].map((mark) => getLog(mark).shard));
     // A shard that has handed over its last slots gets no more marks, but its log has the writes until the handover.
     for (const previous of owners.filter((mark) => !shards.has(getLog(mark).shard))) {
       const { sequence, time } = first;
       const offset = getLog(previous).findOffsetAfter(sequence);
-      const mark = { ...previous, sequence, time, offset, slots: [] };
+      const { keyPrefixes: _, ...rest } = previous;
+      const mark = { ...rest, ...pickPrefixes(first), sequence, time, offset, slots: [] };
       yield* scanInterval({ owners, previous, mark });
       getLog(mark).shard.clientSlots = [];
     }
@@ -104,6 +118,7 @@ export async function* scanLog(
       dropHandedOverSlots(getLog(mark).shard, mark, nextOwners);
     }
     owners = nextOwners;
+    if (owners.every((mark) => hasSamePrefixes(mark, first))) moves = null;
   }
 
   async function* scanInterval(interval: Interval): AsyncGenerator<Batch> {
@@ -113,6 +128,7 @@ export async function* scanLog(
     // The same shard has a new replication ID, as after a restart.
     let isIncomplete = previous.shard === mark.shard && getLog(previous).shard !== shard;
     if (isIncomplete && shard.clientSlots.length === 0) shard.clientSlots = mark.slots;
+    const marked = describeMarks(previous, mark);
     let damage: ObjectError | undefined;
     for await (const piece of log.readTo(mark.offset)) {
       if (piece === null || isUnreadable(piece)) {
@@ -121,7 +137,8 @@ export async function* scanLog(
         shard.transaction = null;
         continue;
       }
-      yield { interval, writes: decoder.decode(piece, shard, mark.slots), missingSlots: [] };
+      const writes = decoder.decode(piece, shard, marked).filter((one) => moves?.has(one) !== true);
+      yield { interval, writes, missingSlots: [] };
       doneBytes += piece.bytes.length;
       const totalBytes = Math.max(estimate, doneBytes);
       options.onProgress?.({ phase: 'search', doneBytes, totalBytes });
@@ -130,6 +147,42 @@ export async function* scanLog(
     passMark(log, mark);
     yield { interval, writes: [], missingSlots, damage };
   }
+}
+
+function describeMarks(previous: Mark, mark: Mark): MarkedState {
+  const before = getKeyPlacement(previous);
+  const isSame = hasSamePrefixes(previous, mark);
+  return { nextSlots: mark.slots, placements: isSame ? [before] : [before, getKeyPlacement(mark)] };
+}
+
+/** Reads ahead, from the last marks before a change of the prefixes to the first round after it. */
+async function findMoves(
+  archive: Archive,
+  owners: readonly Mark[],
+  round: readonly Mark[],
+): Promise<PrefixMoves> {
+  const [newest, first] = [requireDefined(owners[0]), requireDefined(round[0])];
+  const moves = new PrefixMoves(getKeyPlacement(newest), getKeyPlacement(first));
+  const since = Math.min(...owners.map(({ sequence }) => sequence)) - LOOKBACK_MS;
+  const { logs } = await openShardLogs(archive, since);
+  const decoder = new CommandDecoder({ names: null, hasValues: false });
+  for (const owner of owners) {
+    const log = logs.get(owner.timeline);
+    if (log !== undefined) passMark(log, owner);
+  }
+  const unmarked = owners.filter(({ shard }) => !round.some((mark) => mark.shard === shard));
+  for (const mark of [...round, ...unmarked]) {
+    // The scan itself reports what is unreadable.
+    const log = logs.get(mark.timeline);
+    if (log === undefined) continue;
+    const marked = { ...describeMarks(newest, first), nextSlots: mark.slots };
+    const end = unmarked.includes(mark) ? log.findOffsetAfter(first.sequence) : mark.offset;
+    for await (const piece of log.readTo(end)) {
+      if (piece === null || isUnreadable(piece)) continue;
+      for (const write of decoder.decode(piece, log.shard, marked)) moves.add(write);
+    }
+  }
+  return moves;
 }
 
 /** Returns the newest point at or before a sequence, or else the oldest one. */

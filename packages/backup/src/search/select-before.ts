@@ -10,11 +10,12 @@ import {
 
 import type { Archive } from '../archive/archive.ts';
 import type { Mark } from '../archive/layout.ts';
-import { GAP_MS } from '../archive/rounds.ts';
+import { ALL_SLOTS, GAP_MS } from '../archive/rounds.ts';
 import { listMasterWarnings, type PointOptions, type Selection } from '../archive/select-point.ts';
 import { BackupError } from '../errors.ts';
 import type { Progress } from '../progress.ts';
 import { KeyFilter, type KeyFilterOptions } from '../archive/key-filter.ts';
+import { hasSamePrefixes } from '../prefix-rules.ts';
 import { BasePoint } from './base-point.ts';
 import { findWrites, type Surroundings } from './find-writes.ts';
 import { parsePosition } from './position.ts';
@@ -70,10 +71,15 @@ export async function selectBefore(
     if (!stopped.has(found.write.slots)) stops.addRanges(found, found.write.slots);
     stopped.add(found.write.slots);
   };
+  let earliest: FoundWrite | undefined;
   const surroundings = await findWrites(archive, {
     first: parsePosition(options.before, 'options.before'),
     filter,
-    onSelected: undo === null ? stopShard : (found) => undo.add(found),
+    onSelected: (found) => {
+      checkPrefixes(found, (earliest ??= found), isUndo);
+      if (undo === null) stopShard(found);
+      else undo.add(found);
+    },
     onOther: (found) => undo?.addOther(found),
     onProgress: options.onProgress,
   });
@@ -104,6 +110,8 @@ export async function selectBefore(
     baseOffsets = located.offsets;
     warnings.push(...located.warnings);
   }
+  if (marks.some((mark) => !hasSamePrefixes(mark, marks[0] ?? mark)))
+    throw createPrefixError(first);
   warnings.push(...listMasterWarnings(marks));
   const { sequence, time, config } = previous;
   const notes = { isMixed: false, newer: [], breaks: [], warnings };
@@ -119,13 +127,37 @@ export async function selectBefore(
 
 /**
  * The write's round can have sampled another shard before the write, but the round after that has not. A replay never
- * continues across a handover, because the slots would be taken from their former owner.
+ * continues across a handover or a change of the prefixes, because keys would be taken from their former owner.
  */
 function findLaterOffset(mark: Mark, { laterMarks }: Surroundings): number {
   const continuing = laterMarks.filter(
-    ({ timeline, slots }) => timeline === mark.timeline && isDeepEqual(mark.slots, slots),
+    (later) =>
+      later.timeline === mark.timeline &&
+      isDeepEqual(mark.slots, later.slots) &&
+      hasSamePrefixes(mark, later),
   );
   return Math.max(mark.offset, ...continuing.slice(0, 2).map(({ offset }) => offset));
+}
+
+/**
+ * No log shows how far the other shards were with a change of the prefixes, so a stop within one is exact only for the
+ * keys that its write names. The keys of all stops must also have their slots by the same rules.
+ */
+function checkPrefixes(found: FoundWrite, first: FoundWrite, isUndo: boolean): void {
+  const { interval, write } = found;
+  const isSharded = write.database === 0 || write.command === 'FLUSHALL';
+  const needsAllKeys = !isUndo || (isSharded && isFlush(found));
+  const hasOtherShards = interval.owners.length > 1 || !isDeepEqual(interval.mark.slots, ALL_SLOTS);
+  const isMoving = hasOtherShards && !hasSamePrefixes(interval.previous, interval.mark);
+  if (needsAllKeys && isMoving) throw createPrefixError(first);
+  if (!isDeepEqual(write.placement.prefixes, first.write.placement.prefixes))
+    throw createPrefixError(first);
+}
+
+function createPrefixError({ interval }: FoundWrite): BackupError {
+  const time = formatTime(Math.min(...interval.owners.map((mark) => mark.time)));
+  const message = `the key prefixes changed around the time of the write, so keys may have been between two shards. For the last point before that, pass options.at ${time}`;
+  return new BackupError('REFUSED', message);
 }
 
 function narrowMarks(marks: readonly Mark[], narrow: (slots: SlotRanges) => SlotRanges): Mark[] {

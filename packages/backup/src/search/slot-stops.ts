@@ -60,10 +60,17 @@ export class SlotStops {
       groupBy([...this.#claims], ([, { stop }]) => stop),
       ([stop, claims]) => {
         const { interval, write } = stop;
-        const { settledOffset: _, idleBytes: __, ...previous } = interval.previous;
+        const {
+          settledOffset: _,
+          idleBytes: __,
+          keyPrefixes: ___,
+          ...previous
+        } = interval.previous;
+        const { prefixes } = write.placement;
         return {
           ...previous,
           ...write.stop,
+          ...(prefixes.length > 0 && { keyPrefixes: prefixes }),
           shard: interval.mark.shard,
           replicationId: write.replicationId,
           slots: toRanges(claims.map(([slot]) => slot)),

@@ -3,41 +3,44 @@ import type { ClientKey } from '@undermoon/migration';
 
 import { quoteKey } from '@undermoon/migration/internal';
 import { nameSome } from '@undermoon/runtime';
-import { hasSlot, unionRanges, type SlotRanges } from '@undermoon/slots';
-import { databaseKeySlot } from '@undermoon/slots/internal';
+import { crc16, hasSlot, SLOT_COUNT, unionRanges, type SlotRanges } from '@undermoon/slots';
 
 const NAMED_MAX = 10;
 
-/** Keys of any database. It has a Set per slot, because one Set is limited to 16 million entries. */
+/** Keys of any database. It has many Sets, because one Set is limited to 16 million entries. */
 export class KeySet {
   size = 0;
-  readonly #bySlot = new Map<number, Set<string>>();
+  readonly #buckets = new Map<number, Set<string>>();
 
   add(database: number, key: Buffer): void {
-    const slot = databaseKeySlot(database, key);
-    const names = this.#bySlot.get(slot) ?? new Set<string>();
+    const bucket = getBucket(key);
+    const names = this.#buckets.get(bucket) ?? new Set<string>();
     this.size -= names.size;
-    this.#bySlot.set(slot, names.add(formatName(database, key)));
+    this.#buckets.set(bucket, names.add(formatName(database, key)));
     this.size += names.size;
   }
 
   has(database: number, key: Buffer): boolean {
-    const names = this.#bySlot.get(databaseKeySlot(database, key));
+    const names = this.#buckets.get(getBucket(key));
     return names?.has(formatName(database, key)) === true;
   }
 
   delete(database: number, key: Buffer): void {
     if (this.size === 0) return;
-    const names = this.#bySlot.get(databaseKeySlot(database, key));
+    const names = this.#buckets.get(getBucket(key));
     if (names?.delete(formatName(database, key)) === true) this.size -= 1;
   }
 
   *list(): Generator<ClientKey> {
-    for (const names of this.#bySlot.values()) {
+    for (const names of this.#buckets.values()) {
       for (const name of names)
         yield { database: Number.parseInt(name, 10), key: name.slice(name.indexOf(' ') + 1) };
     }
   }
+}
+
+function getBucket(key: Buffer): number {
+  return crc16(key) % SLOT_COUNT;
 }
 
 function formatName(database: number, key: Buffer): string {
@@ -61,10 +64,8 @@ export class TouchedKeys {
     return [database, null].some((name) => hasSlot(this.#flushed.get(name) ?? [], slot));
   }
 
-  has(database: number, key: Buffer): boolean {
-    return (
-      this.isFlushed(database, databaseKeySlot(database, key)) || this.named.has(database, key)
-    );
+  has(database: number, key: Buffer, slot: number): boolean {
+    return this.isFlushed(database, slot) || this.named.has(database, key);
   }
 }
 

@@ -1,7 +1,7 @@
 import type { Buffer } from 'node:buffer';
 
 import { intersectRanges, type SlotRanges } from '@undermoon/slots';
-import { databaseKeySlot, getDatabaseSlot } from '@undermoon/slots/internal';
+import { getDatabaseSlot } from '@undermoon/slots/internal';
 
 import { SlotStops, type FoundWrite } from './slot-stops.ts';
 import { describeKeySet, KeySet, TouchedKeys } from './touched-keys.ts';
@@ -52,7 +52,7 @@ export class UndoCollector {
     const { shard } = interval.mark;
     if (database === null || this.#others.size >= OTHER_KEYS_MAX) return;
     for (const key of this.#filter.selectKeys(write, shard) ?? []) {
-      const isAfterStop = this.stops.hasStopped(shard, databaseKeySlot(database, key));
+      const isAfterStop = this.stops.hasStopped(shard, write.placement.getKeySlot(key, database));
       if (isAfterStop && !this.touched.named.has(database, key)) this.#others.add(database, key);
     }
   }
@@ -72,7 +72,7 @@ export class UndoCollector {
     named.add(database, key);
     if (!isDeletion(found.write.command)) created.add(database, key);
     if (this.#others.has(database, key)) this.#outdated.add(database, key);
-    this.stops.add(found, databaseKeySlot(database, key), true);
+    this.stops.add(found, found.write.placement.getKeySlot(key, database), true);
   }
 
   #addFlush(found: FoundWrite): void {

@@ -1,4 +1,5 @@
 import type { BrokerClient, StandbyShape } from '@undermoon/broker-api/client';
+import { formatPrefixes } from '@undermoon/cluster-meta';
 import { groupBy } from '@undermoon/runtime';
 
 import type { Mark } from '../archive/layout.ts';
@@ -68,6 +69,7 @@ export class StandbyLayout {
         ...marks.map(({ shard: id, slots }) => ({ id, slots })),
         ...others.map((id) => ({ id, slots: [] })),
       ].toSorted((a, b) => a.id - b.id),
+      keyPrefixes: formatPrefixes(marks[0]?.keyPrefixes),
       replicas,
       lostServers: [...this.shards.values()].flatMap((each) => each.listLost(REPLACEMENT_DELAY_MS)),
       replacesData: replacesData && this.clusterId === null,

@@ -6,6 +6,7 @@ import {
   type StandbyReport,
 } from '@undermoon/broker-api/client';
 import { pollBroker } from '@undermoon/broker-api/internal';
+import { formatPrefixes } from '@undermoon/cluster-meta';
 import { getErrorMessage, sleep, type Logger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 
@@ -188,7 +189,7 @@ export class StandbyRunner {
         await this.#mark(archive, held, true).catch((error: unknown) =>
           logger.warn({ error: getErrorMessage(error) }, 'cannot record that no write was lost'),
         );
-      await this.#commit(shards);
+      await this.#commit(shards, formatPrefixes(marks[0]?.keyPrefixes));
     } catch (error) {
       this.#isPromoting = false;
       throw error;
@@ -249,13 +250,16 @@ export class StandbyRunner {
     throw new BackupError('REFUSED', message);
   }
 
-  async #commit(shards: readonly PromotedShard[]): Promise<void> {
+  async #commit(shards: readonly PromotedShard[], keyPrefixes: string): Promise<void> {
     const { broker, cluster: name, runner } = this.#options;
     await pollBroker(async () => {
       // The reply to an earlier attempt may have been lost.
       const meta = await broker.cluster(name);
       if (meta !== null && meta.config.role === undefined) return;
-      await broker.call('promoteStandby', { params: { name }, body: { runner, shards } });
+      await broker.call('promoteStandby', {
+        params: { name },
+        body: { runner, shards, keyPrefixes },
+      });
     }, COMMIT_TIMEOUT_MS);
   }
 

@@ -1,4 +1,4 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { parsePrefixes, type NodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import * as z from 'zod';
 import { listOf, pairOf, typed } from '../payloads/codecs.ts';
@@ -12,6 +12,12 @@ const textSchema = z.string().max(1024);
 const idSchema = z.string().regex(/^[\w-]{1,64}$/);
 const slotSchema = z.int().min(0).lt(SLOT_COUNT);
 const slotsSchema: z.ZodType<SlotRanges> = z.array(pairOf(slotSchema));
+const prefixesSchema = z
+  .string()
+  .refine(
+    (text) => parsePrefixes(text) !== null,
+    'expected prefixes that each end with *, separated by spaces',
+  );
 const promotionSchema = z.enum(['planned', 'forced', 'unfenced']);
 const writableRoleSchema = z.enum(['primary', 'fenced', 'demoted']);
 
@@ -32,6 +38,8 @@ const standbyShapeSchema = wireObject({
   /** The archive's directory or URL. Every reader sees it, so it must not contain credentials. */
   location: textSchema,
   shards: listOf<StandbyShard>(standbyShardSchema),
+  /** The `key_prefixes` of the point that it is heading for. Default: none. */
+  keyPrefixes: prefixesSchema.optional(),
   replicas: z.int().min(0).max(REPLICAS_MAX),
   /** The servers to replace, as far as there are free ones. */
   lostServers: z.array(nodeAddressSchema),
@@ -208,7 +216,12 @@ export const STANDBY_ROUTES = defineRoutes('clusters', {
     role: 'admin',
     scope: 'cluster',
     summary: 'Makes a standby a primary. Its process calls this once the data is ready.',
-    body: wireObject({ runner: idSchema, shards: listOf<PromotedShard>(promotedShardSchema) }),
+    body: wireObject({
+      runner: idSchema,
+      shards: listOf<PromotedShard>(promotedShardSchema),
+      /** The `key_prefixes` of the point that the servers have. Default: none. */
+      keyPrefixes: prefixesSchema.optional(),
+    }),
     codes: [...ROLE_CODES, 'IN_USE', 'INVALID_SHAPE'],
   },
 });

@@ -7,7 +7,7 @@ import type { Mark, ObjectStore } from '@undermoon/backup';
 const FAST = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } };
 const SLOT_COUNT = 16_384;
 const KEY = Buffer.alloc(32, 7);
-/** An object is: the manifest, then key ID, nonce, authentication tag, encrypted Brotli stream. */
+/** An object is: the manifest with format 1, then key ID, nonce, authentication tag, encrypted Brotli stream. */
 const [NONCE_AT, TAG_AT, BODY_AT] = [8, 20, 36];
 
 /** The fields of a timeline that the tests use. */
@@ -50,6 +50,10 @@ export class MemoryArchive {
   }
 
   /** Returns an object as it is stored. */
+  get #header(): Buffer {
+    return Buffer.from(String(this.get('archive.json')).replace('"format":2', '"format":1'));
+  }
+
   get(name: string): Buffer {
     const bytes = this.objects.get(name);
     if (bytes === undefined) throw new Error(`the archive has no object ${name}`);
@@ -157,7 +161,7 @@ export class MemoryArchive {
 
   /** Returns the contents of an object. */
   read(name: string): Buffer {
-    const bytes = this.get(name).subarray(this.get('archive.json').length);
+    const bytes = this.get(name).subarray(this.#header.length);
     const cipher = createDecipheriv('aes-256-gcm', KEY, bytes.subarray(NONCE_AT, TAG_AT));
     cipher.setAAD(this.#getLabel(name)).setAuthTag(bytes.subarray(TAG_AT, BODY_AT));
     return brotliDecompressSync(
@@ -171,7 +175,7 @@ export class MemoryArchive {
     const nonce = randomBytes(TAG_AT - NONCE_AT);
     const cipher = createCipheriv('aes-256-gcm', KEY, nonce).setAAD(this.#getLabel(name));
     const body = [cipher.update(brotliCompressSync(contents, FAST)), cipher.final()];
-    return Buffer.concat([this.get('archive.json'), keyId, nonce, cipher.getAuthTag(), ...body]);
+    return Buffer.concat([this.#header, keyId, nonce, cipher.getAuthTag(), ...body]);
   }
 
   #write(name: string, contents: Buffer | string): void {
@@ -179,7 +183,7 @@ export class MemoryArchive {
   }
 
   #getLabel(name: string): Buffer {
-    return Buffer.concat([this.get('archive.json'), Buffer.from(name)]);
+    return Buffer.concat([this.#header, Buffer.from(name)]);
   }
 }
 

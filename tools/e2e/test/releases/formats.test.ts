@@ -213,7 +213,7 @@ describe.each(RELEASES)('the data of release %s', (release) => {
     const manifest = addUnknownFields(JSON.parse(read('archive/archive.json')) as object);
     writeFileSync(`${copy}/archive/archive.json`, JSON.stringify(manifest));
     expect(await exportBackup(options)).toMatchObject({ keys: 3 });
-    writeFileSync(`${copy}/archive/archive.json`, JSON.stringify({ ...manifest, format: 2 }));
+    writeFileSync(`${copy}/archive/archive.json`, JSON.stringify({ ...manifest, format: 3 }));
     await expect(exportBackup(options)).rejects.toMatchObject({ code: 'ARCHIVE_TOO_NEW' });
   });
 });

@@ -9,7 +9,14 @@ import type {
   StoredStandby,
 } from '@undermoon/broker-api';
 import { formatShape } from '@undermoon/broker-api/internal';
-import { nextEpoch, UNTRACKED, type ClusterName, type Epoch } from '@undermoon/cluster-meta';
+import {
+  nextEpoch,
+  parsePrefixes,
+  UNTRACKED,
+  type ClusterConfig,
+  type ClusterName,
+  type Epoch,
+} from '@undermoon/cluster-meta';
 import { requireDefined } from '@undermoon/runtime';
 import { placeAdditions, placeOrderedShards, placeRepair } from '../placement/place-shards.ts';
 import { noResource } from '../placement/proxy-pool.ts';
@@ -72,7 +79,7 @@ export function shapeStandby(
   const { archiveId, location, runner } = shape;
   const kept = isSameArchive && record.runner === runner && record;
   const standby = { report: null, promotion: null, requestedAt: 0, promotionError: null, ...kept };
-  const isSame = isSameArchive && formatShards(cluster) === formatShards(before);
+  const isSame = isSameArchive && formatLayout(cluster) === formatLayout(before);
   const next = withStandby(isSame ? state : storeShards(state, cluster), name, {
     ...standby,
     ...(isSameArchive && getLastSequence(record)),
@@ -116,7 +123,7 @@ export function requestPromotion(
 /** Hands the servers to their proxies, with records that vouch for their data as if each master had reported. */
 export function promoteStandby(
   state: StoreState,
-  { name, runner, shards: promoted }: StoreCommands['promote-standby'],
+  { name, runner, shards: promoted, keyPrefixes }: StoreCommands['promote-standby'],
 ): StoreStep {
   return updateStandby(state, name, (record, cluster) => {
     if (record.runner !== runner) return failed(state, describeOtherRunner(name));
@@ -125,7 +132,7 @@ export function promoteStandby(
       const shard = cluster.shards.find(({ id }) => id === each.id);
       return shard ? toPromoted(shard, each, version) : [];
     });
-    const { role: _role, ...config } = cluster.config;
+    const { role: _role, ...config } = withPrefixes(cluster.config, keyPrefixes);
     const next = storeShards(withBackup(state, name, null), { ...cluster, shards, config });
     return unlessInvalid(state, next, [{ kind: 'config-changed', name, role: 'primary' }]);
   });
@@ -186,7 +193,14 @@ function withShards(
     slots: slotsById.get(each.id) ?? [],
   }));
   const config = { ...cluster.config, sharding: cluster.config.sharding || shards.length > 1 };
-  return { ...base, shards, config };
+  return { ...base, shards, config: withPrefixes(config, shape.keyPrefixes) };
+}
+
+/** The servers get their keys from the archive, so its rules replace any others, and no key has to move. */
+function withPrefixes(config: ClusterConfig, text = ''): ClusterConfig {
+  const { keyPrefixes: _previous, prefixChange: _change, ...rest } = config;
+  const keyPrefixes = requireDefined(parsePrefixes(text) ?? undefined);
+  return keyPrefixes.length === 0 ? rest : { ...rest, keyPrefixes };
 }
 
 /**
@@ -241,8 +255,9 @@ function placeShards(
   }));
 }
 
-function formatShards({ replicas, shards }: StoredCluster): string {
-  return JSON.stringify([replicas, shards.map(({ id, servers, slots }) => [id, servers, slots])]);
+function formatLayout({ replicas, shards, config }: StoredCluster): string {
+  const placed = shards.map(({ id, servers, slots }) => [id, servers, slots]);
+  return JSON.stringify([replicas, placed, config.keyPrefixes]);
 }
 
 function checkReplacement({ name, config }: StoredCluster, shape: StandbyShape): StoreError | null {

@@ -171,7 +171,12 @@ export interface StoreCommands {
     mode: NonNullable<RoleStatus['promotion']> | null;
     receivedAt: number;
   };
-  'promote-standby': { name: ClusterName; runner: string; shards: readonly PromotedShard[] };
+  'promote-standby': {
+    name: ClusterName;
+    runner: string;
+    shards: readonly PromotedShard[];
+    keyPrefixes?: string | undefined;
+  };
   'change-role': {
     name: ClusterName;
     from: 'primary' | 'fenced' | 'demoted';
