@@ -6,7 +6,7 @@ import { parseArgs } from 'node:util';
 import { installOnce, parseToolArguments } from '@undermoon/testkit';
 import { parseShape, SHAPE_FLAGS, SHAPE_USAGE, startShapedCluster } from '../shaped-cluster.ts';
 import { startStandalonePort, startPlainRedis, type Target } from '../targets.ts';
-import { type FailoverTarget, startUnsharded } from './failover-target.ts';
+import { type FailoverTarget, startSharded, startUnsharded } from './failover-target.ts';
 import {
   CHECKS,
   findGo,
@@ -19,20 +19,49 @@ import {
   succeeds,
 } from './runtimes.ts';
 
-const USAGE = `usage: pnpm conformance frameworks [NAME …] ${SHAPE_USAGE}`;
+const USAGE = `usage: pnpm conformance frameworks [NAME …] [--sharded] ${SHAPE_USAGE}`;
+const SHARDED = 'three shards, through a failover and a scale-out';
 const CHECK_MS_MAX = 300_000;
 const ASYNQ_MODULE = 'github.com/hibiken/asynq@v0.26.0';
 
-/** The check script and runtime of each framework. */
+/**
+ * The check script and runtime of each framework. One with a `key` also runs through the loss of that key's host and a
+ * scale-out. One that `needsRules` cannot run on the proxies without a broker, which have no prefix rules.
+ */
 const FRAMEWORKS = [
   { name: 'Celery', file: 'celery_tasks.py', findRuntime: findPython },
-  { name: 'RQ', file: 'rq_jobs.py', findRuntime: findPython },
+  { name: 'RQ', file: 'rq_jobs.py', findRuntime: findPython, key: 'rq:', needsRules: true },
   { name: "Django's cache", file: 'django_cache.py', findRuntime: findPython },
   { name: 'Sidekiq', file: 'sidekiq_jobs.rb', findRuntime: findRuby },
-  { name: 'BullMQ', file: 'bullmq-jobs.cjs', findRuntime: findNode, needsOneSlot: true },
-  { name: 'Redlock', file: 'redlock-locks.cjs', findRuntime: findNode, needsOneSlot: true },
-  { name: 'dramatiq', file: 'dramatiq_actors.py', findRuntime: findPython, needsOneSlot: true },
-  { name: "Laravel's queue", file: 'laravel_queue.php', findRuntime: findPhp, needsOneSlot: true },
+  {
+    name: 'BullMQ',
+    file: 'bullmq-jobs.cjs',
+    findRuntime: findNode,
+    key: 'bull:',
+    needsRules: true,
+  },
+  { name: 'Redlock', file: 'redlock-locks.cjs', findRuntime: findNode },
+  {
+    name: 'dramatiq',
+    file: 'dramatiq_actors.py',
+    findRuntime: findPython,
+    key: 'dramatiq:',
+    needsRules: true,
+  },
+  {
+    name: 'Docket',
+    file: 'docket_tasks.py',
+    findRuntime: findPython,
+    key: 'docket:',
+    needsRules: true,
+  },
+  {
+    name: "Laravel's queue",
+    file: 'laravel_queue.php',
+    findRuntime: findPhp,
+    key: 'laravel_database_queues:',
+    needsRules: true,
+  },
   {
     name: 'Django Channels',
     file: 'django_channels.py',
@@ -43,14 +72,22 @@ const FRAMEWORKS = [
     name: 'django-cacheops',
     file: 'django_cacheops.py',
     findRuntime: findPython,
-    needsOneSlot: true,
+    key: 'schemes:auth_group',
+    needsRules: true,
+  },
+  {
+    name: 'LiteLLM',
+    file: 'litellm_limits.py',
+    findRuntime: () => findPython('requirements-litellm.txt'),
+    key: 'litellm',
+    needsRules: true,
   },
   { name: 'Spring Session', file: 'spring_session.java', findRuntime: findJava },
   { name: 'rueidis', file: 'rueidis_cache.go', findRuntime: findGo },
   { name: 'asynq', file: 'asynq-suite.cjs', findRuntime: findAsynq, needsOneSlot: true },
 ] as const;
 
-/** The checks that kill the master with `FAILOVER_URL` while they have jobs queued. */
+/** The checks that also run without sharding, through a failover. */
 const WITH_FAILOVER = ['rq_jobs.py', 'bullmq-jobs.cjs', 'laravel_queue.php'];
 
 /** The targets to check. Redis is the control: a check that fails there says nothing about the proxy. */
@@ -66,7 +103,11 @@ const TARGETS = [
 ] as const;
 
 const { values, positionals: named } = parseToolArguments(USAGE, (args) =>
-  parseArgs({ args, allowPositionals: true, options: SHAPE_FLAGS }),
+  parseArgs({
+    args,
+    allowPositionals: true,
+    options: { ...SHAPE_FLAGS, sharded: { type: 'boolean' } },
+  }),
 );
 const shape = parseShape(USAGE, values);
 for (const framework of FRAMEWORKS) {
@@ -77,8 +118,16 @@ for (const framework of FRAMEWORKS) {
     console.info(`${name}: skipped, ${runtime.missing}`);
     continue;
   }
-  for (const { place, database, start } of TARGETS) {
+  const sharded = 'key' in framework &&
+    shape === undefined && {
+      place: SHARDED,
+      database: 0,
+      start: () => startSharded(framework.key),
+    };
+  for (const { place, database, start } of sharded ? [...TARGETS, sharded] : TARGETS) {
+    if (values.sharded === true && place !== SHARDED) continue;
     if (database === 0 && 'needsOneSlot' in framework && shape?.sharding !== false) continue;
+    if (database === 0 && 'needsRules' in framework && !shape && place !== SHARDED) continue;
     if (database === null && !WITH_FAILOVER.includes(file)) continue;
     const isPassed = await runChecks(runtime, file, database, await start());
     console.info(`${name} on ${place}: ${isPassed ? 'passed' : 'FAILED'}`);
@@ -96,11 +145,13 @@ async function runChecks(
   database: number | null,
   target: FailoverTarget,
 ): Promise<boolean> {
+  const { failoverUrl: url } = target;
+  const urls = url === undefined ? [] : [url, ...(database === 0 ? [`${url}scale`] : [])];
   const env = {
     ...process.env,
     ...runtime.env,
     REDIS_URL: `redis://${target.address}${database === null ? '' : `/${database}`}`,
-    FAILOVER_URL: target.failoverUrl,
+    DISTURBANCE_URLS: urls.join(' '),
     PYTHONDONTWRITEBYTECODE: '1',
   };
   const child = spawn(runtime.command, [...(runtime.args ?? []), file], {

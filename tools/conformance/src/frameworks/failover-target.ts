@@ -1,35 +1,49 @@
+// Clusters that a check disturbs by a request to `failoverUrl`.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { startCluster } from '@undermoon/local-cluster';
-import { findEngine } from '@undermoon/testkit';
+import { type LocalCluster, type LocalProxy, startCluster } from '@undermoon/local-cluster';
+import { findEngine, keySlot } from '@undermoon/testkit';
 import type { Target } from '../targets.ts';
 
-const START_MS = 180_000;
+const WAIT = { timeoutMs: 180_000 };
 
-/** A target whose master is killed by a request to `failoverUrl`. */
 export interface FailoverTarget extends Target {
   readonly failoverUrl?: string;
 }
 
+/** Starts a cluster without sharding. A request kills the host of its master. */
+export function startUnsharded(): Promise<FailoverTarget> {
+  return start({ shards: 1, sharding: false }, '0');
+}
+
 /**
- * Starts a cluster without sharding, and returns the standalone port of the replica's host. The request to `failoverUrl`
- * returns once the master's host is dead, so the client's next commands have to wait for the failover.
+ * Starts three shards with default settings. A request kills the host of the master that has `key`, and one to
+ * `<failoverUrl>scale` returns once that host is back and a fourth shard has its slots.
  */
-export async function startUnsharded(): Promise<FailoverTarget> {
-  const engine = findEngine().path;
-  const cluster = await startCluster({ shards: 1, sharding: false, engine, timeoutMs: START_MS });
+export function startSharded(key: string): Promise<FailoverTarget> {
+  return start({ shards: 3, spareProxies: 1 }, key);
+}
+
+/** The target is the standalone port of another host. The first request returns before the failover has begun. */
+async function start(
+  shape: { shards: number; sharding?: boolean; spareProxies?: number },
+  key: string,
+): Promise<FailoverTarget> {
+  const cluster = await startCluster({ ...shape, ...WAIT, engine: findEngine().path });
   try {
-    await cluster.waitUntilHealthy({ timeoutMs: START_MS });
-    const nodes = (await cluster.brokerClient.cluster(cluster.name))?.nodes ?? [];
-    const owner = nodes.find(({ slots }) => slots.length > 0)?.proxyAddress;
-    const master = cluster.proxies.find(({ address }) => address === owner);
-    const address = cluster.proxies.find((proxy) => proxy !== master)?.standaloneAddress;
-    if (master === undefined || !address)
-      throw new Error('the cluster has no master or no replica');
-    const server = createServer((_, response) => {
-      void Promise.all([master, ...master.redis].map((each) => each.kill())).then(() =>
-        response.end(),
+    await cluster.waitUntilHealthy(WAIT);
+    const victim = await findHost(cluster, keySlot(key));
+    const address = cluster.proxies.find((proxy) => proxy !== victim)?.standaloneAddress ?? '';
+    const kill = () => Promise.all([victim, ...victim.redis].map((each) => each.kill()));
+    const scale = async (): Promise<void> => {
+      await cluster.restartHost(victim, WAIT);
+      await cluster.scale({ shards: shape.shards + 1 }, WAIT);
+    };
+    const server = createServer(({ url }, response) => {
+      (url === '/scale' ? scale() : kill()).then(
+        () => response.end(),
+        (error: unknown) => response.writeHead(500, String(error).split('\n')[0]).end(),
       );
     }).listen(0, '127.0.0.1');
     await once(server, 'listening');
@@ -46,4 +60,14 @@ export async function startUnsharded(): Promise<FailoverTarget> {
     await cluster.stop();
     throw error;
   }
+}
+
+async function findHost(cluster: LocalCluster, slot: number): Promise<LocalProxy> {
+  const { nodes = [] } = (await cluster.brokerClient.cluster(cluster.name)) ?? {};
+  const owner = nodes.find(({ slots }) =>
+    slots.some(({ ranges }) => ranges.some(([first, last]) => first <= slot && slot <= last)),
+  );
+  const host = cluster.proxies.find(({ address }) => address === owner?.proxyAddress);
+  if (host === undefined) throw new Error(`no host has slot ${slot}`);
+  return host;
 }

@@ -20,21 +20,22 @@ export interface Interpreter {
 /** An interpreter, or the reason why there is none. */
 export type Runtime = Interpreter | { readonly missing: string };
 
-/** Returns a Python with the frameworks from requirements.txt, installing them into .tools on first use. */
-export function findPython(): Runtime {
+/** Returns a Python with the libraries in a requirements file, installing them into .tools on first use. */
+export function findPython(requirements = 'requirements.txt'): Runtime {
   if (!succeeds('python3', ['--version'])) return { missing: 'python3 not found' };
+  const file = path.join(CHECKS, requirements);
   try {
-    const digest = getDigest(readFileSync(path.join(CHECKS, 'requirements.txt'), 'utf8'));
-    const directory = installOnce(`frameworks-python-${digest}`, createVirtualEnv);
+    const name = `frameworks-python-${getDigest(readFileSync(file, 'utf8'))}`;
+    const directory = installOnce(name, (target) => createVirtualEnv(target, file));
     return { command: path.join(directory, 'bin', 'python') };
   } catch {
     return { missing: 'pip install failed' };
   }
 }
 
-function createVirtualEnv(directory: string): void {
+function createVirtualEnv(directory: string, requirements: string): void {
   console.info('installing frameworks for Python (pip install)');
-  const pip = ['-m', 'pip', 'install', '-q', '-r', path.join(CHECKS, 'requirements.txt')];
+  const pip = ['-m', 'pip', 'install', '-q', '-r', requirements];
   execFileSync('python3', ['-m', 'venv', directory], { stdio: 'inherit' });
   execFileSync(path.join(directory, 'bin', 'python'), pip, { stdio: 'inherit' });
 }

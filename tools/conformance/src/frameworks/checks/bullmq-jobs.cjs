@@ -1,5 +1,6 @@
 // BullMQ jobs with the default key prefix. A failed check throws, which exits with code 1.
 const assert = require('node:assert/strict');
+const { setTimeout } = require('node:timers/promises');
 const { FlowProducer, Queue, QueueEvents, Worker } = require('bullmq');
 
 async function main() {
@@ -24,15 +25,21 @@ async function main() {
   assert.deepEqual(Object.values(await job.getChildrenValues()), [10]);
   console.info('ok: a parent gets the result of its child');
 
-  if (process.env.FAILOVER_URL) {
-    // The blocking reads fail with their server, and BullMQ repeats them.
-    for (const one of [worker, events]) one.on('error', () => undefined);
-    const before = await queue.add('double', 6, { delay: 1000 });
-    await fetch(process.env.FAILOVER_URL);
-    const after = await queue.add('double', 7);
-    const results = [before, after].map((one) => one.waitUntilFinished(events));
-    assert.deepEqual(await Promise.all(results), [12, 14]);
-    console.info('ok: jobs survive a failover');
+  // The blocking reads fail with their server, and BullMQ repeats them.
+  for (const one of [worker, events]) one.on('error', () => undefined);
+  for (const url of process.env.DISTURBANCE_URLS.split(' ').filter(Boolean)) {
+    const added = [await queue.add('double', 0, { delay: 1000 })];
+    let response;
+    void fetch(url).then((result) => (response = result));
+    // One more job follows the response.
+    for (let isLast = false; !isLast; await setTimeout(20)) {
+      isLast = response !== undefined;
+      if (isLast || url.endsWith('scale')) added.push(await queue.add('double', added.length));
+    }
+    assert.ok(response.ok, response.statusText);
+    for (const [index, one] of added.entries())
+      assert.equal(await one.waitUntilFinished(events), 2 * index);
+    console.info(`ok: ${added.length} jobs survive a disturbance`);
   }
 
   await Promise.all([worker, flows, events, queue].map((one) => one.close()));

@@ -3,9 +3,12 @@
 import os
 import sys
 import traceback
+from urllib.request import urlopen
 
 # True if the database is sharded across several servers.
 IS_SPREAD = os.environ["REDIS_URL"].endswith("/0")
+# Functions that kill a host, and then add a shard. Most targets have none.
+DISTURBANCES = [lambda url=url: urlopen(url).close() for url in os.environ.get("DISTURBANCE_URLS", "").split()]
 
 
 def run(checks):

@@ -50,4 +50,20 @@ def a_model_or_everything_is_invalidated():
     assert count_misses() == len(GROUPS)
 
 
-checks.run([queries_are_cached, saving_invalidates_one_object, a_model_or_everything_is_invalidated])
+def the_cache_survives_the_disturbances():
+    for disturb in checks.DISTURBANCES:
+        disturb()
+        assert count_misses() == 0
+        GROUPS[1].name += "!"
+        GROUPS[1].save()
+        assert count_misses() == 1
+
+
+checks.run(
+    [
+        queries_are_cached,
+        saving_invalidates_one_object,
+        a_model_or_everything_is_invalidated,
+        the_cache_survives_the_disturbances,
+    ]
+)

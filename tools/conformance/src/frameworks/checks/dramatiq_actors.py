@@ -47,4 +47,14 @@ def a_failure_is_retried():
     assert work() == ["fails", "fails"]
 
 
-checks.run([messages_are_processed, a_delayed_message_is_processed, a_failure_is_retried])
+def messages_survive_the_disturbances():
+    record.send(0)
+    for step, disturb in enumerate(checks.DISTURBANCES, 1):
+        disturb()
+        record.send(step)
+    assert work() == list(range(1 + len(checks.DISTURBANCES)))
+
+
+checks.run(
+    [messages_are_processed, a_delayed_message_is_processed, a_failure_is_retried, messages_survive_the_disturbances]
+)

@@ -32,9 +32,11 @@ check('a released job is retried', $job->getName() === 'second' && $job->attempt
 check('a delayed job waits', $queue->pop() === null);
 check('a cleared queue has no jobs', $queue->clear('default') === 2 && $queue->size() === 0);
 
-if (getenv('FAILOVER_URL')) {
-    $queue->push('before');
-    file_get_contents(getenv('FAILOVER_URL'));
-    $queue->push('after');
-    check('jobs survive a failover', $queue->pop()->getName() === 'before' && $queue->pop()->getName() === 'after');
+$backlog = array_map(fn($index) => "job $index", range(0, 1999));
+$queue->bulk($backlog);
+foreach (array_filter(explode(' ', getenv('DISTURBANCE_URLS'))) as $url) {
+    check('the cluster is disturbed', file_get_contents($url) !== false);
+    $queue->push($backlog[] = $url);
 }
+for ($names = []; $job = $queue->pop(); $job->delete()) $names[] = $job->getName();
+check('a backlog is worked off in order', $names === $backlog);

@@ -3,7 +3,6 @@
 import os
 from datetime import timedelta
 from operator import add, truediv
-from urllib.request import urlopen
 
 from redis import Redis
 from rq import Queue, SimpleWorker
@@ -61,19 +60,23 @@ def an_emptied_queue_has_no_jobs():
     assert not any(Job.exists(job.id, connection=redis) for job in jobs)
 
 
-def jobs_survive_a_failover():
-    first = queue.enqueue(add, 1, 2)
-    urlopen(os.environ["FAILOVER_URL"]).close()
-    second = queue.enqueue(add, 3, 4, depends_on=first)
+def jobs_survive_the_disturbances():
+    jobs = [queue.enqueue(add, 0, 0)]
+    for disturb in checks.DISTURBANCES:
+        disturb()
+        jobs.append(queue.enqueue(add, len(jobs), 0, depends_on=jobs[-1]))
     work()
-    assert (first.return_value(), second.return_value()) == (3, 7)
+    assert [job.return_value() for job in jobs] == list(range(len(jobs)))
 
-
-# These run scripts on keys that may be on different servers.
-TOGETHER = [] if checks.IS_SPREAD else [a_job_waits_for_another, an_emptied_queue_has_no_jobs]
-if "FAILOVER_URL" in os.environ:
-    TOGETHER.append(jobs_survive_a_failover)
 
 checks.run(
-    [a_job_has_a_result, many_jobs_are_queued_at_once, a_failure_is_kept, a_scheduled_job_waits, *TOGETHER]
+    [
+        a_job_has_a_result,
+        many_jobs_are_queued_at_once,
+        a_failure_is_kept,
+        a_scheduled_job_waits,
+        a_job_waits_for_another,
+        an_emptied_queue_has_no_jobs,
+        jobs_survive_the_disturbances,
+    ]
 )
