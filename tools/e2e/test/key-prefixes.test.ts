@@ -88,7 +88,8 @@ test('only the keys of the rule wait, and a copy that fails is undone', SLOW, as
   const paused = connect(getPort(1)).mget(keys);
   void paused.then(() => (isAnswered = true));
   expect(await connect(getPort(1)).set(other, 'x')).toBe('OK');
-  await expect(running().scale({ shards: 3 })).rejects.toThrow(/is moving the keys full:\*/);
+  const scaling = running().brokerClient.changeShape(running().name, { shards: 3 });
+  await expect(scaling).rejects.toThrow(/is moving the keys full:\*/);
   expect(isAnswered).toBe(false);
 
   await target.config('SET', 'maxmemory', '1');

@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import type { ConfigChanges, StoredCluster } from '@undermoon/broker-api';
 import { fitsInMemory, isIdle } from '@undermoon/broker-api/internal';
 import {
+  DEFAULT_KEY_PREFIXES,
   parsePrefixes,
   CLUSTER_DEFAULTS,
   findServerValue,
@@ -61,7 +62,9 @@ export const CLUSTER_HANDLERS: RouteHandlers<'clusters'> = {
       const message = 'node_number: required, unless shards is given';
       return { ok: false, code: 'INVALID_BODY', message, field: 'node_number' };
     }
-    const keyPrefixes = parsePrefixes(body.keyPrefixes ?? '');
+    // Chunks may run on proxies of undermoon 0.6.2, which have no rules.
+    const defaults = shards === undefined ? [] : DEFAULT_KEY_PREFIXES;
+    const keyPrefixes = body.keyPrefixes === undefined ? defaults : parsePrefixes(body.keyPrefixes);
     if (keyPrefixes === null) {
       const message = 'key_prefixes: expected prefixes that each end with *, separated by spaces';
       return { ok: false, code: 'INVALID_BODY', message, field: 'key_prefixes' };
