@@ -16,9 +16,13 @@ import {
   createBrokerClient,
   type BrokerClient,
 } from '@undermoon/broker-api/client';
-import type { ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
+import {
+  getKeyPlacement,
+  type ClusterName,
+  type NodeAddress,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 import { requireDefined } from '@undermoon/runtime';
-import { stringKeySlot } from '@undermoon/slots';
 
 import { readLogTail } from './child.ts';
 import type { CredentialFiles } from './credentials.ts';
@@ -277,7 +281,8 @@ export class RunningCluster implements LocalCluster {
       const masters = (await this.#fetchNodes()).filter(({ slots }) => slots.length > 0);
       proxy = this.#members.findLast((member) => masters.some((node) => isOn(node, member)));
     } else if (typeof host === 'object' && 'key' in host) {
-      const owner = findSlotOwner(await this.#fetchNodes(), stringKeySlot(host.key));
+      const { nodes = [], config = {} } = (await this.brokerClient.cluster(this.name)) ?? {};
+      const owner = findSlotOwner(nodes, getKeyPlacement(config).getKeySlot(host.key));
       proxy = this.proxies.find(({ address }) => address === owner?.proxyAddress);
     } else proxy = this.proxies.find((candidate) => candidate === host);
     if (proxy !== undefined) return proxy;

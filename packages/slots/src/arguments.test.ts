@@ -2,12 +2,14 @@ import { expect, test } from 'vitest';
 import * as slots from './index.ts';
 import * as internal from './internal.ts';
 
+const placement = new slots.KeyPlacement([]);
+
 test('hashes strings and whole buffers', () => {
   expect(slots.keySlot('foo')).toBe(12_182);
   expect(slots.keySlot(Buffer.from('{foo}bar'))).toBe(12_182);
   expect(slots.keySlot('éfoo!', 2, 5)).toBe(12_182);
   expect(slots.keySlot('')).toBe(0);
-  expect(internal.databaseKeySlot(0, 'é')).toBe(slots.keySlot(Buffer.from('é'), 0, 2));
+  expect(placement.getKeySlot('é')).toBe(slots.keySlot(Buffer.from('é'), 0, 2));
   expect(slots.crc16('123456789')).toBe(0x31c3);
 });
 
@@ -21,7 +23,7 @@ test.each<[(...args: never[]) => unknown, unknown[]]>([
   [slots.keySlot, [new DataView(new ArrayBuffer(1))]],
   [slots.stringKeySlot, [null]],
   [slots.crc16, [{}]],
-  [internal.databaseKeySlot, ['0', 'foo']],
+  [placement.getKeySlot.bind(placement), ['foo', '0']],
   [internal.getDatabaseSlot, []],
   [internal.toServerDatabase, ['15']],
   [internal.sumKeyCounts, ['db0:keys=1']],

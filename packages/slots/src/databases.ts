@@ -1,7 +1,7 @@
 // Where a cluster stores its databases. Database 0 is sharded by key. Every other database is stored whole, in a real
 // database of the master of one slot, so it fails over and migrates with that slot.
 import { checkInteger, invalidArgument } from './arguments.ts';
-import { keySlot, stringKeySlot } from './key-slot.ts';
+import { stringKeySlot } from './key-slot.ts';
 import type { SlotId } from './slot-id.ts';
 
 /** The server database that has the proxies' own keys. Clients cannot select it, so they cannot read or flush them. */
@@ -17,18 +17,6 @@ export function getDatabaseSlot(database: number): SlotId {
 function hashDatabase(database: number): SlotId {
   checkInteger('database', database);
   return stringKeySlot(`${database}`);
-}
-
-/** Returns the slot that decides where a key of a client database is stored. The key is given as for `keySlot`. */
-export function databaseKeySlot(
-  database: number,
-  key: string | Uint8Array,
-  start?: number,
-  end?: number,
-): SlotId {
-  if (database === 0) return keySlot(key, start, end);
-  checkInteger('database', database);
-  return getDatabaseSlot(database);
 }
 
 /** Returns the server database that stores a client database. Those from `BOOKKEEPING_DATABASE` up are one higher. */

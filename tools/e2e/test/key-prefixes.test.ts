@@ -1,4 +1,4 @@
-import { changeKeyPrefixes, listKeyPrefixes, planKeyPrefixes } from '@undermoon/admin';
+import { getStatus, changeKeyPrefixes, listKeyPrefixes, planKeyPrefixes } from '@undermoon/admin';
 import { keySlot } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
@@ -78,6 +78,9 @@ test('only the keys of the rule wait, and a copy that fails is undone', SLOW, as
   await client.mset(keys.flatMap((key) => [key, key]));
   const { address, proxyAddress } = await findMaster('full:');
   const target = connect(address);
+  const early = connect(getPort(1));
+  await early.multi({ pipeline: false });
+  await early.eval("return redis.call('GET', ARGV[1] .. 'll:')", 1, '{full:}', 'fu');
   // This holds the copy, without keeping the proxy from its health checks.
   await target.call('CLIENT', 'PAUSE', '60000', 'WRITE');
   const change = changeKeyPrefixes({ ...getOptions(), add: ['full:'] }).catch(String);
@@ -86,10 +89,18 @@ test('only the keys of the rule wait, and a copy that fails is undone', SLOW, as
   const other = `other:${others.findIndex((each) => each.proxyAddress !== proxyAddress)}`;
   let isAnswered = false;
   const paused = connect(getPort(1)).mget(keys);
-  void paused.then(() => (isAnswered = true));
-  expect(await connect(getPort(1)).set(other, 'x')).toBe('OK');
+  const executed = early.exec();
+  void Promise.race([paused, executed]).then(() => (isAnswered = true));
+  const bystander = connect(getPort(1));
+  expect(await bystander.multi().set(other, 'x').get(other).exec()).toEqual([
+    [null, 'OK'],
+    [null, 'x'],
+  ]);
+  expect(await bystander.eval("return redis.call('GET', KEYS[1])", 1, other)).toBe('x');
   const scaling = running().brokerClient.changeShape(running().name, { shards: 3 });
   await expect(scaling).rejects.toThrow(/is moving the keys full:\*/);
+  const { problems } = await getStatus(running().adminOptions);
+  expect(problems).toContainEqual(expect.objectContaining({ code: 'KEYS_MOVING' }));
   expect(isAnswered).toBe(false);
 
   await target.config('SET', 'maxmemory', '1');
@@ -97,6 +108,7 @@ test('only the keys of the rule wait, and a copy that fails is undone', SLOW, as
   expect(await change).toMatch(/stay as they were: .*RESTORE of a key .*OOM/);
   await target.config('SET', 'maxmemory', '0');
   expect(await paused).toEqual(keys);
+  expect(await executed).toEqual([[null, null]]);
   await expectStored(running(), 'full:', keys, (key) => key);
   expect(await listKeyPrefixes(getOptions())).not.toContainEqual(
     expect.objectContaining({ prefix: 'full:' }),
@@ -104,7 +116,7 @@ test('only the keys of the rule wait, and a copy that fails is undone', SLOW, as
   await client.flushall();
 });
 
-test('cluster clients and scripts reach placed keys, also after a scale-out', SLOW, async () => {
+test('cluster clients and scripts reach placed keys, also after scaling', SLOW, async () => {
   const args = ['cluster', 'prefix', 'add', 'demo', 'mail:', '--broker', running().brokerUrl];
   const added = await runTool(process.execPath, [programFile('undermoon'), ...args], {
     timeoutMs: 60_000,
@@ -143,4 +155,7 @@ test('cluster clients and scripts reach placed keys, also after a scale-out', SL
   expect(await client.mget(queued)).toEqual(queued);
   await expectStored(running(), 'queue', queued, (key) => key.replace(/\d+$/, ''));
   await expectStored(running(), 'mail:', [...keys, ...jobs, 'mail:id'], () => 'mail:');
+  // The remaining shards already have keys whose names hash to the slots that return.
+  await running().scale({ shards: 2 }, { timeoutMs: 100_000 });
+  expect(await client.mget(queued)).toEqual(queued);
 });

@@ -255,6 +255,12 @@ const GROUPS = {
       allowsMaintenance: true,
       text: 'A master lacks something that [commands across shards](../guides/guarantees.md#across-shards) need, so those that lock its keys fail. With `async`, which needs fewer locks, it is `info`.',
     },
+    KEYS_MOVING: {
+      severities: ['info'],
+      isIndependent: true,
+      allowsMaintenance: true,
+      text: 'A [prefix rule](../guides/standalone-port.md#keep-keys-together) is being added or removed, so commands for its keys wait.',
+    },
     STANDBY_BEHIND: {
       severities: ['warning'],
       isIndependent: true,

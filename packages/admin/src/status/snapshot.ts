@@ -199,6 +199,8 @@ export interface ShapeInfo {
   readonly isStrict: boolean;
   /** Present if its durability is `async`. */
   readonly isAsync?: true;
+  /** Present while its prefix rules are changing: those that are added or removed, as in `bull:* rq:*`. */
+  readonly movingPrefixes?: string;
   /** The number of shards after the change of shape in progress, or `null` if there is none. */
   readonly plannedShardCount: number | null;
   /** Present if shards without slots or with too many servers are left, although no change of shape is in progress. */

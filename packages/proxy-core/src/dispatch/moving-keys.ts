@@ -1,5 +1,5 @@
 // Makes the commands wait whose keys are moving to the slots of new prefix rules. See `request/prefix-pause.ts`.
-import { COMMAND_ID, isFunctionCall, KeyPositions } from '@undermoon/commands';
+import { resolveCommand, COMMAND_ID, isFunctionCall, KeyPositions } from '@undermoon/commands';
 import { findReach } from '../backend/lock-rules.ts';
 import { parkForReplies } from '../forwarding/command-order.ts';
 import { isPeerProxy } from '../forwarding/escaped-errors.ts';
@@ -15,9 +15,22 @@ export function parkForMovingKeys(client: Client, call: ScannedCall): boolean {
   // Another proxy has to finish the commands of its own clients.
   if (!prefixPause.isSealed && isPeerProxy(client)) return false;
   if (prefixPause.mustFinish(client)) return parkForReplies(client);
-  if (!mayUseMovingKey(client, call)) return false;
+  const mustWait =
+    call.id === COMMAND_ID.EXEC ? hasQueuedAny(client) : mayUseMovingKey(client, call);
+  if (!mustWait) return false;
   park(client);
   return true;
+}
+
+/** A transaction from before the pause can have a command that may use any key. One that names a moving key has failed. */
+function hasQueuedAny(client: Client): boolean {
+  const { transaction } = client.session;
+  const { secondScanner: scanner } = client.context;
+  if (transaction === null || transaction.isAborted) return false;
+  return transaction.forwarded.some(({ command: bytes }) => {
+    const span = { bytes, start: 0, end: scanner.scan(bytes, 0, bytes.length) };
+    return mayUseMovingKey(client, { id: resolveCommand(bytes, scanner), scanner, span });
+  });
 }
 
 function mayUseMovingKey({ context, session }: Client, call: ScannedCall): boolean {

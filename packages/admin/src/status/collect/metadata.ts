@@ -6,6 +6,8 @@ import {
 } from '@undermoon/broker-api/client';
 import { isIdle, isRouteMissing, TIMELINE_EVENTS_MAX } from '@undermoon/broker-api/internal';
 import {
+  formatPrefixes,
+  listMovingPrefixes,
   getReplicaState,
   type ClusterMeta,
   type ClusterName,
@@ -217,6 +219,7 @@ export function toShapeInfo(cluster: StoredCluster): ShapeInfo {
     replicas,
     isStrict: config.durability === 'replicated_strict',
     ...(config.durability === 'async' && { isAsync: true }),
+    ...(config.prefixChange && { movingPrefixes: formatPrefixes(listMovingPrefixes(config)) }),
     plannedShardCount: plannedShards?.length ?? null,
     ...(layout === 'shards' && plannedShards === undefined && findLeftovers(cluster)),
     incomingServers: shards.flatMap(({ servers, master, sync }) => {

@@ -283,6 +283,8 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     })[waitsFor],
   TRANSACTION_STUCK: () =>
     'Bring that shard back, or repair the network between its proxy and the others. The keys are then unlocked without further steps',
+  KEYS_MOVING: () =>
+    "Wait. If it lasts, bring back any shard that is down: the broker's log names the proxy that it waits for",
   CANNOT_COMMIT: () =>
     'Give every server Redis 7 or later or Valkey, at least 16 databases, and the command or permission that the message names. Until then, give the keys of a command the same {tag}',
   LATENCY_HIGH: ({ cluster }, { cli }) =>

@@ -45,6 +45,7 @@ import { findDownSlots } from './down-slots.ts';
 import { markProgress } from './planned-work.ts';
 import { sum } from '../collect/rates.ts';
 import { findUnfitServers } from './unfit-servers.ts';
+import { findMovingKeys } from './moving-keys.ts';
 
 /** A master that does not evict keys gets a warning at this share of `maxmemory`. */
 const HIGH_MEMORY_SHARE = 0.9;
@@ -72,6 +73,7 @@ export function findProblems(snapshot: Snapshot, brokerError: string | null = nu
         ...findMemoryProblems(own, cluster),
         ...own.proxies.flatMap(findFreeServerProblems),
         ...findMigrationProblems(own, cluster),
+        ...findMovingKeys(getShape(own, cluster)),
         ...findUnfitServers(own.proxies, getShape(own, cluster)),
         ...findUnfinishedChange(listShards(own.proxies), getShape(own, cluster)),
       ];

@@ -1,8 +1,8 @@
 import { getReplyText, parseInfo, type RespValue } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
-import { hasSlot, keySlot, type SlotRanges, subtractRanges } from '@undermoon/slots';
+import { hasSlot, type KeyPlacement, type SlotRanges, subtractRanges } from '@undermoon/slots';
 import { listDatabasesInSlots } from '@undermoon/slots/internal';
-import type { ServerAccess } from './record-store.ts';
+import type { MigrationContext } from './migration-context.ts';
 import type { TaskEnd } from './task-end.ts';
 import type { MigrationRecord } from './task-record.ts';
 
@@ -12,7 +12,7 @@ import type { MigrationRecord } from './task-record.ts';
  * @returns Why the keys of the migrating slots must not be deleted, or `null` if that is safe.
  */
 export async function findSweepBlocker(
-  access: ServerAccess,
+  access: MigrationContext,
   { ranges, meta: { dstNodeAddress: address } }: TaskEnd,
   record: MigrationRecord,
 ): Promise<string | null> {
@@ -22,7 +22,7 @@ export async function findSweepBlocker(
     .reduce((left, entry) => subtractRanges(left, entry.ranges), ranges);
   if (unaccounted.length === 0) return null;
   const client = access.servers.createClient({ ...access, address, isOwnServer: true });
-  const isFound = await hasKeys(client, unaccounted);
+  const isFound = await hasKeys(client, unaccounted, access.getPlacement());
   client.destroy();
   if (isFound === null)
     return `cannot scan the keys of ${address}: it is unreachable or not a master`;
@@ -32,13 +32,17 @@ export async function findSweepBlocker(
 }
 
 /** Resolves to `null` if the scan fails. It never reconnects, because a cursor is only valid for one server process. */
-async function hasKeys(client: RedisControlClient, ranges: SlotRanges): Promise<boolean | null> {
+async function hasKeys(
+  client: RedisControlClient,
+  ranges: SlotRanges,
+  placement: KeyPlacement,
+): Promise<boolean | null> {
   const request = async (...args: string[]): Promise<readonly RespValue[]> => {
     const reply = await client.request(args);
     return reply.ok && reply.value.type === 'array' ? reply.value.items : [];
   };
   const isInRanges = (key: RespValue): boolean =>
-    key.type === 'bulk' && hasSlot(ranges, keySlot(key.value, 0, key.value.length));
+    key.type === 'bulk' && hasSlot(ranges, placement.getKeySlot(key.value));
   await client.connect();
   const [role] = await request('ROLE');
   if (role === undefined || getReplyText(role) !== 'master') return null;
