@@ -8,7 +8,7 @@ export const JSON_FIELDS: Readonly<Record<string, string>> = {
   'proxy drain': 'drained',
   'proxy undrain': 'undrained',
   'proxy failover':
-    'failedOver (the proxy, or the master with --node), isOutOfService (the proxy was marked as failed), replacement (the spare proxy that replaced it as a whole, or null)',
+    'failedOver (the proxy, or the master with --node), isOutOfService (the proxy was marked as failed), replacement (the spare proxy that replaced it as a whole, or null), masters (those of the affected shards afterwards)',
   'cluster scale':
     'first plan, with addedProxies, removedProxies, migrations, shape and warnings; then, without --detach, a line for each event: shape, progress, migrated, cancelled, cleanup; scaled with shards and replicas; finally done on success',
   'cluster convert': 'converted, shards, replicas',

@@ -74,7 +74,11 @@ const actionSchema = z.discriminatedUnion('kind', [
     sharding: z.boolean().optional(),
   }),
   z.object({ kind: z.literal('scale'), cluster, ...size }),
-  z.object({ kind: z.literal('rebalance'), cluster, by: z.enum(['slots', 'memory', 'traffic']) }),
+  z.object({
+    kind: z.literal('rebalance'),
+    cluster,
+    by: z.enum(['slots', 'memory', 'traffic', 'masters']),
+  }),
   z.object({ kind: z.literal('configure'), cluster, name: setting, value: setting.nullable() }),
   z.object({ kind: z.enum(['drain', 'undrain']), proxy: address }),
   z.object({

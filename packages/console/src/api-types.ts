@@ -484,7 +484,8 @@ export type Action =
   | {
       readonly kind: 'rebalance';
       readonly cluster: string;
-      readonly by: 'slots' | 'memory' | 'traffic';
+      /** `masters` moves no slots, but each master back to its preferred server. */
+      readonly by: 'slots' | 'memory' | 'traffic' | 'masters';
     }
   /** The value `null` resets the setting. */
   | {

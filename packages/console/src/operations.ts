@@ -151,7 +151,7 @@ export class Operations {
   /** Throws if the plan differs from its preview: a scale-out might now scale in, or a failover lose data. */
   async #checkUnchanged(sender: Sender, { action, plan }: PendingAction): Promise<void> {
     // A measurement never repeats exactly, and the previewed moves are the ones that are carried out.
-    if (action.kind === 'rebalance' && action.by !== 'slots') return;
+    if (action.kind === 'rebalance' && ['memory', 'traffic'].includes(action.by)) return;
     const current = await this.#plan(sender, action);
     if (isDeepEqual({ ...current, run: null }, { ...plan, run: null })) return;
     const message = 'the cluster has changed since the preview; preview the action again';
@@ -235,7 +235,8 @@ function warnOfOtherOwners(host: MonitorHost, action: Action): string[] {
 
 function checkAccess(sender: Sender, action: Action): void {
   const params = 'proxy' in action ? { address: action.proxy } : { name: action.cluster };
-  sender.checkAccess(ACTION_ROUTES[action.kind], params);
+  const movesMasters = action.kind === 'rebalance' && action.by === 'masters';
+  sender.checkAccess(movesMasters ? 'balanceCluster' : ACTION_ROUTES[action.kind], params);
 }
 
 function describeStep(event: ScalingEvent): string | null {

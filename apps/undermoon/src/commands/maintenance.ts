@@ -58,13 +58,15 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
   {
     name: 'proxy failover',
     args: ['address'],
-    summary: 'Fail over a proxy: take it out of service and promote the replicas of its masters.',
+    summary:
+      'Fail over a proxy: promote the replicas of its masters, and replace it if it is down.',
     details:
       'Coordinators do this automatically if a proxy is unreachable and the replicas are in sync.\n' +
       'Otherwise failover is blocked, because the proxy or its Redis servers may return with all data.\n' +
       '"undermoon status" shows the reason. --force serves the best reachable copy of each of the proxy\'s shards,\n' +
       'which can be a master that has restarted, and discards the writes that it lacks.\n' +
       'Before you force it, make sure that the old master is really down: if it is only partitioned, it keeps serving.\n' +
+      'The masters of a healthy proxy stay away until you run "undermoon cluster rebalance <cluster> --by masters".\n' +
       'A failover that can lose writes must be confirmed: a forced one, and that of a master with the durability "async".',
     flags: [NODE, FORCE, YES_FLAG, DRY_RUN, ...BROKER_FLAGS],
     examples: [

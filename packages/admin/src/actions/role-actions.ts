@@ -1,6 +1,6 @@
 // The plans for moving the master role: drains, failovers, and the return to the preferred servers.
-import type { BrokerClient } from '@undermoon/broker-api/client';
-import { pollBroker } from '@undermoon/broker-api/internal';
+import type { BrokerClient, ShardServer } from '@undermoon/broker-api/client';
+import { getMaster, pollBroker } from '@undermoon/broker-api/internal';
 import {
   getLaggingLossSeconds,
   getReplicaState,
@@ -12,8 +12,10 @@ import { getErrorMessage } from '@undermoon/runtime';
 
 import { throwIfAborted } from '../abort.ts';
 import { fetchCluster } from '../clusters/fetch-cluster.ts';
+import { rethrowUnconfirmed } from '../clusters/wait-for-proxies.ts';
 import { runOperation, toAddress, type ClusterOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
+import { findKeptServers } from '../proxies/kept-servers.ts';
 import { warnOfLastSpare } from '../proxies/list-proxies.ts';
 import {
   balanceMasters,
@@ -192,7 +194,10 @@ export async function planFailover(
     ? 'One is promoted anyway if it has the best reachable copy.'
     : 'The failover fails unless one catches up.';
   const warnings = warnOfStaleReplicas(masters, consequence);
-  if (node === undefined) {
+  const isKept = node === undefined && (await findKeptServers(broker, toAddress(address))) !== null;
+  if (isKept) {
+    steps.push('Keep the servers of the proxy as replicas, because they are healthy');
+  } else if (node === undefined) {
     steps.push(
       `Take the proxy out of service${force ? ' unless it has a master then' : ''}, and replace it if there is a spare`,
     );
@@ -217,14 +222,15 @@ export async function planFailover(
           throw error;
         return failOverProxy({ ...admin, address, node, force });
       });
-      const details = { failedOver: node ?? address, ...result };
-      const choice =
-        force && cluster
-          ? await runOperation(admin, [], (context) =>
-              describeChoice(context.broker, cluster, address, affected),
-            )
-          : null;
-      return { message: choice ?? describeFailover(action, result), details };
+      const successors = await runOperation(admin, [], (context) =>
+        fetchSuccessors(context.broker, cluster, affected).catch(rethrowUnconfirmed),
+      );
+      const details = {
+        failedOver: node ?? address,
+        ...result,
+        masters: successors.map((each) => each.address),
+      };
+      return { message: describeFailover(action, result, successors), details };
     },
   };
 }
@@ -243,25 +249,50 @@ async function listBlockedMasters(
   );
 }
 
-/** Names the masters after a forced failover, unless it has simply moved all of them off the proxy. */
-async function describeChoice(
-  broker: BrokerClient,
-  cluster: string,
-  proxy: string,
-  before: readonly NodeMeta[],
-): Promise<string | null> {
-  const servers = new Set(
-    before.flatMap(({ address, peers }) => [address, ...peers.map((each) => each.nodeAddress)]),
-  );
-  const { nodes } = await fetchCluster(broker, cluster);
-  const after = nodes.filter((node) => isShardMaster(node) && servers.has(node.address));
-  const isOwn = ({ proxyAddress }: NodeMeta): boolean => proxyAddress === proxy;
-  if (before.every(isOwn) && !after.some(isOwn)) return null;
-  return after.map(({ address }) => `${address} is the master of its shard.`).join(' ');
+/** The master of a shard after a failover. */
+interface Successor extends ShardServer {
+  readonly shard: number;
+  /** The cluster, if its coordinators leave this master in place of the preferred one. */
+  readonly pinnedIn: string | null;
 }
 
-function describeFailover({ proxy, node }: Action<'failover'>, result: FailoverResult): string {
-  if (node !== undefined) return `${node} is no longer a master.`;
+/** Fetches the masters that the shards of these former masters have now. */
+async function fetchSuccessors(
+  broker: BrokerClient,
+  cluster: string | null,
+  before: readonly NodeMeta[],
+): Promise<Successor[]> {
+  if (cluster === null) return [];
+  const { clusters, proxies } = await broker.topology();
+  return (clusters.get(cluster)?.shards ?? [])
+    .filter(({ id }) => before.some(({ shard }) => shard === id))
+    .map((shard) => {
+      const master = getMaster(shard);
+      const isPinned = proxies.get(master.proxy)?.pinnedMasters?.includes(shard.id) === true;
+      return { ...master, shard: shard.id, pinnedIn: isPinned ? cluster : null };
+    });
+}
+
+function describeFailover(
+  { proxy, node }: Action<'failover'>,
+  result: FailoverResult,
+  successors: readonly Successor[],
+): string {
+  const sentences = successors.map(
+    ({ address, shard }) => `${address} is the master of shard ${shard}.`,
+  );
+  // A forced failover can find the best copy on the proxy itself.
+  if (node === undefined && successors.every((each) => each.proxy !== proxy))
+    sentences.push(describeFailedProxy(proxy, result));
+  const cluster = successors.find(({ pinnedIn }) => pinnedIn !== null)?.pinnedIn;
+  if (cluster)
+    sentences.push(
+      `To move the masters back, run "undermoon cluster rebalance ${cluster} --by masters".`,
+    );
+  return sentences.join(' ');
+}
+
+function describeFailedProxy(proxy: string, result: FailoverResult): string {
   if (!result.isOutOfService) return `Proxy ${proxy} has no masters. It was not replaced.`;
   return result.replacement === null
     ? `Proxy ${proxy} is out of service. "undermoon status" shows whether its servers were replaced.`

@@ -175,7 +175,7 @@ function explainInUse(error: unknown, address: NodeAddress, proxy: StoredProxy |
   throw new AdminError(
     'REFUSED',
     `proxy ${address} is in use by cluster ${proxy?.cluster}. Free it with "undermoon cluster scale" or "delete", ` +
-      `or run "undermoon proxy failover ${address}" and stop the proxy, so that a spare replaces it`,
+      `or stop the proxy and run "undermoon proxy failover ${address}", so that a spare replaces it`,
     { cause: error },
   );
 }

@@ -4,7 +4,12 @@ import {
   type StopBlocker,
 } from '@undermoon/broker-api/client';
 import { isRetryable, isRouteMissing, pollBroker } from '@undermoon/broker-api/internal';
-import { getSyncState, type NodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
+import {
+  getSyncState,
+  isShardMaster,
+  type NodeAddress,
+  type NodeMeta,
+} from '@undermoon/cluster-meta';
 
 import { isDeepEqual } from '@undermoon/runtime/node';
 import { sleep, throwIfAborted } from '../abort.ts';
@@ -19,6 +24,7 @@ import {
   type ProxyOptions,
 } from '../context.ts';
 import { AdminError } from '../errors.ts';
+import { findKeptServers } from './kept-servers.ts';
 
 /** The option of operations that the broker rejects if they could lose data. */
 export interface ForceOption {
@@ -65,6 +71,7 @@ const TAKEOVER_WAIT_MS = 10_000;
 const SWITCHOVER_WAIT_MS = 30_000;
 const DEMOTION_WAIT_MS = 10_000;
 const TAKEOVER_POLL_MS = 100;
+const STILL_IN_SERVICE: FailoverResult = { isOutOfService: false, replacement: null };
 const DATA_LOSS_CODES: ReadonlySet<string> = new Set([
   'FAILOVER_BLOCKED',
   'PROXY_NOT_SYNC',
@@ -167,20 +174,31 @@ export function undrainProxy(options: ProxyOptions): Promise<void> {
 
 /**
  * Promotes the replicas of a proxy's masters. Once the new masters are serving, it takes the proxy out of service
- * and replaces it with a spare. With `node`, it only promotes the replica of that master.
+ * and replaces it with a spare. A healthy proxy keeps its replicas instead, unless it is in a chunk and there is a spare.
+ * With `node`, it only promotes the replica of that master. Unless the proxy is reported as down, the new masters stay
+ * until `balanceMasters` or `undrainProxy` is called.
  * With `force`, each of its shards serves the best reachable copy. The proxy stays in service if that is one of its own.
- * @throws AdminError DATA_LOSS_RISK, or REFUSED if `node` is a replica without `force`
+ * @throws AdminError DATA_LOSS_RISK, REFUSED if `node` is a replica without `force`, or TIMEOUT if a healthy master's
+ * successor has not taken over after 30 s
  */
 export function failOverProxy(options: FailoverOptions): Promise<FailoverResult> {
   return runOperation(options, ['address', 'node', 'force'], async ({ broker, signal }) => {
     const address = toAddress(options.address);
     const isForced = options.force === true;
-    if (options.node !== undefined) {
-      const node = toAddress(options.node);
-      if (!isForced)
-        rejectReplica((await broker.proxy(address))?.nodes.find((each) => each.address === node));
+    const node = options.node === undefined ? null : toAddress(options.node);
+    if (node !== null && isForced) {
       await broker.failover(address, { isForced, node }).catch(rethrowRejection);
-      return { isOutOfService: false, replacement: null };
+      return STILL_IN_SERVICE;
+    }
+    if (node !== null) {
+      rejectReplica((await broker.proxy(address))?.nodes.find((each) => each.address === node));
+      await demoteServers(broker, address, [node], signal);
+      return STILL_IN_SERVICE;
+    }
+    const kept = isForced ? null : await findKeptServers(broker, address);
+    if (kept !== null) {
+      await demoteServers(broker, address, kept, signal);
+      return STILL_IN_SERVICE;
     }
     const isMarked = async (): Promise<boolean> => (await broker.failedProxies()).includes(address);
     const deadline = performance.now() + TAKEOVER_WAIT_MS;
@@ -199,18 +217,43 @@ export function failOverProxy(options: FailoverOptions): Promise<FailoverResult>
       // Free proxies, and those of an ordered cluster, are never replaced.
       const isReplaceable = !enableOrderedProxy && Boolean(proxies.get(address)?.cluster);
       // A forced call does all that it can at once.
-      if (!isReplaceable || isForced || performance.now() >= deadline) {
-        return { isOutOfService: false, replacement: null };
-      }
+      if (!isReplaceable || isForced || performance.now() >= deadline) return STILL_IN_SERVICE;
       await sleep(TAKEOVER_POLL_MS, signal);
       throwIfAborted(signal);
     }
   });
 }
 
+/** Makes servers of a proxy replicas, one at a time, and waits until their successors have taken over. */
+async function demoteServers(
+  broker: BrokerClient,
+  address: NodeAddress,
+  servers: readonly NodeAddress[],
+  signal: AbortSignal,
+): Promise<void> {
+  for (const [index, node] of servers.entries()) {
+    await broker
+      .failover(address, { node })
+      .catch((error: unknown) => rethrowRejection(error, index > 0));
+    const fetchServer = async (): Promise<NodeMeta | undefined> => {
+      throwIfAborted(signal);
+      return (await broker.proxy(address))?.nodes.find((each) => each.address === node);
+    };
+    const isPending = (server: NodeMeta | undefined): boolean =>
+      getSyncState(server?.sync) === 'promoting';
+    const server = await pollBroker(fetchServer, SWITCHOVER_WAIT_MS, isPending).catch(
+      rethrowUnconfirmed,
+    );
+    if (isPending(server) || (server !== undefined && isShardMaster(server))) {
+      const message = `the failover of ${node} has not finished, or was reversed. Run "undermoon status" to see why`;
+      throw new AdminError('TIMEOUT', message);
+    }
+  }
+}
+
 /**
  * Moves masters back to their preferred servers after a failover. Resolves once they have taken over.
- * With `skipDamped`, a proxy that has failed recently gets none.
+ * With `skipDamped`, a proxy that has failed recently gets none, and the masters that a requested failover has chosen stay.
  * @throws AdminError DATA_LOSS_RISK, or TIMEOUT if the last one has not done so after 30 s
  */
 export function balanceMasters(

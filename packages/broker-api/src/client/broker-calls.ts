@@ -166,7 +166,7 @@ export interface ClusterCalls {
   /**
    * Moves masters back to their preferred servers, one at a time. Unless `isForced`, it skips shards and rejects with PROXY_NOT_SYNC if a replica
    * is not in sync, or with VERSIONS_DIFFER if a master could not load the data of its successor.
-   * With `skipDamped`, it moves no master to a proxy that has failed recently.
+   * With `skipDamped`, it moves no master to a proxy that has failed recently, and none that an operator's failover has chosen.
    */
   balanceCluster(
     name: string,

@@ -28,7 +28,12 @@ import { storedObject } from '../payloads/wire-object.ts';
 import { storedBackupSchema, type StoredBackup } from './backups.ts';
 import { storedClusterSchema } from './cluster-dump.ts';
 import { blockedReasonSchema, type BlockedReason } from './failures.ts';
-import { pickPlan, PROXY_SERVERS_MAX, type StoredCluster } from './stored-cluster.ts';
+import {
+  pickPlan,
+  PROXY_SERVERS_MAX,
+  shardIdSchema,
+  type StoredCluster,
+} from './stored-cluster.ts';
 import { timelineEventSchema, type TimelineEvent } from './timeline.ts';
 import { parseTokenName, storedTokenSchema, type StoredToken } from './tokens.ts';
 
@@ -90,6 +95,13 @@ const storedProxySchema = storedObject(
       /** When its masters may return, in Unix seconds. Absent until it is up and in sync again. */
       readonly until?: number | undefined;
     }>(storedObject({ outages: countSchema, until: countSchema.optional() })).optional(),
+    /**
+     * The IDs of the shards whose master an operator's failover has put here, and that coordinators do not move back.
+     * Not in the 0.6.2 dump; written only if there are any.
+     */
+    pinnedMasters: typed<readonly number[]>(
+      z.array(shardIdSchema).max(PROXY_SERVERS_MAX),
+    ).optional(),
     /**
      * True if the proxy belonged to an unknown cluster when it was registered, and that conflict is still unresolved.
      * Not in the 0.6.2 dump; written only if true.

@@ -13,6 +13,7 @@ import { describeAction, getVerb, NEW_CLUSTER, openAction, type Draft } from './
 const REBALANCE_OPTIONS = [
   ['memory', 'Memory'],
   ['traffic', 'Traffic'],
+  ['masters', 'Masters'],
   ['slots', 'Slot count'],
 ] as const;
 
@@ -131,7 +132,11 @@ function Fields({ action, onChange }: { action: Draft; onChange: (action: Draft)
         options={REBALANCE_OPTIONS}
         value={action.by}
         onChange={(by) => onChange({ ...action, by })}
-        hint="Slots migrate between the shards while clients continue."
+        hint={
+          action.by === 'masters'
+            ? 'Masters move back to their preferred servers, as after a failover.'
+            : 'Slots migrate between the shards while clients continue.'
+        }
       />
     );
   }

@@ -331,7 +331,7 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     if (isSpread) return 'Bring the replicas in the other zones back in sync';
     if (how.kind === 'kubernetes')
       return `Add a node in another zone, and ${movePod(subject, how)}`;
-    return `Add a spare in another zone with "${how.cli} proxy add <address> --redis <servers> --zone <zone>", then move a replica there with "${how.cli} proxy failover ${replicaProxy}"`;
+    return `Add a spare in another zone with "${how.cli} proxy add <address> --redis <servers> --zone <zone>", then move a replica there: stop proxy ${replicaProxy}, and run "${how.cli} proxy failover ${replicaProxy}"`;
   },
   LINK_DOWN: (path, { showFirewall }) =>
     `${repairPath(path)}${showFirewall === undefined ? '' : `. See also "${showFirewall}"`}`,
@@ -396,7 +396,7 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     if (how.kind === 'machines')
       return `On other hardware, ${how.addSpare()}. Then ${how.remove(subject)}`;
     if (how.kind === 'kubernetes') return `Add a node, and ${movePod(subject, how)}`;
-    return `Add a spare on another machine with "${how.cli} proxy add <address> --redis <servers>", then run "${how.cli} proxy failover ${subject}"`;
+    return `Add a spare on another machine with "${how.cli} proxy add <address> --redis <servers>", then stop proxy ${subject} and run "${how.cli} proxy failover ${subject}"`;
   },
   MASTERS_UNBALANCED: ({ cluster }, { cli }) =>
     `Run "${cli} cluster rebalance ${cluster} --by masters"`,

@@ -30,6 +30,7 @@ import { isDamped } from '../state/damping.ts';
 import { bumpGlobal } from '../state/epoch.ts';
 import { isDown } from '../state/failure-reports.ts';
 import { withKey, type StoreState } from '../state/model.ts';
+import { isPinned, setPinned } from '../state/pinned-masters.ts';
 import { findBackendStatus, type ProxyStatus, type ServerProfiles } from '../state/proxy-status.ts';
 import {
   findDisplacedServer,
@@ -270,7 +271,8 @@ export function balance(
   const behind: NodeAddress[] = [];
   const misfits: string[] = [];
   const returns = listReturns(state, cluster).filter(
-    ({ replica }) => !skipDamped || !isDamped(state, replica.proxy, context),
+    ({ shard, replica }) =>
+      !skipDamped || !(isDamped(state, replica.proxy, context) || isPinned(state, shard)),
   );
   // Moving only one of two masters that have swapped their proxies would put both on the same host.
   const groups = groupBy(returns, ({ shard, replica }) =>
@@ -344,11 +346,15 @@ export function listProxiesToCheckForDrain(
   return [...new Set(replicas.map(({ proxy }) => proxy))];
 }
 
-/** Allows a proxy to host masters again, which it gets when its cluster is balanced. Without an owner, this also ends its damping. */
-export function undrain(
-  state: StoreState,
-  { address, owner }: StoreCommands['undrain'],
-): StoreStep {
+/** Allows a proxy to host masters again, which it gets when its cluster is balanced. Without an owner, this also ends its damping, and the pins that keep masters from it. */
+export function undrain(state: StoreState, command: StoreCommands['undrain']): StoreStep {
+  const { address, owner } = command;
+  const shards = owner === undefined ? (findMember(state, address)?.shards ?? []) : [];
+  const away = shards.filter((shard) => findDisplacedServer(shard)?.proxy === address);
+  return setPinned(state, endDrain(state, command), away, false);
+}
+
+function endDrain(state: StoreState, { address, owner }: StoreCommands['undrain']): StoreStep {
   const proxy = state.proxies.get(address);
   if (proxy === undefined) return proxyNotFound(state, address);
   if (owner !== undefined && owner !== proxy.drainOwner) return done(state, []);

@@ -6,6 +6,7 @@
 //    the case until the new master has reported, so only a forced call or one for untracked shards performs both steps.
 //    A coordinator's call also waits for the proxy to return (`replacement-delay.ts`).
 
+import type { ShardServer } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import {
   done,
@@ -15,9 +16,18 @@ import {
   type StoreStep,
   proxyNotFound,
 } from '../state/command.ts';
+import { isDown } from '../state/failure-reports.ts';
 import type { StoreState } from '../state/model.ts';
+import { setPinned } from '../state/pinned-masters.ts';
 import { findBackendStatus, isReachable } from '../state/proxy-status.ts';
-import { findMember, hostsMaster, listMasterShards, listPeerProxies } from '../state/shard.ts';
+import {
+  findDisplacedServer,
+  findMember,
+  hostsMaster,
+  listMasterShards,
+  listPeerProxies,
+  listShards,
+} from '../state/shard.ts';
 import { clusterNotFound } from './cluster-ops.ts';
 import { forceFailover, listForcedShards } from './force-failover.ts';
 import { promoteReplicas } from './promotion-ops.ts';
@@ -26,8 +36,33 @@ import { recreateShards } from './recreate-shards.ts';
 import { replaceMasters } from './move-masters.ts';
 import { isMemberAwaited, postponeReplacement } from './replacement-delay.ts';
 
-/** Fails over the masters of a proxy, or only `command.node`, or replaces a proxy that has no masters. */
+/**
+ * Fails over the masters of a proxy, or only `command.node`, or replaces a proxy that has no masters. If the proxy is not
+ * reported as down, the request is an operator's choice and no response to a failure, so the new masters are pinned.
+ */
 export function failover(
+  state: StoreState,
+  command: StoreCommands['failover'],
+  context: ApplyContext,
+): StoreStep {
+  const { address, node, onlyIfDown } = command;
+  const step = promoteOrReplace(state, command, context);
+  const member = findMember(state, address);
+  const cluster = member && step.state.clusters.get(member.cluster.name);
+  if (!cluster || onlyIfDown === true || isDown(state, address, context)) return step;
+  const isNamed = (server: ShardServer | null): boolean =>
+    server?.proxy === address && server.address === (node ?? server.address);
+  const vacated = listShards(cluster).filter((shard) => {
+    const before = member.shards.find(({ id }) => id === shard.id);
+    if (before === undefined || findDisplacedServer(shard) === null) return false;
+    if (shard.master !== before.master) return true;
+    // A master that an earlier failure has moved away would return too.
+    return step.outcome.ok && isNamed(findDisplacedServer(before));
+  });
+  return setPinned(state, step, vacated, true);
+}
+
+function promoteOrReplace(
   state: StoreState,
   command: StoreCommands['failover'],
   context: ApplyContext,
@@ -65,7 +100,7 @@ export function failover(
     const step =
       recreated.state === state ? replaceMasters(state, member.cluster, lost, context) : recreated;
     if (!step.outcome.ok || node !== null) return step;
-    const rest = failover(step.state, command, context);
+    const rest = promoteOrReplace(step.state, command, context);
     return { ...rest, events: [...step.events, ...rest.events] };
   }
   const shards = command.isForced ? listForcedShards(state, member, command, context) : [];

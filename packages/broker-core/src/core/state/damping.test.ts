@@ -121,3 +121,44 @@ test('ignores a wait that a broker with a wrong clock has stored', () => {
   crash(1);
   expect(countMastersAfter(-86_400)).toBe(1);
 });
+
+/** Fails over the first proxy's master as an operator does, or with `isWhole`, the proxy. */
+function failOver({ isWhole = false } = {}): void {
+  const [address, statuses] = [proxyAt(1), buildStatuses(store.state)];
+  const node = isWhole ? null : (listDemoShards(store.state)[0]?.servers[0]?.address ?? null);
+  store.step({ kind: 'failover', address, node, statuses, isForced: false });
+}
+
+test.for([false, true])("keeps an operator's failover until a balance is requested", (isWhole) => {
+  failOver({ isWhole });
+  expect(countMastersAfter(86_400)).toBe(0);
+  expect(metaStoreSchema.parse(metaStoreToJson(store.state)).proxies).toEqual(store.state.proxies);
+  expect(countMastersAfter(0, { skipDamped: false })).toBe(1);
+  crash(1);
+  expect(waitsMinutes(5)).toBe(true);
+});
+
+test("ends an operator's failover with an undrain, unless that is a procedure's", () => {
+  const drain = { address: proxyAt(1), owner: 'reboot' };
+  failOver();
+  store.must({ kind: 'drain', ...drain, statuses: [] });
+  store.must({ kind: 'undrain', ...drain });
+  expect(countMastersAfter(0)).toBe(0);
+  store.must({ kind: 'undrain', address: proxyAt(1) });
+  expect(countMastersAfter(0)).toBe(1);
+});
+
+test('keeps a master that a failure has moved, once an operator asks for that', () => {
+  crash(1);
+  markInSync();
+  failOver();
+  expect(countMastersAfter(86_400)).toBe(0);
+});
+
+test('fails over a master that an operator has chosen', () => {
+  failOver();
+  markInSync();
+  crash(2);
+  expect(countMastersAfter(0)).toBe(2);
+  expect(store.state.proxies.get(proxyAt(2))).not.toHaveProperty('pinnedMasters');
+});
