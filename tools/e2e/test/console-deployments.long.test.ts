@@ -71,12 +71,11 @@ it.skipIf(findSeaweedFs() === null)(
     // Slow enough for many polls and points.
     const speed = { migration_fixed_bytes_per_second: '100000' };
     await cluster.brokerClient.changeClusterConfig('demo', speed);
-    const seen = { totals: new Set<number | null>(), points: new Set<number>(), sumMax: 0 };
-    const record = ({ summary, shards, backup: archive }: Api.ClusterView): true => {
+    const seen = { totals: new Set<number | null>(), points: new Set<number>(), copied: 0 };
+    const record = ({ summary, migrations, backup: archive }: Api.ClusterView): true => {
       seen.totals.add(summary.keys);
       for (const { keys } of archive?.keyCounts ?? []) seen.points.add(keys);
-      const sum = shards.reduce((total, { master }) => total + (master.keys ?? 0), 0);
-      seen.sumMax = Math.max(seen.sumMax, sum);
+      seen.copied = Math.max(seen.copied, ...migrations.map(({ keys }) => keys));
       return true;
     };
     for (const shards of [4, 2]) {
@@ -89,7 +88,7 @@ it.skipIf(findSeaweedFs() === null)(
         api.waitFor('clusters/demo', isArchived),
       ]);
     }
-    expect(seen.sumMax).toBeGreaterThan(KEYS.length);
+    expect(seen.copied).toBeGreaterThan(0);
     // There is no total until a new shard has reported.
     seen.totals.delete(null);
     expect([[...seen.totals], [...seen.points]]).toEqual([[KEYS.length], [KEYS.length]]);

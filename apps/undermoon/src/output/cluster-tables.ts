@@ -68,7 +68,8 @@ export function formatTotals(cluster: ClusterSummary): string {
     shape?.plannedShardCount === null
       ? formatShape({ shards: shards.length, replicas: shape.replicas })
       : formatAmount(shards.length, 'shard'),
-    keyCount !== null && `${formatAmount(keyCount, 'key')}, ${formatBytes(memoryBytes)}`,
+    memoryBytes !== null &&
+      (keyCount === null ? '' : `${formatAmount(keyCount, 'key')}, `) + formatBytes(memoryBytes),
     clientCount > 0 && formatAmount(clientCount, 'connection'),
     traffic !== null && `${formatCount(traffic.opsPerSecond)} ops/s`,
     (traffic?.errorsPerSecond ?? 0) > 0 && `${formatCount(traffic?.errorsPerSecond)} errors/s`,

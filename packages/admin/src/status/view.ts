@@ -69,7 +69,10 @@ export interface ClusterSummary {
   readonly errors: readonly ErrorRate[];
   /** The total of the masters, like `keyCount`; `null` unless all of them report. */
   readonly memoryBytes: number | null;
-  /** While slots migrate, their keys are on two masters. A monitor then reports at most its last exact total. */
+  /**
+   * Counts no copies of migrating keys, like that of each shard's master, and may be an estimate then. While a source
+   * deletes its copies, its count is `null`, and a monitor keeps the last total.
+   */
   readonly keyCount: number | null;
   readonly clientCount: number;
   readonly shards: readonly ShardView[];

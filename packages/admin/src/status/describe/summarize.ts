@@ -7,6 +7,7 @@ import type { ProxyStatus, ShapeInfo } from '../snapshot.ts';
 import { listFreeServers } from '../judge/spares.ts';
 import { sum, toTraffic, type ProxyRates } from '../collect/rates.ts';
 import type { ClusterSummary, ShardView } from '../view.ts';
+import { createKeyCounter } from './served-keys.ts';
 
 /** Arranges the servers of a cluster's proxies by shard, and adds up their figures. */
 export function summarizeCluster(
@@ -17,6 +18,7 @@ export function summarizeCluster(
   service?: Service,
 ): ClusterSummary {
   const measured = service?.clusters.find(({ cluster }) => cluster === name);
+  const countKeys = createKeyCounter(proxies);
   const shards = listShards(proxies).map((shard): ShardView => {
     const { id, master, replicas } = shard;
     const rates = listServers(shard).map(({ proxy, address }) =>
@@ -24,7 +26,7 @@ export function summarizeCluster(
     );
     return {
       id,
-      master,
+      master: { ...master, keyCount: countKeys(master) },
       replicas,
       service: getShardService(measured, id),
       traffic: toTraffic(rates),
