@@ -1,6 +1,6 @@
 // The text of the plan that precedes a restore or an export.
 import type { DatabasePlan, ExportPlan, RestorePlan, UserChange } from '@undermoon/backup';
-import { formatBytes, formatDuration, formatTime } from '@undermoon/runtime';
+import { formatBytes, formatDuration, formatTime, nameSome } from '@undermoon/runtime';
 
 import { formatTable } from '../output/status-table.ts';
 import { formatAmount } from '../output/units.ts';
@@ -99,7 +99,7 @@ export function describeDanger(
     ...(isReplacing
       ? [`This overwrites ${formatAmount(keys, 'key')}; later writes to them are lost.`]
       : []),
-    ...(names.length > 0 ? [`This changes the logins of ${names.join(', ')}.`] : []),
+    ...(names.length > 0 ? [`This changes the logins of ${nameSome(names, 10)}.`] : []),
     ...(risks.length > 0 ? ['The new settings have risks.'] : []),
   ];
   return dangers.length === 0 ? null : dangers.join(' ');

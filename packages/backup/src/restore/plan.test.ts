@@ -30,6 +30,16 @@ it('accounts for keys that expire after the plan', () => {
   expect(count({ keys: 9, leftOut: [{}] })).toBe(1);
 });
 
+it('names only the first keys that an undo did not write', () => {
+  const unwritten = new KeyList();
+  for (let n = 0; n < 1000; n++) unwritten.add({ database: 0, key: `k${n}` });
+  const plan = { keys: 1000, before: '1', databases: [], leftOut: [] } as unknown as RestorePlan;
+  const result = { keys: 0, skippedKeys: 0, expiredKeys: 1000, evictedKeys: 0, leftOut: [] };
+  expect(findDifferences(plan, { ...result, missing: new KeyList(), unwritten })).toEqual([
+    expect.stringMatching(/: "k0", .* "k9" in database 0, and 990 more$/),
+  ]);
+});
+
 const createUser = (name: string, rules: string) => ({
   name,
   rules,

@@ -13,6 +13,9 @@ import type { ExtractOptions, ExtractReport } from './extract.ts';
 import type { KeyStats } from './key-stats.ts';
 import type { DataSelection } from './select-data.ts';
 
+/** How many keys a sentence names. It counts the others. */
+const KEYS_NAMED_MAX = 10;
+
 /** What happens to the selected keys of one database. */
 export interface DatabasePlan {
   readonly database: number;
@@ -110,7 +113,7 @@ export function createRestorePlan(inputs: RestoreInputs, options: PlanOptions): 
   const keys = sumKeys(databases, 'keys');
   const report = { ...extracted, keys, leftOut: [...extracted.leftOut, ...preview.rejected] };
   if ((report.before ?? options.at) !== undefined && sumKeys(databases, 'skippedKeys') > 0) {
-    const message = `the restore skips ${formatKeys(preview.existing.count)} that the cluster has: ${preview.existing.format()}. To overwrite their current values, pass --on-conflict replace`;
+    const message = `the restore skips ${formatKeys(preview.existing.count)} that the cluster has: ${preview.existing.format(KEYS_NAMED_MAX)}. To overwrite their current values, pass --on-conflict replace`;
     // This is also how a failed restore of everything is repeated, which must be able to succeed.
     if (report.before === null && inputs.point.keys.isUnfiltered)
       report.warnings = [...report.warnings, message];
@@ -185,7 +188,7 @@ export function findDifferences(plan: RestorePlan, result: LoadResult): string[]
     );
   if (plan.before !== null && keys + rejectedKeys < plan.keys)
     differences.push(
-      `the undo did not write keys that exist or have expired: ${unwritten.format()}`,
+      `the undo did not write keys that exist or have expired: ${unwritten.format(KEYS_NAMED_MAX)}`,
     );
   if (rejectedKeys > 0)
     differences.push(`the servers rejected ${formatKeys(rejectedKeys)} of the plan`);
