@@ -26,7 +26,7 @@ export function toPlainText(text: string): string {
 /** Replaces control characters, which names and messages from servers may contain. It keeps lines, tabs and the colors of `paint`. */
 export function toPrintable(text: string): string {
   // oxlint-disable-next-line no-control-regex -- colors start with ESC
-  return text.replaceAll(/(?![\n\t]|\u001B\[(?:[012]|3[123])m)[\p{Cc}\p{Bidi_C}]/gu, '\uFFFD');
+  return text.replaceAll(/(?![\n\t]|\u001B\[(?:[012]|22|3[1239])m)[\p{Cc}\p{Bidi_C}]/gu, '\uFFFD');
 }
 
 /** Prints lines on stdout. */

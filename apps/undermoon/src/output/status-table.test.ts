@@ -76,7 +76,7 @@ it('has a row for each Redis server, and colors only on request', () => {
     ['', 'h:22', '1', 'replica'],
   ]);
   expect(formatStatusTable({ proxies: [FIRST] }, { hasColor: true })).toContain(
-    '\u001B[32mok\u001B[0m',
+    '\u001B[32mok\u001B[39m',
   );
 });
 
@@ -106,7 +106,7 @@ it('shows names as text, and keeps its own colors and lines', () => {
   expect(formatTable(['NAME', 'ZONE'], rows).split('\n')).toEqual([
     'NAME        ZONE',
     '~\uFFFD[31mred*  one\uFFFDtwo\uFFFD',
-    '\u001B[31ma\uFFFDb\u001B[0m         first',
+    '\u001B[31ma\uFFFDb\u001B[39m         first',
     '            second\uFFFD',
   ]);
   expect(wrap('', 'zone "one\n\u001B[31mtwo"', 80)).toEqual(['zone "one\uFFFD\uFFFD[31mtwo"']);

@@ -1,3 +1,5 @@
+import { styleText } from 'node:util';
+
 import type { NodeStatus, ProxyHealth, ProxyStatus, Snapshot } from '@undermoon/admin';
 import {
   formatFullSync,
@@ -21,13 +23,12 @@ export type CellLine = string | { readonly text: string; readonly color: keyof t
 /** A cell of a table: one line, or several. */
 export type Cell = CellLine | CellLine[];
 
-const RESET = '\u001B[0m';
 const COLORS = {
-  good: '\u001B[32m',
-  bad: '\u001B[31m',
-  caution: '\u001B[33m',
-  faint: '\u001B[2m',
-  strong: '\u001B[1m',
+  good: 'green',
+  bad: 'red',
+  caution: 'yellow',
+  faint: 'dim',
+  strong: 'bold',
 } as const;
 
 /** Formats the roles and health of the proxies, with one row per Redis server. */
@@ -139,5 +140,5 @@ export function paintCell(text: string, color: keyof typeof COLORS, style: Table
 
 /** Colors text outside a table if the style allows it. */
 export function paint(text: string, color: keyof typeof COLORS, { hasColor }: TableStyle): string {
-  return hasColor ? `${COLORS[color]}${text}${RESET}` : text;
+  return hasColor ? styleText(COLORS[color], text, { validateStream: false }) : text;
 }
