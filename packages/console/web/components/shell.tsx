@@ -30,7 +30,7 @@ export function Header(props: {
   const isDark = theme.value === 'dark';
   useEffect(() => {
     document.title = `${titles[view]} · undermoon`;
-    // On a phone, the links overflow. `scrollIntoView` would also move the start of the tab order.
+    // On a narrow screen, the links can overflow. `scrollIntoView` would also move the start of the tab order.
     const link = document.querySelector<HTMLElement>('[aria-current]');
     link?.parentElement?.scrollTo(link.offsetLeft - innerWidth / 3, 0);
     scrollTo(0, 0);

@@ -105,8 +105,13 @@ export function Table<Row>(props: {
           <tbody>
             {visible.map((row) => (
               <tr key={getKey?.(row)}>
-                {columns.map(({ render, isNumeric, isAction }) => (
-                  <td class={isNumeric || isAction ? 'numeric' : ''}>{render(row)}</td>
+                {columns.map(({ header, render, isNumeric, isAction }) => (
+                  <td
+                    class={isNumeric || isAction ? 'numeric' : ''}
+                    data-label={isAction ? undefined : header}
+                  >
+                    {render(row)}
+                  </td>
                 ))}
               </tr>
             ))}

@@ -3,10 +3,11 @@ import path from 'node:path';
 import { findProgram } from '@undermoon/testkit';
 import axe from 'axe-core';
 import { type Browser, chromium, type Locator, type Page } from 'playwright-core';
+import { LIST_UNREADABLE_TEXT } from './unreadable-text.ts';
 
 const DESKTOP = { width: 1360, height: 860 };
 const LAPTOP = { width: 1280, height: 800 };
-const PHONE = { width: 390, height: 844 };
+const PHONE = { width: 360, height: 780 };
 const LIST_SCROLLING_TABLES = `[...document.querySelectorAll('.table-scroll')]
   .filter((table) => table.scrollWidth > table.clientWidth).map((table) => table.ariaLabel)`;
 const RUN_AXE = `axe.run({ resultTypes: ['violations'] }).then(({ violations }) =>
@@ -118,7 +119,7 @@ export class ConsolePage {
     await this.waitForSuccess(name);
   }
 
-  /** Checks the current view with axe in both themes, that it fits a phone, and that its tables fit a laptop. */
+  /** Checks the current view with axe in both themes, that its text is readable on a phone, and that its tables fit a laptop. */
   async assertAccessible(): Promise<void> {
     const { page } = this;
     await page.setViewportSize(LAPTOP);
@@ -135,6 +136,7 @@ export class ConsolePage {
       assert.deepEqual(await page.evaluate(RUN_AXE), [], `axe, ${colorScheme} theme`);
       const width = await page.evaluate<number>('document.documentElement.scrollWidth');
       assert.ok(width <= size.width, `the page is ${width} px wide on a screen of ${size.width}`);
+      if (size === PHONE) assert.deepEqual(await page.evaluate(LIST_UNREADABLE_TEXT), []);
     }
   }
 
