@@ -6,6 +6,7 @@ import { describe, test } from 'vitest';
 import { programFile } from '../src/programs.ts';
 import { ConsolePage, findChromium, launchChromium } from '../src/console/console-page.ts';
 import { MAINTENANCE_SCENARIOS } from '../src/console/maintenance-scenarios.ts';
+import { RESULT_SCENARIOS } from '../src/console/result-scenarios.ts';
 import { SCENARIOS } from '../src/console/scenarios.ts';
 import { SHAPE_SCENARIOS } from '../src/console/shape-scenarios.ts';
 import { ShopTraffic } from '../src/console/shop-traffic.ts';
@@ -53,6 +54,13 @@ async function testMaintenance(): Promise<void> {
   await runScenarios(MAINTENANCE_SCENARIOS, { cluster, view });
 }
 
+async function testResults(): Promise<void> {
+  await using cluster = await startCluster({ shards: 2, replicas: 1, spareProxies: 1 });
+  await using browser = await launchChromium(CHROMIUM);
+  const view = await ConsolePage.open(browser, cluster.brokerUrl, null);
+  await runScenarios(RESULT_SCENARIOS, { cluster, view });
+}
+
 async function testUpstream(): Promise<void> {
   await using redis = await startRedis();
   const address = `127.0.0.1:${await freePort()}`;
@@ -97,6 +105,7 @@ async function runScenarios<Testbed extends { readonly view: ConsolePage }>(
 describe.skipIf(CHROMIUM === '')('the web console', { timeout: 900_000 }, () => {
   test('shows a proxy in upstream mode', testUpstream);
   test('guides the restart of a host', testMaintenance);
+  test('reports results that are true and last', testResults);
   test('changes the shape of a cluster', testShapes);
   test('operates a cluster under load', testConsole);
 });

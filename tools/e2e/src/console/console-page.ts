@@ -103,20 +103,22 @@ export class ConsolePage {
     await dialog.waitFor({ state: 'detached' });
   }
 
-  /** Waits until the page reports the success of an action, and dismisses the message. */
-  async waitForSuccess(action: string): Promise<void> {
+  /** Waits until the page reports the success of an action, and dismisses the message. Returns its text. */
+  async waitForSuccess(action: string): Promise<string> {
     const toast = this.page.locator('.toast', { hasText: action });
     await toast.getByText(/^(Succeeded|Failed)$/).waitFor();
-    assert.match(await toast.innerText(), /Succeeded/);
+    const text = await toast.innerText();
+    assert.match(text, /Succeeded/);
     await toast.getByRole('button', { name: 'Dismiss' }).click();
+    return text;
   }
 
   /** Carries out an action without parameters, and waits for its success. `text` is as for `confirm`. */
-  async perform(verb: string, target?: string, text?: string): Promise<void> {
+  async perform(verb: string, target?: string, text?: string): Promise<string> {
     const name = target === undefined ? verb : `${verb} ${target}`;
     await this.openAction(name);
     await this.confirm(verb, text);
-    await this.waitForSuccess(name);
+    return this.waitForSuccess(name);
   }
 
   /** Checks the current view with axe in both themes, that its text is readable on a phone, and that its tables fit a laptop. */

@@ -210,8 +210,17 @@ async function watchFailover({ cluster, traffic, view }: Testbed): Promise<void>
   const errors = view.page.getByRole('table', { name: 'Error types' });
   await errors.getByRole('row', { name: /^WRONGTYPE LPUSH/ }).waitFor();
   await view.page.getByRole('button', { name: '5 minutes' }).click();
+  const restartedAt = Date.now();
   await cluster.restartHost(killed);
   await waitUntilAllRight(view);
+  // Clients were served again long before, but the incident lasted until the host was back.
+  const badge = await events
+    .getByText(/^Resolved after/)
+    .first()
+    .innerText();
+  const [, minutes = 0, seconds = 0] = /after(?: (\d+) min)?(?: (\d+) s)?/.exec(badge) ?? [];
+  const resolvedMs = 1000 * (60 * Number(minutes) + Number(seconds));
+  assert.ok(resolvedMs + 1000 >= restartedAt - failover.time, badge);
 }
 
 async function scaleOut({ cluster, view }: Testbed): Promise<void> {
@@ -264,7 +273,11 @@ async function cancelScaleIn({ cluster, view }: Testbed): Promise<void> {
   await setSpeed(cluster, 0);
 }
 
-function setSpeed({ brokerClient, name }: LocalCluster, bytesPerSecond: number): Promise<unknown> {
+/** Sets the rate of migrations. 0 lifts the limit. */
+export function setSpeed(
+  { brokerClient, name }: LocalCluster,
+  bytesPerSecond: number,
+): Promise<unknown> {
   return brokerClient.changeClusterConfig(name, {
     migration_fixed_bytes_per_second: String(bytesPerSecond),
   });
