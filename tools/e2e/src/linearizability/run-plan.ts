@@ -139,6 +139,10 @@ async function runScene(
   const operations = history.length - unknown;
   const countSteps = (faults: readonly FaultName[]): number =>
     steps.filter(({ fault }) => faults.includes(fault)).length;
+  const slowestUs = history.reduce(
+    (most, each) => Math.max(most, each.endedUs - each.startedUs),
+    0,
+  );
   const problem = findProblem({
     ...keys,
     isControl,
@@ -149,7 +153,7 @@ async function runScene(
     failures: countSteps(FAILURES),
   });
   console.info(
-    `${name}: ${operations} operations (${workload.groups.history.length} on groups across shards), ${unknown} writes with an unknown outcome, ${failovers} failovers, ` +
+    `${name}: ${operations} operations (${workload.groups.history.length} on groups across shards), ${unknown} writes with an unknown outcome, ${failovers} failovers, slowest ${Math.round(slowestUs / 1000)} ms, ` +
       `${keys.illegal.length} of ${new Set(history.map(({ key }) => key)).size} keys or groups not linearizable, ${Math.round((performance.now() - startMs) / 1000)} s`,
   );
   const problems = [problem, error].filter((each) => each !== null);

@@ -51,6 +51,7 @@ function createScene(
 }
 
 const CALM = repeat<FaultName>(6, 'none');
+const DATABASE_FORMS = [...FLUSHES, ...COUNTS, ...GROUP_FORMS];
 
 export const SCENES = {
   unconfirmed: { ...createScene('unconfirmed', ['kill', 'unplug']), hasSingleKeys: true },
@@ -74,6 +75,7 @@ export const SCENES = {
   ]),
   flushes: createScene('flushes', CALM, DATABASE, [...FLUSHES, ...repeat(2, MSET, MGET), SET_GET]),
   counts: createScene('counts', CALM, DATABASE, [...COUNTS, ...GROUP_FORMS]),
+  database: createScene('database', CALM, DATABASE, DATABASE_FORMS),
   cache: createScene('cache', repeat(5, 'fill-cache'), CACHE, GROUP_FORMS),
 } as const satisfies Record<string, Scene>;
 
@@ -96,7 +98,7 @@ export function planMixedScenes(random: SeededRandom, replicas: number): Scene[]
   const operationsMin = steps.length * OPERATIONS_PER_STEP_MIN.all;
   return [
     { name: 'mixed', hasSingleKeys: true, restFactor: 5, families, steps, operationsMin },
-    createScene('database', ['none', 'none'], DATABASE, [...FLUSHES, ...COUNTS, ...GROUP_FORMS]),
+    createScene('database', ['none', 'none'], DATABASE, DATABASE_FORMS),
     createScene('cache', ['fill-cache'], CACHE, GROUP_FORMS),
   ];
 }
