@@ -53,6 +53,24 @@ test.each<[string, Line[]]>([
   },
 );
 
+test('a script that has waited for a lock sees both keys or none', async () => {
+  const shards = await start();
+  const [writer, client] = [await shards.connect(0), await shards.connect(0)];
+  const at = Date.now() + 3000;
+  await client.query(`SET ${B} 1 PXAT ${at}`, `SET ${C} 1 PXAT ${at}`);
+  const { thaw } = await stick(writer, `MSET ${A} 1 ${D} 1`);
+  const script = "redis.call('INCR', KEYS[3]) return redis.call('MGET', KEYS[1], KEYS[2])";
+  const replies = client.query(['EVAL', script, '3', B, C, A]);
+  const getTtl = async () => Number(await ask(servers[2]!, `PTTL ${C}`));
+  await expect.poll(getTtl, { timeout: 5000 }).toBeLessThan(1000);
+  await ask(servers[1]!, 'CLIENT PAUSE 60000 WRITE');
+  onTestFinished(async () => void (await ask(servers[1]!, 'CLIENT UNPAUSE')));
+  thaw();
+  await expect.poll(getTtl, { timeout: 5000 }).toBe(-2);
+  await ask(servers[1]!, 'CLIENT UNPAUSE');
+  expect(await replies).toEqual(['[(nil) (nil)]']);
+});
+
 test.each<[string, Line[]]>([
   ['a transaction', ['MULTI', `SET ${B} 0 EX 1 NX`, `INCR ${B}`, `INCR ${A}`, 'EXEC']],
   [

@@ -390,7 +390,7 @@ return { call('DUMP', KEYS[1]), call('PEXPIRETIME', KEYS[1]) }`,
 
 /**
  * Precedes the MULTI of a home, which must not run after a refusal, or without its copies, or if one of them has expired.
- * The arguments are those of `BORROW`.
+ * In that case it returns the time. The arguments are those of `BORROW`.
  */
 export const GUARD_HOME: Buffer = define(
   false,
@@ -401,7 +401,7 @@ local reply = mustRefuse and 'refused' or 'ok'
 redis.set_repl(redis.REPL_NONE)
 for i = 2, #ARGV, 4 do
   local ttl, expiry, payload = unpack(ARGV, i, i + 2)
-  if expiry ~= '0' and tonumber(expiry) < now and not options.toleratesSkew then reply = 'refused' end
+  if expiry ~= '0' and tonumber(expiry) < now and not options.toleratesSkew then reply = now end
   if #payload > 1 and reply == 'ok' then
     ${LIFT}
     local tried = redis.pcall('RESTORE', record .. ':', expiry, payload, 'ABSTTL')
@@ -428,8 +428,9 @@ const FINISH_REHASH = `if options.hasFunctions and call('OBJECT', 'ENCODING', ke
 /**
  * Creates the copies under their real names, and returns the time. After the options, each has its three values from
  * `LEND` and its LFU counter. A key of that name, which a migration may be sending here, is set aside. A copy that has
- * expired by this server's clock gets the time that it had left. The list `record` has the name and digest of each, for
- * `RETURN_COPIES` and for those who read the replication stream.
+ * expired since `GUARD_HOME` stays so, like this server's own keys. It gets the time that it had left if the clocks differ,
+ * a watch has passed, or the coordinator checks the time afterwards, as for a read. The list `record` has the name and
+ * digest of each, for `RETURN_COPIES` and for those who read the replication stream.
  */
 const borrow = (isRead: boolean): string => `
 ${isRead ? 'redis.set_repl(redis.REPL_NONE)' : ''}
@@ -441,7 +442,8 @@ for i = 2, #KEYS do
   if payload == '-' then call('SET', key, '')
   elseif payload ~= '' then
     call('RESTORE', key, expiry, payload, 'ABSTTL', unpack(frequency == '-1' and {} or { 'FREQ', frequency }))
-    if call('EXISTS', key) == 0 then call('RESTORE', key, ttl, payload) end
+    local isDue = ${isRead ? 'true' : 'tonumber(expiry) >= now or options.toleratesSkew or options.deadline'}
+    if isDue and call('EXISTS', key) == 0 then call('RESTORE', key, ttl, payload) end
   end
   ${isRead ? '' : `${FINISH_REHASH} call('RPUSH', record, key, ${DIGEST})`}
 end

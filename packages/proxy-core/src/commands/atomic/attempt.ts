@@ -63,7 +63,6 @@ export interface AttemptOptions {
     | 'isTransaction'
     | 'lentBytesMax'
     | 'patienceMs'
-    | 'toleratesSkew'
   >;
   /** The shards whose locks are waited for, one after the other. */
   readonly contended: ReadonlySet<number>;
@@ -71,6 +70,8 @@ export interface AttemptOptions {
   readonly waitsWhenStuck: boolean;
   /** True if other attempts are waiting for long, perhaps for a shard that this one needs too. */
   readonly suspectsOutage: boolean;
+  /** The time at which a home has found a copy expired, in an earlier attempt, or 0. */
+  readonly refusedAtMs: number;
   readonly watched: WatchedKeys | null;
   /** The plan of the operation's `Inputs`, and the step that completes `plan` from its replies, or returns `false`. */
   readonly inputs: { readonly plan: Plan; readonly apply: () => boolean } | null;
@@ -428,7 +429,7 @@ export class Attempt {
     lent: readonly Response[],
     copies: Buffer,
   ): Promise<Response> {
-    const { plan, context } = this.#options;
+    const { plan, context, refusedAtMs } = this.#options;
     addToCounter(context.counters, ATOMIC_BORROWED_BYTES, copies.length);
     const versions = lent.map(({ dumpVersion = Infinity }) => dumpVersion);
     const dumpVersionMax = plan.returnsValues ? Math.min(...versions) : undefined;
@@ -441,7 +442,10 @@ export class Attempt {
     const unsaved = this.#lenders.flatMap((share, i) =>
       lent[i]?.atMs === undefined ? [...share.lent.keys()] : (lent[i].unsaved ?? []),
     );
-    const own = { borrowed: this.#listBorrowed(), dumpVersionMax, frequencies, unsaved };
+    // A lender whose clock has not reached that time is behind the home, which would refuse its copy again.
+    const toleratesSkew = lent.some(({ atMs = 0 }) => atMs < refusedAtMs) || undefined;
+    const borrowed = this.#listBorrowed();
+    const own = { borrowed, dumpVersionMax, frequencies, unsaved, toleratesSkew };
     return this.#sendPart(verb, home, { copies, redo: this.#joinRedo(home) }, own);
   }
 

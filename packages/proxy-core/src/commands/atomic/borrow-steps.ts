@@ -73,12 +73,13 @@ export async function runHome(
   const values = [options, ...copies.flat()];
   const origins = part.borrowed.flatMap(([, mode, shard], i) => [mode, shard, copies[i]?.[1] ?? 0]);
   const watched = (part.watched ?? []).map((key) => Buffer.from(key, 'latin1'));
+  const guard = encodeCall(scripts.GUARD_HOME, part, [], values);
   const head = [
     // A watched key of the home may expire, or be evicted, until the very end.
     ...(watched.length === 0 ? [] : [encodeCommand(['WATCH', ...watched])]),
     SELECT_RECORDS,
     encodeCommand(['WATCH', formatTransactionKey(part)]),
-    encodeCall(scripts.GUARD_HOME, part, [], values),
+    guard,
     SELECT_0,
     MULTI,
     encodeCall(scripts.BORROW, part, keys, values),
@@ -96,8 +97,12 @@ export async function runHome(
   if (!Array.isArray(all)) return all;
   const elements = readExec(all);
   const error = findError(all);
-  if (elements === null)
-    return error === undefined ? { status: 'refused' } : failWith('rejected', error);
+  if (elements === null) {
+    if (error !== undefined) return failWith('rejected', error);
+    const guarded = requireDefined(all[head.indexOf(guard)]);
+    const atMs = guarded[0] === 0x3a ? Number(guarded.toString('latin1', 1)) : undefined;
+    return { status: 'refused', atMs };
+  }
   const [borrowed, returned] = [requireDefined(elements[0]), requireDefined(elements.at(-1))];
   if (isError(returned)) {
     // The connection may still be the mirror's.

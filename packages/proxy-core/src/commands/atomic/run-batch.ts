@@ -83,6 +83,7 @@ class BatchRun {
   #wasBusy = false;
   #wasStuck = false;
   #attemptCount = 0;
+  #refusedAtMs = 0;
   /** The reply if time runs out. */
   #error = REPLY_SLOT_DOWN;
 
@@ -239,8 +240,6 @@ class BatchRun {
         (each) => each.isTransaction || each.commands.length > 1,
       ),
       lentBytesMax: plan.isHomeFree ? Math.min(borrowedBytesMax, sizedBytesMax) : borrowedBytesMax,
-      // If the clocks agree, a key that the home finds expired is gone at the next attempt.
-      toleratesSkew: this.#attemptCount > 1 || undefined,
       patienceMs: PATIENCE_MS * Math.min(5, 1 + this.#attemptCount),
     };
     const onContended = (key: string): void => this.#noteConflict(key);
@@ -254,6 +253,7 @@ class BatchRun {
       contended: this.#contended,
       waitsWhenStuck: this.#wasStuck,
       suspectsOutage: this.#coordinator.hasSlowBatch,
+      refusedAtMs: this.#refusedAtMs,
       watched,
       inputs: inputs && this.#planInputs(plan, inputs),
       isOver: this.#isOver,
@@ -272,6 +272,7 @@ class BatchRun {
       return { error: error ?? this.#error };
     if (status === 'unknown' && !this.#isRead)
       return { error: error ?? this.#error, mayHaveRun: true };
+    if (status === 'refused' && share === plan.home) this.#refusedAtMs = response.atMs ?? 0;
     if (status === 'large') {
       const before = this.#largest?.size ?? 0;
       const isTooLarge = plan.isHomeFree ? Math.min(size, before) > options.borrowedBytesMax : true;

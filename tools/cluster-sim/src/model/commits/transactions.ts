@@ -153,6 +153,7 @@ export class Transactions {
       contended,
       waitsWhenStuck: number % 2 === 0,
       suspectsOutage: false,
+      refusedAtMs: 0,
       watched: null,
       inputs: null,
       isOver,
