@@ -85,9 +85,12 @@ export function suggestCommands(
     const isDirect = words.length === 1 || words.includes(unknown);
     return 2 * count + Number(isList || isDirect);
   });
-  return candidates
-    .filter((_, index) => scores[index] === Math.max(...scores))
-    .map((words) => words.join(' '));
+  const best = candidates.filter((_, index) => scores[index] === Math.max(...scores));
+  const isNarrower = (words: readonly string[]): boolean =>
+    best.some(
+      (other) => other.length < words.length && other[0] === words[0] && other[1] === words[2],
+    );
+  return best.filter((words) => !isNarrower(words)).map((words) => words.join(' '));
 }
 
 function toSingular(word: string): string {
