@@ -1,7 +1,7 @@
 // Random faults rarely hit the moment in which a write is unconfirmed. These first hold up replication, then let the
 // clients write and read, and only then make the master fail.
 import { setTimeout as wait } from 'node:timers/promises';
-import { drainProxy, scaleCluster, undrainProxy } from '@undermoon/admin';
+import { changeKeyPrefixes, drainProxy, scaleCluster, undrainProxy } from '@undermoon/admin';
 import { type SeededRandom, until } from '@undermoon/testkit';
 import type { ChaosCluster, Placement } from '../chaos/chaos-cluster.ts';
 import { crashAll, type DataHost, freezeAll } from '../chaos/data-host.ts';
@@ -49,6 +49,8 @@ export type FaultName =
   | 'kill-coordinators'
   | 'drain'
   | 'scale'
+  | 'prefixes'
+  | 'kill-during-prefixes'
   | 'cut-pipeline';
 
 /** What a fault acts on. */
@@ -108,6 +110,25 @@ async function lendKey({ cluster, workload, tag, farTag }: Target): Promise<Loan
   const script = workload.perform(createSlowScript(LOAN_MS.total), far.master, group, 'far');
   await wait(LOAN_MS.lead);
   return { near, far, group, script };
+}
+
+/** Moves the clients to keys without hash tags, and gives those a rule and takes it away, while `disturb` runs. */
+async function togglePrefixes(
+  { cluster, workload, random }: Target,
+  disturb: (prefix: string) => Promise<number>,
+): Promise<number> {
+  const createPrefix = (): string => `p${random.int(2 ** 30)}:`;
+  const [near, far] = [createPrefix(), createPrefix()];
+  workload.groups.useTags([[near, far]]);
+  let failovers = 0;
+  for (const change of [{ add: [near] }, { add: [far], remove: [near] }, { remove: [far] }]) {
+    await workload.untilServed();
+    const options = { ...cluster.admin(OPERATION_MS), cluster: cluster.name, ...change };
+    const [count] = await Promise.all([disturb(near), changeKeyPrefixes(options)]);
+    failovers += count;
+    await cluster.repair(OPERATION_MS);
+  }
+  return failovers;
 }
 
 export const FAULTS: Readonly<Record<FaultName, Fault>> = {
@@ -204,6 +225,15 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
     await undrainProxy(options);
     return 0;
   },
+  prefixes: (target) => togglePrefixes(target, () => wait(0, 0)),
+  'kill-during-prefixes': (target) =>
+    togglePrefixes(target, async (prefix) => {
+      const { cluster, random } = target;
+      const { master } = await cluster.locate(`{${prefix}}`);
+      await wait(random.int(CALM_MS));
+      await crashAll(master.processes);
+      return countFailovers(cluster, `{${prefix}}`, master);
+    }),
   scale: async ({ cluster, workload, random }) => {
     workload.useNewKeys(SCALING_TAGS);
     const createTag = (): string => `{${random.int(2 ** 30)}}`;

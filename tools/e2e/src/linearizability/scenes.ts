@@ -76,6 +76,15 @@ export const SCENES = {
   flushes: createScene('flushes', CALM, DATABASE, [...FLUSHES, ...repeat(2, MSET, MGET), SET_GET]),
   counts: createScene('counts', CALM, DATABASE, [...COUNTS, ...GROUP_FORMS]),
   database: createScene('database', CALM, DATABASE, DATABASE_FORMS),
+  prefixes: {
+    ...createScene('prefixes', ['prefixes', 'kill-during-prefixes', 'prefixes']),
+    restFactor: 2,
+    families: [
+      [VALUES, [...GROUP_FORMS, GET, SET_GET, UNDECLARED]],
+      [EXPIRING, [...EXPIRING_WRITES, SPEND_QUOTA, ...READ_FORMS]],
+      [QUEUE, [PUSH, MOVE, MOVE_ACROSS, ...REAPERS, READ_LISTS]],
+    ],
+  },
   cache: createScene('cache', repeat(5, 'fill-cache'), CACHE, GROUP_FORMS),
 } as const satisfies Record<string, Scene>;
 
