@@ -30,8 +30,6 @@ import {
   RECREATE_FLAG,
 } from './shape-flags.ts';
 
-const KEYS_NOTE = 'and reappear in any new cluster created on the same proxies';
-
 /** `undermoon cluster …`. */
 export const CLUSTER_COMMANDS: readonly Command[] = [
   {
@@ -78,7 +76,8 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     name: 'cluster delete',
     args: ['name'],
     summary: 'Delete a cluster and release its proxies.',
-    details: `The keys remain on the Redis servers ${KEYS_NOTE}.`,
+    details:
+      'The keys remain on each Redis server until it joins another cluster, which erases them.',
     flags: [YES_FLAG, DRY_RUN, ...BROKER_FLAGS],
     examples: ['undermoon cluster delete mine', 'undermoon cluster delete mine --yes'],
     run: (invocation) => runWithBroker(invocation, deleteCluster),
