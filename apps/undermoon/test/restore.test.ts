@@ -13,22 +13,31 @@ import {
 import path from 'node:path';
 import { promisify } from 'node:util';
 
-import { changeSettings, deleteUser, scaleCluster, setUser } from '@undermoon/admin';
+import {
+  changeKeyPrefixes,
+  changeSettings,
+  deleteUser,
+  listKeyPrefixes,
+  scaleCluster,
+  setUser,
+} from '@undermoon/admin';
 import {
   importData,
   importRdbFile,
   initBackup,
   restoreBackup,
   runBackup,
+  searchLog,
   takeSnapshot,
   verifyImport,
   type ImportEvent,
   type RdbImportOptions,
 } from '@undermoon/backup';
 import { EmbeddedCluster } from '@undermoon/embedded-cluster';
-import { findEngine, findProgram, freeClusterPort, startRedis } from '@undermoon/testkit';
+import { hasSlot } from '@undermoon/slots';
+import { findEngine, findProgram, freeClusterPort, keySlot, startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
-import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 
 import { runCommand } from './in-process.ts';
 import { Sandbox, until } from './running-up.ts';
@@ -76,6 +85,105 @@ async function createSource(name: string, ...commands: string[][]): Promise<stri
   cpSync(path.join(server.dataDir, 'dump.rdb'), path.join(sandbox.directory, `${name}.rdb`));
   return `redis://${server.address}`;
 }
+
+const JOBS = Array.from({ length: 20 }, (_, i) => `jobs:q:${i}`);
+const setJobs = ['mset', ...JOBS.flatMap((key) => [key, key])];
+
+/** Adds the rule `jobs:` until the test ends. */
+function addRule(): Promise<unknown> {
+  onTestFinished(async () => void (await changeKeyPrefixes({ ...admin, remove: ['jobs:'] })));
+  return changeKeyPrefixes({ ...admin, add: ['jobs:'] });
+}
+
+it('restores each side of a change of the prefixes, into a cluster with either rules', async () => {
+  const key = { file: path.join(sandbox.directory, 'prefixes.key') };
+  const archive = { location: path.join(sandbox.directory, 'prefixes'), key };
+  await initBackup({ ...admin, ...archive, force: true });
+  const stop = new AbortController();
+  onTestFinished(() => stop.abort());
+  let newest = 0;
+  const pace = { markIntervalMs: 100, uploadIntervalMs: 100 };
+  const archiving = runBackup({
+    ...admin,
+    ...archive,
+    ...pace,
+    signal: stop.signal,
+    onRestorable: (time) => (newest = time),
+  });
+  const archiveWrites = async (): Promise<number> => {
+    // The round of the next point may have started before them.
+    for (let round = 0, since = Date.now(); round < 2; round++, since = newest)
+      await until('a point', () => newest > since);
+    return newest;
+  };
+  await db0!.pipeline([setJobs]).exec();
+  const before = await archiveWrites();
+  await addRule();
+  await db0!.unlink(JOBS.slice(10));
+  const after = await archiveWrites();
+  stop.abort();
+  await archiving;
+  await changeSettings({ ...admin, settings: { backup_archive_id: null } });
+  const others = [];
+  for await (const write of searchLog({ ...archive, from: before }))
+    if (write.command !== 'MSET') others.push(write);
+  expect(others.map(({ command, keys }) => `${command} ${keys.join()}`)).toEqual([
+    `UNLINK ${JOBS.slice(10).join()}`,
+  ]);
+
+  const options = { ...admin, ...archive, engine: findEngine().path };
+  await restoreBackup({
+    ...options,
+    before: others[0]!.position,
+    touched: true,
+    onConflict: 'skip',
+  });
+  expect(await db0!.mget(JOBS)).toEqual(JOBS);
+  const restore = async (at: number, settings: boolean, keys: string[]): Promise<boolean> => {
+    await db0!.flushall();
+    expect(await restoreBackup({ ...options, at, settings })).toMatchObject({ differences: [] });
+    expect([await db0!.dbsize(), await db0!.mget(keys)]).toEqual([keys.length, keys]);
+    return (await listKeyPrefixes(admin)).some(({ prefix }) => prefix === 'jobs:');
+  };
+  expect(await restore(before, false, JOBS)).toBe(true);
+  expect(await restore(before, true, JOBS)).toBe(false);
+  expect(await restore(after, false, JOBS.slice(0, 10))).toBe(false);
+  expect(await restore(after, true, JOBS.slice(0, 10))).toBe(true);
+}, 120_000);
+
+it('an import waits for a change of the prefixes, and fails if one begins later', async () => {
+  const source = await createSource('jobs', setJobs);
+  const { nodes } = (await cluster.brokerClient.cluster('demo'))!;
+  const { address } = nodes.find(({ slots }) =>
+    slots.some(({ ranges }) => hasSlot(ranges, keySlot('jobs:'))),
+  )!;
+  const master = new Redis(`redis://${address}`);
+  onTestFinished(() => master.disconnect());
+  await db0!.mset(JOBS.flatMap((key) => [key, 'old']));
+  // This keeps the change from ending.
+  await master.call('CLIENT', 'PAUSE', '60000', 'WRITE');
+  const adding = addRule();
+  const broker = cluster.brokerClient;
+  const fetchChange = async () => (await broker.cluster('demo'))?.config.prefixChange?.phase;
+  await expect.poll(fetchChange, { timeout: 30_000 }).toBe('copying');
+  const reads = vi.spyOn(broker, 'cluster');
+  onTestFinished(() => reads.mockRestore());
+  const loading = load(['jobs.rdb'], { broker, onConflict: 'replace' });
+  await until('the import asks again', () => reads.mock.calls.length > 1);
+  await master.call('CLIENT', 'UNPAUSE');
+  await Promise.all([adding, loading]);
+  expect([await master.dbsize(), await db0!.mget(JOBS)]).toEqual([JOBS.length, JOBS]);
+
+  await db0!.flushall();
+  let removing: Promise<unknown> | undefined;
+  const onProgress = ({ type }: ImportEvent): void => {
+    if (type === 'in-sync') removing = changeKeyPrefixes({ ...admin, remove: ['jobs:'] });
+  };
+  await expect(importData({ ...admin, source, onProgress })).rejects.toThrow(
+    /its key prefixes.*do not switch clients/,
+  );
+  await removing;
+}, 120_000);
 
 it('merges files into a cluster that has data, unless two have the same key', async () => {
   await createSource('a', ['mset', 'a', 'file', 'both', 'a'], ['select', '3'], ['set', 'c', '3']);

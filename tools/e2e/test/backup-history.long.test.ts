@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { drainProxy, undrainProxy } from '@undermoon/admin';
+import { changeKeyPrefixes, drainProxy, undrainProxy } from '@undermoon/admin';
 import { type Mark, restoreBackup, verifyBackup } from '@undermoon/backup';
 import { findEngine, RawClient, seededRandom, startRedis, until } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -111,6 +111,15 @@ const PHASES = {
     await undrainProxy({ ...cluster.adminOptions, address });
     await cluster.waitUntilHealthy(WAIT);
   },
+  // Most static keys move, and some of them back. The rules that remain are in force in both migrations.
+  'new prefixes': ({ cluster: { adminOptions, name } }) =>
+    changeKeyPrefixes({
+      ...adminOptions,
+      cluster: name,
+      add: ['static:1', 'static:2', 'static:3'],
+    }),
+  'removal of a prefix': ({ cluster: { adminOptions, name } }) =>
+    changeKeyPrefixes({ ...adminOptions, cluster: name, remove: ['static:2'] }),
   'scale-out': async () => {
     points.beforeCommit = await scale(testbed, 4, (destination) =>
       delayCommit(testbed, destination),
@@ -241,7 +250,7 @@ describe.each(VARIANTS)('$name, $shape.shards shards', (variant) => {
     it.for(Object.keys(PHASES) as Phase[])('at random instants: %s', async (phase) => {
       const { from, to } = getSpan(phase);
       const instants = random.fork(phase);
-      const count = /scale|failover|restart/.test(phase) ? 6 : 2;
+      const count = /scale|failover|restart|prefix/.test(phase) ? 6 : 2;
       const stepMs = Math.floor((to - from) / count);
       for (let step = 0; step < count; step++)
         await expectCorrect(from + step * stepMs + instants.int(stepMs));

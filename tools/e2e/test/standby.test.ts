@@ -1,5 +1,5 @@
 // The other scenarios are in standby-*.long.test.ts.
-import { setUser } from '@undermoon/admin';
+import { changeKeyPrefixes, setUser } from '@undermoon/admin';
 import { demoteCluster, getStandby, promoteStandby, undoDemotion } from '@undermoon/backup';
 import { getReplyItems } from '@undermoon/resp';
 import { RawClient, until } from '@undermoon/testkit';
@@ -7,6 +7,7 @@ import { expect, it } from 'vitest';
 import { MemoryArchive } from '../src/backup/memory-archive.ts';
 import { queryNode } from '../src/query-node.ts';
 import { startEmptySite, startSite, WAIT } from '../src/standby/site.ts';
+import { expectStored } from './prefix-fixture.ts';
 
 it(
   'follows a primary, and switches over without losing a write',
@@ -17,7 +18,8 @@ it(
       startEmptySite(),
     ]);
     const { location } = new MemoryArchive().connect();
-    await primary.use((client) => client.mset({ a: 'old', b: 'old' }));
+    const jobs = Object.fromEntries([1, 2, 3, 4].map((id) => [`jobs:q:${id}`, 'job']));
+    await primary.use((client) => client.mset({ a: 'old', b: 'old', ...jobs }));
     await setUser({ ...primary.options, user: 'app', rules: ['on', '>secret', '~*', '+@all'] });
     await expect(demoteCluster(primary.options)).rejects.toThrow('has no running backup');
     await primary.startArchiver(location);
@@ -28,6 +30,7 @@ it(
     );
 
     await first.stop();
+    await changeKeyPrefixes({ ...primary.options, add: ['jobs:'] });
     await primary.use(async (client) => {
       await client.set('b', 'new');
       await client.select(3);
@@ -79,7 +82,8 @@ it(
     await promoteStandby(second.options);
 
     const strings = await second.readStrings();
-    expect(strings).toEqual({ a: 'old', b: 'new', counter: expect.any(String) as string });
+    expect(strings).toEqual({ a: 'old', b: 'new', counter: expect.any(String) as string, ...jobs });
+    await expectStored(second.local, 'jobs:', Object.keys(jobs), () => 'jobs:');
     expect([acknowledged, acknowledged + 1]).toContain(Number(strings['counter']));
     await second.use(async (client) => {
       await client.auth('app', 'secret');

@@ -156,7 +156,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     flags: [
       ...SELECTION_FLAGS,
       { name: 'on-conflict', value: 'policy', doc: '"skip" or "replace" the keys that exist' },
-      { name: 'settings', doc: 'Also restore the cluster settings' },
+      { name: 'settings', doc: 'Also restore the cluster settings and key prefixes' },
       { name: 'users', doc: 'Also restore the ACL users' },
       { name: 'force', doc: 'Restore even if the keys may not fit into memory' },
       ...SCRATCH_FLAGS,

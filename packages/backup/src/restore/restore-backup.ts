@@ -30,6 +30,12 @@ import {
 import { checkBlockers, createRestorePlan, findDifferences, type RestorePlan } from './plan.ts';
 import { withPrivateDirectory } from '../replay/private-directory.ts';
 import { getTempDir, SCRATCH_OPTIONS } from '../replay/scratch-server.ts';
+import {
+  describeMissingPrefixes,
+  findPrefixChanges,
+  PREFIX_SETTING,
+  restorePrefixes,
+} from './archived-prefixes.ts';
 import { selectData } from './select-data.ts';
 
 /** Options of `restoreBackup`. */
@@ -39,7 +45,7 @@ export interface RestoreOptions extends ExtractOptions, ClusterOptions {
    * requires an empty cluster.
    */
   readonly onConflict?: ConflictPolicy | undefined;
-  /** Restores the cluster's settings before its keys, except for `backup_archive_id`. Default: false. */
+  /** Restores the cluster's settings and key prefixes before its keys, except for `backup_archive_id`. Default: false. */
   readonly settings?: boolean | undefined;
   /** Creates or replaces the archived ACL users after the keys, and keeps other users. Default: false. */
   readonly users?: boolean | undefined;
@@ -119,8 +125,18 @@ function withPlan<T>(
     const config = (await broker.cluster(cluster))?.config;
     if (config === undefined) throw new BackupError('REFUSED', `cluster ${cluster} was deleted`);
     checkCompression(getCompression(archived), config, options);
-    const { changes: settings = [], risks = [] } =
-      options.settings === true ? findSettingChanges(archived, config, warn) : {};
+    const hasSettings = options.settings === true;
+    const { placement } = selection.keys;
+    const [wanted, present] = [placement.prefixes, masters.placement.prefixes];
+    const hasKeys = (onConflict ?? 'fail') !== 'fail';
+    const changes = hasSettings
+      ? [findSettingChanges(archived, config, warn), findPrefixChanges(wanted, present, hasKeys)]
+      : [];
+    const settings = changes.flatMap((one) => one.changes);
+    const risks = changes.flatMap((one) => one.risks);
+    // With one shard, the rules change nothing.
+    if (!hasSettings && masters.nodes.length > 1)
+      for (const message of describeMissingPrefixes(wanted, present)) warn(message);
     const hasUsers = options.users === true && archived.users.length > 0;
     await checkRoles(broker, cluster, { settings: settings.length > 0, users: hasUsers });
     const current = hasUsers ? (await broker.users(cluster)).users : null;
@@ -136,7 +152,7 @@ function withPlan<T>(
         ...options,
         clockOffsetMs,
         target: masters,
-        targetPlacement: masters.placement,
+        targetPlacement: hasSettings ? placement : masters.placement,
       });
       const preview = await planLoad(context, {
         ...importing,
@@ -170,7 +186,12 @@ async function applyPlan(
   plan: RestorePlan,
   { target, preview, extracted, users }: Prepared,
 ): Promise<RestoreReport> {
-  const settingDifferences = await restoreSettings(target, plan.settings);
+  const prefixes = plan.settings.find(({ name }) => name === PREFIX_SETTING);
+  const settingDifferences = await restoreSettings(
+    target,
+    plan.settings.filter((change) => change !== prefixes),
+  );
+  if (prefixes !== undefined) await restorePrefixes(target, prefixes);
   const point = plan.before === null ? `at ${formatTime(plan.time)}` : `before ${plan.before}`;
   const advice = `To restore the same data, pass options.${point}`;
   const imported = await addOutcome(preview.apply('restore'), advice);
