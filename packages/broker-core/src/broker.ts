@@ -363,9 +363,7 @@ class HttpBroker extends EventEmitter<BrokerEvents> implements Broker {
       checkStep: (before, step) => checkSupport(before, step, options.proxyGateway),
       onCommitted: (before, after) => {
         hub.publish(before, after);
-        reconciler.wake();
-        prefixes.wake();
-        clientPorts.wake();
+        for (const each of [reconciler, prefixes, clientPorts]) each.wake();
       },
       aroundSave: (save) => metrics.timeSave(save),
       onMutation,

@@ -18,20 +18,18 @@ export const DEFAULT_KEY_PREFIXES: readonly string[] = [
 const PREFIXES_MAX = 64;
 const PHASES = ['pausing', 'copying', 'deleting', 'undoing'] as const;
 
-type Rules = Pick<ClusterConfig, 'keyPrefixes' | 'prefixChange'>;
-
 const NO_RULES = new KeyPlacement([]);
 const PLACEMENTS = new WeakMap<readonly string[], KeyPlacement>();
 
 /** Returns the slots of a cluster's keys. During a `prefixChange`, these are the ones from before it. */
-export function getKeyPlacement({ keyPrefixes }: Rules): KeyPlacement {
+export function getKeyPlacement({ keyPrefixes }: Pick<ClusterConfig, 'keyPrefixes'>): KeyPlacement {
   if (keyPrefixes === undefined) return NO_RULES;
   return getOrCreate(PLACEMENTS, keyPrefixes, () => new KeyPlacement(keyPrefixes));
 }
 
 /** Lists the prefixes that only one of two sets of rules has. By default, the second is that of the change in progress. */
 export function listMovingPrefixes(
-  { keyPrefixes = [], prefixChange }: Rules,
+  { keyPrefixes = [], prefixChange }: Pick<ClusterConfig, 'keyPrefixes' | 'prefixChange'>,
   other: readonly string[] = prefixChange?.prefixes ?? keyPrefixes,
 ): string[] {
   return [...new Set(keyPrefixes).symmetricDifference(new Set(other))].toSorted();

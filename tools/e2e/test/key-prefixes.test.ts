@@ -121,7 +121,8 @@ test('cluster clients and scripts reach placed keys, also after scaling', SLOW, 
   const added = await runTool(process.execPath, [programFile('undermoon'), ...args], {
     timeoutMs: 60_000,
   });
-  expect(added).toMatchObject({ code: 0, stdout: expect.stringMatching(/mail: .* adding/) });
+  expect(added.code).toBe(0);
+  expect(added.stdout).toMatch(/mail: .* adding/);
   const cluster = new Cluster(running().seeds, { maxRedirections: 1 });
   onTestFinished(() => cluster.disconnect());
   const keys = listKeys('mail:', 12);

@@ -35,9 +35,9 @@ export function countUp(address: string, keys: readonly string[]) {
   const client = connect(address);
   const counts = new Map(keys.map((key) => [key, 0]));
   const errors: string[] = [];
-  let isStopped = false;
+  const stopping = new AbortController();
   const loops = keys.map(async (key) => {
-    while (!isStopped) {
+    while (!stopping.signal.aborted) {
       await client.incr(key).then(
         () => counts.set(key, (counts.get(key) ?? 0) + 1),
         (error: unknown) => errors.push(`${key}: ${String(error)}`),
@@ -45,11 +45,11 @@ export function countUp(address: string, keys: readonly string[]) {
     }
   });
   const stop = async () => {
-    isStopped = true;
+    stopping.abort();
     await Promise.all(loops);
     return { counts, errors };
   };
-  onTestFinished(() => void (isStopped = true));
+  onTestFinished(() => stopping.abort());
   return { counts, stop };
 }
 

@@ -39,6 +39,7 @@ export interface PrefixStep {
   readonly sources: readonly (SettledMaster & { readonly slots: SlotRanges })[];
 }
 
+/** How far a proxy has got with a step. */
 export interface PrefixStepResult {
   /** A step that has `failed` would do so again. One that is `pending` is running, or has met an obstacle that may pass. */
   readonly state: 'done' | 'pending' | 'failed';
@@ -71,18 +72,22 @@ const RESULT = objectOf<PrefixStepResult>({
   settled: ['settled', arrayOf(objectOf<SettledMaster>(MASTER))],
 });
 
+/** Returns the JSON of a request. */
 export function encodePrefixStep(step: PrefixStep): string {
   return JSON.stringify(STEP.write(step));
 }
 
+/** Reads the JSON of a request, or says which field is invalid. */
 export function parsePrefixStep(text: string): JsonOutcome<PrefixStep> {
   return readJsonText(STEP, text);
 }
 
+/** Returns the JSON of a proxy's reply. */
 export function encodePrefixStepResult(result: PrefixStepResult): string {
   return JSON.stringify(RESULT.write(result));
 }
 
+/** Reads the JSON of a proxy's reply, or says which field is invalid. */
 export function parsePrefixStepResult(text: string): JsonOutcome<PrefixStepResult> {
   return readJsonText(RESULT, text);
 }

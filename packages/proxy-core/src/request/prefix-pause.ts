@@ -1,26 +1,20 @@
-// One event loop's part in a change of the prefix rules. See docs/design/migration-and-backup.md#prefix-rules.
+// Pauses the keys whose prefix rules change. See docs/design/migration-and-backup.md#prefix-rules.
 //
 // Commands remember the slots of their keys while they wait. So before a key moves, all that use it have to end.
 //
 // Invariant: once a change has left the phase `pausing`, and `countBusy` has returned 0, this loop sends no command for
 // a moving key to a server.
-import {
-  type ClusterConfig,
-  formatPrefixChange,
-  listMovingPrefixes,
-} from '@undermoon/cluster-meta';
+import { formatPrefixChange, listMovingPrefixes } from '@undermoon/cluster-meta';
 import { KeyPlacement } from '@undermoon/slots';
 import { errorReply, getBulkPayload, splitElements } from '../protocol/replies.ts';
 import { SLOW_PATH } from '../session/session.ts';
-import type { Client } from './context.ts';
+import type { Client, PrefixPause, PrefixRules } from './context.ts';
 
 const REPLY_MOVING = errorReply('TRYAGAIN keys of the transaction are moving to another shard');
 
-type Rules = Pick<ClusterConfig, 'keyPrefixes' | 'prefixChange'>;
-
-export class PrefixPause {
+export class LoopPrefixPause implements PrefixPause {
   /** `null` until the proxy serves a cluster. */
-  #rules: Rules | null = null;
+  #rules: PrefixRules | null = null;
   #moving = new KeyPlacement([]);
   /** The clients whose commands in flight may use a moving key. */
   readonly #busy = new Set<Client>();
@@ -34,7 +28,6 @@ export class PrefixPause {
     return this.#rules?.prefixChange !== undefined;
   }
 
-  /** True if even the commands in flight, and those of other proxies, must not use the moving keys. */
   get isSealed(): boolean {
     return this.isOn && this.#rules?.prefixChange?.phase !== 'pausing';
   }
@@ -43,8 +36,7 @@ export class PrefixPause {
     return this.#moving.findPrefix(key, start, end) !== null;
   }
 
-  /** Must be called before any command is routed by a table with these rules. `null` is for a table without a cluster. */
-  useRules(rules: Rules | null, listClients: () => readonly Client[]): void {
+  useRules(rules: PrefixRules | null, listClients: () => readonly Client[]): void {
     const [before, wasOn, wasSealed] = [this.#rules, this.isOn, this.isSealed];
     this.#rules = rules;
     if (nameRules(before) === nameRules(rules)) return;
@@ -72,14 +64,12 @@ export class PrefixPause {
     this.#moving = new KeyPlacement(moving);
   }
 
-  /** Counts the clients that may still use a moving key. Returns 1 if this loop does not know of that change yet. */
   countBusy(change: string): number {
     if (formatPrefixChange(this.#rules?.prefixChange) !== change) return 1;
     this.#dropFinished();
     return this.#busy.size;
   }
 
-  /** Checks whether a client's next command must wait for the replies to earlier ones, which then count as finished. */
   mustFinish(client: Client): boolean {
     if (client.pendingReplies > 0) return this.#busy.has(client);
     this.#busy.delete(client);
@@ -117,6 +107,6 @@ export class PrefixPause {
   }
 }
 
-function nameRules(rules: Rules | null): string {
+function nameRules(rules: PrefixRules | null): string {
   return `${rules?.keyPrefixes?.join(' ') ?? ''}\n${formatPrefixChange(rules?.prefixChange)}`;
 }

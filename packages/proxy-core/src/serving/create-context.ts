@@ -29,7 +29,7 @@ import { TrackingClients } from '../request/client-tracking.ts';
 import type { LoopObserver } from './loop-observer.ts';
 import type { Network } from './network.ts';
 import { MasterChanges } from '../routing/master-changes.ts';
-import { PrefixPause } from '../request/prefix-pause.ts';
+import { LoopPrefixPause } from '../request/prefix-pause.ts';
 import { isPeerProxy } from '../forwarding/escaped-errors.ts';
 
 /** What a `ServingLoop` gets from the thread that creates it. */
@@ -107,7 +107,7 @@ export function createInitialContext(
     discovered: new DiscoveredCommands(options, parts.logger, customCommands),
     plugins,
     masterChanges: new MasterChanges(),
-    prefixPause: new PrefixPause(isPeerProxy),
+    prefixPause: new LoopPrefixPause(isPeerProxy),
     readerGroups: [],
     slotScans: { count: 0 },
     table: EMPTY_TABLE,
