@@ -376,6 +376,17 @@ test('values above the limit are not copied, and stay where they are', async () 
   ]);
 });
 
+test('a move does not copy its destination because another command reads it', async () => {
+  const client = await (await start({})).connect();
+  const elements = Array.from({ length: 2000 }, (_, i) => `${(i * 7919) % 10_007}`);
+  await client.query(`RPUSH ${A} 1 2 3`, ['RPUSH', D, ...elements]);
+  const move = `LMOVE ${A} ${D} LEFT RIGHT`;
+  const replies = await client.query(move, 'MULTI', `LLEN ${A}`, `LLEN ${D}`, 'EXEC', move);
+  expect(replies.slice(-2)).toEqual(['[2 2001]', '2']);
+  const [info = ''] = await client.query('INFO everything');
+  expect(Number(/borrowed_bytes:(\d+)/.exec(info)?.[1])).toBeLessThan(100);
+});
+
 test('a range of a value above the limit is stored on another shard', async () => {
   const shards = await start({ internalLimits: { borrowedBytesMax: 1000 } });
   const client = await shards.connect();

@@ -176,6 +176,18 @@ function lendKeys(
   return returnsValues;
 }
 
+/** Returns the mode in which the commands need each of their keys, if another shard runs them. */
+export function listLendModes(commands: readonly Command[]): Map<string, LendMode> {
+  const modes = new Map<string, LendMode>();
+  for (const command of commands) {
+    for (const [i, key] of command.keys.entries()) {
+      const mode = findLendMode(command, i);
+      modes.set(key, (modes.get(key) ?? mode) === mode ? mode : 'value');
+    }
+  }
+  return modes;
+}
+
 /** A move only adds an element to its second key, and does not need the others. */
 function findLendMode({ id, bytes, anchor, expectsAnchorOnly }: Command, index: number): LendMode {
   if (expectsAnchorOnly === true && index !== anchor) return 'absent';

@@ -12,8 +12,9 @@ import { failClient } from '../../request/fail-client.ts';
 import type { Client } from '../../request/context.ts';
 import { OUTCOME_UNKNOWN } from './attempt.ts';
 import { LOCK_WAIT_MS } from './holds.ts';
+import type { LendMode } from './messages.ts';
 import type { Operation } from './operation.ts';
-import { findHomeSlot, needsHome } from './plan.ts';
+import { findHomeSlot, listLendModes, needsHome } from './plan.ts';
 import { type Coordinator, runBatch } from './run-batch.ts';
 import { getShards } from '../../routing/slot-shards.ts';
 
@@ -38,6 +39,8 @@ interface Batch {
   /** The keys that all of its operations have, or `null` before they were needed. */
   sharedKeys: ReadonlySet<string> | null;
   hasSeveralClients: boolean;
+  /** How its operations need each of their keys, or `null` before that was needed. */
+  modes: Map<string, LendMode> | null;
 }
 
 /** A batch that has started. */
@@ -190,6 +193,7 @@ export class Scheduler implements TurnFlush {
       shards: nameShards(operation, shards),
       sharedKeys: null,
       hasSeveralClients: false,
+      modes: null,
     };
   }
 
@@ -219,6 +223,8 @@ export class Scheduler implements TurnFlush {
     batch.hasSeveralClients ||= first.client !== client;
     if (batch.shards !== own.shards) batch.shards = null;
     batch.sharedKeys &&= batch.sharedKeys.intersection(listKeys(operation));
+    if (batch.modes !== null)
+      for (const [key, mode] of listLendModes(commands)) batch.modes.set(key, mode);
     batch.operations.push(operation);
     batch.commandCount += own.commandCount;
     batch.bytes += own.bytes;
@@ -289,12 +295,22 @@ function sharesFate(batch: Batch, own: Batch, operation: Operation): boolean {
   return !batch.sharedKeys.isDisjointFrom(listKeys(operation));
 }
 
+/** Checks whether a key would be copied as a whole, although one of its users only needs a stand-in. */
+function forcesCopy(batch: Batch, own: Batch, { commands }: Operation): boolean {
+  if (batch.home < 0 && own.home < 0) return false;
+  const modes = (batch.modes ??= listLendModes(batch.operations.flatMap((each) => each.commands)));
+  return listLendModes(commands)
+    .entries()
+    .some(([key, mode]) => (modes.get(key) ?? mode) !== mode);
+}
+
 function canJoin(batch: Batch, own: Batch, operation: Operation): boolean {
   if (batch.isStarted || own.kind === null || batch.kind !== own.kind) return false;
   if (batch.home >= 0 && own.home >= 0 && batch.home !== own.home) return false;
   return (
     batch.commandCount + own.commandCount <= COMMANDS_MAX &&
     batch.bytes + own.bytes <= BYTES_MAX &&
-    sharesFate(batch, own, operation)
+    sharesFate(batch, own, operation) &&
+    !forcesCopy(batch, own, operation)
   );
 }
