@@ -36,6 +36,9 @@ catalogs:
     '@types/express':
       specifier: 5.0.6
       version: 5.0.6
+    '@types/luaparse':
+      specifier: 0.2.13
+      version: 0.2.13
     '@types/node':
       specifier: 26.6.13
       version: 26.6.13
@@ -84,6 +87,9 @@ catalogs:
     knip:
       specifier: 6.63.0
       version: 6.63.0
+    luaparse:
+      specifier: 0.3.1
+      version: 0.3.1
     nanotar:
       specifier: 0.3.0
       version: 0.3.0
@@ -419,6 +425,9 @@ importers:
       fastest-levenshtein:
         specifier: 'catalog:'
         version: 1.0.16
+      luaparse:
+        specifier: 'catalog:'
+        version: 0.3.1
       pino:
         specifier: 'catalog:'
         version: 10.4.0
@@ -863,7 +872,13 @@ importers:
       '@undermoon/slots':
         specifier: workspace:*
         version: link:../slots
+      luaparse:
+        specifier: 'catalog:'
+        version: 0.3.1
     devDependencies:
+      '@types/luaparse':
+        specifier: 'catalog:'
+        version: 0.2.13
       '@undermoon/replication-stream':
         specifier: workspace:*
         version: link:../replication-stream
@@ -2981,6 +2996,9 @@ packages:
   '@types/linkify-it@5.0.0':
     resolution: {integrity: sha512-sVDA58zAw4eWAffKOaQH5/5j3XeayukzDk+ewSsnv3p4yJEZHCCzMDiZM8e0OUrRvmpGZ85jf4yDHkHsgBNr9Q==}
 
+  '@types/luaparse@0.2.13':
+    resolution: {integrity: sha512-nWs2m9b/zrMcAA2Rs+wTxdIsBkSYMo0+6ko8mpeqS5dhchU3hQN9kZGcSw96n497Vc7kGpDLtSicjdpaUrRAkw==}
+
   '@types/markdown-it@14.2.0':
     resolution: {integrity: sha512-NoQ2yGlLWj4wpxMs+TYmRKk3thDrQ97agr7sFqfLsAlvoS8SNQuTrlObhFqG9iugdTtgOE9jpJ6FNM4ZGsa5xQ==}
 
@@ -4097,6 +4115,10 @@ packages:
   lru-cache@11.6.12:
     resolution: {integrity: sha512-PiUC81tV7TwirRvX2PBnfYhPUPx1W8avduNrjJbDONu7dRjd7D5/834l/+D1iPy04hQ0ZgL5LP/vI/ZE+dBWLg==}
     engines: {node: 20 || >=22}
+
+  luaparse@0.3.1:
+    resolution: {integrity: sha512-b21h2bFEbtGXmVqguHogbyrMAA0wOHyp9u/rx+w6Yc9pW1t9YjhGUsp87lYcp7pFRqSWN/PhFkrdIqKEUzRjjQ==}
+    hasBin: true
 
   lunr@2.3.9:
     resolution: {integrity: sha512-zTU3DaZaF3Rt9rhN3uBMGQD3dD2/vFQqnvZCDv4dl5iOzq2IZQqTxu90r4E5J+nP70J3ilqVCrbho2eWaeW8Ow==}
@@ -6604,6 +6626,8 @@ snapshots:
 
   '@types/linkify-it@5.0.0': {}
 
+  '@types/luaparse@0.2.13': {}
+
   '@types/markdown-it@14.2.0':
     dependencies:
       '@types/linkify-it': 5.0.0
@@ -7672,6 +7696,8 @@ snapshots:
   load-tsconfig@0.2.5: {}
 
   lru-cache@11.6.12: {}
+
+  luaparse@0.3.1: {}
 
   lunr@2.3.9: {}
 

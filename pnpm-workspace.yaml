@@ -15,6 +15,7 @@ catalog:
   '@preact/signals': 2.12.0
   '@seriousme/openapi-schema-validator': 2.12.0
   '@types/express': 5.0.6
+  '@types/luaparse': 0.2.13
   '@types/node': 26.6.13
   '@vitest/coverage-v8': 5.1.2
   ajv: 8.21.0
@@ -31,6 +32,7 @@ catalog:
   fastify: 5.12.10
   ioredis: 6.2.0
   knip: 6.63.0
+  luaparse: 0.3.1
   nanotar: 0.3.0
   nx: 24.2.1
   oxfmt: 0.86.0

@@ -1,7 +1,7 @@
 import { isScriptText } from '@undermoon/commands';
 import type { Call } from '../backend/lock-rules.ts';
 import type { ScriptCache } from '../lua/script-cache.ts';
-import { usesDeclaredKeysOnly } from '../lua/script-guard.ts';
+import { analyzeScript } from '../lua/script-facts.ts';
 import { COMPARE } from '../protocol/compressed-arguments.ts';
 import { KEYED_WRITE_SCRIPTS } from './exact-writes.ts';
 
@@ -14,5 +14,7 @@ export function analyzeKeys(scripts: ScriptCache, { id, bytes, scanner }: Call):
   if (!isScriptText(id)) return false;
   const body = bytes.subarray(scanner.argStart[1], scanner.argEnd[1]);
   if (OWN_SCRIPTS.has(String(body))) return true;
-  return scripts.findCalled(id, bytes, scanner) === null && usesDeclaredKeysOnly(body);
+  return (
+    scripts.findCalled(id, bytes, scanner) === null && analyzeScript(body).usesDeclaredKeysOnly
+  );
 }

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { findLibraryState } from './library-state.ts';
+import { SyntaxTree } from './syntax-tree.ts';
 
 const inFunction = (body: string): string =>
   `local other, state = 1, {}\nredis.register_function('f', function(keys, args) ${body} end)`;
@@ -15,7 +16,7 @@ test.each([
   'for _, state in ipairs(args) do end state = 2',
   'pcall(function() state = 2 end)',
 ])('finds the state in: %s', (body) => {
-  expect(findLibraryState(inFunction(body))).toBe('state');
+  expect(findLibraryState(new SyntaxTree(inFunction(body)))).toBe('state');
 });
 
 test.each([
@@ -31,11 +32,11 @@ test.each([
   'local function helper(a, state) state.calls = 1 end',
   "return 'state = 1' -- state = 1\n",
 ])('finds no state in: %s', (body) => {
-  expect(findLibraryState(inFunction(body))).toBeNull();
+  expect(findLibraryState(new SyntaxTree(inFunction(body)))).toBeNull();
 });
 
 test('allows a library to fill its tables while it loads', () => {
   const code =
     'local M = {} M.limit = 1 function M.get() return M.limit end for i = 1, 3 do M[i] = i end';
-  expect(findLibraryState(code)).toBeNull();
+  expect(findLibraryState(new SyntaxTree(code))).toBeNull();
 });

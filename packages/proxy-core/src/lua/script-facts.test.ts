@@ -8,29 +8,39 @@ import { chooseMirror, chooseParts, PART } from './script-policy.ts';
 import { avoidTailCalls } from './script-text.ts';
 
 const analyze = (source: string) => analyzeScript(Buffer.from(source));
+const toReturns = (names: string): string[] => names.split(' ').map((name) => `return ${name}`);
 
 test.each([
   "local rcall = redis.call return rcall('GET', cjson.encode(ARGV)) or cjson.null",
   "redis.log(redis.LOG_DEBUG, 'debug') -- _G\nreturn server . pcall('echo', [==[ ]] load ]==])",
   '#!lua flags=no-writes\nreturn "\\" _G"',
   'local payload, my_G = 1, 2 --[[ \n getfenv ]]',
+  'local debug, server = ARGV.load, {} return debug, server',
 ])('passes the word check: %s', (source) => {
   expect(analyze(source).passesWordCheck).toBe(true);
 });
 
 test.each([
-  ...'_G load loadstring getfenv setfenv getmetatable newproxy debug collectgarbage'.split(' '),
+  ...toReturns('_G load loadstring getfenv setfenv getmetatable newproxy debug collectgarbage'),
   'cjson.decode_max_depth(1)',
   'local json = cjson',
   'cjson.encode_keep_buffer(false)',
   "redis['set_repl'](0)",
   'redis.set_repl(0)',
-  "'a' .. redis..call",
-  '-- comment\r_G',
-  '--[==[ ]] ]==] _G',
-  "'\\\\' _G --'",
-  '--[=\n_G --]=]',
-  '---[[\n_G --]]',
+  "return 'a' .. redis..call",
+  'redis:call()',
+  'local _G = _G',
+  'do local _G end return _G',
+  'for _G = 1, _G do end',
+  'if ARGV then local _G elseif _G then end',
+  'local f = function(_G) end return { [1] = _G }',
+  '-- comment\rreturn _G',
+  '--[==[ ]] ]==] return _G',
+  "return '\\\\', _G --'",
+  "return '\\z', _G --'",
+  '--[=\nreturn _G --]=]',
+  '---[[\nreturn _G --]]',
+  `return ${'1 + '.repeat(50_000)}1`,
   'return 1\0--1, _G',
   `${' '.repeat(2 ** 20)}return 1`,
 ])('fails the word check: %#', (source) => {
@@ -62,8 +72,8 @@ test.each([
 });
 
 test.each([
-  ...'error assert pcall xpcall coroutine rawset setmetatable _G loadstring'.split(' '),
-  ...'redis.pcall server.error_reply redis.setresp cjson.decode cmsgpack.unpack_one'.split(' '),
+  ...toReturns('error assert pcall xpcall coroutine rawset setmetatable _G loadstring'),
+  ...toReturns('redis.pcall server.error_reply redis.setresp cjson.decode cmsgpack.unpack_one'),
   'return __redis__err__handler(ARGV[1])',
   'return __server__err__handler(ARGV[1])',
   't.err = ARGV[1]',
@@ -82,12 +92,6 @@ test.each([
 
 test('does not take code after a NUL byte for a comment', () => {
   expect(analyze("return 1\0--1, redis.call('get', 'a')").usesDeclaredKeysOnly).toBe(false);
-});
-
-test('analyzes a script whose name for redis.call is too long for a pattern', () => {
-  const source = `local ${'a'.repeat(70_000)} = redis.call`;
-  expect(analyze(source).passesWordCheck).toBe(true);
-  expect(avoidTailCalls(source)).toBe(source);
 });
 
 test('includes only the parts that a call needs', () => {
@@ -117,7 +121,7 @@ test.each([
   ['local c = redis.call local function f(c) return c(1) end', null],
   ["return 'return redis.call()', other.redis.call(), f()", null],
 ])('avoids the tail calls in %s', (source, expected) => {
-  expect(avoidTailCalls(source)).toBe(expected ?? source);
+  expect(avoidTailCalls(source, analyze(source).tailCalls)).toBe(expected ?? source);
 });
 
 test.each([
@@ -129,6 +133,31 @@ test.each([
   ["'DEL', KEYS[1], KEYS[2], ARGV[1]", false],
   ["'MSET', KEYS[1], KEYS[2], ARGV[1], 1", false],
   ["'COPY', KEYS[1], KEYS[2], 'DB', 1", false],
+  ["'DEL', unpack(KEYS)", true],
+  ["'DEL', KEYS[1], unpack(ARGV)", false],
+  ["'MSET', KEYS[1], ARGV[1], KEYS[2], 1", true],
+  ["'MSET', KEYS[1], unpack(ARGV)", false],
 ])('a call with %s uses only declared keys: %s', (args, isDeclared) => {
   expect(analyze(`return redis.call(${args})`).usesDeclaredKeysOnly).toBe(isDeclared);
+});
+
+test.each([
+  ["local call, a, b = redis.call, unpack(KEYS) call('set', b, a)", true],
+  ["for _, key in ipairs(KEYS) do redis.call('incr', key) end", true],
+  ["local keys = KEYS for i = 1, #keys do redis.call('incr', keys[i]) end", true],
+  ["local function add(n, key) redis.call('incrby', key, n) end add(1, KEYS[1])", true],
+  ["local function add(key) redis.call('incr', key) end add(KEYS[1]) add(ARGV[1])", false],
+  ["local function add(key) redis.call('incr', key) end pcall(add, ARGV[1])", false],
+  ["local add = function(key) redis.call('incr', key) end add(ARGV[1])", false],
+  ["for key in pairs(KEYS) do redis.call('incr', key) end", false],
+  ["local key = KEYS[1] key = ARGV[1] redis.call('incr', key)", false],
+  ["local key = KEYS[1] or ARGV[1] redis.call('incr', key)", false],
+  ["local keys = KEYS keys[1] = 'a' redis.call('incr', KEYS[1])", false],
+  ["table.insert(KEYS, 'a') redis.call('del', unpack(KEYS))", false],
+  ["local _, keys = ipairs(KEYS) keys[1] = 'a' redis.call('incr', KEYS[1])", false],
+  ["local KEYS = ARGV redis.call('incr', KEYS[1])", false],
+  ["pcall(redis.call, 'incr', ARGV[1])", false],
+  ["local t = { redis } t[1].call('incr', ARGV[1])", false],
+])('%s uses only declared keys: %s', (source, isDeclared) => {
+  expect(analyze(source).usesDeclaredKeysOnly).toBe(isDeclared);
 });

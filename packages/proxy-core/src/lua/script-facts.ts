@@ -1,35 +1,45 @@
-// What the text of a script tells about it. Only the word check (see `UNSAFE_WORD`) is a security boundary: a script
+// What the source of a script tells about it. Only the word check (see `isSafeGlobal`) is a security boundary: a script
 // that hides the name of a command gets a mirror that denies it. `mirror-rules.ts` explains mirrors.
-import type { Buffer } from 'node:buffer';
+import { Buffer } from 'node:buffer';
 import { COMMAND_FLAG, COMMAND_NAMES, hasFlag } from '@undermoon/commands';
+import type { Identifier, Node } from 'luaparse';
 import { COPYING_READ } from '../protocol/copying-read.ts';
+import { type ApiCall, findApiCalls, getApiField } from './api-calls.ts';
+import { provesFunction, provesLibrary, provesScript } from './declared-keys.ts';
+import { findKeyspaceUse, type KeyspaceUse } from './keyspace-calls.ts';
+import { findLibraryState } from './library-state.ts';
 import { getCommandGroups, GROUP } from './mirror-rules.ts';
-import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from './script-guard.ts';
-import {
-  blankCommentsAndStrings,
-  findCodeStart,
-  getCallPattern,
-  stripCommentsAndStrings,
-} from './script-text.ts';
+import { findCalledFunction, findCodeStart } from './script-text.ts';
+import { getArguments, getField, getRange, getString, isCall, SyntaxTree } from './syntax-tree.ts';
 
 export interface ScriptFacts {
   /**
    * True if the script can reach neither the global table nor the settings of the interpreter that all scripts share.
    */
   readonly passesWordCheck: boolean;
-  /** True if the text shows that the script accesses only the keys in `KEYS`. */
+  /** True if the source shows that the script accesses only the keys in `KEYS`. */
   readonly usesDeclaredKeysOnly: boolean;
   /** False if the script has no way to choose the text of an error reply, and so cannot imitate a redirect. */
   readonly mayForgeErrors: boolean;
   /** True if it names VADD, or SORT and STORE, and does not start with `EXACT_MARK`. */
   readonly namesInexactWrite: boolean;
-  /** False if the text shows that a server at `maxmemory` would let it run to its end. */
+  /** False if the source shows that a server at `maxmemory` would let it run to its end. */
   readonly mayNeedMemory: boolean;
   /** The bit set of `GROUP` for the commands that it may call. */
   readonly commandGroups: number;
+  /** The strings that are names of commands, as the script spells them. */
+  readonly commands: readonly string[];
+  /** True if it calls no other commands than those. */
+  readonly namesAllCommands: boolean;
+  readonly keyspaceUse: KeyspaceUse;
+  /** The start and the end of each call in `return redis.call(...)`, counted from `findCodeStart`. */
+  readonly tailCalls: readonly number[];
 }
 
-/** The worst case, assumed for a script that is too long to analyze. -1 has the bits of all groups. */
+/** Longer scripts get every check without being analyzed. */
+const ANALYZED_BYTES_MAX = 262_144;
+
+/** The worst case, assumed for a script that cannot be analyzed. -1 has the bits of all groups. */
 const UNKNOWN: ScriptFacts = {
   passesWordCheck: false,
   usesDeclaredKeysOnly: false,
@@ -37,6 +47,10 @@ const UNKNOWN: ScriptFacts = {
   namesInexactWrite: false,
   mayNeedMemory: true,
   commandGroups: -1,
+  commands: [],
+  namesAllCommands: false,
+  keyspaceUse: 'none',
+  tailCalls: [],
 };
 
 /** The facts of the proxy's own `COPYING_READ`, which needs no wrapper. */
@@ -45,41 +59,18 @@ export const BUILT_IN: ScriptFacts = { ...UNKNOWN, mayForgeErrors: false };
 /** Starts the proxy's own scripts that make a write replicate exactly. */
 export const EXACT_MARK = '-- exact write\n';
 
-const API_MEMBERS = `call pcall error_reply status_reply sha1hex log setresp acl_check_cmd replicate_commands
-  register_function LOG_(?:DEBUG|VERBOSE|NOTICE|WARNING) (?:REDIS|VALKEY)_VERSION(?:_NUM)? SERVER_NAME`;
+const toSet = (words: string): ReadonlySet<string | undefined> => new Set(words.split(/\s+/));
 
-/**
- * Matches what a script outside the sandbox must not name. Lua resolves a global only by its name or through the global
- * table, and every way to that table is listed. The other globals are read-only and keep no state, apart from the seed
- * of `math.random`.
- *
- * The code must also be printable ASCII, so that `script-text.ts` finds the same comments and strings as Lua. Lua takes
- * a NUL byte after a digit for an exponent mark, and the first `-` of what looks like a comment for its sign.
- */
-const UNSAFE_WORD = new RegExp(
-  [
-    String.raw`[^\t-\r -~]`,
-    String.raw`\b(?:_G|load|loadstring|[gs]etfenv|getmetatable|newproxy|debug|collectgarbage)\b`,
-    String.raw`\bcjson\b(?!\s*\.\s*(?:encode|decode|null)\b)`,
-    String.raw`\b(?:redis|server)\b(?!\s*\.\s*(?:${API_MEMBERS.split(/\s+/).join('|')})\b)`,
-  ].join('|'),
+const API_FIELDS = toSet(`call pcall error_reply status_reply sha1hex log setresp acl_check_cmd
+  replicate_commands register_function LOG_DEBUG LOG_VERBOSE LOG_NOTICE LOG_WARNING REDIS_VERSION REDIS_VERSION_NUM
+  VALKEY_VERSION VALKEY_VERSION_NUM SERVER_NAME`);
+const JSON_FIELDS = toSet('encode decode null');
+const UNSAFE_GLOBALS = toSet(
+  '_G load loadstring getfenv setfenv getmetatable newproxy debug collectgarbage',
 );
-
-/**
- * Matches the ways in which a script that passes the word check can choose an error. It must raise one, or return a
- * table with the field `err`. To get such a table, it must name that field, assign to a computed key, catch an error,
- * or call a function that takes the keys from data.
- */
-const ERROR_SOURCE = new RegExp(
-  [
-    String.raw`\b(?:err|error|error_reply|assert|x?pcall|coroutine|rawset|setmetatable|setresp|decode)\b`,
-    // The server's error handler is a global function that turns its argument into such a table.
-    '__err__handler',
-    String.raw`\bcmsgpack\b(?!\s*\.\s*pack\b)`,
-    // An index before a comma may be in a list of assignments. `[1]` and `[#list + 1]` are numbers.
-    String.raw`\](?<!\[\s*(?:\d+|#\s*\w+\s*\+\s*1)\s*\])\s*(?:,|=(?!=))`,
-  ].join('|'),
-);
+/** The server's error handler is a global function that turns its argument into an error. */
+const ERROR_NAMES = toSet(`err error error_reply assert pcall xpcall coroutine rawset setmetatable
+  setresp decode __redis__err__handler __server__err__handler`);
 const LUA_SHEBANG = /^#!lua\s/;
 
 const KNOWN_COMMANDS: ReadonlySet<string> = new Set(COMMAND_NAMES);
@@ -89,42 +80,127 @@ const GROWING_COMMANDS: ReadonlySet<string> = new Set(
   ),
 );
 
-/** Analyzes a script, or the code of a function library. */
 export function analyzeScript(body: Buffer): ScriptFacts {
   if (body.length > ANALYZED_BYTES_MAX) return UNKNOWN;
   if (body.equals(COPYING_READ)) return BUILT_IN;
   const codeStart = findCodeStart(body);
-  const source = body.toString('latin1', codeStart);
-  const code = blankCommentsAndStrings(source);
-  const passesWordCheck = !UNSAFE_WORD.test(code);
-  const isLua = codeStart === 0 || LUA_SHEBANG.test(body.toString('latin1', 0, codeStart));
-  const text = stripCommentsAndStrings(source);
-  const names = new Set(listNames(text).map((name) => name.toLowerCase()));
-  const isInexact = names.has('vadd') || (names.has('sort') && names.has('store'));
-  const isTransparent = usesDeclaredKeysOnly(body);
+  if (codeStart > 0 && !LUA_SHEBANG.test(body.toString('latin1', 0, codeStart))) return UNKNOWN;
+  const code = body.toString('latin1', codeStart);
+  const facts = inspect(code, (tree) => findFacts(tree, code, provesScript)) ?? UNKNOWN;
+  return codeStart > 0 ? { ...facts, mayNeedMemory: true } : facts;
+}
+
+export interface LibraryFacts {
+  /** A variable in which the library keeps state between calls, or `null`. */
+  readonly state: string | null;
+  /** For each function. They are those of the whole library, since a function can call any code in it. */
+  readonly facts: readonly ScriptFacts[];
+}
+
+/** @param code The source of a library, without the shebang line. */
+export function analyzeLibrary(code: string, functions: readonly string[]): LibraryFacts {
+  const found = inspect(code, (tree) => {
+    const whole = findFacts(tree, code, provesLibrary);
+    const state = findLibraryState(tree);
+    const facts = functions.map((name) =>
+      // Only an unwrapped call keeps the state, so look closer at whether this function needs the guard.
+      state === null || whole.usesDeclaredKeysOnly
+        ? whole
+        : { ...whole, usesDeclaredKeysOnly: provesFunction(tree, findApiCalls(tree), name) },
+    );
+    return { state, facts };
+  });
+  return found ?? { state: null, facts: functions.map(() => UNKNOWN) };
+}
+
+/** Returns `null` if the code is not valid, or is nested too deeply for the stack. */
+function inspect<T>(code: string, read: (tree: SyntaxTree) => T): T | null {
+  try {
+    return read(new SyntaxTree(code));
+  } catch (error) {
+    if (error instanceof SyntaxError || error instanceof RangeError) return null;
+    throw error;
+  }
+}
+
+function findFacts(tree: SyntaxTree, code: string, proves: typeof provesScript): ScriptFacts {
+  const api = findApiCalls(tree);
+  const { calls } = api;
+  const strings = [...new Set(tree.nodes.flatMap((node) => getString(node) ?? []))];
+  const words = new Set(strings.map((text) => text.toLowerCase()));
+  const commands = strings.filter((text) => KNOWN_COMMANDS.has(text.toLowerCase()));
+  const isInexact = words.has('vadd') || (words.has('sort') && words.has('store'));
+  const passesWordCheck = tree.globals.every((node) => isSafeGlobal(tree, node));
+  const usesDeclaredKeysOnly = proves(tree, api);
   return {
     passesWordCheck,
-    mayNeedMemory: !isTransparent || codeStart > 0 || !names.isDisjointFrom(GROWING_COMMANDS),
-    namesInexactWrite: isInexact && !source.startsWith(EXACT_MARK),
-    mayForgeErrors: !isLua || !passesWordCheck || ERROR_SOURCE.test(code),
-    usesDeclaredKeysOnly: isTransparent,
-    commandGroups: findCommandGroups(text),
+    usesDeclaredKeysOnly,
+    mayForgeErrors: !passesWordCheck || tree.nodes.some((node) => isErrorSource(tree, node)),
+    namesInexactWrite: isInexact && !code.startsWith(EXACT_MARK),
+    mayNeedMemory: !usesDeclaredKeysOnly || !words.isDisjointFrom(GROWING_COMMANDS),
+    commandGroups: findCommandGroups(tree, words, calls),
+    // A substring would keep the source alive.
+    commands: commands.map((name) => Buffer.from(name).toString()),
+    namesAllCommands:
+      passesWordCheck &&
+      api.isComplete &&
+      calls.every(({ command = '' }) => KNOWN_COMMANDS.has(command.toLowerCase())) &&
+      !tree.nodes.some((node) => getApiField(node) === 'acl_check_cmd'),
+    keyspaceUse: findKeyspaceUse(tree, calls, findCalledFunction(code)),
+    tailCalls: calls.flatMap(({ node }) => {
+      const parent = tree.getParent(node);
+      const isTail = parent?.type === 'ReturnStatement' && parent.arguments.length === 1;
+      return isTail ? getRange(node) : [];
+    }),
   };
 }
 
-/** Lists the strings that could be the name of a command, as the script spells them. */
-export function listNames(code: string): readonly string[] {
-  return [...new Set(Array.from(code.matchAll(/['"](\w*)[\w-]*['"]/g), ([, name = '']) => name))];
+/**
+ * The word check: what a script outside the sandbox may name. Lua resolves a global only by its name or through the
+ * global table, and every way to that table is ruled out. The other globals are read-only and keep no state, apart from
+ * the seed of `math.random`.
+ */
+function isSafeGlobal(tree: SyntaxTree, node: Identifier): boolean {
+  const field = getField(tree.getParent(node), node.name);
+  if (node.name === 'redis' || node.name === 'server') return API_FIELDS.has(field);
+  return node.name === 'cjson' ? JSON_FIELDS.has(field) : !UNSAFE_GLOBALS.has(node.name);
 }
 
-function findCommandGroups(code: string): number {
+/**
+ * Finds the ways in which a script that passes the word check can choose an error. It must raise one, or return a table
+ * with the field `err`. To get such a table, it must name that field, assign to a computed key, catch an error, or call
+ * a function that takes the keys from data.
+ */
+function isErrorSource(tree: SyntaxTree, node: Node): boolean {
+  if (node.type === 'MemberExpression') return ERROR_NAMES.has(node.identifier.name);
+  if (node.type === 'TableKeyString') return node.key.name === 'err';
+  if (node.type === 'TableKey') return !isNumber(node.key);
+  if (node.type === 'IndexExpression') return tree.isTarget(node) && !isNumber(node.index);
+  if (node.type !== 'Identifier' || tree.getVariable(node) !== undefined) return false;
+  const field = getField(tree.getParent(node), node.name);
+  return node.name === 'cmsgpack' ? field !== 'pack' : ERROR_NAMES.has(node.name);
+}
+
+/** Without metatables, arithmetic yields nothing else. */
+function isNumber(node: Node): boolean {
+  if (node.type === 'BinaryExpression') return node.operator === '+' || node.operator === '-';
+  return node.type === 'NumericLiteral';
+}
+
+function findCommandGroups(
+  tree: SyntaxTree,
+  words: ReadonlySet<string>,
+  calls: readonly ApiCall[],
+): number {
   let groups = 0;
-  for (const name of listNames(code)) groups |= getCommandGroups(name.toLowerCase());
-  const firstArgument = String.raw`${getCallPattern(code)}\s*\(\s*(?:unpack\b|['"]([\w-]*))`;
-  for (const [, name] of code.matchAll(new RegExp(firstArgument, 'g'))) {
+  for (const word of words) groups |= getCommandGroups(word);
+  for (const { node, command } of calls) {
+    const [first] = getArguments(node);
     // `redis.call(unpack(ARGV))` runs any command. COPY is not worth a wrapper for the users who lose nothing else.
-    if (name === undefined) groups |= ~GROUP.OTHER_DATABASES;
-    else if (!KNOWN_COMMANDS.has(name.toLowerCase())) groups |= GROUP.UNLISTED;
+    if (first !== undefined && isCall(first) && tree.isGlobal(first.base, 'unpack'))
+      groups |= ~GROUP.OTHER_DATABASES;
+    else if (command !== undefined && !KNOWN_COMMANDS.has(command.toLowerCase()))
+      groups |= GROUP.UNLISTED;
   }
   return groups;
 }

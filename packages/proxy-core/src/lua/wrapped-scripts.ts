@@ -7,7 +7,6 @@ import { Buffer } from 'node:buffer';
 import type { CommandFrame } from '@undermoon/commands';
 import { readDigest } from './script-name.ts';
 import type { Script } from './script.ts';
-import { ANALYZED_BYTES_MAX } from './script-guard.ts';
 import { avoidTailCalls, findCalledFunction, findCodeStart } from './script-text.ts';
 import { buildInline, buildRunner } from './wrapper.ts';
 import { startsWith } from '../protocol/reserved-names.ts';
@@ -101,12 +100,12 @@ export class WrappedScripts {
   }
 
   #build(script: Script, parts: number, usage: Usage): WrappedScript {
-    const { body, digest } = script;
+    const { body, digest, facts } = script;
     const start = findCodeStart(body);
     const shebang = body.toString('latin1', 0, start);
     const code = body.toString('latin1', start);
     // A tail call to the wrapper's `redis.call` would lose the script's line number in errors.
-    const source = body.length > ANALYZED_BYTES_MAX ? code : avoidTailCalls(code);
+    const source = avoidTailCalls(code, facts.tailCalls);
     // Set if the script was converted from an FCALL.
     const name = findCalledFunction(source);
     const label = name === undefined ? digest : `${digest}:${name}`;
@@ -114,7 +113,7 @@ export class WrappedScripts {
     if (isInline && this.#bytes > this.#bytesMax) this.clear();
     this.#usages.set(script, usage);
     if (isInline) {
-      const text = this.#createText(shebang + buildInline(parts, source));
+      const text = this.#createText(shebang + buildInline(parts, source, facts));
       const wrapped = {
         ...text,
         source: null,

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { analyzeScript } from './script-facts.ts';
 import { PART } from './script-policy.ts';
 import { buildInline } from './wrapper.ts';
 
@@ -9,5 +10,7 @@ test.each([
   ["local run = redis.call run(ARGV[1], 'get')", true],
   ["redis.call('JSON.GET', 'a')", true],
 ])('%s needs the checks for any command: %s', (source, isNeeded) => {
-  expect(buildInline(PART.GUARD, source).includes('swapdb')).toBe(isNeeded);
+  expect(
+    buildInline(PART.GUARD, source, analyzeScript(Buffer.from(source))).includes('swapdb'),
+  ).toBe(isNeeded);
 });

@@ -17,10 +17,9 @@ import { joinLua } from '../protocol/join-lua.ts';
 import { RESERVED_CHANNEL_PREFIX, RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
 import { MIRROR_PREFIX } from '../protocol/script-user.ts';
 import { getCommandGroups, READ_WRITE_PROBE, UNSUPPORTED_COMMANDS } from './mirror-rules.ts';
-import { listNames } from './script-facts.ts';
+import type { ScriptFacts } from './script-facts.ts';
 import * as guard from './script-guard.ts';
 import { PART } from './script-policy.ts';
-import { stripCommentsAndStrings } from './script-text.ts';
 import { ADD_PREFIX_LUA } from './wrapper/add-prefix.ts';
 import { CHECK_ACCESS_LUA } from './wrapper/check-access.ts';
 import { COMMAND_CHECKS_LUA } from './wrapper/command-checks.ts';
@@ -94,30 +93,18 @@ export function buildRunner(parts: number): string {
  * Returns the code of a script that contains `source`, which starts on its first line. Unbalanced source can close the
  * function around it, but stays in the scope of the replacements.
  */
-export function buildInline(parts: number, source: string): string {
-  const isAnalyzed = source.length <= guard.ANALYZED_BYTES_MAX;
-  const code = isAnalyzed ? stripCommentsAndStrings(source) : '';
+export function buildInline(parts: number, source: string, facts: ScriptFacts): string {
   // The commands that the script names and whose keys are simple to find. If it calls no others, the wrapper can leave
   // out the code for `ANY_COMMAND`.
-  const names = listNames(code).filter((name) => {
+  const names = facts.commands.filter((name) => {
     // A command in a group, such as SET, needs the argument checks of `PART.ACCESS`.
     const isChecked = (parts & PART.ACCESS) !== 0 && getCommandGroups(name.toLowerCase()) !== 0;
     return KEY_COUNTS.has(name.toLowerCase()) && !isChecked;
   });
   const counts = names.map((name) => `['${name}']=${KEY_COUNTS.get(name.toLowerCase())}`);
-  const needsAny = !isAnalyzed || (parts & PART.SANDBOX) !== 0 || !callsOnly(code, names);
+  const needsAny = !facts.namesAllCommands || names.length < facts.commands.length;
   const wrapper = `(${fillIn('WRAPPER', needsAny ? parts | ANY_COMMAND : parts)})({${counts.join()}})`;
   return `local _run,${getShadowedNames(parts)}=${wrapper}return _run(function(...)${source}\nend)`;
-}
-
-/** Checks whether a script uses `redis.call` and its relatives only to call these commands by name. */
-function callsOnly(code: string, names: readonly string[]): boolean {
-  const known = new Set(names);
-  const others = code.replaceAll(
-    /\.\s*p?call\s*\(\s*(['"])(\w+)\1\s*[,)]/g,
-    (call, _, name: string) => (known.has(name) ? '' : call),
-  );
-  return !/\b(?:p?call|acl_check_cmd)\b/.test(others);
 }
 
 function getShadowedNames(parts: number): string {

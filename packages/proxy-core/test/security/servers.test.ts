@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { ProxyServer } from '../../src/index.ts';
 import { PART } from '../../src/lua/script-policy.ts';
 import { buildRunner } from '../../src/lua/wrapper.ts';
-import { usesDeclaredKeysOnly } from '../../src/lua/script-guard.ts';
+import { analyzeScript } from '../../src/lua/script-facts.ts';
 import { ALL_SLOTS, setCluster } from '../fixture.ts';
 import { createProxyServer } from '../program-proxy.ts';
 import { formatReply } from '../use-replicated.ts';
@@ -71,7 +71,7 @@ test.each([
   ...DISGUISED,
   "local arg = KEYS[1] local function f(...) return redis.call('get', arg) end",
 ])('static analysis does not accept %j', (script) => {
-  expect(usesDeclaredKeysOnly(Buffer.from(script))).toBe(false);
+  expect(analyzeScript(Buffer.from(script)).usesDeclaredKeysOnly).toBe(false);
 });
 
 describe.each([

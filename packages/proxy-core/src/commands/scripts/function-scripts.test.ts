@@ -58,12 +58,9 @@ redis.register_function{function_name='f', callback=f, flags={'allow-oom'}}`,
     true,
   ],
   ["redis.register_function('f', function(KEYS, ARGV) return ARGV[1] end)", true],
-  ["redis.register_function('f', function(k) return redis.call('get', k[1]) end)", false],
+  ["redis.register_function('f', function(k) return redis.call('get', k[1]) end)", true],
   ["redis.register_function('f', function(keys, a) return redis.call('get', a[1]) end)", false],
-  [
-    "redis.register_function('f', function(keys) return redis.call('del', unpack(keys)) end)",
-    false,
-  ],
+  ["redis.register_function('f', function(keys) return redis.call('del', unpack(keys)) end)", true],
   [
     `local function f(keys) return redis.call('del', keys[1]) end
 redis.register_function('f', function() return f({'a'}) end)`,
@@ -74,7 +71,7 @@ redis.register_function('f', function() return f({'a'}) end)`,
   local key = keys[1]
   return redis.call('set', key, key)
 end)`,
-    false,
+    true,
   ],
   [
     `redis.register_function('f', function(keys)
