@@ -7,7 +7,7 @@ import { startStandalonePair } from './standalone-fixture.ts';
 import { query, formatReply } from './use-replicated.ts';
 
 const NON_LOCAL_KEY_ERROR = 'Script attempted to access a non local key in a cluster node';
-const WITH_HINT = `${NON_LOCAL_KEY_ERROR}; use the same {tag} in all its keys, or a single-slot database on the standalone port, by default redis://host:port/1`;
+const WITH_HINT = `${NON_LOCAL_KEY_ERROR}, and had no effect; use the same {tag} in all its keys, or a single-slot database on the standalone port, by default redis://host:port/1. Keys: "a"`;
 const SET_ARGUMENT = "return redis.call('set', ARGV[1], 'v')";
 const sha1Hex = (script: string): string => createHash('sha1').update(script).digest('hex');
 const KEYS = Array.from({ length: 20 }, (_, i) => `undeclared:${i}`);
@@ -44,7 +44,7 @@ describe('the cluster port', () => {
     expect(await run(client, script, '1', 'b', 'x{b}')).toBe('OK');
     expect(await run(client, script, '1', 'b', 'a')).toContain(`ERR ${WITH_HINT} script:`);
     const caught = "local r = redis.pcall('mset', KEYS[1], 1, ARGV[1], 2) return {#ARGV, r.err}";
-    expect(await run(client, caught, '1', 'b', 'a')).toBe(`[1 ERR ${WITH_HINT}]`);
+    expect(await run(client, caught, '1', 'b', 'a')).toContain(`ERR ${WITH_HINT} script:`);
     const lines = "#!lua flags=no-writes\nreturn redis.call('exists', ARGV[1])";
     expect(await run(client, lines, '1', 'b', 'x{b}')).toBe('1');
     expect(await query(client, `EVALSHA ${sha1Hex(script)} 1 b a`)).toContain(NON_LOCAL_KEY_ERROR);
@@ -70,9 +70,11 @@ describe('the cluster port', () => {
     const allowed = ['x{b}', 'x{b}1', 'y{b}', 'b', 'c'];
     const denied = ['a', '{a}x{b}', 'x{a}', 'x{b', '{}x{b}1', 'undermoon:x{b}'];
     for (const key of [...allowed, ...denied, ...allowed]) {
-      const expected = allowed.includes(key) ? '[ok ok ok]' : '[no no no]';
+      const expected = allowed.includes(key) ? '[ok ok ok]' : 'had no effect';
       for (const each of [script, named])
-        expect(await run(client, each, '1', 'x{b}', key), key).toBe(expected);
+        expect(await run(client, each, '1', 'x{b}', key), key).toContain(
+          key.startsWith('undermoon:') ? '[no no no]' : expected,
+        );
     }
   });
 
@@ -115,8 +117,8 @@ test('runs a script without declared keys on the server of its first key on the 
     expect(await query(client, `EVALSHA ${sha1Hex(counted)} 0 n:${key}`)).toBe('2');
   }
   const both = "redis.call('set', ARGV[1], 1) return redis.call('set', ARGV[2], 2)";
-  expect(await run(client, both, '0', 'a', 'b')).toContain(NON_LOCAL_KEY_ERROR);
-  expect(await query(client, 'MGET a b')).toBe('[1 null]');
+  expect(await run(client, both, '0', 'a', 'b')).toBe('OK');
+  expect(await query(client, 'MGET a b')).toBe('[1 2]');
 });
 
 describe('functions', () => {

@@ -464,6 +464,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   #unstall(): void {
     const action = this.#afterReplies;
     this.#afterReplies = null;
+    this.session.heldScript = null;
     if (action === endHold && this.#queryBuffer !== null) this.#wasHeld = true;
     this.#resume(action);
     if (!this.#isStalled) this.pendingInput?.endBatch();

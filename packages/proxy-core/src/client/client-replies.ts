@@ -6,6 +6,8 @@ import type { BackendGroup } from '../backend/backend-pool.ts';
 import { type ResendingClient, resendLost } from '../forwarding/resend-lost.ts';
 import { recordRedirect } from '../forwarding/sticky-redirects.ts';
 import { checkForNoScript, hideMirror } from '../forwarding/script-errors.ts';
+import { noteMiss } from '../forwarding/script-misses.ts';
+import { failClient } from '../request/fail-client.ts';
 import { ClientSending } from './client-sending.ts';
 import { REPLY_PART_BYTES } from '../event-loop/large-replies.ts';
 import { ERROR_REPLIES, INTERNAL_ERROR_REPLIES } from '../stats/loop-counters.ts';
@@ -336,6 +338,7 @@ export abstract class ClientReplies
     const order = this.#order;
     // An error is always delivered on its own, but the rest of another reply can start with the same byte.
     if (bytes[start] === ERROR_MARKER && !(order === null ? this.#isCut : order.isCutAt(source))) {
+      if (completed === 1 && this.#finishScript(source, bytes.subarray(start, end))) return;
       // A split command counts as one error, however many of its parts fail.
       const merger = order?.findMerger(source) ?? null;
       if (merger?.hasFailed !== true) this.#countError(bytes, start, end, source);
@@ -351,6 +354,22 @@ export abstract class ClientReplies
       }
     }
     this.#deliver(source, bytes, start, end, completed);
+  }
+
+  // Cold path: only for errors.
+  /** Returns `true` if it takes care of the reply, which says that a script has missed keys of other shards. */
+  #finishScript(source: BackendConnection, error: Buffer): boolean {
+    const { heldScript } = this.session;
+    if (noteMiss(this.context, error) === null || heldScript === null) return false;
+    this.session.heldScript = null;
+    this.tracking?.hold();
+    void Promise.resolve(heldScript(Buffer.from(error)))
+      .then((reply) => {
+        this.onReplyBytes(source, reply, 0, reply.length, 1);
+        return this.context.loop.output.flush();
+      })
+      .catch((cause: unknown) => failClient(this.underlying, cause));
+    return true;
   }
 
   /**

@@ -15,9 +15,15 @@ import {
   needsMirror,
   requireScript,
 } from '../commands/scripts/script-calls.ts';
+import { holdScript } from '../commands/scripts/held-call.ts';
+import { canBorrow, holdsPipeline } from '../forwarding/script-misses.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import { bindForScript, getScriptUser } from '../forwarding/bind-client.ts';
-import { needsOrderChecks, parkForEarlierCommands } from '../forwarding/command-order.ts';
+import {
+  needsOrderChecks,
+  parkForEarlierCommands,
+  parkForReplies,
+} from '../forwarding/command-order.ts';
 import { forwardOne } from '../forwarding/forward-run.ts';
 import { getGuardMode, getGuardSlots } from '../forwarding/own-slots.ts';
 import { NO_SCRIPT } from '../forwarding/prepare-scripts.ts';
@@ -77,23 +83,49 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
   // Without its source, the script cannot be confined, even if the server has it. NOSCRIPT makes the client send it.
   if (facts === null && (kind !== null || slots !== null))
     return reject(client, id, REPLY_NO_SCRIPT);
+  const held = findHeldScript(client, call, group, script);
+  if (held !== null && parkForReplies(client)) return 'parked';
   // Switch the client to the backend connections of the user that runs the script.
   const error = bindForScript(client, kind);
   if (error !== null) return error === 'parked' ? error : reject(client, id, error);
   // Without declared keys, the right server is found by trial.
   if (isGuarded && call.isKeyless) {
     if (parkForEarlierCommands(client)) return 'parked';
-    replyAsync(client, runKeyless(client, call, script));
+    const finish = held && holdScript(client, call.span, held);
+    replyAsync(client, runKeyless(client, call, script).then(finish));
     return 'done';
   }
   const connection = getScriptConnection(client, group, slot);
   const sent = encodeScriptCall(client, call, script, { group, connection, target });
+  session.heldScript = held && holdScript(client, call.span, held);
   // For a Redis Cluster node, the script may need MULTI … EXEC around it. See `peers/script-envelope.ts`.
   if (needsOrderChecks(context.table))
     forwardScript(client, connection, sent, needsEnvelope(id, sent === call.span ? facts : null));
   else forwardOne(client, sent, target, slot);
   releaseScriptCall(client, call, sent);
+  if (client.pendingReplies === 0) session.heldScript = null;
+  else if (held !== null) client.holdInput();
   return 'done';
+}
+
+/** Returns the script of a call that is to run again if it misses keys of other shards. */
+function findHeldScript(
+  client: Client,
+  { scanner, span, id, isKeyless }: ScriptCall,
+  group: BackendGroup,
+  known: Script | null,
+): Script | null {
+  let script = known;
+  // Another proxy gets a function by its name.
+  if (script === null && isFunctionCall(id) && canBorrow(client)) {
+    const { functions } = client.context;
+    const name = readScriptName(span.bytes, scanner);
+    if (functions.getFacts(client, group, name)?.usesDeclaredKeysOnly === false)
+      script = functions.convert(client, group, name);
+  }
+  if (script === null || script.facts.usesDeclaredKeysOnly) return null;
+  // The input waits for a script without keys anyway.
+  return (isKeyless ? canBorrow(client) : holdsPipeline(client, script)) ? script : null;
 }
 
 /** Finds the script or function of a call. Returns 'parked' if the client was parked while the source is looked up. */

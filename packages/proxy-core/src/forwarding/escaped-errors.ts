@@ -16,7 +16,9 @@ export function isPeerProxy({ session }: Client): boolean {
 
 /** Checks whether the errors of a backend have to be read on their way to the client, to be followed or escaped. */
 export function readsErrors(client: Client, backend: BackendConnection, mayRunLua = true): boolean {
-  return backend.options.kind.redirects || (mayRunLua && isPeerProxy(client));
+  if (backend.options.kind.redirects) return true;
+  // The error of a held script must arrive in one piece.
+  return mayRunLua && (isPeerProxy(client) || client.session.heldScript !== null);
 }
 
 export function isEscaped(reply: Buffer): boolean {

@@ -110,7 +110,10 @@ function prepareCall(client: Client, call: ScannedCall, route: ScriptRoute): Buf
   const script = findScript(context, call);
   // A script cannot be confined without its source. NOSCRIPT makes the client send it.
   if (script === null && (guard !== 'none' || user !== null)) return encodeFailure(NO_SCRIPT);
-  return copyScriptCall(client, call, script, route);
+  // The script of another proxy's transaction would otherwise be analyzed for every call.
+  const isNew = script !== null && !context.scripts.has(script.digest);
+  const cached = isNew ? context.scripts.addRun(script.digest, script.body) : script;
+  return copyScriptCall(client, call, cached, route);
 }
 
 /** Returns the script of an EVAL or EVALSHA, or `null` if its digest is unknown. */

@@ -11,9 +11,15 @@ import type { RequestScanner } from '@undermoon/resp';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { Script } from '../lua/script.ts';
-import { ALL_SLOTS, RETURNS_COPIES, WHOLE_NODE } from '../lua/script-guard.ts';
+import {
+  ALL_SLOTS,
+  CLUSTER_MARK,
+  HAS_COPIES,
+  RETURNS_COPIES,
+  WHOLE_NODE,
+} from '../lua/script-guard.ts';
 import { readScriptName } from '../lua/script-name.ts';
-import { chooseParts, PART } from '../lua/script-policy.ts';
+import { chooseParts, chooseUndoParts, PART } from '../lua/script-policy.ts';
 import { WRAPPER_ARGUMENTS } from '../lua/wrapped-scripts.ts';
 import { Block, LINE_BYTES_MAX } from '../protocol/block-pool.ts';
 import type { Span } from '../request/client.ts';
@@ -22,6 +28,7 @@ import { isInCluster } from '../request/routes.ts';
 import { isPeerProxy } from './escaped-errors.ts';
 import { getGuardMode, confinesDatabases, getGuardSlots } from './own-slots.ts';
 import { ensureScriptLoaded } from './script-loading.ts';
+import { hasMissed } from './script-misses.ts';
 import { ARRAY_MARKER, BULK_MARKER } from '../protocol/resp-bytes.ts';
 
 const CRLF = Buffer.from('\r\n');
@@ -64,7 +71,7 @@ export function encodeScriptCall(
   const mayWrap = script !== null && !connection.options.kind.confinesScripts;
   const isManaged = context.options.upstream === null;
   // A bit set of the wrapper's parts that this call needs. With 0, the script runs unwrapped.
-  const parts = mayWrap
+  let parts = mayWrap
     ? chooseParts(script.facts, user, getGuardMode(context, slots), isManaged) |
       (route.nonce === RETURNS_COPIES ? PART.LOG_WRITES : 0)
     : 0;
@@ -75,6 +82,10 @@ export function encodeScriptCall(
     return script !== null && isFunctionCall(call.id)
       ? replaceScript(client, call, script.body)
       : call.span;
+  }
+  if ((parts & PART.GUARD) !== 0 && slots?.startsWith(ALL_SLOTS) === false) {
+    const hasCopies = route.nonce?.startsWith(HAS_COPIES) === true;
+    parts |= chooseUndoParts(script.facts, user, hasCopies || hasMissed(context, script));
   }
   // `text` is for EVAL, and `loadedText` for SCRIPT LOAD. If they are a shared runner that does not contain the script,
   // `source` passes it as one more argument. `origin` identifies the client's script, in case the call is resent.
@@ -120,7 +131,8 @@ export function isWholeNode(client: Client, target: number): boolean {
 }
 
 /**
- * Encodes what the Lua guard needs to know: the server's slots, whether it is the client's whole node, and the nonce.
+ * Encodes what the Lua guard needs to know: the server's slots, whether it is the client's whole node, the cluster's
+ * name, and the nonce.
  * @returns `null` if no script needs the guard on this route.
  */
 export function encodeGuardArgument(
@@ -132,7 +144,10 @@ export function encodeGuardArgument(
   if (slots === null) return null;
   // A server with all slots counts as the whole node too, unless scripts must stay in their database.
   const isAll = slots === ALL_SLOTS && !confinesDatabases(context.options);
-  return slots + (isAll || isWholeNode(client, target) ? WHOLE_NODE : '') + nonce;
+  const { clusterName } = context.table;
+  const isNamed = slots !== ALL_SLOTS && clusterName !== null && context.options.upstream === null;
+  const cluster = isNamed ? CLUSTER_MARK + clusterName : '';
+  return slots + (isAll || isWholeNode(client, target) ? WHOLE_NODE : '') + cluster + nonce;
 }
 
 /**

@@ -157,8 +157,13 @@ export function buildMirrorRules(user: ScriptUser, database: number): readonly s
     ...listPatterns(selector, user),
     ...listCommands(selector, user),
   ]);
-  // The guard and the checks of the wrapper look up the keys of commands.
-  const shared = ['resetchannels', '+command|getkeys', `+select|${database}`];
+  // The guard, the undo and the checks of the wrapper look up the keys of commands.
+  const shared = [
+    'resetchannels',
+    '+command|getkeys',
+    '+command|getkeysandflags',
+    `+select|${database}`,
+  ];
   return [...root, ...[...others, shared].map((rules) => `(${rules.join(' ')})`)];
 }
 

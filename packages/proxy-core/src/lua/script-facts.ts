@@ -31,6 +31,8 @@ export interface ScriptFacts {
   readonly commands: readonly string[];
   /** True if it calls no other commands than those. */
   readonly namesAllCommands: boolean;
+  /** True if it ignores the replies to the commands that the undo may defer. */
+  readonly ignoresReplies: boolean;
   readonly keyspaceUse: KeyspaceUse;
   /** The start and the end of each call in `return redis.call(...)`, counted from `findCodeStart`. */
   readonly tailCalls: readonly number[];
@@ -49,6 +51,7 @@ const UNKNOWN: ScriptFacts = {
   commandGroups: -1,
   commands: [],
   namesAllCommands: false,
+  ignoresReplies: false,
   keyspaceUse: 'none',
   tailCalls: [],
 };
@@ -71,6 +74,7 @@ const UNSAFE_GLOBALS = toSet(
 /** The server's error handler is a global function that turns its argument into an error. */
 const ERROR_NAMES = toSet(`err error error_reply assert pcall xpcall coroutine rawset setmetatable
   setresp decode __redis__err__handler __server__err__handler`);
+const DEFERRABLE = toSet('publish spublish xack xdel xtrim');
 const LUA_SHEBANG = /^#!lua\s/;
 
 const KNOWN_COMMANDS: ReadonlySet<string> = new Set(COMMAND_NAMES);
@@ -146,6 +150,14 @@ function findFacts(tree: SyntaxTree, code: string, proves: typeof provesScript):
       api.isComplete &&
       calls.every(({ command = '' }) => KNOWN_COMMANDS.has(command.toLowerCase())) &&
       !tree.nodes.some((node) => getApiField(node) === 'acl_check_cmd'),
+    ignoresReplies:
+      passesWordCheck &&
+      api.isComplete &&
+      calls.every(
+        ({ node, command }) =>
+          (command !== undefined && !DEFERRABLE.has(command.toLowerCase())) ||
+          tree.getParent(node)?.type === 'CallStatement',
+      ),
     keyspaceUse: findKeyspaceUse(tree, calls, findCalledFunction(code)),
     tailCalls: calls.flatMap(({ node }) => {
       const parent = tree.getParent(node);

@@ -25,6 +25,14 @@ export const PART = {
   EXACT_WRITES: 32,
   /** Returns the script's writes along with its result. */
   LOG_WRITES: 64,
+  /** Undoes the script's writes if the guard stops it. The following modify it. */
+  UNDO: 128,
+  /** The script's user may lack some commands of the undo. */
+  RESTRICTED: 256,
+  /** See `ScriptFacts.ignoresReplies`. */
+  IGNORES_REPLIES: 512,
+  /** The script is refused rather than going on after a write that cannot be undone. */
+  SAVES_ALL: 1024,
 } as const;
 
 /** Which scripts need the guard on a server. 'undeclared' means those that seem to use keys outside `KEYS`. */
@@ -63,6 +71,24 @@ export function chooseParts(
   if (user.kind === 'sandbox')
     parts |= PART.ACCESS | (readsAllKeys(user) ? PART.READS_ALL_KEYS : 0);
   return parts;
+}
+
+/**
+ * Returns the parts that a guarded script needs on a server that lacks some slots.
+ * @param isLikelyToMiss True if the script is known to use keys of several shards.
+ */
+export function chooseUndoParts(
+  facts: ScriptFacts,
+  user: ScriptUser | null,
+  isLikelyToMiss: boolean,
+): number {
+  if (facts.usesDeclaredKeysOnly) return 0;
+  return (
+    PART.UNDO |
+    (user === null ? 0 : PART.RESTRICTED) |
+    (facts.ignoresReplies ? PART.IGNORES_REPLIES : 0) |
+    (isLikelyToMiss ? PART.SAVES_ALL : 0)
+  );
 }
 
 /**

@@ -5,6 +5,9 @@ import { analyzeScript, type ScriptFacts } from './script-facts.ts';
 export class Script {
   readonly digest: string;
   readonly body: Buffer;
+  /** See `forwarding/script-misses.ts`. */
+  heldCount = 0;
+  missedWithRules: string | null = null;
   #facts: ScriptFacts | null = null;
 
   constructor(digest: string, body: Buffer) {

@@ -20,6 +20,7 @@ import { getCommandGroups, READ_WRITE_PROBE, UNSUPPORTED_COMMANDS } from './mirr
 import type { ScriptFacts } from './script-facts.ts';
 import * as guard from './script-guard.ts';
 import { PART } from './script-policy.ts';
+import { listUndoValues } from './undo-parts.ts';
 import { ADD_PREFIX_LUA } from './wrapper/add-prefix.ts';
 import { CHECK_ACCESS_LUA } from './wrapper/check-access.ts';
 import { COMMAND_CHECKS_LUA } from './wrapper/command-checks.ts';
@@ -47,14 +48,18 @@ const UNAVAILABLE = [...UNSUPPORTED_COMMANDS, 'slowlog', 'commandlog'];
 
 /** The reads that scripts use most. `commands/atomic/write-back.ts` ignores any others in their logs. */
 const READS =
-  `exists get hexists hget hgetall hlen hmget lindex llen lrange mget pttl scard sismember smembers time ttl
-  type zcard zcount zrange zrangebyscore zscore`.split(/\s+/);
+  `command dump exists get getrange hexists hget hgetall hlen hmget hpexpiretime lindex llen lpos lrange memory mget
+  pexpiretime pttl scard sismember smembers smismember strlen time ttl type zcard zcount zmscore zrange zrangebyscore
+  zscore`.split(/\s+/);
 
 /** The string for each upper-case placeholder in the Lua files. See `fillIn`. */
 const STRINGS: Readonly<Record<string, string>> = {
   ALL_SLOTS: guard.ALL_SLOTS,
+  CANNOT_UNDO: `ERR ${guard.CANNOT_UNDO}`,
   FLUSH_ALL: TAGGED_COMMANDS.flushAll,
+  HAD_NO_EFFECT: guard.HAD_NO_EFFECT,
   HAS_COPIES: guard.HAS_COPIES,
+  KEPT_WRITES: guard.KEPT_WRITES,
   KEYSPACE_COMMANDS: guard.KEYSPACE_COMMANDS,
   MIRROR_NAME_PATTERN: `${MIRROR_PREFIX.replace('-', '%-')}[%w-]+:`,
   NON_LOCAL_HINT: `; ${guard.NON_LOCAL_HINT}`,
@@ -68,6 +73,7 @@ const STRINGS: Readonly<Record<string, string>> = {
   RESERVED_KEY_PREFIX,
   RESERVED_NAME: 'ERR Script attempted to access a reserved key or channel',
   UNAVAILABLE_COMMANDS: ` ${UNAVAILABLE.join(' ')} `,
+  USE_DATABASE: guard.DATABASE_HINT,
   WHOLE_NODE: guard.WHOLE_NODE,
 };
 
@@ -86,7 +92,7 @@ const KEY_COUNTS: ReadonlyMap<string, number> = new Map(
 
 /** Returns the code of a script that runs the source in its arguments. See `wrapper/runner.ts`. */
 export function buildRunner(parts: number): string {
-  return fillIn(RUNNER_LUA, parts | ANY_COMMAND);
+  return fillIn(RUNNER_LUA, parts | ANY_COMMAND, null);
 }
 
 /**
@@ -103,7 +109,8 @@ export function buildInline(parts: number, source: string, facts: ScriptFacts): 
   });
   const counts = names.map((name) => `['${name}']=${KEY_COUNTS.get(name.toLowerCase())}`);
   const needsAny = !facts.namesAllCommands || names.length < facts.commands.length;
-  const wrapper = `(${fillIn('WRAPPER', needsAny ? parts | ANY_COMMAND : parts)})({${counts.join()}})`;
+  const called = facts.namesAllCommands ? facts.commands.map((name) => name.toLowerCase()) : null;
+  const wrapper = `(${fillIn('WRAPPER', needsAny ? parts | ANY_COMMAND : parts, called)})({${counts.join()}})`;
   return `local _run,${getShadowedNames(parts)}=${wrapper}return _run(function(...)${source}\nend)`;
 }
 
@@ -114,12 +121,14 @@ function getShadowedNames(parts: number): string {
 /**
  * Joins Lua code into one line, and replaces its upper-case names. A file becomes a function, or nil if it is not
  * needed.
+ * @param commands All that the script calls, or `null` if they are not known.
  */
-function fillIn(code: string, parts: number): string {
+function fillIn(code: string, parts: number, commands: readonly string[] | null): string {
   const has = (part: number): boolean => (parts & part) !== 0;
   const include = (file: string, isNeeded = true): string =>
-    isNeeded ? `function(...)${fillIn(file, parts)} end` : 'nil';
+    isNeeded ? `function(...)${fillIn(file, parts, commands)} end` : 'nil';
   const values: Readonly<Record<string, () => string | number | boolean>> = {
+    ...listUndoValues(parts, commands, include),
     ADD_PREFIX: () => include(ADD_PREFIX_LUA, has(PART.PREFIX)),
     CHECK_ACCESS: () => include(CHECK_ACCESS_LUA, has(PART.ACCESS)),
     COMMAND_CHECKS: () => include(COMMAND_CHECKS_LUA, has(ANY_COMMAND)),

@@ -54,6 +54,9 @@ export interface EarlierAttempt {
   readonly startMs: number;
 }
 
+/** Takes the reply to a script. Returns the command that runs it again, or else the client's reply. */
+export type Rerun = (reply: Buffer) => AtomicCommand | Buffer;
+
 /** A command or transaction that takes effect at one instant. */
 export interface Operation<Client> {
   readonly client: Client;
@@ -69,6 +72,8 @@ export interface Operation<Client> {
   /** The `DataLoop.runningMs` from which its client has waited, also for earlier batches. */
   readonly startMs: number;
   readonly inputs: Inputs | null;
+  /** Set if its only command is a script that may miss keys, and its client's later commands wait for it. */
+  readonly rerun: Rerun | null;
   /** Returns the error with which it must end instead of starting, or `null`. */
   readonly findObstacle: () => Buffer | null;
   readonly finish: (result: OperationResult) => void;

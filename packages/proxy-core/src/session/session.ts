@@ -87,6 +87,9 @@ export const SLOW_PATH = {
 
 const NO_PREFIX = Buffer.alloc(0);
 
+/** Takes the reply to a script's first attempt, and returns the client's. */
+export type HeldScript = (reply: Buffer) => Buffer | Promise<Buffer>;
+
 /** The per-connection state that commands such as HELLO, SELECT and MULTI change. */
 export class Session {
   readonly id: number;
@@ -173,6 +176,8 @@ export class Session {
    * fast path without being examined.
    */
   isLastScriptChanged = false;
+  /** Set while the only pending reply is that of a script which can run again. The input waits for it. */
+  heldScript: HeldScript | null = null;
   /** The rules to enforce, or `null` if the user has all rights or the principal is not an ACL user. Set by `logIn`. */
   acl: AclUser | null = null;
   /** The user, if its commands per second are limited. Set by `logIn`. */

@@ -4,24 +4,42 @@ globals:
   redis: { any: true }
   cjson: { any: true }
   collectgarbage: { any: true }
+  error: { any: true }
   bit: { any: true }
   KEYS: { any: true }
   ARGV: { any: true }
   ADD_PREFIX: { any: true }
   ALL_SLOTS: { any: true }
+  CANNOT_UNDO: { any: true }
   CHECK_ACCESS: { any: true }
   COMMAND_CHECKS: { any: true }
   CREATE_GUARD: { any: true }
+  CREATE_JOURNAL: { any: true }
   CREATE_SANDBOX: { any: true }
+  CREATE_UNDO: { any: true }
+  DESCRIBE_STOP: { any: true }
+  EXPIRY_WRITES: { any: true }
   FIND_KEYS: { any: true }
   FLUSH_ALL: { any: true }
+  HAD_NO_EFFECT: { any: true }
   HAS_ANY_COMMAND: { any: true }
   HAS_COPIES: { any: true }
   HAS_GUARD: { any: true }
   HAS_PREFIX: { any: true }
   HAS_SANDBOX: { any: true }
+  HAS_UNDO: { any: true }
+  IGNORES_REPLIES: { any: true }
+  INVERT_EXPIRY: { any: true }
+  INVERT_LIST: { any: true }
+  INVERT_MEMBERS: { any: true }
+  INVERT_STREAM: { any: true }
+  INVERT_STRING: { any: true }
+  IS_RESTRICTED: { any: true }
+  KEPT_WRITES: { any: true }
   KEYSPACE_COMMANDS: { any: true }
+  LIST_WRITES: { any: true }
   MATCH_KEY_SPECS: { any: true }
+  MEMBER_WRITES: { any: true }
   MIRROR_NAME_PATTERN: { any: true }
   NON_LOCAL_HINT: { any: true }
   NON_LOCAL_KEY: { any: true }
@@ -34,8 +52,16 @@ globals:
   RESERVED_CHANNEL_PREFIX: { any: true }
   RESERVED_KEY_PREFIX: { any: true }
   RESERVED_NAME: { any: true }
+  SAVED_BYTES_MAX: { any: true }
+  SAVES_ALL: { any: true }
+  SAVE_ELEMENTS: { any: true }
   SHADOWED_NAMES: { any: true }
   SLOT_COUNT: { any: true }
+  SMALL_BYTES_MAX: { any: true }
+  STREAM_WRITES: { any: true }
+  STRING_WRITES: { any: true }
   UNAVAILABLE_COMMANDS: { any: true }
+  UNCHANGING_COMMANDS: { any: true }
+  USE_DATABASE: { any: true }
   WHOLE_NODE: { any: true }
   WRAPPER: { any: true }

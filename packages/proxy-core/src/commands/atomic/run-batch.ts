@@ -49,6 +49,29 @@ export async function runBatch(
   operations: readonly Operation[],
   onStuck: () => void,
 ): Promise<void> {
+  const missed: Operation[] = [];
+  const catchMiss = (operation: Operation): Operation => {
+    const { rerun } = operation;
+    if (rerun === null) return operation;
+    const finish: Operation['finish'] = (result) => {
+      const reply = Buffer.isBuffer(result) ? undefined : result?.[0];
+      const next = reply && rerun(reply);
+      if (next === undefined) operation.finish(result);
+      else if (Buffer.isBuffer(next)) operation.finish([next]);
+      else missed.push({ ...operation, commands: [next] });
+    };
+    return { ...operation, finish };
+  };
+  await runTogether(coordinator, operations.map(catchMiss), onStuck);
+  // One at a time, and ahead of those that wait for their keys: a script changes which keys the next one computes.
+  for (const operation of missed) await runBatch(coordinator, [operation], onStuck);
+}
+
+async function runTogether(
+  coordinator: Coordinator,
+  operations: readonly Operation[],
+  onStuck: () => void,
+): Promise<void> {
   if (await new BatchRun(coordinator, operations, onStuck).run()) return;
   // One of them has spoiled it for all.
   const runInOrder = async (own: readonly Operation[]): Promise<void> => {

@@ -20,7 +20,7 @@ const RESHARDED_RETRY_MS = 20;
 const REPLY_NO_SCRIPT = errorReply(NO_SCRIPT);
 
 export interface Submission extends Partial<
-  Pick<Operation, 'isTransaction' | 'hasScripts' | 'user' | 'watched' | 'earlier'>
+  Pick<Operation, 'isTransaction' | 'hasScripts' | 'user' | 'watched' | 'earlier' | 'rerun'>
 > {
   readonly commands: readonly AtomicCommand[];
   /** For commands that depend on the routing table. If that was out of date, they are replaced and tried again. */
@@ -69,7 +69,8 @@ export function submit(client: Client, submission: Submission): void {
   });
   order.update(client.pendingReplies);
   if (order.isGated && !wasGated) context.loop.flushAtTurnEnd(order);
-  if (tracked !== null || submission.describeAgain !== undefined) client.holdInput();
+  if ((tracked ?? submission.describeAgain ?? submission.rerun ?? null) !== null)
+    client.holdInput();
   // The keys that a script does not declare cannot be tracked, so the client must not keep what it has read.
   const isUntracked = ({ id, usesAnyKey }: AtomicCommand): boolean =>
     usesAnyKey && id >= 0 && isScript(id);
@@ -117,6 +118,18 @@ export async function runAtomically(
     client.context.atomic.run(createOperation(client, { commands, earlier }, resolve)),
   );
   return result === null || Buffer.isBuffer(result) ? [getOnlyReply(result)] : result;
+}
+
+/** Like `runAtomically`, for a script that has missed keys on its own shard. */
+export async function runAgain(
+  client: Client,
+  script: Pick<Operation, 'commands' | 'user' | 'rerun'>,
+): Promise<Buffer> {
+  if (client.tracking?.options.isBroadcast === false) client.tracking.onGap(null);
+  const result = await new Promise<OperationResult>((resolve) =>
+    client.context.atomic.run(createOperation(client, { ...script, hasScripts: true }, resolve)),
+  );
+  return getOnlyReply(result);
 }
 
 /** Like `runAtomically`, for commands in `database` that depend on reads. */
@@ -181,6 +194,7 @@ function createOperation(
     user = null,
     watched = null,
     earlier = null,
+    rerun = null,
   } = given;
   const commands = all.filter((command) => findOwnReply(command) === undefined);
   const complete = (result: OperationResult): void => {
@@ -202,6 +216,7 @@ function createOperation(
     earlier,
     startMs: earlier?.startMs ?? client.context.loop.runningMs,
     inputs: null,
+    rerun,
     finish: commands.length === all.length ? finish : complete,
   };
 }

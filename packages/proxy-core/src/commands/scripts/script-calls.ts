@@ -16,6 +16,7 @@ import type { Transaction } from '../../session/transaction.ts';
 import { readScriptName } from '../../lua/script-name.ts';
 import type { Client } from '../../request/context.ts';
 import { hashScript } from '../../forwarding/script-loading.ts';
+import { canBorrow, holdsPipeline } from '../../forwarding/script-misses.ts';
 import { Script } from '../../lua/script.ts';
 import type { ScriptFacts } from '../../lua/script-facts.ts';
 import { chooseMirror, chooseParts, needsEnvelope } from '../../lua/script-policy.ts';
@@ -69,9 +70,10 @@ export function chooseScriptPath(
   const isManaged = context.options.upstream === null;
   // What the analysis of the source has found, or `null` if the proxy lacks the source.
   let facts: ScriptFacts | null;
+  let script: Script | null = null;
   if (isScriptText(id)) {
     // EVAL and EVAL_RO: only a source that was run recently is recognized without hashing it.
-    const script = scripts.findRun(bytes, scanner.argStart[1]!, scanner.argEnd[1]!);
+    script = scripts.findRun(bytes, scanner.argStart[1]!, scanner.argEnd[1]!);
     if (script === null) return 'slow';
     facts = script.facts;
   } else {
@@ -80,8 +82,11 @@ export function chooseScriptPath(
       facts = functions.getFacts(client, group, name);
       // It may have writes that replicate inexactly.
       if (facts === null && isManaged) return 'slow';
-    } else if (group.scripts.has(name)) facts = scripts.peek(name)?.facts ?? null;
-    else return 'slow';
+      if (facts?.usesDeclaredKeysOnly === false && canBorrow(client)) return 'slow';
+    } else if (group.scripts.has(name)) {
+      script = scripts.peek(name);
+      facts = script?.facts ?? null;
+    } else return 'slow';
   }
   // A function's library can be replaced at any time.
   chosenScript.usesDeclaredKeysOnly = facts?.usesDeclaredKeysOnly === true && !isFunctionCall(id);
@@ -93,6 +98,7 @@ export function chooseScriptPath(
     needsOrderChecks(context.table) && needsEnvelope(id, facts) ? 'envelope' : 'unchanged';
   // Without the source, the call can be forwarded only if it needs neither a mirror nor the guard.
   if (facts === null) return kind === null && guard === 'none' ? path : 'slow';
+  if (script !== null && holdsPipeline(client, script)) return 'slow';
   // Another proxy wraps scripts itself. See `sendScript` for functions.
   if (group.isProxy && !isFunctionCall(id)) return path;
   // `chooseParts` returns the parts of the Lua wrapper that the script needs. 0 means that it needs no wrapper.

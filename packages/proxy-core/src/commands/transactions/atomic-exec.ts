@@ -1,11 +1,16 @@
 // EXEC for a transaction that takes the commit protocol: its keys or the watched ones are on several shards, or in
 // several slots of another proxy, or it could overtake a write.
-import { isScript } from '@undermoon/commands';
+import { isScript, isScriptText } from '@undermoon/commands';
+import { requireDefined } from '@undermoon/runtime';
+import { hashScript } from '../../forwarding/script-loading.ts';
+import { holdsPipeline, noteMiss } from '../../forwarding/script-misses.ts';
+import { splitBulks } from '../atomic/messages.ts';
+import { createRerun } from '../atomic/script-rerun.ts';
 import { getScriptUser } from '../../forwarding/bind-client.ts';
 import { parkForLockedKeys } from '../../forwarding/park-for-locks.ts';
 import { isOneShard, isSharded } from '../../forwarding/shard-slots.ts';
 import type { TimedCall } from '../../forwarding/timed-call.ts';
-import type { AtomicCommand, OperationResult } from '../../request/atomic.ts';
+import type { AtomicCommand, OperationResult, Rerun } from '../../request/atomic.ts';
 import type { Client } from '../../request/context.ts';
 import { encodeClientReply } from '../../request/encode-reply.ts';
 import type { Transaction } from '../../session/transaction.ts';
@@ -98,6 +103,18 @@ export function parkExecForLocks(client: Client): Buffer | 'parked' | null {
   return parkForLockedKeys(client, { keys, usesAnyKey }, transaction.slot);
 }
 
+/** Only a script without other commands can run again, because they would have passed it. */
+function findRerun(client: Client, commands: readonly AtomicCommand[]): Rerun | null {
+  const [command] = commands;
+  if (commands.length > 1 || command?.usesAnyKey !== true || !isScriptText(command.id)) return null;
+  const body = requireDefined(splitBulks(command.bytes)[1]);
+  const { scripts } = client.context;
+  const script = scripts.findRun(body, 0, body.length) ?? scripts.addRun(hashScript(body), body);
+  if (!holdsPipeline(client, script)) return null;
+  script.heldCount++;
+  return createRerun(client, script, command.bytes);
+}
+
 /** A packed transaction stands for its only command, and gets that one's reply. */
 export function execAtomically(
   client: Client,
@@ -128,6 +145,8 @@ export function execAtomically(
   };
   const toReply = (result: OperationResult): Buffer | Promise<Buffer> => {
     timed?.end();
+    if (transaction.hasScripts && !Buffer.isBuffer(result))
+      for (const reply of result ?? []) noteMiss(context, reply);
     if (watching !== null) endWatch(client, false);
     if (result === null) return encodeNull();
     if (Buffer.isBuffer(result) || transaction.isPacked) return getOnlyReply(result);
@@ -146,6 +165,7 @@ export function execAtomically(
       mayBeUnchanged: () => watching.peek(),
     },
     toReply,
+    rerun: watching === null ? findRerun(client, commands) : null,
     ...(isForShards && { describeAgain }),
   });
   if (tracking?.options.isOptIn === true) tracking.isCaching = false;

@@ -1,15 +1,17 @@
 // The guard of database 0. It rejects access to keys outside `slots`, to reserved names and to other databases.
 //
+// With the undo (`create-undo.ts`), a key of another server stops the script without effect.
+//
 // If a script has no declared keys and its first key is on another server, it aborts without side effects, so that it
 // can be retried there. That error repeats the nonce that may end `slots`, after ' #'.
 //
 // The first declared key, if there is one, belongs to this server, unless "declared" is set. That has all declared keys,
 // of which this server then has copies.
 export const CREATE_GUARD_LUA: string = String.raw`
-local base, slots, firstKey, declared = ...
+local base, slots, firstKey, declared, undo = ...
 local find, try = string.find, base.pcall
 local hasAllSlots, isWholeNode = find(slots, ALL_SLOTS, 1, true) == 1, find(slots, WHOLE_NODE, 1, true)
-local hasRun, abortReply = false, nil
+local hasRun, abortReply, firstUsed = false, nil, nil
 
 -- The rule that has matched last, which is likely to match again.
 local lastPrefix
@@ -100,9 +102,17 @@ local function checkSlots(name, args, keys)
   end
   for _, key in ipairs(names) do
     if not (declared and declared[key]) and findRemoteSlot(key) then
-      return rejectSlot(findRemoteSlot(key))
+      if not (undo and (hasRun or firstKey)) then
+        return rejectSlot(findRemoteSlot(key))
+      end
+      -- The next attempt of a script without declared keys runs where this key is.
+      if firstUsed and not firstKey then
+        undo.miss(firstUsed)
+      end
+      undo.miss(key)
     end
   end
+  firstUsed = firstUsed or names[1]
 end
 
 -- Returns the reply, and true if even redis.pcall has to raise it.
@@ -120,6 +130,9 @@ return function(command, name, args, keys)
     err, isFatal = checkSlots(name, args, keys)
   end
   if err then
+    if isFatal and undo then
+      undo.reject(err)
+    end
     return { err = err }, isFatal
   end
   hasRun = true

@@ -49,7 +49,9 @@ return function(...)
   local results = { createWrapper(api)(...) }
   return function(script)
     local result = results[1](script)
-    return { log or 0, result }
+    local err = type(result) == 'table' and rawget(result, 'err')
+    local isUndone = HAS_UNDO and type(err) == 'string' and string.find(err, NON_LOCAL_KEY .. HAD_NO_EFFECT, 1, true) == 1
+    return { isUndone and {} or log or 0, result }
   end, unpack(results, 2)
 end
 `;

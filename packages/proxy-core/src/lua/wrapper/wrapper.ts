@@ -36,7 +36,10 @@ if HAS_PREFIX then
   end
 end
 
-local guard
+local redis, undo, guard = redis, nil, nil
+if HAS_UNDO then
+  redis, undo = (CREATE_UNDO)(redis, slots)
+end
 
 -- Runs a command that is not known to be allowed. run is the server's call, pcall or acl_check_cmd.
 local function runChecked(run, command, ...)
@@ -70,7 +73,7 @@ local function runChecked(run, command, ...)
   local reply = isUnknown and { err = NOT_ALLOWED } or checkAccess and checkAccess(redis, name, args)
   local isFatal = false
   if HAS_GUARD and not reply then
-    guard = guard or (CREATE_GUARD)(redis, slots, firstKey, declared)
+    guard = guard or (CREATE_GUARD)(redis, slots, firstKey, declared, undo)
     reply, isFatal = guard(command, name, args, keys)
   elseif not reply then
     reply = redis.pcall(command, unpack(args))
@@ -85,8 +88,20 @@ local function runChecked(run, command, ...)
   return reply
 end
 
+-- The prefix rule that places the first key, or false, once that is known.
+local rule
+
 -- Checks a key that does not start with head. After false, the guard decides.
 local function isLocal(key)
+  if rule == nil and not (head or declared) and firstKey then
+    rule = false
+    for each in string.gmatch(slots, '{([^}]+)}') do
+      rule = rule or string.sub(firstKey, 1, #each) == each and each
+    end
+  end
+  if rule and find(key, rule, 1, true) == 1 and not find(key, '{', 1, true) then
+    return true
+  end
   local hasTag = head and string.match(key, '^[^{]*({[^}]+})') == string.match(head, '{.*')
   return (hasTag or find(slots, ALL_SLOTS, 1, true) == 1) and find(key, RESERVED_KEY_PREFIX, 1, true) ~= 1
 end
@@ -139,7 +154,7 @@ local function runScript(script)
     local line = findLine(1) or findLine(2) or 1
     -- The error of a command is a table that comes from the wrapper, which is on a single line. A tail call is a level.
     if type(err) == 'table' and line == findLine(0) then
-      line = findLine(3) or findLine(4) or line
+      line = findLine(3) or findLine(4) or HAS_UNDO and findLine(5) or line
     end
     local reply = type(err) == 'table' and err or { err = 'ERR ' .. tostring(err) }
     local text = type(reply.err) == 'string' and string.gsub(reply.err, MIRROR_NAME_PATTERN, '') or 'ERR unknown error'
@@ -150,6 +165,9 @@ local function runScript(script)
       ignore_error_stats_update = reply.ignore_error_stats_update,
     }
   end)
+  if HAS_UNDO then
+    result = undo.finish(result, prefix, origin)
+  end
   if not isOk and type(result) ~= 'table' then
     error(result, 0) -- Lua has run out of memory or stack.
   end
