@@ -268,6 +268,8 @@ export type {
   UserMemory,
   UserTraffic,
 } from './json/key-report.ts';
+export { encodeSpreadReport, parseSpreadReport } from './json/spread-report.ts';
+export type { CopiedKey, SpreadReport, SpreadScript } from './json/spread-report.ts';
 export {
   describeFileShortage,
   describeLink,

@@ -365,7 +365,7 @@ test("a script waits for a proxy's first metadata, and its keys count as hot on 
 });
 
 test('values above the limit are not copied, and stay where they are', async () => {
-  const shards = await start({ internalLimits: { borrowedBytesMax: 1000 } });
+  const shards = await start({ borrowedBytesMax: 1000 });
   const client = await shards.connect();
   const large = Array.from({ length: 2000 }, (_, i) => (i * 7919) % 10_007).join('');
   await client.query(`SET ${A} ${large}`);
@@ -388,7 +388,7 @@ test('a move does not copy its destination because another command reads it', as
 });
 
 test('a range of a value above the limit is stored on another shard', async () => {
-  const shards = await start({ internalLimits: { borrowedBytesMax: 1000 } });
+  const shards = await start({ borrowedBytesMax: 1000 });
   const client = await shards.connect();
   await client.query(`ZADD ${A} ${Array.from({ length: 2000 }, (_, i) => `${i} m${i}`).join(' ')}`);
   expect(await client.query(`ZRANGESTORE ${D} ${A} 1 2`, `ZRANGE ${D} 0 -1`)).toEqual([

@@ -1,4 +1,11 @@
-import { getStatus, changeKeyPrefixes, listKeyPrefixes, planKeyPrefixes } from '@undermoon/admin';
+import { randomBytes } from 'node:crypto';
+import {
+  changeKeyPrefixes,
+  diagnose,
+  getStatus,
+  listKeyPrefixes,
+  planKeyPrefixes,
+} from '@undermoon/admin';
 import { keySlot } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
@@ -115,6 +122,42 @@ test('only the keys of the rule wait, and a copy that fails is undone', SLOW, as
   );
   await client.flushall();
 });
+
+test(
+  'status and doctor name a key that is copied again and again, and its rule',
+  SLOW,
+  async () => {
+    const client = connect(getPort(0));
+    const names = listKeys('work:', 10);
+    const masters = await Promise.all(names.map(findMaster));
+    const keys = [
+      names[0]!,
+      names[masters.findIndex((each) => each.address !== masters[0]!.address)]!,
+    ];
+    await client.rpush(keys[0]!, randomBytes(900_000));
+    await client.rpush(keys[1]!, randomBytes(500_000));
+    const count = "return redis.call('LLEN', KEYS[1]) + redis.call('LLEN', KEYS[2])";
+    for (let i = 0; i < 5; i++) expect(await client.eval(count, 2, ...keys)).toBe(2);
+    const expected: unknown = expect.objectContaining({
+      code: 'LARGE_COPIES',
+      message: expect.stringContaining(`keep copying "${keys[1]}"`),
+      fix: expect.stringContaining('"undermoon cluster prefix add demo work:"'),
+    });
+    const { adminOptions } = running();
+    await expect
+      .poll(async () => (await getStatus(adminOptions)).problems)
+      .toContainEqual(expected);
+    expect(
+      (await diagnose(adminOptions)).checks.flatMap(({ problems }) => problems),
+    ).toContainEqual(expected);
+
+    for (const key of keys) await client.rpush(key, randomBytes(5_000_000));
+    await expect(client.eval(count, 2, ...keys)).rejects.toThrow(
+      /^CROSSSLOT .*prefix add demo work:"/,
+    );
+    await client.flushall();
+  },
+);
 
 test('cluster clients and scripts reach placed keys, also after scaling', SLOW, async () => {
   const args = ['cluster', 'prefix', 'add', 'demo', 'mail:', '--broker', running().brokerUrl];

@@ -1,4 +1,5 @@
 // A cluster without sharding serves database 0 as one server on every port of every host, and keeps its only shard.
+import { planAction } from '@undermoon/admin';
 import { RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { getProxy, startIdleCluster } from '../src/test-cluster.ts';
@@ -14,6 +15,41 @@ async function send(address: string | null, ...command: string[]) {
   await using client = await RawClient.connect(address ?? '');
   return await client.command(...command);
 }
+
+it(
+  'names the scripts that a second shard would refuse or slow down',
+  { timeout: 120_000 },
+  async () => {
+    const { adminOptions, brokerClient: broker, name, proxies } = running();
+    const address = proxies[0]!.standaloneAddress;
+    await until('it serves', async () => (await send(address, 'GET', 'a')).type !== 'error', WAIT);
+    const move = "redis.call('RPOPLPUSH', KEYS[1], KEYS[2])";
+    const calls = [
+      [move, '2', 'mail:todo', 'mail:done'],
+      [`${move} -- placed`, '2', 'rq:todo', 'rq:done'],
+      [READ, '2', 'film:a', 'film:b'],
+      ["return redis.call('GET', KEYS[1] .. ':cost')", '1', 'limit:17:calls'],
+      ["return redis.call('DBSIZE')", '0'],
+    ];
+    for (const key of ['mail:todo', 'mail:done', 'rq:todo', 'rq:done'])
+      await send(address, 'RPUSH', key, 'a', 'b');
+    for (const key of ['film:a', 'film:b']) await send(address, 'SETBIT', key, '40000000', '1');
+    for (const call of calls) await send(address, 'EVAL', ...call);
+    await broker.changeClusterConfig(name, { sharding: true });
+    const action = { kind: 'scale', cluster: name, shards: 2 } as const;
+    const { warnings = [] } = await planAction({ ...adminOptions, action });
+    await broker.changeClusterConfig(name, { sharding: false });
+    await send(address, 'FLUSHDB');
+    expect(warnings.filter((warning) => /script/i.test(warning))).toEqual([
+      expect.stringMatching(/^Script [\da-f]{40} would be refused, for a command on all keys/),
+      expect.stringMatching(/refused, for having to copy "film:b" .* prefix add demo film:"/),
+      expect.stringMatching(/would copy "mail:done" .* prefix add demo mail:"/),
+      expect.stringMatching(
+        /undeclared keys along with "limit:17:calls".* prefix add demo limit:"/,
+      ),
+    ]);
+  },
+);
 
 it(
   'serves scripts on members and spares, and through a failover',

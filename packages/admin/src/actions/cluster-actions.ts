@@ -15,6 +15,7 @@ import type { Action, ActionPlan } from './action.ts';
 import { confirmResult, markPending } from './confirm-result.ts';
 import { describeChange, formatCommand } from './describe-change.ts';
 import { previewShape, START_HOSTS_STEP } from './missing-hosts.ts';
+import { warnOfScripts } from './script-warnings.ts';
 
 export async function planCreate(
   broker: BrokerClient,
@@ -50,15 +51,14 @@ export async function planCreate(
   };
 }
 
-export async function planScale(
-  broker: BrokerClient,
-  action: Action<'scale'>,
-): Promise<ActionPlan> {
+export async function planScale(context: Context, action: Action<'scale'>): Promise<ActionPlan> {
+  const { broker } = context;
   const { kind: _, ...options } = action;
   const { cluster, force, detach } = options;
   const isRequest = (options.shards ?? options.replicas) !== undefined;
   checkShapeOptions(options);
-  const { phase, desiredShards, desiredReplicas } = requireShape(await broker.clusterInfo(cluster));
+  const current = requireShape(await broker.clusterInfo(cluster));
+  const { phase, desiredShards, desiredReplicas } = current;
   const { shards = desiredShards, replicas = desiredReplicas } = options;
   const { plan, startHosts } = await previewShape(
     broker,
@@ -78,7 +78,8 @@ export async function planScale(
   };
   if (!isRequest)
     return { cluster, command, run, summary: `Wait until cluster ${cluster} has ${shape}.` };
-  const change = plan === null ? { steps: [START_HOSTS_STEP] } : await describeChange(broker, plan);
+  const change: Partial<ActionPlan> & { steps: readonly string[] } =
+    plan === null ? { steps: [START_HOSTS_STEP] } : await describeChange(broker, plan);
   const common = { cluster, command, run, ...change };
   // Having no steps is not enough: such a request can still end a change in progress, or accept a missing replica.
   if (common.steps.length === 0 && phase === 'complete' && replicas === desiredReplicas)
@@ -87,8 +88,11 @@ export async function planScale(
     replicas === 0
       ? 'Each shard keeps a single copy, so a host that fails takes its slots down, and can lose their keys.'
       : 'Each shard keeps only two copies, so two hosts that fail together can lose its keys.';
+  const scripts = current.shards === 1 && shards > 1 ? await warnOfScripts(context, cluster) : [];
+  const warnings = [...(common.warnings ?? []), ...scripts];
   return {
     ...common,
+    ...(scripts.length > 0 && { warnings }),
     summary: `Scale cluster ${cluster} to ${shape}${plan?.slotCount ? `, and migrate ${plan.slotCount} slots` : ''}.`,
     risk: replicas < desiredReplicas ? { dataLoss, confirmText: cluster } : undefined,
   };

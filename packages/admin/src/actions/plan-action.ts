@@ -24,7 +24,7 @@ export async function planAction(
       case 'create':
         return planCreate(broker, action);
       case 'scale':
-        return planScale(broker, action);
+        return planScale(context, action);
       case 'rebalance':
         if (action.by === 'masters') return planMasterBalance(broker, action);
         if (action.by === 'slots') return planEvenSlots(broker, action);

@@ -3,6 +3,7 @@ import { findOlderBrokers } from '../broker-releases.ts';
 import { runAbortable, type AdminOptions } from '../context.ts';
 import { getProblemKind, type CheckName, type Severity } from '../status/problem-codes.ts';
 import { addFixes, sortBySeverity, type Finding, type Problem } from '../status/problem.ts';
+import { nameCopiedKeys } from '../status/name-copied-keys.ts';
 import { findProblems } from '../status/judge/problems.ts';
 import { isDevelopmentSetup } from '../status/judge/redundancy.ts';
 import type { Snapshot } from '../status/snapshot.ts';
@@ -46,15 +47,17 @@ export function diagnose(options: AdminOptions): Promise<Diagnosis> {
         findDeniedReceipts(inspected.snapshot, context.access.servers),
       ]);
       const older = await findOlderBrokers(context.broker, snapshot.deployment?.brokers);
-      if (listFollowedClusters(snapshot).length === 0)
-        return runChecks(snapshot, undefined, older, faults);
-      await sleep(WRITE_SAMPLE_MS, context.signal);
-      return runChecks(
-        snapshot,
-        (await monitor.next({ skipProbes: true })).snapshot,
-        older,
-        faults,
-      );
+      let later: Snapshot | undefined;
+      if (listFollowedClusters(snapshot).length > 0) {
+        await sleep(WRITE_SAMPLE_MS, context.signal);
+        later = (await monitor.next({ skipProbes: true })).snapshot;
+      }
+      const diagnosis = runChecks(snapshot, later, older, faults);
+      const checks = diagnosis.checks.map(async (check) => ({
+        ...check,
+        problems: await nameCopiedKeys(context, snapshot, check.problems),
+      }));
+      return { ...diagnosis, checks: await Promise.all(checks) };
     }),
   );
 }

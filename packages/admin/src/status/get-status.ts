@@ -5,6 +5,7 @@ import type { ClusterView } from './view.ts';
 import { listCertificates } from './judge/certificates.ts';
 import { findMargin, type Margin } from './judge/margin.ts';
 import { ignoreDeletedCluster } from './collect/metadata.ts';
+import { nameCopiedKeys } from './name-copied-keys.ts';
 import type { Problem } from './problem.ts';
 import { needsAttention } from './judge/problems.ts';
 import type { CertificateStatus, Snapshot } from './snapshot.ts';
@@ -79,7 +80,7 @@ export function getStatus(options: StatusOptions): Promise<Status> {
     return {
       brokerVersion,
       brokers: snapshot.deployment?.brokers ?? null,
-      problems: view.problems,
+      problems: await nameCopiedKeys(context, snapshot, view.problems),
       margin: findMargin(snapshot),
       certificates: listCertificates(snapshot),
       clusters: await Promise.all(clusters),

@@ -319,6 +319,12 @@ const GROUPS = {
       allowsMaintenance: true,
       text: 'Over 5% of the commands [fail](../operations/monitoring.md#what-undermoon-checks-by-itself). Critical from 25%.',
     },
+    LARGE_COPIES: {
+      severities: ['warning'],
+      isIndependent: true,
+      check: 'capacity',
+      text: 'Commands keep [copying a large key between shards](../guides/standalone-port.md#copies), or are refused for it.',
+    },
     LATENCY_HIGH: {
       severities: ['warning'],
       trafficEffect: 'commands were slow',

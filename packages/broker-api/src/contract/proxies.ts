@@ -111,7 +111,7 @@ export const STATUS_COMMANDS: readonly string[] = [
 ];
 
 /** The commands that `POST /proxies/keys` relays. They change nothing, and reveal key names but no values. */
-const KEY_COMMAND = /^UMCTL KEYSTATS(?: NONAMES| SCAN \d{1,5}| PREFIXES [ -~]*)?$/;
+const KEY_COMMAND = /^UMCTL KEYSTATS(?: NONAMES| SPREAD| SCAN \d{1,5}| PREFIXES [ -~]*)?$/;
 
 /** A RESP reply as JSON. Errors become `null`. */
 export type RelayedReply = string | number | null | readonly RelayedReply[];

@@ -113,7 +113,7 @@ export interface KeyReport extends KeyTraffic {
 const LIST_LENGTH_MAX = 100;
 
 /** A proxy is not trusted to have escaped its names. */
-const NAME = scalar(
+export const NAME: JsonCodec<string> = scalar(
   (value) => (typeof value === 'string' && /^[ -~]{0,1024}$/.test(value) ? value : null),
   'printable ASCII',
 );

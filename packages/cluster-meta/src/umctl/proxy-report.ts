@@ -245,6 +245,8 @@ export interface TransactionStats {
   readonly conflictsTotal: number;
   /** The size of the values that were copied to another shard for them. */
   readonly borrowedBytesTotal: number;
+  /** The largest copy of a key that has cost much in the last minute, if there is one. */
+  readonly costlyCopyBytes?: number | undefined;
   /** The oldest of those that are stuck on its masters. */
   readonly stuck: readonly StuckTransaction[];
   /** Its masters that cannot take part. A proxy of 0.2 does not report them. */
@@ -503,6 +505,7 @@ const TRANSACTIONS = objectOf<TransactionStats>({
   startedTotal: ['started', AMOUNT],
   conflictsTotal: ['conflicts', AMOUNT],
   borrowedBytesTotal: ['borrowed_bytes', AMOUNT],
+  costlyCopyBytes: ['costly_copy_bytes', omissible(AMOUNT)],
   stuck: ['stuck', arrayOf(STUCK)],
   unfit: ['unfit', omissible(arrayOf(UNFIT))],
 });

@@ -17,6 +17,7 @@ import {
 } from '../commands/scripts/script-calls.ts';
 import { holdScript } from '../commands/scripts/held-call.ts';
 import { canBorrow, holdsPipeline } from '../forwarding/script-misses.ts';
+import { noteScriptCall } from '../commands/scripts/spread-scripts.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import { bindForScript, getScriptUser } from '../forwarding/bind-client.ts';
 import {
@@ -70,6 +71,12 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
   const callee = findCallee(client, call, group, guard);
   if (callee === 'parked') return 'parked';
   const { script, facts } = callee;
+  if (facts !== null) {
+    const { scanner, span } = call;
+    const name =
+      script !== null && isScriptText(id) ? script.digest : readScriptName(span.bytes, scanner);
+    noteScriptCall(client, name, facts, scanner, span.bytes);
+  }
   // `null` if the script needs no mirror, and runs as the proxy's own user.
   const kind = findMirrorKind(client, facts);
   const isGuarded =

@@ -2,7 +2,15 @@
 // and statistics.
 
 import type { LockScope } from './key-locks.ts';
-import type { Deadlines, Epoch, KeyTraffic, NodeAddress, SlowEntry } from '@undermoon/cluster-meta';
+import type {
+  CopiedKey,
+  SpreadScript,
+  Deadlines,
+  Epoch,
+  KeyTraffic,
+  NodeAddress,
+  SlowEntry,
+} from '@undermoon/cluster-meta';
 import type { ClientLimits } from '../options/client-limits.ts';
 import type { ClientFilter } from '../session/client-filter.ts';
 import { type DenialEntry, mergeDenied } from '../auth/denial-log.ts';
@@ -81,6 +89,9 @@ const KINDS = {
   'key-traffic': concat as ListQuery<KeyTraffic, { includeNames: boolean }>,
   /** UMCTL KEYSTATS SCAN: returns the keys that traffic sampling has seen, in the form that `parseKeyId` reads. */
   'sampled-keys': union as ListQuery<string>,
+  /** UMCTL KEYSTATS SPREAD. An event loop that cannot measure the keys of its scripts returns `null` as their entry. */
+  'copied-keys': concat as ListQuery<CopiedKey>,
+  'spread-scripts': concat as ListQuery<SpreadScript | null>,
   /** Applies the settings after CONFIG SET. */
   settings: ignore as Action<{ settings: LiveSettings }>,
   'client-limits': ignore as Action<{ limits: ClientLimits }>,

@@ -56,3 +56,9 @@ export function parseKeyId(id: string): StoredKey {
   const colon = id.indexOf(':');
   return { database: Number(id.slice(0, colon)), key: Buffer.from(id.slice(colon + 1), 'latin1') };
 }
+
+/** Like `formatKeyName`, for a name that is stored as Latin-1. */
+export function formatLatin1Key(name: string): string {
+  const head = Buffer.from(name.slice(0, NAME_BYTES_MAX), 'latin1');
+  return formatKeyName({ head, length: name.length, database: 0, slot: 0 }).key;
+}

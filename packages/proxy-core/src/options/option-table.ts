@@ -318,6 +318,15 @@ export const PROXY_OPTIONS = {
     isLimit: true,
     doc: 'Maximum total size of the commands that a client may queue between `MULTI` and `EXEC`.',
   },
+  borrowedBytesMax: {
+    type: 'int',
+    group: 'Clients',
+    default: 4_194_304,
+    min: 1,
+    unit: 'bytes',
+    isLimit: true,
+    doc: 'Maximum size of the values that one command may copy between shards. Other clients of those shards wait for about 0.1 s per MiB. A command that needs more gets `CROSSSLOT`.',
+  },
   transactionCommandsMax: {
     type: 'int',
     group: 'Clients',
@@ -559,8 +568,6 @@ export const PROXY_OPTIONS = {
 
 /** Limits that only tests change, through the option `internalLimits`. */
 export const INTERNAL_LIMITS = {
-  /** The size of the values that one shard may copy to another for a command. */
-  borrowedBytesMax: 67_108_864,
   /** How long INFO and other commands that clients send when they connect wait for a server that they do not need. */
   briefWaitMs: 250,
   /**

@@ -352,18 +352,21 @@ export const DELETE_RECORDS: Buffer = define(
 );
 
 /**
- * Returns the copies and, with `ARGV[2]`, their LFU counters; or the total size if that is above `ARGV[1]`. The other
- * arguments are the keys' modes. A copy is the remaining time to live, the expiry time and a payload. A key that only
+ * Returns the copies and, with `ARGV[2]`, their LFU counters; or, if their total size is above `ARGV[1]`, that
+ * and the index of the largest. The other arguments are the keys' modes. A copy is the remaining time to live, the expiry time and a payload. A key that only
  * gains an element has no payload, unless it has the wrong type.
  */
 export const LEND: Buffer = define(
   true,
   `
 local limit, size, copies, frequencies = tonumber(ARGV[1]), 0, {}, {}
+local largest, most = 0, 0
 for i = 2, #KEYS do
-  if ARGV[i + 1] == 'value' then size = size + ${measure('KEYS[i]', 'limit - size')} end
+  local own = ARGV[i + 1] == 'value' and ${measure('KEYS[i]', 'limit - size')} or 0
+  size = size + own
+  if own > most then largest, most = i - 2, own end
 end
-if size > limit then return size end
+if size > limit then return { ok = string.format('%d %d', size, largest) } end
 for i = 2, #KEYS do
   local key, mode, kind, ttl, at, payload = KEYS[i], ARGV[i + 1], call('TYPE', KEYS[i]).ok, 0, 0, ''
   if ARGV[2] == '1' then frequencies[i - 1] = tonumber(redis.pcall('OBJECT', 'FREQ', key)) or -1 end

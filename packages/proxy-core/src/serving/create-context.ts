@@ -13,6 +13,8 @@ import { PluginHost } from '../plugins/plugin-host.ts';
 import { hashScript } from '../forwarding/script-loading.ts';
 import { ScriptCache } from '../lua/script-cache.ts';
 import { SlowLog } from '../stats/slow-log.ts';
+import { CopiedKeys } from '../key-stats/copied-keys.ts';
+import { RecentCalls } from '../key-stats/seen-scripts.ts';
 import { TrafficSampler } from '../key-stats/traffic-sampler.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { MirroredUsers } from '../backend/mirrored-users.ts';
@@ -98,6 +100,8 @@ export function createInitialContext(
     redirects: new Redirects(),
     slowLog: new SlowLog(options.slowLog, numbers),
     sampler: new TrafficSampler(options.keySamplesPerSecond, randomInt(2 ** 31), parts.loop.nowMs),
+    copiedKeys: new CopiedKeys(),
+    recentCalls: new RecentCalls(),
     denialLog: new DenialLog(options.aclLogEntriesMax, numbers),
     loginThrottle: new LoginThrottle(options.clock, parts.logger, options.loginDelayMs),
     secondScanner: new RequestScanner(options.limits),

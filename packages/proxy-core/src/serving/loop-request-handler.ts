@@ -15,6 +15,7 @@ import type { LoopClients } from '../commands/local/client-directory.ts';
 import { encodeInvalidation } from '../commands/tracking/invalidation.ts';
 import type { AllLoops, Client, ProxyContext } from '../request/context.ts';
 import { clearScriptCache, recordScriptLoaded } from '../commands/scripts/script-broadcast.ts';
+import { findSpreadScripts } from '../commands/scripts/spread-scripts.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import { dropOldestHalfClosed } from './make-room.ts';
 import { countMovableClients, moveClients } from './move-clients.ts';
@@ -85,6 +86,9 @@ function createHandlers(parts: LoopParts): Handlers {
       sampler.recent.report(clock.monotonicMs(), includeNames),
     ]),
     'sampled-keys': sync((_, { sampler }) => sampler.recent.listKeys()),
+    'copied-keys': sync((_, { copiedKeys, loop }) => copiedKeys.listCostly(loop.nowMs)),
+    'spread-scripts': (_, respond) =>
+      void findSpreadScripts(getContext()).then((scripts) => respond(scripts ?? [null])),
     settings: sync(({ settings }, context) => applySettings(context, clients, settings)),
     'client-limits': sync(({ limits }, { limiter }) => limiter.setLimits(limits, clients.all())),
     deadlines: sync(({ deadlines }, { timeouts }) => void (timeouts.deadlines = deadlines)),

@@ -152,6 +152,7 @@ export function createSnapshot(
   own: NodeStats & Pick<ProxyStats, 'epoch' | 'plugins' | 'version' | 'certificateExpiresAt'>,
 ): ProxyStats {
   const { count, dedicated, pubsub } = source;
+  const costlyCopies = traffic.flatMap((each) => each.costlyCopies ?? []);
   return {
     ...own,
     uptimeSeconds: source.uptimeSeconds,
@@ -162,6 +163,7 @@ export function createSnapshot(
       startedTotal: count(counter.ATOMIC_COMMANDS),
       conflictsTotal: count(counter.ATOMIC_CONFLICTS),
       borrowedBytesTotal: count(counter.ATOMIC_BORROWED_BYTES),
+      ...(costlyCopies.length > 0 && { costlyCopyBytes: Math.max(...costlyCopies) }),
       stuck: traffic.flatMap(({ stuck = [] }) => stuck),
       unfit: traffic.flatMap(({ unfit = [] }) => unfit),
     },

@@ -49,6 +49,8 @@ export interface TrafficCounters {
   readonly waits?: readonly CommandWait[];
   readonly stuck?: readonly StuckTransaction[];
   readonly unfit?: readonly UnfitServer[];
+  /** The size of each key whose copies between shards cost much. */
+  readonly costlyCopies?: readonly number[];
 }
 
 /** The commands of one family that clients have sent to this proxy since it started. */

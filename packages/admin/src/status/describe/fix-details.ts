@@ -83,6 +83,8 @@ export interface FixDetails {
   BACKUP_STALE: Pick<BackupStatus, 'report'>;
   BACKUP_DAMAGED: Pick<BackupStatus, 'report'> & { needsReplay: boolean };
   CLIENTS_WAITING: { waitsFor: 'server' | 'link' | 'routes' };
+  /** The rule that would end the copies, `null` if there is none, or `undefined` if the keys are not known. */
+  LARGE_COPIES: { prefix?: string | null };
   ERROR_RATE_HIGH: CommonError;
   MIGRATION_DELAYED: { isHandedOver: boolean };
   MIGRATION_UNSUPPORTED: { legacyProxy: string; upgradedProxy: string };

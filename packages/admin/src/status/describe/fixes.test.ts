@@ -78,6 +78,7 @@ const VARIANTS: Record<string, readonly object[]> = {
     { settings: { 'repl-timeout': '60' }, needsRestart: true },
   ],
   RECEIPTS_DENIED: [{ user: 'default' }],
+  LARGE_COPIES: [{}, { prefix: null }, { prefix: 'jobs:' }],
   BACKLOG_SMALL: [{ size: '64mb' }],
   SHARD_SETTINGS_DIFFER: [{}, { name: 'databases' }],
   NO_PASSWORD: [{ setting: 'password' }],

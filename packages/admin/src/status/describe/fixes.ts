@@ -287,6 +287,13 @@ export const FIXES: { readonly [Code in ProblemCode]: Fix<Code> } = {
     "Wait. If it lasts, bring back any shard that is down: the broker's log names the proxy that it waits for",
   CANNOT_COMMIT: () =>
     'Give every server Redis 7 or later or Valkey, at least 16 databases, and the command or permission that the message names. Until then, give the keys of a command the same {tag}',
+  LARGE_COPIES: ({ cluster, prefix }, { cli }) => {
+    if (prefix === undefined)
+      return `To see the keys and the rule that would keep them together, run "${cli} status" with an operate token`;
+    return prefix === null
+      ? 'Give the keys that are used together the same {tag}, or move the application to database 1, which is on one shard'
+      : `Keep these keys on one shard with "${cli} cluster prefix add ${cluster} ${prefix}"`;
+  },
   LATENCY_HIGH: ({ cluster }, { cli }) =>
     `Run "${cli} slowlog ${cluster}", and stop the client that sends the slow commands. If there are none, check the CPU and the network of the shard's hosts`,
   MEMORY_HIGH: freeMemory,

@@ -9,6 +9,7 @@ import { listShards } from './shards.ts';
 import type { ProxyStatus } from '../snapshot.ts';
 import type { ErrorRate } from '../view.ts';
 import type { CommonError } from '../describe/fix-details.ts';
+import { findLargeCopies } from './large-copies.ts';
 import { findStuckTransactions } from './stuck-transactions.ts';
 import { findWaitingClients } from './waiting-clients.ts';
 
@@ -56,7 +57,7 @@ export function findTrafficProblems(
     COUNTS_MIN.slow,
   );
   const problems = hasOutage ? [] : findWaitingClients(proxies, cluster);
-  problems.push(...findStuckTransactions(proxies, cluster));
+  problems.push(...findStuckTransactions(proxies, cluster), ...findLargeCopies(proxies, cluster));
   if (errors !== null) {
     const types = rank(errors.rows, ({ type }) => [type]);
     const commonest = errors.rows.filter(({ type }) => type === types[0]);

@@ -13,6 +13,7 @@ import {
   type Call,
   type DirectPart,
   EMPTY,
+  failWith,
   LATER,
   type Part,
   type Response,
@@ -80,6 +81,8 @@ export interface AttemptOptions {
   readonly isAbandoned: () => boolean;
   /** Called with a key that had to be waited for. */
   readonly onContended: (key: string) => void;
+  /** Called before the home gets the copies of these keys. Returns the error if they are too large. */
+  readonly checkCopies: (keys: readonly string[], copies: Buffer) => Buffer | null;
   /** Called once the commands are committed and have their replies, which can be before all have run. With `error`, a shard has failed. */
   readonly onReplies: (error?: Buffer) => void;
 }
@@ -429,7 +432,13 @@ export class Attempt {
     lent: readonly Response[],
     copies: Buffer,
   ): Promise<Response> {
-    const { plan, context, refusedAtMs } = this.#options;
+    const { plan, context, checkCopies, refusedAtMs } = this.#options;
+    const borrowed = this.#listBorrowed();
+    const error = checkCopies(
+      borrowed.map(([key]) => key),
+      copies,
+    );
+    if (error !== null) return Promise.resolve(failWith('rejected', error));
     addToCounter(context.counters, ATOMIC_BORROWED_BYTES, copies.length);
     const versions = lent.map(({ dumpVersion = Infinity }) => dumpVersion);
     const dumpVersionMax = plan.returnsValues ? Math.min(...versions) : undefined;
@@ -444,7 +453,6 @@ export class Attempt {
     );
     // A lender whose clock has not reached that time is behind the home, which would refuse its copy again.
     const toleratesSkew = lent.some(({ atMs = 0 }) => atMs < refusedAtMs) || undefined;
-    const borrowed = this.#listBorrowed();
     const own = { borrowed, dumpVersionMax, frequencies, unsaved, toleratesSkew };
     return this.#sendPart(verb, home, { copies, redo: this.#joinRedo(home) }, own);
   }

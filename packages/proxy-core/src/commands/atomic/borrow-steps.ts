@@ -33,7 +33,10 @@ export async function lendKeys(server: Server, part: Part, countsUses: boolean):
   const reply = await call(server, encodeCall(scripts.LEND, part, keys, args), true);
   if (!Buffer.isBuffer(reply))
     return reply.status === 'unknown' ? { ...reply, status: 'later' } : reply;
-  if (reply[0] === 0x3a) return { status: 'large', size: Number(reply.toString('latin1', 1)) };
+  if (reply[0] === 0x2b) {
+    const [size = 0, largest = 0] = reply.toString('latin1', 1).split(' ').map(Number);
+    return { status: 'large', size, key: keys[largest] };
+  }
   const [copies, counters = EMPTY] = splitElements(reply);
   const frequencies = splitElements(counters).map((each) => Number(each.toString('latin1', 1)));
   const values = part.isRead ? [] : splitBulks(copies ?? EMPTY);

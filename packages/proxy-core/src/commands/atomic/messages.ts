@@ -147,7 +147,7 @@ export type Call = Omit<Request, 'cluster' | 'epoch'>;
  * - `busy`: `key` is locked. With `isStuck`, that may last.
  * - `later`: the shard cannot serve now. `error` is the reply if that lasts.
  * - `moved`: the proxy `address` has the slots. `spread`: no one server has them all.
- * - `large`: the lent keys have `size` bytes.
+ * - `large`: the lent keys have `size` bytes, and `key` is the largest.
  * - `rejected`: the proxy or its server has refused the commands with `error`.
  *
  * After `unknown`, the request may have had its effect.

@@ -1,5 +1,5 @@
 // Runs operations as one transaction, and learns from each attempt that a shard turns away.
-import { formatBytes, requireDefined, sleep } from '@undermoon/runtime';
+import { requireDefined, sleep } from '@undermoon/runtime';
 import {
   errorReply,
   execAbortReply,
@@ -12,6 +12,7 @@ import type { ProxyContext } from '../../request/context.ts';
 import { hasReadQueue } from '../../request/routes.ts';
 import { addToCounter, ATOMIC_CONFLICTS } from '../../stats/loop-counters.ts';
 import { Attempt, type AttemptOptions, type Failure, type Outcome } from './attempt.ts';
+import { checkCopies, refuseCopy } from './copy-costs.ts';
 import type { Operation } from './operation.ts';
 import { type Plan, planShares } from './plan.ts';
 import type { ShardLinks } from './shard-links.ts';
@@ -282,6 +283,7 @@ class BatchRun {
       isOver: this.#isOver,
       isAbandoned: this.#isAbandoned,
       onContended,
+      checkCopies: (keys, copies) => checkCopies(context, this.#commands, keys, copies),
       onReplies,
     });
   }
@@ -289,7 +291,8 @@ class BatchRun {
   /** Adapts the next attempt to a failure, or returns what ends the batch. */
   #learn(plan: Plan, { share, response }: Failure): { error: Buffer; mayHaveRun?: boolean } | null {
     const { status, key, size = 0 } = response;
-    const { options } = this.#coordinator.context;
+    const { context } = this.#coordinator;
+    const { options } = context;
     const error = response.error === undefined ? null : Buffer.from(response.error, 'latin1');
     if (status === 'rejected' || (status === 'unknown' && this.#isRead && size > 0))
       return { error: error ?? this.#error };
@@ -299,7 +302,7 @@ class BatchRun {
     if (status === 'large') {
       const before = this.#largest?.size ?? 0;
       const isTooLarge = plan.isHomeFree ? Math.min(size, before) > options.borrowedBytesMax : true;
-      if (isTooLarge) return { error: createTooLargeError(options.borrowedBytesMax) };
+      if (isTooLarge) return { error: refuseCopy(context, this.#commands, key, size) };
       if (size > before) this.#largest = { shard: share.shard, size };
     } else if (status === 'spread') for (const slot of share.slots) this.#spread.add(slot);
     else if (status === 'busy') {
@@ -342,10 +345,4 @@ class BatchRun {
     for (const { finish } of this.#operations) finish(result);
     return true;
   }
-}
-
-function createTooLargeError(bytesMax: number): Buffer {
-  return errorReply(
-    `CROSSSLOT the command would copy more than ${formatBytes(bytesMax)} between shards; use the same {tag} in its keys, or a single-slot database: redis://host:port/1`,
-  );
 }

@@ -17,6 +17,7 @@ import { readScriptName } from '../../lua/script-name.ts';
 import type { Client } from '../../request/context.ts';
 import { hashScript } from '../../forwarding/script-loading.ts';
 import { canBorrow, holdsPipeline } from '../../forwarding/script-misses.ts';
+import { noteScriptCall } from './spread-scripts.ts';
 import { Script } from '../../lua/script.ts';
 import type { ScriptFacts } from '../../lua/script-facts.ts';
 import { chooseMirror, chooseParts, needsEnvelope } from '../../lua/script-policy.ts';
@@ -71,13 +72,15 @@ export function chooseScriptPath(
   // What the analysis of the source has found, or `null` if the proxy lacks the source.
   let facts: ScriptFacts | null;
   let script: Script | null = null;
+  let name: string;
   if (isScriptText(id)) {
     // EVAL and EVAL_RO: only a source that was run recently is recognized without hashing it.
     script = scripts.findRun(bytes, scanner.argStart[1]!, scanner.argEnd[1]!);
     if (script === null) return 'slow';
     facts = script.facts;
+    name = script.digest;
   } else {
-    const name = readScriptName(bytes, scanner);
+    name = readScriptName(bytes, scanner);
     if (isFunctionCall(id)) {
       facts = functions.getFacts(client, group, name);
       // It may have writes that replicate inexactly.
@@ -88,6 +91,7 @@ export function chooseScriptPath(
       facts = script?.facts ?? null;
     } else return 'slow';
   }
+  if (facts !== null) noteScriptCall(client, name, facts, scanner, bytes);
   // A function's library can be replaced at any time.
   chosenScript.usesDeclaredKeysOnly = facts?.usesDeclaredKeysOnly === true && !isFunctionCall(id);
   const kind = findMirrorKind(client, facts);

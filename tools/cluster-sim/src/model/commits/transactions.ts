@@ -159,6 +159,7 @@ export class Transactions {
       isOver,
       isAbandoned: isOver,
       onContended: () => undefined,
+      checkCopies: () => null,
       onReplies: (error) =>
         void (transaction.outcome = error === undefined ? 'committed' : 'unknown'),
     });
