@@ -28,7 +28,7 @@ export interface ProxyFailure {
   readonly reason: string;
 }
 
-export interface QueryResults<T> {
+interface QueryResults<T> {
   readonly nodes: readonly NodeMeta[];
   readonly values: readonly T[];
   readonly failures: readonly ProxyFailure[];
