@@ -60,7 +60,7 @@ test.each([
   ['RESP3', null, 'redis.setresp(3)'],
   ['a user who may not call RESTORE', '+@all -@dangerous', ''],
 ])('random writes are undone, and then run once: %s', async (_, rules, first) => {
-  const random = seededRandom(chooseSeed());
+  const random = seededRandom(chooseSeed(process.env['PROXY_SEED']));
   const shards = await start();
   // The cluster port does not run a script again.
   const [cluster, standalone] = [await shards.connectToCluster(0), await shards.connect(1)];

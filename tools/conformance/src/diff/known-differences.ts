@@ -241,13 +241,17 @@ const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
     example: [['MULTI'], ['DBSIZE'], ['RENAME', 'a', 'b'], ['EXEC']],
   },
   {
-    name: 'a script that uses keys of several servers',
-    reason:
-      'A script runs on one server, so a write to a non-local key would be invisible to clients.',
+    name: 'a script with undeclared keys of several servers, in a transaction',
+    reason: 'It cannot run again with copies of those keys once the other commands have run.',
     request: /eval/i,
-    ours: /^-ERR Script attempted to access a non local key/,
+    ours: /-ERR Script attempted to access a non local key/,
     theirs: /^/,
-    example: [['EVAL', "return redis.call('GET', ARGV[1])", '1', 'a', 'b']],
+    example: [
+      ['MULTI'],
+      ['GET', 'a'],
+      ['EVAL', "return redis.call('GET', ARGV[1])", '1', 'a', 'b'],
+      ['EXEC'],
+    ],
   },
   {
     ...NOSCRIPT_WORDING,
