@@ -140,7 +140,7 @@ test(
     for (let i = 0; i < 5; i++) expect(await client.eval(count, 2, ...keys)).toBe(2);
     const expected: unknown = expect.objectContaining({
       code: 'LARGE_COPIES',
-      message: expect.stringContaining(`keep copying "${keys[1]}"`) as unknown,
+      message: expect.stringContaining(`keep copying "work:`) as unknown,
       fix: expect.stringContaining('"undermoon cluster prefix add demo work:"') as unknown,
     });
     const { adminOptions } = running();

@@ -9,7 +9,7 @@ const WAIT = { timeoutMs: 60_000 };
 const WRITE = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])";
 const READ = "return redis.call('EXISTS', KEYS[1], KEYS[2])";
 
-const running = useCluster(() => startIdleCluster({ shards: 1, sharding: false, spareProxies: 1 }));
+const running = useCluster(() => startIdleCluster({ shards: 1, sharding: false, spareProxies: 2 }));
 
 async function send(address: string | null, ...command: string[]) {
   await using client = await RawClient.connect(address ?? '');
