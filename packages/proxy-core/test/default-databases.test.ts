@@ -32,10 +32,9 @@ async function listDatabases(one: RawClient): Promise<string[]> {
 
 const DERIVED = "for i = 1, 8 do redis.call('rpush', KEYS[1] .. ':q' .. i, 1) end return 'done'";
 
-test('runs a script with derived keys in the database that the error in database 0 names', async () => {
+test('runs a script with derived keys in any database', async () => {
   const args = [DERIVED, '1', 'tasks'];
-  expect(await send('EVAL', ...args)).toMatch(/single-slot database.* redis:\/\/host:port\/1\b/);
-  for (const database of ['1', '15']) {
+  for (const database of ['0', '1', '15']) {
     expect(await send('SELECT', database)).toBe('OK');
     expect(await send('EVAL', ...args)).toBe('done');
   }
