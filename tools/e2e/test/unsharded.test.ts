@@ -85,8 +85,8 @@ it(
     await using replica = await RawClient.connect(others[0]!.standaloneAddress);
     await using spare = await RawClient.connect(others[1]!.standaloneAddress);
     await cluster.killHost(master, WAIT);
-    expect(await replica.command('EVAL', WRITE, '2', 'a', 'b')).toHaveProperty('value', 4);
-    expect(await spare.command('EVAL', WRITE, '2', 'a', 'b')).toHaveProperty('value', 5);
+    expect(await replica.command('EVAL', WRITE, '2', 'a', 'b')).toHaveProperty('value', 5);
+    expect(await spare.command('EVAL', WRITE, '2', 'a', 'b')).toHaveProperty('value', 6);
 
     await broker.changeClusterConfig(name, { sharding: true });
     for (const client of [replica, spare])
