@@ -2,8 +2,7 @@
 import { hash, randomBytes } from 'node:crypto';
 import { chooseSeed, seededRandom } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
-import { A, ask, B, C, D, type Line, NEXT_TO_A, REPLICATED, useFourShards } from './four-shards.ts';
-import { TWO_EACH } from './shards.ts';
+import { A, ask, B, C, D, type Line, NEXT_TO_A, useFourShards } from './four-shards.ts';
 
 const { servers, start, expectNoRecords } = useFourShards();
 
@@ -204,21 +203,4 @@ test('a write to a large key that has no inverse is refused, or is remembered', 
     refusal,
     '3',
   ]);
-});
-
-test('a script that keeps to a prefix rule drops its journal, until it misses a key', async () => {
-  const shards = await start({}, []);
-  // The rule is in the slot of the key that it spells.
-  await shards.sendMetadata(TWO_EACH, {
-    config: [...REPLICATED.config, ['key_prefixes', `${A}*`]],
-  });
-  const client = await shards.connect(0);
-  const source = "redis.call('INCR', KEYS[1]) return redis.call('INCR', ARGV[1])";
-  const run = (key: string): Line => ['EVAL', source, '1', `${A}:count`, key];
-  await client.query(...Array.from({ length: 256 }, () => run(`${A}:job`)));
-  await ask(servers[0]!, 'CONFIG RESETSTAT');
-  expect(await client.query(run(`${A}:job`))).toEqual(['257']);
-  expect(String(await ask(servers[0]!, 'INFO commandstats'))).not.toContain('pexpiretime');
-  expect(await client.query(run(D))).toEqual([expect.stringContaining('kept its earlier writes')]);
-  expect(await client.query(run(D), `GET ${A}:count`)).toEqual(['1', '259']);
 });

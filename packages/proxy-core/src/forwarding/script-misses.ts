@@ -4,7 +4,6 @@
 //
 // Holding those commands back costs a client that pipelines a round trip for each script. So that is done only while a
 // script is new, and once it has missed a key.
-import type { CommandFrame } from '@undermoon/commands';
 import { parseMiss } from '../lua/script-guard.ts';
 import type { Script } from '../lua/script.ts';
 import type { Client, ProxyContext } from '../request/context.ts';
@@ -12,11 +11,8 @@ import { hasOneShard } from '../routing/routing-table.ts';
 import { findPath } from './find-path.ts';
 import { isSharded } from './shard-slots.ts';
 
-const DIGIT_ZERO = 0x30;
 /** The number of calls for which a script is new. */
 const TRIAL_CALLS = 16;
-/** The number of calls on the keys of a prefix rule after which a script counts as keeping to them. */
-const SETTLING_CALLS = 256;
 
 /** Checks whether a client's scripts can get copies of the keys that they miss. */
 export function canBorrow(client: Client): boolean {
@@ -30,24 +26,6 @@ export function holdsPipeline(client: Client, script: Script): boolean {
   const isWary =
     client.isAlone || script.heldCount < TRIAL_CALLS || hasMissed(client.context, script);
   return isWary && canBorrow(client);
-}
-
-/**
- * Counts a call of a script that has not missed a key, and checks whether it can do without the journal. That would double
- * a queue's time on the server, and a prefix rule says that an application's keys are all in one slot.
- */
-export function isSettled(
-  { placement }: ProxyContext,
-  script: Script,
-  { argc, argStart, argEnd }: CommandFrame,
-  bytes: Buffer,
-): boolean {
-  const hasKeys = argc > 3 && bytes[argStart[2] ?? 0] !== DIGIT_ZERO;
-  const isPlaced =
-    hasKeys && placement.findPrefix(bytes, argStart[3] ?? 0, argEnd[3] ?? 0) !== null;
-  if (isPlaced && script.placedCount === SETTLING_CALLS) return true;
-  if (isPlaced) script.placedCount++;
-  return false;
 }
 
 /** Checks whether a script has missed a key since the cluster's prefix rules last changed. */

@@ -28,7 +28,7 @@ import { isInCluster } from '../request/routes.ts';
 import { isPeerProxy } from './escaped-errors.ts';
 import { getGuardMode, confinesDatabases, getGuardSlots } from './own-slots.ts';
 import { ensureScriptLoaded } from './script-loading.ts';
-import { hasMissed, isSettled } from './script-misses.ts';
+import { hasMissed } from './script-misses.ts';
 import { ARRAY_MARKER, BULK_MARKER } from '../protocol/resp-bytes.ts';
 
 const CRLF = Buffer.from('\r\n');
@@ -85,12 +85,7 @@ export function encodeScriptCall(
   }
   if ((parts & PART.GUARD) !== 0 && slots?.startsWith(ALL_SLOTS) === false) {
     const hasCopies = route.nonce?.startsWith(HAS_COPIES) === true;
-    const isLikelyToMiss = hasCopies || hasMissed(context, script);
-    parts |= chooseUndoParts(script.facts, user, isLikelyToMiss);
-    // A miss inside a transaction may go unnoticed.
-    const maySettle = (parts & PART.UNDO) !== 0 && !isLikelyToMiss && route.needsText !== true;
-    if (maySettle && isSettled(context, script, call.scanner, call.span.bytes))
-      parts |= PART.SKIPS_JOURNAL;
+    parts |= chooseUndoParts(script.facts, user, hasCopies || hasMissed(context, script));
   }
   // `text` is for EVAL, and `loadedText` for SCRIPT LOAD. If they are a shared runner that does not contain the script,
   // `source` passes it as one more argument. `origin` identifies the client's script, in case the call is resent.

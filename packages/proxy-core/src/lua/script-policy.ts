@@ -33,8 +33,6 @@ export const PART = {
   IGNORES_REPLIES: 512,
   /** The script is refused rather than going on after a write that cannot be undone. */
   SAVES_ALL: 1024,
-  /** The script is stopped, but its writes stay. See `isSettled` in `forwarding/script-misses.ts`. */
-  SKIPS_JOURNAL: 2048,
 } as const;
 
 /** Which scripts need the guard on a server. 'undeclared' means those that seem to use keys outside `KEYS`. */

@@ -7,7 +7,6 @@ export class Script {
   readonly body: Buffer;
   /** See `forwarding/script-misses.ts`. */
   heldCount = 0;
-  placedCount = 0;
   missedWithRules: string | null = null;
   #facts: ScriptFacts | null = null;
 

@@ -50,7 +50,7 @@ export function listUndoValues(
   const includeFor = (file: string, names: string[]): string =>
     include(file, select(names).length > 0);
   return {
-    CREATE_JOURNAL: () => include(CREATE_JOURNAL_LUA, !has(PART.SKIPS_JOURNAL)),
+    CREATE_JOURNAL: () => include(CREATE_JOURNAL_LUA),
     CREATE_UNDO: () => include(CREATE_UNDO_LUA, has(PART.UNDO)),
     DESCRIBE_STOP: () => include(DESCRIBE_STOP_LUA),
     EXPIRY_WRITES: () => quote(select(EXPIRY_WRITES)),
@@ -68,7 +68,6 @@ export function listUndoValues(
     SAVE_ELEMENTS: () => include(SAVE_ELEMENTS_LUA, has(PART.RESTRICTED)),
     SAVED_BYTES_MAX: () => SAVED_BYTES_MAX,
     SAVES_ALL: () => has(PART.SAVES_ALL),
-    SKIPS_JOURNAL: () => has(PART.SKIPS_JOURNAL),
     SMALL_BYTES_MAX: () => SMALL_BYTES_MAX,
     STREAM_WRITES: () => quote(select(STREAM_WRITES)),
     STRING_WRITES: () => quote(select(STRING_WRITES)),

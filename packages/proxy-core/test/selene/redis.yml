@@ -56,7 +56,6 @@ globals:
   SAVES_ALL: { any: true }
   SAVE_ELEMENTS: { any: true }
   SHADOWED_NAMES: { any: true }
-  SKIPS_JOURNAL: { any: true }
   SLOT_COUNT: { any: true }
   SMALL_BYTES_MAX: { any: true }
   STREAM_WRITES: { any: true }

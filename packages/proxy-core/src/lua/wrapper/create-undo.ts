@@ -5,12 +5,12 @@
 // catches or returns from then on, its reply is the guard's error.
 export const CREATE_UNDO_LUA: string = `
 local base, slots = ...
-local undo, journal, stop, hasWritten = { protocol = 2 }, nil, nil, false
+local undo, journal, stop = { protocol = 2 }, nil, nil
 
 -- reason is the guard's error, or nil for a missed key.
 local function halt(reason)
   if not stop then
-    local isUndone = not hasWritten and (not journal or journal.undo())
+    local isUndone = not journal or journal.undo()
     stop = { reason = reason, isUndone = isUndone, callsLeft = isUndone and 1000 or 0, keys = {} }
   end
   if reason then
@@ -26,9 +26,6 @@ end
 
 local function createCall(run)
   return function(command, ...)
-    if hasWritten and not stop then
-      return run(command, ...)
-    end
     local name = type(command) == 'string' and string.lower(command) or 'command'
     local isRead = string.find(UNCHANGING_COMMANDS, ' ' .. name .. ' ', 1, true)
     if stop then
@@ -39,8 +36,7 @@ local function createCall(run)
         return not string.find(name, 'pop') and 0
       end
     end
-    hasWritten = hasWritten or SKIPS_JOURNAL and not isRead
-    if SKIPS_JOURNAL or isRead and (stop or not (journal and journal.isWaiting)) then
+    if isRead and (stop or not (journal and journal.isWaiting)) then
       return run(command, ...)
     end
     journal = journal or (CREATE_JOURNAL)(base, slots, undo)
