@@ -2,6 +2,7 @@
 // that hides the name of a command gets a mirror that denies it. `mirror-rules.ts` explains mirrors.
 import { Buffer } from 'node:buffer';
 import { COMMAND_FLAG, COMMAND_NAMES, hasFlag } from '@undermoon/commands';
+import { isInstance } from '@undermoon/runtime';
 import type { Identifier, Node } from 'luaparse';
 import { COPYING_READ } from '../protocol/copying-read.ts';
 import { type ApiCall, findApiCalls, getApiField } from './api-calls.ts';
@@ -122,7 +123,7 @@ function inspect<T>(code: string, read: (tree: SyntaxTree) => T): T | null {
   try {
     return read(new SyntaxTree(code));
   } catch (error) {
-    if (error instanceof SyntaxError || error instanceof RangeError) return null;
+    if (isInstance(error, SyntaxError) || isInstance(error, RangeError)) return null;
     throw error;
   }
 }

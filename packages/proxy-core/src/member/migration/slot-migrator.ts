@@ -26,7 +26,7 @@ import {
   type MigrationVerb,
   MigrationDestination,
 } from './migration-destination.ts';
-import { PrefixMover } from '../prefixes/prefix-mover.ts';
+import { PrefixMover } from './prefix-mover.ts';
 
 /** Replaces the names of keys in a migration's status. */
 const HIDDEN_KEY = 'a key (named in the log of the source proxy)';

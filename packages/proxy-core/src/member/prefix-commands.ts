@@ -10,11 +10,11 @@ import {
 } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
 import { hasSlot, KeyPlacement } from '@undermoon/slots';
-import { decodeArg, writeError } from '../../control/command-args.ts';
-import type { ControlCall } from '../../control/control-state.ts';
-import { errorReply } from '../../protocol/replies.ts';
-import { findLocalRanges } from '../../routing/departures.ts';
-import type { ControlState } from '../member-state.ts';
+import { decodeArg, writeError } from '../control/command-args.ts';
+import type { ControlCall } from '../control/control-state.ts';
+import { errorReply } from '../protocol/replies.ts';
+import { findLocalRanges } from '../routing/departures.ts';
+import type { ControlState } from './member-state.ts';
 
 /** Each takes a quarter of a second. */
 const SCAN_STEPS_MAX = 6;

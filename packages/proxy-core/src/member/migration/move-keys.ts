@@ -110,7 +110,7 @@ async function sendAll(
     if (result.ok) return result.value;
     const [name, key] = commands[i] ?? [];
     const subject =
-      key instanceof Uint8Array ? ` ${quoteKey(Buffer.from(key).toString('latin1'))}` : '';
+      typeof key === 'object' ? ` ${quoteKey(Buffer.from(key).toString('latin1'))}` : '';
     const message = `${String(name)}${subject} failed on ${server.address}: ${result.message}`;
     throw new MoveError(isLasting(result) ? 'REJECTED' : 'INTERRUPTED', message);
   });

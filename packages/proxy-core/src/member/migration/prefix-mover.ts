@@ -18,8 +18,8 @@ import { hasSlot, KeyPlacement } from '@undermoon/slots';
 import type { QueryLoops } from '../../event-loop/loop-request.ts';
 import { findLocalRanges } from '../../routing/departures.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
-import type { MigrationContext } from '../migration/migration-context.ts';
-import { findReplicasBehind } from '../migration/replicas-behind.ts';
+import type { MigrationContext } from './migration-context.ts';
+import { findReplicasBehind } from './replicas-behind.ts';
 import { readServerRun } from '../replication/server-queries.ts';
 import { copyKeys, deleteKeys, type KeySelection, MoveError } from './move-keys.ts';
 
