@@ -169,7 +169,8 @@ it('an import waits for a change of the prefixes, and fails if one begins later'
   const reads = vi.spyOn(broker, 'cluster');
   onTestFinished(() => reads.mockRestore());
   const loading = load(['jobs.rdb'], { broker, onConflict: 'replace' });
-  await until('the import asks again', () => reads.mock.calls.length > 1);
+  // An import that did not wait would be stuck on the paused master instead of asking again.
+  await expect.poll(() => reads.mock.calls.length, { timeout: 20_000 }).toBeGreaterThan(1);
   await master.call('CLIENT', 'UNPAUSE');
   await Promise.all([adding, loading]);
   expect([await master.dbsize(), await db0!.mget(JOBS)]).toEqual([JOBS.length, JOBS]);
