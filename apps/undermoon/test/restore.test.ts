@@ -151,7 +151,7 @@ it('restores each side of a change of the prefixes, into a cluster with either r
   expect(await restore(after, true, JOBS.slice(0, 10))).toBe(true);
 }, 120_000);
 
-it('an import waits for a change of the prefixes, and fails if one begins later', async () => {
+it('an import waits for a change of the prefixes, and keeps a later one from beginning', async () => {
   const source = await createSource('jobs', setJobs);
   const { nodes } = (await cluster.brokerClient.cluster('demo'))!;
   const { address } = nodes.find(({ slots }) =>
@@ -176,14 +176,19 @@ it('an import waits for a change of the prefixes, and fails if one begins later'
   expect([await master.dbsize(), await db0!.mget(JOBS)]).toEqual([JOBS.length, JOBS]);
 
   await db0!.flushall();
-  let removing: Promise<unknown> | undefined;
+  const stop = new AbortController();
+  const inSync = Promise.withResolvers<unknown>();
   const onProgress = ({ type }: ImportEvent): void => {
-    if (type === 'in-sync') removing = changeKeyPrefixes({ ...admin, remove: ['jobs:'] });
+    if (type === 'in-sync') inSync.resolve(null);
   };
-  await expect(importData({ ...admin, source, onProgress })).rejects.toThrow(
-    /its key prefixes.*do not switch clients/,
+  const importing = importData({ ...admin, source, signal: stop.signal, onProgress });
+  await Promise.race([inSync.promise, importing]);
+  await expect(changeKeyPrefixes({ ...admin, remove: ['jobs:'] })).rejects.toThrow(
+    /stay as they were: .*an import or a restore is writing/,
   );
-  await removing;
+  stop.abort();
+  await importing;
+  expect(await db0!.mget(JOBS)).toEqual(JOBS);
 }, 120_000);
 
 it('merges files into a cluster that has data, unless two have the same key', async () => {

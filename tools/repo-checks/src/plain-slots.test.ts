@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 
 // Code that takes `keySlot` for the slot of a cluster's key ignores the prefix rules, and can delete that key.
 test('only these files compute slots without a KeyPlacement', () => {
-  const sources = [':/packages/*/src/*', ':/apps/*/src/*', ':!:/packages/slots', ':!:/*.test.ts'];
+  const sources = [':/packages/*/src/*', ':/apps/*/src/*', ':/!packages/slots', ':/!*.test.ts'];
   const args = [
     'grep',
     '--untracked',

@@ -82,12 +82,26 @@ export async function withLeasedTarget<T>(
     acquireTarget(context, options, kind),
   );
   try {
-    lease.endOnFailure((ended) => watchPrefixes(() => target.masters(), ended));
+    const masters = (): Promise<readonly NodeMeta[]> => fetchLeasedMasters(context, target);
+    lease.endOnFailure((ended) => watchPrefixes(masters, ended));
     await checkConflicts(target, options);
-    return await work({ ...target, lease });
+    return await work({ ...target, masters, lease });
   } finally {
     await lease.release();
   }
+}
+
+/** A master refuses a change of the prefixes while it sees the lease, so only one that has got past that ends the import. */
+async function fetchLeasedMasters(
+  { broker }: Context,
+  { name, placement }: ImportTarget,
+): Promise<readonly NodeMeta[]> {
+  const cluster = await broker.cluster(name);
+  if (cluster === null) throw new AdminError('IMPORT', `cluster ${name} not found`);
+  const { prefixChange, ...config } = cluster.config;
+  const checked = prefixChange?.phase === 'deleting' ? cluster : { ...cluster, config };
+  checkPrefixes(checked, { keyPrefixes: placement.prefixes });
+  return listMasters(cluster);
 }
 
 /** The prefixes are read again with the lease, so any later change can see that on the masters. */

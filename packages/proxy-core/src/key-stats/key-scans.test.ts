@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { ok } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
+import { KeyPlacement } from '@undermoon/slots';
 import { expect, test } from 'vitest';
 import { MemoryTally } from './memory-tally.ts';
 import { KeyScans } from './key-scans.ts';
@@ -13,7 +14,8 @@ const SIZES = { a: 10, b: 20, c: 30, d: 40 } as Record<string, number>;
 /** Scans a server with four keys, one per step of 1 ms. */
 function createScans() {
   let nowMs = 0;
-  const scanner: Pick<MemoryScanner, 'step' | 'measure'> = {
+  const scanner: Pick<MemoryScanner, 'step' | 'measure' | 'getPlacement'> = {
+    getPlacement: () => new KeyPlacement([]),
     async step(_, cursor, onKey) {
       const [name, bytes] = Object.entries(SIZES)[Number(cursor)]!;
       onKey?.({ database: 0, key: Buffer.from(name), bytes });

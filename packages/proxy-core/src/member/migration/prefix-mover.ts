@@ -12,6 +12,7 @@ import {
   type SettledMaster,
 } from '@undermoon/cluster-meta';
 import { redactKeys } from '@undermoon/migration/internal';
+import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { getErrorMessage, sleep, withDeadline } from '@undermoon/runtime';
 import { hasSlot, KeyPlacement } from '@undermoon/slots';
@@ -26,6 +27,7 @@ import { copyKeys, deleteKeys, type KeySelection, MoveError } from './move-keys.
 /** How long a request waits for its step. A broker waits for a second. */
 const REPLY_MS = 400;
 const POLL_MS = 10;
+const IMPORT_CLIENT = / name=um-(?:lease|copy)-import-/;
 /** A server needs seconds to dump or restore a large value. */
 const COMMAND_TIMEOUT_MS = 60_000;
 
@@ -141,12 +143,17 @@ export class PrefixMover {
       throw new MoveError('INTERRUPTED', `${server} has not synced its AOF`);
   }
 
-  async #settle({ step, server }: Work): Promise<void> {
+  async #settle({ step, server, client }: Work): Promise<void> {
     // Old copies would become real keys in their new slots, and their cleanup would delete the ones that arrive.
     const record = await this.#context.getStore(server).read();
     if (!record.ok) throw new MoveError('INTERRUPTED', `${server}: ${record.message}`);
     if (record.value.length > 0)
       throw new MoveError('REJECTED', `${server} is still cleaning up after a slot migration`);
+    // An import writes to the servers directly. It reads the rules again once it has a connection to each.
+    const clients = await client.request(['CLIENT', 'LIST', 'TYPE', 'normal']);
+    if (!clients.ok) throw new MoveError('INTERRUPTED', `${server}: ${clients.message}`);
+    if (IMPORT_CLIENT.test(getReplyText(clients.value) ?? ''))
+      throw new MoveError('REJECTED', `an import or a restore is writing to ${server}`);
     if (step.kind === 'settle' && !(await this.#context.settle(server)))
       throw new MoveError('INTERRUPTED', `${server} has commands or transactions in progress`);
   }
