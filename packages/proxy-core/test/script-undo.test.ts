@@ -121,6 +121,15 @@ test.each<[string, Line]>([
   ).toEqual([`[${ids.toReversed().join(' ')}]`, ...ids.map(() => (isShared ? '21' : '11'))]);
 });
 
+test('a script that has kept to a hash tag still runs again for a key without one', async () => {
+  const client = await (await start()).connect(0);
+  const source = "redis.call('INCR', KEYS[1]) return redis.call('INCR', ARGV[1])";
+  const tagged: Line = ['EVAL', source, '1', `{${A}}count`, `{${A}}other`];
+  await client.query(...Array.from({ length: 20 }, () => tagged));
+  const plain: Line = ['EVAL', source, '1', A, D];
+  expect(await client.query('PING', plain, plain, `GET ${A}`)).toEqual(['PONG', '1', '2', '2']);
+});
+
 test('a script finds many keys in one attempt, and publishes once', async () => {
   const shards = await start();
   const [client, listener] = [await shards.connect(0), await shards.connect(0)];

@@ -16,7 +16,7 @@ import {
   requireScript,
 } from '../commands/scripts/script-calls.ts';
 import { holdScript } from '../commands/scripts/held-call.ts';
-import { canBorrow, holdsPipeline } from '../forwarding/script-misses.ts';
+import { canBorrow, classifyKeys, countHeld, holdsPipeline } from '../forwarding/script-misses.ts';
 import { noteScriptCall } from '../commands/scripts/spread-scripts.ts';
 import { queueForwarded } from '../commands/transactions/queue-commands.ts';
 import { bindForScript, getScriptUser } from '../forwarding/bind-client.ts';
@@ -95,6 +95,7 @@ export function sendScript(client: Client, call: ScriptCall, slot: number): Prog
   // Switch the client to the backend connections of the user that runs the script.
   const error = bindForScript(client, kind);
   if (error !== null) return error === 'parked' ? error : reject(client, id, error);
+  if (held !== null) countHeld(held, classifyKeys(context, call.scanner, call.span.bytes));
   // Without declared keys, the right server is found by trial.
   if (isGuarded && call.isKeyless) {
     if (parkForEarlierCommands(client)) return 'parked';
@@ -132,7 +133,9 @@ function findHeldScript(
   }
   if (script === null || script.facts.usesDeclaredKeysOnly) return null;
   // The input waits for a script without keys anyway.
-  return (isKeyless ? canBorrow(client) : holdsPipeline(client, script)) ? script : null;
+  if (isKeyless) return canBorrow(client) ? script : null;
+  const keys = classifyKeys(client.context, scanner, span.bytes);
+  return holdsPipeline(client, script, keys) ? script : null;
 }
 
 /** Finds the script or function of a call. Returns 'parked' if the client was parked while the source is looked up. */

@@ -1,12 +1,16 @@
 import type { Buffer } from 'node:buffer';
+import type { KeyPlacement } from '@undermoon/slots';
 import { analyzeScript, type ScriptFacts } from './script-facts.ts';
+
+/** Whether the keys of a call are likely to be in one slot. */
+export type Keys = 'together' | 'apart';
 
 /** A client's script. It is analyzed once, when that is first needed. */
 export class Script {
   readonly digest: string;
   readonly body: Buffer;
   /** See `forwarding/script-misses.ts`. */
-  heldCount = 0;
+  trial: ({ readonly placement: KeyPlacement } & Record<Keys, number>) | null = null;
   missedWithRules: string | null = null;
   #facts: ScriptFacts | null = null;
 

@@ -16,7 +16,6 @@ export function holdScript(
   script: Script,
 ): HeldScript {
   const call = Buffer.from(bytes.subarray(start, end));
-  script.heldCount++;
   return (reply) => {
     const rerun = createRerun(client, script, call);
     const next = rerun(reply);

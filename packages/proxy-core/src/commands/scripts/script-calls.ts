@@ -16,7 +16,7 @@ import type { Transaction } from '../../session/transaction.ts';
 import { readScriptName } from '../../lua/script-name.ts';
 import type { Client } from '../../request/context.ts';
 import { hashScript } from '../../forwarding/script-loading.ts';
-import { canBorrow, holdsPipeline } from '../../forwarding/script-misses.ts';
+import { canBorrow, classifyKeys, holdsPipeline } from '../../forwarding/script-misses.ts';
 import { noteScriptCall } from './spread-scripts.ts';
 import { Script } from '../../lua/script.ts';
 import type { ScriptFacts } from '../../lua/script-facts.ts';
@@ -102,7 +102,11 @@ export function chooseScriptPath(
     needsOrderChecks(context.table) && needsEnvelope(id, facts) ? 'envelope' : 'unchanged';
   // Without the source, the call can be forwarded only if it needs neither a mirror nor the guard.
   if (facts === null) return kind === null && guard === 'none' ? path : 'slow';
-  if (script !== null && holdsPipeline(client, script)) return 'slow';
+  if (
+    script?.facts.usesDeclaredKeysOnly === false &&
+    holdsPipeline(client, script, classifyKeys(context, scanner, bytes))
+  )
+    return 'slow';
   // Another proxy wraps scripts itself. See `sendScript` for functions.
   if (group.isProxy && !isFunctionCall(id)) return path;
   // `chooseParts` returns the parts of the Lua wrapper that the script needs. 0 means that it needs no wrapper.

@@ -3,7 +3,7 @@
 import { isScript, isScriptText } from '@undermoon/commands';
 import { requireDefined } from '@undermoon/runtime';
 import { hashScript } from '../../forwarding/script-loading.ts';
-import { holdsPipeline, noteMiss } from '../../forwarding/script-misses.ts';
+import { countHeld, holdsPipeline, noteMiss } from '../../forwarding/script-misses.ts';
 import { splitBulks } from '../atomic/messages.ts';
 import { createRerun } from '../atomic/script-rerun.ts';
 import { getScriptUser } from '../../forwarding/bind-client.ts';
@@ -110,8 +110,8 @@ function findRerun(client: Client, commands: readonly AtomicCommand[]): Rerun | 
   const body = requireDefined(splitBulks(command.bytes)[1]);
   const { scripts } = client.context;
   const script = scripts.findRun(body, 0, body.length) ?? scripts.addRun(hashScript(body), body);
-  if (!holdsPipeline(client, script)) return null;
-  script.heldCount++;
+  if (!holdsPipeline(client, script, 'apart')) return null;
+  countHeld(script, 'apart');
   return createRerun(client, script, command.bytes);
 }
 
