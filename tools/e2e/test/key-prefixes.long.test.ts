@@ -4,12 +4,19 @@ import type { LocalCluster } from '@undermoon/local-cluster';
 import { keySlot } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { untilHealthy } from '../src/cluster-state.ts';
-import { crashHost, getProxy, reviveAll, startIdleCluster } from '../src/test-cluster.ts';
+import { crashHost, getProxy, pauseAll, reviveAll, startIdleCluster } from '../src/test-cluster.ts';
 import { connect, countUp, expectStored, hasSlot } from './prefix-fixture.ts';
 import { useCluster } from './use-cluster.ts';
 
 const PHASES = ['pausing', 'copying', 'deleting'] as const;
-const VICTIMS = ['broker', 'source', 'destination', 'source proxy', 'destination proxy'] as const;
+const VICTIMS = [
+  'broker',
+  'source',
+  'destination',
+  'source proxy',
+  'destination proxy',
+  'frozen source',
+] as const;
 const KEYS = Array.from({ length: 40_000 }, (_, index) => `jobs:stored:${index}`);
 const COUNTERS = Array.from({ length: 6 }, (_, index) => `jobs:counter:${index}`);
 
@@ -59,9 +66,9 @@ test.each(VICTIMS.flatMap((victim) => PHASES.map((phase) => [victim, phase] as c
     if (victim === 'broker') await cluster.broker.restart({ keepData: true });
     else if (victim.endsWith('proxy')) await host.restart();
     else {
-      await crashHost(host);
-      // The change must end without that host.
-      await expect.poll(readPhase).toBeUndefined();
+      await (victim === 'frozen source' ? pauseAll([...host.redis, host]) : crashHost(host));
+      // The change must end without that host, and before a command to it would time out.
+      await expect.poll(readPhase, { timeout: 40_000 }).toBeUndefined();
       await reviveAll([...host.redis, host]);
     }
     await expect.poll(readPhase).toBeUndefined();

@@ -38,6 +38,8 @@ export class PrefixMover {
   /** The last step. It ends when another takes its place. */
   #running: { readonly name: string; readonly result: Promise<PrefixStepResult> } | null = null;
   #stepCount = 0;
+  /** The connections to other proxies' servers, which only read. One of them may be frozen. */
+  readonly #sources = new Set<RedisControlClient>();
 
   constructor(context: MigrationContext, queryLoops: QueryLoops) {
     this.#context = context;
@@ -57,6 +59,7 @@ export class PrefixMover {
     const name = JSON.stringify(step);
     if (this.#running?.name !== name) {
       const number = ++this.#stepCount;
+      for (const source of this.#sources) source.destroy();
       // A deletion must not overtake the last writes of a copy.
       const previous = this.#running?.result ?? Promise.resolve();
       this.#running = { name, result: previous.then(() => this.#run(step, number)) };
@@ -87,6 +90,8 @@ export class PrefixMover {
         pendingMax: Infinity,
       });
       clients.push(client);
+      if (!step.masters.includes(server)) this.#sources.add(client);
+      checkWanted();
       await client.connect();
       return [client, await readRunId(client)];
     };
@@ -116,6 +121,7 @@ export class PrefixMover {
       };
     } finally {
       for (const client of clients) client.destroy();
+      this.#sources.clear();
     }
   }
 
