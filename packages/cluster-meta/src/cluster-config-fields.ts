@@ -120,7 +120,9 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
   field('sharding', 'sharding', BOOLEAN, {
     doc: 'Distributes database 0 over the shards. With false, the cluster is limited to one shard, and database 0 behaves as on a single server for clients of the standalone port.',
     findRisk: (_before, { sharding }) =>
-      sharding ? 'In database 0, scripts with keys in different slots will fail.' : null,
+      sharding
+        ? 'In database 0, cluster clients will need a hash tag for keys that they use together, and other clients will be slower across shards.'
+        : null,
   }),
   field('durability', 'durability', oneOf(DURABILITIES), {
     doc: 'When a write is acknowledged. async does not wait for replicas; replicated waits for every in-sync replica, if there is one; replicated_strict fails without one.',

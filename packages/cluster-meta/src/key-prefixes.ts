@@ -40,7 +40,7 @@ export function findPrefixProblem(prefixes: readonly string[]): string | null {
   if (prefixes.length > PREFIXES_MAX) return `a cluster can have at most ${PREFIXES_MAX} prefixes`;
   for (const prefix of prefixes) {
     if (!isKeyPrefix(prefix))
-      return `${quote(prefix)} is not a prefix: use 1 to 128 printable ASCII characters other than {}*?[]\\`;
+      return `${quote(prefix)} is not a prefix: use 1 to 128 printable ASCII characters other than spaces and {}*?[]\\`;
     if (prefix.startsWith(RESERVED_KEY_PREFIX) || RESERVED_KEY_PREFIX.startsWith(prefix))
       return `${quote(prefix)} overlaps the reserved prefix ${RESERVED_KEY_PREFIX}`;
     const longer = prefixes.find((other) => other !== prefix && other.startsWith(prefix));

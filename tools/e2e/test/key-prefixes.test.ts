@@ -60,7 +60,9 @@ test('a rule moves its keys under load, and so does its removal', SLOW, async ()
   expect(plan).toMatchObject({ changes: [{ prefix: 'jobs:', master: address, state: 'adding' }] });
   if (!plan.isEstimate) expect(plan.movedKeys).toBe(all.length - tagged.length - own.length);
 
-  await changeKeyPrefixes({ ...getOptions(), add: ['jobs:'] });
+  await changeKeyPrefixes({ ...getOptions(), add: ['jobs:counter:'] });
+  const rules = await changeKeyPrefixes({ ...getOptions(), add: ['jobs:'] });
+  expect(rules.map(({ prefix }) => prefix)).not.toContain('jobs:counter:');
   await expectStored(running(), 'jobs:', all, (key) => (tagged.includes(key) ? key : 'jobs:'));
   expect(await popped).toBeNull();
   expect(await watcher.multi().set('jobs:watched', 'x').exec()).toBeNull();
@@ -106,6 +108,8 @@ test('only the keys of the rule wait, and a copy that fails is undone', SLOW, as
   expect(await bystander.eval("return redis.call('GET', KEYS[1])", 1, other)).toBe('x');
   const scaling = running().brokerClient.changeShape(running().name, { shards: 3 });
   await expect(scaling).rejects.toThrow(/is moving the keys full:\*/);
+  const reversing = planKeyPrefixes({ ...getOptions(), remove: ['full:'] });
+  await expect(reversing).rejects.toThrow(/is moving the keys full:\*/);
   const { problems } = await getStatus(running().adminOptions);
   expect(problems).toContainEqual(expect.objectContaining({ code: 'KEYS_MOVING' }));
   expect(isAnswered).toBe(false);

@@ -78,7 +78,11 @@ export function explainBrokerError(target: BrokerTarget, error: BrokerClientErro
     case 'DEFAULT_PASSWORD_UNKNOWN':
       return error.explanation ?? error.message;
     default: {
-      const explanation = EXPLANATIONS[error.code] ?? error.explanation ?? error.message;
+      // A change of the prefixes has the code of a slot migration, but other advice.
+      const own = error.explanation?.includes(' is moving the keys ')
+        ? undefined
+        : EXPLANATIONS[error.code];
+      const explanation = own ?? error.explanation ?? error.message;
       return `the broker rejected the request: ${error.code}: ${explanation}`;
     }
   }

@@ -19,6 +19,9 @@ const DETAILS =
   'The command shows the plan, and asks for confirmation if keys have to move. Commands for those keys wait until all have moved, ' +
   'and so do commands that may use any key, such as SCAN. The change continues if you interrupt the command.';
 
+const REMOVAL_WARNING =
+  'Scripts on these keys will run across shards. That slows a job queue down, and fails it once its keys are too large to copy.';
+
 /** `undermoon cluster prefix …`. */
 export const PREFIX_COMMANDS: readonly Command[] = [
   {
@@ -34,7 +37,7 @@ export const PREFIX_COMMANDS: readonly Command[] = [
     args: ['cluster', 'prefix'],
     rest: 'prefixes',
     summary: 'Keep the keys with a prefix on one shard, as a job queue needs.',
-    details: `The rule applies to database 0, and to keys without a hash tag. ${DETAILS}`,
+    details: `The rule applies to database 0, and to keys without a hash tag. It replaces the longer rules that start with it. ${DETAILS}`,
     flags: [YES_FLAG, DRY_RUN, ...BROKER_FLAGS],
     examples: [
       'undermoon cluster prefix add demo jobs: --dry-run',
@@ -49,7 +52,7 @@ export const PREFIX_COMMANDS: readonly Command[] = [
     summary: 'Spread the keys with a prefix over all shards again.',
     details: DETAILS,
     flags: [YES_FLAG, DRY_RUN, ...BROKER_FLAGS],
-    examples: ['undermoon cluster prefix remove demo rq:'],
+    examples: ['undermoon cluster prefix remove demo jobs:'],
     run: (invocation) => runWithBroker(invocation, (call) => change(call, 'remove')),
   },
 ];
@@ -69,6 +72,7 @@ async function change({ admin, invocation }: Call, verb: 'add' | 'remove'): Prom
   const plan = await planKeyPrefixes(options);
   if (isJson) printJson({ plan });
   else printText(plan.changes.length === 0 ? describeNoChange(cluster, verb) : formatPlan(plan));
+  if (verb === 'remove' && plan.pausedKeys > 0 && !isJson) printText(REMOVAL_WARNING);
   if (invocation.has('dry-run') || plan.changes.length === 0) return;
   if (plan.movedKeys > 0) await requireConfirmation(invocation, 'Move these keys?');
   const prefixes = await changeKeyPrefixes(options);
@@ -80,7 +84,9 @@ async function change({ admin, invocation }: Call, verb: 'add' | 'remove'): Prom
 }
 
 function describeNoChange(cluster: string, verb: 'add' | 'remove'): string {
-  return `cluster ${cluster} ${verb === 'add' ? 'already has that' : 'has no such'} prefix; nothing was changed`;
+  return verb === 'add'
+    ? `cluster ${cluster} already has that prefix; nothing was changed`
+    : `cluster ${cluster} has no such prefix; nothing was changed. "undermoon cluster prefix list ${cluster}" shows its prefixes`;
 }
 
 function formatPlan({

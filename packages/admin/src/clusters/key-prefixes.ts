@@ -30,7 +30,7 @@ export interface PrefixRule {
   readonly state: 'active' | 'adding' | 'removing';
 }
 
-/** Options of `planKeyPrefixes` and `changeKeyPrefixes`. A prefix may end with `*`. */
+/** Options of `planKeyPrefixes` and `changeKeyPrefixes`. A prefix may end with `*`, and replaces the longer ones that start with it. */
 export interface PrefixOptions extends ClusterOptions {
   readonly add?: readonly string[] | undefined;
   readonly remove?: readonly string[] | undefined;
@@ -133,10 +133,19 @@ function isChanging({ config }: ClusterMeta): boolean {
   return config.prefixChange !== undefined;
 }
 
-function applyOptions({ config }: ClusterMeta, { add = [], remove = [] }: PrefixOptions): string[] {
-  const removed = stripStars(remove);
-  const kept = getKeyPlacement(config).prefixes.filter((prefix) => !removed.includes(prefix));
-  return readPrefixes([...kept, ...stripStars(add)]);
+function applyOptions(cluster: ClusterMeta, { add = [], remove = [] }: PrefixOptions): string[] {
+  const { name, config } = cluster;
+  const [added, removed] = [stripStars(add), stripStars(remove)];
+  const isKept = (prefix: string): boolean =>
+    !removed.includes(prefix) && !added.some((each) => each !== '' && prefix.startsWith(each));
+  const prefixes = readPrefixes([...getKeyPlacement(config).prefixes.filter(isKept), ...added]);
+  const { prefixChange: change } = config;
+  if (change === undefined) return prefixes;
+  if (change.phase !== 'undoing' && formatPrefixes(change.prefixes) === formatPrefixes(prefixes))
+    return prefixes;
+  const moving = formatPrefixes(listMovingPrefixes(config));
+  const message = `cluster ${name} is moving the keys ${moving}; try again when that has ended`;
+  throw new AdminError('REFUSED', message);
 }
 
 function describeRules({ config, nodes }: ClusterMeta, after: readonly string[]): PrefixRule[] {
