@@ -95,6 +95,7 @@ test('reports the limits in INFO and CONFIG', async () => {
     'unauthenticated_bytes_max',
     'query_buffer_bytes_max',
     'transaction_bytes_max',
+    'borrowed_bytes_max',
     'transaction_commands_max',
     'subscriptions_per_client_max',
     'subscriptions_max',
