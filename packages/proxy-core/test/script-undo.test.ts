@@ -213,3 +213,21 @@ test('a write to a large key that has no inverse is refused, or is remembered', 
     '3',
   ]);
 });
+
+test.each([
+  ['an entry with an ID', "call('XDEL', key, 3) call('XADD', key, 'MAXLEN', 3, 4, 'f', 4)"],
+  ['the deleted ID', "call('XDEL', key, 4) call('XADD', key, 4, 'f', 4)"],
+  [
+    'many entries',
+    "call('XTRIM', key, 'MAXLEN', '~', 10) for i = 1, 300 do call('XADD', key, '*', 'f', i) end",
+  ],
+])('a deferred write to a stream keeps its place before %s', async (_, calls) => {
+  const client = await (await start()).connect(0);
+  const source = `local key = ARGV[1] ${calls.replaceAll('call(', 'redis.call(')}`;
+  const lines = [
+    ...['1', '2', '3'].map((id) => `XADD ${A} ${id} f ${id}`),
+    ['EVAL', source, '1', A, A],
+    ['EVAL', DESCRIBE, '1', A],
+  ];
+  expect(await client.query(...lines)).toEqual(await ask(servers[4]!, ...lines));
+});

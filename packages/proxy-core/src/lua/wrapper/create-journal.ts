@@ -17,6 +17,8 @@ local journal, entries, deferred, savedBytes, isLost = {}, {}, {}, 0, false
 local states = {}
 -- By key, which commands cannot pass its deferred ones: 1 for writes, 2 also for reads, 3 also for those of invert-stream.
 local waiting = {}
+-- By stream, the number of entries that have been added.
+local addedCounts = {}
 
 local function allow(...)
   if IS_RESTRICTED and not base.acl_check_cmd(...) then
@@ -72,6 +74,10 @@ function journal.flush(key)
     if key and command.key ~= key then
       deferred[#deferred + 1] = command
     else
+      -- A trim must leave the entries that were added after it.
+      if command.addedCount and command.addedCount < (addedCounts[command.key] or 0) then
+        command[#command] = string.format('%d', command[#command] + addedCounts[command.key] - command.addedCount)
+      end
       local reply = base.pcall(unpack(command))
       failure = failure or type(reply) == 'table' and reply
       waiting[command.key or ''] = nil
@@ -112,6 +118,17 @@ local function save(key, name)
   states[key] = 'whole'
 end
 
+-- Saves a key, and runs its deferred commands, which the next one must not pass.
+local function settle(key, name)
+  local isSaved, failure = pcall(save, key, name)
+  if not isSaved then
+    failure = type(failure) == 'table' and failure or {}
+    failure.isWaiting = true
+    error(failure)
+  end
+  journal.flush(key)
+end
+
 -- Returns nil if the command has no inverse, true, 'deferred', or a function that takes its reply if it succeeds.
 local function invert(name, word, args)
   local key = args[1]
@@ -125,7 +142,7 @@ local function invert(name, word, args)
     if name == 'lmove' or name == 'smove' or name == 'rpoplpush' then
       isTracked = track(args[2]) or isTracked
     end
-    return not isTracked or invertGroup(name, args, ask, log, defer, entries)
+    return not isTracked or invertGroup(name, args, ask, log, defer, entries, addedCounts)
   elseif find(' incr incrby decr decrby incrbyfloat ', word, 1, true) then
     local value = track(key) and ask('gET', key)
     if value then
@@ -163,13 +180,7 @@ local function prepare(name, isRead, args)
     local level = isRead and 2 or find(STREAM_WRITES, word, 1, true) and 3 or 1
     for _, key in ipairs(args) do
       if (waiting[key] or 0) >= level then
-        local isSaved, failure = pcall(save, key, name)
-        if not isSaved then
-          failure = type(failure) == 'table' and failure or {}
-          failure.isWaiting = true
-          error(failure)
-        end
-        journal.flush(key)
+        settle(key, name)
       end
     end
   end
@@ -186,7 +197,8 @@ local function prepare(name, isRead, args)
   end
   for _, found in ipairs(keys) do
     if found[2][1].ok ~= 'RO' or name == 'xreadgroup' then
-      save(found[1], name)
+      local saveKey = waiting[found[1]] and settle or save
+      saveKey(found[1], name)
     end
   end
   return true

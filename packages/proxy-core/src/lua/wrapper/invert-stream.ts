@@ -1,7 +1,7 @@
 // A stream cannot get back an entry, so whatever removes one is deferred. An entry that is added can be deleted, although
 // the stream then remembers its ID. See `invert` in `create-journal.ts`.
 export const INVERT_STREAM_LUA: string = `
-local name, args, ask, log, defer = ...
+local name, args, ask, log, defer, _, addedCounts = ...
 local key = args[1]
 
 -- A deferred command must not fail.
@@ -18,6 +18,11 @@ local function findTrim(from)
   return isValid and { 'XTRIM', key, unpack(args, from, last) }, isLoose and 1 or 3
 end
 
+local function deferTrim(trim, level)
+  trim.addedCount = string.lower(trim[3]) == 'maxlen' and (addedCounts[key] or 0)
+  defer(trim, key, level)
+end
+
 if name == 'xadd' then
   local from = string.lower(args[2]) == 'nomkstream' and 3 or 2
   local trim, level = findTrim(from)
@@ -29,10 +34,13 @@ if name == 'xadd' then
     table.remove(args, from)
   end
   return function(id)
-    if id and trim then
-      defer(trim, key, level)
+    if id then
+      addedCounts[key] = (addedCounts[key] or 0) + 1
+      if trim then
+        deferTrim(trim, level)
+      end
+      log('XDEL', key, id)
     end
-    return id and log('XDEL', key, id)
   end
 elseif not IGNORES_REPLIES or ask('tYPE', key).ok ~= 'stream' then
   return nil
@@ -41,7 +49,7 @@ elseif name == 'xtrim' then
   if not trim or #trim ~= #args + 1 then
     return nil
   end
-  defer(trim, key, level)
+  deferTrim(trim, level)
   return 'deferred'
 end
 
