@@ -231,3 +231,13 @@ test.each([
   ];
   expect(await client.query(...lines)).toEqual(await ask(servers[4]!, ...lines));
 });
+
+test('a list comes back after a script has emptied it and added to a stream of its name', async () => {
+  const client = await (await start()).connectToCluster(0);
+  const source = `redis.call('LPOP', KEYS[1]) redis.call('XADD', KEYS[1], '*', 'f', 1) redis.call('INCR', ARGV[1])`;
+  expect(await client.query(`RPUSH ${A} a`, ['EVAL', source, '1', A, D], `LPOP ${A}`)).toEqual([
+    '1',
+    expect.stringMatching(NO_EFFECT),
+    'a',
+  ]);
+});

@@ -137,7 +137,10 @@ local function invert(name, word, args)
     or find(STREAM_WRITES, word, 1, true) and INVERT_STREAM
     or find(EXPIRY_WRITES, word, 1, true) and INVERT_EXPIRY
     or find(STRING_WRITES, word, 1, true) and INVERT_STRING
-  if invertGroup then
+  -- XDEL would leave an empty stream in the place of a collection that the script has emptied.
+  if name == 'xadd' and states[key] == 'tracked' and not addedCounts[key] and ask('tYPE', key).ok == 'none' then
+    return nil
+  elseif invertGroup then
     local isTracked = track(key)
     if name == 'lmove' or name == 'smove' or name == 'rpoplpush' then
       isTracked = track(args[2]) or isTracked
@@ -166,6 +169,7 @@ local function invert(name, word, args)
     return function(reply)
       if reply ~= 0 then
         entries[#entries + 1], states[key], states[args[2]] = { 'RENAME', args[2], key }, nil, nil
+        addedCounts[args[2]] = nil
       end
     end
   elseif (name == 'publish' or name == 'spublish') and #args == 2 and (IGNORES_REPLIES or SAVES_ALL) then
