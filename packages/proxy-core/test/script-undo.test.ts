@@ -241,3 +241,42 @@ test('a list comes back after a script has emptied it and added to a stream of i
     'a',
   ]);
 });
+
+test.each([
+  ['-lpop', "'LPUSH', '$l', 'x'"],
+  ['-rpush', "'RPOP', '$l'"],
+  ['-lpush', "'LTRIM', '$l', 1, 2"],
+  ['-lpop', "'RPOPLPUSH', '$l', '$m'"],
+  ['-lrem', "'LINSERT', '$l', 'AFTER', 'b', 'x'"],
+  ['-linsert', "'LREM', '$l', 1, 'b'"],
+  ['-sadd', "'SPOP', '$f'"],
+  ['-xdel', "'XADD', '$x', '*', 'f', 4"],
+  ['-setrange', "'SETBIT', '$s', 7, 0"],
+])('a key is saved if its user may not call the inverse: %s, %s', async (rule, call) => {
+  const shards = await start();
+  const [admin, client] = [await shards.connect(0), await shards.connectToCluster(0)];
+  const describe = NAMES.map((name) => ['EVAL', DESCRIBE, '1', `{${A}}${name}`]);
+  await admin.query(...SET_UP.map(toKeys));
+  const before = await admin.query(...describe);
+  await client.query(`ACL SETUSER app on >pw ~* +@all ${rule}`, 'AUTH app pw');
+  const source = `redis.call(${toKeys(call)}) redis.call('INCR', ARGV[1])`;
+  expect(await client.query(['EVAL', source, '1', A, D])).toEqual([
+    expect.stringMatching(NO_EFFECT),
+  ]);
+  expect(await admin.query(...describe)).toEqual(before);
+});
+
+test.each([
+  ['-del', `RPUSH ${A} a b`, "'LMPOP', 1, KEYS[1], 'LEFT'", `LLEN ${A}`],
+  ['-xdel', `XADD ${A} 1 f 1`, "'XADD', KEYS[1], '*', 'f', 2", `XLEN ${A}`],
+])('a script is refused from its second miss on: %s -restore', async (rule, fill, call, count) => {
+  const client = await (await start()).connectToCluster(0);
+  await client.query(fill, `ACL SETUSER app on >pw ~* +@all -restore ${rule}`, 'AUTH app pw');
+  const script = ['EVAL', `redis.call(${call}) redis.call('INCR', ARGV[1])`, '1', A, D];
+  const [first, length] = await client.query(script, count);
+  expect(first).toContain('has kept its earlier writes');
+  expect(await client.query(script, count)).toEqual([
+    expect.stringMatching(/^ERR Script was stopped without effect/),
+    length,
+  ]);
+});

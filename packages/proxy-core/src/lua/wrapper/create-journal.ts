@@ -86,14 +86,15 @@ function journal.flush(key)
   return failure
 end
 
-local function save(key, name)
+-- isTrusted: a large key is not worth saving while the script keeps to its shard.
+local function save(key, name, isTrusted)
   if not track(key) then
     return
   end
   local kind = ask('tYPE', key).ok
   local size = kind == 'none' and 0 or kind == 'string' and ask('sTRLEN', key) or ask('mEMORY', 'USAGE', key)
   if size > SMALL_BYTES_MAX then
-    local isTrusted = find(key, '^[^{]*{[^}]+}') or find(name, '.', 1, true)
+    isTrusted = isTrusted or find(key, '^[^{]*{[^}]+}') or find(name, '.', 1, true)
     for prefix in string.gmatch(slots, '{([^}]+)}') do
       isTrusted = isTrusted or string.sub(key, 1, #prefix) == prefix
     end
@@ -111,6 +112,7 @@ local function save(key, name)
     log('SET', key, ask('gET', key))
   elseif IS_RESTRICTED and not base.acl_check_cmd('RESTORE', key, 0, '', 'REPLACE') then
     local saveElements = SAVE_ELEMENTS
+    allow('DEL', key)
     saveElements(key, kind, ask, log)
   else
     log('RESTORE', key, 0, ask('dUMP', key), 'REPLACE')
@@ -119,8 +121,8 @@ local function save(key, name)
 end
 
 -- Saves a key, and runs its deferred commands, which the next one must not pass.
-local function settle(key, name)
-  local isSaved, failure = pcall(save, key, name)
+local function settle(key, name, isTrusted)
+  local isSaved, failure = pcall(save, key, name, isTrusted)
   if not isSaved then
     failure = type(failure) == 'table' and failure or {}
     failure.isWaiting = true
@@ -129,7 +131,8 @@ local function settle(key, name)
   journal.flush(key)
 end
 
--- Returns nil if the command has no inverse, true, 'deferred', or a function that takes its reply if it succeeds.
+-- Returns nil if the command has no inverse, true, 'deferred', or a function that takes its reply if it succeeds. That
+-- is too late to save the key, so it must not need a command that has not passed allow.
 local function invert(name, word, args)
   local key = args[1]
   local invertGroup = find(MEMBER_WRITES, word, 1, true) and INVERT_MEMBERS
@@ -145,7 +148,7 @@ local function invert(name, word, args)
     if name == 'lmove' or name == 'smove' or name == 'rpoplpush' then
       isTracked = track(args[2]) or isTracked
     end
-    return not isTracked or invertGroup(name, args, ask, log, defer, entries, addedCounts)
+    return not isTracked or invertGroup(name, args, ask, log, defer, entries, addedCounts, allow)
   elseif find(' incr incrby decr decrby incrbyfloat ', word, 1, true) then
     local value = track(key) and ask('gET', key)
     if value then
@@ -195,6 +198,7 @@ local function prepare(name, isRead, args)
   if isOk and after then
     return after
   end
+  local isDenied = type(after) == 'table' and after.isDenied
   local keys = base.pcall('cOMMAND', 'GETKEYSANDFLAGS', name, unpack(args))
   if find(name, 'publish$') or find(name, 'flush') or not find(keys.err or 'no key', 'no key') then
     error({})
@@ -202,7 +206,7 @@ local function prepare(name, isRead, args)
   for _, found in ipairs(keys) do
     if found[2][1].ok ~= 'RO' or name == 'xreadgroup' then
       local saveKey = waiting[found[1]] and settle or save
-      saveKey(found[1], name)
+      saveKey(found[1], name, isDenied)
     end
   end
   return true

@@ -1,6 +1,6 @@
 // The inverses of the writes to lists. See `invert` in `create-journal.ts`.
 export const INVERT_LIST_LUA: string = `
-local name, args, ask, log, _, entries = ...
+local name, args, ask, log, _, entries, _, allow = ...
 local key, side = args[1], string.upper(string.sub(name, 1, 1))
 -- LINSERT and LREM find an element by its value, so this one stands in for it.
 local marker = 'undermoon:undo:7f3a9c1e'
@@ -17,6 +17,8 @@ elseif name == 'ltrim' then
   if first > last then
     first, last = length, length
   end
+  allow('LPUSH', key, '')
+  allow('RPUSH', key, '')
   local front = first > 0 and ask('lRANGE', key, 0, first - 1) or {}
   local back = last + 1 < length and ask('lRANGE', key, last + 1, -1) or {}
   return function()
@@ -28,12 +30,18 @@ elseif name == 'ltrim' then
     end
   end
 elseif name == 'linsert' then
+  allow('LREM', key, 1, '')
+  allow('LSET', key, 0, '')
   local index = ask('lPOS', key, args[3])
   return not index or function()
     log('LREM', key, 1, marker)
     log('LSET', key, string.lower(args[2]) == 'after' and index + 1 or index, marker)
   end
 elseif name == 'lrem' then
+  allow('LINDEX', key, 0)
+  allow('LSET', key, 0, '')
+  allow('LINSERT', key, 'AFTER', '', '')
+  allow('RPUSH', key, '')
   local count = tonumber(args[2])
   local indexes = ask('lPOS', key, args[3], 'RANK', count < 0 and -1 or 1, 'COUNT', math.abs(count))
   return #indexes == 0 or function()
@@ -51,19 +59,29 @@ elseif name == 'lrem' then
       end
     end
   end
+elseif name == 'lmove' or name == 'rpoplpush' then
+  local push, pop = string.upper(string.sub(args[3] or 'R', 1, 1)) .. 'PUSH', string.upper(string.sub(args[4] or 'L', 1, 1)) .. 'POP'
+  allow(push, key, '')
+  allow(pop, args[2])
+  return function(reply)
+    if reply then
+      log(push, key, reply)
+      log(pop, args[2])
+    end
+  end
 end
 
+local isPush = string.find(name, 'push')
+local inverse = side .. (isPush and 'POP' or 'PUSH')
+allow(inverse, key, 1)
 return function(reply)
   if not reply or reply == 0 then
     return
-  elseif name == 'lmove' or name == 'rpoplpush' then
-    log(string.upper(string.sub(args[3] or 'R', 1, 1)) .. 'PUSH', key, reply)
-    log(string.upper(string.sub(args[4] or 'L', 1, 1)) .. 'POP', args[2])
-  elseif type(reply) == 'number' then
-    log(side .. 'POP', key, #args - 1)
+  elseif isPush then
+    log(inverse, key, #args - 1)
   else
     for _, element in ipairs(type(reply) == 'table' and reply or { reply }) do
-      log(side .. 'PUSH', key, element)
+      log(inverse, key, element)
     end
   end
 end

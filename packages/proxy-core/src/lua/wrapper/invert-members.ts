@@ -1,10 +1,11 @@
 // The inverses of the writes to hashes, sets and sorted sets: each member gets back what it had. See `invert` in
 // `create-journal.ts`.
 export const INVERT_MEMBERS_LUA: string = `
-local name, args, ask, log = ...
+local name, args, ask, log, _, _, _, allow = ...
 local key, kind = args[1], string.sub(name, 1, 1)
 
 if name == 'spop' then
+  allow('SADD', key, '')
   return function(reply)
     local members = type(reply) ~= 'table' and { [reply or false] = true } or reply.set or {}
     for _, member in ipairs(type(reply) == 'table' and reply or {}) do

@@ -1,7 +1,7 @@
 // A stream cannot get back an entry, so whatever removes one is deferred. An entry that is added can be deleted, although
 // the stream then remembers its ID. See `invert` in `create-journal.ts`.
 export const INVERT_STREAM_LUA: string = `
-local name, args, ask, log, defer, _, addedCounts = ...
+local name, args, ask, log, defer, _, addedCounts, allow = ...
 local key = args[1]
 
 -- A deferred command must not fail.
@@ -30,6 +30,7 @@ if name == 'xadd' then
   if args[from + count] ~= '*' or IS_RESTRICTED and trim and not redis.acl_check_cmd(unpack(trim)) then
     return nil
   end
+  allow('XDEL', key, 0)
   for _ = 1, count do
     table.remove(args, from)
   end
