@@ -280,3 +280,10 @@ test.each([
     length,
   ]);
 });
+
+test('a script whose writes have all failed runs again', async () => {
+  const client = await (await start()).connect(0);
+  const source = "redis.pcall('HSET', KEYS[1], 'a', 1) return redis.call('GET', ARGV[1])";
+  await client.query(`SET ${D} 1`);
+  expect(await client.query(['EVAL_RO', source, '1', A, D])).toEqual(['1']);
+});

@@ -12,7 +12,7 @@
 export const CREATE_JOURNAL_LUA: string = `
 local base, slots, undo = ...
 local find = string.find
-local journal, entries, deferred, savedBytes, isLost = {}, {}, {}, 0, false
+local journal, entries, deferred, savedBytes, isLost, hasWritten = {}, {}, {}, 0, false, false
 -- By key: 'tracked' once its time to live is in the journal, and 'whole' once its value is too.
 local states = {}
 -- By key, which commands cannot pass its deferred ones: 1 for writes, 2 also for reads, 3 also for those of invert-stream.
@@ -79,6 +79,7 @@ function journal.flush(key)
         command[#command] = string.format('%d', command[#command] + addedCounts[command.key] - command.addedCount)
       end
       local reply = base.pcall(unpack(command))
+      hasWritten = true
       failure = failure or type(reply) == 'table' and reply
       waiting[command.key or ''] = nil
     end
@@ -236,7 +237,11 @@ function journal.run(name, isRead, command, ...)
     end
   end
   local reply = base.pcall(command, unpack(args))
-  if not (type(reply) == 'table' and reply.err) and not (isOk and (after == true or pcall(after, reply))) then
+  if type(reply) == 'table' and reply.err then
+    return reply
+  end
+  hasWritten = hasWritten or not isRead
+  if not (isOk and (after == true or pcall(after, reply))) then
     isLost = true
     journal.flush()
   end
@@ -247,7 +252,8 @@ end
 function journal.undo()
   base.setresp(2)
   local isUndone = not isLost
-  for i = isLost and 0 or #entries, 1, -1 do
+  -- Whatever has made all writes fail, such as a lack of memory, would fail their inverses too.
+  for i = hasWritten and not isLost and #entries or 0, 1, -1 do
     local entry = entries[i]
     isUndone = (type(entry) == 'function' and pcall(entry) or type(entry) == 'table' and pcall(base.call, unpack(entry))) and isUndone
   end
