@@ -1,7 +1,7 @@
 // A script that uses undeclared keys of other shards runs whole, or has no effect.
 import { hash, randomBytes } from 'node:crypto';
 import { chooseSeed, seededRandom } from '@undermoon/testkit';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { A, ask, B, C, D, type Line, NEXT_TO_A, useFourShards } from './four-shards.ts';
 
 const { servers, start, expectNoRecords } = useFourShards();
@@ -286,4 +286,23 @@ test('a script whose writes have all failed runs again', async () => {
   const source = "redis.pcall('HSET', KEYS[1], 'a', 1) return redis.call('GET', ARGV[1])";
   await client.query(`SET ${D} 1`);
   expect(await client.query(['EVAL_RO', source, '1', A, D])).toEqual(['1']);
+});
+
+test('a replica gets the undo of a script that turns replication off', async () => {
+  const replica = servers[4]!;
+  await ask(servers[0]!, 'CONFIG SET repl-diskless-sync-delay 0');
+  const client = await (await start()).connectToCluster(0);
+  await client.query(`RPUSH {${A}}on a`, `RPUSH {${A}}off a`);
+  await ask(replica, `REPLICAOF ${servers[0]!.address.replace(':', ' ')}`);
+  onTestFinished(async () => void (await ask(replica, 'REPLICAOF NO ONE')));
+  await expect.poll(() => ask(replica, `EXISTS {${A}}on`)).toEqual(['1']);
+  const source = `redis.call('RPUSH', ARGV[1] .. 'on', 'b') redis.set_repl(redis.REPL_NONE)
+    redis.call('RPUSH', ARGV[1] .. 'off', 'b') redis.call('INCR', ARGV[2])`;
+  expect(await client.query(['EVAL', source, '1', A, `{${A}}`, D], `SET ${A} 1`)).toEqual([
+    expect.stringMatching(NO_EFFECT),
+    'OK',
+  ]);
+  await expect.poll(() => ask(replica, `EXISTS ${A}`)).toEqual(['1']);
+  const lists = ['on', 'off'].map((name) => `LRANGE {${A}}${name} 0 -1`);
+  expect(await ask(replica, ...lists)).toEqual(['[a]', '[a]']);
 });

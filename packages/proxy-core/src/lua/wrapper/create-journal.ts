@@ -195,7 +195,11 @@ local function prepare(name, isRead, args)
   if isRead then
     return true
   end
-  local isOk, after = pcall(invert, name, word, args)
+  local isOk, after
+  -- A replica must not get the inverse of a write that it has not got.
+  if not undo.isUnreplicated or find(name, 'publish$') then
+    isOk, after = pcall(invert, name, word, args)
+  end
   if isOk and after then
     return after
   end

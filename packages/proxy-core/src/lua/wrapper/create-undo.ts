@@ -7,9 +7,19 @@ export const CREATE_UNDO_LUA: string = `
 local base, slots = ...
 local undo, journal, stop = { protocol = 2 }, nil, nil
 
+-- The replicas need the inverses and the deferred commands, whatever the script has set since.
+local replicateAll = HAS_SANDBOX and function()
+  if undo.isUnreplicated then
+    base.set_repl(base.REPL_ALL)
+  end
+end
+
 -- reason is the guard's error, or nil for a missed key.
 local function halt(reason)
   if not stop then
+    if HAS_SANDBOX then
+      replicateAll()
+    end
     local isUndone = not journal or journal.undo()
     stop = { reason = reason, isUndone = isUndone, callsLeft = isUndone and 1000 or 0, keys = {} }
   end
@@ -57,6 +67,9 @@ function undo.finish(result, prefix, origin)
   if stop then
     return { err = (DESCRIBE_STOP)(stop, slots, prefix, origin) }
   end
+  if HAS_SANDBOX then
+    replicateAll()
+  end
   result = journal and journal.flush() or result
   -- The proxy would run a script again that imitates the guard's error.
   local err = type(result) == 'table' and rawget(result, 'err')
@@ -71,5 +84,13 @@ local function setProtocol(...)
   undo.protocol = tonumber((...))
 end
 
-return setmetatable({ call = createCall(base.call), pcall = createCall(base.pcall), setresp = setProtocol }, { __index = base }), undo
+local api = { call = createCall(base.call), pcall = createCall(base.pcall), setresp = setProtocol }
+-- A script that names set_repl fails the word check.
+if HAS_SANDBOX and base.set_repl then
+  function api.set_repl(...)
+    base.set_repl(...)
+    undo.isUnreplicated = tonumber((...)) ~= base.REPL_ALL
+  end
+end
+return setmetatable(api, { __index = base }), undo
 `;
