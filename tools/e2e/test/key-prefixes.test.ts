@@ -207,3 +207,30 @@ test('cluster clients and scripts reach placed keys, also after scaling', SLOW, 
   await running().scale({ shards: 2 }, { timeoutMs: 100_000 });
   expect(await client.mget(queued)).toEqual(queued);
 });
+
+test('keys keep all of their state when a rule replaces one that it overlaps', SLOW, async () => {
+  const client = connect(getPort(0));
+  const second = connect(getPort(1));
+  await second.select(1);
+  const names = ['a:', 'b:'].flatMap((name) => listKeys(`state:${name}`, 4));
+  for (const name of names) {
+    await client.xadd(`${name}:stream`, '1', 'f', 'v');
+    await client.xgroup('CREATE', `${name}:stream`, 'group', '0');
+    await client.xreadgroup('GROUP', 'group', 'worker', 'STREAMS', `${name}:stream`, '>');
+    await client.set(name, 'x', 'PXAT', '9223372036854775807');
+    await second.set(name, 'second');
+  }
+  const keys = names.flatMap((name) => [name, `${name}:stream`]);
+  const expectPlaced = async (prefix: string): Promise<void> => {
+    await expectStored(running(), 'state:', keys, (key) => (key.startsWith(prefix) ? prefix : key));
+    for (const name of names) {
+      expect(await client.xpending(`${name}:stream`, 'group')).toContainEqual([['worker', '1']]);
+      expect(await client.pexpiretime(name)).toBeGreaterThan(9e18);
+      expect(await second.get(name)).toBe('second');
+    }
+  };
+  await changeKeyPrefixes({ ...getOptions(), add: ['state:'] });
+  await expectPlaced('state:');
+  await changeKeyPrefixes({ ...getOptions(), add: ['state:a:'], remove: ['state:'] });
+  await expectPlaced('state:a:');
+});

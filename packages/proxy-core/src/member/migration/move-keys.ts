@@ -40,10 +40,12 @@ export async function copyKeys(
       const replies = await sendAll(source, reads);
       const writes = keys.flatMap((key, i): Command[] => {
         const [dump, time] = replies.slice(2 * i, 2 * i + 2);
-        const expiresAtMs = Number(time && getReplyText(time));
+        // It may be too large for a number.
+        const expiresAtMs = getReplyText(time) ?? '';
         // It has expired since the scan.
-        if (dump?.type !== 'bulk' || expiresAtMs === -2) return [];
-        return [['RESTORE', key, `${Math.max(0, expiresAtMs)}`, dump.value, 'REPLACE', 'ABSTTL']];
+        if (dump?.type !== 'bulk' || expiresAtMs === '-2') return [];
+        const ttl = expiresAtMs === '-1' ? '0' : expiresAtMs;
+        return [['RESTORE', key, ttl, dump.value, 'REPLACE', 'ABSTTL']];
       });
       selection.checkWanted();
       await sendAll(target, writes);
