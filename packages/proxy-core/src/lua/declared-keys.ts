@@ -13,12 +13,21 @@ import {
 } from '@undermoon/commands';
 import type { FunctionDeclaration, Node } from 'luaparse';
 import { type ApiCall, type ApiCalls, findRegistrations, getApiField } from './api-calls.ts';
-import { getArguments, getField, isCall, type SyntaxTree, type Variable } from './syntax-tree.ts';
+import {
+  type Call,
+  getArguments,
+  getField,
+  isCall,
+  type SyntaxTree,
+  type Variable,
+} from './syntax-tree.ts';
 
 /** The globals that lead to the global table. */
 const BACK_DOORS = new Set('_G load loadstring getfenv setfenv getmetatable debug'.split(' '));
 /** These change no table, and call no function of a library. */
 const BUILT_INS = 'ipairs pairs tonumber tostring type unpack'.split(' ');
+/** These functions of `table` call their second argument. */
+const TAKES_CALLBACK = new Set<string | undefined>(['foreach', 'foreachi', 'sort']);
 
 export function provesScript(tree: SyntaxTree, api: ApiCalls): boolean {
   const tables = tree.globals.filter(({ name }) => name === 'KEYS');
@@ -37,11 +46,17 @@ export function provesFunction(tree: SyntaxTree, api: ApiCalls, name: string): b
     tree.listAncestors(node).some((each) => each === callback);
   const calls = api.calls.filter(({ node }) => isInside(node));
   const known = new Set<Node>(calls.map(({ node }) => node));
-  const isBuiltIn = (callee: Node): boolean =>
-    tree.isGlobal(callee, ...BUILT_INS) ||
-    (getField(callee, 'math', 'table') ?? getApiField(callee)) !== undefined;
+  const isBuiltIn = (call: Call): boolean => {
+    const [, second] = getArguments(call);
+    if (TAKES_CALLBACK.has(getField(call.base, 'table')))
+      return second === undefined || second.type === 'FunctionDeclaration';
+    return (
+      tree.isGlobal(call.base, ...BUILT_INS) ||
+      (getField(call.base, 'math', 'table') ?? getApiField(call.base)) !== undefined
+    );
+  };
   const isClosed = tree.nodes.every(
-    (node) => !isCall(node) || known.has(node) || isBuiltIn(node.base) || !isInside(node),
+    (node) => !isCall(node) || known.has(node) || isBuiltIn(node) || !isInside(node),
   );
   const tables = listKeyTables(tree).filter(isInside);
   return callback !== undefined && isClosed && new Proof(tree, tables).covers(calls);

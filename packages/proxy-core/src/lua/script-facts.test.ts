@@ -3,7 +3,7 @@ import { compileUser } from '@undermoon/acl';
 import { expect, test } from 'vitest';
 import type { ScriptUser } from '../protocol/binding.ts';
 import { getRemovedCommands } from './mirror-rules.ts';
-import { analyzeScript } from './script-facts.ts';
+import { analyzeLibrary, analyzeScript } from './script-facts.ts';
 import { chooseMirror, chooseParts, PART } from './script-policy.ts';
 import { avoidTailCalls } from './script-text.ts';
 
@@ -160,4 +160,15 @@ test.each([
   ["local t = { redis } t[1].call('incr', ARGV[1])", false],
 ])('%s uses only declared keys: %s', (source, isDeclared) => {
   expect(analyze(source).usesDeclaredKeysOnly).toBe(isDeclared);
+});
+
+test.each([
+  ['table.sort(args)', true],
+  ['table.sort(args, function(a, b) return a < b end)', true],
+  ['table.sort(args, helper)', false],
+  ['table.foreachi(args, helper)', false],
+])('a function with %s uses only declared keys: %s', (body, isDeclared) => {
+  const code = `local count = 0 local function helper(_, key) count = count + redis.call('incr', key) end
+    redis.register_function('f', function(keys, args) ${body} end)`;
+  expect(analyzeLibrary(code, ['f']).facts[0]?.usesDeclaredKeysOnly).toBe(isDeclared);
 });
