@@ -5,8 +5,9 @@
 // Invariant: once a change has left the phase `pausing`, and `countBusy` has returned 0, this loop sends no command for
 // a moving key to a server.
 import { formatPrefixChange, listMovingPrefixes } from '@undermoon/cluster-meta';
+import { KeyPositions, locateKeys, resolveCommand } from '@undermoon/commands';
 import { KeyPlacement } from '@undermoon/slots';
-import { errorReply, getBulkPayload, splitElements } from '../protocol/replies.ts';
+import { errorReply } from '../protocol/replies.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import type { Client, PrefixPause, PrefixRules } from './context.ts';
 
@@ -79,8 +80,9 @@ export class LoopPrefixPause implements PrefixPause {
   #endWaits(client: Client): void {
     const { session, watching } = client;
     const { transaction } = session;
-    if (transaction?.forwarded.some(({ command }) => this.#names(command)) === true)
-      transaction.abort(REPLY_MOVING);
+    const queued = session.database === 0 ? (transaction?.forwarded ?? []) : [];
+    if (queued.some(({ command }) => this.#hasMovingKey(client, command)))
+      transaction?.abort(REPLY_MOVING);
     if (watching?.keys.some((key) => this.isMoving(Buffer.from(key, 'latin1'))) === true)
       watching.invalidate();
     if (this.#isBlocked(client)) this.#busy.add(client);
@@ -102,8 +104,15 @@ export class LoopPrefixPause implements PrefixPause {
     );
   }
 
-  #names(command: Buffer): boolean {
-    return splitElements(command).some((argument) => this.isMoving(getBulkPayload(argument)));
+  #hasMovingKey({ context: { secondScanner: scanner } }: Client, command: Buffer): boolean {
+    scanner.scan(command, 0, command.length);
+    const [id, keys] = [resolveCommand(command, scanner), new KeyPositions()];
+    // Any argument of a module's command may be a key.
+    if (id < 0) for (let index = 1; index < scanner.argc; index++) keys.add(index);
+    else locateKeys(id, command, scanner, keys);
+    return keys.indexes
+      .subarray(0, keys.count)
+      .some((index) => this.isMoving(command, scanner.argStart[index], scanner.argEnd[index]));
   }
 }
 
