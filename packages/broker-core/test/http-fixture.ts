@@ -95,6 +95,7 @@ async function openBroker(options: BrokerOptions): Promise<RunningBroker> {
       },
       fetchServers: () => Promise.resolve([]),
       checkAcks: () => Promise.resolve(null),
+      lacksPrefixes: () => Promise.resolve(false),
       fetchIndexes: () => Promise.resolve(null),
       checkSetting: () => Promise.resolve(null),
       fetchRunIds: async () => [],

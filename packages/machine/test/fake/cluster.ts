@@ -91,6 +91,7 @@ export class FakeCluster {
         fetchStatus: async (proxy) => this.#getStatus(proxy),
         checkLinks: async (proxy, targets) => this.#checkLinks(proxy, targets),
         checkAcks: () => Promise.resolve(null),
+        lacksPrefixes: () => Promise.resolve(false),
         checkSetting: () => Promise.resolve(null),
         fetchIndexes: () => Promise.resolve(null),
         fetchRunIds: async () => [],

@@ -41,6 +41,7 @@ export class SimulatedCluster {
         fetchStatus: async (proxy) => getBackendStatuses(this.#broker, proxy),
         fetchRoles: async () => null,
         checkAcks: () => Promise.resolve(null),
+        lacksPrefixes: () => Promise.resolve(false),
         checkSetting: () => Promise.resolve(null),
         fetchIndexes: () => Promise.resolve(null),
         fetchRunIds: async () => [],
