@@ -81,9 +81,9 @@ test('a transaction does not run for an upstream user without MULTI', async () =
   expect(await send(direct, 'EXISTS', 'n')).toBe('0');
   expect(await run('x')).toEqual([expect.stringMatching(/^\[1 ERR/), 'v']);
   await pipeline(direct, 'ACL SETUSER app -multi');
-  // The script runs on its own this time, so the proxy closes the connection to the server.
+  // The script runs on its own this time, so the proxy closes the connection to a server that keeps line breaks.
   const replies = await pipeline(client, 'MULTI', [...FAIL, 'x\r\n$1000000'], 'EXEC');
-  expect(replies[2]).toMatch(/connection/);
+  expect(replies[2]).toMatch(redis8 === null ? /connection|executed individually/ : /connection/);
   await expect.poll(() => send(client, 'GET', 'k')).toBe('v');
 });
 
