@@ -126,6 +126,7 @@ async function togglePrefixes(
     const options = { ...cluster.admin(OPERATION_MS), cluster: cluster.name, ...change };
     const [count] = await Promise.all([disturb(near), changeKeyPrefixes(options)]);
     failovers += count;
+    cluster.healAll();
     await cluster.repair(OPERATION_MS);
   }
   return failovers;
