@@ -4,7 +4,7 @@
 import { parseInfo } from '@undermoon/resp';
 import { err, ok, sleep, withDeadline, type Clock, type Outcome } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { hasSlot, SLOT_COUNT } from '@undermoon/slots';
+import { hasSlot, type KeyPlacement, SLOT_COUNT } from '@undermoon/slots';
 import {
   listDatabasesInSlots,
   toClientDatabase,
@@ -32,7 +32,7 @@ import {
 export type ShardTransferOptions = Omit<
   SlotTransferOptions,
   'database' | 'destinationDatabase' | 'owner' | 'expiries' | 'within'
->;
+> & { readonly placement: KeyPlacement };
 
 /** A transfer between two servers of an undermoon cluster. */
 export interface ShardTransfer extends SlotTransfer {

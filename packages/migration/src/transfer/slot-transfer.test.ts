@@ -9,7 +9,7 @@ it.each<[object, string]>([
   [{ limits: { restartMax: 1 } }, 'did you mean "limits.restartsMax"?'],
   [{ source: { ...server, credential: null } }, 'did you mean "source.credentials"?'],
   [{ destination: { address: 'localhost' } }, 'destination.address must be host:port'],
-  [{ placement: undefined }, 'placement must be a KeyPlacement'],
+  [{ placement: ['bull:'] }, 'placement must be a KeyPlacement'],
 ])('rejects the options %j', (options, message) => {
   const valid = { source: server, destination: server, placement: new KeyPlacement([]), slots: [] };
   expect(() => startSlotTransfer({ ...valid, ...options })).toThrow(message);

@@ -9,13 +9,7 @@ import {
   type Outcome,
 } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import {
-  countSlots,
-  hasSlot,
-  SLOT_COUNT,
-  type KeyPlacement,
-  type SlotRanges,
-} from '@undermoon/slots';
+import { countSlots, hasSlot, SLOT_COUNT, KeyPlacement, type SlotRanges } from '@undermoon/slots';
 import { TransferAttempt, type AttemptEnd } from './transfer-attempt.ts';
 import {
   DEFAULT_TRANSFER_LIMITS,
@@ -43,8 +37,8 @@ export interface SlotTransferOptions {
   /** Pass the same object to all transfers from one source to share a stream and a scan. Default: not shared. */
   readonly shared?: SharedSource;
   readonly destination: TransferEndpoint;
-  /** The rules that decide which keys are in `slots`. Plain servers and Redis Cluster have `new KeyPlacement([])`. */
-  readonly placement: KeyPlacement;
+  /** The rules that decide which keys are in `slots`. Default: none, as on plain servers and Redis Cluster. */
+  readonly placement?: KeyPlacement;
   readonly slots: SlotRanges;
   /**
    * Copies only the keys that are also in these slots, for a source whose cluster has other rules than the destination's.
@@ -137,21 +131,22 @@ const OPTION_NAMES = {
 } satisfies Record<keyof SlotTransferOptions, 0>;
 
 type ResolvedOptions = SlotTransferOptions &
-  Required<Pick<SlotTransferOptions, 'taskId' | 'clock' | 'logger'>>;
+  Required<Pick<SlotTransferOptions, 'placement' | 'taskId' | 'clock' | 'logger'>>;
 
 /**
  * Starts a transfer. If it fails or is stopped, the keys copied so far remain on the destination.
- * @throws RangeError with the code `INVALID_OPTION` for an unknown option, a missing `placement` or a malformed address.
+ * @throws RangeError with the code `INVALID_OPTION` for an unknown option or a malformed address.
  */
 export function startSlotTransfer(options: SlotTransferOptions): SlotTransfer {
   rejectUnknownOptions(options, OPTION_NAMES);
   rejectUnknownOptions(options.limits ?? {}, DEFAULT_TRANSFER_LIMITS, 'limits');
   validateEndpoint(options.source, 'source');
   validateEndpoint(options.destination, 'destination');
-  validatePlacement(options.placement, 'placement');
+  const { placement = new KeyPlacement([]) } = options;
+  validatePlacement(placement, 'placement');
   if (options.within !== undefined) validatePlacement(options.within.placement, 'within.placement');
   const { taskId = randomUUID(), clock = systemClock, logger = silentLogger } = options;
-  return new Transfer({ ...options, taskId, clock, logger });
+  return new Transfer({ ...options, placement, taskId, clock, logger });
 }
 
 class Transfer implements SlotTransfer {
