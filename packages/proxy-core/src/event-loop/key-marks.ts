@@ -1,3 +1,5 @@
+import { isSharedArrayBuffer } from 'node:util/types';
+
 /** The number of bits in a key's hash. With 1,000 marked keys, 0.4% of the others share a counter with one. */
 const KEY_BITS = 18;
 /** The number of bits in a server's hash. Each server has two counters, which follow those of the keys. */
@@ -9,9 +11,14 @@ const MULTIPLIER = 0x9e_37_79_b1 | 0;
 /** Holds the key that is being hashed, unless it is longer. */
 const SCRATCH = Buffer.allocUnsafeSlow(1024);
 
-/** Allocates the memory in which all threads keep their `KeyMarks`. Each counter is followed by the time of its last write. */
-export function allocateKeyMarks(): Int32Array {
-  return new Int32Array(new SharedArrayBuffer(2 * COUNTER_COUNT * Int32Array.BYTES_PER_ELEMENT));
+/**
+ * Allocates the memory of `KeyMarks`. Each counter is followed by the time of its last write.
+ * @param isShared False if no other thread uses it, which saves the atomic operations.
+ */
+export function allocateKeyMarks(isShared = true): Int32Array {
+  const length = 2 * COUNTER_COUNT;
+  if (!isShared) return new Int32Array(length);
+  return new Int32Array(new SharedArrayBuffer(length * Int32Array.BYTES_PER_ELEMENT));
 }
 
 /** Returns the numbers that stand for Latin-1 keys in a server's marks and locks. */
@@ -45,6 +52,7 @@ export class KeyMarks {
   /** Stands for the keys of a read that may see any of them. It counts the event loops that have marks. */
   readonly anyKey: number;
   readonly #counters: Int32Array;
+  readonly #isShared: boolean;
   readonly #seed: number;
   /** The number of marks that this event loop has set. */
   #ownCount = 0;
@@ -53,6 +61,7 @@ export class KeyMarks {
     const name = Buffer.from(server);
     this.server = server;
     this.#counters = memory;
+    this.#isShared = isSharedArrayBuffer(memory.buffer);
     this.#seed = hashBytes(0, name, 0, name.length);
     this.everyKey = (1 << KEY_BITS) + 2 * (this.#seed >>> (32 - SERVER_BITS));
     this.anyKey = this.everyKey + 1;
@@ -79,12 +88,18 @@ export class KeyMarks {
   /** Marks a key. It stays marked until `remove` has been called as often as this. */
   add(key: number): void {
     if (this.#ownCount++ === 0) Atomics.add(this.#counters, 2 * this.anyKey, 1);
-    Atomics.add(this.#counters, 2 * key, 1);
+    if (this.#isShared) Atomics.add(this.#counters, 2 * key, 1);
+    else this.#counters[2 * key]!++;
   }
 
   remove(key: number, nowUs: number = readMicroseconds()): void {
-    this.#advanceTime(2 * key + 1, nowUs);
-    Atomics.sub(this.#counters, 2 * key, 1);
+    if (this.#isShared) {
+      this.#advanceTime(2 * key + 1, nowUs);
+      Atomics.sub(this.#counters, 2 * key, 1);
+    } else {
+      this.#counters[2 * key + 1] = nowUs;
+      this.#counters[2 * key]!--;
+    }
     if (--this.#ownCount === 0) Atomics.sub(this.#counters, 2 * this.anyKey, 1);
   }
 

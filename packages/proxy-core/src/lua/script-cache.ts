@@ -208,25 +208,34 @@ const COMPARE_LOOP_MAX = 96;
  */
 export class SeenScripts {
   readonly #buckets: (Script | null)[] = Array.from({ length: BUCKET_COUNT }, () => null);
+  /** A pipeline often repeats one script. */
+  #last: Script | null = null;
 
   /** Returns the script whose body is `bytes[start, end)`, or `null` if it is not in the cache. */
   find(bytes: Buffer, start: number, end: number): Script | null {
+    if (this.#last !== null && hasBody(this.#last, bytes, start, end)) return this.#last;
     const script = this.#buckets[getBucketIndex(bytes, start, end)] ?? null;
-    if (script === null || script.body.length !== end - start) return null;
-    const { body } = script;
-    if (body.length > COMPARE_LOOP_MAX)
-      return bytes.compare(body, 0, body.length, start, end) === 0 ? script : null;
-    for (let i = 0; i < body.length; i++) if (body[i] !== bytes[start + i]) return null;
-    return script;
+    if (script === null || !hasBody(script, bytes, start, end)) return null;
+    return (this.#last = script);
   }
 
   add(script: Script): void {
+    this.#last = null;
     this.#buckets[getBucketIndex(script.body, 0, script.body.length)] = script;
   }
 
   clear(): void {
+    this.#last = null;
     this.#buckets.fill(null);
   }
+}
+
+function hasBody({ body }: Script, bytes: Buffer, start: number, end: number): boolean {
+  const { length } = body;
+  if (length !== end - start) return false;
+  if (length > COMPARE_LOOP_MAX) return bytes.compare(body, 0, length, start, end) === 0;
+  for (let i = 0; i < length; i++) if (body[i] !== bytes[start + i]) return false;
+  return true;
 }
 
 /**

@@ -91,12 +91,19 @@ export function chooseScriptPath(
       facts = script?.facts ?? null;
     } else return 'slow';
   }
-  if (facts !== null) noteScriptCall(client, name, facts, scanner, bytes);
+  if (facts !== null && context.isStandalone) noteScriptCall(client, name, facts, scanner, bytes);
   // A function's library can be replaced at any time.
   chosenScript.usesDeclaredKeysOnly = facts?.usesDeclaredKeysOnly === true && !isFunctionCall(id);
   const kind = findMirrorKind(client, facts);
   if (!isBoundFor(session, kind)) return 'slow';
-  const guard = getGuardMode(context, getGuardSlots(client, session.binding, target));
+  // Without a control password, such a script needs no wrapper for the guard.
+  const isPlain =
+    facts?.usesDeclaredKeysOnly === true &&
+    facts.passesWordCheck &&
+    context.options.secrets.control === null;
+  const guard = isPlain
+    ? 'none'
+    : getGuardMode(context, getGuardSlots(client, session.binding, target));
   // `needsOrderChecks` is true if the servers are Redis Cluster nodes.
   const path =
     needsOrderChecks(context.table) && needsEnvelope(id, facts) ? 'envelope' : 'unchanged';
