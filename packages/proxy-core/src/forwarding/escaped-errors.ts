@@ -1,7 +1,6 @@
 // A script can return any error, including one that makes a proxy send the script again. So a proxy escapes such an
 // error from its own server when it replies to another proxy, and that proxy restores it for the client.
 import { Buffer } from 'node:buffer';
-import { PEER_USER } from '../auth/principal.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { Client } from '../request/context.ts';
 import { parseRedirection } from '../routing/read-redirection.ts';
@@ -11,7 +10,7 @@ const MARKER = Buffer.from('-ESCAPED ');
 
 /** Checks whether the client is another proxy that forwards the commands of its own clients. */
 export function isPeerProxy({ session }: Client): boolean {
-  return session.principal.user === PEER_USER;
+  return session.login.isPeer;
 }
 
 /** Checks whether the errors of a backend have to be read on their way to the client, to be followed or escaped. */

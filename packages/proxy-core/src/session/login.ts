@@ -5,6 +5,7 @@ import {
   getCertificatePrincipal,
   getInitialPrincipal,
   isSystemUser,
+  PEER_USER,
   type Principal,
 } from '../auth/principal.ts';
 import type { ProxyUser } from '../auth/user-table.ts';
@@ -20,6 +21,8 @@ export class Login {
   abort: (() => void) | null = null;
   /** The user that the client's TLS certificate names, if any. */
   certificateName: string | undefined;
+  /** True if the client is another proxy. Every write asks this, so it is stored. */
+  isPeer: boolean;
   #principal: Principal;
   /** The counters of the user whose connection limit this session counts toward, or `null` if there is none. */
   #usage: UserUsage | null = null;
@@ -32,6 +35,7 @@ export class Login {
   constructor(auth: AuthOptions, principal: Principal) {
     this.#auth = auth;
     this.#principal = principal;
+    this.isPeer = principal.user === PEER_USER;
   }
 
   get principal(): Principal {
@@ -62,6 +66,7 @@ export class Login {
     const isUnknown =
       user === null && !hasRules && principal.user !== null && !isSystemUser(principal.user);
     this.#principal = isUnknown ? getAnonymousPrincipal(this.#auth) : principal;
+    this.isPeer = this.#principal.user === PEER_USER;
     // A limit of 0 counts the connection unconditionally.
     this.#countIn(user?.usage ?? null, 0);
     return user;

@@ -79,7 +79,12 @@ export class WriteOrder {
   trySend(backend: object, lane: number, database: number): boolean {
     const isClear = (this.failed | this.#plainOperations | this.#orderedOperations) === 0;
     // The usual case: it follows the earlier writes.
-    if (isClear && !this.#isElsewhere(backend, lane, database)) {
+    if (
+      isClear &&
+      backend === this.#backend &&
+      lane === this.#lane &&
+      database === this.#database
+    ) {
       this.#sent |= this.#unplaced;
       this.#unplaced = NONE;
     } else if (this.mustWait(backend, lane, database)) return false;
