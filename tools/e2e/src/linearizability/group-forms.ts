@@ -13,7 +13,12 @@ return old`;
 
 const SWAP_SCRIPT = `return redis.call('SET', KEYS[1], ARGV[1], 'GET')`;
 const UNDECLARED_SCRIPT = `return redis.call('SET', ARGV[1], ARGV[2], 'GET')`;
-const SLOW_SCRIPT = `local function now() local time = redis.call('TIME') return time[1] * 1e3 + time[2] / 1e3 end
+/** Valkey stops `TIME` during a script, and Redis 7.0 lacks `os`. */
+const SLOW_SCRIPT = `local hasClock = pcall(function() return os.clock end)
+local function now()
+  if hasClock then return os.clock() * 1e3 end
+  local time = redis.call('TIME') return time[1] * 1e3 + time[2] / 1e3
+end
 local start = now()
 while now() < start + ARGV[2] do end
 ${WRITE_SCRIPT}`;
