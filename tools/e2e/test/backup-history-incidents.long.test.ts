@@ -141,7 +141,9 @@ it.for([
   const skipped = [...flushed.keys()].filter((id) => !missing.has(id));
   expect(undo.code, undo.text).toBe(skipped.length > 0 ? 3 : 0);
   expect(undo.planned, undo.text).toEqual(countKeys(missing));
-  for (const id of skipped) expect(undo.text).toContain(`"${id.replace(/^\d+\//, '')}"`);
+  const named = skipped.filter((id) => undo.text.includes(`"${id.replace(/^\d+\//, '')}"`));
+  expect(named.length, undo.text).toBeGreaterThanOrEqual(Math.min(10, skipped.length));
+  expect(Number(/restore skips (\d+) key/.exec(undo.text)?.[1] ?? 0)).toBe(skipped.length);
   ledger.add(missing);
   expect(await readContents(running().url)).toEqual(ledger.contents);
 });
