@@ -50,7 +50,7 @@ async function stall(
   server = 0,
 ): Promise<{ replies: Promise<string[]> }> {
   await direct[server]!.query('CLIENT PAUSE 60000 WRITE');
-  const replies = client.query(...lines);
+  const replies = client.client.sendTogether(() => client.query(...lines));
   const readInfo = async () => String(await direct[server]!.query('INFO clients'));
   await expect.poll(readInfo, SOON).toMatch(/blocked_clients:[1-9]/);
   return { replies };

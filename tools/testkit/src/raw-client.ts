@@ -75,6 +75,14 @@ export class RawClient {
     this.#received = [];
   }
 
+  /** Writes all that `send` sends with one system call, so that the server cannot read only a part of it. */
+  sendTogether<T>(send: () => T): T {
+    this.#socket.cork();
+    const result = send();
+    this.#socket.uncork();
+    return result;
+  }
+
   /** Sends raw bytes. Resolves once they have been written to the socket. */
   send(bytes: string | Uint8Array): Promise<void> {
     return new Promise((resolve, reject) => {
