@@ -152,14 +152,16 @@ it('a script with set_repl costs only its own key, and only until a new snapshot
   const script = `redis.call('SET', KEYS[1], 'text')
     redis.set_repl(redis.REPL_NONE) redis.call('DEL', KEYS[1]) redis.set_repl(redis.REPL_ALL)
     redis.call('RPUSH', KEYS[1], 'item')`;
-  const [others, snapshots] = [ledger.contents, archivers.countSnapshots()];
+  const listTimelines = () =>
+    new Set(archivers.archive.listMarks().map(({ timeline }) => timeline));
+  const [others, timelines] = [ledger.contents, listTimelines()];
   // The second write has a position between the script and the snapshot.
   await withClient(running().url, (client) =>
     Promise.all([client.eval(script, 1, 'scripted'), client.set('{scripted}next', '1')]),
   );
   ledger.add(new Map([['0/scripted', createState(['item'])]]));
   ledger.add(new Map([['0/{scripted}next', createState('1')]]));
-  await until('there is a new snapshot', () => archivers.countSnapshots() > snapshots, WAIT);
+  await until('a point has a new snapshot', () => !listTimelines().isSubsetOf(timelines), WAIT);
   await ledger.write();
   await archiveAll();
 

@@ -19,7 +19,14 @@ export interface StoredTimeline {
 
 interface Delta {
   readonly marks: Mark[];
-  readonly segments: { timeline: string; from: number; to: number; bytes: Buffer }[];
+  readonly segments: {
+    timeline: string;
+    from: number;
+    to: number;
+    sequence: number;
+    database: number;
+    bytes: Buffer;
+  }[];
 }
 
 /** An archive in memory. It implements the storage format independently, so that tests can inspect and forge objects. */
@@ -117,6 +124,7 @@ export class MemoryArchive {
 
   /** Replaces all indexes with one that has these marks. */
   replaceMarks(marks: readonly Mark[]): void {
+    this.#storeUnmergedLogs();
     for (const name of [...this.list('index/'), ...this.list('deltas/')]) this.objects.delete(name);
     const ends = [marks.at(-1), marks[0]].flatMap((mark) => [mark?.sequence ?? 0, mark?.time ?? 0]);
     const name = `index/${[...ends, 0].map(pad).join('-')}-full-0-0-0`;
@@ -131,6 +139,18 @@ export class MemoryArchive {
     const changes = { parent: null, start: offset, snapshot: { parts: 1, bytes: file.length } };
     this.#write(name, JSON.stringify({ ...this.#readJson(name), ...changes }));
     this.#write(`snapshots/${timeline}/${pad(0)}`, file);
+  }
+
+  /** The deltas of an archiver that has crashed have the only copy of the end of its log. */
+  #storeUnmergedLogs(): void {
+    const segments = this.list('deltas/').flatMap((name) => this.#readDelta(name).segments);
+    for (const { timeline, from, to, sequence, database, bytes } of segments) {
+      const folder = `logs/${timeline}/`;
+      const ends = this.list(folder).map((name) => Number(path.basename(name).split('-')[1] ?? 0));
+      if (to === from || ends.some((end) => end > from)) continue;
+      const suffix = database === 0 ? '' : `-${database}`;
+      this.#write(`${folder}${[from, to, sequence].map(pad).join('-')}${suffix}`, bytes);
+    }
   }
 
   /** The deltas after the last index of their own archiver count as indexes. */
