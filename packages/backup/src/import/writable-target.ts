@@ -35,8 +35,7 @@ export interface LeasedTarget extends ImportTarget {
 export async function resolveTarget(context: Context, name: ClusterName): Promise<ImportTarget> {
   const access = context.access.servers;
   const fetchCluster = async (expected?: PrefixRules): Promise<ClusterMeta> => {
-    const cluster = await context.broker.cluster(name);
-    if (cluster === null) throw new AdminError('IMPORT', `cluster ${name} not found`);
+    const cluster = await requireCluster(context, name);
     checkPrefixes(cluster, expected);
     return cluster;
   };
@@ -47,6 +46,12 @@ export async function resolveTarget(context: Context, name: ClusterName): Promis
   const masters = async (): Promise<readonly NodeMeta[]> =>
     listMasters(await fetchCluster(cluster.config));
   return { name, nodes, placement: getKeyPlacement(cluster.config), access, masters };
+}
+
+async function requireCluster({ broker }: Context, name: ClusterName): Promise<ClusterMeta> {
+  const cluster = await broker.cluster(name);
+  if (cluster === null) throw new AdminError('IMPORT', `cluster ${name} not found`);
+  return cluster;
 }
 
 function listMasters({ nodes }: ClusterMeta): readonly NodeMeta[] {
@@ -93,11 +98,10 @@ export async function withLeasedTarget<T>(
 
 /** A master refuses a change of the prefixes while it sees the lease, so only one that has got past that ends the import. */
 async function fetchLeasedMasters(
-  { broker }: Context,
+  context: Context,
   { name, placement }: ImportTarget,
 ): Promise<readonly NodeMeta[]> {
-  const cluster = await broker.cluster(name);
-  if (cluster === null) throw new AdminError('IMPORT', `cluster ${name} not found`);
+  const cluster = await requireCluster(context, name);
   const { prefixChange, ...config } = cluster.config;
   const checked = prefixChange?.phase === 'deleting' ? cluster : { ...cluster, config };
   checkPrefixes(checked, { keyPrefixes: placement.prefixes });

@@ -22,17 +22,22 @@ export function checkSupport(
   return Promise.all(checks).then((errors) => errors.find((error) => error !== null) ?? null);
 }
 
+/** Returns the cluster that a step creates or changes at a user's request. */
+function findRequestedCluster({ state, events }: StoreStep): StoredCluster | undefined {
+  const event = events.find(({ kind }) => REQUESTS.has(kind));
+  return event && 'name' in event ? state.clusters.get(event.name) : undefined;
+}
+
 /** Rejects the first prefix rule of a cluster that has a proxy of an earlier release, which would refuse its metadata. */
 function checkPrefixSupport(
   before: StoreState,
-  { state, events }: StoreStep,
+  step: StoreStep,
   { lacksPrefixes }: ProxyGateway,
 ): Promise<StoreError | null> | null {
-  const event = events.find(({ kind }) => REQUESTS.has(kind));
-  const cluster = event && 'name' in event ? state.clusters.get(event.name) : undefined;
+  const cluster = findRequestedCluster(step);
   if (!cluster || !hasPrefixes(cluster) || hasPrefixes(before.clusters.get(cluster.name)))
     return null;
-  const proxies = cluster.proxies.filter((proxy) => !state.failedProxies.has(proxy));
+  const proxies = cluster.proxies.filter((proxy) => !step.state.failedProxies.has(proxy));
   return mapInBatches(proxies, lacksPrefixes).then((lacks) => {
     const old = proxies.find((_, index) => lacks[index]);
     if (old === undefined) return null;
@@ -55,15 +60,15 @@ function hasPrefixes(cluster: StoredCluster | undefined): boolean {
  */
 function checkDurabilitySupport(
   before: StoreState,
-  { state, events }: StoreStep,
+  step: StoreStep,
   { checkAcks }: ProxyGateway,
 ): Promise<StoreError | null> | null {
-  const event = events.find(({ kind }) => REQUESTS.has(kind));
-  const cluster = event && 'name' in event ? state.clusters.get(event.name) : undefined;
+  const cluster = findRequestedCluster(step);
   if (cluster === undefined) return null;
   const added = new Set(listWaitingServers(cluster));
   for (const server of listWaitingServers(before.clusters.get(cluster.name))) added.delete(server);
   if (added.size === 0) return null;
+  const { state } = step;
   const hosts = [...state.proxies.values()].flatMap(({ proxyAddress: proxy, nodeAddresses }) => {
     const servers = nodeAddresses.filter((server) => added.has(server));
     return servers.length === 0 || state.failedProxies.has(proxy) ? [] : { proxy, servers };
