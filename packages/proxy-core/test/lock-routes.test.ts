@@ -2,7 +2,8 @@
 import { IMPORT_TURN_KEY } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
 import { stringKeySlot } from '@undermoon/slots';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Holds } from '../src/commands/atomic/holds.ts';
 import { allocateKeyMarks, hashKeys, KeyMarks } from '../src/event-loop/key-marks.ts';
 import type { ProxyServerOptions } from '../src/index.ts';
 import {
@@ -21,7 +22,7 @@ import { connectAsAdmin } from './program-proxy.ts';
 import { freeze } from './use-replicated.ts';
 import { keysIn, type Shards, TextClient, TWO_EACH } from './shards.ts';
 
-const { servers, start, stick } = useFourShards();
+const { servers, start, stick, expectNoRecords } = useFourShards();
 const SIBLING = `{${A}}sibling`;
 const LIBRARY = `#!lua name=routes
 redis.register_function('append', function(keys, args) return redis.call('RPUSH', args[1], 'new') end)`;
@@ -267,15 +268,24 @@ describe('while a key is stuck', () => {
 
   test('those who only share a batch or a key with its waiters are served', async () => {
     const shards = await start();
-    const release = await lock(shards);
     const connect = () => Promise.all(Array.from({ length: 8 }, () => shards.connect(1)));
     const [waiters, strangers] = [await connect(), await connect()];
     const keys = keysIn(TWO_EACH[0]![0], 10).slice(2);
+    // With all connections open, the first round is read in one turn, and its batch finds the lock before it is stale.
+    for (const client of [...waiters, ...strangers]) await client.query(`MSET ${A} 0 ${C} 0`);
+    await expectNoRecords();
+    using locking = vi.spyOn(Holds.prototype, 'lock');
+    const release = await lock(shards);
     const waiting = waiters.map((client) => client.query(`MSET ${A} 1 ${C} 1`));
     for (let round = 0; round < 3; round++) {
       const served = strangers.map((client, i) => client.query(`MSET ${keys[i]} 1 ${C} 2`));
       expect((await Promise.all(served)).flat()).toEqual(keys.map(() => 'OK'));
     }
+    // A batch that waited for the stale lock would be served too, but only once that wait has timed out.
+    const patient = locking.mock.calls
+      .filter(([, , { mayWait, skipsStuck }]) => mayWait === true && skipsStuck !== true)
+      .map(([, part]) => part.keys);
+    expect(patient.filter((own) => own.includes(A) && own.length > 1)).toEqual([]);
     await release();
     expect((await Promise.all(waiting)).flat()).toEqual(waiters.map(() => 'OK'));
   });

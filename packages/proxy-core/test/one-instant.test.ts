@@ -1,5 +1,8 @@
 // Keys that expire, or are evicted, while a transaction across shards is under way.
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { encodeCommand } from '@undermoon/resp';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { BackendConnection } from '../src/backend/backend-connection.ts';
+import { sendTextCommand } from '../src/backend/reply-text.ts';
 import { A, ask, B, C, D, type Line, listRecords, useFourShards } from './four-shards.ts';
 import { freeze } from './use-replicated.ts';
 
@@ -194,19 +197,24 @@ describe('on a server that fills up while a part is prepared', () => {
 
   test("an administrator's new limit is not undone", async () => {
     const client = await (await start()).connect(0);
-    await client.query(`SADD ${A} job x`, `SADD ${D} y`);
-    for (let round = 0; round < 40; round++) {
-      await ask(servers[0]!, 'CONFIG SET maxmemory 1');
-      const moves = client.query(
-        `SMOVE ${A} ${D} job`,
-        `SMOVE ${D} ${A} job`,
-        `SMOVE ${A} ${D} none`,
-      );
-      for (let i = 0; i < round % 10; i++) await ask(servers[0]!, 'PING');
-      await ask(servers[0]!, `CONFIG SET maxmemory ${1e8 + round}`);
-      expect(await moves).toEqual(['1', '1', '0']);
-      await expectNoRecords();
-      expect(await getLimit()).toBe(`[maxmemory ${1e8 + round}]`);
-    }
+    const { thaw, replies } = await stick(client, 'MULTI', `INCR ${A}`, `INCR ${D}`, 'EXEC');
+    await ask(servers[0]!, 'CONFIG SET maxmemory 1');
+    // The change reaches the server right behind the proxy's read of the limit that it is going to lift.
+    const read = encodeCommand(['CONFIG', 'GET', 'maxmemory']);
+    // oxlint-disable-next-line typescript/unbound-method -- it is applied to its connection
+    const { request } = BackendConnection.prototype;
+    using spy = vi.spyOn(BackendConnection.prototype, 'request');
+    spy.mockImplementation(function (this: BackendConnection, ...args) {
+      const isSent = request.apply(this, args);
+      if (this.options.address === servers[0]!.address && read.equals(args[3])) {
+        spy.mockRestore();
+        sendTextCommand(this, ['CONFIG', 'SET', 'maxmemory', '100000000']);
+      }
+      return isSent;
+    });
+    thaw();
+    expect((await replies).at(-1)).toBe('[1 1]');
+    await expectNoRecords();
+    expect(await getLimit()).toBe('[maxmemory 100000000]');
   });
 });
