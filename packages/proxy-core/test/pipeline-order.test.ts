@@ -164,6 +164,31 @@ describe.each([
     },
   );
 
+  test.runIf(port === 'standalone').for(['EVAL', 'EVALSHA'])(
+    'orders %s as a read if its script only reads',
+    async (command) => {
+      const client = await connect();
+      const toCall = async (source: string): Promise<string> => {
+        await client.query(`EVAL ${source} 1 {${B}}other`);
+        const [digest] = await client.query(`SCRIPT LOAD ${source}`);
+        return `${command} ${command === 'EVAL' ? source : digest} 1`;
+      };
+      const get = await toCall("return(redis.call('get',KEYS[1]))");
+      const incr = await toCall("return(redis.call('incr',KEYS[1]))");
+      await client.query(`SET ${C} c`, `SET ${D} 0`);
+      const countStarted = () => shards.proxies[0]!.stats().transactions.startedTotal;
+      const before = countStarted();
+      const reads = [`${get} ${A}`, `${get} ${C}`, `SET ${D} 5`, `${get} ${D}`, `${get} ${B}`];
+      expect(await client.query(...reads)).toEqual(['0', 'c', 'OK', '5', '0']);
+      expect(countStarted()).toBe(before);
+      const mixed = [`${get} ${B}`, `INCR ${A}`, `${incr} ${B}`, `${get} ${B}`, `${incr} ${B}`];
+      const { replies } = await stall(client, [`INCR ${A}`, ...mixed]);
+      expect(await readSettledB()).toBe('0');
+      await direct[0]!.query('CLIENT UNPAUSE');
+      expect(await replies).toEqual(['1', '0', '2', '1', '1', '2']);
+    },
+  );
+
   test('needs no transaction for the writes to one shard, whatever is read in between', async () => {
     const client = await connect();
     const countStarted = () => shards.proxies[0]!.stats().transactions.startedTotal;

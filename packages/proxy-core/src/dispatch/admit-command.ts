@@ -6,18 +6,18 @@
 //   write, so reads have connections of their own. A read that follows a write in flight stays behind it.
 //
 // Invariant: `session.usesReadQueue` changes only while nothing is in flight, so a client's commands run in order.
-import { argumentIs, COMMAND_FLAG, COMMAND_ID, hasFlag } from '@undermoon/commands';
+import { argumentIs, COMMAND_FLAG, COMMAND_ID, hasFlag, isScript } from '@undermoon/commands';
 import { containsWrite, needsAck } from '../backend/command-keys.ts';
 import { parkForReplies } from '../forwarding/command-order.ts';
 import type { Client } from '../request/context.ts';
-import type { Session } from '../session/session.ts';
+import { type Session, SLOW_PATH } from '../session/session.ts';
 import { isPeerProxy } from '../forwarding/escaped-errors.ts';
 import { COMMON_KINDS, findWriteKind, UNCOMMON } from '../forwarding/write-kinds.ts';
 import { WRITE_KIND } from '../session/write-order.ts';
 
 /** The value of `readsSinceWrite` for reads that precede their pipeline's write. No window is that large. */
 const WRITE_AHEAD = -(2 ** 30);
-const { NONE } = WRITE_KIND;
+const { NONE, ORDERED } = WRITE_KIND;
 const { SET } = COMMAND_ID;
 
 /**
@@ -52,6 +52,8 @@ export function admitCommand(
     ((session.transaction !== null && id !== COMMAND_ID.EXEC) || isPeerProxy(client))
   )
     kind = NONE;
+  else if (kind === ORDERED && context.isStandalone && isReadingScript(client, id, bytes))
+    kind = NONE;
   const { writeOrder } = session;
   if ((kind | writeOrder.kind) !== NONE || inFlight === 0) writeOrder.admit(kind, inFlight === 0);
   if (inFlight === 0) {
@@ -73,6 +75,18 @@ function isReadCommand({ session, context: { loop } }: Client, id: number, bytes
   // Another proxy's questions share a connection with its clients' reads, which must not follow them to the writes.
   if (id === COMMAND_ID.UMCTL) return !argumentIs('TRANSACTION', bytes, loop.scanner, 1);
   return !needsAck(id, bytes, loop.scanner, loop.sentDiscovered);
+}
+
+/**
+ * Checks whether a command calls a script that is known not to write. It then needs no place in the order of writes, which
+ * would take the commit protocol for a pipeline across shards. It stays on the queue of the writes, because the proxy of
+ * its shard may not know the script.
+ */
+function isReadingScript({ context, session }: Client, id: number, bytes: Buffer): boolean {
+  if (id < 0 || !isScript(id)) return false;
+  // Behind operations it joins their batch, since as a read it would have to wait for them.
+  if ((session.slowPath & SLOW_PATH.OPERATIONS) !== 0) return false;
+  return context.scripts.findCalled(id, bytes, context.loop.scanner)?.facts.onlyReadsKeys === true;
 }
 
 /** Checks whether a command may join the queue of those in flight. */

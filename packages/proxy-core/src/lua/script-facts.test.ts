@@ -172,3 +172,19 @@ test.each([
     redis.register_function('f', function(keys, args) ${body} end)`;
   expect(analyzeLibrary(code, ['f']).facts[0]?.usesDeclaredKeysOnly).toBe(isDeclared);
 });
+
+test.each([
+  [true, "return redis.call('GET', KEYS[1])"],
+  [true, "local call = redis.pcall return { call('time'), call('hget', KEYS[1], 'set') }"],
+  [false, "if ARGV[1] then redis.call('del', KEYS[1]) end return redis.call('get', KEYS[1])"],
+  [false, "return redis.call('getex', KEYS[1])"],
+  [false, "return redis.call('publish', KEYS[1], 1)"],
+  [false, 'return redis.call(ARGV[1], KEYS[1])'],
+  [false, "local name = 'get' name = ARGV[1] return redis.call(name, KEYS[1])"],
+  [false, "return pcall(redis.call, 'del', KEYS[1])"],
+  [false, "return _G['redis'].call('del', KEYS[1])"],
+  [false, "return redis.call('get', ARGV[1])"],
+  [false, 'not Lua'],
+])('only reads its keys is %s for: %s', (expected, source) => {
+  expect(analyze(source).onlyReadsKeys).toBe(expected);
+});

@@ -20,6 +20,8 @@ export interface ScriptFacts {
   readonly passesWordCheck: boolean;
   /** True if the source shows that the script accesses only the keys in `KEYS`. */
   readonly usesDeclaredKeysOnly: boolean;
+  /** True if the source shows that it only reads, and only those keys. */
+  readonly onlyReadsKeys: boolean;
   /** False if the script has no way to choose the text of an error reply, and so cannot imitate a redirect. */
   readonly mayForgeErrors: boolean;
   /** True if it names VADD, or SORT and STORE, and does not start with `EXACT_MARK`. */
@@ -46,6 +48,7 @@ const ANALYZED_BYTES_MAX = 262_144;
 const UNKNOWN: ScriptFacts = {
   passesWordCheck: false,
   usesDeclaredKeysOnly: false,
+  onlyReadsKeys: false,
   mayForgeErrors: true,
   namesInexactWrite: false,
   mayNeedMemory: true,
@@ -79,6 +82,9 @@ const DEFERRABLE = toSet('publish spublish xack xdel xtrim');
 const LUA_SHEBANG = /^#!lua\s/;
 
 const KNOWN_COMMANDS: ReadonlySet<string> = new Set(COMMAND_NAMES);
+const READING_COMMANDS: ReadonlySet<string> = new Set(
+  COMMAND_NAMES.filter((name, id) => hasFlag(id, COMMAND_FLAG.READONLY) || name === 'time'),
+);
 const GROWING_COMMANDS: ReadonlySet<string> = new Set(
   COMMAND_NAMES.flatMap((name, id) =>
     hasFlag(id, COMMAND_FLAG.DENYOOM) ? name.split('|', 1) : [],
@@ -140,6 +146,10 @@ function findFacts(tree: SyntaxTree, code: string, proves: typeof provesScript):
   return {
     passesWordCheck,
     usesDeclaredKeysOnly,
+    onlyReadsKeys:
+      passesWordCheck &&
+      usesDeclaredKeysOnly &&
+      calls.every(({ command = '' }) => READING_COMMANDS.has(command.toLowerCase())),
     mayForgeErrors: !passesWordCheck || tree.nodes.some((node) => isErrorSource(tree, node)),
     namesInexactWrite: isInexact && !code.startsWith(EXACT_MARK),
     mayNeedMemory: !usesDeclaredKeysOnly || !words.isDisjointFrom(GROWING_COMMANDS),
