@@ -107,7 +107,7 @@ test('INFO is current, and concurrent requests share their queries', async () =>
   expect(stats).not.toContain('cmdstat_scan');
 });
 
-test('a bare INFO reuses the reply of another proxy for a second, unless the client has written', async () => {
+test('a bare INFO reuses replies for a second, unless the client has changed something', async () => {
   let nowMs = systemClock.monotonicMs();
   const clock = { ...systemClock, monotonicMs: () => nowMs };
   const pair = await startStandalonePair({
@@ -129,6 +129,19 @@ test('a bare INFO reuses the reply of another proxy for a second, unless the cli
   await remote('SET', '{a}3', 'x');
   nowMs += 1000;
   expect(await reader('INFO')).toContain('db0:keys=3,');
+  const local = await useClient(pair.redis[0]!);
+  await local('SET', '{b}1', 'x');
+  expect(await reader('INFO')).toContain('db0:keys=3,');
+  const clustered = await useClient(pair.proxies[0]!);
+  expect(await clustered('INFO')).toContain('db0:keys=1,');
+  await local('DEL', '{b}1');
+  expect(await clustered('INFO')).not.toContain('db0:');
+  // The proxy's own fields are never reused.
+  expect(await reader('INFO')).toContain('connected_clients:3\r');
+  await local('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru');
+  await reader('CONFIG', 'RESETSTAT');
+  nowMs++;
+  expect(await reader('INFO')).toContain('maxmemory_policy:allkeys-lru');
   await freeze(pair.redis[1]!);
   nowMs += 999;
   expect(await writer('INFO')).toContain('db0:keys=3,');

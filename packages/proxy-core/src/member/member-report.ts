@@ -97,7 +97,7 @@ export function executeInfo(state: ControlState, call: ControlCall): void {
   writeInfo(options, call, {
     nodeId: state.clusterReplies.getSelfId(table),
     zone: table.zone,
-    role: getClientRole(state, call.session),
+    role: getClientRole(state, call.session, statuses),
     localNodes: statuses,
     topology: [
       ['cluster_name', table.clusterName ?? ''],

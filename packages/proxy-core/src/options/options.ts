@@ -3,6 +3,7 @@
 import { type ClusterUser, type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { DEFAULT_RESP_LIMITS, PASS_THROUGH_LIMITS, type RespLimits } from '@undermoon/resp';
 import {
+  getOrCreate,
   listSettings,
   OptionValidator,
   type OptionInput,
@@ -333,13 +334,16 @@ function resolveDatabases({
 }
 
 const LIMIT_SETTINGS = listSettings(PROXY_OPTIONS).filter(({ entry }) => 'isLimit' in entry);
+const LISTED_LIMITS = new WeakMap<ProxyOptions, ReturnType<typeof listLimits>>();
 
-/** Lists the configured limits by setting name, for INFO. */
+/** Lists the configured limits by setting name, for INFO. The same options give the same list. */
 export function listLimits(options: ProxyOptions): readonly (readonly [string, number])[] {
-  return LIMIT_SETTINGS.flatMap(({ setting, option }) => {
-    const value = options[option];
-    return typeof value === 'number' ? [[setting, value] as const] : [];
-  });
+  return getOrCreate(LISTED_LIMITS, options, () =>
+    LIMIT_SETTINGS.flatMap(({ setting, option }) => {
+      const value = options[option];
+      return typeof value === 'number' ? [[setting, value] as const] : [];
+    }),
+  );
 }
 
 function invalid(name: string, reason: string): ProxyError {

@@ -53,6 +53,11 @@ export class WrittenSlots {
     this.#widen(0, SLOT_COUNT - 1);
   }
 
+  /** Records a command that writes no keys, but may change what INFO reports. */
+  markChanged(): void {
+    this.#completedMs = Infinity;
+  }
+
   /** Records that no write is in flight at `nowMs`, and returns the first such time since the last write. */
   markCompleted(nowMs: number): number {
     return (this.#completedMs = Math.min(this.#completedMs, nowMs));

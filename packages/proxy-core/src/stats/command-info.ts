@@ -8,9 +8,9 @@ const LATENCY_PREFIX = 'latency_percentiles_usec_';
 /** Returns the fields of a section, given the merged ones of the servers. */
 export type CommandSection = (calls: CallStats, fromServers: Fields) => Fields;
 
-export const listCommandStats: CommandSection = ({ commands }, fromServers) => {
+export const listCommandStats: CommandSection = ({ listCommands }, fromServers) => {
   const byName = new Map(fromServers);
-  return commands.map(({ name, calls, rejected, failed }) => {
+  return listCommands().map(({ name, calls, rejected, failed }) => {
     const field = `cmdstat_${name}`;
     const meanUs = Number(/usec_per_call=([\d.]+)/.exec(`${byName.get(field)}`)?.[1] ?? 0);
     const time = `usec=${Math.round(calls * meanUs)},usec_per_call=${meanUs.toFixed(2)}`;
@@ -21,9 +21,9 @@ export const listCommandStats: CommandSection = ({ commands }, fromServers) => {
 export const listErrorStats: CommandSection = ({ errorTypes }) =>
   errorTypes.map(([type, count]) => [`errorstat_${type}`, `count=${count}`]);
 
-export const listLatencyStats: CommandSection = ({ commands }, fromServers) => {
+export const listLatencyStats: CommandSection = ({ listCommands }, fromServers) => {
   const called = new Set(
-    commands.flatMap(({ name, calls }) => (calls > 0 ? LATENCY_PREFIX + name : [])),
+    listCommands().flatMap(({ name, calls }) => (calls > 0 ? LATENCY_PREFIX + name : [])),
   );
   return fromServers.filter(([field]) => called.has(field));
 };

@@ -30,7 +30,7 @@ import {
   getSyncState,
   type ReplEntry,
 } from '@undermoon/cluster-meta';
-import { getOrCreate } from '@undermoon/runtime';
+import { findField, formatFields, formatShared, getSectionFields } from './collected-fields.ts';
 import {
   type CommandSection,
   listCommandStats,
@@ -98,24 +98,25 @@ export interface InfoSnapshot {
   readonly localNodes: readonly LocalNodeInfo[];
 }
 
-type Section = { readonly title: string; readonly fields: (info: InfoSnapshot) => Fields };
+type Section = { readonly title: string; readonly format: (info: InfoSnapshot) => string };
 
 const SECTIONS: readonly Section[] = [
-  { title: 'Server', fields: serverFields },
-  { title: 'Clients', fields: clientFields },
-  { title: 'Memory', fields: memoryFields },
-  { title: 'Persistence', fields: persistenceFields },
-  { title: 'Stats', fields: statsFields },
-  { title: 'Replication', fields: replicationFields },
-  { title: 'CPU', fields: cpuFields },
-  { title: 'Cluster', fields: (info) => [['cluster_enabled', info.isClusterMode ? 1 : 0]] },
+  createSection('Server', serverFields),
+  createSection('Clients', clientFields),
+  // Alerts compare the memory with the servers' `maxmemory`.
+  createServersSection('Memory', memoryFields),
+  createServersSection('Persistence', () => NO_PERSISTENCE),
+  { title: 'Stats', format: formatStats },
+  createSection('Replication', replicationFields),
+  createSection('CPU', cpuFields),
+  createSection('Cluster', (info) => [['cluster_enabled', info.isClusterMode ? 1 : 0]]),
   createCommandSection('Commandstats', listCommandStats),
   createCommandSection('Errorstats', listErrorStats),
   createCommandSection('Latencystats', listLatencyStats),
-  { title: 'Keyspace', fields: keyspaceFields },
-  { title: 'Undermoon', fields: undermoonFields },
-  { title: 'Limits', fields: ({ stats }) => stats.limits },
-  { title: FRESHNESS, fields: ({ collected }) => getSectionFields(collected, FRESHNESS) },
+  { title: 'Keyspace', format: formatKeyspace },
+  createSection('Undermoon', undermoonFields),
+  { title: 'Limits', format: ({ stats }) => formatShared(stats.limits) },
+  createServersSection(FRESHNESS, () => []),
 ];
 
 /** As in Redis, only `all` and `everything` include these sections by default. */
@@ -128,8 +129,16 @@ const SERVER_SECTIONS: ReadonlySet<string> = new Set([
   FRESHNESS,
 ]);
 
-/** The collected fields of a reply, which each of its sections would otherwise search. */
-const BY_SECTION = new WeakMap<Fields, ReadonlyMap<string, Fields>>();
+/** The proxy persists nothing. Clients wait until `loading` is 0. */
+const NO_PERSISTENCE: Fields = [
+  ['loading', 0],
+  ['async_loading', 0],
+  ['rdb_changes_since_last_save', 0],
+  ['rdb_bgsave_in_progress', 0],
+  ['rdb_last_bgsave_status', 'ok'],
+  ['aof_enabled', 0],
+  ['aof_rewrite_in_progress', 0],
+];
 
 /**
  * Renders the INFO reply. No sections, or `default`, selects all except `ONLY_IN_ALL`. `all` and `everything`
@@ -139,28 +148,39 @@ export function renderInfo(info: InfoSnapshot, sections: readonly string[]): str
   const requested = new Set(sections.map((section) => section.toLowerCase()));
   const isAll = requested.has('all') || requested.has('everything');
   const isDefault = requested.size === 0 || requested.has('default');
-  return SECTIONS.flatMap(({ title, fields }) => {
-    const isNamed = title === FRESHNESS || requested.has(title.toLowerCase());
-    if (!isNamed && !isAll && (!isDefault || ONLY_IN_ALL.has(title))) return [];
-    let lines = '';
-    for (const [name, value] of fields(info)) lines += `${name}:${value}\r\n`;
-    return lines === '' && SERVER_SECTIONS.has(title) ? [] : `# ${title}\r\n${lines}`;
-  }).join('\r\n');
+  const texts: string[] = [];
+  for (const { title, format } of SECTIONS) {
+    const isIncluded = isAll || (isDefault && !ONLY_IN_ALL.has(title)) || title === FRESHNESS;
+    if (!isIncluded && !requested.has(title.toLowerCase())) continue;
+    const lines = format(info);
+    if (lines !== '' || !SERVER_SECTIONS.has(title)) texts.push(`# ${title}\r\n${lines}`);
+  }
+  return texts.join('\r\n');
+}
+
+function createSection(title: string, list: (info: InfoSnapshot) => Fields): Section {
+  return { title, format: (info) => formatFields(list(info)) };
+}
+
+/** Defines a section that has the servers' fields, or those of `listOwn` if there are none. */
+function createServersSection(title: string, listOwn: (info: InfoSnapshot) => Fields): Section {
+  const format = (info: InfoSnapshot): string =>
+    formatShared(getSectionFields(info.collected, title)) || formatFields(listOwn(info));
+  return { title, format };
 }
 
 /** Defines a section about commands. `list` builds it from the proxy's counts and the servers' durations. */
 function createCommandSection(title: string, list: CommandSection): Section {
-  const fields = ({ collected, stats, hasServerCommands }: InfoSnapshot): Fields => {
+  return createSection(title, ({ collected, stats, hasServerCommands }) => {
     const fromServers = getSectionFields(collected, title);
     return hasServerCommands === true ? fromServers : list(stats.calls, fromServers);
-  };
-  return { title, fields };
+  });
 }
 
 function serverFields(info: InfoSnapshot): Fields {
   const { mode, expiresAt } = info.tls;
   return [
-    ['redis_version', findField(info.collected, 'Server.redis_version') ?? REDIS_VERSION],
+    ['redis_version', findField(info.collected, 'Server', 'redis_version') ?? REDIS_VERSION],
     ['redis_mode', info.isClusterMode ? 'cluster' : 'standalone'],
     ['os', info.process.os],
     ['arch_bits', 64],
@@ -191,39 +211,14 @@ function clientFields({ stats }: InfoSnapshot): Fields {
   ];
 }
 
-function findField(collected: Fields, name: string): string | number | undefined {
-  return collected.findLast((field) => field[0] === name)?.[1];
-}
-
-function getSectionFields(collected: Fields, section: string): Fields {
-  return getOrCreate(BY_SECTION, collected, () => groupBySection(collected)).get(section) ?? [];
-}
-
-function groupBySection(collected: Fields): ReadonlyMap<string, Fields> {
-  const sections = new Map<string, Fields[number][]>();
-  let start = '';
-  let fields: Fields[number][] = [];
-  for (const [name, value] of collected) {
-    if (start === '' || !name.startsWith(start)) {
-      start = name.slice(0, name.indexOf('.') + 1);
-      fields = getOrCreate(sections, start.slice(0, -1), () => []);
-    }
-    fields.push([name.slice(start.length), value]);
-  }
-  return sections;
-}
-
 /** Lists the databases in ascending order, as Redis does. */
-function keyspaceFields({ collected }: InfoSnapshot): Fields {
-  return getSectionFields(collected, 'Keyspace').toSorted(([a], [b]) =>
-    a.localeCompare(b, 'en', { numeric: true }),
+function formatKeyspace({ collected }: InfoSnapshot): string {
+  return formatShared(getSectionFields(collected, 'Keyspace'), (fields) =>
+    fields.toSorted(([a], [b]) => Number(a.slice('db'.length)) - Number(b.slice('db'.length))),
   );
 }
 
-/** Prefers the servers' memory figures, because alerts compare them with the servers' `maxmemory`. */
-function memoryFields({ process, collected }: InfoSnapshot): Fields {
-  const fromServers = getSectionFields(collected, 'Memory');
-  if (fromServers.length > 0) return fromServers;
+function memoryFields({ process }: InfoSnapshot): Fields {
   return [
     ['used_memory', process.usedMemoryBytes],
     ['used_memory_human', formatMebibytes(process.usedMemoryBytes)],
@@ -242,28 +237,14 @@ export function formatMebibytes(bytes: number): string {
   return `${(bytes / 1_048_576).toFixed(2)}M`;
 }
 
-/** Reports the servers' persistence state, since the proxy persists nothing. Clients wait until `loading` is 0. */
-function persistenceFields({ collected }: InfoSnapshot): Fields {
-  const fromServers = getSectionFields(collected, 'Persistence');
-  if (fromServers.length > 0) return fromServers;
-  return [
-    ['loading', 0],
-    ['async_loading', 0],
-    ['rdb_changes_since_last_save', 0],
-    ['rdb_bgsave_in_progress', 0],
-    ['rdb_last_bgsave_status', 'ok'],
-    ['aof_enabled', 0],
-    ['aof_rewrite_in_progress', 0],
-  ];
-}
-
-function statsFields({ stats, collected, probedServers = [] }: InfoSnapshot): Fields {
+function formatStats({ stats, collected, probedServers = [] }: InfoSnapshot): string {
   const { pubsub, calls } = stats;
   // The servers also count the keys that the proxy looks up for itself, so those are subtracted.
+  const probes = probedServers.map((server) => stats.countOwnLookups(server));
   const lookups = (['hits', 'misses'] as const).flatMap((kind): Fields => {
-    const reported = findField(collected, `Stats.keyspace_${kind}`);
+    const reported = findField(collected, 'Stats', `keyspace_${kind}`);
     if (reported === undefined) return [];
-    const own = probedServers.reduce((sum, server) => sum + stats.countOwnLookups(server)[kind], 0);
+    const own = probes.reduce((sum, counts) => sum + counts[kind], 0);
     return [[`keyspace_${kind}`, Math.max(0, Number(reported) - own)]];
   });
   const own: Fields = [
@@ -283,16 +264,19 @@ function statsFields({ stats, collected, probedServers = [] }: InfoSnapshot): Fi
     ['acl_access_denied_channel', stats.count(CHANNELS_DENIED)],
     ['client_query_buffer_limit_disconnections', stats.count(CLIENTS_OVER_INPUT)],
     ['client_output_buffer_limit_disconnections', stats.count(CLIENTS_OVER_OUTPUT)],
-    ['pubsub_channels', findField(collected, 'pubsub_channels') ?? pubsub.channelCount],
-    ['pubsub_patterns', findField(collected, 'pubsub_patterns') ?? pubsub.patternCount],
+    ['pubsub_channels', findField(collected, '', 'pubsub_channels') ?? pubsub.channelCount],
+    ['pubsub_patterns', findField(collected, '', 'pubsub_patterns') ?? pubsub.patternCount],
     [
       'pubsubshard_channels',
-      findField(collected, 'pubsubshard_channels') ?? pubsub.shardChannelCount,
+      findField(collected, '', 'pubsubshard_channels') ?? pubsub.shardChannelCount,
     ],
   ];
   // The proxy counts client activity, and the servers count keyspace activity.
-  const names = new Set(own.map(([name]) => name));
-  return [...own, ...getSectionFields(collected, 'Stats').filter(([name]) => !names.has(name))];
+  const omitOwn = (fields: Fields): Fields => {
+    const names = new Set(own.map(([name]) => name));
+    return fields.filter(([name]) => !names.has(name));
+  };
+  return formatFields(own) + formatShared(getSectionFields(collected, 'Stats'), omitOwn);
 }
 
 /** Reports the same role as ROLE. The roles of the local servers are in the "Undermoon" section. */

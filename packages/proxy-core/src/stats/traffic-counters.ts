@@ -80,18 +80,21 @@ export interface RequestStats {
   readonly latency: LatencyHistogram;
 }
 
+/** The calls of one command. `calls` includes `failed`, but not `rejected`. */
+interface CommandCalls {
+  /** In lower case, such as `get` or `client|list`. */
+  readonly name: string;
+  readonly calls: number;
+  readonly rejected: number;
+  readonly failed: number;
+}
+
 /** The commands of clients, as INFO reports them. */
 export interface CallStats {
   readonly commandsTotal: number;
   /** In the last whole second. */
   readonly opsPerSecond: number;
-  /** By lower-case name, such as `get` or `client|list`. `calls` includes `failed`, but not `rejected`. */
-  readonly commands: readonly {
-    readonly name: string;
-    readonly calls: number;
-    readonly rejected: number;
-    readonly failed: number;
-  }[];
+  readonly listCommands: () => readonly CommandCalls[];
   readonly errorTypes: readonly (readonly [type: string, count: number])[];
 }
 
@@ -157,8 +160,31 @@ export function sumClients(loops: readonly TrafficCounters[]): Float64Array {
 // Cold path: once per call of `stats()`.
 /** @param baseline An earlier result of `sumClients`, which is subtracted. */
 export function readCalls(loops: readonly TrafficCounters[], baseline: Float64Array): CallStats {
-  const sums = sumClients(loops);
-  const read = (index: number): number => sums[index]! - baseline[index]!;
+  const read = (index: number): number => {
+    let sum = -baseline[index]!;
+    for (const { clients } of loops) sum += clients[index]!;
+    return sum;
+  };
+  // These rows count all commands of an event loop per second, newest first.
+  const totals = loops
+    .flatMap(({ recent = [] }) => recent)
+    .filter(({ type, backend }) => type === 'all' && backend === '');
+  return {
+    commandsTotal: FAMILY_NAMES.reduce(
+      (sum, _, family) =>
+        sum + (family === INTERNAL_FAMILY ? 0 : read(family * ROW_LENGTH + REQUESTS)),
+      0,
+    ),
+    opsPerSecond: totals.reduce((sum, { counts }) => sum + (counts[0] ?? 0), 0),
+    listCommands: () => listCalls(read),
+    errorTypes: ERROR_TYPES.map((type, i) => [type, read(TYPE_ERRORS + i)] as const).filter(
+      ([, count]) => count > 0,
+    ),
+  };
+}
+
+// Cold path: once per INFO with statistics about commands.
+function listCalls(read: (index: number) => number): CommandCalls[] {
   const requests = new Map<string, { id: number; count: number }>();
   for (const [id, name] of COMMAND_NAMES.entries())
     if (read(COMMAND_REQUESTS + id) > 0)
@@ -173,22 +199,7 @@ export function readCalls(loops: readonly TrafficCounters[], baseline: Float64Ar
     const failed = read(COMMAND_FAILURES + id);
     return { name, calls: Math.max(0, count - rejected), rejected, failed };
   });
-  // These rows count all commands of an event loop per second, newest first.
-  const totals = loops
-    .flatMap(({ recent = [] }) => recent)
-    .filter(({ type, backend }) => type === 'all' && backend === '');
-  return {
-    commandsTotal: FAMILY_NAMES.reduce(
-      (sum, _, family) =>
-        sum + (family === INTERNAL_FAMILY ? 0 : read(family * ROW_LENGTH + REQUESTS)),
-      0,
-    ),
-    opsPerSecond: totals.reduce((sum, { counts }) => sum + (counts[0] ?? 0), 0),
-    commands: commands.filter(({ calls, rejected }) => calls + rejected > 0),
-    errorTypes: ERROR_TYPES.map((type, i) => [type, read(TYPE_ERRORS + i)] as const).filter(
-      ([, count]) => count > 0,
-    ),
-  };
+  return commands.filter(({ calls, rejected }) => calls + rejected > 0);
 }
 
 // Cold path: once per check of a server.

@@ -12,7 +12,7 @@ import { Connector } from '../../src/sockets/connector.ts';
 /** Statistics of a proxy that has served a single command. */
 export const IDLE_STATS: StatsSource = {
   count: () => 0,
-  calls: { commandsTotal: 1, opsPerSecond: 0, commands: [], errorTypes: [] },
+  calls: { commandsTotal: 1, opsPerSecond: 0, listCommands: () => [], errorTypes: [] },
   countOwnLookups: () => ({ hits: 0, misses: 0 }),
   uptimeSeconds: 1,
   connectedClients: 1,

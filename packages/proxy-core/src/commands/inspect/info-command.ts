@@ -63,7 +63,7 @@ export function handleInfo(client: LocalClient, args: readonly Buffer[]): void {
   if (section === null && !isCounting) return admin.handleArgs(client, args);
   const frame = encodeCommand(args);
   const waitMs = options.briefWaitMs * (HEALTH_CHECKS.has(section ?? '') ? 1 : LONGER_WAIT_FACTOR);
-  // Many clients send a bare INFO whenever they connect, so it need not ask other hosts.
+  // Many clients send a bare INFO whenever they connect, so it may reuse recent replies.
   const notBeforeMs =
     requested.size === 0 ? session.writes.markCompleted(context.clock.monotonicMs()) : Infinity;
   const onFields = ([fields, counts]: [Fields, Fields]): void => {
@@ -71,7 +71,7 @@ export function handleInfo(client: LocalClient, args: readonly Buffer[]): void {
     if (section === 'KEYSPACE' && lacksServer(fields)) client.replyDeferred(KEYS_UNKNOWN);
     else if (!client.underlying.isClosed) {
       const own = isStandalone ? withClientReplication(client, fields) : fields;
-      admin.handleDeferred(client, frame, [...own, ...counts]);
+      admin.handleDeferred(client, frame, isCounting ? [...own, ...counts] : own);
     }
   };
   client.deferReply();

@@ -26,7 +26,7 @@ const MISSING = Buffer.from(
   `${FRESHNESS_HEADER}stale_servers:0\r\nmissing_servers:1\r\nstale_max_sec:0\r\n`,
 );
 
-/** How long another proxy's reply to a bare INFO may be reused. One that is used in the second half is refreshed. */
+/** How long a reply to a bare INFO may be reused. One that is used in the second half is refreshed. */
 const REUSE_MS = 1000;
 
 /** Sends INFO, and passes on its text, or `null` if the server is unavailable. */
@@ -34,7 +34,7 @@ type Send = (callback: (info: Buffer | null) => void) => void;
 
 /** What one event loop knows about one server or other proxy. */
 class InfoSnapshot {
-  /** Another proxy's last reply to a bare INFO, and the monotonic time at which it was requested. */
+  /** The last reply to a bare INFO, and the monotonic time at which it was requested. */
   last: { readonly info: Buffer; readonly sentMs: number } | null = null;
   /** The last reply for each argument of INFO. */
   readonly #replies = new Map<string, { readonly info: Buffer; readonly atMs: number }>();
@@ -96,7 +96,8 @@ const MERGERS = new WeakMap<ProxyContext, Map<string, InfoMerger>>();
 /**
  * Resolves with the merged INFO fields of a port's servers. Never rejects.
  * @param section The argument of INFO, in upper case.
- * @param notBeforeMs Another proxy's recent reply to a bare INFO is reused if it was requested after this monotonic time.
+ * @param notBeforeMs A recent reply to a bare INFO is reused if it was requested after this monotonic time. A port that
+ * needs no other proxy always asks its servers.
  */
 export async function fetchServerFields(
   context: ProxyContext,
@@ -106,10 +107,11 @@ export async function fetchServerFields(
 ): Promise<Fields> {
   const { clock, servers } = context;
   const nowMs = clock.monotonicMs();
+  const mayReuse = servers.some(({ isProxy }) => isProxy);
   const infos = await Promise.all(
     servers.map(async (group, target) => {
       const snapshot = getOrCreate(SNAPSHOTS, group, () => new InfoSnapshot());
-      const { last } = snapshot;
+      const last = mayReuse ? snapshot.last : null;
       const ageMs = last !== null && last.sentMs >= notBeforeMs ? nowMs - last.sentMs : Infinity;
       if (last !== null && ageMs < REUSE_MS / 2) return last.info;
       const reply = snapshot.refresh(section, createSender(context, target, snapshot, section));
@@ -151,7 +153,7 @@ function createSender(
       const full = group.isProxy ? text : addShardField(context.owners, group.address, text);
       const info = toClientInfo({ options, table }, target, Buffer.from(full, 'latin1'));
       snapshot.store(section, info, clock.monotonicMs());
-      if (group.isProxy && section === 'DEFAULT') snapshot.last = { info, sentMs };
+      if (section === 'DEFAULT') snapshot.last = { info, sentMs };
       callback(info);
     });
   };

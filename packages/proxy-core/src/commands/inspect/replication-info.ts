@@ -5,6 +5,7 @@
 // The reader port (`session.isReader`) presents itself as a replica of the standalone port.
 import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
+import { getOrCreate } from '@undermoon/runtime';
 import { formatRanges, hasSlot, parseRanges } from '@undermoon/slots';
 import type { LocalClient, ProxyContext } from '../../request/context.ts';
 import { findLocalRanges } from '../../routing/departures.ts';
@@ -14,8 +15,12 @@ import { FRESHNESS, SHARD_FIELD } from '../../stats/info.ts';
 import type { Fields } from '../../stats/proxy-stats.ts';
 
 const SECTION = 'Replication.';
+const SHARD_PREFIX = SECTION + SHARD_FIELD;
 /** Slot transfers and archivers report port 0. Like replicas that are still syncing, they never count for WAIT. */
 const ONLINE_REPLICA = /^slave\d+:.*,port=[1-9]\d*,(?:state=online,)?offset=(\d+),lag=(\d+)/gm;
+
+/** The results of `withClientReplication`, by the merged fields of a port and by the kind of client. */
+const CLIENT_VIEWS = new WeakMap<Fields, Map<string, Fields>>();
 
 /** The replication offset of a master and its replicas, the most advanced first. `lag` is in seconds. */
 interface Replication {
@@ -42,7 +47,7 @@ export function addShardField(table: RoutingTable, server: NodeAddress, info: st
  */
 export function mergeShards(fields: Fields, slot: number): Replication {
   const all = fields
-    .filter(([name]) => name.startsWith(SECTION + SHARD_FIELD))
+    .filter(([name]) => name.startsWith(SHARD_PREFIX))
     .map(([, value]) => parseShard(String(value)));
   const shards = slot < 0 ? all : all.filter(({ slots }) => hasSlot(slots, slot));
   if (shards.length === 0) {
@@ -72,10 +77,16 @@ function parseShard(text: string) {
 
 /** Replaces the servers' replication fields with those that a client of the standalone or reader port gets. */
 export function withClientReplication(client: LocalClient, fields: Fields): Fields {
+  const { isReader, databaseSlot } = client.session;
+  const views = getOrCreate(CLIENT_VIEWS, fields, () => new Map<string, Fields>());
+  return getOrCreate(views, `${isReader} ${databaseSlot}`, () => replaceFields(client, fields));
+}
+
+function replaceFields(client: LocalClient, fields: Fields): Fields {
   const { context, session } = client;
   // A single upstream server has all keys, so its own replication fields are passed on.
   if (context.table.isSingleServer && !session.isReader)
-    return fields.filter(([name]) => !name.startsWith(SECTION + SHARD_FIELD));
+    return fields.filter(([name]) => !name.startsWith(SHARD_PREFIX));
   return [
     ...fields.filter(([name]) => !name.startsWith(SECTION)),
     ...listFields(client, fields).map(([name, value]) => [SECTION + name, value] as const),

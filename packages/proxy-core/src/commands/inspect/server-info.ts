@@ -54,7 +54,9 @@ export class InfoMerger {
   #result: Fields = [];
 
   merge(replies: readonly Buffer[]): Fields {
-    const isSame = replies.map((reply, i) => this.#replies[i]?.equals(reply) === true);
+    const isSame = replies.map(
+      (reply, i) => this.#replies[i] === reply || this.#replies[i]?.equals(reply) === true,
+    );
     if (replies.length === this.#replies.length && !isSame.includes(false)) return this.#result;
     this.#replies = replies;
     this.#lines = replies.map((reply, i) => {
