@@ -3,6 +3,7 @@ import { lengthLineBytes } from './length-line.ts';
 
 const ASTERISK = 42;
 const DOLLAR = 36;
+const LOOP_BYTES_MAX = 24;
 
 /**
  * Encodes a command as a multibulk request in a new buffer. Strings are encoded as UTF-8, and numbers as text.
@@ -23,14 +24,19 @@ export function encodeCommand(args: readonly (string | Uint8Array | number | big
   for (const arg of args) {
     const length = getByteLength(arg);
     at = writeHeader(out, at, DOLLAR, length);
-    if (typeof arg === 'string') out.write(arg, at);
-    else if (typeof arg === 'object') out.set(arg, at);
-    else out.write(String(arg), at);
+    if (typeof arg === 'object') out.set(arg, at);
+    else writeText(out, at, String(arg), length);
     at += length;
     out[at++] = 13;
     out[at++] = 10;
   }
   return out;
+}
+
+/** A short text with one byte per character is ASCII, for which a loop is faster than a native call. */
+function writeText(out: Buffer, at: number, text: string, byteLength: number): void {
+  if (byteLength > LOOP_BYTES_MAX || byteLength !== text.length) out.write(text, at);
+  else for (let i = 0; i < byteLength; i++) out[at + i] = text.charCodeAt(i);
 }
 
 function getByteLength(arg: string | Uint8Array | number | bigint): number {

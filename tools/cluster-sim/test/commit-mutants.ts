@@ -33,8 +33,8 @@ export const COMMIT_MUTANTS: readonly CommitMutant[] = [
     rule: 'confirm-before-answer',
     theme: 'failures',
     file: PARTICIPANT,
-    from: 'await store.prepare(this.#addTurn({ ...part, found }, hold), body)',
-    to: "store.prepare(this.#addTurn({ ...part, found }, hold), body) && { status: 'prepared' }",
+    from: 'await store.prepare(part, body)',
+    to: "store.prepare(part, body) && { status: 'prepared' }",
   },
   {
     rule: 'record-refusal',

@@ -52,7 +52,7 @@ export interface TransactionInfo {
   /** The client's database, in which the part runs. */
   readonly database: number;
   readonly protocol: 2 | 3;
-  readonly hasScripts?: boolean;
+  readonly hasScripts?: boolean | undefined;
   readonly user: TransactionUser | null;
 }
 

@@ -17,7 +17,6 @@ import {
   SLOTS_DIFFER,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { readSnapshot } from '../commands/atomic/snapshot-read.ts';
 import { chooseScriptPath } from '../commands/scripts/script-calls.ts';
 import { needsOrderChecks } from '../forwarding/command-order.ts';
 import { mayReplicateInexactly } from '../forwarding/exact-writes.ts';
@@ -127,7 +126,7 @@ export function forwardKeyCommand(
     // An MSET whose last key has no value passes the arity check, but must not run in part.
     if (rule === null || lacksLastValue(id, scanner)) return false;
     const path = findCommandPath(client, { scanner, span, id }, false);
-    if (path === 'commit') return readSnapshot(client, scanner, span, id);
+    if (path === 'commit') return false;
     const shardSlot = path === 'direct' ? getFirstSlot(context, scanner, bytes) : SLOTS_DIFFER;
     if (path === 'refused' || mayOvertake(client, shardSlot)) return false;
     recordDestination(client, shardSlot);

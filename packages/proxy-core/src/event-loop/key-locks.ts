@@ -133,10 +133,14 @@ export class KeyLocks {
   }
 
   #count({ marks, scope, hashes }: KeyLock, change: 1 | -1): void {
-    const counters = this.#counters;
-    for (const hash of [...hashes, marks.anyKey, ...(scope.isWholeShard ? [marks.everyKey] : [])])
-      counters[hash] = (counters[hash] ?? 0) + change;
+    for (const hash of hashes) this.#countHash(hash, change);
+    this.#countHash(marks.anyKey, change);
+    if (scope.isWholeShard) this.#countHash(marks.everyKey, change);
     this.hasAny = this.#locks.size > 0;
+  }
+
+  #countHash(hash: number, change: 1 | -1): void {
+    this.#counters[hash] = (this.#counters[hash] ?? 0) + change;
   }
 
   /** Calls `callback` when the lock ends, or at the next `wake`. */

@@ -124,9 +124,9 @@ const KINDS = {
   permitted: ignore as Action<{ master: NodeAddress }>,
   /** Passes a message of UMCTL COMMIT to the event loop that manages the locks, and returns its response. */
   commit: findFirst as Query<Uint8Array | null, { message: Uint8Array }>,
-  /** Adds a lock, and waits for the commands that it forbids and that are under way. See `key-locks.ts`. */
-  lock: ignore as Action<{ server: NodeAddress; number: number; scope: LockScope }>,
-  unlock: ignore as Action<{ number: number }>,
+  /** Adds locks, and waits for the commands that they forbid and that are under way. See `key-locks.ts`. */
+  lock: ignore as Action<{ server: NodeAddress; locks: readonly (readonly [number, LockScope])[] }>,
+  unlock: ignore as Action<{ numbers: readonly number[] }>,
   /** Lets commands reach a master whose prepared transactions are locked again. */
   relocked: ignore as Action<{ server: NodeAddress; tenure: string }>,
   /** Keeps commands from a server whose locks are about to be dropped. */

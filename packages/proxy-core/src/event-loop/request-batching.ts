@@ -14,6 +14,8 @@ const PAUSE_MS_MAX = 0.1;
 const PAUSE_CELL = new Int32Array(new SharedArrayBuffer(4));
 /** A batch of this many requests per connection is written without further delay. */
 const REQUESTS_MAX = 64;
+/** Stands for the connection to which a gatherer is going to add its commands. */
+const PLACEHOLDER: TurnFlush = { flushTurn: () => undefined };
 
 /**
  * Batches commands over a few event loop iterations, as long as each iteration adds more. The loop does not sleep
@@ -25,6 +27,7 @@ export class RequestBatcher {
   readonly #clock: Clock;
   /** The backend connections that have unwritten commands. */
   readonly #flushes = new FlushList();
+  readonly #gatherers = new FlushList();
   /** Number of requests added since the last poll. */
   #fresh = 0;
   /** Number of requests added before the last poll. */
@@ -62,6 +65,7 @@ export class RequestBatcher {
       this.#recheck(count);
       return;
     }
+    while (this.#gatherers.count > 0) this.#gatherers.flush();
     this.#polls = 0;
     this.#older = 0;
     this.#fresh = 0;
@@ -86,6 +90,12 @@ export class RequestBatcher {
     if (flush === null) return;
     if (this.#flushes.count === 0) setImmediate(this.#onTurnEnd);
     this.#flushes.add(flush);
+  }
+
+  /** Like `add`, for something that turns its requests into commands only when it is flushed. They join the same batch. */
+  gather(flush: TurnFlush | null): void {
+    this.add(flush && PLACEHOLDER);
+    if (flush !== null) this.#gatherers.add(flush);
   }
 
   /** Keeps the batch of `count` requests open for one more iteration. */

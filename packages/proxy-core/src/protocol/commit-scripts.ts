@@ -1,5 +1,5 @@
 // The Lua of the commit protocol. `transaction-record.ts` of `@undermoon/migration` describes the record, which is
-// always `KEYS[1]`. The other keys are in the selected database.
+// `KEYS[1]` unless a script says otherwise. The other keys are in the selected database.
 //
 // A server does not enforce `maxmemory` once a script has written, so deleting a missing key lifts it.
 import { Buffer } from 'node:buffer';
@@ -94,26 +94,33 @@ export interface RecordOptions {
   /** True if the client may get its `OK` before the part runs, so that the server must not deny it then. */
   readonly promisesMset?: boolean | undefined;
   readonly liftsLimit?: boolean | undefined;
+  /** True if the server's policy lets it evict the record. */
+  readonly mayBeEvicted?: boolean | undefined;
   readonly toleratesSkew?: boolean | undefined;
   /** True if only the digests of the copies show what the commands have changed. */
   readonly hasFunctions?: boolean | undefined;
 }
 
-const OPTIONS = `local options = cjson.decode(ARGV[1]) ${NOW}
-local at = string.format('%d', math.min(now, (options.deadline or math.huge) - 1))
+const DEADLINE = `local at = options.deadline and string.format('%d', math.min(now, options.deadline - 1)) or nowText
 local isOverdue = options.deadline and now >= options.deadline and not options.isClockAhead`;
+const TIME = `${NOW} local nowText = string.format('%d', now)`;
+const OPTIONS = `local options = cjson.decode(ARGV[1]) ${TIME}\n${DEADLINE}`;
 
-/** Sets `mustRefuse`, and tells an import how long a pause the step needs. The records must be selected. */
+/** Sets `mustRefuse`, and raises `pause` to how long an import must let the step run. The records must be selected. */
 const CHECK_REFUSAL = `
 local mustRefuse = isOverdue or call('EXISTS', record) == 1
 if options.importTurn then
   local turn, needed = unpack(call('HMGET', '${IMPORT_TURN_KEY}', 'turn', 'needed'))
   mustRefuse = mustRefuse or options.importTurn ~= (turn or '')
   if turn and turn ~= options.importTurn and options.lockedForMs >= tonumber(needed or 0) then
-    redis.set_repl(redis.REPL_NONE)
-    ${LIFT}
-    call('HSET', '${IMPORT_TURN_KEY}', 'needed', options.lockedForMs)
+    pause = math.max(pause or 0, options.lockedForMs)
   end
+end`;
+const ASK_FOR_PAUSE = `
+if pause then
+  redis.set_repl(redis.REPL_NONE)
+  ${LIFT}
+  call('HSET', '${IMPORT_TURN_KEY}', 'needed', pause)
 end`;
 
 /** Sets `stamp`, and keeps a new record from being the first key that LFU evicts. The records must be selected. */
@@ -132,7 +139,7 @@ if options.countsUses then
   redis.set_repl(redis.REPL_ALL)
 end`;
 
-/** Fills `saved` with the record's fields for the keys that could vanish, and `unsaved` with those that are too large or gone. */
+/** Fills `saved` with the record's fields for the keys that could vanish, and `unsaved` with those that are too large or gone. The records must be selected. */
 const FIND_SAVED = `
 local saved, unsaved = {}, {}
 if #KEYS > 1 then call('SELECT', options.database) end
@@ -150,7 +157,7 @@ end
 for _, i in ipairs(options.found or {}) do
   if call('EXISTS', KEYS[i]) == 0 then unsaved[#unsaved + 1] = KEYS[i] end
 end
-${SELECT}`;
+if #KEYS > 1 then ${SELECT} end`;
 const STORE_SAVED = `for field, value in pairs(saved) do call('HSET', record, field, value) end`;
 
 /** Returns 0 on a server that is too old. Kvrocks lacks `set_repl`, and has one database. */
@@ -178,8 +185,8 @@ export const UPDATE_RECORD: Buffer = define(
   `
 ${SELECT}
 ${LIFT}
-if ARGV[2] ~= '' then call('HSETNX', record, ARGV[1], ARGV[2]) end
-if #ARGV > 2 then call('HSET', record, unpack(ARGV, 3)) end
+call('HSETNX', record, ARGV[1], ARGV[2])
+call('HSET', record, unpack(ARGV, 3))
 return 1`,
 );
 
@@ -220,25 +227,50 @@ return turn`,
 );
 
 /**
- * Stores `ARGV[2]` as the info and `ARGV[3]` as the part, and saves the other keys if they could vanish. Returns the
- * state, the time, the stamp, whether it has saved any, and the keys that it could not save.
+ * Stores several records, and saves their keys if they could vanish. Each has four arguments: the options, the number of
+ * keys that follow it in `KEYS`, the info and the part. Returns JSON: the time, and their responses, with `true` for one that
+ * is prepared at that time and has nothing to add. One that fails leaves no record.
  */
 export const PREPARE: Buffer = define(
   false,
   `
-${OPTIONS}
+${TIME}
+local pause, isStored, allowsMset
+local function prepare(record, KEYS, options, info, part)
+${DEADLINE}
 ${FIND_SAVED}
 ${CHECK_REFUSAL}
-if mustRefuse then return { 'refused' } end
-if options.promisesMset and not redis.acl_check_cmd('MSET', record, '') then
-  return redis.error_reply("NOPERM a shard's server does not let the proxy run MSET")
+if mustRefuse then return { status = 'refused' } end
+allowsMset = allowsMset or options.promisesMset and redis.acl_check_cmd('MSET', record, '')
+if options.promisesMset and not allowsMset then
+  return { status = 'rejected', error = "NOPERM a shard's server does not let the proxy run MSET" }
 end
 if options.liftsLimit then ${LIFT} end
-local reply = redis.pcall('HSET', record, 'info', ARGV[2], 'part', ARGV[3], 'at', at)
-if type(reply) == 'table' then return reply end
+call('HSET', record, 'info', info, 'part', part, 'at', at)
+isStored = true
 ${STORE_SAVED}
 ${FINISH_RECORD}
-return { 'prepared', at, stamp, next(saved) and '1' or '', unsaved }`,
+if at == nowText and stamp == '' and not (next(saved) or unsaved[1] or options.mayBeEvicted) then return true end
+return { status = 'prepared', atMs = tonumber(at), stamp = stamp ~= '' and stamp or nil,
+  hasSavedKeys = next(saved) and true, unsaved = unsaved[1] and unsaved, mayBeEvicted = options.mayBeEvicted }
+end
+local responses, decoded, first = {}, {}, 1
+${SELECT}
+for i = 1, #ARGV, 4 do
+  local text, own = ARGV[i], {}
+  for j = 0, tonumber(ARGV[i + 1]) do own[j + 1] = KEYS[first + j] end
+  first, isStored, decoded[text] = first + #own, false, decoded[text] or cjson.decode(text)
+  local isDone, response = pcall(prepare, own[1], own, decoded[text], ARGV[i + 2], ARGV[i + 3])
+  if not isDone then
+    redis.set_repl(redis.REPL_ALL)
+    ${SELECT}
+    local isClean = not isStored or redis.pcall('DEL', own[1]) == 1
+    response = { status = isClean and 'rejected' or 'unknown', error = type(response) == 'table' and response.err or response }
+  end
+  responses[#responses + 1] = response
+end
+${ASK_FOR_PAUSE}
+return cjson.encode({ now, responses })`,
 );
 
 /** Saves the keys of a part that has been prepared for long. */
@@ -246,6 +278,7 @@ export const SAVE_KEYS: Buffer = define(
   false,
   `
 ${OPTIONS}
+${SELECT}
 ${FIND_SAVED}
 if call('HEXISTS', record, 'part') == 0 then return 0 end
 ${LIFT}
@@ -254,18 +287,23 @@ return 1`,
 );
 
 /**
- * Precedes the MULTI of a part, which must run only while it is prepared, or until `ARGV[1]` if its record is missing.
- * Returns the state and the time.
+ * Precedes the MULTI of parts, which must run only while they are prepared, or until `ARGV[1]` if their records are
+ * missing. All of its keys are records. Returns the state of the first that must not run, and the time.
  */
-export const GUARD_PART: Buffer = define(
+export const GUARD_PARTS: Buffer = define(
   false,
   `
-if call('HEXISTS', record, 'part') == 1 then return { 'prepared' } end
-${NOW}
-local state = call('HEXISTS', record, 'info') == 1 and 'committed' or 'missing'
-if now < tonumber(ARGV[1]) and call('EXISTS', record) == 0 then return { 'prepared' } end
-${TOUCH}
-return { state, string.format('%d', now) }`,
+for _, record in ipairs(KEYS) do
+  if call('HEXISTS', record, 'part') == 0 then
+    ${NOW}
+    if now >= tonumber(ARGV[1]) or call('EXISTS', record) == 1 then
+      local state = call('HEXISTS', record, 'info') == 1 and 'committed' or 'missing'
+      ${TOUCH}
+      return { state, string.format('%d', now) }
+    end
+  end
+end
+return { 'prepared' }`,
 );
 
 /**
@@ -399,7 +437,9 @@ export const GUARD_HOME: Buffer = define(
   false,
   `
 ${OPTIONS}
+local pause
 ${CHECK_REFUSAL}
+${ASK_FOR_PAUSE}
 local reply = mustRefuse and 'refused' or 'ok'
 redis.set_repl(redis.REPL_NONE)
 for i = 2, #ARGV, 4 do

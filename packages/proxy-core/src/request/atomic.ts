@@ -46,14 +46,6 @@ export interface Inputs {
 /** The reply to each command, or the error if the operation has failed as a whole. `null`: a watched key has changed. */
 export type OperationResult = readonly Buffer[] | Buffer | null;
 
-/** What is known from an attempt at a read that has failed before it became an operation. */
-export interface EarlierAttempt {
-  /** True if a key had just been written. */
-  readonly needsLocks: boolean;
-  /** The `DataLoop.runningMs` from which its client has waited. */
-  readonly startMs: number;
-}
-
 /** Takes the reply to a script. Returns the command that runs it again, or else the client's reply. */
 export type Rerun = (reply: Buffer) => AtomicCommand | Buffer;
 
@@ -68,10 +60,11 @@ export interface Operation<Client> {
   readonly hasScripts: boolean;
   readonly user: ScriptUser | null;
   readonly watched: WatchedKeys | null;
-  readonly earlier: EarlierAttempt | null;
   /** The `DataLoop.runningMs` from which its client has waited, also for earlier batches. */
   readonly startMs: number;
   readonly inputs: Inputs | null;
+  /** True if one of its shards has just failed to answer. */
+  readonly suspectsOutage?: boolean;
   /** Set if its only command is a script that may miss keys, and its client's later commands wait for it. */
   readonly rerun: Rerun | null;
   /** Returns the error with which it must end instead of starting, or `null`. */

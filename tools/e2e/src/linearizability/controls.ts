@@ -48,7 +48,7 @@ export const CONTROLS = {
   /** A part does not find the keys that have expired since its prepare. */
   'no-saved-keys': {
     scene: SCENES.watchedExpiry,
-    patches: [['if (!hasSavedKeys) return { before,', 'if (true) return { before,']],
+    patches: [['if (hasSavedKeys) {', 'if (false) {']],
   },
   /** Each shard counts a TTL from the time at which it runs its part. */
   'own-ttls': {

@@ -1,22 +1,29 @@
-// A shard's side of a read without locks. Its reply comes with an age: for how long none of its keys had been written
-// when the reply arrived. Another proxy asks with `UMCTL READ command`, and gets the age and the reply as an array, or
-// 0 if this one cannot run the command now. With the further argument `EXPIRY`, the age is at most the time until one of the
-// keys expires.
+// A shard's side of reads without locks. Each reply comes with an age: for how long none of its keys had been written
+// when it arrived.
+//
+// Another proxy asks with `UMCTL READ commands`, and gets an array with the age and the reply of each, or 0 if this one
+// cannot run them now. With the further argument `EXPIRY`, an age is at most the time until one of the keys expires.
 import { Buffer } from 'node:buffer';
-import { COMMAND_ID, lookupCommand } from '@undermoon/commands';
+import {
+  COMMAND_FLAG,
+  hasFlag,
+  isScript,
+  KeyPositions,
+  locateKeys,
+  resolveCommand,
+} from '@undermoon/commands';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
+import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
-import { NEVER_RESENT, sendOnce } from '../../backend/reply-text.ts';
 import { readMicroseconds } from '../../event-loop/key-marks.ts';
 import { DEFAULT_BINDING, getBinding } from '../../protocol/binding.ts';
-import { type Block, type BlockPool, LINE_BYTES_MAX } from '../../protocol/block-pool.ts';
-import type { ReplyBudget } from '../../protocol/buffered-reply.ts';
-import { createReplyBudget } from '../../request/buffering-sink.ts';
-import type { Progress, ReservedReply, Span } from '../../request/client.ts';
+import { Block, LINE_BYTES_MAX } from '../../protocol/block-pool.ts';
+import { errorReply } from '../../protocol/replies.ts';
+import type { Progress, Span } from '../../request/client.ts';
 import type { Client, ProxyContext } from '../../request/context.ts';
+import { failClient } from '../../request/fail-client.ts';
 import { hasReadQueue } from '../../request/routes.ts';
-import { encodeExpiryProbe, readLifeUs } from './expiry-probe.ts';
+import { exchange } from './exchange.ts';
 import type { DirectPart } from './messages.ts';
 import { findLocalServer } from './shard-map.ts';
 
@@ -24,34 +31,25 @@ const ARRAY_MARKER = 0x2a;
 const INTEGER_MARKER = 0x3a;
 const MINUS = 0x2d;
 const REPLY_DECLINED = Buffer.from(':0\r\n');
+/** Takes the place of the reply to a command that cannot run here now. */
+export const REPLY_SKIPPED: Buffer = errorReply('TRYAGAIN');
+const PTTL = Buffer.from('*2\r\n$4\r\nPTTL\r\n');
 const AGE_US_MAX = 2 ** 30 - 1;
 const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
+const positions = new KeyPositions();
 
+export type ReadSession = Pick<DirectPart, 'protocol' | 'database'>;
+
+/** Checks whether a command with keys can be read without locks. */
 export function isAgedRead(id: number): boolean {
-  return id === COMMAND_ID.MGET || id === COMMAND_ID.EXISTS;
-}
-
-/** Returns the age of keys in a slot of `group`. Writes leave no marks with `async`, or once the slot has another master. */
-export function measureAgeUs(
-  context: ProxyContext,
-  group: BackendGroup,
-  slot: number,
-  hashes: readonly number[],
-  nowUs: number = readMicroseconds(),
-): number {
-  if (!hasReadQueue(context) || findLocalServer(context, slot) !== group) return 0;
-  const { marks } = group.gate!.unconfirmed;
-  let ageUs = AGE_US_MAX;
-  for (let i = 0; i < hashes.length; i++)
-    ageUs = Math.min(ageUs, marks.measureAgeUs(hashes[i]!, nowUs));
-  return ageUs;
+  return id >= 0 && hasFlag(id, COMMAND_FLAG.READONLY) && !isScript(id);
 }
 
 /** Returns a connection that clients share, for commands that follow no others. */
 export function pickConnection(
   group: BackendGroup,
   queue: number,
-  { protocol, database }: Pick<DirectPart, 'protocol' | 'database'>,
+  { protocol, database }: ReadSession,
 ): BackendConnection {
   const binding = database === 0 ? DEFAULT_BINDING : getBinding(database);
   const first = group.connection(protocol, 0, binding, queue);
@@ -60,157 +58,148 @@ export function pickConnection(
   return group.connection(protocol, index, binding, queue);
 }
 
-/** Sends one read, and collects its reply in pooled memory. It is never resent. */
-export abstract class AgedRead implements ReplySink {
-  readonly owner = NEVER_RESENT;
-  protected readonly client: Client;
-  protected readonly blocks: BlockPool;
-  protected readonly budget: ReplyBudget;
-  /** The size of the reply so far. */
-  size = 0;
-  measuresExpiry = false;
-  #lifeUs = AGE_US_MAX;
-  #first: Block | null = null;
-  #last: Block | null = null;
-  /** For a local server: it, one of the slots, and the hashes of the keys. */
-  #group: BackendGroup | null = null;
-  #slot = 0;
-  #hashes: number[] | null = null;
+/** The reads for one local server. */
+class AgedReads {
+  group: BackendGroup | undefined;
+  /** For each command: one of its slots, or -1 if it is skipped, and the end of its keys in `hashes`. */
+  readonly slots: number[] = [];
+  readonly keyEnds: number[] = [];
+  readonly hashes: number[] = [];
+  readonly #context: ProxyContext;
+  readonly #database: number;
 
-  constructor(client: Client, budget: ReplyBudget) {
-    this.client = client;
-    this.blocks = client.context.loop.arena.blocks;
-    this.budget = budget;
+  constructor(context: ProxyContext, database: number) {
+    this.#context = context;
+    this.#database = database;
   }
 
-  /** Called once, with `false` if the reply is lost, an error or too large. */
-  protected abstract onEnd(hasReply: boolean): void;
+  /** Adds the scanned command. Returns `false` if it is skipped, because a key is elsewhere or may be locked. */
+  add(bytes: Buffer): boolean {
+    const { hashes } = this;
+    const { length } = hashes;
+    const slot = this.#addKeys(bytes);
+    if (slot < 0) hashes.length = length;
+    this.slots.push(slot);
+    this.keyEnds.push(hashes.length);
+    return slot >= 0;
+  }
 
-  /** Returns `false`, and sends nothing, if the slot that stands for the keys is not local, or a key is locked. */
-  sendToServer(slot: number, bytes: Buffer, start: number, end: number): boolean {
-    const { context, session } = this.client;
+  #addKeys(bytes: Buffer): number {
+    const context = this.#context;
     const { keyLocks } = context.loop;
-    const group = findLocalServer(context, slot);
-    if (!group?.gate) return false;
-    scanner.scan(bytes, start, end);
-    const { argc, argStart, argEnd } = scanner;
-    const { marks } = group.gate.unconfirmed;
-    const hashes: number[] = [];
-    for (let i = 1; i < argc; i++) {
-      const hash = marks.hash(bytes, argStart[i]!, argEnd[i]!);
-      if (keyLocks.hasAny && keyLocks.mayForbid(marks, hash)) return false;
-      hashes.push(hash);
+    const id = resolveCommand(bytes, scanner);
+    if (!isAgedRead(id) || locateKeys(id, bytes, scanner, positions) <= 0) return -1;
+    let slot = -1;
+    for (let i = 0; i < positions.count; i++) {
+      const index = positions.indexes[i]!;
+      const start = scanner.argStart[index]!;
+      const end = scanner.argEnd[index]!;
+      slot = context.placement.getKeySlot(bytes, this.#database, start, end);
+      const group = findLocalServer(context, slot);
+      if (!group?.gate || group !== (this.group ??= group)) return -1;
+      const { marks } = group.gate.unconfirmed;
+      const hash = marks.hash(bytes, start, end);
+      if (keyLocks.hasAny && keyLocks.mayForbid(marks, hash)) return -1;
+      this.hashes.push(hash);
     }
-    this.#group = group;
-    this.#slot = slot;
-    this.#hashes = hashes;
-    if (this.measuresExpiry) {
-      const keys: string[] = [];
-      for (let i = 1; i < argc; i++) keys.push(bytes.toString('latin1', argStart[i], argEnd[i]));
-      this.#probe(
-        pickConnection(group, group.getQueue(slot, hasReadQueue(context)), session),
-        keys,
-      );
+    return slot;
+  }
+
+  /** Returns the array of ages and replies. With `hasProbes`, each reply follows the TTLs of its keys. */
+  encode(group: BackendGroup, replies: readonly Buffer[], hasProbes: boolean): Buffer {
+    const context = this.#context;
+    const { slots, keyEnds, hashes } = this;
+    const { marks } = group.gate!.unconfirmed;
+    const nowUs = readMicroseconds();
+    // Writes leave no marks with `async`, or once the slot has another master.
+    const hasMarks = hasReadQueue(context);
+    let size = LINE_BYTES_MAX + slots.length * (LINE_BYTES_MAX + REPLY_SKIPPED.length);
+    for (let i = 0; i < replies.length; i++) size += replies[i]!.length;
+    const out = new Block(Buffer.allocUnsafe(size));
+    out.appendLine(ARRAY_MARKER, 2 * slots.length);
+    for (let i = 0, key = 0, at = 0; i < slots.length; i++) {
+      const slot = slots[i]!;
+      let ageUs = hasMarks && findLocalServer(context, slot) === group ? AGE_US_MAX : 0;
+      for (; key < keyEnds[i]!; key++) {
+        ageUs = Math.min(ageUs, marks.measureAgeUs(hashes[key]!, nowUs));
+        if (hasProbes) ageUs = Math.min(ageUs, readLifeUs(replies[at++]!));
+      }
+      const reply = slot < 0 ? REPLY_SKIPPED : replies[at++]!;
+      out.appendLine(INTEGER_MARKER, ageUs);
+      out.append(reply, 0, reply.length);
     }
-    return this.send(group, slot, bytes, start, end);
-  }
-
-  // Cold path: only while reads find some keys but not others.
-  /** Its reply precedes that of the read. */
-  #probe(connection: BackendConnection, keys: readonly string[]): void {
-    this.#lifeUs = 0;
-    sendOnce(connection, encodeExpiryProbe(keys), (text) => {
-      if (text !== null) this.#lifeUs = readLifeUs(Buffer.from(`${text}\r\n`, 'latin1'));
-    });
-  }
-
-  /** Returns `false` if the backend has been unreachable for too long. */
-  send(group: BackendGroup, slot: number, bytes: Buffer, start: number, end: number): boolean {
-    const { context, session } = this.client;
-    const connection = pickConnection(group, group.getQueue(slot, hasReadQueue(context)), session);
-    // The reply is not merged with others, and the command runs no Lua.
-    return connection.request(this, 1, false, bytes, start, end, false);
-  }
-
-  /** For a read at a local server, at any time after its reply has arrived. */
-  measureAgeUs(nowUs: number): number {
-    const ageUs = measureAgeUs(this.client.context, this.#group!, this.#slot, this.#hashes!, nowUs);
-    return Math.min(ageUs, this.#lifeUs);
-  }
-
-  onReplyBytes(_: unknown, bytes: Buffer, start: number, end: number, completed: number): void {
-    this.size += end - start;
-    const fits = this.budget.reserve(end - start);
-    if (fits) {
-      const block = this.blocks.copy(bytes, start, end);
-      if (this.#last === null) this.#first = block;
-      else this.#last.next = block;
-      this.#last = block;
-    } else this.moveReply(null);
-    if (completed > 0) this.onEnd(fits && this.#first!.bytes[this.#first!.start] !== MINUS);
-  }
-
-  onReplyLoss(): void {
-    this.onEnd(false);
-  }
-
-  discardPartialReply(): void {
-    this.moveReply(null);
-  }
-
-  /** Appends the reply to `target`, or drops it. */
-  moveReply(target: Block | null): void {
-    for (let block = this.#first; block !== null; block = this.#first) {
-      this.#first = block.next;
-      target?.append(block.bytes, block.start, block.end);
-      this.blocks.release(block);
-    }
-    this.#last = null;
+    return out.bytes.subarray(0, out.end);
   }
 }
 
-class PeerRead extends AgedRead {
-  readonly #reserved: ReservedReply;
+/** Returns for how long a key lives at least, given the reply to PTTL. A server counts whole milliseconds. */
+function readLifeUs(reply: Buffer): number {
+  if (reply[0] !== INTEGER_MARKER) return 0;
+  if (reply[1] === MINUS) return AGE_US_MAX;
+  let lifeMs = 0;
+  for (let at = 1; at < reply.length - 2; at++) lifeMs = 10 * lifeMs + reply[at]! - 0x30;
+  return Math.min(AGE_US_MAX, Math.max(0, lifeMs - 1) * 1000);
+}
 
-  constructor(client: Client) {
-    super(client, createReplyBudget(client.context));
-    this.#reserved = client.reserveReply();
-  }
-
-  onEnd(hasReply: boolean): void {
-    this.budget.end();
-    const reply = hasReply ? this.blocks.acquire(2 * LINE_BYTES_MAX + this.size) : null;
-    reply?.appendLine(ARRAY_MARKER, 2);
-    reply?.appendLine(INTEGER_MARKER, this.measureAgeUs(readMicroseconds()));
-    this.moveReply(reply);
-    this.#reserved.fill(reply ?? REPLY_DECLINED);
+/** Appends a PTTL for each key of the scanned command. A key that the read finds was there before, or was written since. */
+function appendProbes(out: Block, bytes: Buffer): void {
+  for (let i = 0; i < positions.count; i++) {
+    const index = positions.indexes[i]!;
+    out.append(PTTL, 0, PTTL.length);
+    out.append(bytes, scanner.argEnd[index - 1]! + 2, scanner.argEnd[index]! + 2);
   }
 }
 
-/** Returns a slot of the backend that has all keys of a command, or -1 if none has, or it is no such read. */
-function findReadSlot(
-  { slots, placement }: ProxyContext,
-  bytes: Buffer,
-  start: number,
-  end: number,
-): number {
-  if (scanner.scan(bytes, start, end) !== end || scanner.argc < 2 || scanner.isInline) return -1;
-  const { argc, argStart, argEnd } = scanner;
-  if (!isAgedRead(lookupCommand(bytes, argStart[0]!, argEnd[0]!))) return -1;
-  const slot = placement.getSlot(bytes, argStart[1]!, argEnd[1]!);
-  for (let i = 2; i < argc; i++)
-    if (slots[placement.getSlot(bytes, argStart[i]!, argEnd[i]!)] !== slots[slot]) return -1;
-  return slot;
+// Cold path: once per shard and turn.
+/**
+ * Runs the commands in a span at their local server, and never resends them. The span is not used after the call.
+ * @returns The array of ages and replies, or `null` if there are none.
+ */
+export async function readAged(
+  context: ProxyContext,
+  session: ReadSession,
+  { bytes, start, end }: Span,
+  measuresExpiry: boolean,
+): Promise<Buffer | null> {
+  if (context.prefixPause.isSealed) return null;
+  const { blocks } = context.loop.arena;
+  const reads = new AgedReads(context, session.database);
+  // The shortest key has six bytes.
+  const out = blocks.acquire((end - start) * (measuresExpiry ? 2 + Math.ceil(PTTL.length / 6) : 1));
+  let [count, slot, at] = [0, -1, start];
+  for (let next = 0; at < end; at = next) {
+    next = scanner.scan(bytes, at, end);
+    if (next <= at || scanner.isInline) break;
+    if (!reads.add(bytes)) continue;
+    if (measuresExpiry) appendProbes(out, bytes);
+    out.append(bytes, at, next);
+    count += measuresExpiry ? positions.count + 1 : 1;
+    slot = reads.slots.at(-1)!;
+  }
+  const group = count > 0 && at === end ? reads.group : undefined;
+  const connection = group && pickConnection(group, group.getQueue(slot, true), session);
+  const commands = [out.bytes.subarray(out.start, out.end)];
+  const exchanged = connection && exchange(context, connection, commands, count);
+  blocks.release(out);
+  // Each is skipped because of its keys, which says nothing about the server.
+  if (exchanged === undefined)
+    return at === end && reads.group ? reads.encode(reads.group, [], false) : null;
+  const replies = await exchanged;
+  return Array.isArray(replies) ? reads.encode(group!, replies, measuresExpiry) : null;
 }
 
-/** Handles `UMCTL READ command`. */
+// Cold path: once per peer and turn.
+/** Handles `UMCTL READ commands`. */
 export function handlePeerRead(client: Client, frame: RequestScanner, { bytes }: Span): Progress {
-  const start = frame.argStart[2]!;
-  const end = frame.argEnd[2]!;
-  const slot =
-    frame.argc === 3 || frame.argc === 4 ? findReadSlot(client.context, bytes, start, end) : -1;
-  const read = new PeerRead(client);
-  read.measuresExpiry = frame.argc === 4;
-  if (slot < 0 || !read.sendToServer(slot, bytes, start, end)) read.onEnd(false);
+  const { argc, argStart, argEnd } = frame;
+  if (argc !== 3 && argc !== 4) client.reply(REPLY_DECLINED);
+  else {
+    const reserved = client.reserveReply();
+    const span = { bytes, start: argStart[2]!, end: argEnd[2]! };
+    readAged(client.context, client.session, span, argc === 4).then(
+      (reply) => reserved.fill(reply ?? REPLY_DECLINED),
+      (error: unknown) => failClient(client, error),
+    );
+  }
   return 'done';
 }

@@ -9,11 +9,11 @@ import { addToCounter, ATOMIC_COMMANDS } from '../../stats/loop-counters.ts';
 import { LocalHost, type LoopServers } from './local-host.ts';
 import { LoopLocks } from './loop-locks.ts';
 import {
-  decodeMessage,
-  encodeMessage,
+  decodeMessages,
+  encodeMessages,
   failWith,
   LATER,
-  parseRequest,
+  parseRequests,
   REPLY_INVALID_REQUEST,
   type Request,
   type Response,
@@ -24,9 +24,10 @@ import type { Coordinator } from './run-batch.ts';
 import { runDirectly } from './run-directly.ts';
 import { Scheduler } from './scheduler.ts';
 import { fetchFacts, syncDisk } from './server-records.ts';
-import { ShardLinks } from './shard-links.ts';
+import { addRequest, type Outbox, ShardLinks } from './shard-links.ts';
 import { ShardSide } from './shard-side.ts';
 import { isMisplaced, isResharded } from './shard-map.ts';
+import { TurnBatcher } from './turn-batcher.ts';
 import { REPLY_RESHARDED } from '../../protocol/replies.ts';
 
 export class LoopAtomicCommands implements AtomicCommands<Client> {
@@ -37,6 +38,8 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
   readonly #host: LocalHost;
   /** `null` on all event loops but the first. */
   readonly #side: ShardSide | null;
+  /** The requests that go to the first event loop. */
+  readonly #relayed: Outbox;
   /** For each other proxy's connection, the replies that are due, oldest first. */
   readonly #due = new WeakMap<Client, ReservedReply[]>();
 
@@ -52,6 +55,7 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
       isStopped: false,
     };
     this.#scheduler = new Scheduler(this.#coordinator);
+    this.#relayed = new TurnBatcher(context.loop.requests, (all) => this.#askFirstLoop(all));
     this.locks = new LoopLocks(servers);
     this.#host = new LocalHost(servers);
     this.#side = context.loopIndex === 0 ? new ShardSide(this.#host, links) : null;
@@ -74,42 +78,51 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
   }
 
   receive(client: Client, args: readonly Buffer[]): void {
-    const request = parseRequest(args.slice(2));
-    if (request === null) return client.reply(REPLY_INVALID_REQUEST);
+    const requests = parseRequests(args.slice(2));
+    if (requests === null) return client.reply(REPLY_INVALID_REQUEST);
     const due = this.#due.get(client) ?? [];
     this.#due.set(client, due);
     due.push(client.reserveReply());
     // The handler must not resume other clients in the middle of this one's dispatch.
-    void Promise.resolve(request)
-      .then((each) => this.#handle(each))
-      .then((response) => due.shift()?.fill(encodeMessage([String(args[2])], response)));
+    void Promise.resolve(requests)
+      .then((all) => this.#handleAll(all))
+      .then((responses) => due.shift()?.fill(encodeMessages([String(args[2])], responses)));
+  }
+
+  #handleAll(requests: readonly Request[]): Promise<Response[]> {
+    return Promise.all(requests.map((request) => this.#handle(request)));
   }
 
   async #handle(request: Request): Promise<Response> {
-    const { table, loops, logger } = this.#servers.cluster;
+    const { table, logger } = this.#servers.cluster;
     if (request.cluster !== table.clusterName || isMisplaced(this.#servers.cluster, request))
       return LATER;
     if (isResharded(this.#servers.cluster, request)) return failWith('rejected', REPLY_RESHARDED);
     try {
       if (request.verb === 'run') return await runDirectly(this.#servers, request);
       if (this.#side !== null) return await this.#side.participant.handle(request);
-      const message = new Uint8Array(encodeMessage([], request));
-      const response = await new Promise<Uint8Array | null>((resolve) =>
-        loops.query({ kind: 'commit', message }, resolve),
-      );
-      return response === null ? LATER : decodeMessage('response', split(response));
+      return await addRequest(this.#relayed, table, request);
     } catch (error) {
       logger.error({ verb: request.verb, error: String(error) }, 'a step of a transaction failed');
       return { status: 'unknown' };
     }
   }
 
+  async #askFirstLoop(requests: readonly Request[]): Promise<Response[]> {
+    const message = new Uint8Array(encodeMessages([], requests));
+    const response = await new Promise<Uint8Array | null>((resolve) =>
+      this.#servers.cluster.loops.query({ kind: 'commit', message }, resolve),
+    );
+    return response === null
+      ? requests.map(() => LATER)
+      : decodeMessages('response', split(response));
+  }
+
   /** Handles the request `commit` from another event loop. */
   async relay(message: Uint8Array): Promise<Uint8Array | null> {
     if (this.#side === null) return null;
-    return new Uint8Array(
-      encodeMessage([], await this.#handle(decodeMessage('request', split(message)))),
-    );
+    const responses = await this.#handleAll(decodeMessages('request', split(message)));
+    return new Uint8Array(encodeMessages([], responses));
   }
 
   /** Handles the request `pause-locks`. */

@@ -14,11 +14,13 @@ import {
   type DirectPart,
   EMPTY,
   failWith,
+  joinBuffers,
   LATER,
   type Part,
   type Response,
   splitBulks,
   splitReplies,
+  type Writable,
 } from './messages.ts';
 import type { Plan, Share } from './plan.ts';
 import type { ShardCaller } from './ports.ts';
@@ -45,8 +47,8 @@ export interface Failure {
   readonly response: Response;
 }
 
-/** `changed`: a watched key has changed. `recent`: a read without locks has seen keys that were just written. */
-export type Outcome = 'done' | 'changed' | 'recent' | readonly Failure[];
+/** `changed`: a watched key has changed. */
+export type Outcome = 'done' | 'changed' | readonly Failure[];
 
 export interface AttemptOptions {
   readonly context: Pick<ProxyContext, 'clock' | 'counters'>;
@@ -102,6 +104,8 @@ export class Attempt {
   readonly #options: AttemptOptions;
   readonly #id = `${ID_PREFIX}${(++idCount).toString(36)}`;
   readonly #shares: readonly Share[];
+  readonly #slots: readonly number[];
+  #watchedKeys: ReadonlySet<string> | undefined;
   readonly #lenders: readonly Share[];
   /** The shards that may have locks or a record. */
   readonly #engaged = new Set<Share>();
@@ -118,22 +122,19 @@ export class Attempt {
     const { shares, home } = options.plan;
     this.#options = options;
     this.#shares = shares;
+    this.#slots = shares.map(({ slot }) => slot);
     this.#isRead = options.common.isRead;
     this.#lenders = home === null ? shares : shares.filter((share) => share !== home);
   }
 
-  /**
-   * Runs the commands without locks: those of one shard, or reads. These show one instant if no key was written while
-   * any of them was under way.
-   */
+  /** Runs the commands of a plan with at most one shard, which needs no locks. */
   async runDirectly(): Promise<Outcome> {
-    const isAlone = this.#shares.length === 1;
-    const responses = await Promise.all(this.#shares.map((share) => this.#run(share, isAlone)));
-    const failures = listFailures(this.#shares, responses, 'done');
-    if (failures.length > 0) return failures;
-    const elapsedUs = this.#measureElapsedUs();
-    if (!isAlone && responses.some(({ ageUs = 0 }) => ageUs <= elapsedUs)) return 'recent';
-    this.#shares.forEach((share, i) => deliver(share, responses[i]?.body));
+    const [share] = this.#shares;
+    if (share !== undefined) {
+      const response = await this.#run(share);
+      if (response.status !== 'done') return [{ share, response }];
+      deliver(share, response.body);
+    }
     this.#options.onReplies();
     return 'done';
   }
@@ -142,7 +143,7 @@ export class Attempt {
     return (readMicroseconds() - sinceUs) | 0;
   }
 
-  #run(share: Share, isAlone: boolean): Promise<Response> {
+  #run(share: Share): Promise<Response> {
     const { links, common, isOver, waitsWhenStuck } = this.#options;
     const { slot, commands } = share;
     const direct: DirectPart = {
@@ -150,30 +151,31 @@ export class Attempt {
       slots: [...share.slots],
       count: commands.length,
       isRead: common.isRead,
-      isTransaction: common.isTransaction && isAlone,
+      isTransaction: common.isTransaction,
       database: common.database,
       protocol: common.protocol,
       hasScripts: common.hasScripts === true,
       user: common.user,
       isWholeShard: share.isWholeShard || undefined,
       slotCount: share.slotCount,
-      measuresExpiry: !isAlone || undefined,
     };
     return links.send({
       verb: 'run',
       id: '',
       slot,
       direct,
-      body: join(commands),
-      mayWait: isAlone && !isOver(),
+      body: joinBuffers(commands),
+      mayWait: !isOver(),
       skipsStuck: !waitsWhenStuck,
     });
   }
 
   async runWithLocks(): Promise<Outcome> {
+    const { contended, watched, inputs } = this.#options;
+    const locksFirst = contended.size > 0 || watched !== null || inputs !== null;
     const outcome =
-      (await this.#checkShards()) ??
-      (await this.#lock()) ??
+      (this.#isWary ? await this.#checkShards() : null) ??
+      (locksFirst ? await this.#lock() : null) ??
       (await (this.#isRead ? this.#read() : this.#write()));
     // What is left are locks and prepared parts of an attempt that one shard has turned away.
     for (const share of this.#engaged) void this.#call('abort', share);
@@ -181,9 +183,12 @@ export class Attempt {
   }
 
   /** Healthy shards must not stay locked for one that is already down. A home keeps no lock while it waits. */
+  get #isWary(): boolean {
+    const suspectsOutage = this.#options.suspectsOutage && this.#shares.length > 1;
+    return suspectsOutage || this.#lenders.some(({ isWholeShard }) => isWholeShard);
+  }
+
   async #checkShards(): Promise<Outcome | null> {
-    const isWary = this.#options.suspectsOutage && this.#shares.length > 1;
-    if (!isWary && !this.#lenders.some(({ isWholeShard }) => isWholeShard)) return null;
     const responses = await Promise.all(this.#shares.map((share) => this.#runOwn(share, [], PING)));
     const failures = listFailures(this.#shares, responses.map(withoutEffect), 'done');
     return failures.length > 0 ? failures : null;
@@ -194,7 +199,7 @@ export class Attempt {
     const { links, common } = this.#options;
     const own = { keys, slots: [...slots], count: 1, isRead: false, hasScripts: false };
     const direct = { ...common, ...own, isTransaction: false };
-    return links.call({ verb: 'run', id: '', slot, direct, body, mayWait: true });
+    return links.call({ verb: 'run', id: '', slot, direct, body, mayWait: keys.length > 0 });
   }
 
   /** Takes the contended locks. With WATCH it takes all, because only then can the watched keys no longer change. */
@@ -233,7 +238,7 @@ export class Attempt {
         this.#sendPart(
           'read',
           requireDefined(shares[i]),
-          { body: join(commands) },
+          { body: joinBuffers(commands) },
           { count: commands.length },
         ),
       ),
@@ -308,7 +313,7 @@ export class Attempt {
   #keep(share: Share, response: Response | undefined, input: Buffer, repeatable?: Buffer): void {
     const { slot, commands, writes, getsBack } = share;
     if (response?.stamp === undefined || !(writes || getsBack)) return;
-    const body = repeatable ?? join(commands) ?? EMPTY;
+    const body = repeatable ?? joinBuffers(commands);
     const home =
       share === this.#options.plan.home
         ? { count: splitReplies(body).length, borrowed: this.#listBorrowed() }
@@ -372,7 +377,10 @@ export class Attempt {
     const isEarly =
       homeError === undefined &&
       !this.#lenders.some(({ isAwaited }) => isAwaited) &&
-      !commits.some(({ mayBeEvicted, back }) => mayBeEvicted || back?.includes(RESTORE) !== false);
+      !commits.some(
+        ({ mayBeEvicted, back }) =>
+          mayBeEvicted || (back !== EMPTY && back?.includes(RESTORE) !== false),
+      );
     if (isEarly) {
       for (const { receivers } of this.#lenders) for (const receive of receivers) receive(REPLY_OK);
       onReplies();
@@ -391,19 +399,22 @@ export class Attempt {
     // Otherwise the shards finish by themselves.
     if (responses.includes(null)) return;
     const needsSync = this.#redo.size > 0 || undefined;
-    for (const share of this.#shares) void this.#call('forget', share, { needsSync });
+    const { links } = this.#options;
+    for (const slot of this.#slots)
+      void links.send({ verb: 'forget', id: this.#id, slot, needsSync });
   }
 
   async #commitShare(share: Share, commit: Commit): Promise<Response | null> {
-    const { context, plan, isOver } = this.#options;
+    const { context, links, plan, isOver } = this.#options;
     let { back: body, atMs } = commit;
     for (; ; await sleep(context.clock, RETRY_MS)) {
       if (body === undefined && plan.home !== null) {
         const answer = await this.#call('ask', plan.home, { asker: share.slot, needsSync: true });
         if (answer.status === 'committed') [body, atMs] = [answer.body ?? EMPTY, answer.atMs];
       }
-      const fields = { body, atMs, redo: commit.redo };
-      const response = body === undefined ? LATER : await this.#call('commit', share, fields);
+      const { redo } = commit;
+      const call: Call = { verb: 'commit', id: this.#id, slot: share.slot, body, atMs, redo };
+      const response = body === undefined ? LATER : await links.call(call);
       if (response.isMissing === true && commit.mayBeEvicted) await this.#evict(share);
       if (response.status === 'committed') return response;
       if (isOver()) return null;
@@ -458,14 +469,12 @@ export class Attempt {
   }
 
   /** A watched key must not expire between the check of the watch and the instant of the transaction. */
-  #describeWatch(share: Share): Partial<Part> {
-    const { watched } = this.#options;
-    if (watched === null) return {};
+  #describeWatch(share: Share, watched: WatchedKeys): Partial<Part> {
     const times = [...this.#locked.values()].map(({ expiresAtMs = Infinity }) => expiresAtMs);
     const deadlineMs = Math.min(...times);
     const isClockAhead = (this.#locked.get(share)?.atMs ?? 0) > deadlineMs;
     return {
-      watched: [...new Set(watched.keys).intersection(share.keys)],
+      watched: [...(this.#watchedKeys ??= new Set(watched.keys)).intersection(share.keys)],
       ...(deadlineMs < Infinity && { deadlineMs, isClockAhead }),
     };
   }
@@ -478,43 +487,48 @@ export class Attempt {
   async #sendPart(
     verb: Call['verb'],
     share: Share,
-    fields: Partial<Call> = {},
-    own: Partial<Part> = {},
+    fields?: Partial<Call>,
+    own?: Partial<Part>,
   ): Promise<Response> {
     const { links, common, plan, watched, inputs } = this.#options;
     const { slot, commands } = share;
-    const part: Part = {
+    const part: Writable<Part> = {
       id: this.#id,
       slot,
-      shards: this.#shares.map((each) => each.slot),
+      shards: this.#slots,
       home: plan.home?.slot ?? null,
       keys: [...share.keys],
       slots: [...share.slots],
+      database: common.database,
+      protocol: common.protocol,
+      hasScripts: common.hasScripts,
+      user: common.user,
       count: commands.length,
+      isRead: this.#isRead,
+      isTransaction: common.isTransaction && this.#shares.length === 1,
       needsMemory: share.needsMemory,
       lent: [...share.lent],
+      lentBytesMax: common.lentBytesMax,
       borrowed: [],
+      patienceMs: common.patienceMs,
       isWholeShard: share.isWholeShard || undefined,
       slotCount: share.slotCount,
       spansDatabases: inputs !== null || undefined,
       readsKeys: share.isAwaited || share.getsBack || undefined,
       isConditional: share.getsBack || watched !== null || inputs !== null || undefined,
-      ...this.#describeWatch(share),
-      ...common,
-      isRead: this.#isRead,
-      isTransaction: common.isTransaction && this.#shares.length === 1,
-      ...own,
     };
-    const body = verb === 'lock' ? EMPTY : join(commands);
-    const response = await links.send({
+    if (watched !== null) Object.assign(part, this.#describeWatch(share, watched));
+    if (own !== undefined) Object.assign(part, own);
+    const body = verb === 'lock' ? EMPTY : joinBuffers(commands);
+    const call: Call = {
       verb,
       id: this.#id,
       slot,
       part,
       body,
-      needsLock: this.#hasLocks,
-      ...fields,
-    });
+      needsLock: this.#hasLocks || undefined,
+    };
+    const response = await links.send(fields === undefined ? call : { ...call, ...fields });
     const { status } = response;
     if (verb === 'lock' && watched !== null) this.#locked.set(share, response);
     if (status === 'done' || status === 'prepared' || status === 'unknown')
@@ -525,10 +539,6 @@ export class Attempt {
   #call(verb: Call['verb'], { slot }: Share, fields: Partial<Call> = {}): Promise<Response> {
     return this.#options.links.call({ verb, id: this.#id, slot, ...fields });
   }
-}
-
-function join(commands: readonly Buffer[]): Buffer | undefined {
-  return commands.length === 1 ? commands[0] : Buffer.concat(commands);
 }
 
 function joinCopies(lent: readonly Response[]): Buffer {
@@ -552,9 +562,10 @@ function listFailures(
   responses: readonly Response[],
   success: Response['status'],
 ): Failure[] {
-  return responses.flatMap((response, i) =>
-    response.status === success ? [] : { share: requireDefined(shares[i]), response },
-  );
+  const failures: Failure[] = [];
+  for (const [i, response] of responses.entries())
+    if (response.status !== success) failures.push({ share: requireDefined(shares[i]), response });
+  return failures;
 }
 
 /** For a request whose lost response does not matter. */

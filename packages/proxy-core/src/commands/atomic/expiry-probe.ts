@@ -2,7 +2,7 @@
 // it has found expires before its last shard has answered.
 import { toServerDatabase } from '@undermoon/slots/internal';
 import { MEASURE_EXPIRY } from '../../protocol/commit-scripts.ts';
-import { isError, splitElements } from '../../protocol/replies.ts';
+import { splitElements } from '../../protocol/replies.ts';
 import type { Response } from './messages.ts';
 import { encodeScript } from './server-calls.ts';
 
@@ -23,9 +23,4 @@ export function parseExpiry(reply: Buffer): Expiry {
 /** Returns for how many microseconds after the probe was sent no key expires. A server counts whole milliseconds. */
 export function measureLifeUs({ atMs = 0, expiresAtMs = Infinity }: Expiry): number {
   return Math.max(0, expiresAtMs - atMs - 1) * 1000;
-}
-
-/** Like `measureLifeUs`, for the probe's reply. After an error, any key may be about to expire. */
-export function readLifeUs(reply: Buffer): number {
-  return isError(reply) ? 0 : measureLifeUs(parseExpiry(reply));
 }

@@ -66,11 +66,10 @@ export class Hold implements LockHolder, LockScope {
   /** The error of the last such attempt, which is logged once. */
   lastError: string | undefined = '';
   isRecovering = false;
-  /** A slot of each shard whose answer it lacks, and the `ShardHost.nowMs` of the first request. Oldest first. */
-  readonly awaited: Map<number, number> = new Map();
   /** Ends the wait in the state `locking`. */
   wake: ((isLocked: boolean) => void) | null = null;
   readonly #host: ShardHost;
+  #awaited: Map<number, number> | null = null;
 
   constructor(
     host: ShardHost,
@@ -89,13 +88,16 @@ export class Hold implements LockHolder, LockScope {
     this.sinceMs = host.nowMs;
   }
 
+  /** A slot of each shard whose answer it lacks, and the `ShardHost.nowMs` of the first request. Oldest first. */
+  get awaited(): Map<number, number> {
+    return (this.#awaited ??= new Map());
+  }
+
   /** An ended hold stays so, because its master may have changed during the step that reports this. */
   enter(state: HoldState): void {
     if (this.state === 'ended') return;
-    assert(
-      state === 'ended' || NEXT_STATES[this.state].includes(state),
-      `${this.name} cannot go from ${this.state} to ${state}`,
-    );
+    if (state !== 'ended' && !NEXT_STATES[this.state].includes(state))
+      assert.fail(`${this.name} cannot go from ${this.state} to ${state}`);
     this.state = state;
     this.sinceMs = this.#host.nowMs;
     this.syncNumber = this.master.nextSync;

@@ -1,9 +1,21 @@
 import { encodeCommand } from '@undermoon/resp';
-import { EMPTY, parseRequest, splitReplies } from './messages.ts';
+import { EMPTY, parseRequests, type Request, splitReplies } from './messages.ts';
 
-/** Returns commands that stand for the key accesses of a request, given the arguments after `UMCTL COMMIT`. */
+/** Returns commands that stand for the key accesses of a message, given the arguments after `UMCTL COMMIT`. */
 export function listAccesses(args: readonly Buffer[]): Buffer[] {
-  const { verb, part, direct, body = EMPTY } = parseRequest(args) ?? {};
+  return parseRequests(args)?.flatMap(listOwn) ?? [];
+}
+
+/** Returns no commands if they are malformed. */
+export function trySplit(commands: Buffer = EMPTY): Buffer[] {
+  try {
+    return splitReplies(commands);
+  } catch {
+    return [];
+  }
+}
+
+function listOwn({ verb, part, direct, body = EMPTY }: Request): Buffer[] {
   if (verb === 'lock' || (part ?? direct) === undefined) return [];
   try {
     const name = part?.isRead === true ? 'EXISTS' : 'DEL';

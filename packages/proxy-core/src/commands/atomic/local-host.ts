@@ -7,6 +7,7 @@ import type { ServerGates } from '../../backend/server-gate.ts';
 import type { LockScope } from '../../event-loop/key-locks.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import { getShards } from '../../routing/slot-shards.ts';
+import { LockChanges } from './lock-changes.ts';
 import { DONE, LATER, type Response } from './messages.ts';
 import type { LocalMaster, ShardHost } from './ports.ts';
 import { ServerStore } from './server-store.ts';
@@ -26,10 +27,12 @@ const ignore = (): void => undefined;
 export class LocalHost implements ShardHost {
   importEpoch = 0;
   readonly #servers: LoopServers;
+  readonly #locks: LockChanges;
   readonly #masters = new WeakMap<BackendGroup, LocalMaster>();
 
   constructor(servers: LoopServers) {
     this.#servers = servers;
+    this.#locks = new LockChanges(servers.cluster);
   }
 
   get nowMs(): number {
@@ -100,18 +103,20 @@ export class LocalHost implements ShardHost {
   }
 
   addLock(server: NodeAddress, number: number, scope: LockScope, onDrained: () => void): void {
-    this.#servers.cluster.loops.query({ kind: 'lock', server, number, scope }, onDrained);
+    this.#locks.add(server, number, scope, onDrained);
   }
 
   removeLock(number: number): void {
-    this.#servers.cluster.loops.query({ kind: 'unlock', number }, ignore);
+    this.#locks.remove(number);
   }
 
   openGate(server: NodeAddress, tenure: string): void {
+    this.#locks.flush();
     this.#servers.cluster.loops.query({ kind: 'relocked', server, tenure }, ignore);
   }
 
   closeGate(server: NodeAddress, hadLocks: boolean): void {
+    this.#locks.flush();
     this.#servers.cluster.loops.query({ kind: 'tenure-ended', server, hadLocks }, ignore);
   }
 }

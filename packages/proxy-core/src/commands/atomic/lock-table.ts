@@ -117,7 +117,13 @@ export class LockTable<Holder extends LockHolder> {
 
   #listBlockers({ keys, isWholeShard }: Holder): Holder[] {
     if (this.#whole !== null) return [this.#whole];
-    return isWholeShard ? [...this.#holders] : keys.flatMap((key) => this.#byKey.get(key) ?? []);
+    if (isWholeShard) return [...this.#holders];
+    const blockers: Holder[] = [];
+    for (const key of keys) {
+      const holder = this.#byKey.get(key);
+      if (holder !== undefined) blockers.push(holder);
+    }
+    return blockers;
   }
 
   #take(holder: Holder): void {

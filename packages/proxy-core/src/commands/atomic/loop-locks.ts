@@ -19,8 +19,8 @@ export class LoopLocks {
     };
   }
 
-  /** Adds a lock, and calls `callback` once no command that it forbids can run any more. */
-  add({ server, number, scope }: LoopRequest<'lock'>, callback: () => void): void {
+  /** Adds locks, and calls `callback` once no command that they forbid can run any more. */
+  add({ server, locks }: LoopRequest<'lock'>, callback: () => void): void {
     const { loop, dedicated } = this.#servers.cluster;
     const connections = this.#servers.listConnections(server);
     const blocked = dedicated.listBlocked(server);
@@ -28,24 +28,36 @@ export class LoopLocks {
     for (const connection of connections)
       if (connection.options.ignoresLocks !== true) connection.flushTurn();
     const { marks } = this.#servers.gates.get(server).unconfirmed;
-    const lock = new KeyLock(server, marks, scope, loop.runningMs);
-    loop.keyLocks.add(number, lock);
-    const pending = new Set<object>([lock]);
-    const finish = (each: object): unknown =>
-      pending.delete(each) && pending.size === 0 && callback();
-    for (const connection of connections)
-      if (connection.locks.whenUnused(lock, () => finish(connection))) pending.add(connection);
-    for (const { connection, holder } of blocked) {
-      if (!connection.locks.whenUnused(lock, () => finish(connection))) continue;
-      pending.add(connection);
-      holder.onLock?.(lock, () => finish(connection));
+    const busy = connections.filter(
+      ({ sentCount, options }) => sentCount > 0 && options.ignoresLocks !== true,
+    );
+    let pendingCount = 1;
+    const finish = (): unknown => --pendingCount === 0 && callback();
+    const added = locks.map(([number, scope]) => {
+      const lock = new KeyLock(server, marks, scope, loop.runningMs);
+      loop.keyLocks.add(number, lock);
+      return lock;
+    });
+    for (const lock of added) {
+      for (const connection of busy) if (connection.locks.whenUnused(lock, finish)) pendingCount++;
+      for (const { connection, holder } of blocked) {
+        let isFinished = false;
+        const finishOnce = (): void => {
+          if (isFinished) return;
+          isFinished = true;
+          finish();
+        };
+        if (!connection.locks.whenUnused(lock, finishOnce)) continue;
+        pendingCount++;
+        holder.onLock?.(lock, finishOnce);
+      }
     }
-    finish(lock);
+    finish();
   }
 
-  remove({ number }: LoopRequest<'unlock'>): void {
+  remove({ numbers }: LoopRequest<'unlock'>): void {
     const { loop } = this.#servers.cluster;
-    loop.keyLocks.remove(number);
+    for (const number of numbers) loop.keyLocks.remove(number);
     loop.output.flush();
   }
 

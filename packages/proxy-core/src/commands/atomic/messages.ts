@@ -1,8 +1,12 @@
 // The messages of the commit protocol. Between proxies, a request is `UMCTL COMMIT number header body copies`, and its
 // response an array of the same four. The header is JSON. A request's `redo` follows its copies, in the same argument.
+//
+// A message can also carry a batch of requests, or their responses. Its header is then an array: the sizes of each one's
+// body, copies and redo, and then their headers. All of those bytes are in `body`, back to back.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { TransactionInfo } from '@undermoon/migration/internal';
 import { encodeCommand, scanReply } from '@undermoon/resp';
+import { requireDefined } from '@undermoon/runtime';
 import { errorReply, getBulkPayload, splitElements } from '../../protocol/replies.ts';
 
 export const EMPTY: Buffer = Buffer.alloc(0);
@@ -55,7 +59,7 @@ export interface Part extends TransactionInfo {
   readonly patienceMs: number;
 }
 
-/** What a shard needs to run commands without a lock. Every read across shards sends this, so it is small. */
+/** What a shard needs to run commands without a lock. */
 export type DirectPart = Pick<
   Part,
   | 'keys'
@@ -69,10 +73,7 @@ export type DirectPart = Pick<
   | 'user'
   | 'isWholeShard'
   | 'slotCount'
-> & {
-  /** True if its age must also count the time until one of its keys expires. */
-  readonly measuresExpiry?: boolean | undefined;
-};
+>;
 
 /**
  * | Verb    | The shard                                                                  | Success     |
@@ -120,12 +121,12 @@ export interface Request extends Payload {
   readonly cluster: string | null;
   /** The epoch of the sender's slots. */
   readonly epoch: number;
-  readonly part?: Part;
+  readonly part?: Part | undefined;
   /** Takes the place of `part` for `run`. */
-  readonly direct?: DirectPart;
-  readonly mayWait?: boolean;
+  readonly direct?: DirectPart | undefined;
+  readonly mayWait?: boolean | undefined;
   /** With `mayWait`, set if it must not wait for a stale lock, because others would wait with it. */
-  readonly skipsStuck?: boolean;
+  readonly skipsStuck?: boolean | undefined;
   /** `ask` is answered, and `forget` takes effect, only once the record is on disk. */
   readonly needsSync?: boolean | undefined;
   /** With `commit`, the instant of the transaction. */
@@ -133,13 +134,28 @@ export interface Request extends Payload {
   /** With `commit`, or a home's `prepare`: the other shards' parts. See `redo.ts`. */
   readonly redo?: Buffer | undefined;
   /** Set if the request depends on an earlier `lock`. */
-  readonly needsLock?: boolean;
-  readonly mayRefuse?: boolean;
+  readonly needsLock?: boolean | undefined;
+  readonly mayRefuse?: boolean | undefined;
   /** The participant that asks, which gets a home's commands for it. */
-  readonly asker?: number;
+  readonly asker?: number | undefined;
 }
 
 export type Call = Omit<Request, 'cluster' | 'epoch'>;
+
+/** Returns a request with every field, so that all have the same hidden class. */
+export function createRequest(
+  call: Call,
+  { cluster, epoch }: Pick<Request, 'cluster' | 'epoch'>,
+  { body, copies, redo }: Pick<Request, (typeof PAYLOADS)[number]> = call,
+): Required<Request> {
+  const { verb, id, slot, part, direct, mayWait, skipsStuck, needsSync, atMs } = call;
+  const { needsLock, mayRefuse, asker } = call;
+  // oxfmt-ignore
+  return {
+    verb, id, slot, cluster, epoch, part, direct, mayWait, skipsStuck, needsSync, atMs,
+    needsLock, mayRefuse, asker, body, copies, redo,
+  };
+}
 
 /**
  * Apart from the states, these say that the request has had no effect:
@@ -174,8 +190,6 @@ export interface Response extends Payload {
   readonly key?: string | undefined;
   readonly address?: NodeAddress;
   readonly size?: number;
-  /** After `run`: for how long none of the keys had been written when the replies arrived. */
-  readonly ageUs?: number;
   readonly dumpVersion?: number;
   readonly isStuck?: boolean | undefined;
   /** The server's time at the step, and the time at which the first of its keys expires. */
@@ -208,11 +222,40 @@ export function isFromEarlierRelease({ error }: Response): boolean {
   return error === REPLY_INVALID_REQUEST.toString('latin1');
 }
 
-/** Encodes a message as an array, after the words in `head`. */
-export function encodeMessage(head: readonly string[], message: Request | Response): Buffer {
+type Message = (Request | Response) & Pick<Request, 'redo'>;
+export type Writable<T> = { -readonly [Field in keyof T]: T[Field] };
+const NO_PAYLOADS = { body: undefined, copies: undefined, redo: undefined };
+const PAYLOADS = ['body', 'copies', 'redo'] as const;
+
+/** Encodes a batch as an array, after the words in `head`. */
+export function encodeMessages(head: readonly string[], messages: readonly Message[]): Buffer {
+  const [only] = messages;
+  if (only !== undefined && messages.length === 1) return encodeOne(head, only);
+  const sizes: number[] = [];
+  const header: object[] = [sizes];
+  const payloads: Buffer[] = [];
+  for (const message of messages) {
+    const { body, copies, redo } = message;
+    sizes.push(body?.length ?? 0, copies?.length ?? 0, redo?.length ?? 0);
+    if (body?.length) payloads.push(body);
+    if (copies?.length) payloads.push(copies);
+    if (redo?.length) payloads.push(redo);
+    header.push(toHeader(message));
+  }
+  return encodeCommand([...head, JSON.stringify(header), joinBuffers(payloads), EMPTY]);
+}
+
+function toHeader(message: Message): Message {
+  if ((message.body ?? message.copies ?? message.redo) === undefined) return message;
+  if ('verb' in message) return createRequest(message, message, NO_PAYLOADS);
+  const { body: _body, copies: _copies, ...header } = message;
+  return header;
+}
+
+function encodeOne(head: readonly string[], message: Message): Buffer {
   const { body = EMPTY, copies = EMPTY } = message;
-  const redo = 'redo' in message && message.redo?.length ? message.redo : null;
-  const fields = { ...message, body: undefined, copies: undefined, redo: redo?.length };
+  const redo = message.redo?.length ? message.redo : null;
+  const fields = redo === null ? toHeader(message) : { ...toHeader(message), redo: redo.length };
   const last = redo === null ? copies : Buffer.concat([copies, REDO_SEPARATOR, redo]);
   return encodeCommand([...head, JSON.stringify(fields), body, last]);
 }
@@ -223,17 +266,34 @@ interface Messages {
 }
 
 /** Decodes the last three elements of a message. Only proxies and administrators can send one. */
-export function decodeMessage<Kind extends keyof Messages>(
+export function decodeMessages<Kind extends keyof Messages>(
   _kind: Kind,
   elements: readonly Buffer[],
-): Messages[Kind] {
-  const [header = EMPTY, body, last = EMPTY] = elements.slice(-3);
+): Messages[Kind][] {
+  const [header = EMPTY, body = EMPTY, last = EMPTY] = elements.slice(-3);
+  type Decoded = Messages[Kind] & Writable<Pick<Request, (typeof PAYLOADS)[number]>>;
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the receiver checks the verb and the slots
-  const fields = JSON.parse(header.toString()) as Messages[Kind];
-  if (!('redo' in fields)) return Object.assign(fields, { body, copies: last });
-  const start = last.length - Number(fields.redo);
-  const copies = last.subarray(0, start - REDO_SEPARATOR.length);
-  return Object.assign(fields, { body, copies, redo: last.subarray(start) });
+  const fields = JSON.parse(header.toString()) as Decoded | [number[], ...Decoded[]];
+  if (!Array.isArray(fields)) {
+    if (!('redo' in fields)) return [Object.assign(fields, { body, copies: last })];
+    const start = last.length - Number(fields.redo);
+    const copies = last.subarray(0, start - REDO_SEPARATOR.length);
+    return [Object.assign(fields, { body, copies, redo: last.subarray(start) })];
+  }
+  const [sizes, ...messages] = fields;
+  let at = 0;
+  sizes.forEach((size, i) => {
+    if (size === 0) return;
+    const message = requireDefined(messages[Math.floor(i / PAYLOADS.length)]);
+    message[requireDefined(PAYLOADS[i % PAYLOADS.length])] = body.subarray(at, (at += size));
+  });
+  if (at !== body.length) throw new RangeError('the sizes of a batch do not add up');
+  return messages;
+}
+
+/** Like `Buffer.concat`, but it does not copy a single buffer. */
+export function joinBuffers(buffers: readonly Buffer[]): Buffer {
+  return buffers.length > 1 ? Buffer.concat(buffers) : (buffers[0] ?? EMPTY);
 }
 
 /** Returns views of the replies or commands that lie back to back in `bytes`. */
@@ -242,7 +302,7 @@ export function splitReplies(bytes: Buffer): Buffer[] {
   for (let start = 0, end = 0; start < bytes.length; start = end) {
     end = scanReply(bytes, start, bytes.length);
     if (end < 0) throw new RangeError('incomplete reply or command');
-    replies.push(bytes.subarray(start, end));
+    replies.push(end - start === bytes.length ? bytes : bytes.subarray(start, end));
   }
   return replies;
 }
@@ -252,10 +312,11 @@ export function splitBulks(array: Buffer): Buffer[] {
 }
 
 /** Parses the arguments after `UMCTL COMMIT`. */
-export function parseRequest(args: readonly Buffer[]): Request | null {
+export function parseRequests(args: readonly Buffer[]): Request[] | null {
   try {
-    const request = args.length === 4 ? decodeMessage('request', args) : null;
-    return request !== null && VERBS.includes(request.verb) ? request : null;
+    const requests = args.length === 4 ? decodeMessages('request', args) : [];
+    const isValid = requests.length > 0 && requests.every(({ verb }) => VERBS.includes(verb));
+    return isValid ? requests.map((request) => createRequest(request, request)) : null;
   } catch {
     return null;
   }

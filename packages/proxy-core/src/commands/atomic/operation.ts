@@ -26,6 +26,14 @@ import { CHANNELS } from '../../protocol/channel-slots.ts';
 
 export type Operation = OperationOf<Client>;
 
+export function listCommands(operations: readonly Operation[]): readonly AtomicCommand[] {
+  const [only] = operations;
+  if (only !== undefined && operations.length === 1) return only.commands;
+  const all: AtomicCommand[] = [];
+  for (const { commands } of operations) for (const command of commands) all.push(command);
+  return all;
+}
+
 /**
  * The commands that write one key from others, with its index among their keys. They run where that key is. Those that
  * store a range are missing, because a large source is better left in place.

@@ -59,7 +59,8 @@ export class Participant {
     } finally {
       if (this.#running.get(name) === running) this.#running.delete(name);
     }
-    const hold = request.needsSync === true ? this.#holds.all.get(name) : undefined;
+    if (request.needsSync !== true) return response;
+    const hold = this.#holds.all.get(name);
     return (await hold?.master.whenSynced(hold.syncNumber)) === false ? LATER : response;
   }
 
@@ -77,7 +78,7 @@ export class Participant {
     const { verb, part } = request;
     const hold = known?.master.isCurrent === true ? known : undefined;
     if (verb === 'release') return this.#release(hold);
-    if (verb === 'forget') return this.#forget(hold, request);
+    if (verb === 'forget') return await this.#forget(hold, request);
     const master =
       hold?.master ?? this.#findMaster(part?.slots ?? [request.slot], part?.isWholeShard === true);
     if ('status' in master) return master;
@@ -87,17 +88,17 @@ export class Participant {
     }
     if (master.state === 'unfit' && hold === undefined)
       return part === undefined ? { status: 'refused' } : describeUnfit(master);
-    if (verb === 'commit') return this.#commit(master, request, hold);
+    if (verb === 'commit') return await this.#commit(master, request, hold);
     if (verb === 'abort' || verb === 'ask') return this.#settle(master, request, hold);
     // A refusal stays behind when its slot migrates, so a request from before the slot's return must not count.
     if (part === undefined || request.epoch < this.#host.importEpoch) return LATER;
-    if (this.#refusals.has(formatTransactionKey(part))) return LATER;
+    if (this.#refusals.size > 0 && this.#refusals.has(formatTransactionKey(part))) return LATER;
     if (hold === undefined ? request.needsLock === true : hold.state !== 'locked')
       return { status: 'busy' };
     const locked =
       hold === undefined ? await this.#holds.lock(master, part, request) : { hold, key: undefined };
     if ('status' in locked) return locked;
-    if (verb === 'prepare') return this.#prepare(locked.hold, part, request);
+    if (verb === 'prepare') return await this.#prepare(locked.hold, part, request);
     const response = await (verb === 'read'
       ? this.#read(locked.hold, part, request)
       : this.#beginReads(locked.hold, part));
@@ -169,7 +170,9 @@ export class Participant {
       });
       hold.backs = backs;
       response = ran;
-    } else {
+    } else if (part.lent.length === 0 && part.isConditional !== true)
+      response = await store.prepare(part, body);
+    else {
       const lend = (): Promise<Response> => store.lend(part);
       const { found, ...lent } = await (part.isConditional === true
         ? this.#readBetweenImports(hold, lend)

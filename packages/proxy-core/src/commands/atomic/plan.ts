@@ -11,6 +11,8 @@ import { type LendMode, splitBulks } from './messages.ts';
 export class Share {
   /** Its entry in the plan's `shards`. */
   readonly shard: number;
+  /** The first of its slots, which names the participant. */
+  slot = -1;
   readonly keys: Set<string> = new Set();
   readonly slots: Set<number> = new Set();
   readonly commands: Buffer[] = [];
@@ -30,9 +32,9 @@ export class Share {
     this.shard = shard;
   }
 
-  /** Names the participant. */
-  get slot(): number {
-    return this.slots.values().next().value ?? -1;
+  addSlot(slot: number): void {
+    if (this.slot < 0) this.slot = slot;
+    this.slots.add(slot);
   }
 }
 
@@ -79,7 +81,7 @@ export function planShares({
   const getShare = (shard: number): Share => getOrCreate(shares, shard, () => new Share(shard));
   const addKey = (key: string | undefined, slot: number): void => {
     const share = getShare(requireDefined(shards[slot]));
-    share.slots.add(slot);
+    share.addSlot(slot);
     if (key !== undefined) share.keys.add(key);
   };
   for (const { keys, slots } of commands) slots.forEach((slot, i) => addKey(keys[i], slot));

@@ -9,11 +9,10 @@ import {
 } from '../../protocol/replies.ts';
 import type { AtomicCommand, Inputs } from '../../request/atomic.ts';
 import type { ProxyContext } from '../../request/context.ts';
-import { hasReadQueue } from '../../request/routes.ts';
 import { addToCounter, ATOMIC_CONFLICTS } from '../../stats/loop-counters.ts';
 import { Attempt, type AttemptOptions, type Failure, type Outcome } from './attempt.ts';
 import { checkCopies, refuseCopy } from './copy-costs.ts';
-import type { Operation } from './operation.ts';
+import { listCommands, type Operation } from './operation.ts';
 import { type Plan, planShares } from './plan.ts';
 import type { ShardLinks } from './shard-links.ts';
 import { getShards } from '../../routing/slot-shards.ts';
@@ -68,6 +67,12 @@ export async function runBatch(
   for (const operation of missed) await runBatch(coordinator, [operation], onStuck);
 }
 
+/** Finishes operations, given the replies to all their commands. */
+export function deliver(operations: readonly Operation[], replies: readonly Buffer[]): void {
+  let at = 0;
+  for (const { finish, commands } of operations) finish(replies.slice(at, (at += commands.length)));
+}
+
 async function runTogether(
   coordinator: Coordinator,
   operations: readonly Operation[],
@@ -102,7 +107,6 @@ class BatchRun {
   /** Slots that each count as a shard, because this proxy's routing table is behind. */
   readonly #spread = new Set<number>();
   #largest: { readonly shard: number; readonly size: number } | null = null;
-  #needsLocks: boolean;
   /** True once a lock has outlasted a wait. A write then takes its own locks, and so can still be dropped. */
   #wasBusy = false;
   #wasStuck = false;
@@ -117,17 +121,8 @@ class BatchRun {
     this.#coordinator = coordinator;
     this.#operations = operations;
     this.#first = requireDefined(operations[0]);
-    this.#commands =
-      operations.length === 1
-        ? this.#first.commands
-        : operations.flatMap(({ commands }) => commands);
+    this.#commands = listCommands(operations);
     this.#isRead = operations.every(({ isRead }) => isRead);
-    this.#needsLocks =
-      !this.#isRead ||
-      this.#first.hasScripts ||
-      this.#commands.some(({ usesAnyKey }) => usesAnyKey) ||
-      !hasReadQueue(context) ||
-      operations.some(({ earlier }) => earlier?.needsLocks === true);
     this.#untilMs = this.#first.startMs + context.timeouts.deadlines.commandWaitMs;
   }
 
@@ -150,12 +145,10 @@ class BatchRun {
         const isDirect =
           (this.#first.watched ?? this.#first.inputs) === null &&
           (this.#isRead || !this.#wasBusy) &&
-          (plan.shares.length <= 1 || (!this.#needsLocks && plan.home === null));
+          plan.shares.length <= 1;
         outcome = await (isDirect ? attempt.runDirectly() : attempt.runWithLocks());
       }
       if (outcome === 'done') return true;
-      this.#needsLocks ||= outcome === 'recent';
-      if (outcome === 'recent') continue;
       if (outcome === 'changed') return this.#finishAll(null);
       const fatal =
         plan && outcome.map((failure) => this.#learn(plan, failure)).find((each) => each !== null);
@@ -251,7 +244,7 @@ class BatchRun {
     // Whoever has the first of several hot locks rarely has to wait for the others.
     const hot =
       hotKeys.size === 0 ? undefined : plan.shares.find(({ keys }) => [...keys].some(isHot));
-    if (hot !== undefined && this.#needsLocks && this.#attemptCount === 0 && !this.#isOver())
+    if (hot !== undefined && this.#attemptCount === 0 && !this.#isOver())
       this.#contended.add(hot.shard);
     const sizedBytesMax = 2 * (this.#largest?.size ?? UNSIZED_BYTES_MAX / 2);
     const common = {
@@ -268,7 +261,7 @@ class BatchRun {
     };
     const onContended = (key: string): void => this.#noteConflict(key);
     const onReplies = (error?: Buffer): unknown =>
-      error === undefined ? this.#deliver() : this.#finishAll(error);
+      error === undefined ? deliver(this.#operations, this.#replies) : this.#finishAll(error);
     return new Attempt({
       context,
       links,
@@ -276,7 +269,7 @@ class BatchRun {
       common,
       contended: this.#contended,
       waitsWhenStuck: this.#wasStuck,
-      suspectsOutage: this.#coordinator.hasSlowBatch,
+      suspectsOutage: this.#coordinator.hasSlowBatch || this.#first.suspectsOutage === true,
       refusedAtMs: this.#refusedAtMs,
       watched,
       inputs: inputs && this.#planInputs(plan, inputs),
@@ -307,7 +300,7 @@ class BatchRun {
     } else if (status === 'spread') for (const slot of share.slots) this.#spread.add(slot);
     else if (status === 'busy') {
       this.#error = REPLY_LOCKED;
-      this.#needsLocks = this.#wasBusy = true;
+      this.#wasBusy = true;
       this.#contended.add(share.shard);
       this.#noteConflict(key);
     } else {
@@ -329,12 +322,6 @@ class BatchRun {
     if (key === undefined) return;
     if (hotKeys.size >= HOT_KEYS_MAX) hotKeys.clear();
     hotKeys.set(key, context.loop.nowMs + HOT_MS);
-  }
-
-  #deliver(): void {
-    let at = 0;
-    for (const { finish, commands } of this.#operations)
-      finish(this.#replies.slice(at, (at += commands.length)));
   }
 
   #reject(error: Buffer): true {

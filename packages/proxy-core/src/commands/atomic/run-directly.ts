@@ -1,19 +1,18 @@
-// Runs commands whose keys share a local server, or a shard's share of a read. They need no lock of their own, so any
+// Runs commands whose keys share a local server. They need no lock of their own, so any
 // event loop sends them, on the connections that clients share.
 import { GIVE_UP_SILENCE_MS } from '../../backend/abandoned-writes.ts';
 import { awaitObstacle, findKeyObstacle } from '../../backend/lock-rules.ts';
 import { STALE_MS } from '../../event-loop/key-locks.ts';
-import { hashKeys } from '../../event-loop/key-marks.ts';
 import { hasReadQueue } from '../../request/routes.ts';
-import { measureAgeUs, pickConnection } from './aged-read.ts';
+import { pickConnection } from './aged-read.ts';
 import { EXEC, exchange, findError, MULTI, readExec } from './exchange.ts';
-import { encodeExpiryProbe, readLifeUs } from './expiry-probe.ts';
 import { LOCK_WAIT_MS } from './holds.ts';
 import type { LoopServers } from './local-host.ts';
 import {
   DONE,
   EMPTY,
   failWith,
+  joinBuffers,
   LATER,
   type DirectPart,
   type Request,
@@ -37,7 +36,7 @@ export function runDirectly(
   const { marks } = group.gate.unconfirmed;
   const view = { locks: keyLocks, marks, database: part.database };
   const obstacle = findKeyObstacle(view, part.keys, part.isWholeShard);
-  if (obstacle === null) return send({ context, group }, part, body, hashKeys(marks, part.keys));
+  if (obstacle === null) return send({ context, group }, part, body);
   const { lock } = obstacle;
   const isStuck = runningMs - lock.sinceMs >= STALE_MS || undefined;
   // Only the coordinator knows whether the client of a write has timed out since.
@@ -58,12 +57,7 @@ export function runDirectly(
   );
 }
 
-async function send(
-  server: Server,
-  part: DirectPart,
-  body: Buffer,
-  hashes: readonly number[],
-): Promise<Response> {
+async function send(server: Server, part: DirectPart, body: Buffer): Promise<Response> {
   const { context, group } = server;
   const [slot = -1] = part.slots;
   const queue = group.getQueue(slot, part.isRead && hasReadQueue(context));
@@ -71,18 +65,11 @@ async function send(
     part.hasScripts === true
       ? confineScripts(server, part, body)
       : { connection: pickConnection(group, queue, part), commands: body };
-  // A key that the read finds was there before, unless it was written since.
-  const probe = part.measuresExpiry === true ? [encodeExpiryProbe(part.keys)] : [];
   const all = await (part.isTransaction
     ? exchange(context, connection, [MULTI, commands, EXEC], part.count + 2)
-    : exchange(context, connection, [...probe, commands], probe.length + part.count));
+    : exchange(context, connection, [commands], part.count));
   if (!Array.isArray(all)) return all;
-  const replies = part.isTransaction ? readExec(all) : all.slice(probe.length);
+  const replies = part.isTransaction ? readExec(all) : all;
   if (replies === null) return failWith('rejected', findError(all) ?? EMPTY);
-  const lifeUs = probe.length === 0 ? Infinity : readLifeUs(all[0] ?? EMPTY);
-  return {
-    status: 'done',
-    body: replies.length === 1 ? replies[0] : Buffer.concat(replies),
-    ageUs: Math.min(measureAgeUs(context, group, slot, hashes), lifeUs),
-  };
+  return { status: 'done', body: joinBuffers(replies) };
 }

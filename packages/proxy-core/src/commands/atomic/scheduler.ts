@@ -13,9 +13,10 @@ import type { Client } from '../../request/context.ts';
 import { OUTCOME_UNKNOWN } from './attempt.ts';
 import { LOCK_WAIT_MS } from './holds.ts';
 import type { LendMode } from './messages.ts';
-import type { Operation } from './operation.ts';
+import { listCommands, type Operation } from './operation.ts';
 import { findHomeSlot, listLendModes, needsHome } from './plan.ts';
-import { type Coordinator, runBatch } from './run-batch.ts';
+import { type Coordinator, deliver, runBatch } from './run-batch.ts';
+import { mayReadSnapshot, ReadRound } from './snapshot-read.ts';
 import { getShards } from '../../routing/slot-shards.ts';
 
 /** A batch ends at either limit, which bounds how long it blocks a server. */
@@ -34,7 +35,9 @@ interface Batch {
   commandCount: number;
   bytes: number;
   isStarted: boolean;
-  /** The shards that each of its operations needs, or `null` if they differ. */
+  /** True if it is first tried without locks. It then has the operations of one client. */
+  isSnapshot: boolean;
+  /** The shards that each of its operations needs, or `null` if they differ or do not matter. */
   shards: string | null;
   /** The keys that all of its operations have, or `null` before they were needed. */
   sharedKeys: ReadonlySet<string> | null;
@@ -110,7 +113,7 @@ export class Scheduler implements TurnFlush {
   #schedule(): void {
     if (this.#queue.length === 0) return;
     // Much of the cost is per batch, so it grows for as long as those of the backend connections do.
-    this.#coordinator.context.loop.requests.add(this.#isScheduled ? null : this);
+    this.#coordinator.context.loop.requests.gather(this.#isScheduled ? null : this);
     this.#isScheduled = true;
   }
 
@@ -119,8 +122,10 @@ export class Scheduler implements TurnFlush {
     const errors = all.map((operation) => operation.findObstacle());
     this.#isScheduled = false;
     this.#queue = [];
+    const round = new ReadRound(this.#coordinator.context);
     for (const batch of this.#formBatches(all.filter((_, i) => errors[i] === null)))
-      void this.#run(batch);
+      void this.#run(batch, round);
+    round.send();
     errors.forEach((error, i) => error !== null && all[i]?.finish(error));
   }
 
@@ -138,7 +143,8 @@ export class Scheduler implements TurnFlush {
       const { client } = operation;
       const own = this.#describe(operation);
       const related = waiting.has(client) ? 'wait' : this.#findRelated(operation, wanted);
-      const mayShare = queue.length > 1 && counts.get(client) === 1 && related === null;
+      const mayShare =
+        !own.isSnapshot && queue.length > 1 && counts.get(client) === 1 && related === null;
       const name = mayShare ? `${own.kind} ${operation.isRead} ${own.home} ${own.shards}` : null;
       let batch = related ?? (name === null ? undefined : byShards.get(name));
       if (
@@ -178,8 +184,10 @@ export class Scheduler implements TurnFlush {
 
   #describe(operation: Operation): Batch {
     const { commands, database, protocol, hasScripts, user, watched, inputs } = operation;
-    const shards = getShards(this.#coordinator.context.table);
-    const whole = commands.find((command) => needsHome(command, shards));
+    const { context } = this.#coordinator;
+    const shards = getShards(context.table);
+    const isSnapshot = mayReadSnapshot(context, operation);
+    const whole = isSnapshot ? undefined : commands.find((command) => needsHome(command, shards));
     return {
       operations: [],
       kind:
@@ -190,7 +198,8 @@ export class Scheduler implements TurnFlush {
       commandCount: commands.length,
       bytes: commands.reduce((sum, { bytes }) => sum + bytes.length, 0),
       isStarted: false,
-      shards: nameShards(operation, shards),
+      isSnapshot,
+      shards: isSnapshot ? null : nameShards(operation, shards),
       sharedKeys: null,
       hasSeveralClients: false,
       modes: null,
@@ -220,6 +229,7 @@ export class Scheduler implements TurnFlush {
     this.#firstAwaited.delete(operation);
     this.#checkedBehind.delete(operation);
     const [first = operation] = batch.operations;
+    batch.isSnapshot &&= own.isSnapshot;
     batch.hasSeveralClients ||= first.client !== client;
     if (batch.shards !== own.shards) batch.shards = null;
     batch.sharedKeys &&= batch.sharedKeys.intersection(listKeys(operation));
@@ -234,13 +244,13 @@ export class Scheduler implements TurnFlush {
       for (const { keys } of commands) for (const key of keys) this.#writers.set(key, batch);
   }
 
-  async #run(batch: Batch): Promise<void> {
+  async #run(batch: Batch, round: ReadRound): Promise<void> {
     const sinceMs = this.#coordinator.context.loop.runningMs;
     const running: Running = { batch, sinceMs, unfinished: new Map(), hasKeys: true };
     batch.isStarted = true;
     this.#running.add(running);
     const last = new Map(batch.operations.map((operation) => [operation.client, operation]));
-    const operations = batch.operations.map((operation): Operation => {
+    let operations = batch.operations.map((operation): Operation => {
       const finish: Operation['finish'] = (result) => {
         if (!running.unfinished.delete(operation)) return;
         if (last.get(operation.client) === operation) this.#onReplied(operation.client, batch);
@@ -250,7 +260,15 @@ export class Scheduler implements TurnFlush {
       return { ...operation, finish };
     });
     try {
-      await runBatch(this.#coordinator, operations, () => this.#releaseKeys(running));
+      const [first] = operations;
+      const result =
+        batch.isSnapshot && first !== undefined
+          ? await round.add(first, listCommands(operations))
+          : 'changing';
+      if (result === 'unavailable')
+        operations = operations.map((operation) => ({ ...operation, suspectsOutage: true }));
+      if (typeof result !== 'string') deliver(operations, result);
+      else await runBatch(this.#coordinator, operations, () => this.#releaseKeys(running));
     } catch (error) {
       for (const client of last.keys()) failClient(client, error);
     }
@@ -289,7 +307,7 @@ function listKeys({ commands }: Operation): Set<string> {
 /** Checks whether an operation would be stuck anyway if the batch is. */
 function sharesFate(batch: Batch, own: Batch, operation: Operation): boolean {
   const [first = operation] = batch.operations;
-  if (batch.shards === own.shards) return true;
+  if (own.shards !== null && batch.shards === own.shards) return true;
   if (!batch.hasSeveralClients && first.client === operation.client) return true;
   batch.sharedKeys ??= batch.operations.map(listKeys).reduce((a, b) => a.intersection(b));
   return !batch.sharedKeys.isDisjointFrom(listKeys(operation));
@@ -298,7 +316,7 @@ function sharesFate(batch: Batch, own: Batch, operation: Operation): boolean {
 /** Checks whether a key would be copied as a whole, although one of its users only needs a stand-in. */
 function forcesCopy(batch: Batch, own: Batch, { commands }: Operation): boolean {
   if (batch.home < 0 && own.home < 0) return false;
-  const modes = (batch.modes ??= listLendModes(batch.operations.flatMap((each) => each.commands)));
+  const modes = (batch.modes ??= listLendModes(listCommands(batch.operations)));
   return listLendModes(commands)
     .entries()
     .some(([key, mode]) => (modes.get(key) ?? mode) !== mode);

@@ -18,6 +18,7 @@ import { exchange } from './exchange.ts';
 import { failWith, type Response } from './messages.ts';
 import type { RecordName } from './ports.ts';
 
+const NON_ASCII = /[\u0080-\u00ff]/;
 const PING = encodeCommand(['PING']);
 export const SELECT_RECORDS: Buffer = encodeCommand(['SELECT', BOOKKEEPING_DATABASE]);
 export const SELECT_0: Buffer = encodeCommand(['SELECT', 0]);
@@ -36,13 +37,17 @@ export function connect({ group }: Server, protocol: 2 | 3 = 2, isRead = false):
   return group.connection(protocol, 0, DEFAULT_BINDING, queue);
 }
 
+/** Returns a Latin-1 key in a form that `encodeCommand` leaves unchanged. */
+export function toArgument(key: string): string | Buffer {
+  return NON_ASCII.test(key) ? Buffer.from(key, 'latin1') : key;
+}
+
 export function encodeScript(
   script: Buffer,
   keys: readonly string[],
   args: readonly (string | number | Buffer)[] = [],
 ): Buffer {
-  const named = keys.map((key) => Buffer.from(key, 'latin1'));
-  return encodeCommand(['EVAL', script, keys.length, ...named, ...args]);
+  return encodeCommand(['EVAL', script, keys.length, ...keys.map(toArgument), ...args]);
 }
 
 /** Like `encodeScript`, with a record as the first key. */
@@ -56,10 +61,21 @@ export function encodeCall(
 }
 
 export function encodeInfo(info: TransactionInfo): string {
-  const { id, slot, shards, home, keys, slots, database, protocol, hasScripts, user } = info;
-  const { isWholeShard, readsKeys, isConditional } = info;
-  const stored = { id, slot, shards, home, keys, slots, database, protocol, hasScripts, user };
-  return JSON.stringify({ ...stored, isWholeShard, readsKeys, isConditional });
+  return JSON.stringify({
+    id: info.id,
+    slot: info.slot,
+    shards: info.shards,
+    home: info.home,
+    keys: info.keys,
+    slots: info.slots,
+    database: info.database,
+    protocol: info.protocol,
+    hasScripts: info.hasScripts,
+    user: info.user,
+    isWholeShard: info.isWholeShard,
+    readsKeys: info.readsKeys,
+    isConditional: info.isConditional,
+  });
 }
 
 /** Sends one script. An error reply becomes `rejected`. */

@@ -8,29 +8,44 @@ import {
 import { toServerDatabase } from '@undermoon/slots/internal';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import * as scripts from '../../protocol/commit-scripts.ts';
-import { errorReply, getBulkPayload, splitElements } from '../../protocol/replies.ts';
+import { errorReply, getBulkPayload } from '../../protocol/replies.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import { lendKeys, readPart, runHome } from './borrow-steps.ts';
 import { encodeExpiryProbe, parseExpiry } from './expiry-probe.ts';
 import { isLifted, MemoryLimit } from './memory-limit.ts';
-import { DONE, EMPTY, failWith, LATER, type Part, type Response, splitBulks } from './messages.ts';
+import { DONE, failWith, LATER, type Part, type Response, splitBulks } from './messages.ts';
 import type { OpenedStore, PartRun, RecordName, ShardStore } from './ports.ts';
+import { prepareParts } from './prepare-parts.ts';
 import type { RedoEntry } from './redo.ts';
-import { runPart, startsWithMset } from './run-part.ts';
-import { call, encodeCall, encodeInfo, encodeScript, type Server } from './server-calls.ts';
+import { findRunKind, runParts } from './run-parts.ts';
+import { call, encodeCall, encodeScript, type Server } from './server-calls.ts';
 import * as records from './server-records.ts';
+import { TurnBatcher } from './turn-batcher.ts';
 
 /** An administrator can change the eviction policy, or turn the AOF on, at any time. */
 const FACTS_MS = 1000;
+/** What the name of a record counts for in a batch, so that one script can take them all. */
+const NAME_BYTES = 256;
 const REPLY_OTHER_VERSIONS = errorReply(
   'ERR the command needs to copy values between shards whose servers have different versions; finish their upgrade, or use the same {tag} in all its keys',
 );
 const REPLY_IMPORTING = errorReply('TRYAGAIN an import or a restore is writing to the shard');
 
+interface Prepare {
+  readonly part: Part;
+  readonly body: Buffer;
+  readonly count: number | undefined;
+  readonly facts: records.ServerFacts;
+}
+
 export class ServerStore implements ShardStore, Server {
   readonly context: ProxyContext;
   readonly group: BackendGroup;
   readonly limit: MemoryLimit = new MemoryLimit(this);
+  readonly #prepares: TurnBatcher<Prepare, Response>;
+  readonly #runs: TurnBatcher<PartRun, Response>;
+  readonly #deletions: TurnBatcher<readonly RecordName[], boolean>;
+  #importTurn: Promise<string | Response> | null = null;
   #dumpVersion: number | null = null;
   #facts: records.ServerFacts | null = null;
   /** The `DataLoop.runningMs` at which they were requested. */
@@ -41,6 +56,10 @@ export class ServerStore implements ShardStore, Server {
   constructor(context: ProxyContext, group: BackendGroup) {
     this.context = context;
     this.group = group;
+    const { requests } = context.loop;
+    this.#prepares = new TurnBatcher(requests, (all) => this.#prepareAll(all));
+    this.#runs = new TurnBatcher(requests, (all) => runParts(this, all));
+    this.#deletions = new TurnBatcher(requests, (all) => this.#deleteAll(all));
   }
 
   async open(): Promise<OpenedStore | null> {
@@ -87,25 +106,9 @@ export class ServerStore implements ShardStore, Server {
   async #getOptions(
     info: TransactionInfo & Partial<Part>,
     count?: number,
-  ): Promise<(scripts.RecordOptions & { readonly mayBeEvicted: boolean }) | null> {
+  ): Promise<scripts.RecordOptions | null> {
     const facts = await this.#getFacts();
-    if (facts === null) return null;
-    const evicts = facts.memoryLimit === '0' ? '' : facts.policy.split('-', 1)[0];
-    const saves = evicts === 'allkeys' || evicts === 'volatile' ? evicts : undefined;
-    const isStamped = facts.hasAof || count !== undefined;
-    return {
-      database: toServerDatabase(info.database),
-      deadline: info.deadlineMs,
-      isClockAhead: info.isClockAhead,
-      importTurn: info.importTurn,
-      lockedForMs: info.lockedForMs,
-      toleratesSkew: info.toleratesSkew,
-      liftsLimit: info.needsMemory !== true,
-      countsUses: facts.policy.endsWith('-lfu'),
-      saves: info.isConditional === true ? saves : undefined,
-      mayBeEvicted: evicts === 'allkeys',
-      ...(isStamped && { lineage: records.createLineage(), run: facts.runId, count }),
-    };
+    return facts && describeOptions(facts, info, count, records.createLineage);
   }
 
   /** Returns the version of the server's DUMP payloads. */
@@ -122,7 +125,12 @@ export class ServerStore implements ShardStore, Server {
     return Buffer.isBuffer(reply) ? { ...DONE, ...parseExpiry(reply) } : withoutEffect(reply);
   }
 
-  async readImportTurn(): Promise<string | Response> {
+  /** A read that is under way will do, because an earlier turn only makes a prepare fail. */
+  readImportTurn(): Promise<string | Response> {
+    return (this.#importTurn ??= this.#fetchImportTurn().finally(() => (this.#importTurn = null)));
+  }
+
+  async #fetchImportTurn(): Promise<string | Response> {
     const reply = await call(this, encodeScript(scripts.READ_IMPORT_TURN, [IMPORT_TURN_KEY]), true);
     if (!Buffer.isBuffer(reply)) return withoutEffect(reply);
     return reply[0] === 0x3a ? failWith('later', REPLY_IMPORTING) : String(getBulkPayload(reply));
@@ -142,30 +150,23 @@ export class ServerStore implements ShardStore, Server {
   }
 
   async prepare(part: Part, body: Buffer, count?: number): Promise<Response> {
-    const options = await this.#getOptions(part, count);
-    if (options === null) return LATER;
-    const keys = part.readsKeys === true ? part.keys : [];
-    const lent = new Set(part.found);
-    const found =
-      lent.size === 0 ? undefined : keys.flatMap((key, i) => (lent.has(key) ? i + 2 : []));
-    const promisesMset = startsWithMset(body) || undefined;
-    const args = [JSON.stringify({ ...options, found, promisesMset }), encodeInfo(part), body];
-    const reply = await call(this, encodeCall(scripts.PREPARE, part, keys, args));
-    if (!Buffer.isBuffer(reply)) return reply;
-    const elements = splitElements(reply);
-    const [state, at, stamp, saved] = elements
-      .slice(0, 4)
-      .map((each) => String(getBulkPayload(each)));
-    if (state !== 'prepared') return { status: 'refused' };
-    const unsaved = splitBulks(elements[4] ?? EMPTY).map((key) => key.toString('latin1'));
-    return {
-      status: state,
-      atMs: Number(at),
-      stamp: stamp || undefined,
-      hasSavedKeys: saved === '1' || undefined,
-      unsaved: unsaved.length > 0 ? unsaved : undefined,
-      mayBeEvicted: options.mayBeEvicted || undefined,
-    };
+    const facts = await this.#getFacts();
+    if (facts === null) return LATER;
+    const kind = part.needsMemory ? 1 : 0;
+    return await this.#prepares.add({ part, body, count, facts }, kind, body.length);
+  }
+
+  async #prepareAll(all: readonly Prepare[]): Promise<readonly Response[]> {
+    let lineage: string | undefined;
+    const getLineage = (): string => (lineage ??= records.createLineage());
+    return await prepareParts(
+      this,
+      all.map(({ part, body, count, facts }) => ({
+        part,
+        body,
+        options: describeOptions(facts, part, count, getLineage),
+      })),
+    );
   }
 
   async runHome(
@@ -181,7 +182,8 @@ export class ServerStore implements ShardStore, Server {
   }
 
   async runPart(run: PartRun): Promise<Response> {
-    const response = await runPart(this, run);
+    const bytes = run.commands.length + run.back.length + (run.redo?.length ?? 0);
+    const response = await this.#runs.add(run, findRunKind(run), bytes);
     if (this.limit.mayBeLifted) await this.limit.restore();
     if (response.status !== 'refused') return response;
     const options = await this.#getOptions(run.info);
@@ -207,9 +209,15 @@ export class ServerStore implements ShardStore, Server {
     return { status: status ?? 'refused', body, atMs: Number(at) || undefined };
   }
 
-  async deleteRecords(names: readonly RecordName[]): Promise<boolean> {
-    const command = encodeScript(scripts.DELETE_RECORDS, names.map(formatTransactionKey));
-    return Buffer.isBuffer(await call(this, command));
+  deleteRecords(names: readonly RecordName[]): Promise<boolean> {
+    return this.#deletions.add(names, 0, NAME_BYTES * names.length);
+  }
+
+  async #deleteAll(all: readonly (readonly RecordName[])[]): Promise<boolean[]> {
+    const keys: string[] = [];
+    for (const names of all) for (const name of names) keys.push(formatTransactionKey(name));
+    const reply = await call(this, encodeScript(scripts.DELETE_RECORDS, keys));
+    return all.map(() => Buffer.isBuffer(reply));
   }
 
   async sync(): Promise<boolean> {
@@ -225,6 +233,32 @@ export class ServerStore implements ShardStore, Server {
     if (facts !== null) await records.markRun(this, facts.runId);
     return facts !== null;
   }
+}
+
+function describeOptions(
+  facts: records.ServerFacts,
+  info: TransactionInfo & Partial<Part>,
+  count: number | undefined,
+  getLineage: () => string,
+): scripts.RecordOptions {
+  const evicts = facts.memoryLimit === '0' ? '' : facts.policy.split('-', 1)[0];
+  const saves = evicts === 'allkeys' || evicts === 'volatile' ? evicts : undefined;
+  const isStamped = facts.hasAof || count !== undefined;
+  return {
+    database: toServerDatabase(info.database),
+    deadline: info.deadlineMs,
+    isClockAhead: info.isClockAhead,
+    importTurn: info.importTurn,
+    lockedForMs: info.lockedForMs,
+    toleratesSkew: info.toleratesSkew,
+    liftsLimit: !info.needsMemory || undefined,
+    countsUses: facts.policy.endsWith('-lfu') || undefined,
+    saves: info.isConditional === true ? saves : undefined,
+    mayBeEvicted: evicts === 'allkeys' || undefined,
+    lineage: isStamped ? getLineage() : undefined,
+    run: isStamped ? facts.runId : undefined,
+    count,
+  };
 }
 
 function withoutEffect(response: Response): Response {

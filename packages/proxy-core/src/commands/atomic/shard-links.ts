@@ -2,6 +2,9 @@
 //
 // A response may overtake those of earlier requests, which can be waiting for a lock or a replica. So each has a number,
 // and takes the place of whichever reply is due next.
+//
+// The requests of one turn for one shard share a message, and so do their responses. One that can wait for anything but
+// that shard's server goes alone.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getOrCreate, requireDefined } from '@undermoon/runtime';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
@@ -11,29 +14,54 @@ import { NEVER_RESENT } from '../../backend/reply-text.ts';
 import { errorReply, isError } from '../../protocol/replies.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import { getAllPeers, type RoutingTable } from '../../routing/routing-table.ts';
+import { getShards } from '../../routing/slot-shards.ts';
 import {
   type Call,
-  decodeMessage,
-  encodeMessage,
+  createRequest,
+  decodeMessages,
+  encodeMessages,
   failWith,
+  isFromEarlierRelease,
   LATER,
   type Request,
   type Response,
   splitBulks,
 } from './messages.ts';
 import { findOwner } from './shard-map.ts';
+import { TurnBatcher } from './turn-batcher.ts';
 
 /** A proxy of 0.2 gives no reason. */
 const REPLY_UNFIT = errorReply(
   'ERR a server cannot run commands across shards; finish the upgrade, and see "undermoon doctor"',
 );
 
-type Pending = Map<number, (response: Response) => void>;
+/** For how long a proxy that has refused a batch gets one request per message, as those of 0.2 need. */
+const UNBATCHED_MS = 10_000;
+
+/** A failure is one response, which stands for all of the batch. */
+type Pending = Map<number, (responses: readonly Response[] | Response) => void>;
+export type Outbox = TurnBatcher<Request, Response>;
+
+/** Adds a request to the batch for its shard. */
+export function addRequest(
+  outbox: Outbox,
+  table: RoutingTable,
+  request: Request,
+): Promise<Response> {
+  const { verb, slot, mayWait, body, copies, redo } = request;
+  const isAlone = mayWait === true || verb === 'ask' || verb === 'sync' || verb === 'redo';
+  const kind = isAlone ? null : 2 * (getShards(table)[slot] ?? -1) + (verb === 'run' ? 1 : 0);
+  const bytes = (body?.length ?? 0) + (copies?.length ?? 0) + (redo?.length ?? 0);
+  return outbox.add(request, kind, bytes);
+}
 
 export class ShardLinks {
   readonly #context: ProxyContext;
   readonly #handleLocally: (request: Request) => Promise<Response>;
   readonly #pending = new WeakMap<BackendConnection, Pending>();
+  readonly #outboxes = new Map<NodeAddress, Outbox>();
+  /** The `DataLoop.runningMs` until which a connection takes no batches. */
+  readonly #unbatched = new WeakMap<BackendConnection, number>();
   #count = 0;
   /** The slots that were handed over, but whose new proxy the routing table `#movedIn` does not show yet. */
   readonly #moved = new Map<number, NodeAddress>();
@@ -46,23 +74,28 @@ export class ShardLinks {
   }
 
   /** Sends a request to the proxy of its slot. After `moved`, the next request for its slots goes to the other proxy. */
-  async send(call: Call): Promise<Response> {
-    const { table } = this.#context;
-    if (this.#movedIn !== table) this.#moved.clear();
+  send(call: Call): Promise<Response> {
+    const { table, loop } = this.#context;
+    if (this.#movedIn !== table) {
+      this.#moved.clear();
+      this.#outboxes.clear();
+    }
     this.#movedIn = table;
     const own = findOwner(table, call.slot);
     const address = own === null ? own : (this.#moved.get(call.slot) ?? own);
-    if (address === undefined) return LATER;
-    const response = await this.#send(address, call);
-    const { status, address: next } = response;
-    if (status !== 'moved' && status !== 'later' && status !== 'unknown') return response;
-    // Only a proxy that this one knows is followed. Otherwise it waits for the next table.
-    const isKnown = next !== undefined && getAllPeers(table).includes(next);
-    for (const slot of (call.part ?? call.direct)?.slots ?? [call.slot]) {
-      if (isKnown) this.#moved.set(slot, next);
-      else this.#moved.delete(slot);
+    if (address === undefined) return Promise.resolve(LATER);
+    const request = createRequest(call, { cluster: table.clusterName, epoch: table.slotsEpoch });
+    if (address === null)
+      return this.#handleLocally(request).then((response) => this.#follow(request, response));
+    let outbox = this.#outboxes.get(address);
+    if (outbox === undefined) {
+      outbox = new TurnBatcher(loop.requests, async (all) => {
+        const responses = await this.#sendToPeer(address, all);
+        return responses.map((response, i) => this.#follow(requireDefined(all[i]), response));
+      });
+      this.#outboxes.set(address, outbox);
     }
-    return response;
+    return addRequest(outbox, table, request);
   }
 
   /** Like `send`, for a request that may be repeated. It follows one redirect. */
@@ -71,33 +104,48 @@ export class ShardLinks {
     return response.status === 'moved' ? this.send(call) : response;
   }
 
-  #send(address: NodeAddress | null, call: Call): Promise<Response> {
-    const { clusterName: cluster, slotsEpoch: epoch } = this.#context.table;
-    const request = { ...call, cluster, epoch };
-    return address === null ? this.#handleLocally(request) : this.#sendToPeer(address, request);
+  /** Notes where the slots of a request are, and returns its response. */
+  #follow(request: Request, response: Response): Response {
+    const { status, address: next } = response;
+    if (status !== 'moved' && status !== 'later' && status !== 'unknown') return response;
+    // Only a proxy that this one knows is followed. Otherwise it waits for the next table.
+    const isKnown = next !== undefined && getAllPeers(this.#context.table).includes(next);
+    for (const slot of (request.part ?? request.direct)?.slots ?? [request.slot]) {
+      if (isKnown) this.#moved.set(slot, next);
+      else this.#moved.delete(slot);
+    }
+    return response;
   }
 
-  #sendToPeer(address: NodeAddress, request: Request): Promise<Response> {
-    const connection = this.#context.dedicated.query(
-      address,
-      request.verb === 'run' ? 'reads' : 'commits',
-    );
+  async #sendToPeer(address: NodeAddress, all: readonly Request[]): Promise<readonly Response[]> {
+    const { dedicated, loop } = this.#context;
+    const connection = dedicated.query(address, all[0]?.verb === 'run' ? 'reads' : 'commits');
+    if (all.length === 1 || loop.runningMs >= (this.#unbatched.get(connection) ?? 0)) {
+      const result = await this.#exchange(connection, all);
+      if (!('status' in result)) return result;
+      if (all.length === 1 || !isFromEarlierRelease(result)) return all.map(() => result);
+      this.#unbatched.set(connection, loop.runningMs + UNBATCHED_MS);
+    }
+    return (await Promise.all(all.map((each) => this.#sendToPeer(address, [each])))).flat();
+  }
+
+  #exchange(
+    connection: BackendConnection,
+    all: readonly Request[],
+  ): Promise<readonly Response[] | Response> {
     const pending = getOrCreate(this.#pending, connection, (): Pending => new Map());
     const number = ++this.#count;
     return new Promise((resolve) => {
       pending.set(number, resolve);
-      const sink = new ResponseSink(
-        pending,
-        number,
-        (request.part ?? request.direct) === undefined,
-      );
-      if (!connection.send(sink, encodeMessage(['UMCTL', 'COMMIT', `${number}`], request)))
+      const isInternal = all.every(({ part, direct }) => (part ?? direct) === undefined);
+      const sink = new ResponseSink(pending, number, isInternal);
+      if (!connection.send(sink, encodeMessages(['UMCTL', 'COMMIT', `${number}`], all)))
         sink.onReplyLoss(connection, 1, 'unreachable');
     });
   }
 }
 
-/** Takes the reply that is due for one request, which may be the response to another. */
+/** Takes the reply that is due for one message, which may be the response to another. */
 class ResponseSink implements ReplySink {
   readonly owner = NEVER_RESENT;
   /** Only requests with a client's commands count in the metrics. */
@@ -125,9 +173,9 @@ class ResponseSink implements ReplySink {
       this.#chunks.length === 1 ? requireDefined(this.#chunks[0]) : Buffer.concat(this.#chunks);
     if (isError(reply)) return this.#resolve(this.#number, failWith('rejected', reply));
     const elements = splitBulks(reply);
-    const response = decodeMessage('response', elements);
-    const status: string = response.status;
-    const known = status === 'unsupported' ? failWith('rejected', REPLY_UNFIT) : response;
+    const responses = decodeMessages('response', elements);
+    const status: string | undefined = responses[0]?.status;
+    const known = status === 'unsupported' ? failWith('rejected', REPLY_UNFIT) : responses;
     this.#resolve(Number(elements[0]), known);
   }
 
@@ -144,7 +192,7 @@ class ResponseSink implements ReplySink {
     this.#chunks = [];
   }
 
-  #resolve(number: number, response: Response): void {
+  #resolve(number: number, response: readonly Response[] | Response): void {
     this.#pending.get(number)?.(response);
     this.#pending.delete(number);
   }

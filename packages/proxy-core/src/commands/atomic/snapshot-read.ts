@@ -1,245 +1,281 @@
-// MGET and EXISTS across shards, for a client that waits for each reply. The parts go out at once and without locks,
-// and show one instant if each one's keys are older than the whole read. Anything else is left to the commit protocol,
-// which also batches the reads of clients that pipeline.
+// Reads across shards without locks. The parts go out at once, and show one instant if each one's keys are older than the
+// whole read. The reads of one turn share a message to each shard, but each succeeds or fails by itself.
 //
-// A read that finds some keys but not others may have seen one before they expired, and another after. So it needs
-// the shards to measure that too, which they do for as long as such reads are common.
+// A read that finds some keys but not others may have seen one before they expired, and another after. So the shards
+// must measure that too. For MGET and EXISTS, whose replies show this, they do so only while such reads are common.
 import { Buffer } from 'node:buffer';
-import type { RequestScanner } from '@undermoon/resp';
+import { COMMAND_ID, findKeys, KeyPositions } from '@undermoon/commands';
+import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner, scanReply } from '@undermoon/resp';
 import { readMicroseconds } from '../../event-loop/key-marks.ts';
-import { startCommandTimer, type TimedCall } from '../../forwarding/timed-call.ts';
-import { type Block, LINE_BYTES_MAX } from '../../protocol/block-pool.ts';
-import type { ReplyBudget } from '../../protocol/buffered-reply.ts';
+import type { Block } from '../../protocol/block-pool.ts';
 import { CommandSplitter, ReplyMerger, type SplitRoutes } from '../../protocol/command-splitter.ts';
 import { getSplitRule } from '../../protocol/split-command.ts';
-import type { EarlierAttempt } from '../../request/atomic.ts';
-import { createReplyBudget } from '../../request/buffering-sink.ts';
-import type { ReservedReply, Span } from '../../request/client.ts';
-import type { Client, ProxyContext } from '../../request/context.ts';
-import { failClient } from '../../request/fail-client.ts';
-import { addToCounter, ATOMIC_COMMANDS } from '../../stats/loop-counters.ts';
-import { AgedRead, isAgedRead } from './aged-read.ts';
-import { describeCommand } from './operation.ts';
-import { runAtomically } from './submit.ts';
+import type { AtomicCommand } from '../../request/atomic.ts';
+import type { ProxyContext } from '../../request/context.ts';
+import { hasReadQueue } from '../../request/routes.ts';
+import { getShards, isLocal } from '../../routing/slot-shards.ts';
+import {
+  isAgedRead,
+  pickConnection,
+  readAged,
+  type ReadSession,
+  REPLY_SKIPPED,
+} from './aged-read.ts';
+import { exchange } from './exchange.ts';
+import { EMPTY } from './messages.ts';
+import type { Operation } from './operation.ts';
+import { needsHome } from './plan.ts';
 
-const REQUEST_HEAD = Buffer.from('*3\r\n$5\r\nUMCTL\r\n$4\r\nREAD\r\n');
-/** The length of `*2\r\n:`, which precedes the age in another proxy's reply. */
-const AGE_OFFSET = 5;
 const ARRAY_MARKER = 0x2a;
-const BULK_MARKER = 0x24;
 const CR = 0x0d;
 const LF = 0x0a;
-const MEASURING_HEAD = Buffer.from('*4\r\n$5\r\nUMCTL\r\n$4\r\nREAD\r\n');
-const MEASURING_TAIL = Buffer.from('$6\r\nEXPIRY\r\n');
+const MINUS = 0x2d;
+/** A message takes no further parts beyond this size. */
+const MESSAGE_BYTES_MAX = 65_536;
 /** The number of reads that measure after the last one that had to. */
 const MEASURING_READS = 100;
 let measuringCount = 0;
+const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
+const keys = new KeyPositions();
 const splitter = new CommandSplitter();
 
-/** Gives each shard one part. */
-class ShardRoutes implements SplitRoutes {
-  readonly slots: Int16Array;
-  readonly placement: ProxyContext['placement'];
-  readonly #groups: ProxyContext['groups'];
+/**
+ * The reply to each command, or why they must be read under locks. `changing`: a key is locked, has just been written or
+ * is about to expire. `unavailable`: a shard has not answered.
+ */
+export type SnapshotResult = readonly Buffer[] | 'changing' | 'unavailable';
 
-  constructor({ slots, placement, groups }: ProxyContext) {
-    this.placement = placement;
-    this.slots = slots;
-    this.#groups = groups;
+/** Checks whether an operation can be tried without locks. */
+export function mayReadSnapshot(context: ProxyContext, operation: Operation): boolean {
+  const { isRead, commands, watched, inputs } = operation;
+  if (!isRead || (watched ?? inputs) !== null || !hasReadQueue(context)) return false;
+  const shards = getShards(context.table);
+  for (let i = 0; i < commands.length; i++) {
+    const command = commands[i]!;
+    const { id, keys: own, usesAnyKey } = command;
+    if (!isAgedRead(id) || own.length === 0 || usesAnyKey || needsHome(command, shards))
+      return false;
   }
-
-  isSingleSlot(): boolean {
-    return false;
-  }
-
-  getShard(target: number, slot: number): number {
-    return this.#groups[target]!.getShard(slot);
-  }
-}
-
-/** Starts the command with the keys in `context.keys`, whose path is `commit`. Returns `false` if it is no such read. */
-export function readSnapshot(
-  client: Client,
-  scanner: RequestScanner,
-  span: Span,
-  id: number,
-): boolean {
-  const { context, session } = client;
-  if (!isAgedRead(id) || !client.isAlone || client.tracking !== null || session.database !== 0)
-    return false;
-  const merger = new ReplyMerger(getSplitRule(id, span.bytes, scanner)!, context.keys.count);
-  new SnapshotRead(client, span, merger, startCommandTimer(client, span, id)).start(scanner, span);
   return true;
 }
 
-class SnapshotRead {
-  readonly budget: ReplyBudget;
-  readonly #client: Client;
-  readonly #merger: ReplyMerger;
-  readonly #timed: TimedCall | null;
-  readonly #command: Block;
-  readonly #reserved: ReservedReply;
-  readonly #parts: Part[] = [];
-  readonly #startUs = readMicroseconds();
-  readonly #startMs: number;
-  readonly #measuresExpiry = measuringCount > 0;
-  #pendingCount = 0;
-  /** True once the commit protocol has taken over. */
-  #isAbandoned = false;
+/** The parts for one shard. */
+class Message {
+  readonly slot: number;
+  readonly session: ReadSession;
+  measuresExpiry = false;
+  size = 0;
+  readonly parts: Part[] = [];
 
-  constructor(client: Client, span: Span, merger: ReplyMerger, timed: TimedCall | null) {
-    const { loop } = client.context;
-    this.budget = createReplyBudget(client.context);
-    this.#client = client;
-    this.#merger = merger;
-    this.#timed = timed;
-    this.#startMs = loop.runningMs;
-    this.#command = loop.arena.blocks.copy(span.bytes, span.start, span.end);
-    this.#reserved = client.reserveReply();
-    // A later write must not run before a second attempt.
-    client.holdInput();
-  }
-
-  start(scanner: RequestScanner, span: Span): void {
-    const { context } = this.#client;
-    const { blocks } = context.loop.arena;
-    const by = context.splitBy!;
-    const routes = new ShardRoutes(by);
-    const block = splitter.split(span.bytes, scanner, context.keys, routes, this.#merger, blocks);
-    let isSent = true;
-    let { start } = block;
-    for (let part = splitter.firstPart; part !== null && isSent; part = part.next) {
-      const { target, slot, end } = part;
-      const read = new Part(this.#client, this, target >= by.table.peerStart);
-      read.measuresExpiry = this.#measuresExpiry;
-      if (target < 0) isSent = false;
-      else if (!read.isRemote) isSent = read.sendToServer(slot, block.bytes, start, end);
-      else {
-        const request = blocks.acquire(REQUEST_HEAD.length + 2 * LINE_BYTES_MAX + end - start);
-        request.append(
-          this.#measuresExpiry ? MEASURING_HEAD : REQUEST_HEAD,
-          0,
-          REQUEST_HEAD.length,
-        );
-        request.appendLine(BULK_MARKER, end - start);
-        request.append(block.bytes, start, end);
-        request.bytes[request.end++] = CR;
-        request.bytes[request.end++] = LF;
-        if (this.#measuresExpiry) request.append(MEASURING_TAIL, 0, MEASURING_TAIL.length);
-        isSent = read.send(by.groups[target]!, slot, request.bytes, request.start, request.end);
-        blocks.release(request);
-      }
-      if (isSent) this.#pendingCount = this.#parts.push(read);
-      start = end;
-    }
-    blocks.release(block);
-    if (!isSent) this.#abandon(false);
-  }
-
-  onPart(hasReply: boolean): void {
-    this.#pendingCount--;
-    if (this.#isAbandoned) this.#dropIfIdle();
-    else if (!hasReply) this.#abandon(false);
-    else if (this.#pendingCount > 0) return;
-    else if (this.#parts.length === 1 || this.#isSnapshot()) this.#reply();
-    else this.#abandon(true);
-  }
-
-  #isSnapshot(): boolean {
-    const nowUs = readMicroseconds();
-    const elapsedUs = (nowUs - this.#startUs) | 0;
-    for (let i = 0; i < this.#parts.length; i++)
-      if (this.#parts[i]!.measureAgeUs(nowUs) <= elapsedUs) return false;
-    return true;
-  }
-
-  #reply(): void {
-    const { loop, counters } = this.#client.context;
-    const { blocks } = loop.arena;
-    const parts = this.#parts;
-    let size = 0;
-    for (let i = 0; i < parts.length; i++) size += parts[i]!.size;
-    const replies = blocks.acquire(size);
-    for (let i = 0; i < parts.length; i++) parts[i]!.moveReply(replies);
-    const merged = this.#merger.merge(replies.bytes, replies.start, replies.end, blocks);
-    blocks.release(replies);
-    const { foundCount, positions } = this.#merger;
-    const isMixed = parts.length > 1 && foundCount > 0 && foundCount < positions.length;
-    measuringCount = isMixed ? MEASURING_READS : Math.max(0, measuringCount - 1);
-    if (isMixed && !this.#measuresExpiry) {
-      blocks.release(merged);
-      return this.#abandon(false);
-    }
-    blocks.release(this.#command);
-    this.budget.end();
-    this.#timed?.end();
-    addToCounter(counters, ATOMIC_COMMANDS, 1);
-    this.#reserved.fill(merged);
-  }
-
-  // Cold path: only after a write to one of the keys, or while a shard is unavailable.
-  #abandon(needsLocks: boolean): void {
-    const client = this.#client;
-    const { bytes, start, end } = this.#command;
-    const command = Buffer.from(bytes.subarray(start, end));
-    this.#isAbandoned = true;
-    client.context.loop.arena.blocks.release(this.#command);
-    this.#dropIfIdle();
-    void this.#commit(command, { needsLocks, startMs: this.#startMs });
-  }
-
-  // Cold path: only for `#abandon`.
-  async #commit(command: Buffer, earlier: EarlierAttempt): Promise<void> {
-    const client = this.#client;
-    try {
-      const [reply] = await runAtomically(client, [describeCommand(client, command)], earlier);
-      this.#timed?.end();
-      this.#reserved.fill(reply!);
-    } catch (error) {
-      failClient(client, error);
-    }
-  }
-
-  #dropIfIdle(): void {
-    if (this.#pendingCount > 0) return;
-    for (const part of this.#parts) part.moveReply(null);
-    this.budget.end();
+  constructor(slot: number, session: ReadSession) {
+    this.slot = slot;
+    this.session = session;
   }
 }
 
-class Part extends AgedRead {
-  readonly isRemote: boolean;
-  readonly #read: SnapshotRead;
-  /** The number of bytes of another proxy's reply that have been read in front of the command's, or -1 after them. */
-  #headBytes: number;
-  /** The age in that reply, or -1 if it has none. */
-  #ageUs = 0;
+/** One shard's share of a command in `bytes[start, end)`, and later its reply. */
+interface Part {
+  readonly snapshot: Snapshot;
+  bytes: Buffer;
+  start: number;
+  end: number;
+}
 
-  constructor(client: Client, read: SnapshotRead, isRemote: boolean) {
-    super(client, read.budget);
-    this.isRemote = isRemote;
-    this.#read = read;
-    this.#headBytes = isRemote ? 0 : -1;
+/** The reads of one turn. */
+export class ReadRound {
+  readonly #context: ProxyContext;
+  readonly #routes: SplitRoutes;
+  readonly #startUs = readMicroseconds();
+  readonly #messages: Message[] = [];
+  /** The last message for each shard, protocol and database. */
+  readonly #open = new Map<number, Message>();
+  readonly #blocks: Block[] = [];
+
+  /** @param context That of the standalone port. */
+  constructor(context: ProxyContext) {
+    const { table, placement } = context;
+    this.#context = context;
+    this.#routes = { slots: getShards(table), placement, isSingleSlot: () => false };
   }
 
-  override onReplyBytes(_: unknown, bytes: Buffer, from: number, end: number, count: number): void {
-    let start = from;
-    for (; this.#headBytes >= 0 && start < end; start++) {
-      const byte = bytes[start]!;
-      const at = this.#headBytes++;
-      if (at === 0 && byte !== ARRAY_MARKER) this.#ageUs = this.#headBytes = -1;
-      else if (at < AGE_OFFSET || byte === CR) continue;
-      else if (byte === LF) this.#headBytes = -1;
-      else this.#ageUs = 10 * this.#ageUs + byte - 0x30;
+  // Cold path: once per client and turn.
+  /** Reads the commands of operations that pass `mayReadSnapshot` at one instant, once `send` is called. */
+  add(session: ReadSession, commands: readonly AtomicCommand[]): Promise<SnapshotResult> {
+    return new Promise((resolve) => {
+      const snapshot = new Snapshot(this.#context, session, commands, this.#startUs, resolve);
+      for (const command of commands) this.#addCommand(snapshot, command);
+    });
+  }
+
+  #addCommand(snapshot: Snapshot, { id, bytes, slots, divides }: AtomicCommand): void {
+    const routes = this.#routes;
+    // The keys of another database are on one shard, whatever their names are.
+    if (divides && snapshot.session.database === 0) {
+      scanner.scan(bytes, 0, bytes.length);
+      findKeys(id, bytes, scanner, keys);
+      const merger = new ReplyMerger(getSplitRule(id, bytes, scanner)!, keys.count);
+      return this.#split(snapshot, bytes, merger);
     }
-    if (start < end) super.onReplyBytes(_, bytes, start, end, count);
+    this.#addPart(routes.slots[slots[0]!]!, { snapshot, bytes, start: 0, end: bytes.length });
+    snapshot.endCommand(null);
   }
 
-  override measureAgeUs(nowUs: number): number {
-    return this.isRemote ? this.#ageUs : super.measureAgeUs(nowUs);
+  #split(snapshot: Snapshot, command: Buffer, merger: ReplyMerger): void {
+    const { blocks } = this.#context.loop.arena;
+    const block = splitter.split(command, scanner, keys, this.#routes, merger, blocks);
+    this.#blocks.push(block);
+    let { start } = block;
+    for (let part = splitter.firstPart; part !== null; start = part.end, part = part.next)
+      this.#addPart(part.target, { snapshot, bytes: block.bytes, start, end: part.end });
+    snapshot.endCommand(merger);
   }
 
-  protected onEnd(hasReply: boolean): void {
-    this.#read.onPart(hasReply && this.#ageUs >= 0);
+  #addPart(shard: number, part: Part): void {
+    const { session, parts, measuresExpiry } = part.snapshot;
+    const kind = 65_536 * (4 * session.database + session.protocol) + shard + 1;
+    let message = this.#open.get(kind);
+    if (message === undefined || message.size > MESSAGE_BYTES_MAX) {
+      this.#messages.push((message = new Message(shard, session)));
+      this.#open.set(kind, message);
+    }
+    message.measuresExpiry ||= measuresExpiry;
+    message.size += part.end - part.start;
+    message.parts.push(part);
+    parts.push(part);
+  }
+
+  // Cold path: once per turn.
+  send(): void {
+    const { blocks } = this.#context.loop.arena;
+    for (const message of this.#messages) {
+      const block = blocks.acquire(message.size);
+      for (const { bytes, start, end } of message.parts) block.append(bytes, start, end);
+      this.#ask(message, block).then(
+        (reply) => distribute(message.parts, reply),
+        () => distribute(message.parts, null),
+      );
+      blocks.release(block);
+    }
+    for (const block of this.#blocks) blocks.release(block);
+  }
+
+  // Cold path: once per shard and turn.
+  async #ask({ slot, session, measuresExpiry }: Message, block: Block): Promise<Buffer | null> {
+    const context = this.#context;
+    const target = context.table.slots[slot] ?? -1;
+    if (isLocal(context.table, target))
+      return await readAged(context, session, block, measuresExpiry);
+    const group = context.groups[target];
+    if (group === undefined) return null;
+    const commands = block.bytes.subarray(block.start, block.end);
+    const request = ['UMCTL', 'READ', commands, ...(measuresExpiry ? ['EXPIRY'] : [])];
+    const connection = pickConnection(group, group.getQueue(slot, true), session);
+    const replies = await exchange(context, connection, [encodeCommand(request)]);
+    return Array.isArray(replies) ? (replies[0] ?? null) : null;
+  }
+}
+
+/** Gives each part its age and its reply, which the array `reply` has in turns. */
+function distribute(parts: readonly Part[], reply: Buffer | null): void {
+  const bytes = reply?.[0] === ARRAY_MARKER ? reply : EMPTY;
+  let at = bytes.indexOf(LF) + 1;
+  for (const part of parts) {
+    let ageUs = -1;
+    if (at > 0 && at < bytes.length) {
+      for (ageUs = 0; bytes[++at] !== CR;) ageUs = 10 * ageUs + bytes[at]! - 0x30;
+      part.bytes = bytes;
+      part.start = at + 2;
+      part.end = at = scanReply(bytes, at + 2, bytes.length);
+    }
+    part.snapshot.onPart(part, ageUs);
+  }
+}
+
+/** Commands that must show one instant. */
+class Snapshot {
+  readonly session: ReadSession;
+  readonly measuresExpiry: boolean;
+  readonly parts: Part[] = [];
+  readonly #context: ProxyContext;
+  readonly #commands: readonly AtomicCommand[];
+  readonly #startUs: number;
+  readonly #resolve: (result: SnapshotResult | Promise<SnapshotResult>) => void;
+  /** For each command: what merges its replies if it has been split, and the end of its parts. */
+  readonly #mergers: (ReplyMerger | null)[] = [];
+  readonly #partEnds: number[] = [];
+  #answeredCount = 0;
+  #ageUs = Infinity;
+
+  constructor(
+    context: ProxyContext,
+    session: ReadSession,
+    commands: readonly AtomicCommand[],
+    startUs: number,
+    resolve: (result: SnapshotResult | Promise<SnapshotResult>) => void,
+  ) {
+    const showsMisses = ({ id }: AtomicCommand): boolean =>
+      id === COMMAND_ID.MGET || id === COMMAND_ID.EXISTS;
+    this.session = session;
+    this.measuresExpiry =
+      measuringCount > 0 || session.database !== 0 || !commands.every(showsMisses);
+    this.#context = context;
+    this.#commands = commands;
+    this.#startUs = startUs;
+    this.#resolve = resolve;
+  }
+
+  endCommand(merger: ReplyMerger | null): void {
+    this.#mergers.push(merger);
+    this.#partEnds.push(this.parts.length);
+  }
+
+  /** @param ageUs Negative if the part has no reply. */
+  onPart({ bytes, start, end }: Part, ageUs: number): void {
+    if (ageUs < 0) return this.#resolve('unavailable');
+    // Only the locked read can tell the error of a command from that of its server.
+    if (bytes[start] === MINUS)
+      return this.#resolve(
+        REPLY_SKIPPED.compare(bytes, start, end) === 0 ? 'changing' : 'unavailable',
+      );
+    this.#ageUs = Math.min(this.#ageUs, ageUs);
+    if (++this.#answeredCount < this.parts.length) return;
+    const elapsedUs = (readMicroseconds() - this.#startUs) | 0;
+    this.#resolve(this.parts.length > 1 && this.#ageUs <= elapsedUs ? 'changing' : this.#merge());
+  }
+
+  #merge(): SnapshotResult | Promise<SnapshotResult> {
+    let [foundCount, keyCount, first] = [0, 0, 0];
+    const replies: Buffer[] = [];
+    for (let i = 0; i < this.#mergers.length; i++) {
+      const merger = this.#mergers[i]!;
+      replies.push(this.#mergeCommand(merger, first, (first = this.#partEnds[i]!)));
+      foundCount += merger?.foundCount ?? 0;
+      keyCount += merger?.positions.length ?? 0;
+    }
+    const isMixed = this.parts.length > 1 && foundCount > 0 && foundCount < keyCount;
+    measuringCount = isMixed ? MEASURING_READS : Math.max(0, measuringCount - 1);
+    if (!isMixed || this.measuresExpiry) return replies;
+    const round = new ReadRound(this.#context);
+    const again = round.add(this.session, this.#commands);
+    round.send();
+    return again;
+  }
+
+  #mergeCommand(merger: ReplyMerger | null, first: number, last: number): Buffer {
+    const { parts } = this;
+    if (merger === null)
+      return parts[first]!.bytes.subarray(parts[first]!.start, parts[first]!.end);
+    const { blocks } = this.#context.loop.arena;
+    let size = 0;
+    for (let i = first; i < last; i++) size += parts[i]!.end - parts[i]!.start;
+    const replies = blocks.acquire(size);
+    for (let i = first; i < last; i++)
+      replies.append(parts[i]!.bytes, parts[i]!.start, parts[i]!.end);
+    const merged = merger.merge(replies.bytes, replies.start, replies.end, blocks);
+    const view = merged.bytes.subarray(merged.start, merged.end);
+    const reply = merged.sizeIndex < 0 ? view : Buffer.from(view);
+    blocks.release(replies);
+    blocks.release(merged);
+    return reply;
   }
 }

@@ -20,7 +20,7 @@ const RESHARDED_RETRY_MS = 20;
 const REPLY_NO_SCRIPT = errorReply(NO_SCRIPT);
 
 export interface Submission extends Partial<
-  Pick<Operation, 'isTransaction' | 'hasScripts' | 'user' | 'watched' | 'earlier' | 'rerun'>
+  Pick<Operation, 'isTransaction' | 'hasScripts' | 'user' | 'watched' | 'startMs' | 'rerun'>
 > {
   readonly commands: readonly AtomicCommand[];
   /** For commands that depend on the routing table. If that was out of date, they are replaced and tried again. */
@@ -87,17 +87,17 @@ function retryAfterResharding(
   const { describeAgain, watched = null } = submission;
   if (describeAgain === undefined) return finish;
   const { loop, clock, timeouts, atomic } = client.context;
-  const earlier = { needsLocks: true, startMs: loop.runningMs };
+  const startMs = loop.runningMs;
   const onResult = (result: OperationResult): void => {
     if (!Buffer.isBuffer(result) || !result.includes(REPLY_RESHARDED.subarray(1)))
       return finish(result);
     // The watch may have been used up.
     if (watched !== null) return finish(null);
-    const isOver = loop.runningMs - earlier.startMs >= timeouts.deadlines.commandWaitMs;
+    const isOver = loop.runningMs - startMs >= timeouts.deadlines.commandWaitMs;
     if (isOver || client.isClosed || client.context.stopped.aborted) return finish(result);
     clock.after(RESHARDED_RETRY_MS, () =>
       atomic.run(
-        createOperation(client, { ...submission, commands: describeAgain(), earlier }, onResult),
+        createOperation(client, { ...submission, commands: describeAgain(), startMs }, onResult),
       ),
     );
   };
@@ -111,11 +111,10 @@ function retryAfterResharding(
 export async function runAtomically(
   client: Client,
   commands: readonly AtomicCommand[],
-  earlier: Operation['earlier'] = null,
 ): Promise<readonly Buffer[]> {
   if (client.tracking !== null) await trackReads(client, commands);
   const result = await new Promise<OperationResult>((resolve) =>
-    client.context.atomic.run(createOperation(client, { commands, earlier }, resolve)),
+    client.context.atomic.run(createOperation(client, { commands }, resolve)),
   );
   return result === null || Buffer.isBuffer(result) ? [getOnlyReply(result)] : result;
 }
@@ -193,7 +192,7 @@ function createOperation(
     hasScripts = false,
     user = null,
     watched = null,
-    earlier = null,
+    startMs = client.context.loop.runningMs,
     rerun = null,
   } = given;
   const commands = all.filter((command) => findOwnReply(command) === undefined);
@@ -213,8 +212,7 @@ function createOperation(
     hasScripts,
     user,
     watched,
-    earlier,
-    startMs: earlier?.startMs ?? client.context.loop.runningMs,
+    startMs,
     inputs: null,
     rerun,
     finish: commands.length === all.length ? finish : complete,

@@ -113,7 +113,7 @@ export class Transactions {
       const share = getOrCreate(shares, shard, () => new Share(shard));
       if (hasHome) home ??= share;
       share.keys.add(`${key}`);
-      share.slots.add(key);
+      share.addSlot(key);
       if (home !== null && home !== share) share.lent.set(`${key}`, 'value');
       const runner = home ?? share;
       runner.writes = true;
