@@ -22,7 +22,7 @@ export type { ReplicationStream } from './shell/replication-stream.ts';
 export type { ReplicationStreamOptions } from './options.ts';
 export type { ReplicationHandlers, ReplicationLimits } from './core/session-options.ts';
 export type { ReplicationPosition, ReplicationStart } from './core/handshake.ts';
-export { convertDump } from './core/convert-dump.ts';
+export { convertDump, mayNeedConversion } from './core/convert-dump.ts';
 export type { DumpConversion } from './core/convert-dump.ts';
 export { buildDump, readDumpElements } from './core/dump-elements.ts';
 export type { DumpElements } from './core/dump-elements.ts';

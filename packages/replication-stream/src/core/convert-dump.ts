@@ -1,9 +1,10 @@
 import { Buffer } from 'node:buffer';
 import { isInstance } from '@undermoon/runtime';
 import { Crc64 } from './crc64.ts';
+import type { RdbEntry } from './rdb-entry.ts';
 import { REDIS_TYPES, VALKEY_TYPES } from './rdb-format.ts';
-import { lengthBytes, LZF, readLength, stringEnd } from './rdb-length.ts';
-import { copyString } from './rdb-string.ts';
+import { lengthBytes, readLength, stringEnd } from './rdb-length.ts';
+import { copyString, measureString } from './rdb-string.ts';
 
 /** The result of `convertDump`: a payload for RESTORE, or what the value has that the server cannot represent. */
 export type DumpConversion = { readonly payload: Buffer } | { readonly unsupported: string };
@@ -66,6 +67,25 @@ export function convertDump(
   }
 }
 
+/** Checks whether `convertDump` could change or reject the payload of a whole value, without building that payload. */
+export function mayNeedConversion(entry: RdbEntry, rdbVersion: number): boolean {
+  const { type, typeSince } = entry;
+  if (!canRead(rdbVersion, typeSince)) return true;
+  if (!hasListpackNodes(type) && !LISTPACK_TYPES.includes(type)) return false;
+  const { stringBytes } = entry;
+  return stringBytes === -1 ? hasLargeString(entry) : stringBytes >= PADDED_SIZE_MIN;
+}
+
+function hasLargeString(entry: RdbEntry): boolean {
+  let largest = 0;
+  entry.measureStrings((bytes) => (largest = Math.max(largest, bytes)));
+  return largest >= PADDED_SIZE_MIN;
+}
+
+function hasListpackNodes(type: number): boolean {
+  return type === TYPE.quicklist || STREAM_TYPES.includes(type);
+}
+
 function convertPayload(payload: Buffer, rdbVersion: number): DumpConversion {
   const valueEnd = payload.length - FOOTER_BYTES;
   const version = payload.readUInt16LE(valueEnd);
@@ -94,7 +114,7 @@ function convertPayload(payload: Buffer, rdbVersion: number): DumpConversion {
 function convertListpacks(payload: Buffer, isPadded: boolean): DumpConversion {
   const type = payload[0] ?? 0;
   const isStream = STREAM_TYPES.includes(type);
-  const hasNodes = isStream || type === TYPE.quicklist;
+  const hasNodes = hasListpackNodes(type);
   if (!hasNodes && !LISTPACK_TYPES.includes(type)) return { payload };
   const value = payload.subarray(1, -FOOTER_BYTES);
   const reader = new ValueReader(value);
@@ -118,11 +138,7 @@ function convertListpacks(payload: Buffer, isPadded: boolean): DumpConversion {
 
 /** Takes a listpack as an RDB string. Returns the listpack with the given padding, or `null` if it has that already. */
 function padListpack(encoded: Buffer, isPadded: boolean): Buffer | null {
-  const isCompressed = encoded[0] === LZF;
-  const length = isCompressed
-    ? readLength(encoded, 1 + lengthBytes(encoded[1] ?? 0), encoded.length)
-    : encoded.length;
-  if (length < PADDED_SIZE_MIN) return null;
+  if (measureString(encoded, 0, encoded.length) < PADDED_SIZE_MIN) return null;
   const bytes = decodeString(encoded);
   const parts: Buffer[] = [];
   let unchangedFrom = 0;

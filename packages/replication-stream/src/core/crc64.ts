@@ -1,3 +1,4 @@
+import { Buffer } from 'node:buffer';
 import { CRC64_DATA_AT, CRC64_DATA_BYTES, CRC64_STATE_AT, crc64Module } from './crc64-module.ts';
 
 /** The reflected CRC-64/Jones polynomial, as two 32-bit halves. */
@@ -7,8 +8,8 @@ const TABLES = 16;
 
 /** Below this size, calling the WebAssembly module costs more than it saves. */
 const MODULE_BYTES_MIN = 32;
-/** Up to this size, a loop copies faster than `set`. */
-const LOOP_COPY_BYTES_MAX = 128;
+/** Up to this size, a loop copies faster than `copy`. */
+const LOOP_COPY_BYTES_MAX = 48;
 
 /** `@types/node` does not declare WebAssembly; only the DOM library does. */
 declare const WebAssembly:
@@ -30,6 +31,10 @@ interface FastSum {
   readonly state: Int32Array;
   readonly update: Exports['update'];
 }
+
+/** It takes any Uint8Array, and unlike `set`, needs no view of the range. */
+// oxlint-disable-next-line typescript/unbound-method -- it is called with a receiver
+const copyRange: Buffer['copy'] = Buffer.alloc(0).copy;
 
 // Element 2 * (256 * table + byte) is the low half of a table entry, and the next element is its high half.
 const ELEMENTS = buildTables();
@@ -91,7 +96,8 @@ export class Crc64 {
     let at = start;
     do {
       const stop = end - at > CRC64_DATA_BYTES ? at + CRC64_DATA_BYTES : end;
-      if (stop - at > LOOP_COPY_BYTES_MAX) fast.bytes.set(bytes.subarray(at, stop), CRC64_DATA_AT);
+      if (stop - at > LOOP_COPY_BYTES_MAX)
+        copyRange.call(bytes, fast.bytes, CRC64_DATA_AT, at, stop);
       else copyByLoop(bytes, at, stop, fast.bytes);
       fast.update(CRC64_DATA_AT, CRC64_DATA_AT + stop - at);
       at = stop;

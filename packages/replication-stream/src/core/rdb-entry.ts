@@ -1,8 +1,8 @@
 import { Buffer } from 'node:buffer';
 import { Crc64 } from './crc64.ts';
-import type { RdbType, ValueKind } from './rdb-format.ts';
-import { lengthBytes, LZF, readLength, SPECIAL } from './rdb-length.ts';
-import { copyString, RdbString } from './rdb-string.ts';
+import { STEP, type RdbType, type ValueKind } from './rdb-format.ts';
+import { lengthBytes, SPECIAL } from './rdb-length.ts';
+import { measureString, RdbString } from './rdb-string.ts';
 import { ValueWalker } from './value-walker.ts';
 
 /** A DUMP payload ends with a 2-byte RDB version and an 8-byte checksum. */
@@ -57,6 +57,7 @@ export class RdbEntry {
   /** The RDB version that introduced this type. */
   typeSince = 0;
   #steps: Int32Array | null = null;
+  readonly #decoded = new RdbString();
 
   /** Returns a copy of the key. */
   key(): Buffer {
@@ -65,9 +66,29 @@ export class RdbEntry {
 
   /** Returns a decompressed copy of a string value, or `null` for other types and for parts. */
   string(): Buffer | null {
+    const text = this.#decode(new RdbString());
+    return text && Buffer.from(text.bytes.subarray(text.start, text.end));
+  }
+
+  /**
+   * Like `string`, but without a copy: the value is `bytes[start, end)`. The result is valid only until the next call of a
+   * method of this entry.
+   */
+  borrowString(): { readonly bytes: Buffer; readonly start: number; readonly end: number } | null {
+    return this.#decode(this.#decoded);
+  }
+
+  #decode(decoded: RdbString): RdbString | null {
     if (this.type !== 0 || !this.isFirst || !this.isLast) return null;
-    const text = new RdbString();
-    return text.read(this.valueBytes, this.valueStart, this.valueEnd) ? text.copy() : null;
+    return decoded.read(this.valueBytes, this.valueStart, this.valueEnd) ? decoded : null;
+  }
+
+  /** The uncompressed size of a whole value that is stored as one string, as a listpack is too. Otherwise -1. */
+  get stringBytes(): number {
+    const steps = this.#steps;
+    const isOneString = steps?.length === 2 && steps[0] === STEP.string;
+    if (!isOneString || !this.isFirst || !this.isLast) return -1;
+    return measureString(this.valueBytes, this.valueStart, this.valueEnd);
   }
 
   /** The offset in `valueBytes` of a whole string that is stored as it is, up to `valueEnd`. Otherwise -1. */
@@ -96,13 +117,9 @@ export class RdbEntry {
     if (!this.isFirst || !this.isLast || this.#steps === null)
       throw new RangeError('cannot measure part of a value');
     const bytes = this.valueBytes;
-    const walker = new ValueWalker(Infinity, (at, end) => {
-      const size =
-        bytes[at] === LZF
-          ? readLength(bytes, at + 1 + lengthBytes(bytes[at + 1]!), end)
-          : end - at - lengthBytes(bytes[at]!);
-      onString(size, end - at);
-    });
+    const walker = new ValueWalker(Infinity, (at, end) =>
+      onString(measureString(bytes, at, end), end - at),
+    );
     walker.begin(this.#steps);
     walker.walk(bytes, this.valueStart, this.valueEnd);
   }
@@ -112,10 +129,11 @@ export class RdbEntry {
   countPackedStrings(): number {
     const field = COUNT_FIELDS[this.type];
     if (field === undefined) return 0;
-    const packed = copyString(this.valueBytes, this.valueStart);
-    return packed === null || packed.length < field.at + field.size
-      ? 0
-      : packed.readUIntLE(field.at, field.size);
+    const decoded = this.#decoded;
+    const at = decoded.read(this.valueBytes, this.valueStart, this.valueEnd)
+      ? decoded.start + field.at
+      : Infinity;
+    return at + field.size > decoded.end ? 0 : decoded.bytes.readUIntLE(at, field.size);
   }
 
   /** The size of the payload that `dump` returns. */

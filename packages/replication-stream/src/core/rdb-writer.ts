@@ -36,7 +36,26 @@ export class RdbWriter {
 
   /** Starts a key with the type of `entry`. `key` is latin1, and `expiresAt` is Unix milliseconds or -1. */
   writeKey(entry: Pick<RdbEntry, 'type'>, database: number, key: string, expiresAt: number): void {
-    this.#reserve(HEAD_BYTES_MAX + key.length);
+    this.#writeHead(entry.type, database, key.length, expiresAt);
+    // For short strings, a loop is faster than `write`.
+    for (let i = 0; i < key.length; i++) this.#bytes[this.#end++] = key.charCodeAt(i);
+  }
+
+  /** Like `writeKey`, with the name of `entry`. */
+  copyKey(
+    { type, keyBytes, keyStart, keyEnd }: RdbEntry,
+    database: number,
+    expiresAt: number,
+  ): void {
+    this.#writeHead(type, database, keyEnd - keyStart, expiresAt);
+    const bytes = this.#bytes;
+    let to = this.#end;
+    for (let from = keyStart; from < keyEnd;) bytes[to++] = keyBytes[from++] ?? 0;
+    this.#end = to;
+  }
+
+  #writeHead(type: number, database: number, keyLength: number, expiresAt: number): void {
+    this.#reserve(HEAD_BYTES_MAX + keyLength);
     if (database !== this.#database) this.#writeItem(ITEM.database, database);
     this.#database = database;
     if (expiresAt !== -1) {
@@ -46,9 +65,7 @@ export class RdbWriter {
       const high = Math.min(Math.floor(expiresAt / 2 ** 32), 2 ** 31 - 1);
       this.#end = this.#bytes.writeInt32LE(high, this.#end + 5);
     }
-    this.#writeItem(entry.type, key.length);
-    // For short strings, a loop is faster than `write`.
-    for (let i = 0; i < key.length; i++) this.#bytes[this.#end++] = key.charCodeAt(i);
+    this.#writeItem(type, keyLength);
   }
 
   /** Adds the value of the last key, or its next part. */

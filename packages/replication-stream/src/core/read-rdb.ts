@@ -42,6 +42,7 @@ export async function* readRdbBatches(
 ): AsyncGenerator<Iterable<RdbItem>> {
   const input = new InputBuffer();
   const reader = new RdbReader(input, LIMITS);
+  const key: RdbItem = { type: 'key', entry: reader.entry };
   let isComplete = false;
   function* parse(chunk: Uint8Array): Generator<RdbItem> {
     if (!ArrayBuffer.isView(chunk))
@@ -51,7 +52,7 @@ export async function* readRdbBatches(
       while (!isComplete) {
         const event = reader.next();
         if (event === 'more') break;
-        if (event === 'entry') yield { type: 'key', entry: reader.entry };
+        if (event === 'entry') yield key;
         if (event === 'function') yield { type: 'function', library: reader.metadata.library };
         if (event === 'field')
           yield {
