@@ -2,6 +2,7 @@ import { isInLab } from '@undermoon/e2e/chaos/enter-lab';
 import { guardEpochsUntilExit } from '@undermoon/testkit';
 import { runAllocation } from './allocation/run-allocation.ts';
 import { runBackup } from './backup/run-backup.ts';
+import { runLoad } from './backup/run-load.ts';
 import { parseCommandLine, USAGE } from './command-line.ts';
 import { runDurability } from './durability/run-durability.ts';
 import { runFailover } from './failover/run-failover.ts';
@@ -65,6 +66,8 @@ async function main(argv: readonly string[]): Promise<number> {
         return await runScaling(command);
       case 'backup':
         return await runBackup(command);
+      case 'load':
+        return await runLoad(command);
       case 'allocation':
         return await runAllocation(command);
       case 'help':

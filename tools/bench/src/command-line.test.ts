@@ -47,7 +47,7 @@ it('parses each subcommand', () => {
 
 it('rejects invalid arguments', () => {
   expect(() => parseCommandLine([])).toThrow(
-    'proxy, compare, guard, allocation, failover, stalls, size, durability, migration, scaling or backup',
+    'proxy, compare, guard, allocation, failover, stalls, size, durability, migration, scaling, backup or load',
   );
   expect(() => parseCommandLine(['compare'])).toThrow('--base');
   expect(() => parseCommandLine(['proxy', 'twice'])).toThrow('unexpected arguments: twice');

@@ -97,6 +97,12 @@ export type BenchCommand =
       readonly megabytes: number;
     }
   | {
+      readonly kind: 'load';
+      readonly isBuilt: boolean;
+      readonly rounds: number;
+      readonly only: readonly string[];
+    }
+  | {
       readonly kind: 'allocation';
       readonly isJson: boolean;
       readonly isQuick: boolean;
@@ -186,10 +192,14 @@ pnpm bench scaling [--json] [--quick] [--rounds N] [--only NAME]... [--no-build]
                CPU time per process) or steady (3,000 commands per second); with --quick, these use 196,608 keys
 
 pnpm bench backup [--json] [--quick] [--rounds N] [--megabytes N] [--only NAME]... [--no-build]
-  Measures continuous backup and restore. Exits with 1 if a goal is missed.
+  Measures continuous backup. Exits with 1 if a goal is missed.
   --megabytes N  size of the data (default: 1000)
   --only NAME    archiver (its CPU and memory, and the clients' p99), loss (writes lost when every process is killed)
-                 or restore (compared with loading an RDB file); repeatable
+                 or export (with and without a log to replay); repeatable
+
+pnpm bench load [--quick] [--rounds N] [--only NAME]... [--no-build]
+  Compares an import of an RDB file and a restore with one server that loads the file. Exits with 1 if a goal is missed.
+  --only NAME  strings, expiring, json, hashes, sorted-sets or large; repeatable
 
 pnpm bench compare --base REF [--json] [--quick] [--rounds N] [--only NAME]... [--no-build]
   Compares the proxy in the working tree with a commit.
@@ -312,9 +322,13 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
     const megabytes = parsePositive('megabytes', values.megabytes) ?? BACKUP_MEGABYTES;
     return { kind, isJson, isBuilt, only, megabytes, rounds };
   }
+  if (kind === 'load') {
+    if (isJson) throw new Error('load does not support --json');
+    return { kind, isBuilt, only, rounds };
+  }
   if (kind === 'allocation') return { kind, ...shared, hasSites: values.where };
   throw new Error(
-    `expected a subcommand: ${MIX_KINDS.join(', ')}, idle, proxy, compare, guard, allocation, failover, stalls, size, durability, migration, scaling or backup\n\n${USAGE}`,
+    `expected a subcommand: ${MIX_KINDS.join(', ')}, idle, proxy, compare, guard, allocation, failover, stalls, size, durability, migration, scaling, backup or load\n\n${USAGE}`,
   );
 }
 

@@ -13,7 +13,7 @@ import { appFile, REPOSITORY } from '../programs.ts';
 
 const UPLOAD_TIMEOUT_MS = 600_000;
 
-/** Runs the built `undermoon backup` with its defaults, on an archive in a temporary directory. */
+/** Runs the built `undermoon backup` and `undermoon import` with their defaults, on an archive in a temporary directory. */
 export class BackupCli {
   readonly directory: string = mkdtempSync(path.join(tmpdir(), 'undermoon-bench-'));
   readonly #location = path.join(this.directory, 'archive');
@@ -23,12 +23,25 @@ export class BackupCli {
   }
 
   async init({ name, brokerUrl }: LocalCluster): Promise<void> {
-    await this.#time('init', name, this.#location, '--broker', brokerUrl);
+    await this.#time('backup', 'init', name, this.#location, '--broker', brokerUrl, '--force');
+  }
+
+  /** Creates the archive, with one point. */
+  async takeFirstSnapshot(cluster: LocalCluster): Promise<void> {
+    await this.init(cluster);
+    await this.#time(
+      'backup',
+      'snapshot',
+      cluster.name,
+      this.#location,
+      '--broker',
+      cluster.brokerUrl,
+    );
   }
 
   /** Starts an archiver, and waits until it has caught up. */
   async startArchiver({ name, brokerUrl }: LocalCluster): Promise<RunningProgram> {
-    const archiver = this.#start('run', name, this.#location, '--broker', brokerUrl);
+    const archiver = this.#start('backup', 'run', name, this.#location, '--broker', brokerUrl);
     await this.waitForUpload(archiver);
     return archiver;
   }
@@ -49,10 +62,14 @@ export class BackupCli {
     return new Date(Math.max(...this.#listIndexes().map((name) => Number(name.split('-')[1]))));
   }
 
+  /** Restores the newest point. Returns the duration in seconds. */
+  restore({ name, brokerUrl }: LocalCluster): Promise<number> {
+    return this.#time('backup', 'restore', this.#location, name, '--broker', brokerUrl, '--yes');
+  }
+
   /** Returns the duration in seconds. */
-  restore({ name, brokerUrl }: LocalCluster, at: Date): Promise<number> {
-    const flags = ['--broker', brokerUrl, '--at', at.toISOString(), '--yes'];
-    return this.#time('restore', this.#location, name, ...flags);
+  import({ name, brokerUrl }: LocalCluster, file: string): Promise<number> {
+    return this.#time('import', name, file, '--broker', brokerUrl);
   }
 
   /** Writes `dump.rdb` to `directory`, by default from the newest point. Returns the duration in seconds. */
@@ -60,6 +77,7 @@ export class BackupCli {
     const file = path.join(this.directory, 'dump.rdb');
     rmSync(file, { force: true });
     return this.#time(
+      'backup',
       'export',
       this.#location,
       file,
@@ -78,7 +96,7 @@ export class BackupCli {
   async #time(...args: readonly string[]): Promise<number> {
     const startedAt = performance.now();
     const { code, stderr } = await this.#start(...args).ended;
-    if (code !== 0) throw new Error(`undermoon backup ${args.join(' ')} failed:\n${stderr}`);
+    if (code !== 0) throw new Error(`undermoon ${args.join(' ')} failed:\n${stderr}`);
     return (performance.now() - startedAt) / 1000;
   }
 
@@ -87,6 +105,6 @@ export class BackupCli {
       UNDERMOON_BACKUP_KEY_FILE: path.join(this.directory, 'key'),
       UNDERMOON_ENGINE: findEngine().path,
     };
-    return startProgram(appFile(REPOSITORY, 'undermoon'), ['backup', ...args], { env });
+    return startProgram(appFile(REPOSITORY, 'undermoon'), args, { env });
   }
 }

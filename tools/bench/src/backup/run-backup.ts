@@ -2,8 +2,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { queryText } from '@undermoon/e2e/query-node';
 import { killAll, startIdleCluster } from '@undermoon/e2e/test-cluster';
 import type { LocalCluster } from '@undermoon/local-cluster';
-import { getReplyText } from '@undermoon/resp';
-import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import { type RedisServer, startRedis } from '@undermoon/testkit';
 import type { ClusterLoad, LoadStats } from '../cluster-load.ts';
 import { describeMachine } from '../machine.ts';
 import { peakResidentBytes, processCpuUs } from '../os-counters.ts';
@@ -31,9 +30,9 @@ export interface BackupCommand {
   readonly megabytes: number;
 }
 
-const PARTS = ['archiver', 'loss', 'restore'];
+const PARTS = ['archiver', 'loss', 'export'];
 const APPS = ['undermoon', 'undermoon-broker', 'undermoon-coordinator', 'undermoon-proxy'];
-const GOALS = { restoreRatio: 6, cores: 0.25, megabytes: 300, p99Ratio: 1.1, lostSeconds: 15 };
+const GOALS = { cores: 0.25, megabytes: 300, p99Ratio: 1.1, lostSeconds: 15 };
 /** The default upload interval, so that each sample includes one upload. */
 const SAMPLE_MS = 10_000;
 const WARM_UP_MS = 3000;
@@ -92,13 +91,12 @@ async function* measure({ only, rounds, megabytes }: BackupCommand): AsyncGenera
   if (parts.includes('archiver')) yield* await measureArchiver(testbed, rounds);
   const killedAt = parts.includes('loss') ? await killEverything(testbed) : null;
   await cluster.stop();
-  const hasLog = killedAt !== null || (parts.includes('archiver') && parts.includes('restore'));
+  const hasLog = killedAt !== null || (parts.includes('archiver') && parts.includes('export'));
   const withLogSeconds = hasLog ? await cli.export() : null;
   if (killedAt !== null) yield await measureLoss(cli, killedAt);
-  if (!parts.includes('restore')) return;
+  if (!parts.includes('export')) return;
   const exportSeconds = await cli.export(snapshotTime);
   yield { name: 'export without replay (s)', value: exportSeconds };
-  yield* await measureRestore(testbed, snapshotTime, rounds);
   if (withLogSeconds === null) return;
   const logMs = cli.getNewestTime().getTime() - snapshotTime.getTime();
   yield { name: 'length of the log (s)', value: logMs / 1000 };
@@ -201,35 +199,8 @@ async function measureLoss(cli: BackupCli, killedAt: number): Promise<Figure> {
   return { name: 'writes lost when every process is killed (s)', value, max: GOALS.lostSeconds };
 }
 
-/** Compares a restore into a new cluster with loading the last export, which must be of the same time. */
-async function measureRestore({ cli, data }: Testbed, at: Date, rounds: number): Promise<Figure[]> {
-  const loads: number[] = [];
-  const restores: number[] = [];
-  while (restores.length < rounds) {
-    const startedAt = performance.now();
-    await using server = await loadExport(cli);
-    loads.push((performance.now() - startedAt) / 1000);
-    await assertComplete(server.address, data);
-    await server.stop();
-    await using target = await startCluster();
-    restores.push(await cli.restore(target, at));
-    await assertComplete(new URL(target.url).host, data);
-  }
-  return [
-    { name: 'one Redis loads the RDB file (s)', value: median(loads), samples: loads },
-    { name: 'restore without replay (s)', value: median(restores), samples: restores },
-    { name: 'restore ÷ load', value: median(restores) / median(loads), max: GOALS.restoreRatio },
-  ];
-}
-
 function loadExport({ directory }: BackupCli): Promise<RedisServer> {
   return startRedis({ args: ['--dir', directory], readyTimeoutMs: LOAD_TIMEOUT_MS });
-}
-
-async function assertComplete(address: string, { keyCount }: DataSet): Promise<void> {
-  await using client = await RawClient.connect(address);
-  const size = getReplyText(await client.command('DBSIZE'));
-  if (Number(size) !== keyCount) throw new Error(`${size} of ${keyCount} keys were restored`);
 }
 
 function isMet({ value, min = -Infinity, max = Infinity }: Figure): boolean {
