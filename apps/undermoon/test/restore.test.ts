@@ -660,25 +660,34 @@ it('skips the leftovers of a migration, and names the data of an unlisted move',
     ['mset', 'a', 'new', 'undermoon:staged:{0}', ''],
     ...createRecord('taken'),
   );
-  await expect(load(['old.rdb', 'early.rdb'])).rejects.toThrow('no other file has the keys');
-  const report = await load(['old.rdb', 'new.rdb']);
+  const options = { sourcePrefixes: [] };
+  await expect(load(['old.rdb', 'early.rdb'], options)).rejects.toThrow(
+    'no other file has the keys',
+  );
+  const report = await load(['old.rdb', 'new.rdb'], options);
   expect(report).toMatchObject({ keys: 2, leftOut: [{ key: 'undermoon:moving:1:{b}' }] });
   expect([await db0!.mget('a', 'b'), await db1!.dbsize()]).toEqual([['new', '1'], 0]);
 });
 
 it('tells the leftovers of a migration by the key prefixes of their cluster', async () => {
-  // "bull:" is in slot 5179, and "bull:q:2" in slot 12001.
-  await createSource(
-    'old',
-    ['mset', 'a', 'old', 'bull:q:2', 'job'],
-    ...createRecord('handed-over'),
-  );
+  // Neither the defaults nor the target have this rule. It keeps the jobs out of the slots that were handed over.
+  const isHandedOver = (key: string): boolean => keySlot(key) >= 10_000;
+  const prefix = ['jobs:', 'tasks:', 'work:'].find((one) => !isHandedOver(one))!;
+  const job = JOBS.map((key) => prefix + key).find(isHandedOver)!;
+  await createSource('old', ['mset', 'a', 'old', job, 'job'], ...createRecord('handed-over'));
   await createSource('new', ['set', 'a', 'new'], ...createRecord('taken'));
   const files = ['old.rdb', 'new.rdb'].map((name) => path.join(sandbox.directory, name));
-  await expect(load(['old.rdb', 'new.rdb'])).rejects.toThrow(/"bull:q:2".*--source-prefixes/);
-  const flags = ['--source-prefixes', 'bull:*', '--broker', sandbox.broker];
+  for (const names of [['old.rdb', 'new.rdb'], ['old.rdb']])
+    await expect(load(names)).rejects.toThrow(/--source-prefixes.*Nothing was written/);
+  const flags = ['--source-prefixes', `${prefix}*`, '--broker', sandbox.broker];
   expect(await runCommand(['import', 'demo', ...files, ...flags])).toMatchObject({ code: 0 });
-  expect(await db0!.mget('a', 'bull:q:2')).toEqual(['new', 'job']);
+  expect(await db0!.mget('a', job)).toEqual(['new', 'job']);
+});
+
+it('needs no key prefixes for leftovers whose slots no rule can change', async () => {
+  await createSource('old', ['mset', '{a}', 'old', '{b}', '1'], ...createRecord('handed-over'));
+  expect(await load(['old.rdb'])).toMatchObject({ keys: 1 });
+  expect(await db0!.mget('{a}', '{b}')).toEqual([null, '1']);
 });
 
 it.skipIf(redisCli === null)(

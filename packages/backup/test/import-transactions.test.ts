@@ -2,12 +2,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 
-import {
-  getKeyPlacement,
-  parseClusterName,
-  parseNodeAddress,
-  type NodeMeta,
-} from '@undermoon/cluster-meta';
 import type { SlotRanges } from '@undermoon/slots';
 import { findEngine, startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
@@ -15,10 +9,10 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 
 import { resolveFileTransactions } from '../src/import/file-transactions.ts';
 import { parseImportSource } from '../src/import/import-source.ts';
-import type { ImportTarget } from '../src/import/import-target.ts';
 import { checkFiles } from '../src/import/rdb-files.ts';
 import { RdbLoader } from '../src/import/rdb-loader.ts';
 import { fetchEncodings } from '../src/import/key-memory.ts';
+import { createTarget } from './create-target.ts';
 import { HIGH, LOW } from './memory-archive.ts';
 import { startSession } from './start-session.ts';
 import { createTransaction, splitCommand, type Command } from './transaction-commands.ts';
@@ -47,19 +41,7 @@ async function startAll(forA: Command[], forB: Command[]) {
     start(LOW, 'SET b 100', ...forB),
     start([[0, 16_383]]),
   ]);
-  const address = parseNodeAddress(copy.server.address)!;
-  const slots = [{ ranges: copy.slots, tag: { kind: 'none' } }] as const;
-  const nodes: NodeMeta[] = [{ address, proxyAddress: address, slots, role: 'master', peers: [] }];
-  const access = { credentials: null, tls: null };
-  const name = parseClusterName('demo')!;
-  const target: ImportTarget = {
-    name,
-    nodes,
-    placement: getKeyPlacement({}),
-    access,
-    masters: () => Promise.resolve(nodes),
-  };
-  return { a, b, copy: copy.client, target };
+  return { a, b, copy: copy.client, target: createTarget(copy.server.address) };
 }
 
 async function save({ client, server }: Server, seconds: number): Promise<string> {

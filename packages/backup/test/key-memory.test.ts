@@ -1,12 +1,11 @@
 import path from 'node:path';
 
-import { getKeyPlacement } from '@undermoon/cluster-meta';
 import { startRedis } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished } from 'vitest';
 
 import { estimateEntry } from '../src/import/key-memory.ts';
-import { visitItems } from '../src/import/rdb-files.ts';
+import { readContents } from '../src/import/rdb-contents.ts';
 
 it('estimates the memory of an RDB file, and errs on the high side', async () => {
   await using server = await startRedis();
@@ -29,13 +28,9 @@ it('estimates the memory of an RDB file, and errs on the high side', async () =>
     await client.eval(`for i = 1, 15000 do redis.call(${args}) end`, 0);
     await client.save();
     let estimate = 0;
-    await visitItems(
-      { path: path.join(server.dataDir, 'dump.rdb'), placement: getKeyPlacement({}) },
-      new AbortController().signal,
-      (item) => {
-        if (item.type === 'key') estimate += estimateEntry(item.entry, new Map());
-      },
-    );
+    await readContents(path.join(server.dataDir, 'dump.rdb'), {
+      onKey: ({ entry }) => (estimate += estimateEntry(entry, new Map())),
+    });
     const usedBytes = await fetchUsed();
     await client.flushall('SYNC');
     const ratio = estimate / (usedBytes - (await fetchUsed()));

@@ -8,3 +8,4 @@ export {
   toClientDatabase,
   toServerDatabase,
 } from './databases.ts';
+export { findHashTag } from './key-slot.ts';

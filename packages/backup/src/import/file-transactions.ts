@@ -22,8 +22,9 @@ import {
   type TransactionRecord,
 } from '../transactions/records.ts';
 import { namesTime } from '../transactions/run-part.ts';
+import type { FileKey } from './file-key.ts';
 import type { DatabaseMap } from './import-options.ts';
-import { copyValue, visitItems, type CheckedFile, type RdbKey } from './rdb-files.ts';
+import { copyValue, visitFile, type CheckedFile } from './rdb-files.ts';
 import { formatId } from './rdb-loader.ts';
 import { toKeyBytes } from './source-moves.ts';
 
@@ -118,9 +119,10 @@ async function complete(
   if (parts.length === 0) return file;
   const ids = new Set(parts.flatMap(({ info }) => listKeys(info).map(formatId)));
   const values = new Map<string, DumpedValue>();
-  await visitItems(file, signal, (item) => {
-    if (item.type === 'key' && ids.has(formatId(item))) values.set(formatId(item), copyValue(item));
-  });
+  const onKey = (item: FileKey): void => {
+    if (ids.has(formatId(item))) values.set(formatId(item), copyValue(item));
+  };
+  await visitFile(file.path, signal, { onKey });
   const resolved: ResolvedKey[] = [];
   try {
     await withScratchServer([], {}, signal, async (server) => {
@@ -138,7 +140,7 @@ async function complete(
     ...file,
     resolved,
     databases: new Set([...file.databases, ...resolved.map(({ database }) => database)]),
-    includes: (key: RdbKey) => file.includes(key) && !ids.has(formatId(key)),
+    includes: (key: FileKey) => file.includes(key) && !ids.has(formatId(key)),
   };
 }
 

@@ -138,7 +138,11 @@ export class ImportClient {
     keys: readonly Uint8Array[],
   ): Promise<ControlResult[]> {
     const words = command.map((word) => Buffer.from(word));
-    const commands = keys.map((key) => encodeCommand([...words, key]));
+    return this.tryCallEach(keys.map((key) => encodeCommand([...words, key])));
+  }
+
+  /** Like `tryCallAll`, for commands that are encoded separately. */
+  tryCallEach(commands: readonly Uint8Array[]): Promise<ControlResult[]> {
     let end = 0;
     const ends = commands.map(({ length }) => (end += length));
     return this.tryCallAll(Buffer.concat(commands), ends);

@@ -30,8 +30,8 @@ export interface RdbImportOptions extends CommonImportOptions {
   readonly onWarning?: ((message: string) => void) | undefined;
   /**
    * The key prefixes of the undermoon cluster that the files are from, such as `bull:`. They are needed only to tell which
-   * keys are copies, in files that were saved during a slot migration. Default: none, and such files are refused if
-   * the default prefixes or those of the target would change the result.
+   * keys are copies, in files that were saved during a slot migration. Pass `[]` if it had none. Default: unknown, and
+   * such a file is refused if it has a key in database 0 without a hash tag.
    */
   readonly sourcePrefixes?: readonly string[] | undefined;
   /** Leaves out the values that the cluster cannot read, and lists them in `leftOut`, instead of failing. Default: false. */

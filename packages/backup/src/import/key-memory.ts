@@ -30,6 +30,13 @@ const SKIPLIST_BYTES = 700;
 const RDB_TYPE_INTSET = 11;
 /** What an element of a packed value adds if the server converts the value to a hash table. */
 const UNPACKED_BYTES = { set: 56, hash: 72, zset: 112 };
+const LISTPACK_SETTINGS = {
+  set: 'set-max-listpack-entries',
+  hash: 'hash-max-listpack-entries',
+  zset: 'zset-max-listpack-entries',
+};
+/** The least that a string takes in a listpack, a ziplist or an intset. */
+const PACKED_BYTES_MIN = 2;
 /** How many times larger a value can get without its compact encoding. */
 const GROWTH_MAX = 100;
 /** MEMORY USAGE extrapolates from the first elements. Measuring all of a huge value would block the server. */
@@ -51,7 +58,7 @@ const OPAQUE_FACTOR = 3;
 /** Returns the allocation for a string and its header. jemalloc has four size classes per power of two. */
 function getAllocation(length: number): number {
   const bytes = length + (length < 256 ? 4 : 10);
-  const step = Math.max(16, 2 ** (29 - Math.clz32(bytes)));
+  const step = Math.max(16, 1 << (29 - Math.clz32(bytes)));
   return step * Math.ceil(bytes / step);
 }
 
@@ -76,20 +83,29 @@ export function fetchEncodings(address: string, access: NodeAccess): Promise<Enc
 function estimateUnpacking(entry: RdbEntry, encodings: Encodings): number {
   const { kind, type } = entry;
   if (encodings.size === 0 || (kind !== 'set' && kind !== 'hash' && kind !== 'zset')) return 0;
-  const limit =
-    encodings.get(`${kind}-max-${type === RDB_TYPE_INTSET ? 'intset' : 'listpack'}-entries`) ?? 0;
-  const count = entry.countPackedStrings() / (kind === 'set' ? 1 : 2);
+  const setting = type === RDB_TYPE_INTSET ? 'set-max-intset-entries' : LISTPACK_SETTINGS[kind];
+  const limit = encodings.get(setting) ?? 0;
+  const stringsPerElement = kind === 'set' ? 1 : 2;
+  // Counting would decompress the value.
+  if (entry.stringBytes <= limit * stringsPerElement * PACKED_BYTES_MIN) return 0;
+  const count = entry.countPackedStrings() / stringsPerElement;
   return count > limit ? TABLE_BYTES + count * UNPACKED_BYTES[kind] : 0;
 }
 
 /** Estimates the memory of a key of an RDB file on a server with `encodings`, in bytes. */
 export function estimateEntry(entry: RdbEntry, encodings: Encodings): number {
-  const elementBytes = ELEMENT_BYTES[entry.type] ?? 0;
   let bytes = TABLE_ENTRY_BYTES + OBJECT_BYTES + getAllocation(entry.keyEnd - entry.keyStart);
   if (entry.expiresAt !== -1) bytes += TABLE_ENTRY_BYTES;
-  if (entry.kind === 'stream') bytes += STREAM_BYTES;
+  const { stringBytes } = entry;
+  if (stringBytes === -1) return bytes + estimateElements(entry);
+  return bytes + getAllocation(stringBytes) + estimateUnpacking(entry, encodings);
+}
+
+/** Estimates a value that is not stored as one string. */
+function estimateElements(entry: RdbEntry): number {
+  const elementBytes = ELEMENT_BYTES[entry.type] ?? 0;
+  let bytes = entry.kind === 'stream' ? STREAM_BYTES : 0;
   if (entry.kind === 'zset' && elementBytes > 0) bytes += SKIPLIST_BYTES;
-  bytes += estimateUnpacking(entry, encodings);
   let opaqueBytes = entry.valueEnd - entry.valueStart;
   entry.measureStrings((size, encodedBytes) => {
     bytes += elementBytes + getAllocation(size);

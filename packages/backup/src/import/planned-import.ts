@@ -7,6 +7,7 @@ import { groupBy } from '@undermoon/runtime';
 import { listSlots, SLOT_COUNT } from '@undermoon/slots';
 
 import { Duplicates } from './duplicates.ts';
+import { FileKey } from './file-key.ts';
 import type { CommonImportOptions } from './import-options.ts';
 import { checkTargetOwners } from './import-session.ts';
 import { KeyList } from './key-list.ts';
@@ -26,9 +27,11 @@ import {
 import { fetchTargetClock } from './target-clock.ts';
 import type { LeaseKind, TargetLease } from './target-lease.ts';
 import {
+  canLoseKeys,
   fetchMasters,
   MemoryGuard,
   projectMemory,
+  SMALL_VALUE_BYTES,
   type Master,
   type MasterMemory,
 } from './target-memory.ts';
@@ -88,10 +91,16 @@ export interface LoadResult extends RdbImportReport {
 const CLOCK_LEAD_MAX_MS = 5000;
 /** Later RDB versions have the types of hashes whose fields expire. */
 const RDB_VERSION_WITHOUT_FIELD_EXPIRY = 11;
-/** A server needs no extra buffer to receive a value up to this size. */
-const SMALL_VALUE_BYTES = 32 * 1024;
+
+/** With more than one, a master that is slow for a moment does not leave the others idle. */
+const BATCHES_IN_FLIGHT_MAX = 4;
 
 const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
+
+/** A master that would evict its own keys gets one batch at a time, so that the import can stop before it is full. */
+function countBatchesInFlight(masters: readonly Master[]): number {
+  return masters.some(canLoseKeys) ? 1 : BATCHES_IN_FLIGHT_MAX;
+}
 
 /**
  * Works out what loading the files would do, without changing any data.
@@ -174,21 +183,28 @@ async function runDry(
   masters: readonly Master[],
   { memory, onDuplicate, onWarning }: LoadOptions,
 ): Promise<{ bySlot: ArrayLike<number>; oversized: ReadonlyMap<string, number> }> {
-  const bySlot = new Float64Array(SLOT_COUNT);
   const oversized = new Map<string, number>();
+  const known = load.duplicates === null ? (load.files[0]?.stringMemory ?? null) : null;
+  if (known !== null) return { bySlot: known, oversized };
+  const bySlot = new Float64Array(SLOT_COUNT);
   const free = new Map(
     masters.map((one) => [one.address, (one.maxBytes || Infinity) - one.usedBytes]),
   );
-  const onKey = (key: RoutedKey): boolean => {
-    const { slot, bytes, memoryBytes, client } = describeKey(key, load, memory);
-    bySlot[slot] = (bySlot[slot] ?? 0) + memoryBytes;
+  const onKey = ({ item, slot, client }: RoutedKey): boolean => {
+    const bytes = measureKey(item);
+    if (memory === undefined) bySlot[slot] = (bySlot[slot] ?? 0) + estimateKey(item, load);
     // A server evicts keys to make room for its query buffer, which it can allocate at twice the size.
     const fits = bytes <= SMALL_VALUE_BYTES || 2 * bytes <= (free.get(client.address) ?? 0);
     if (!fits) oversized.set(client.address, 2 * bytes);
     return fits;
   };
   if (load.files.some(({ isPortable }) => !isPortable))
-    await new RdbLoader(load, { mode: 'dry-run', onKey, onWarning }).run();
+    await new RdbLoader(load, {
+      mode: 'dry-run',
+      onKey,
+      onWarning,
+      batchesInFlightMax: countBatchesInFlight(masters),
+    }).run();
   load.duplicates?.report(onDuplicate, onWarning);
   return { bySlot: memory?.bySlot ?? bySlot, oversized };
 }
@@ -206,6 +222,7 @@ async function write(
   const guard = new MemoryGuard(target, force === true ? [] : before);
   const loader = new RdbLoader(load, {
     mode: 'write',
+    batchesInFlightMax: countBatchesInFlight(before),
     onProgress,
     onUnwritten: (key) => unwritten.add(key),
     onBatch: () => lease.confirm().then(() => guard.check()),
@@ -253,21 +270,37 @@ interface ProbedKey extends ClientKey, Omit<RoutedKey, 'item'> {
   readonly hasExpiringFields: boolean;
 }
 
+/** Returns the size of a key's name and encoded value. */
+function measureKey(item: RoutedKey['item']): number {
+  return item instanceof FileKey
+    ? item.keyLength + item.entry.valueEnd - item.entry.valueStart
+    : item.key.length + item.payload.length;
+}
+
+function estimateKey(
+  item: RoutedKey['item'],
+  { encodings }: Load,
+  memory?: MemoryEstimate,
+): number {
+  if (!(item instanceof FileKey)) return measureKey(item);
+  const { entry } = item;
+  return (
+    memory?.estimate(entry.type, measureKey(item), entry.expiresAt !== -1) ??
+    estimateEntry(entry, encodings)
+  );
+}
+
 function describeKey(
   { item, slot, client }: RoutedKey,
-  { encodings }: Load,
+  load: Load,
   memory?: MemoryEstimate,
 ): ProbedKey {
   const { database, key } = item;
-  if (!('entry' in item)) {
-    const bytes = key.length + item.payload.length;
-    return { ...item, slot, client, bytes, memoryBytes: bytes, hasExpiringFields: false };
-  }
-  const { type, expiresAt, kind, typeSince, valueStart, valueEnd } = item.entry;
-  const bytes = key.length + valueEnd - valueStart;
-  const memoryBytes =
-    memory?.estimate(type, bytes, expiresAt !== -1) ?? estimateEntry(item.entry, encodings);
-  const hasExpiringFields = kind === 'hash' && typeSince > RDB_VERSION_WITHOUT_FIELD_EXPIRY;
+  const entry = item instanceof FileKey ? item.entry : null;
+  const { expiresAt } = item instanceof FileKey ? item.entry : item;
+  const [bytes, memoryBytes] = [measureKey(item), estimateKey(item, load, memory)];
+  const hasExpiringFields =
+    entry?.kind === 'hash' && entry.typeSince > RDB_VERSION_WITHOUT_FIELD_EXPIRY;
   return { database, key, slot, client, bytes, memoryBytes, expiresAt, hasExpiringFields };
 }
 

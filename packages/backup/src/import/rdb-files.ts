@@ -1,16 +1,15 @@
 import { AdminError } from '@undermoon/admin';
 import { throwIfAborted } from '@undermoon/admin/internal';
-import { DEFAULT_KEY_PREFIXES, getKeyPlacement } from '@undermoon/cluster-meta';
+import { getKeyPlacement } from '@undermoon/cluster-meta';
 import type { DumpedValue, InternalKey, LeftOut, ResolvedKey } from '@undermoon/migration';
 import {
   classifyInternalKey,
   INTERNAL_KEYS_MAX,
   JOURNAL_BYTES_MAX,
   quoteKey,
-  readRdbFile,
-  type RdbFileItem,
 } from '@undermoon/migration/internal';
 import { listSlots, SLOT_COUNT, type KeyPlacement, type SlotRanges } from '@undermoon/slots';
+import { findHashTag } from '@undermoon/slots/internal';
 import { getErrorMessage, isInstance } from '@undermoon/runtime';
 
 import {
@@ -18,11 +17,14 @@ import {
   readDumpFields,
   type TransactionRecord,
 } from '../transactions/records.ts';
+import type { FileKey } from './file-key.ts';
 import type { DatabaseMap } from './import-options.ts';
+import { estimateEntry, type Encodings } from './key-memory.ts';
 import { LibraryVersions } from './preflight.ts';
+import { readContents, type RdbVisitor } from './rdb-contents.ts';
 import { isWholeAof, listRdbFiles } from './rdb-directory.ts';
-
-export type RdbKey = Extract<RdbFileItem, { entry: unknown }>;
+import { SMALL_VALUE_BYTES } from './target-memory.ts';
+import { isAlwaysAccepted } from './write-encoder.ts';
 
 /** What an import must know about an RDB file before it writes. */
 export interface RdbSummary {
@@ -41,10 +43,11 @@ export interface CheckedFile extends RdbSummary {
   readonly isTrusted: boolean;
   /** The slots of each migration that left copies of keys in this file. */
   readonly leftovers: readonly SlotRanges[];
-  /** The rules of the cluster that it is from. They matter only for its `leftovers`. */
-  readonly placement: KeyPlacement;
-  /** The slots that have keys. */
-  readonly slots: ReadonlySet<number>;
+  /**
+   * The memory of its keys by their slot in the target, if they are all small strings that are imported as they are. It then
+   * needs no dry run, unless another source can have the same keys.
+   */
+  readonly stringMemory: Float64Array | null;
   /** Its keys that are not client data. They are never imported. */
   readonly internalKeys: readonly InternalKey[];
   /** When it was written, in Unix milliseconds, or NaN. */
@@ -56,7 +59,7 @@ export interface CheckedFile extends RdbSummary {
   /** The data outside of keys that it has or implies, and that is not imported. */
   readonly leftOut: readonly LeftOut[];
   /** Checks whether a key is imported, unless it has expired. */
-  includes(key: RdbKey): boolean;
+  includes(key: FileKey): boolean;
 }
 
 interface CheckOptions {
@@ -70,6 +73,8 @@ interface CheckOptions {
   readonly targetPlacement: KeyPlacement;
 }
 
+/** The memory of a string depends on no setting. */
+const NO_ENCODINGS: Encodings = new Map();
 const OTHER_WAY = 'If a Redis server can load the file, import from that server instead.';
 
 /**
@@ -92,29 +97,55 @@ export async function checkFiles(
       files.push(await checkFile(path, libraries, options));
     }
   }
-  const assumption =
-    options.sourcePrefixes === undefined
-      ? '. If its cluster had key prefixes of its own, pass --source-prefixes'
-      : '';
+  if (files.some(({ leftovers }) => leftovers.length > 0)) await checkLeftovers(files, options);
+  return files;
+}
+
+/** Checks that the keys that a migration has left copies of are in another file. */
+async function checkLeftovers(files: readonly CheckedFile[], options: CheckOptions): Promise<void> {
+  const placement = getSourcePlacement(options);
+  const now = Date.now() + options.clockOffsetMs;
+  const used: { file: CheckedFile; slots: Set<number> }[] = [];
   for (const file of files) {
+    const slots = new Set<number>();
+    const onKey = (key: FileKey): void => {
+      if (file.leftovers.length > 0 && options.sourcePrefixes === undefined)
+        checkSlotIsKnown(file.path, key);
+      if (!hasExpired(key, now)) slots.add(key.getSlot(placement));
+    };
+    await visitFile(file.path, options.signal, { onKey });
+    used.push({ file, slots });
+  }
+  for (const { file, slots } of used) {
     for (const ranges of file.leftovers) {
-      const slots = listSlots(ranges).filter((slot) => file.slots.has(slot));
-      if (slots.length === 0) continue;
+      if (!listSlots(ranges).some((slot) => slots.has(slot))) continue;
       const what = `${file.path} has copies of keys from a slot migration`;
-      const isOwned = (other: CheckedFile): boolean => {
-        const copied = new Set(other.leftovers.flatMap(listSlots));
+      const isOwned = (other: (typeof used)[number]): boolean => {
+        const copied = new Set(other.file.leftovers.flatMap(listSlots));
         return listSlots(ranges).some((slot) => other.slots.has(slot) && !copied.has(slot));
       };
-      if (files.length > 1 && !files.some(isOwned)) {
+      if (files.length > 1 && !used.some(isOwned)) {
         const message = `${what}, but no other file has the keys of those slots. A file is missing, or the slots moved during the backup. Use another backup`;
         throw new AdminError('IMPORT', message);
       }
-      options.onWarning?.(
-        `${what}; they are skipped, because another server owned their slots${assumption}`,
-      );
+      options.onWarning?.(`${what}; they are skipped, because another server owned their slots`);
     }
   }
-  return files;
+}
+
+/**
+ * A file names the slots of its leftovers, but not its cluster's prefixes. Those can put any key of database 0 that has no
+ * hash tag into any slot, so a guess could skip the only copy of a key, or import an outdated one.
+ */
+function checkSlotIsKnown(path: string, key: FileKey): void {
+  const { keyBytes, keyStart, keyEnd } = key.entry;
+  if (key.database !== 0 || findHashTag(keyBytes, keyStart, keyEnd) >= 0) return;
+  const message = `${path} was saved during a slot migration, and whether keys such as ${quoteKey(key.key)} are only copies depends on the key prefixes of its cluster. Pass those with --source-prefixes, or "" if it had none`;
+  throw new AdminError('IMPORT', message);
+}
+
+function getSourcePlacement({ sourcePrefixes = [] }: CheckOptions): KeyPlacement {
+  return getKeyPlacement({ keyPrefixes: sourcePrefixes });
 }
 
 /** Accepts the caller's summary in place of `checkFiles`. */
@@ -124,8 +155,7 @@ export function trustFile(path: string, summary: RdbSummary): CheckedFile {
     path,
     isTrusted: true,
     leftovers: [],
-    placement: getKeyPlacement({}),
-    slots: new Set(),
+    stringMemory: null,
     internalKeys: [],
     savedAt: NaN,
     records: new Map(),
@@ -140,49 +170,50 @@ async function checkFile(
   libraries: LibraryVersions,
   options: CheckOptions,
 ): Promise<CheckedFile> {
-  const { databases: selected, onWarning, signal, clockOffsetMs, sourcePrefixes } = options;
-  const placement = getKeyPlacement({ keyPrefixes: sourcePrefixes ?? [] });
-  const [databases, slots] = [new Set<number>(), new Set<number>()];
+  const { databases: selected, onWarning, signal, clockOffsetMs, targetPlacement } = options;
+  const placement = getSourcePlacement(options);
+  const databases = new Set<number>();
   const leftovers: SlotRanges[] = [];
   const isLeftover = new Uint8Array(SLOT_COUNT);
-  const includes = ({ database, slot }: RdbKey): boolean =>
-    isLeftover[slot] === 0 && (selected === undefined || database in selected);
-  const internal: { slot: number; key: InternalKey }[] = [];
+  const isSelected = (database: number): boolean => selected === undefined || database in selected;
+  const includes = (key: FileKey): boolean =>
+    isSelected(key.database) &&
+    (leftovers.length === 0 || isLeftover[key.getSlot(placement)] === 0);
+  const internal = new InternalKeys(path, placement);
   const incomplete = new Map<string, string>();
   const records = new Map<string, TransactionRecord | null>();
-  let [valueBytes, journalBytes, savedAt] = [0, 0, NaN];
-  await visitItems({ path, placement }, signal, (item) => {
-    if (item.type === 'warning') onWarning?.(`${path}: ${item.message}`);
-    if (item.type === 'incomplete') incomplete.set(item.cause, `${path}: ${item.message}`);
-    if (item.type === 'leftovers') leftovers.push(item.slots);
-    if (item.type === 'saved') savedAt = item.time;
-    if (item.type === 'transaction')
-      records.set(item.key, parseTransactionRecord(readDumpFields(item.payload)));
-    if (item.type === 'function') libraries.addCode(path, item.library);
-    if (item.type === 'internal' && !hasExpired(item, clockOffsetMs)) {
-      const { database, key, slot } = item;
-      const kind = classifyInternalKey(database, key);
-      const bytes = kind === 'journal' ? item.entry.dumpBytes : 0;
-      const isRead = kind !== 'other' && journalBytes + bytes <= JOURNAL_BYTES_MAX;
-      if (isRead) journalBytes += bytes;
-      const value = isRead ? copyValue(item) : null;
-      if (
-        internal.push({ slot, key: { origin: path, database, key, value } }) > INTERNAL_KEYS_MAX
-      ) {
-        const message = `${path} has over ${INTERNAL_KEYS_MAX} keys with the reserved prefix "undermoon:". Rename or delete them`;
-        throw new AdminError('IMPORT', message);
-      }
-    }
-    if (item.type !== 'key') return;
-    valueBytes += item.entry.valueEnd - item.entry.valueStart;
-    if (hasExpired(item, clockOffsetMs)) return;
-    slots.add(item.slot);
-    if (includes(item)) databases.add(item.database);
+  const memory = new Float64Array(SLOT_COUNT);
+  let [valueBytes, savedAt, lastDatabase] = [0, NaN, -1];
+  const now = Date.now() + clockOffsetMs;
+  let hasOnlyStrings = true;
+  await visitFile(path, signal, {
+    onWarning: (message) => onWarning?.(`${path}: ${message}`),
+    onIncomplete: (cause, message) => incomplete.set(cause, `${path}: ${message}`),
+    onLeftovers: (slots) => leftovers.push(slots),
+    onSaved: (time) => (savedAt = time),
+    onTransaction: (key, payload) =>
+      records.set(key, parseTransactionRecord(readDumpFields(payload))),
+    onLibrary: (code) => libraries.addCode(path, code),
+    onInternalKey: (item) => {
+      if (!hasExpired(item, now)) internal.add(item);
+    },
+    onKey: (item) => {
+      const { entry, database } = item;
+      const bytes = entry.valueEnd - entry.valueStart;
+      valueBytes += bytes;
+      if (hasExpired(item, now) || !isSelected(database)) return;
+      if (database !== lastDatabase) databases.add((lastDatabase = database));
+      hasOnlyStrings &&= item.keyLength + bytes <= SMALL_VALUE_BYTES && isAlwaysAccepted(entry);
+      if (!hasOnlyStrings) return;
+      const slot = item.getSlot(targetPlacement);
+      memory[slot] = (memory[slot] ?? 0) + estimateEntry(entry, NO_ENCODINGS);
+    },
   });
   for (const slot of leftovers.flatMap(listSlots)) isLeftover[slot] = 1;
-  if (leftovers.length > 0 && sourcePrefixes === undefined)
-    await checkLeftoversAreKnown(path, isLeftover, options);
-  const internalKeys = internal.filter(({ slot }) => isLeftover[slot] === 0).map(({ key }) => key);
+  const isAsItIs = leftovers.length + internal.found.length + records.size === 0;
+  const internalKeys = internal.found
+    .filter(({ slot }) => isLeftover[slot] === 0)
+    .map(({ key }) => key);
   if (incomplete.has('aof-base') && (await isWholeAof(path).catch(() => false)))
     incomplete.delete('aof-base');
   const leftOut = Array.from(incomplete.values(), (message) => ({
@@ -195,8 +226,7 @@ async function checkFile(
     databases,
     leftOut,
     leftovers,
-    placement,
-    slots,
+    stringMemory: hasOnlyStrings && isAsItIs ? memory : null,
     internalKeys,
     valueBytes,
     savedAt,
@@ -205,38 +235,45 @@ async function checkFile(
   return { ...contents, path, includes, resolved: [], isPortable: false, isTrusted: false };
 }
 
-/**
- * A file names the slots of its leftovers, but not its cluster's prefixes. It is read as if there were none, unless the
- * defaults or those of the target would make other keys leftovers.
- */
-async function checkLeftoversAreKnown(
-  path: string,
-  isLeftover: Uint8Array,
-  { signal, targetPlacement }: CheckOptions,
-): Promise<void> {
-  const likely = [getKeyPlacement({ keyPrefixes: DEFAULT_KEY_PREFIXES }), targetPlacement];
-  await visitItems({ path, placement: getKeyPlacement({}) }, signal, (item) => {
-    if (item.type !== 'key' || item.database !== 0) return;
-    const { key, slot } = item;
-    if (likely.every((one) => isLeftover[one.getLatin1Slot(key)] === isLeftover[slot])) return;
-    const message = `${path} has copies of keys from a slot migration, and whether ${quoteKey(key)} is one depends on the key prefixes of its cluster. Pass those with --source-prefixes, or "" if it had none`;
+/** Collects the keys of a file that are not client data, with the values that resolving its moves needs. */
+class InternalKeys {
+  readonly found: { slot: number; key: InternalKey }[] = [];
+  readonly #path: string;
+  readonly #placement: KeyPlacement;
+  #journalBytes = 0;
+
+  constructor(path: string, placement: KeyPlacement) {
+    this.#path = path;
+    this.#placement = placement;
+  }
+
+  add(item: FileKey): void {
+    const { database, key } = item;
+    const kind = classifyInternalKey(database, key);
+    const bytes = kind === 'journal' ? item.entry.dumpBytes : 0;
+    const isRead = kind !== 'other' && this.#journalBytes + bytes <= JOURNAL_BYTES_MAX;
+    if (isRead) this.#journalBytes += bytes;
+    const value = isRead ? copyValue(item) : null;
+    const slot = item.getSlot(this.#placement);
+    this.found.push({ slot, key: { origin: this.#path, database, key, value } });
+    if (this.found.length <= INTERNAL_KEYS_MAX) return;
+    const message = `${this.#path} has over ${INTERNAL_KEYS_MAX} keys with the reserved prefix "undermoon:". Rename or delete them`;
     throw new AdminError('IMPORT', message);
-  });
+  }
 }
 
-/** Calls `onItem` for each item of a file, and waits for `afterBatch` after every few hundred kilobytes. */
-export async function visitItems(
-  { path, placement }: Pick<CheckedFile, 'path' | 'placement'>,
+/** Reads a file with `readContents`, unless it is interrupted. */
+export async function visitFile(
+  path: string,
   signal: AbortSignal,
-  onItem: (item: RdbFileItem) => void,
-  afterBatch?: () => Promise<void>,
+  visitor: RdbVisitor,
 ): Promise<void> {
+  const afterBatch = async (): Promise<void> => {
+    throwIfAborted(signal);
+    await visitor.afterBatch?.();
+  };
   try {
-    for await (const items of readRdbFile(path, placement)) {
-      throwIfAborted(signal);
-      for (const item of items) onItem(item);
-      await afterBatch?.();
-    }
+    await readContents(path, { ...visitor, afterBatch });
   } catch (error) {
     if (error instanceof AdminError) throw error;
     const isFileError = isInstance(error, Error) && 'syscall' in error;
@@ -245,12 +282,13 @@ export async function visitItems(
 }
 
 /** Returns a value that outlives its item. */
-export function copyValue({ entry }: RdbKey): DumpedValue {
+export function copyValue({ entry }: FileKey): DumpedValue {
   return { payload: entry.dump(), expiresAt: entry.expiresAt };
 }
 
-export function hasExpired({ entry: { expiresAt } }: RdbKey, clockOffsetMs: number): boolean {
-  return expiresAt !== -1 && expiresAt <= Date.now() + clockOffsetMs;
+/** @param now The cluster's time. Reading the clock for each key would take longer than parsing it. */
+export function hasExpired({ entry: { expiresAt } }: FileKey, now: number): boolean {
+  return expiresAt !== -1 && expiresAt <= now;
 }
 
 export function wrapError(what: string, cause: unknown, advice = ''): AdminError {

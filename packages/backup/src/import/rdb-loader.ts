@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Buffer } from 'node:buffer';
-import { randomUUID } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 
 import { AdminError } from '@undermoon/admin';
 import { FORMAT_PROBE_PREFIX, getKeyPlacement } from '@undermoon/cluster-meta';
@@ -10,28 +10,22 @@ import {
   describeError,
   isPortableValue,
   quoteKey,
-  type RdbFileItem,
 } from '@undermoon/migration/internal';
 import { listSlots, SLOT_COUNT } from '@undermoon/slots';
-import { getDatabaseSlot } from '@undermoon/slots/internal';
 
 import type { Duplicates, RankedSource } from './duplicates.ts';
+import { FileKey } from './file-key.ts';
 import { fetchDumpFormat, type ImportClient } from './import-client.ts';
 import type { ConflictPolicy } from './import-options.ts';
 import type { ImportTarget } from './import-target.ts';
 import { getSlotRanges } from './import-source.ts';
 import type { Encodings } from './key-memory.ts';
-import {
-  copyValue,
-  hasExpired,
-  visitItems,
-  wrapError,
-  type CheckedFile,
-  type RdbKey,
-} from './rdb-files.ts';
+import { copyValue, hasExpired, visitFile, wrapError, type CheckedFile } from './rdb-files.ts';
 import { RestorePipeline } from './restore-pipeline.ts';
+import { toKeyBytes } from './source-moves.ts';
 import { getTargetDatabase, listOwners, TargetClients } from './target-clients.ts';
 import type { TargetClock } from './target-clock.ts';
+import { isAlwaysAccepted, type WriteMode } from './write-encoder.ts';
 
 /** The result of `importRdbFile`. */
 export interface RdbImportReport {
@@ -62,24 +56,23 @@ export interface Load {
   readonly rejected: Map<string, LeftOut> | null;
 }
 
-/** A key of the files, with its slot and master in the cluster. */
+/** A key of the files, with its slot and master in the cluster. `item` is valid only during the call that gets it. */
 export interface RoutedKey {
-  readonly item: RdbKey | ResolvedKey;
+  readonly item: FileKey | ResolvedKey;
   readonly slot: number;
   readonly client: ImportClient;
 }
 
 export interface Pass {
-  /**
-   * `read` sends no keys. `dry-run` restores each value under a scratch name with an expiry in the past, so that the
-   * server parses it but does not store it.
-   */
+  /** `read` sends no keys. `dry-run` lets the servers parse the values that they could reject. */
   readonly mode: 'read' | 'dry-run' | 'write';
   /** Called for each key to load. If it returns `false`, the key is not sent. */
   readonly onKey?: (key: RoutedKey) => boolean | void;
   readonly onLibrary?: (code: Buffer) => void;
   /** Awaited before each batch of keys is sent. */
   readonly onBatch?: () => Promise<void>;
+  /** How many batches may await their replies. Default: 1, so that `onBatch` sees the effect of all earlier ones. */
+  readonly batchesInFlightMax?: number;
   /** Called for each key that has expired or is skipped. */
   readonly onUnwritten?: (key: ClientKey) => void;
   readonly onWarning?: ((message: string) => void) | undefined;
@@ -123,13 +116,13 @@ export class RdbLoader {
   readonly #counts = { keys: 0, expiredKeys: 0, skippedKeys: 0 };
   readonly #pipelines: RestorePipeline[] = [];
   /** By database of the files. */
-  readonly #routes = new Map<number, Route>();
+  readonly #routes: Route[] = [];
   /** The pipelines of database 0, one per master. */
   readonly #masters: RestorePipeline[] = [];
   readonly #bySlot = Array.from<RestorePipeline | undefined>({ length: SLOT_COUNT });
   /** By path and database. */
   readonly #sources = new Map<string, RankedSource[]>();
-  readonly #scratchKey = `${FORMAT_PROBE_PREFIX}${randomUUID()}`;
+  readonly #scratchKey = `${FORMAT_PROBE_PREFIX}${randomBytes(4).toString('hex')}:`;
   #doneBytes = 0;
 
   constructor(load: Load, pass: Pass) {
@@ -139,7 +132,10 @@ export class RdbLoader {
 
   /** @throws AdminError IMPORT or INTERRUPTED */
   async run(): Promise<RdbImportReport> {
-    const { files, target, rejected, onWarning } = this.#options;
+    const { files, target, rejected, onConflict, onWarning } = this.#options;
+    // Unless it replaces keys, one that a client has written, or that is in a file twice, is reported.
+    const writing = onConflict === 'replace' ? 'replace' : 'create';
+    const mode: WriteMode = this.#options.mode === 'dry-run' ? 'try' : writing;
     const databases = listFileDatabases(files, target);
     const totalBytes = files.reduce((sum, file) => sum + file.valueBytes, 0);
     const clients = new TargetClients(target);
@@ -148,11 +144,12 @@ export class RdbLoader {
         listOwners(target, database).map(async (node, index) => {
           const client = clients.list(database)[index];
           assert(client !== undefined);
-          const pipeline = new RestorePipeline(
-            node,
-            client,
-            await fetchDumpFormat(client, this.#scratchKey),
-          );
+          const format = await fetchDumpFormat(client, this.#scratchKey);
+          const pipeline = new RestorePipeline(node, client, {
+            format,
+            mode,
+            scratchPrefix: mode === 'try' ? this.#scratchKey : '',
+          });
           this.#pipelines.push(pipeline);
           if (database === 0)
             for (const slot of listSlots(getSlotRanges(node))) this.#bySlot[slot] = pipeline;
@@ -163,11 +160,11 @@ export class RdbLoader {
       this.#masters.push(...(await open(0)));
       for (const database of databases) {
         const to = getTargetDatabase(target, database);
-        const same = [...this.#routes.values()].find((route) => route.to === to);
-        this.#routes.set(
-          database,
-          same ?? { to, pipeline: to === 0 ? undefined : (await open(to))[0] },
-        );
+        const same = Object.values(this.#routes).find((route) => route.to === to);
+        this.#routes[database] = same ?? {
+          to,
+          pipeline: to === 0 ? undefined : (await open(to))[0],
+        };
       }
       this.#rankSources(files, databases);
       for (const file of files) await this.#loadFile(file, totalBytes);
@@ -193,31 +190,49 @@ export class RdbLoader {
   }
 
   async #loadFile(file: CheckedFile, totalBytes: number): Promise<void> {
-    const { signal, mode, clock, onLibrary, onBatch, onProgress } = this.#options;
+    const {
+      signal,
+      mode,
+      clock,
+      onLibrary,
+      onBatch,
+      onProgress,
+      batchesInFlightMax = 1,
+    } = this.#options;
     const libraries: Uint8Array[] = [];
-    const onItem = (item: RdbFileItem): void => {
-      if (item.type === 'function') onLibrary?.(item.library);
-      if (item.type === 'function' && mode === 'write') libraries.push(item.library);
-      if (item.type !== 'key') return;
+    const addLibrary = (code: Buffer): void => {
+      onLibrary?.(code);
+      if (mode === 'write') libraries.push(code);
+    };
+    let now = Date.now() + clock.clockOffsetMs;
+    const hasMoves = this.#resolver.neededKeys.length > 0;
+    const onKey = (item: FileKey): void => {
       this.#doneBytes += item.entry.valueEnd - item.entry.valueStart;
       if (!file.includes(item)) return;
-      if (hasExpired(item, clock.clockOffsetMs)) this.#count('expiredKeys', item);
-      else if (!this.#resolver.hold(file.path, item, () => copyValue(item)))
+      if (hasExpired(item, now)) this.#count('expiredKeys', item);
+      else if (!hasMoves || !this.#hold(file.path, item))
         this.#addKey(item, file.path, file.isTrusted);
     };
-    // The servers execute one batch while the next is being read.
-    let inFlight: Promise<unknown> = Promise.resolve();
-    await visitItems(file, signal, onItem, async () => {
-      await inFlight;
+    // The servers execute batches while the next is being read.
+    const inFlight: Promise<unknown>[] = [];
+    const afterBatch = async (): Promise<void> => {
+      if (inFlight.length === batchesInFlightMax) await inFlight.shift();
+      now = Date.now() + clock.clockOffsetMs;
       await onBatch?.();
       for (const library of libraries.splice(0)) await this.#loadLibrary(library, file.path);
-      inFlight = Promise.all(this.#pipelines.map((pipeline) => this.#flush(pipeline, file.path)));
-      inFlight.catch(() => undefined);
+      const sent = Promise.all(this.#pipelines.map((pipeline) => this.#flush(pipeline, file.path)));
+      sent.catch(() => undefined);
+      inFlight.push(sent);
       onProgress?.({ doneBytes: this.#doneBytes, totalBytes });
-    });
-    await inFlight;
+    };
+    await visitFile(file.path, signal, { onKey, onLibrary: addLibrary, afterBatch });
+    await Promise.all(inFlight);
     for (const key of file.resolved)
       if (!this.#resolver.hold(file.path, key, () => key)) await this.#loadResolved(key);
+  }
+
+  #hold(path: string, item: FileKey): boolean {
+    return this.#resolver.hold(path, item, () => copyValue(item));
   }
 
   async #loadResolved(key: ResolvedKey): Promise<void> {
@@ -235,45 +250,33 @@ export class RdbLoader {
   }
 
   /** Returns the pipeline of the key's master. */
-  #addKey(item: RdbKey | ResolvedKey, path: string, isTrusted: boolean): RestorePipeline {
-    const { target, onConflict, mode, rejected, duplicates, onKey } = this.#options;
-    const { key: name, database } = item;
-    const isRead = 'entry' in item;
-    const nameSlot = isRead
-      ? target.placement.getSlot(item.entry.keyBytes, item.entry.keyStart, item.entry.keyEnd)
-      : target.placement.getLatin1Slot(name);
-    const { to, pipeline = this.#bySlot[nameSlot] } = this.#getRoute(item);
+  #addKey(item: FileKey | ResolvedKey, path: string, isTrusted: boolean): RestorePipeline {
+    const { target, mode, rejected, duplicates, onKey } = this.#options;
+    const { database } = item;
+    const isRead = item instanceof FileKey;
+    const route = this.#routes[database];
+    assert(route !== undefined);
+    const { to } = route;
+    const slot = isRead
+      ? item.getSlot(target.placement, to)
+      : target.placement.getKeySlot(toKeyBytes(item.key), to);
+    const pipeline = route.pipeline ?? this.#bySlot[slot];
     assert(pipeline !== undefined);
     if (duplicates !== null) {
       const source = this.#sources.get(path)?.[database];
       assert(source !== undefined);
-      if (!duplicates.add(to, name, source)) return pipeline;
+      if (!duplicates.add(to, item.key, source)) return pipeline;
     }
-    const slot = to === 0 ? nameSlot : getDatabaseSlot(to);
     if (onKey?.({ item, slot, client: pipeline.client }) === false || mode === 'read')
       return pipeline;
-    let problem: string | null = null;
-    if (mode === 'dry-run') {
-      // A plain string has no structure that a server could reject.
-      const isSafe = isRead && (isTrusted || item.entry.plainStringStart !== -1);
-      if (isSafe && isPortableValue(item.entry)) return pipeline;
-      const payload = isRead ? item.entry.dump() : item.payload;
-      problem = pipeline.addRestore(item, payload, this.#scratchKey, 1, false);
-    } else if (rejected === null || rejected.size === 0 || !rejected.has(formatId(item))) {
-      // Without REPLACE, a key that a client has written, or that is in a file twice, is an error.
-      const isReplacing = onConflict === 'replace';
-      problem = isRead
-        ? pipeline.add(item, name, Math.max(0, item.entry.expiresAt), isReplacing)
-        : pipeline.addRestore(item, item.payload, name, Math.max(0, item.expiresAt), isReplacing);
-    }
+    const isOmitted =
+      mode === 'dry-run'
+        ? isRead && (isTrusted ? isPortableValue(item.entry) : isAlwaysAccepted(item.entry))
+        : rejected !== null && rejected.size > 0 && rejected.has(formatId(item));
+    if (isOmitted) return pipeline;
+    const problem = isRead ? pipeline.writes.add(item) : pipeline.writes.addDump(item);
     if (problem !== null && !this.#leaveOut(item, problem)) throw new AdminError('IMPORT', problem);
     return pipeline;
-  }
-
-  #getRoute({ database }: ClientKey): Route {
-    const route = this.#routes.get(database);
-    assert(route !== undefined);
-    return route;
   }
 
   /** Returns `false` if a value that the cluster rejects is an error. */

@@ -33,6 +33,8 @@ export interface Master extends ServerUsage, Pick<MasterMemory, 'address' | 'slo
   readonly backlogFreeBytes: number;
 }
 
+/** A server needs no extra buffer to receive a value up to this size. */
+export const SMALL_VALUE_BYTES: number = 32 * 1024;
 /** The shares of its free memory that a plan may take, and at which writing stops, if a master would evict its own keys. */
 const FREE_SHARE = { planned: 0.9, written: 0.95 };
 const ADVICE = 'Increase maxmemory or add shards. To try anyway, pass --force';

@@ -15,7 +15,6 @@ import {
   createLeftOut,
   isInternalKey,
   isPortableValue,
-  readRdbFile,
 } from '@undermoon/migration/internal';
 import { openReplicationStream, type RdbEntry } from '@undermoon/replication-stream';
 import { hasSlot, type KeyPlacement } from '@undermoon/slots';
@@ -23,6 +22,8 @@ import { toClientDatabase } from '@undermoon/slots/internal';
 
 import type { Mark } from '../archive/layout.ts';
 import { BackupError } from '../errors.ts';
+import { FileKey } from '../import/file-key.ts';
+import { readContents } from '../import/rdb-contents.ts';
 import { KeyFile, type Output } from './key-file.ts';
 import { KeyStats, type CountedKey } from './key-stats.ts';
 import { createFileError } from '../replay/private-directory.ts';
@@ -44,11 +45,18 @@ interface CopyOptions {
 }
 
 /** A key of the scratch server whose value is being read. */
-interface CurrentKey extends CountedKey {
-  readonly isInternal: boolean;
+class CurrentKey extends FileKey implements CountedKey {
+  slot = 0;
+  expiresAt = -1;
+  /** True if it is kept to resolve moves, instead of being written. */
+  isHeld = false;
   /** The value so far, if it cannot be written before it is complete. */
-  readonly parts: Buffer[] | null;
-  bytes: number;
+  parts: Buffer[] | null = null;
+  bytes = 0;
+
+  get type(): number {
+    return this.entry.type;
+  }
 }
 
 const RESTORE_BYTES_MAX = 512 * 1024 * 1024;
@@ -97,13 +105,15 @@ export class KeyCopier {
     await server.call('CONFIG', 'SET', 'rdbcompression', this.#output.isForImport ? 'no' : 'yes');
     const now = Date.now() + (this.#options.clockOffsetMs ?? 0);
     let current: CurrentKey | null = null;
+    let isSelected = false;
     let isComplete = false;
     const onEntry = (entry: RdbEntry): void => {
+      if (current?.entry !== entry) current = new CurrentKey(entry);
       if (entry.isFirst) {
         this.#options.signal?.throwIfAborted();
-        current = this.#selectKey(entry, mark, now);
+        isSelected = this.#selectKey(current, mark, now);
       }
-      if (current !== null) this.#copyPart(file, current, entry);
+      if (isSelected) this.#copyPart(file, current, entry);
     };
     const stream = openReplicationStream({
       path: server.socketPath,
@@ -163,53 +173,47 @@ export class KeyCopier {
     return this.#keys.has(database, Buffer.from(key, 'latin1'));
   }
 
-  /** Returns `null` unless the key belongs in the file, or is needed to resolve moves. */
-  #selectKey(entry: RdbEntry, mark: Mark, now: number): CurrentKey | null {
-    const { keyBytes, keyStart, keyEnd } = entry;
+  /** Checks whether a key belongs in the file or is needed to resolve moves, and if so, fills in `current`. */
+  #selectKey(current: CurrentKey, mark: Mark, now: number): boolean {
+    const { entry } = current;
     let { expiresAt } = entry;
     const database = toClientDatabase(entry.database);
-    if (database === null) return null;
-    const slot = this.#keys.placement.getKeySlot(keyBytes, database, keyStart, keyEnd);
-    if (!hasSlot(mark.slots, slot)) return null;
-    const key = keyBytes.toString('latin1', keyStart, keyEnd);
-    const kind = isInternalKey(key) ? classifyInternalKey(entry.database, key) : null;
-    if (kind === 'bookkeeping') return null;
-    const isInternal = kind !== null && !this.#includesInternalKeys;
-    if (isInternal && kind === 'moving' && !this.#keys.hasMoves(slot)) return null;
-    const isMatch = this.#keys.take(database, keyBytes, keyStart, keyEnd);
-    if (!isInternal && !isMatch) return null;
+    if (database === null) return false;
+    current.database = database;
+    const { placement } = this.#keys;
+    const slot = current.getSlot(placement);
+    if (!hasSlot(mark.slots, slot)) return false;
+    const kind = current.isInternal ? classifyInternalKey(entry.database, current.key) : null;
+    if (kind === 'bookkeeping') return false;
+    const isHeld = kind !== null && !this.#includesInternalKeys;
+    if (isHeld && kind === 'moving' && !this.#keys.hasMoves(slot)) return false;
+    const isMatch = this.#keys.take(database, entry.keyBytes, entry.keyStart, entry.keyEnd);
+    if (!isHeld && !isMatch) return false;
     const hadExpired = expiresAt !== -1 && expiresAt <= mark.serverTime;
     if (expiresAt !== -1 && this.#options.ttl === 'remaining') expiresAt += now - mark.serverTime;
     if (hadExpired || (expiresAt !== -1 && expiresAt <= now)) {
       if (isMatch) this.stats.addExpired(database);
-      return null;
+      return false;
     }
-    if (isInternal && kind === 'other') {
-      this.#internalKeys.push({ origin: ORIGIN, database, key, value: null });
-      return null;
+    if (isHeld && kind === 'other') {
+      this.#internalKeys.push({ origin: ORIGIN, database, key: current.key, value: null });
+      return false;
     }
-    const isBuffered = isInternal || (this.#output.isForImport && !entry.isLast);
-    return {
-      database,
-      key,
-      slot:
-        this.#targetPlacement === this.#keys.placement
-          ? slot
-          : this.#targetPlacement.getKeySlot(keyBytes, database, keyStart, keyEnd),
-      type: entry.type,
-      expiresAt,
-      isInternal,
-      parts: isBuffered ? [] : null,
-      bytes: 0,
-    };
+    current.slot =
+      this.#targetPlacement === placement ? slot : current.getSlot(this.#targetPlacement);
+    current.expiresAt = expiresAt;
+    current.isHeld = isHeld;
+    current.parts = isHeld || (this.#output.isForImport && !entry.isLast) ? [] : null;
+    current.bytes = 0;
+    return true;
   }
 
   #copyPart(file: KeyFile, current: CurrentKey, entry: RdbEntry): void {
-    const { parts, expiresAt } = current;
+    const { parts, database, expiresAt } = current;
     current.bytes += entry.valueEnd - entry.valueStart;
     const isOversized = current.bytes > (this.#options.valueBytesMax ?? RESTORE_BYTES_MAX);
     if (parts === null) {
-      if (entry.isFirst) file.writeKey(entry, current, expiresAt);
+      if (entry.isFirst) file.writer.copyKey(entry, database, expiresAt);
       file.writer.writeValue(entry);
       this.#hasOversizedValue ||= isOversized;
       if (entry.isLast)
@@ -219,7 +223,7 @@ export class KeyCopier {
     if (isOversized) parts.length = 0;
     else parts.push(Buffer.from(entry.valueBytes.subarray(entry.valueStart, entry.valueEnd)));
     if (!entry.isLast) return;
-    if (current.isInternal) {
+    if (current.isHeld) {
       // Only the type and the value of this payload are read, so its footer can stay empty.
       const payload = Buffer.concat([
         Buffer.of(entry.type),
@@ -233,7 +237,7 @@ export class KeyCopier {
         'its value exceeds 512 MiB. Export it, load the file into a Redis server, and copy it from there with "undermoon import"';
       this.#leftOut.push(createLeftOut(current, reason));
     } else {
-      file.writeKey(entry, current, expiresAt);
+      file.writer.copyKey(entry, database, expiresAt);
       for (const part of parts) file.writeBytes(part);
       this.stats.add(current, current.bytes, false);
     }
@@ -246,26 +250,25 @@ export class KeyCopier {
     try {
       await rename(this.#output.file, earlier);
       const file = (this.#file = new KeyFile(this.#output, this.#file.version));
-      for await (const items of readRdbFile(earlier, this.#targetPlacement)) {
-        if (this.#options.signal?.aborted)
-          throw new BackupError('INTERRUPTED', 'the operation was aborted');
-        for (const item of items) {
-          if (item.type === 'function') file.writer.writeFunction(item.library);
-          if (item.type !== 'key') continue;
-          const { entry } = item;
-          const { expiresAt } = entry;
+      await readContents(earlier, {
+        onLibrary: (code) => file.writer.writeFunction(code),
+        onKey: (item) => {
+          const { entry, database, key, keyLength } = item;
+          const { type, expiresAt } = entry;
           if (resolver.hold(ORIGIN, item, () => ({ payload: entry.dump(), expiresAt }))) {
-            this.stats.remove(
-              { ...item, type: entry.type, expiresAt },
-              entry.valueEnd - entry.valueStart,
-            );
-            continue;
+            const slot = item.getSlot(this.#targetPlacement);
+            const counted = { database, key, keyLength, slot, type, expiresAt };
+            return this.stats.remove(counted, entry.valueEnd - entry.valueStart);
           }
-          file.writer.writeKey(entry, entry.database, entry.key().toString('latin1'), expiresAt);
+          file.writer.copyKey(entry, entry.database, expiresAt);
           file.writer.writeValue(entry);
-        }
-        await file.drain();
-      }
+        },
+        afterBatch: async () => {
+          if (this.#options.signal?.aborted)
+            throw new BackupError('INTERRUPTED', 'the operation was aborted');
+          await file.drain();
+        },
+      });
       await rm(earlier);
       return file;
     } catch (cause) {
@@ -279,7 +282,7 @@ export class KeyCopier {
     const slot = getSlot(this.#targetPlacement, key);
     file.writeKey({ type }, key, key.expiresAt);
     file.writeBytes(value);
-    this.stats.add({ ...key, slot, type }, value.length, false);
+    this.stats.add({ ...key, keyLength: key.key.length, slot, type }, value.length, false);
   }
 }
 

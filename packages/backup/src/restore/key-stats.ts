@@ -3,13 +3,13 @@ import type { ClientKey } from '@undermoon/migration';
 
 import { SLOT_COUNT } from '@undermoon/slots';
 import { toServerDatabase } from '@undermoon/slots/internal';
-import { getOrCreate } from '@undermoon/runtime';
 
 import type { MemoryEstimate } from '../import/planned-import.ts';
 import type { RdbSummary } from '../import/rdb-files.ts';
 import type { ScratchServer } from '../replay/scratch-server.ts';
 
 export interface CountedKey extends ClientKey {
+  readonly keyLength: number;
   readonly slot: number;
   /** The RDB type of its value. */
   readonly type: number;
@@ -51,7 +51,8 @@ const getRatio = ({ sampleMemory, sampleWeight }: SizeClass): number =>
 export class KeyStats {
   readonly databases: Map<number, DatabaseCounts> = new Map();
   libraries = 0;
-  readonly #classes = new Map<number, SizeClass>();
+  /** By `getClassId`. */
+  readonly #classes = Array.from<SizeClass | undefined>({ length: getClassId(256, 0) });
   readonly #slotOverheads = new Float64Array(SLOT_COUNT);
   /** The samples that are still to be measured. */
   readonly #samples: { key: ClientKey; weight: number; sizeClass: SizeClass }[] = [];
@@ -63,7 +64,8 @@ export class KeyStats {
     const sizeClass = this.#count(key, valueBytes, 1);
     if (sizeClass.sampleCount >= SAMPLES_PER_CLASS) return;
     sizeClass.sampleCount += 1;
-    this.#samples.push({ key, weight: KEY_BYTES + key.key.length + valueBytes, sizeClass });
+    const weight = KEY_BYTES + key.keyLength + valueBytes;
+    this.#samples.push({ key: { database: key.database, key: key.key }, weight, sizeClass });
   }
 
   remove(key: CountedKey, valueBytes: number): void {
@@ -98,7 +100,7 @@ export class KeyStats {
 
   estimateMemory(): MemoryEstimate {
     let bySlot = this.#slotOverheads;
-    for (const one of this.#classes.values())
+    for (const one of this.#classes.filter((each) => each !== undefined))
       bySlot = bySlot.map((bytes, slot) => bytes + getRatio(one) * (one.slotWeights[slot] ?? 0));
     return {
       bySlot,
@@ -109,7 +111,7 @@ export class KeyStats {
 
   #count(key: CountedKey, valueBytes: number, sign: 1 | -1): SizeClass {
     const { slot } = key;
-    const bytes = key.key.length + valueBytes;
+    const bytes = key.keyLength + valueBytes;
     const counts = this.#getCounts(key.database);
     counts.keys += sign;
     counts.bytes += sign * bytes;
@@ -129,9 +131,11 @@ export class KeyStats {
   }
 
   #getClass(type: number, bytes: number): SizeClass {
-    return getOrCreate(this.#classes, getClassId(type, bytes), () => {
-      const slotWeights = new Float64Array(SLOT_COUNT);
-      return { slotWeights, sampleCount: 0, sampleWeight: 0, sampleMemory: 0 };
+    return (this.#classes[getClassId(type, bytes)] ??= {
+      slotWeights: new Float64Array(SLOT_COUNT),
+      sampleCount: 0,
+      sampleWeight: 0,
+      sampleMemory: 0,
     });
   }
 }
