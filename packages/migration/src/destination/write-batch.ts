@@ -1,13 +1,14 @@
 import type { Buffer } from 'node:buffer';
-import { createView } from '../protocol/key-frames.ts';
+import { copyText, createView, encodeText } from '../protocol/key-frames.ts';
 import type { BatchValues } from '../source/read-batch.ts';
 
 /** Maximum size of a command, excluding its key and value. */
 const COMMAND_BYTES_MAX = 96;
 const SET = '*3\r\n$3\r\nSET\r\n';
-const SET_EXPIRING = '*5\r\n$3\r\nSET\r\n';
-const RESTORE = '*6\r\n$7\r\nRESTORE\r\n';
-const RESTORE_TAIL = '$7\r\nREPLACE\r\n$6\r\nABSTTL\r\n';
+const SET_EXPIRING = encodeText('*5\r\n$3\r\nSET\r\n');
+const RESTORE = encodeText('*6\r\n$7\r\nRESTORE\r\n');
+const RESTORE_TAIL = encodeText('$7\r\nREPLACE\r\n$6\r\nABSTTL\r\n');
+const NO_EXPIRY = encodeText('$1\r\n0\r\n');
 
 /** Encoded commands for the destination. */
 export interface WriteFrame {
@@ -79,7 +80,7 @@ class Output {
   }
 
   set(index: number, expiry: number): void {
-    this.#text(SET_EXPIRING);
+    this.#constant(SET_EXPIRING);
     this.#key(index);
     this.#value(index);
     this.#text(`$4\r\nPXAT\r\n$${String(expiry).length}\r\n${expiry}\r\n`);
@@ -97,12 +98,12 @@ class Output {
   }
 
   restore(index: number, expiry: number): void {
-    const when = String(Math.max(expiry, 0));
-    this.#text(RESTORE);
+    this.#constant(RESTORE);
     this.#key(index);
-    this.#text(`$${when.length}\r\n${when}\r\n`);
+    if (expiry <= 0) this.#constant(NO_EXPIRY);
+    else this.#text(`$${String(expiry).length}\r\n${expiry}\r\n`);
     this.#value(index);
-    this.#text(RESTORE_TAIL);
+    this.#constant(RESTORE_TAIL);
     this.commands += 1;
   }
 
@@ -121,6 +122,10 @@ class Output {
     const end = this.#values.ends[index] ?? 0;
     this.bytes.copyWithin(this.at, start + this.#shift, end + this.#shift);
     this.at += end - start;
+  }
+
+  #constant(text: DataView): void {
+    this.at = copyText(text, this.#view, this.at);
   }
 
   #text(text: string): void {

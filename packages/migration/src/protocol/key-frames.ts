@@ -86,6 +86,24 @@ export class KeyFrames implements Batch {
     return copyFrame(this.#view, this.getStart(index), this.ends[index] ?? 0, target, at);
   }
 
+  /** Writes one command per key to `target` at offset `at`, each `head` and then the key. Returns the end offset. */
+  writeCommands(head: DataView, target: DataView, at: number): number {
+    let end = at;
+    for (let i = 0; i < this.count; i++) end = this.copyTo(i, target, copyText(head, target, end));
+    return end;
+  }
+
+  /** Like `writeCommands`, for a command such as MGET, each of which gets up to `keysMax` keys. */
+  writeMultiKeyCommands(name: string, keysMax: number, target: Buffer, at: number): number {
+    let end = at;
+    for (let from = 0; from < this.count; from += keysMax) {
+      const to = Math.min(from + keysMax, this.count);
+      end += target.write(`*${to - from + 1}\r\n$${name.length}\r\n${name}\r\n`, end, 'latin1');
+      end += this.bytes.copy(target, end, this.getStart(from), this.getStart(to));
+    }
+    return end;
+  }
+
   addKey(key: string): void {
     const header = `$${key.length}\r\n`;
     let at = this.#reserve(header.length + key.length + 2);
@@ -110,6 +128,16 @@ export class KeyFrames implements Batch {
 
 export function createView({ buffer, byteOffset, byteLength }: Uint8Array): DataView {
   return new DataView(buffer, byteOffset, byteLength);
+}
+
+/** Encodes a constant part of a command, of at least four bytes, for `copyText`. */
+export function encodeText(text: string): DataView {
+  return createView(Buffer.from(text, 'latin1'));
+}
+
+/** Copies the result of `encodeText` to `target` at offset `at`, and returns the end offset. */
+export function copyText(text: DataView, target: DataView, at: number): number {
+  return copyFrame(text, 0, text.byteLength, target, at);
 }
 
 /**

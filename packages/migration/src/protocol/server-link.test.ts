@@ -70,3 +70,19 @@ it.each([
     expect(buffers.size).toBeLessThanOrEqual(buffersMax);
   },
 );
+
+it('passes the skipped replies with their positions, and still reports an error among them', async () => {
+  const { link, socket } = await connect();
+  const seen: string[] = [];
+  const ended = new Promise((resolve) => {
+    link.send(Buffer.from('PING\r\n'.repeat(4)), () => resolve('no error'), {
+      skipped: 3,
+      onSkipped: (bytes, start, index) =>
+        seen.push(`${index}${bytes.toString('latin1', start, start + 2)}`),
+      expected: { pattern: /^NOPERM/, onError: (_, index) => resolve(index) },
+    });
+  });
+  socket.write(':7\r\n-NOPERM no\r\n:8\r\n:9\r\n');
+  expect(await ended).toBe(1);
+  expect(seen).toEqual(['0:7', '2:8']);
+});

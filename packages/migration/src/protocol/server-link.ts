@@ -74,6 +74,8 @@ export interface ExpectedErrors {
 export interface SendOptions {
   /** Number of replies to ignore before the last one, such as those to MULTI. An error among them fails the request. */
   readonly skipped?: number;
+  /** Receives each of those replies that is no error, with its position. A retry passes them again. */
+  readonly onSkipped?: (bytes: Buffer, start: number, index: number) => void;
   /** A lower `replyBytesMax`. */
   readonly bytesMax?: number | undefined;
   readonly expected?: ExpectedErrors;
@@ -423,7 +425,10 @@ export class ServerLink {
     }
     const index = pending.replyCount++;
     if (bytes[start] === MINUS) pending.firstError ??= { text: readErrorText(bytes, start), index };
-    if (index < (pending.options.skipped ?? 0)) return;
+    if (index < (pending.options.skipped ?? 0)) {
+      if (bytes[start] !== MINUS) pending.options.onSkipped?.(bytes, start, index);
+      return;
+    }
     // Otherwise the request's buffers would survive until a full garbage collection.
     this.#pending[this.#firstPending++] = undefined;
     this.#options.server.gate?.leave();

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import type { KeyFrames } from '../protocol/key-frames.ts';
+import { createView, encodeText, type KeyFrames } from '../protocol/key-frames.ts';
 import { readRole, ReplyReader } from '../protocol/reply-reader.ts';
 
 export interface ReadPlan {
@@ -11,7 +11,7 @@ export interface ReadPlan {
    */
   readonly expiry: 'none' | 'at' | 'in';
   /** Maximum number of keys per MGET. */
-  readonly mgetKeys: number;
+  readonly keysPerCommand: number;
 }
 
 /** `MULTI`, `ROLE`, the read commands, and `EXEC`. */
@@ -42,11 +42,12 @@ export type ReadError = { readonly error: 'replica' | 'expiring' };
 const HEAD = '*1\r\n$5\r\nMULTI\r\n*1\r\n$4\r\nROLE\r\n';
 const KEYSPACE = '*2\r\n$4\r\nINFO\r\n$8\r\nkeyspace\r\n';
 const TIME = '*1\r\n$4\r\nTIME\r\n';
-const EXPIRETIME = '*2\r\n$11\r\nPEXPIRETIME\r\n';
-const TTL = '*2\r\n$4\r\nPTTL\r\n';
-const DUMP = '*2\r\n$4\r\nDUMP\r\n';
+const EXPIRETIME = encodeText('*2\r\n$11\r\nPEXPIRETIME\r\n');
+const TTL = encodeText('*2\r\n$4\r\nPTTL\r\n');
+const DUMP = encodeText('*2\r\n$4\r\nDUMP\r\n');
+const MEMORY_USAGE = encodeText('*3\r\n$6\r\nMEMORY\r\n$5\r\nUSAGE\r\n');
 const EXEC = '*1\r\n$4\r\nEXEC\r\n';
-const ITEM_BYTES_MAX = EXPIRETIME.length;
+const ITEM_BYTES_MAX = EXPIRETIME.byteLength;
 const EXPIRES = /^db0:.*\bexpires=([1-9])/m;
 /** The range of RDB types for hashes with field TTLs (Redis 7.4, Valkey 9). */
 const EXPIRING_HASH_MIN = 22;
@@ -55,32 +56,30 @@ const STREAM_TYPES: ReadonlySet<number> = new Set([15, 19, 21]);
 const MINUS = 45;
 const CR = 13;
 
+/** Builds one MEMORY USAGE per key. */
+export function buildSizeRead(frames: KeyFrames): Buffer {
+  const request = Buffer.allocUnsafe(frames.end + frames.count * MEMORY_USAGE.byteLength);
+  frames.writeCommands(MEMORY_USAGE, createView(request), 0);
+  return request;
+}
+
 /** Builds the transaction that reads the keys at a single replication offset. */
 export function buildBatchRead(frames: KeyFrames, plan: ReadPlan): ReadTransaction {
-  const { count, end, bytes } = frames;
-  const reads = plan.form === 'strings' ? Math.ceil(count / plan.mgetKeys) : count;
+  const { count, end } = frames;
+  const reads = plan.form === 'strings' ? Math.ceil(count / plan.keysPerCommand) : count;
   const expiryBytes = plan.expiry === 'none' ? 0 : end + count * ITEM_BYTES_MAX;
   // Size the buffer tightly: oversized buffers make garbage collection the dominant cost.
   const request = Buffer.allocUnsafe(end + reads * ITEM_BYTES_MAX + expiryBytes + 256);
   let at = request.write(HEAD, 0, 'latin1');
-  const each = (command: string): void => {
-    for (let i = 0; i < count; i++) {
-      at += request.write(command, at, 'latin1');
-      at += bytes.copy(request, at, frames.getStart(i), frames.ends[i]);
-    }
-  };
+  const view = createView(request);
   const extraCommand = plan.expiry === 'at' ? '' : plan.expiry === 'in' ? TIME : KEYSPACE;
   at += request.write(extraCommand, at, 'latin1');
-  if (plan.form === 'strings') {
-    for (let from = 0; from < count; from += plan.mgetKeys) {
-      const keys = Math.min(plan.mgetKeys, count - from);
-      at += request.write(`*${keys + 1}\r\n$4\r\nMGET\r\n`, at, 'latin1');
-      at += bytes.copy(request, at, frames.getStart(from), frames.ends[from + keys - 1]);
-    }
-  } else {
-    each(DUMP);
-  }
-  if (plan.expiry !== 'none') each(plan.expiry === 'at' ? EXPIRETIME : TTL);
+  at =
+    plan.form === 'strings'
+      ? frames.writeMultiKeyCommands('MGET', plan.keysPerCommand, request, at)
+      : frames.writeCommands(DUMP, view, at);
+  if (plan.expiry !== 'none')
+    at = frames.writeCommands(plan.expiry === 'at' ? EXPIRETIME : TTL, view, at);
   at += request.write(EXEC, at, 'latin1');
   const skipped = 2 + (extraCommand === '' ? 0 : 1) + reads + (plan.expiry === 'none' ? 0 : count);
   return { frame: request.subarray(0, at), skipped };
@@ -107,7 +106,7 @@ export function readBatch(
   const starts = new Int32Array(count);
   const ends = new Int32Array(count);
   for (let i = 0; i < count; i++) {
-    if (plan.form === 'strings' && i % plan.mgetKeys === 0 && reply.isArray) reply.header();
+    if (plan.form === 'strings' && i % plan.keysPerCommand === 0 && reply.isArray) reply.header();
     const from = reply.at;
     reply.skip();
     const isNull = bytes[from + 1] === MINUS;
@@ -139,5 +138,9 @@ function isExpiringHash(bytes: Buffer, at: number): boolean {
 
 /** Returns the RDB type of the DUMP payload at `at`, or -1 for a missing value. */
 function getDumpType(bytes: Buffer, at: number): number {
-  return at < 0 ? -1 : (bytes[bytes.indexOf(CR, at) + 2] ?? 0);
+  if (at < 0) return -1;
+  // The header has only a few digits, so this beats the native `indexOf`.
+  let end = at;
+  while (bytes[end] !== CR) end++;
+  return bytes[end + 2] ?? 0;
 }

@@ -10,8 +10,8 @@ export interface SourceInfo {
   readonly isLikeRedis: boolean;
   /** True for a Redis Cluster node, where a transaction can read only one slot. */
   readonly isCluster: boolean;
-  /** Optimal number of keys per MGET. */
-  readonly mgetKeys: number;
+  /** Optimal number of keys per MGET or UNLINK. */
+  readonly keysPerCommand: number;
   /** Number of keys at the start of the transfer. */
   readonly keysTotal: number;
 }
@@ -21,7 +21,7 @@ export interface SourceInfo {
  * rest. Other servers do better with fewer, larger commands.
  */
 const PREFETCHED_KEYS = 16;
-const MGET_KEYS_MAX = 1024;
+const COMMAND_KEYS_MAX = 1024;
 
 /** Queries the source's properties. If the connection is lost, the promise never settles. */
 export async function fetchSourceInfo(link: ServerLink): Promise<SourceInfo> {
@@ -31,7 +31,7 @@ export async function fetchSourceInfo(link: ServerLink): Promise<SourceInfo> {
     capabilities: parseCapabilities(info),
     isLikeRedis: isLikeRedis(info),
     isCluster: /^(redis|server)_mode:cluster/m.test(info),
-    mgetKeys: info.includes('valkey_version:') ? PREFETCHED_KEYS : MGET_KEYS_MAX,
+    keysPerCommand: info.includes('valkey_version:') ? PREFETCHED_KEYS : COMMAND_KEYS_MAX,
     keysTotal: Number(size.slice(1)),
   };
 }

@@ -1,10 +1,10 @@
 import { Buffer } from 'node:buffer';
-import { encodeCommand } from '@undermoon/resp';
 import { quoteKey, UNAVAILABLE_ERROR } from '../protocol/error-replies.ts';
 import { KeyFrames } from '../protocol/key-frames.ts';
 import { ScannedKeys } from './scanned-keys.ts';
 import {
   buildBatchRead,
+  buildSizeRead,
   listStreams,
   readBatch,
   type BatchValues,
@@ -235,26 +235,27 @@ export class SourceReader {
    * server.
    */
   #requestSizes(frames: KeyFrames): void {
-    const { link } = this.#options;
     this.#batchesInFlight += 1;
-    const { count } = frames;
-    const sizes = Array.from({ length: count }, () => 0);
-    let pendingCount = count;
-    const onReply = (): void => {
-      if (--pendingCount > 0) return;
+    const sizes = new Float64Array(frames.count);
+    const skipped = frames.count - 1;
+    const onSize = (bytes: Buffer, start: number, index: number): void => {
+      sizes[index] = new ReplyReader(bytes, start).integer();
+    };
+    const onDone = (): void => {
       this.#batchesInFlight -= 1;
       this.#requestDumps(frames, sizes);
     };
+    const onReply = (bytes: Buffer, start: number): void => {
+      onSize(bytes, start, skipped);
+      onDone();
+    };
     // The size only decides how a value is read. Without it DUMP is tried, and a reply that is too large is dropped.
-    const options = { expected: { pattern: UNAVAILABLE_ERROR, onError: onReply } };
-    for (let i = 0; i < count; i++) {
-      const request = encodeCommand(['MEMORY', 'USAGE', Buffer.from(frames.key(i), 'latin1')]);
-      const callback = (bytes: Buffer, start: number): void => {
-        sizes[i] = new ReplyReader(bytes, start).integer();
-        onReply();
-      };
-      link.send(request, callback, options);
-    }
+    const expected = { pattern: UNAVAILABLE_ERROR, onError: onDone };
+    this.#options.link.send(buildSizeRead(frames), onReply, {
+      skipped,
+      onSkipped: onSize,
+      expected,
+    });
   }
 
   /**
@@ -269,7 +270,7 @@ export class SourceReader {
   }
 
   /** Reads values of known sizes with DUMP, and postpones those that do not fit in one request. */
-  #requestDumps(frames: KeyFrames, sizes: readonly number[]): void {
+  #requestDumps(frames: KeyFrames, sizes: Float64Array): void {
     const { valueBytesMax } = this.#options;
     const total = sizes.reduce((sum, size) => sum + size, 0);
     if (total <= Math.min(valueBytesMax, DUMP_BYTES_MAX)) {
@@ -306,7 +307,7 @@ export class SourceReader {
   }
 
   #requestBatch(frames: KeyFrames, form: ReadPlan['form']): void {
-    const plan = { form, expiry: this.#expiry, mgetKeys: this.#options.mgetKeys };
+    const plan = { form, expiry: this.#expiry, keysPerCommand: this.#options.keysPerCommand };
     this.#options.onLookups(frames.count * (plan.expiry === 'none' ? 1 : 2));
     this.#batchesInFlight += 1;
     const callback = (bytes: Buffer, start: number): void => {

@@ -10,6 +10,7 @@ import type { ScanPartition } from '../source/scan-partitions.ts';
 import { fetchSourceInfo } from '../source/source-info.ts';
 import { ScannedKeys } from '../source/scanned-keys.ts';
 import type { KeyFrames } from '../protocol/key-frames.ts';
+import { ReplyReader } from '../protocol/reply-reader.ts';
 import { PACE_MIN } from '../pacing/transfer-pace.ts';
 import { validatePlacement } from '../protocol/key-selector.ts';
 import { DEFAULT_TRANSFER_LIMITS } from '../transfer-types.ts';
@@ -55,6 +56,7 @@ const OPTION_NAMES = {
   clock: 0,
 } satisfies Record<keyof SweepOptions, 0>;
 const KEYS_MAX = 200;
+const COMMAND_HEAD_BYTES_MAX = 32;
 const PAGE_KEYS = 512;
 /** The most pages in flight. Clients wait for all of them, so there is only one per multiple of the minimum pace. */
 const PAGES_MAX = 8;
@@ -81,6 +83,7 @@ class Sweep implements SlotSweep {
   readonly #rate: RateController;
   #isPaced = false;
   #resume: () => void = () => undefined;
+  #keysPerCommand = KEYS_MAX;
   #keysListed = 0;
   #keysDeleted = 0;
   #isStopped = false;
@@ -137,7 +140,8 @@ class Sweep implements SlotSweep {
     for (const [serverDatabase, isSelected] of [[first, isSwept] as const, ...others]) {
       const lack = await selectDatabase(this.#link, serverDatabase);
       if (lack !== null) return err('REFUSED', lack);
-      const { isLikeRedis, keysTotal } = await fetchSourceInfo(this.#link);
+      const { isLikeRedis, keysTotal, keysPerCommand } = await fetchSourceInfo(this.#link);
+      this.#keysPerCommand = keysPerCommand;
       if (keysTotal >= PACED_KEYS_MIN && !this.#isPaced) {
         this.#isPaced = true;
         void this.#rate.run();
@@ -180,9 +184,21 @@ class Sweep implements SlotSweep {
     await Promise.all(batches.map((batch) => this.#delete(batch)));
   }
 
-  async #delete({ count, bytes, end }: KeyFrames): Promise<void> {
-    const head = Buffer.from(`*${count + 1}\r\n$6\r\n${TAGGED_COMMANDS.sweepKeys}\r\n`);
-    const reply = await this.#link.request(Buffer.concat([head, bytes.subarray(0, end)]));
-    this.#keysDeleted += Number(reply.slice(1));
+  #delete(frames: KeyFrames): Promise<void> {
+    const keysMax = this.#keysPerCommand;
+    const commands = Math.ceil(frames.count / keysMax);
+    const request = Buffer.allocUnsafe(frames.end + commands * COMMAND_HEAD_BYTES_MAX);
+    const end = frames.writeMultiKeyCommands(TAGGED_COMMANDS.sweepKeys, keysMax, request, 0);
+    const onCount = (bytes: Buffer, start: number): void => {
+      this.#keysDeleted += new ReplyReader(bytes, start).integer();
+    };
+    const options = { skipped: commands - 1, onSkipped: onCount };
+    return new Promise((resolve) => {
+      const onReply = (bytes: Buffer, start: number): void => {
+        onCount(bytes, start);
+        resolve();
+      };
+      this.#link.send(request.subarray(0, end), onReply, options);
+    });
   }
 }
