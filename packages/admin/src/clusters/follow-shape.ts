@@ -15,6 +15,8 @@ import { findBlocker, MAINTENANCE_EXEMPTIONS } from '../status/judge/health.ts';
 import { isUnused, type Snapshot } from '../status/snapshot.ts';
 
 const POLL_INTERVAL_MS = 250;
+/** The interval right after a cleanup, which is normally the last step. It then grows back. */
+const FINAL_POLL_INTERVAL_MS = 25;
 /** How long the servers may take to be ready once the broker has finished. It leaves time for a failover. */
 const READY_WAIT_MS = 60_000;
 /** This machine may lack access to a process or a replica port. The broker's record that the change is complete then has to suffice. */
@@ -47,13 +49,17 @@ export function followShape(
   let migrationCount = 0;
   let deadline = Infinity;
   return withMonitor(context, async (monitor) => {
-    for (; ; await sleep(POLL_INTERVAL_MS, signal)) {
+    for (let intervalMs = POLL_INTERVAL_MS; ; await sleep(intervalMs, signal)) {
       const status = requireShape(await query(() => broker.clusterInfo(cluster)));
       const { phase, desiredShards, desiredReplicas } = status;
       if (desiredShards !== target.shards || desiredReplicas !== target.replicas) {
         throw new AdminError('MIGRATION_CANCELLED', 'the change was cancelled or replaced');
       }
       if (!isDeepEqual(status, previous)) emit({ type: 'shape', status });
+      const isCleanupNew = phase === 'cleanup' && previous?.phase !== phase;
+      intervalMs = isCleanupNew
+        ? FINAL_POLL_INTERVAL_MS
+        : Math.min(1.5 * intervalMs, POLL_INTERVAL_MS);
       previous = status;
       if (phase === 'migrating') migrationCount += await followMigrations(context);
       if (phase === 'cleanup') await followCleanup(context);

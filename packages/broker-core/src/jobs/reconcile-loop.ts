@@ -17,6 +17,8 @@ interface ReconcileOptions extends LoopOptions {
 /** The interval right after a change. It is short, because coordinators push new metadata within milliseconds. */
 const INTERVAL_MS_MIN = 50;
 const INTERVAL_MS_MAX = 1000;
+/** The longest interval while migrated keys are being deleted. Only a round notices the end of that. */
+const CLEANUP_INTERVAL_MS_MAX = 200;
 /**
  * How long a change waits for a cleanup that deletes no key. Proxies start deleting within seconds, and do not pause.
  * Those of the remaining shards keep trying afterwards.
@@ -56,7 +58,7 @@ export class ReconcileLoop {
   }
 
   async #runRound(): Promise<void> {
-    const { runner, logger, isActive } = this.#options;
+    const { runner, logger, clock, isActive } = this.#options;
     this.#cancel = null;
     this.#state = 'running';
     this.#intervalMs = Math.min(1.5 * this.#intervalMs, INTERVAL_MS_MAX);
@@ -74,6 +76,9 @@ export class ReconcileLoop {
     );
     if (this.#state !== 'running') return;
     this.#state = 'idle';
+    const now = clock.monotonicMs();
+    if (this.#cleanups.values().some(({ since }) => now - since <= STALL_MS_MAX))
+      this.#intervalMs = Math.min(this.#intervalMs, CLEANUP_INTERVAL_MS_MAX);
     if (clusters.length > 0 || runner.state !== state) this.#schedule();
   }
 
