@@ -25,7 +25,9 @@ export interface MigrationContext extends ServerAccess {
   readonly deadlines: MemberDeadlines;
   /** Lists the replicas that the metadata assigns to a local master. */
   listReplicas(server: NodeAddress): readonly NodeAddress[];
-  /** Lists those of them that the broker may consider in sync. It is empty for a solo or unmanaged master. */
+  /** Lists the proxies of those replicas. Returns `null` if the server's role is not known. */
+  listReplicaProxies(server: NodeAddress): readonly NodeAddress[] | null;
+  /** Lists those replicas that the broker may consider in sync. It is empty for a solo or unmanaged master. */
   listNeededReplicas(server: NodeAddress): readonly NodeAddress[];
   /** Checks whether this master has a permit to serve. Without one, another server may have taken its place. */
   isServing(server: NodeAddress): boolean;

@@ -40,6 +40,7 @@ export interface SlotMigratorOptions extends ServerAccess {
   /** Lists the local servers that are configured as masters, including those without slots. */
   readonly masters: () => readonly NodeAddress[];
   readonly listReplicas: MigrationContext['listReplicas'];
+  readonly listReplicaProxies: MigrationContext['listReplicaProxies'];
   readonly listNeededReplicas: MigrationContext['listNeededReplicas'];
   /** Returns the version for a master's commit markers, or `null` if it gets none. */
   readonly getMarkerVersion: (server: NodeAddress) => number | null;
