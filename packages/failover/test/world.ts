@@ -28,6 +28,7 @@ export interface ProxyModel {
   /** Repeated in heartbeats until metadata confirms them. */
   requests: readonly SyncRequest[];
   servers: () => readonly ServerHealth[];
+  incomingMigration?: 'running' | 'finished';
 }
 
 /** Network faults. `drop` and `duplicate` are probabilities from 0 to 1. */
@@ -280,9 +281,10 @@ export class World {
     if (effect.kind === 'probe') {
       if (model.mode === 'rejecting')
         return { kind: 'probe-rejected', id, address, message: 'NOAUTH' };
-      const { bootId, requests } = model;
+      const { bootId, requests, incomingMigration } = model;
       const fields = { leaseEpoch: epoch(model.leaseEpoch), requests, servers: model.servers() };
-      const heartbeat = bootId === null ? null : createHeartbeat({ bootId, ...fields });
+      const heartbeat =
+        bootId === null ? null : createHeartbeat({ bootId, incomingMigration, ...fields });
       return { kind: 'probe-succeeded', id, address, heartbeat };
     }
     if (effect.kind === 'inspect') {

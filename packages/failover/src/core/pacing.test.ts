@@ -81,6 +81,20 @@ test('a proxy whose heartbeat changes is inspected without the long pause', () =
   expect(world.notices('epoch-ahead')).toMatchObject([{ notice: { address: A } }]);
 });
 
+test('an idle coordinator sleeps through the copy of a migration, and wakes up at its end', () => {
+  const { world, coordinator } = createIdleWorld();
+  world.proxy(A).incomingMigration = 'running';
+  world.run(5000);
+  world.log.length = 0;
+  world.run(10_000);
+  expect(count(world, { kind: 'probe', address: A })).toBe(10);
+  world.log.length = 0;
+  world.proxy(A).incomingMigration = 'finished';
+  world.run(200);
+  expect(coordinator.state.pacing.isIdle).toBe(false);
+  expect(count(world, { kind: 'inspect', address: A })).toBeGreaterThan(0);
+});
+
 test('routine replies have the same result together as one by one', () => {
   const { state: idle } = createIdleWorld().coordinator;
   const moment = { at: idle.pacing.nextTickAt, draw: 0.5 };

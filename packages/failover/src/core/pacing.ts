@@ -66,7 +66,8 @@ function isRepetition({ detector }: CoordinatorState, { address, heartbeat }: Pr
     (!heartbeat.isTakingOver &&
       heartbeat.requests.length === 0 &&
       heartbeat.userRequest === undefined &&
-      heartbeat.incomingMigration === undefined &&
+      // A copy can take hours, and its end changes the heartbeat.
+      heartbeat.incomingMigration !== 'finished' &&
       heartbeat.servers.every(({ problem }) => problem === null))
   );
 }

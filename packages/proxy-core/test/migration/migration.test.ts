@@ -41,6 +41,21 @@ test.each([1, 3])('migrates slots to another proxy with %i event loops', async (
   );
 });
 
+test('ends the watch of an idle coordinator once a migration can be committed', async () => {
+  fixture = await MigrationFixture.start(2);
+  await fixture.sendMetadata(['0-16383', null]);
+  const move = { range: '8192-16383', from: 0, to: 1, epoch: 2 };
+  await fixture.sendMetadata(['0-8191', null], [move], [1]);
+  const fetchHeartbeat = async (): Promise<string> =>
+    String(getReplyValue(await fixture.query(1, 'UMCTL', 'HEARTBEAT')));
+  let heartbeat = await fetchHeartbeat();
+  expect(heartbeat).toContain('running');
+  await fixture.sendMetadata(['0-8191', null], [move], [0]);
+  for (; !heartbeat.includes('finished'); heartbeat = await fetchHeartbeat()) {
+    expect(await fixture.query(1, 'UMCTL', 'WATCH', heartbeat)).toMatchObject({ value: 1 });
+  }
+});
+
 test('lists a new proxy in CLUSTER SLOTS of every other, before the broker has committed', async () => {
   fixture = await MigrationFixture.start(4);
   await fixture.sendMetadata(['0-8191', '8192-16383', null, null]);

@@ -51,6 +51,8 @@ export interface MigrationContext extends ServerAccess {
   syncDisk(server: NodeAddress): Promise<boolean>;
   /** Publishes the routing table again, after a change in which slots are served or blocked, or have leftover keys. */
   onRoutes(): void;
+  /** Called when the broker can commit a migration to this proxy. */
+  onFinished(): void;
   /**
    * Kills the server's connections from earlier transfers and sweeps, so that none of their commands can execute
    * late.

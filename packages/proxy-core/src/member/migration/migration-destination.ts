@@ -442,8 +442,8 @@ export class MigrationDestination {
     const isSynced = await this.#context.syncDisk(this.end.meta.dstNodeAddress);
     if (this.#isStopped || this.#ownership !== 'owner' || run !== this.#run) return;
     this.#isSafe = isSynced;
-    if (!isSynced)
-      this.#cancelTimer = this.#context.clock.after(RETRY_MS, () => void this.#watchDisk(run));
+    if (isSynced) this.#context.onFinished();
+    else this.#cancelTimer = this.#context.clock.after(RETRY_MS, () => void this.#watchDisk(run));
   }
 }
 

@@ -47,6 +47,7 @@ export interface SlotMigratorOptions extends ServerAccess {
   readonly isServing: MigrationContext['isServing'];
   /** Called when the routing that results from migrations has changed. */
   readonly onRoutes: () => void;
+  readonly onFinished: MigrationContext['onFinished'];
 }
 
 /**
