@@ -28,6 +28,8 @@ const EPOCH_POLL_MS = 25;
 interface Target {
   readonly ranges: SlotRanges;
   dueAt: number;
+  /** A busy server gets the whole period, so that its clients can follow their redirects undisturbed. */
+  readonly busyDueAt: number;
 }
 
 /**
@@ -151,13 +153,13 @@ export class Leftovers {
     if (left.length === 0) return true;
     const now = this.#context.clock.monotonicMs();
     if (this.#target === null || !equalRanges(this.#target.ranges, left)) {
-      this.#target = { ranges: left, dueAt: now + GRACE_MS };
+      this.#target = { ranges: left, dueAt: now + GRACE_MS, busyDueAt: now + GRACE_MS };
       void this.#shortenGrace(this.#target);
     }
     const target = this.#target;
     const isNeeded = (): boolean => this.#target === target;
     if (now < target.dueAt) return false;
-    return (await this.#deleteKeys(left, isNeeded)) && isNeeded() && forget(left);
+    return (await this.#deleteKeys(target, isNeeded)) && isNeeded() && forget(left);
   }
 
   /** Ends the grace period early if the proxies of all replicas confirm that they have the metadata. Never rejects. */
@@ -193,12 +195,13 @@ export class Leftovers {
   }
 
   /** Resolves to true if the sweep has completed. Old transfers are ended first, so that they cannot add keys again. */
-  async #deleteKeys(ranges: SlotRanges, isNeeded: () => boolean): Promise<boolean> {
-    const { logger } = this.#context;
+  async #deleteKeys({ ranges, busyDueAt }: Target, isNeeded: () => boolean): Promise<boolean> {
+    const { logger, clock } = this.#context;
     const node = this.#server;
     if (!(await this.#context.endTransfers(node)) || !isNeeded()) return false;
+    const busyDelayMs = Math.max(0, busyDueAt - clock.monotonicMs());
     // A sweep without a ticket belongs to no transfer, so the next transfer to this server ends it.
-    this.#sweep = this.#context.sweep(node, { ranges, isNeeded, ticket: null });
+    this.#sweep = this.#context.sweep(node, { ranges, isNeeded, ticket: null, busyDelayMs });
     const result = await this.#sweep.done;
     this.#deletedCount += this.#sweep.progress.keysDeleted;
     this.#sweep = null;

@@ -17,6 +17,8 @@ export interface Sweep {
    * transfer ends the sweep.
    */
   readonly ticket: string | null;
+  /** See `SweepOptions`. */
+  readonly busyDelayMs?: number;
 }
 
 /** The services shared by all migrations of a proxy. */

@@ -348,7 +348,7 @@ export class SlotMigrator {
   }
 
   /** Starts a scan that deletes a server's keys in the given slots. */
-  #sweep(address: NodeAddress, { ranges, isNeeded, ticket }: Sweep): SlotSweep {
+  #sweep(address: NodeAddress, { ranges, isNeeded, ticket, busyDelayMs = 0 }: Sweep): SlotSweep {
     const { clock, servers } = this.#options;
     const marks = new Uint8Array(SLOT_COUNT);
     for (const [start, end] of ranges) marks.fill(1, start, end + 1);
@@ -358,6 +358,7 @@ export class SlotMigrator {
       isSwept: (slot) => marks[slot] === 1 && isNeeded(),
       // Each client database other than 0 belongs to one slot, and is deleted with it.
       includesDatabases: true,
+      busyDelayMs,
       // `endTransfers` finds the connection by this name.
       name: `um-copy-${ticket ?? 'leftovers'}`,
       clock,
