@@ -1,8 +1,9 @@
 // Forms batches of operations, each of which commits as one transaction. A key that many clients want then costs
 // latency but not throughput: whatever waits for it goes together once it is free.
 //
-// The operations of a batch share one fate, so those of different clients must all need the same shards, or one key. A
-// batch that is slow keeps nobody waiting here, and one that meets a stuck key falls apart.
+// The operations of a batch share one fate, so those of different clients must need the same shards, or wait for each
+// other anyway. A pipeline counts as a whole. A batch that is slow keeps nobody waiting here, and one that meets a stuck
+// key falls apart.
 //
 // Invariant: a client's operations run in their order. They are in one batch, or the later waits for the earlier's reply.
 import { getOrCreate, requireDefined } from '@undermoon/runtime';
@@ -37,14 +38,25 @@ interface Batch {
   isStarted: boolean;
   /** True if it is first tried without locks. It then has the operations of one client. */
   isSnapshot: boolean;
-  /** The shards that each of its operations needs, or `null` if they differ or do not matter. */
+  /** The shards that each of its clients needs, or `null` if they differ or do not matter. */
   shards: string | null;
+  /** The shards that any of them needs. */
+  allShards: ReadonlySet<number>;
   /** The keys that all of its operations have, or `null` before they were needed. */
   sharedKeys: ReadonlySet<string> | null;
   hasSeveralClients: boolean;
   /** How its operations need each of their keys, or `null` before that was needed. */
   modes: Map<string, LendMode> | null;
 }
+
+/** What a client's operations in the queue need together. */
+interface Needs {
+  readonly shards: Set<number>;
+  name: string | undefined;
+  commandCount: number;
+}
+
+const NO_NEEDS: Needs = { shards: new Set(), name: '', commandCount: 0 };
 
 /** A batch that has started. */
 interface Running {
@@ -131,8 +143,10 @@ export class Scheduler implements TurnFlush {
 
   /** Returns the batches that can start now. The other operations go back into the queue. */
   #formBatches(queue: readonly Operation[]): Batch[] {
-    const counts = new Map<Client, number>();
-    for (const { client } of queue) counts.set(client, (counts.get(client) ?? 0) + 1);
+    const { context } = this.#coordinator;
+    const isSnapshot = (operation: Operation): boolean => mayReadSnapshot(context, operation);
+    // Reads without locks share a batch only with writes.
+    const needs = queue.every(isSnapshot) ? null : listNeeds(queue, getShards(context.table));
     const formed: Batch[] = [];
     /** Unrelated operations on the same shards share a batch too, which saves messages. */
     const byShards = new Map<string, Batch>();
@@ -141,29 +155,51 @@ export class Scheduler implements TurnFlush {
     const wanted = new Set<string>();
     for (const operation of queue) {
       const { client } = operation;
-      const own = this.#describe(operation);
-      const related = waiting.has(client) ? 'wait' : this.#findRelated(operation, wanted);
-      const mayShare =
-        !own.isSnapshot && queue.length > 1 && counts.get(client) === 1 && related === null;
-      const name = mayShare ? `${own.kind} ${operation.isRead} ${own.home} ${own.shards}` : null;
-      let batch = related ?? (name === null ? undefined : byShards.get(name));
-      if (
-        related === null &&
-        (batch === undefined || (batch !== 'wait' && !canJoin(batch, own, operation)))
-      ) {
-        formed.push((batch = { ...own, commandCount: 0, bytes: 0 }));
-        if (name !== null) byShards.set(name, batch);
-      } else if (batch === undefined || batch === 'wait' || !canJoin(batch, own, operation)) {
-        if (!waiting.has(client) && this.#isPassed(operation, related))
-          for (const key of operation.commands.flatMap(({ keys }) => keys)) wanted.add(key);
+      if (waiting.has(client)) {
+        this.#queue.push(operation);
+        this.#checkWatch(operation, 'wait');
+        continue;
+      }
+      const related = this.#findRelated(operation, wanted);
+      const batch =
+        related === 'wait' || related?.isStarted === true
+          ? null
+          : this.#place(operation, related, needs?.get(client) ?? NO_NEEDS, byShards);
+      if (batch === null) {
+        if (this.#isPassed(operation, related))
+          for (const key of listKeys(operation)) wanted.add(key);
         waiting.add(client);
         this.#queue.push(operation);
         this.#checkWatch(operation, related);
-        continue;
-      }
-      this.#join(batch, operation, own);
+      } else if (batch.operations.length === 1) formed.push(batch);
     }
     return formed;
+  }
+
+  /** Adds an operation to the related batch, or else to one for its shards. Returns `null` if it must wait. */
+  #place(
+    operation: Operation,
+    related: Batch | null,
+    needs: Needs,
+    byShards: Map<string, Batch>,
+  ): Batch | null {
+    const own = this.#describe(operation, needs);
+    const isShared = related === null && !own.isSnapshot;
+    const name = isShared ? `${own.kind} ${operation.isRead} ${own.home} ${own.shards}` : '';
+    let batch = related ?? byShards.get(name);
+    if (related !== null) {
+      if (!sharesFate(related, own, operation) || !canJoin(related, own, operation)) return null;
+    } else if (
+      batch?.shards !== own.shards ||
+      // The rest of a pipeline would have to wait for its start.
+      batch.commandCount + needs.commandCount > COMMANDS_MAX ||
+      !canJoin(batch, own, operation)
+    ) {
+      batch = { ...own, commandCount: 0, bytes: 0 };
+      if (isShared) byShards.set(name, batch);
+    }
+    this.#join(requireDefined(batch), operation, own);
+    return requireDefined(batch);
   }
 
   /** Ends an operation that waits if the batch before it has changed a watched key. Its rivals all find out at once. */
@@ -182,11 +218,11 @@ export class Scheduler implements TurnFlush {
     return getOrCreate(this.#firstAwaited, operation, () => related) !== related;
   }
 
-  #describe(operation: Operation): Batch {
+  #describe(operation: Operation, needs: Needs): Batch {
     const { commands, database, protocol, hasScripts, user, watched, inputs } = operation;
     const { context } = this.#coordinator;
     const shards = getShards(context.table);
-    const isSnapshot = mayReadSnapshot(context, operation);
+    const isSnapshot = needs === NO_NEEDS || mayReadSnapshot(context, operation);
     const whole = isSnapshot ? undefined : commands.find((command) => needsHome(command, shards));
     return {
       operations: [],
@@ -199,7 +235,10 @@ export class Scheduler implements TurnFlush {
       bytes: commands.reduce((sum, { bytes }) => sum + bytes.length, 0),
       isStarted: false,
       isSnapshot,
-      shards: isSnapshot ? null : nameShards(operation, shards),
+      shards: isSnapshot
+        ? null
+        : (needs.name ??= [...needs.shards].toSorted((a, b) => a - b).join()),
+      allShards: needs.shards,
       sharedKeys: null,
       hasSeveralClients: false,
       modes: null,
@@ -231,7 +270,10 @@ export class Scheduler implements TurnFlush {
     const [first = operation] = batch.operations;
     batch.isSnapshot &&= own.isSnapshot;
     batch.hasSeveralClients ||= first.client !== client;
-    if (batch.shards !== own.shards) batch.shards = null;
+    if (batch.shards !== own.shards) {
+      batch.shards = null;
+      batch.allShards = batch.allShards.union(own.allShards);
+    }
     batch.sharedKeys &&= batch.sharedKeys.intersection(listKeys(operation));
     if (batch.modes !== null)
       for (const [key, mode] of listLendModes(commands)) batch.modes.set(key, mode);
@@ -289,26 +331,27 @@ export class Scheduler implements TurnFlush {
   }
 }
 
-function nameShards({ commands }: Operation, shards: Int16Array): string {
-  const used: number[] = [];
-  for (const { slots } of commands) {
-    for (const slot of slots) {
-      const shard = requireDefined(shards[slot]);
-      if (!used.includes(shard)) used.push(shard);
-    }
+function listNeeds(queue: readonly Operation[], shards: Int16Array): Map<Client, Needs> {
+  const all = new Map<Client, Needs>();
+  const create = (): Needs => ({ shards: new Set(), name: undefined, commandCount: 0 });
+  for (const { client, commands } of queue) {
+    const needs = getOrCreate(all, client, create);
+    needs.commandCount += commands.length;
+    for (const { slots } of commands)
+      for (const slot of slots) needs.shards.add(shards[slot] ?? -1);
   }
-  return used.toSorted((a, b) => a - b).join();
+  return all;
 }
 
 function listKeys({ commands }: Operation): Set<string> {
   return new Set(commands.flatMap(({ keys }) => keys));
 }
 
-/** Checks whether an operation would be stuck anyway if the batch is. */
+/** Checks whether the operations of a batch would be stuck anyway if one that has to follow it is. */
 function sharesFate(batch: Batch, own: Batch, operation: Operation): boolean {
   const [first = operation] = batch.operations;
-  if (own.shards !== null && batch.shards === own.shards) return true;
   if (!batch.hasSeveralClients && first.client === operation.client) return true;
+  if (own.allShards.isSubsetOf(batch.allShards)) return true;
   batch.sharedKeys ??= batch.operations.map(listKeys).reduce((a, b) => a.intersection(b));
   return !batch.sharedKeys.isDisjointFrom(listKeys(operation));
 }
@@ -323,12 +366,11 @@ function forcesCopy(batch: Batch, own: Batch, { commands }: Operation): boolean 
 }
 
 function canJoin(batch: Batch, own: Batch, operation: Operation): boolean {
-  if (batch.isStarted || own.kind === null || batch.kind !== own.kind) return false;
+  if (own.kind === null || batch.kind !== own.kind) return false;
   if (batch.home >= 0 && own.home >= 0 && batch.home !== own.home) return false;
   return (
     batch.commandCount + own.commandCount <= COMMANDS_MAX &&
     batch.bytes + own.bytes <= BYTES_MAX &&
-    sharesFate(batch, own, operation) &&
     !forcesCopy(batch, own, operation)
   );
 }
