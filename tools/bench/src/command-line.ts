@@ -211,7 +211,7 @@ pnpm bench compare --base REF [--json] [--quick] [--rounds N] [--only NAME]... [
 pnpm bench guard [--only NAME]...
   Counts the proxy's instructions and system calls per request with valgrind, also on a busy machine, and compares
   them with those of the commit in tools/bench/baseline.json, or in UNDERMOON_BENCH_BASE.
-  --only NAME  workloads with this name or prefix, such as cluster, standalone or upstream-get (repeatable)
+  --only NAME  workloads with this name or prefix, such as cluster, eight-shards or upstream-get (repeatable)
   Exits with 0 for no regression, 1 for a regression, and 77 (skipped) if it could not judge.
 
 pnpm bench allocation [--json] [--quick] [--only NAME]... [--where] [--no-build]

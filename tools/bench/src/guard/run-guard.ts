@@ -62,7 +62,10 @@ async function measureCheckout(
   workloads: readonly GuardWorkload[],
 ): Promise<Costs> {
   const subjects = Map.groupBy(workloads, ({ subject }) => subject);
-  buildPrograms(folder, subjects.has('cluster'));
+  buildPrograms(
+    folder,
+    workloads.some(({ subject }) => subject !== 'upstream'),
+  );
   const measuring = Array.from(subjects.values(), (own) => runWorker(folder, own));
   await Promise.allSettled(measuring);
   return Object.fromEntries((await Promise.all(measuring)).flatMap((one) => Object.entries(one)));

@@ -11,6 +11,7 @@ import { parsePort } from '../masters.ts';
 import { MIX_SHARDS } from '../mix/mix-rows.ts';
 import { proxyFile } from '../programs.ts';
 import { startUndermoon } from '../proxy-target.ts';
+import { sendRedisCommand } from '../redis-command.ts';
 import { preload, startRedisInstance } from '../redis-target.ts';
 import { importClusterTools } from '../shard-target.ts';
 import { PRELOADED } from '../workloads.ts';
@@ -32,6 +33,8 @@ interface Hook {
   readPid(): number;
 }
 
+const SHARDS = 3;
+const MANY_SHARDS = 8;
 const KEY_COUNT = 1000;
 const KEYS = Array.from({ length: KEY_COUNT }, (_, i) => `v64:${`${i}`.padStart(12, '0')}`);
 /** A proxy under callgrind is slow to start, and more so on a busy machine. */
@@ -55,18 +58,20 @@ export function startSubject(
     GUARD_VALGRIND: requireDefined(findInPath('valgrind') ?? undefined),
   };
   const hook = { env, readPid: () => Number(readFileSync(pidFile, 'latin1')) };
-  return (name === 'cluster' ? startMember : startUpstream)(checkout, hook, stack);
+  if (name === 'upstream') return startUpstream(checkout, hook, stack);
+  return startMember(checkout, name === 'eight-shards' ? MANY_SHARDS : SHARDS, hook, stack);
 }
 
 async function startMember(
   checkout: string,
+  shards: number,
   hook: Hook,
   stack: AsyncDisposableStack,
 ): Promise<Subject> {
   const { startCluster, untilHealthy } = await importClusterTools(checkout);
   const timeout = { failure_timeout_ms: PATIENCE_MS };
   const cluster = await startCluster({
-    shards: 3,
+    shards,
     replicas: 1,
     spareProxies: 0,
     preset: 'production',
@@ -89,6 +94,10 @@ async function startMember(
   const masters = nodes.filter(({ slots }) => slots.length > 0);
   for (const { address } of masters)
     await preload(parsePort(address), KEY_COUNT, PRELOADED.slice(0, 1));
+  const standalonePort = parsePort(proxy.standaloneAddress);
+  // The first command across shards may have to wait for one of them, which takes a timer.
+  if (shards === MANY_SHARDS)
+    await sendRedisCommand(standalonePort, 'MSET', ...KEYS.flatMap((key) => [`first:${key}`, '']));
   await untilHealthy(cluster, PATIENCE_MS);
   const own = masters.find(({ proxyAddress }) => proxyAddress === proxy.address);
   const ranges = requireDefined(own).slots.flatMap((one) => one.ranges);
@@ -99,7 +108,7 @@ async function startMember(
     pid: proxy.pid,
     peerPids: dataPlane.filter((one) => one !== proxy).map(({ pid }) => pid),
     port: proxy.port,
-    standalonePort: parsePort(proxy.standaloneAddress),
+    standalonePort,
     keys: KEYS,
     ownKeys: KEYS.filter((key) => hasSlot(ranges, keySlot(key))),
   };
