@@ -1,6 +1,5 @@
 // Runs every write command of a server on values with short timers, and restores the result after those have elapsed.
 import { Buffer } from 'node:buffer';
-import { readRdbFile } from '@undermoon/migration/internal';
 
 import { openReplicationStream } from '@undermoon/replication-stream';
 import {
@@ -10,7 +9,6 @@ import {
   parseInfo,
   type RespValue,
 } from '@undermoon/resp';
-import { KeyPlacement } from '@undermoon/slots';
 import {
   chooseSeed,
   findRedis7,
@@ -27,6 +25,7 @@ import {
   type SeededRandom,
   type ValueChooser,
 } from '@undermoon/testkit';
+import { readContents } from '../src/import/rdb-contents.ts';
 import { describe, expect, it } from 'vitest';
 
 import { exportBackup } from '../src/index.ts';
@@ -293,15 +292,13 @@ describe.for([
     await untilElapsed(TIMER_MAX_MS);
     expect((await exportBackup({ ...options, allowEmpty: true })).leftOut).toEqual([]);
     const restores: Command[] = [];
-    for await (const items of readRdbFile(options.file, new KeyPlacement([]))) {
-      for (const item of items) {
-        if (item.type !== 'key') continue;
-        const { database, key, entry } = item;
+    await readContents(options.file, {
+      onKey({ database, key, entry }) {
         // MOVE and COPY also write to other databases.
         restores.push(['SELECT', `${database}`]);
         restores.push(['RESTORE', key, `${Math.max(0, entry.expiresAt)}`, entry.dump(), 'ABSTTL']);
-      }
-    }
+      },
+    });
     restores.push(['SELECT', '0']);
     const restored = await runAll(target, restores);
     expect(restores.filter((_, i) => toPlain(restored[i]) !== 'OK').map(([, key]) => key)).toEqual(

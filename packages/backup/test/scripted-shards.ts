@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
-import { readRdbFile } from '@undermoon/migration/internal';
-import { KeyPlacement, type SlotRanges } from '@undermoon/slots';
+import type { SlotRanges } from '@undermoon/slots';
 import { findEngine } from '@undermoon/testkit';
 
+import { readContents } from '../src/import/rdb-contents.ts';
 import { formatPartName, type Timeline } from '../src/archive/layout.ts';
 import { exportBackup, searchLog, type ExportOptions, type LogEntry } from '../src/index.ts';
 import type { ScriptedArchive, ScriptedTimeline } from './scripted-archive.ts';
@@ -46,13 +46,12 @@ export async function exportStrings(
     const { plan, leftOut } = await exportBackup({ ...archive.options, engine, file, ...options });
     const values: Record<string, string> = {};
     const expiries: Record<string, number> = {};
-    for await (const items of readRdbFile(file, new KeyPlacement([]))) {
-      for (const item of items) {
-        if (item.type !== 'key') continue;
-        values[item.key] = String(item.entry.string());
-        if (item.entry.expiresAt !== -1) expiries[item.key] = item.entry.expiresAt;
-      }
-    }
+    await readContents(file, {
+      onKey({ key, entry }) {
+        values[key] = String(entry.string());
+        if (entry.expiresAt !== -1) expiries[key] = entry.expiresAt;
+      },
+    });
     return { values, expiries, problems: [...plan.warnings, ...leftOut.map((one) => one.message)] };
   } finally {
     rmSync(tempDir, { recursive: true });

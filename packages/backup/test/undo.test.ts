@@ -4,10 +4,9 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 
 import { RECORD_KEY, TAGGED_COMMANDS } from '@undermoon/cluster-meta';
-import { readRdbFile } from '@undermoon/migration/internal';
 import { encodeCommand } from '@undermoon/resp';
-import { KeyPlacement } from '@undermoon/slots';
 import { findEngine } from '@undermoon/testkit';
+import { readContents } from '../src/import/rdb-contents.ts';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
 
 import { ALL_SLOTS } from '../src/archive/rounds.ts';
@@ -59,16 +58,14 @@ async function exportKeys(options: Partial<ExportOptions>): Promise<string[]> {
     onWarning: (message) => warnings.push(message),
   });
   warnings.push(...report.plan.warnings, ...report.leftOut.map(({ message }) => message));
-  const keys = [];
-  for await (const items of readRdbFile(file, new KeyPlacement([]))) {
-    for (const item of items) {
-      if (item.type !== 'key') keys.push(item.type);
-      else
-        keys.push(
-          `${item.database} ${item.key}=${item.entry.dump().toString('latin1').slice(2, -10)}`,
-        );
-    }
-  }
+  const keys: string[] = [];
+  await readContents(file, {
+    onKey: ({ database, key, entry }) =>
+      keys.push(`${database} ${key}=${entry.dump().toString('latin1').slice(2, -10)}`),
+    onInternalKey: () => keys.push('internal'),
+    onLibrary: () => keys.push('function'),
+    onTransaction: () => keys.push('transaction'),
+  });
   return keys.toSorted();
 }
 

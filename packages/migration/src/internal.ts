@@ -23,7 +23,6 @@ export {
 export type { TransactionInfo, TransactionState } from './protocol/transaction-record.ts';
 export type { MigrationRecord, RecordEntry } from './protocol/migration-record.ts';
 export { hasSameElements, INTERNAL_KEYS_MAX, JOURNAL_BYTES_MAX } from './import/move-resolver.ts';
-export { buildRestorePayload, isPortableValue, readRdbFile } from './import/rdb-file.ts';
-export type { RdbFileItem } from './import/rdb-file.ts';
+export { buildRestorePayload, isPortableValue } from './import/restore-payload.ts';
 export { isNoopWrite } from './ordering/stream-effect.ts';
 export { MARK_CHANNEL_PREFIX, TAGGED_COMMANDS, WITNESS_PREFIX } from '@undermoon/cluster-meta';
