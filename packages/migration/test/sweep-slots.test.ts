@@ -1,4 +1,3 @@
-import { getReplyText } from '@undermoon/resp';
 import { systemClock } from '@undermoon/runtime/node';
 import { KeyPlacement } from '@undermoon/slots';
 import { keySlot, RawClient, startRedis } from '@undermoon/testkit';
@@ -21,8 +20,6 @@ it.each([8192, 16_380])(
       server: { address: redis.address },
       placement: new KeyPlacement([]),
       isSwept,
-      // The server has no clients, so this must have no effect.
-      busyDelayMs: 3_600_000,
       name: 'sweep',
       clock: systemClock,
     });
@@ -30,31 +27,6 @@ it.each([8192, 16_380])(
     expect(await client.command('EXISTS', ...kept)).toMatchObject({ value: kept.length });
   },
 );
-
-it('deletes nothing from a busy server during the delay', async () => {
-  await using redis = await startRedis();
-  await using client = await RawClient.connect(redis.address);
-  await client.command('EVAL', "for n = 1, 10000 do redis.call('SET', n, '') end", '0');
-  const runLoad = (): Promise<unknown> =>
-    client.command('EVAL', "for n = 1, 5000 do redis.call('PING') end", '0');
-  const fetchStats = async (): Promise<string | null> => {
-    await runLoad();
-    return getReplyText(await client.command('INFO', 'stats'));
-  };
-  await expect.poll(fetchStats).toMatch(/instantaneous_ops_per_sec:\d{4}/);
-  const startedAt = performance.now();
-  await using sweep = sweepSlots({
-    server: { address: redis.address },
-    placement: new KeyPlacement([]),
-    isSwept: () => true,
-    busyDelayMs: 500,
-    name: 'sweep',
-    clock: systemClock,
-  });
-  while (sweep.progress.keysListed === 0) await runLoad();
-  expect(performance.now() - startedAt).toBeGreaterThanOrEqual(500);
-  expect(await sweep.done).toEqual({ ok: true, value: 10_000 });
-});
 
 it("deletes a key with a rule's prefix only with the slot of that prefix", async () => {
   await using redis = await startRedis();

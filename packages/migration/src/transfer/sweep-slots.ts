@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { TAGGED_COMMANDS } from '@undermoon/cluster-meta';
-import { type Clock, err, ok, type Outcome, rejectUnknownOptions, sleep } from '@undermoon/runtime';
+import { type Clock, err, ok, type Outcome, rejectUnknownOptions } from '@undermoon/runtime';
 import { getDatabaseSlot, listDatabasesInSlots, toServerDatabase } from '@undermoon/slots/internal';
 import { parseInfo } from '@undermoon/resp';
 import type { KeyPlacement } from '@undermoon/slots';
@@ -32,8 +32,6 @@ export interface SweepOptions {
   readonly database?: number;
   /** Also deletes the client databases of an undermoon cluster that belong to the selected slots. Default: false. */
   readonly includesDatabases?: boolean;
-  /** For this many milliseconds, a sweep that is paced for the server's clients deletes nothing. Default: 0. */
-  readonly busyDelayMs?: number;
   /** The name of the connection in CLIENT LIST. */
   readonly name: string;
   readonly clock: Clock;
@@ -54,14 +52,12 @@ const OPTION_NAMES = {
   isSwept: 0,
   database: 0,
   includesDatabases: 0,
-  busyDelayMs: 0,
   name: 0,
   clock: 0,
 } satisfies Record<keyof SweepOptions, 0>;
 const KEYS_MAX = 200;
 const COMMAND_HEAD_BYTES_MAX = 32;
 const PAGE_KEYS = 512;
-const BUSY_POLL_MS = 50;
 /** The most pages in flight. Clients wait for all of them, so there is only one per multiple of the minimum pace. */
 const PAGES_MAX = 8;
 /** A smaller database is swept in less time than it takes to measure the load. */
@@ -85,8 +81,6 @@ class Sweep implements SlotSweep {
   readonly #options: SweepOptions;
   readonly #link: ServerLink;
   readonly #rate: RateController;
-  /** The end of `busyDelayMs`, by the monotonic clock. */
-  readonly #busyDueAt: number;
   #isPaced = false;
   #resume: () => void = () => undefined;
   #keysPerCommand = KEYS_MAX;
@@ -97,8 +91,7 @@ class Sweep implements SlotSweep {
 
   constructor(options: SweepOptions) {
     this.#options = options;
-    const { server, name, clock, busyDelayMs = 0 } = options;
-    this.#busyDueAt = clock.monotonicMs() + busyDelayMs;
+    const { server, name, clock } = options;
     const lost = new Promise<Outcome<number, SweepErrorCode>>((resolve) => {
       this.#settleLost = resolve;
     });
@@ -164,14 +157,9 @@ class Sweep implements SlotSweep {
   }
 
   async #sweepDatabase(keys: ScannedKeys): Promise<void> {
-    const { clock } = this.#options;
     while (!keys.partitions.isEnded && !this.#isStopped) {
       if (!this.#rate.mayRead()) {
         await new Promise<void>((resolve) => (this.#resume = resolve));
-        continue;
-      }
-      if (this.#rate.pace !== null && clock.monotonicMs() < this.#busyDueAt) {
-        await sleep(clock, BUSY_POLL_MS);
         continue;
       }
       const length = Math.min(PAGES_MAX, Math.floor((this.#rate.pace ?? Infinity) / PACE_MIN));

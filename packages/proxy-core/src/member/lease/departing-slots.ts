@@ -1,4 +1,5 @@
 import type { Epoch } from '@undermoon/cluster-meta';
+import { getReplyText } from '@undermoon/resp';
 import { sleep, type LogOptions } from '@undermoon/runtime';
 import { type Departure, isRoutedAs } from '../../routing/departures.ts';
 import { withMovedSlots } from '../../routing/moved-slots.ts';
@@ -68,8 +69,8 @@ export class DepartingSlots {
 
   async #poll(departure: Departure, epoch: Epoch, calls: ProxyCalls): Promise<void> {
     while (this.#waits.has(departure)) {
-      const current = await calls.fetchEpoch(departure.to);
-      const isBehind = current !== null && current < epoch;
+      const reply = await calls.call(departure.to, ['UMCTL', 'GETEPOCH']);
+      const isBehind = reply.ok && Number(getReplyText(reply.value)) < epoch;
       if (isBehind) await sleep(this.#options.clock, POLL_INTERVAL_MS);
       else this.#release(departure);
     }

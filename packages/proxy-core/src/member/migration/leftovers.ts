@@ -1,6 +1,6 @@
-import { type Epoch, EPOCH_ZERO, type NodeAddress } from '@undermoon/cluster-meta';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { SlotSweep } from '@undermoon/migration';
-import { type CancelTimer, sleep } from '@undermoon/runtime';
+import type { CancelTimer } from '@undermoon/runtime';
 import {
   equalRanges,
   intersectRanges,
@@ -11,26 +11,14 @@ import {
 import { withoutSlots } from './task-record.ts';
 import { findLocalRanges } from '../../routing/departures.ts';
 import type { RoutingTable } from '../../routing/routing-table.ts';
-import { ProxyCalls } from '../../sockets/proxy-calls.ts';
 import type { MigrationContext } from './migration-context.ts';
 
 const RETRY_MS = 1000;
 /**
- * Grace period before keys are deleted. Until the proxy of a replica has the new metadata, it serves reads of the slots
- * from that replica, which would report the keys as missing.
+ * Grace period before keys are deleted. By then every proxy has the new metadata, including one that serves reads
+ * from this server's replica.
  */
 const GRACE_MS = 2000;
-/** What remains of it once all those proxies have confirmed the metadata, for the reads that they have in flight. */
-const CONFIRMED_GRACE_MS = 250;
-const EPOCH_POLL_MS = 25;
-
-/** The slots to clean, and the end of their grace period by the monotonic clock. */
-interface Target {
-  readonly ranges: SlotRanges;
-  dueAt: number;
-  /** A busy server gets the whole period, so that its clients can follow their redirects undisturbed. */
-  readonly busyDueAt: number;
-}
 
 /**
  * Deletes keys that migrations left on a server: those of aborted transfers and those of slots that were migrated
@@ -44,16 +32,14 @@ export class Leftovers {
   #own: SlotRanges = [];
   /** The slots of all migrations that this proxy takes part in. They are never cleaned. */
   #moving: SlotRanges = [];
-  /** The epoch of that metadata. */
-  #epoch: Epoch = EPOCH_ZERO;
   /** True while `#run` is in progress. */
   #isBusy = false;
   /** True if the metadata or the record may have changed since the current pass began, so that another must follow. */
   #isStale = false;
   #isStopped = false;
   #hasStrayKeys = false;
-  /** `null` once the metadata gives one of its slots back. */
-  #target: Target | null = null;
+  /** The slots to clean, and the end of their grace period. `null` once the metadata gives one of them back. */
+  #target: { readonly ranges: SlotRanges; readonly dueAt: number } | null = null;
   /** The scan that is deleting keys, or `null` if none is running. */
   #sweep: SlotSweep | null = null;
   /** The keys that earlier sweeps of the current cleanup have deleted. */
@@ -84,7 +70,6 @@ export class Leftovers {
     this.#hasStrayKeys ||= hasStrayKeys;
     this.#own = findLocalRanges(table, [this.#server]);
     this.#moving = moving;
-    this.#epoch = table.epoch;
     // Other changes leave a sweep running, because it would have to scan all keys again.
     if (intersectRanges(this.#target?.ranges ?? [], unionRanges(this.#own, moving)).length > 0)
       this.#abandon();
@@ -152,38 +137,12 @@ export class Leftovers {
     if (!(await forget(kept)) || this.#isStale || this.#isStopped) return false;
     if (left.length === 0) return true;
     const now = this.#context.clock.monotonicMs();
-    if (this.#target === null || !equalRanges(this.#target.ranges, left)) {
-      this.#target = { ranges: left, dueAt: now + GRACE_MS, busyDueAt: now + GRACE_MS };
-      void this.#shortenGrace(this.#target);
-    }
+    if (this.#target === null || !equalRanges(this.#target.ranges, left))
+      this.#target = { ranges: left, dueAt: now + GRACE_MS };
     const target = this.#target;
     const isNeeded = (): boolean => this.#target === target;
     if (now < target.dueAt) return false;
-    return (await this.#deleteKeys(target, isNeeded)) && isNeeded() && forget(left);
-  }
-
-  /** Ends the grace period early if the proxies of all replicas confirm that they have the metadata. Never rejects. */
-  async #shortenGrace(target: Target): Promise<void> {
-    const { clock, peers } = this.#context;
-    const proxies = this.#context.listReplicaProxies(this.#server);
-    if (proxies === null) return;
-    const epoch = this.#epoch;
-    const calls = new ProxyCalls(clock, GRACE_MS, peers);
-    const isWaiting = (): boolean =>
-      this.#target === target && clock.monotonicMs() + CONFIRMED_GRACE_MS < target.dueAt;
-    const confirm = async (proxy: NodeAddress): Promise<boolean> => {
-      while (isWaiting()) {
-        const current = await calls.fetchEpoch(proxy);
-        if (current === null || current >= epoch) return current !== null;
-        await sleep(clock, EPOCH_POLL_MS);
-      }
-      return false;
-    };
-    const confirmed = await Promise.all(proxies.map(confirm));
-    calls.retain([]);
-    if (confirmed.includes(false) || !isWaiting()) return;
-    target.dueAt = clock.monotonicMs() + CONFIRMED_GRACE_MS;
-    this.recheck();
+    return (await this.#deleteKeys(left, isNeeded)) && isNeeded() && forget(left);
   }
 
   #setStrayKeys(hasStrayKeys: boolean): void {
@@ -195,13 +154,12 @@ export class Leftovers {
   }
 
   /** Resolves to true if the sweep has completed. Old transfers are ended first, so that they cannot add keys again. */
-  async #deleteKeys({ ranges, busyDueAt }: Target, isNeeded: () => boolean): Promise<boolean> {
-    const { logger, clock } = this.#context;
+  async #deleteKeys(ranges: SlotRanges, isNeeded: () => boolean): Promise<boolean> {
+    const { logger } = this.#context;
     const node = this.#server;
     if (!(await this.#context.endTransfers(node)) || !isNeeded()) return false;
-    const busyDelayMs = Math.max(0, busyDueAt - clock.monotonicMs());
     // A sweep without a ticket belongs to no transfer, so the next transfer to this server ends it.
-    this.#sweep = this.#context.sweep(node, { ranges, isNeeded, ticket: null, busyDelayMs });
+    this.#sweep = this.#context.sweep(node, { ranges, isNeeded, ticket: null });
     const result = await this.#sweep.done;
     this.#deletedCount += this.#sweep.progress.keysDeleted;
     this.#sweep = null;

@@ -17,8 +17,6 @@ export interface Sweep {
    * transfer ends the sweep.
    */
   readonly ticket: string | null;
-  /** See `SweepOptions`. */
-  readonly busyDelayMs?: number;
 }
 
 /** The services shared by all migrations of a proxy. */
@@ -27,9 +25,7 @@ export interface MigrationContext extends ServerAccess {
   readonly deadlines: MemberDeadlines;
   /** Lists the replicas that the metadata assigns to a local master. */
   listReplicas(server: NodeAddress): readonly NodeAddress[];
-  /** Lists the proxies of those replicas. Returns `null` if the server's role is not known. */
-  listReplicaProxies(server: NodeAddress): readonly NodeAddress[] | null;
-  /** Lists those replicas that the broker may consider in sync. It is empty for a solo or unmanaged master. */
+  /** Lists those of them that the broker may consider in sync. It is empty for a solo or unmanaged master. */
   listNeededReplicas(server: NodeAddress): readonly NodeAddress[];
   /** Checks whether this master has a permit to serve. Without one, another server may have taken its place. */
   isServing(server: NodeAddress): boolean;

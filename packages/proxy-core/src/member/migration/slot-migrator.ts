@@ -40,7 +40,6 @@ export interface SlotMigratorOptions extends ServerAccess {
   /** Lists the local servers that are configured as masters, including those without slots. */
   readonly masters: () => readonly NodeAddress[];
   readonly listReplicas: MigrationContext['listReplicas'];
-  readonly listReplicaProxies: MigrationContext['listReplicaProxies'];
   readonly listNeededReplicas: MigrationContext['listNeededReplicas'];
   /** Returns the version for a master's commit markers, or `null` if it gets none. */
   readonly getMarkerVersion: (server: NodeAddress) => number | null;
@@ -348,7 +347,7 @@ export class SlotMigrator {
   }
 
   /** Starts a scan that deletes a server's keys in the given slots. */
-  #sweep(address: NodeAddress, { ranges, isNeeded, ticket, busyDelayMs = 0 }: Sweep): SlotSweep {
+  #sweep(address: NodeAddress, { ranges, isNeeded, ticket }: Sweep): SlotSweep {
     const { clock, servers } = this.#options;
     const marks = new Uint8Array(SLOT_COUNT);
     for (const [start, end] of ranges) marks.fill(1, start, end + 1);
@@ -358,7 +357,6 @@ export class SlotMigrator {
       isSwept: (slot) => marks[slot] === 1 && isNeeded(),
       // Each client database other than 0 belongs to one slot, and is deleted with it.
       includesDatabases: true,
-      busyDelayMs,
       // `endTransfers` finds the connection by this name.
       name: `um-copy-${ticket ?? 'leftovers'}`,
       clock,
