@@ -1,7 +1,11 @@
 // Transactions and reads that share a message, or a call to a server, but not their fate.
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { getAddressPort } from '@undermoon/cluster-meta';
 import { formatTransactionKey } from '@undermoon/migration/internal';
 import { stringKeySlot } from '@undermoon/slots';
-import { encodeCommand } from '@undermoon/resp';
+import { encodeCommand, getReplyText } from '@undermoon/resp';
+import { RawClient } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import {
   decodeMessages,
@@ -147,4 +151,62 @@ test('a read of a locked key waits alone, and then sees the whole transaction', 
   expect(await other!.query(`MGET {${A}}free ${C}`)).toEqual(['[(nil) (nil)]']);
   thaw();
   expect([await replies, await read]).toEqual([['OK'], ['[new (nil)]', '[new new]']]);
+});
+
+test("each part's writes follow the change of its own record, by which a restore tells them apart", async () => {
+  const send = await coordinate(await start());
+  await send('prepare');
+  await using monitor = await RawClient.connect(servers[0]!.address);
+  await monitor.command('MONITOR');
+  await send('commit');
+  const writes: string[] = [];
+  while (writes.length < 6) {
+    const line = getReplyText(await monitor.reply()) ?? '';
+    const [, record, key] = /"HDEL" "undermoon:txn:(\w)|"INCR" ".*(\w)"/.exec(line) ?? [];
+    if (record ?? key) writes.push(record ? `record ${record}` : `key ${key}`);
+  }
+  expect(writes).toEqual(IDS.flatMap((id) => [`record ${id}`, `key ${id}`]));
+});
+
+test('each part has its own limit on replies', async () => {
+  const shards = await start({ outputBytesMax: 100_000, outputSharedBytesMax: 0 });
+  await ask(servers[0]!, ...KEYS.map((key) => ['SET', key, 'x'.repeat(60_000)]));
+  const clients = await Promise.all([B, C, D].map(() => shards.connect(0)));
+  await clients[0]!.query(`DEL ${A} ${B} ${C} ${D}`);
+  const replies = await Promise.all(
+    [B, C, D].map((other, i) =>
+      clients[i]!.query('MULTI', `GET ${KEYS[i]}`, `INCR ${other}`, 'EXEC'),
+    ),
+  );
+  expect(replies.map((each) => each.at(-1)?.replace(/x+/, 'x'))).toEqual(Array(3).fill('[x 1]'));
+});
+
+test.each([0, 1])(
+  'a lock that waits for an unread reply delays no other, through proxy %i',
+  async (proxy) => {
+    const shards = await start({ outputBytesMax: 200_000, outputSharedBytesMax: 0 });
+    await ask(servers[0]!, `SETRANGE ${A} 30000000 x`);
+    const [waiting, other] = [await shards.connect(proxy), await shards.connect(proxy)];
+    await other.query(`DEL {${A}}free ${C} ${D}`);
+    const reader = connect(getAddressPort(shards.proxies[0]!.standaloneAddress!), '127.0.0.1');
+    onTestFinished(() => void reader.destroy());
+    reader.write(encodeCommand(['GET', A]));
+    await once(reader, 'readable');
+    const waited = waiting.query(`MSET ${A} 1 ${C} 1`);
+    const free = other.query(`MSET {${A}}free 1 ${D} 1`);
+    expect(await Promise.race([waited.then(() => 'overtaken'), free])).toEqual(['OK']);
+    expect(await ask(servers[0]!, `STRLEN ${A}`)).toEqual(['30000001']);
+    reader.resume();
+    expect(await waited).toEqual(['OK']);
+  },
+);
+
+test.each([
+  [[`INCR ${C}`, 'PUBLISH channel message'], '0'],
+  [['MULTI', `EVALSHA ${'a'.repeat(40)} 2 ${A} ${C}`, 'EXEC'], 'NOSCRIPT'],
+  [['MULTI', `XREAD COUNT 1 BLOCK 0 STREAMS ${A} $`, `EXISTS ${C}`, 'EXEC'], ' 0]'],
+  [['MULTI', `XREAD BLOCK -1 STREAMS ${A} $`, `EXISTS ${C}`, 'EXEC'], 'timeout is negative'],
+])('%j waits for nothing', async (lines, expected) => {
+  const client = await (await start()).connect(0);
+  expect((await client.query(...lines)).at(-1)).toContain(expected);
 });

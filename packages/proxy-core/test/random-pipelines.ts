@@ -4,7 +4,7 @@ import type { RawClient, SeededRandom } from '@undermoon/testkit';
 import { begin, type Shard } from './permits.ts';
 import { freeze, query } from './use-replicated.ts';
 
-const LOST = /may have been executed|cannot reach/;
+const LOST = /may have been executed|cannot reach|an earlier one in its pipeline may have failed/;
 const INDEXES = [0, 1, 2, 3];
 const getSize = (i: number): number => 70_000 * (1 + i * i);
 

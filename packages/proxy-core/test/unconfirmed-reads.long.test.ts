@@ -5,9 +5,10 @@ import { begin, startShard } from './permits.ts';
 import { runAtInterval, runRandomPipelines } from './random-pipelines.ts';
 import { query, useReplicated } from './use-replicated.ts';
 
+const controlPassword = 'wraps-every-script';
 const replicated = useReplicated({
   standaloneAddress: '127.0.0.1:0',
-  controlPassword: 'wraps-every-script',
+  controlPassword,
   backendConnNum: 2,
   backendConnNumLarge: 2,
 });
@@ -19,7 +20,7 @@ test.for([
   'with %s and %i threads, every reply belongs to its command, and shows only confirmed writes',
   async ([durability, threads]) => {
     const seed = chooseSeed(process.env['PROXY_SEED']);
-    const shard = await startShard(replicated, durability, { threads });
+    const shard = await startShard(replicated, durability, { threads, controlPassword });
     const { correctCount, problems } = await runRandomPipelines(shard, seededRandom(seed));
     expect(problems, `PROXY_SEED=${seed}`).toEqual([]);
     expect(correctCount).toBeGreaterThan(1000);

@@ -124,8 +124,13 @@ const KINDS = {
   permitted: ignore as Action<{ master: NodeAddress }>,
   /** Passes a message of UMCTL COMMIT to the event loop that manages the locks, and returns its response. */
   commit: findFirst as Query<Uint8Array | null, { message: Uint8Array }>,
-  /** Adds locks, and waits for the commands that they forbid and that are under way. See `key-locks.ts`. */
-  lock: ignore as Action<{ server: NodeAddress; locks: readonly (readonly [number, LockScope])[] }>,
+  /** Adds locks, and returns those that forbid a command which is under way. See `key-locks.ts`. */
+  lock: union as ListQuery<
+    number,
+    { server: NodeAddress; locks: readonly (readonly [number, LockScope])[] }
+  >,
+  /** Waits for those commands of one lock. */
+  'await-lock': ignore as Action<{ number: number }>,
   unlock: ignore as Action<{ numbers: readonly number[] }>,
   /** Lets commands reach a master whose prepared transactions are locked again. */
   relocked: ignore as Action<{ server: NodeAddress; tenure: string }>,

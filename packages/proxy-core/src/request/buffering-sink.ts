@@ -54,8 +54,8 @@ export abstract class BufferingSink implements ReplySink {
 }
 
 /** Creates the memory budget for buffering a client's replies, which equals its output buffer limit. */
-export function createReplyBudget({ options, loop }: ProxyContext): ReplyBudget {
-  return new ReplyBudget(options.outputBytesMax, loop);
+export function createReplyBudget({ options, loop }: ProxyContext, clientCount = 1): ReplyBudget {
+  return new ReplyBudget(clientCount * options.outputBytesMax, loop);
 }
 
 /** Returns the maximum size that a reply can currently have: the client's limit plus what is left to borrow. */

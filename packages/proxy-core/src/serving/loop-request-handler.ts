@@ -193,6 +193,7 @@ function createServerHandlers({
   | 'permitted'
   | 'commit'
   | 'lock'
+  | 'await-lock'
   | 'unlock'
   | 'relocked'
   | 'tenure-ended'
@@ -213,7 +214,8 @@ function createServerHandlers({
       respond(gates.get(master).wake());
     },
     commit: ({ message }, respond) => void getAtomic().relay(message).then(respond),
-    lock: (request, respond) => getAtomic().locks.add(request, respond),
+    lock: (request, respond) => respond(getAtomic().locks.add(request)),
+    'await-lock': (request, respond) => getAtomic().locks.whenDrained(request, respond),
     unlock: (request, respond) => respond(getAtomic().locks.remove(request)),
     relocked: (request, respond) => respond(getAtomic().locks.onRelocked(request)),
     'tenure-ended': (request, respond) => respond(getAtomic().locks.onTenureEnded(request)),

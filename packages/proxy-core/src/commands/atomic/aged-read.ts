@@ -32,7 +32,7 @@ const INTEGER_MARKER = 0x3a;
 const MINUS = 0x2d;
 const REPLY_DECLINED = Buffer.from(':0\r\n');
 /** Takes the place of the reply to a command that cannot run here now. */
-export const REPLY_SKIPPED: Buffer = errorReply('TRYAGAIN');
+const REPLY_SKIPPED = errorReply('TRYAGAIN');
 const PTTL = Buffer.from('*2\r\n$4\r\nPTTL\r\n');
 const AGE_US_MAX = 2 ** 30 - 1;
 const scanner = new RequestScanner(PASS_THROUGH_LIMITS);

@@ -17,6 +17,13 @@ export const EXEC: Buffer = encodeCommand(['EXEC']);
 /** The replies, or else the response for their loss. */
 export type Exchanged = Buffer[] | Response;
 
+interface ExchangeOptions {
+  /** True if the commands do not count in the metrics. */
+  readonly isInternal?: boolean;
+  /** The number of clients whose replies these are. Each adds its output limit. */
+  readonly clientCount?: number;
+}
+
 /**
  * Sends `count` commands, which are never resent. A loss is `unknown` if they may have run, `rejected` if a client
  * would get its error at once, and otherwise `later`.
@@ -26,10 +33,10 @@ export function exchange(
   connection: BackendConnection,
   commands: readonly Buffer[],
   count: number = commands.length,
-  isInternal = false,
+  { isInternal = false, clientCount = 1 }: ExchangeOptions = {},
 ): Promise<Exchanged> {
   return new Promise((resolve) => {
-    const sink = new ExchangeSink(context, count, isInternal, resolve);
+    const sink = new ExchangeSink(context, count, { isInternal, clientCount }, resolve);
     const bytes = commands.length === 1 ? requireDefined(commands[0]) : Buffer.concat(commands);
     if (!connection.request(sink, count, false, bytes, 0, bytes.length))
       resolve(describeLoss(connection, 'unreachable'));
@@ -57,13 +64,13 @@ class ExchangeSink implements ReplySink {
   constructor(
     context: ProxyContext,
     count: number,
-    isInternal: boolean,
+    { isInternal, clientCount }: Required<ExchangeOptions>,
     resolve: (result: Exchanged) => void,
   ) {
     this.isInternal = isInternal;
     this.#context = context;
     this.unitSize = this.#remaining = count;
-    this.#buffered = new BufferedReply(createReplyBudget(context));
+    this.#buffered = new BufferedReply(createReplyBudget(context, clientCount));
     this.#resolve = resolve;
   }
 

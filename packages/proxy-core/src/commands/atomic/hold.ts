@@ -45,6 +45,8 @@ export class Hold implements LockHolder, LockScope {
   lockNumber = 0;
   isStale = false;
   isFinishing = false;
+  /** False if its response may keep others of its message waiting. */
+  mayWait = true;
   /** True if it must not wait for a stale lock. */
   skipsStuck = false;
   /** The prepared commands, and later their replies. */

@@ -130,6 +130,7 @@ export class Holds {
     const { promise, resolve } = Promise.withResolvers<boolean>();
     this.all.set(hold.name, hold);
     hold.wake = resolve;
+    hold.mayWait = mayWait;
     // A request that may not wait comes together with those for the other shards.
     hold.skipsStuck = skipsStuck || !mayWait;
     const conflict = locks.request(hold, mayWait);
@@ -141,9 +142,10 @@ export class Holds {
       hold.enter('locked');
       return { hold, key: conflict?.key };
     }
+    const wasStale = hold.isStale;
     this.end(hold);
-    if (conflict === null || isLocked) return LATER;
-    return { status: 'busy', key: conflict.key, isStuck: locks.isStuck(hold) || undefined };
+    if (isLocked || (conflict === null && !wasStale)) return LATER;
+    return { status: 'busy', key: conflict?.key, isStuck: locks.isStuck(hold) || undefined };
   }
 
   #publish(hold: Hold): void {
@@ -244,6 +246,8 @@ export class Holds {
   #markStale(hold: Hold): void {
     const { master } = hold;
     hold.isStale = true;
+    // A command on its keys has no reply yet. It tries again, in a message of its own.
+    if (hold.state === 'locking' && !hold.mayWait) hold.wake?.(false);
     for (const stuck of master.locks.onStale()) {
       if (stuck instanceof Pause) this.#endPause(master);
       else if (stuck.skipsStuck) stuck.wake?.(false);

@@ -1,5 +1,6 @@
 // Tells the event loops of the locks that begin and end, in their order, with one message for a run of either.
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { requireDefined } from '@undermoon/runtime';
 import type { LockScope } from '../../event-loop/key-locks.ts';
 import type { ProxyContext } from '../../request/context.ts';
 
@@ -45,10 +46,19 @@ export class LockChanges {
     const { loops } = this.#context;
     for (let run = this.#runs.shift(); run !== undefined; run = this.#runs.shift()) {
       if (run.kind === 'unlock') loops.query(run, ignore);
-      else {
-        const { kind, server, locks, callbacks } = run;
-        loops.query({ kind, server, locks }, () => callbacks.forEach((callback) => callback()));
-      }
+      else this.#lock(run);
     }
   };
+
+  /** A lock that has to wait for a command delays none of the others. */
+  #lock({ kind, server, locks, callbacks }: Extract<Run, { kind: 'lock' }>): void {
+    const { loops } = this.#context;
+    loops.query({ kind, server, locks }, (draining) =>
+      locks.forEach(([number], i) => {
+        const onDrained = requireDefined(callbacks[i]);
+        if (draining.includes(number)) loops.query({ kind: 'await-lock', number }, onDrained);
+        else onDrained();
+      }),
+    );
+  }
 }

@@ -8,6 +8,8 @@ export class LoopLocks {
   readonly #servers: LoopServers;
   /** The servers for which a pause has been requested. */
   readonly #pausing = new Set<NodeAddress>();
+  /** The locks that forbid a command which is under way, with the callback of `whenDrained`. */
+  readonly #draining = new Map<number, (() => void) | null>();
 
   constructor(servers: LoopServers) {
     const { cluster } = servers;
@@ -19,8 +21,8 @@ export class LoopLocks {
     };
   }
 
-  /** Adds locks, and calls `callback` once no command that they forbid can run any more. */
-  add({ server, locks }: LoopRequest<'lock'>, callback: () => void): void {
+  /** Adds locks, and returns the numbers of those that forbid a command which can still run. */
+  add({ server, locks }: LoopRequest<'lock'>): number[] {
     const { loop, dedicated } = this.#servers.cluster;
     const connections = this.#servers.listConnections(server);
     const blocked = dedicated.listBlocked(server);
@@ -31,28 +33,37 @@ export class LoopLocks {
     const busy = connections.filter(
       ({ sentCount, options }) => sentCount > 0 && options.ignoresLocks !== true,
     );
-    let pendingCount = 1;
-    const finish = (): unknown => --pendingCount === 0 && callback();
     const added = locks.map(([number, scope]) => {
       const lock = new KeyLock(server, marks, scope, loop.runningMs);
       loop.keyLocks.add(number, lock);
-      return lock;
+      return [number, lock] as const;
     });
-    for (const lock of added) {
-      for (const connection of busy) if (connection.locks.whenUnused(lock, finish)) pendingCount++;
+    if (busy.length + blocked.length === 0) return [];
+    for (const [number, lock] of added) {
+      const pending = new Set<object>([lock]);
+      const finish = (each: object): void => {
+        if (!pending.delete(each) || pending.size > 0) return;
+        const callback = this.#draining.get(number);
+        this.#draining.delete(number);
+        callback?.();
+      };
+      for (const connection of busy)
+        if (connection.locks.whenUnused(lock, () => finish(connection))) pending.add(connection);
       for (const { connection, holder } of blocked) {
-        let isFinished = false;
-        const finishOnce = (): void => {
-          if (isFinished) return;
-          isFinished = true;
-          finish();
-        };
-        if (!connection.locks.whenUnused(lock, finishOnce)) continue;
-        pendingCount++;
-        holder.onLock?.(lock, finishOnce);
+        if (!connection.locks.whenUnused(lock, () => finish(connection))) continue;
+        pending.add(connection);
+        holder.onLock?.(lock, () => finish(connection));
       }
+      pending.delete(lock);
+      if (pending.size > 0) this.#draining.set(number, null);
     }
-    finish();
+    return added.map(([number]) => number).filter((number) => this.#draining.has(number));
+  }
+
+  /** Calls `callback` once no command that a lock forbids can run any more. */
+  whenDrained({ number }: LoopRequest<'await-lock'>, callback: () => void): void {
+    if (this.#draining.has(number)) this.#draining.set(number, callback);
+    else callback();
   }
 
   remove({ numbers }: LoopRequest<'unlock'>): void {

@@ -42,12 +42,16 @@ export class MemoryLimit {
     connection: BackendConnection,
     commands: readonly Buffer[],
     count: number,
-    execAt = -1,
+    { execAt = -1, clientCount = 1 }: { execAt?: number; clientCount?: number } = {},
   ): Promise<Exchanged> {
-    const first = await exchange(this.#server.context, connection, commands, count);
+    const first = await exchange(this.#server.context, connection, commands, count, {
+      clientCount,
+    });
     if (!Array.isArray(first) || readExec(first, execAt) !== null) return first;
     if (!first.some((reply) => hasErrorCode(reply, 'OOM'))) return first;
-    return (await this.#enqueue(() => this.#lift(connection, commands, count))) ?? first;
+    return (
+      (await this.#enqueue(() => this.#lift(connection, commands, count, clientCount))) ?? first
+    );
   }
 
   /** Restores a limit that was left lifted. */
@@ -69,13 +73,16 @@ export class MemoryLimit {
     connection: BackendConnection,
     commands: readonly Buffer[],
     count: number,
+    clientCount: number,
   ): Promise<Exchanged | null> {
     const found = await this.#fetch();
     if (found === null) return null;
     const limit = found % LIFT;
     const all = [...encodeSwap(limit + LIFT), ...commands, ...encodeSwap(limit)];
     this.mayBeLifted = true;
-    const replies = await exchange(this.#server.context, connection, all, count + 4);
+    const replies = await exchange(this.#server.context, connection, all, count + 4, {
+      clientCount,
+    });
     if (!Array.isArray(replies)) return replies;
     const [before, during] = [parseLimit(replies[0]), parseLimit(replies.at(-2))];
     const wanted = ((during === limit + LIFT ? before : during) ?? limit) % LIFT;
@@ -97,7 +104,9 @@ export class MemoryLimit {
   async #send(commands: readonly Buffer[]): Promise<Buffer[] | null> {
     const { context, group } = this.#server;
     const connection = context.dedicated.control(group.address);
-    const replies = await exchange(context, connection, commands, commands.length, true);
+    const replies = await exchange(context, connection, commands, commands.length, {
+      isInternal: true,
+    });
     return Array.isArray(replies) ? replies : null;
   }
 }

@@ -8,6 +8,7 @@ import {
   isScriptCall,
   KeyPositions,
   locateKeys,
+  readKeyword,
   resolveCommand,
 } from '@undermoon/commands';
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
@@ -122,7 +123,7 @@ export function describeCommand(
   const source = script !== null && isScriptCall(id) ? script.body : null;
   return {
     id: source === null ? id : isRead ? COMMAND_ID.EVAL_RO : COMMAND_ID.EVAL,
-    bytes: source === null ? exact : withSource(given, source, isRead),
+    bytes: source === null ? withoutBlock(id, exact) : withSource(given, source, isRead),
     keys,
     slots: keys.length === 0 ? keylessSlots : slots,
     isRead,
@@ -136,6 +137,20 @@ export function describeCommand(
         ? discovered?.flags.has('denyoom') === true
         : (runsLua && script?.facts.mayNeedMemory !== false) || hasFlag(id, COMMAND_FLAG.DENYOOM)),
   };
+}
+
+/** An operation never blocks, but a shard runs reads without the MULTI that would tell its server so. */
+function withoutBlock(id: number, command: Buffer): Buffer {
+  if (id !== COMMAND_ID.XREAD) return command;
+  const args = splitBulks(command);
+  for (let at = 1; at < args.length && readKeyword(args[at]) !== 'STREAMS';) {
+    // The server rejects an invalid timeout, and no valid one is longer.
+    const isTimeout =
+      readKeyword(args[at]) === 'BLOCK' && /^(?:0|[1-9]\d{0,18})$/.test(String(args[at + 1]));
+    if (isTimeout) args.splice(at, 2);
+    else at += 2;
+  }
+  return encodeCommand(args);
 }
 
 function withSource(call: Buffer, source: Buffer, isRead: boolean): Buffer {

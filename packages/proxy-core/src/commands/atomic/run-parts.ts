@@ -28,6 +28,7 @@ type Server = BareServer & { readonly limit: MemoryLimit };
 /** The position of the guard's reply, and the number of commands up to MULTI. */
 const GUARD_AT = 2;
 const QUEUE_AT = 4;
+const EVAL = Buffer.from('\r\nEVAL');
 const MSET = /^\*\d+\r\n\$4\r\nMSET\r/i;
 
 export function startsWithMset(commands: Buffer): boolean {
@@ -35,14 +36,14 @@ export function startsWithMset(commands: Buffer): boolean {
 }
 
 /** Returns a number that the parts of one MULTI have in common, or `null` for one that runs alone. */
-export function findRunKind({ info, mayLackRecordUntilMs }: PartRun): number | null {
-  const isAlone = info.hasScripts === true || mayLackRecordUntilMs !== undefined;
-  return isAlone ? null : 4 * info.database + info.protocol;
+export function findRunKind({ info, commands, mayLackRecordUntilMs }: PartRun): number | null {
+  // A restore replays the whole MULTI of a part with a script, which the proxy may also have put in place of a command.
+  const hasScripts = info.hasScripts === true || commands.includes(EVAL);
+  return hasScripts || mayLackRecordUntilMs !== undefined ? null : info.protocol;
 }
 
-/** A part's commands in the MULTI. Those for all records come first. */
+/** A part's commands in the MULTI. Those for its record come first, and tell a reader of the log whose writes follow. */
 interface Queued {
-  readonly forRecord: Buffer[];
   readonly before: Buffer[];
   readonly given: Buffer[];
   readonly own: Buffer[];
@@ -52,25 +53,26 @@ interface Queued {
 function listQueued(run: PartRun, nowMs: number): Queued {
   const { info, redo, atMs, hasSavedKeys, mayLackRecordUntilMs } = run;
   const record = toArgument(formatTransactionKey(info));
-  const forRecord = [encodeCommand(['HDEL', record, 'part'])];
+  const database = toServerDatabase(info.database);
+  const before = [SELECT_RECORDS, encodeCommand(['HDEL', record, 'part'])];
   if (mayLackRecordUntilMs !== undefined)
-    forRecord.push(encodeCommand(['HSETNX', record, 'info', encodeInfo(info)]));
-  if (redo !== undefined) forRecord.push(encodeCommand(['HSET', record, 'redo', redo, 'at', atMs]));
+    before.push(encodeCommand(['HSETNX', record, 'info', encodeInfo(info)]));
+  if (redo !== undefined) before.push(encodeCommand(['HSET', record, 'redo', redo, 'at', atMs]));
   // This changes nothing, but a full server rejects it, and would otherwise stop a script at its first write.
   if (info.hasScripts === true)
-    forRecord.push(encodeCommand(['SETRANGE', `${formatTransactionKey(info)}:`, 0, '']));
+    before.push(encodeCommand(['SETRANGE', `${formatTransactionKey(info)}:`, 0, '']));
+  before.push(database === 0 ? SELECT_0 : encodeCommand(['SELECT', database]));
   const given = splitReplies(run.commands);
   const all = run.back.length === 0 ? given : [...given, ...splitReplies(run.back)];
   const { commands: own, pins } = pinExpiries(all, { atMs, nowMs });
-  const [before, after]: [Buffer[], Buffer[]] = [[], own.splice(given.length)];
+  const after = own.splice(given.length);
   if (hasSavedKeys) {
-    const database = toServerDatabase(info.database);
     before.push(encodeCall(scripts.REVIVE_KEYS, info, info.keys, [database, atMs]));
     after.push(encodeCall(scripts.EXPIRE_REVIVED, info, info.keys, [database]));
   }
   for (const { key, ttlMs, expiresAtMs } of pins)
     after.push(encodeCall(scripts.PIN_EXPIRY, info, [key], [ttlMs, expiresAtMs]));
-  return { forRecord, before, given, own, after };
+  return { before, given, own, after };
 }
 
 /**
@@ -94,9 +96,6 @@ export async function runParts(server: Server, runs: readonly PartRun[]): Promis
     encodeScript(scripts.GUARD_PARTS, records, [run.mayLackRecordUntilMs ?? 0]),
     MULTI,
   ];
-  for (const { forRecord } of parts) commands.push(...forRecord);
-  commands.push(encodeCommand(['SELECT', toServerDatabase(info.database)]));
-  const headCount = commands.length - QUEUE_AT;
   let count = commands.length + 2;
   for (const part of parts) {
     for (const each of [part.before, enclosed?.commands ?? part.own, part.after])
@@ -105,16 +104,17 @@ export async function runParts(server: Server, runs: readonly PartRun[]): Promis
   }
   commands.push(EXEC, SELECT_0);
   const connection = connect(server, info.protocol);
-  const all = await server.limit.exchangeWhenFull(connection, commands, count, -2);
+  const all = await server.limit.exchangeWhenFull(connection, commands, count, {
+    execAt: -2,
+    clientCount: runs.length,
+  });
   if (!Array.isArray(all)) return runs.map(() => all);
   const elements = readExec(all, -2);
-  if (elements !== null) return readResults(parts, elements, headCount, extraCount);
+  if (elements !== null) return readResults(parts, elements, extraCount);
   if (runs.length > 1)
     return (await Promise.all(runs.map((each) => runParts(server, [each])))).flat();
   const { before, given } = requireDefined(parts[0]);
-  const queued = all
-    .slice(QUEUE_AT + headCount + before.length + extraCount)
-    .slice(0, given.length);
+  const queued = all.slice(QUEUE_AT + before.length + extraCount).slice(0, given.length);
   return [await handleRefusal(server, run, { all, queued, given })];
 }
 
@@ -122,22 +122,16 @@ export async function runParts(server: Server, runs: readonly PartRun[]): Promis
 function readResults(
   parts: readonly Queued[],
   elements: readonly Buffer[],
-  headCount: number,
   extraCount: number,
 ): Response[] {
   const hasError = findError(elements) !== undefined;
-  let [recordAt, at] = [0, headCount];
-  return parts.map(({ forRecord, before, own, after }) => {
+  let at = 0;
+  return parts.map(({ before, own, after }) => {
     const [start, first] = [at, at + before.length + extraCount];
     const last = first + own.length;
     at = last + extraCount + after.length;
-    recordAt += forRecord.length;
     const error = hasError
-      ? findError([
-          ...elements.slice(recordAt - forRecord.length, recordAt),
-          ...elements.slice(start, first),
-          ...elements.slice(last, at),
-        ])
+      ? findError([...elements.slice(start, first), ...elements.slice(last, at)])
       : undefined;
     const body = joinBuffers(elements.slice(first, last));
     return { status: 'committed', body, error: error?.toString('latin1') };

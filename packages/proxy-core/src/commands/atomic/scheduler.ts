@@ -53,10 +53,11 @@ interface Batch {
 interface Needs {
   readonly shards: Set<number>;
   name: string | undefined;
+  isRead: boolean;
   commandCount: number;
 }
 
-const NO_NEEDS: Needs = { shards: new Set(), name: '', commandCount: 0 };
+const NO_NEEDS: Needs = { shards: new Set(), name: '', isRead: true, commandCount: 0 };
 
 /** A batch that has started. */
 interface Running {
@@ -185,7 +186,7 @@ export class Scheduler implements TurnFlush {
   ): Batch | null {
     const own = this.#describe(operation, needs);
     const isShared = related === null && !own.isSnapshot;
-    const name = isShared ? `${own.kind} ${operation.isRead} ${own.home} ${own.shards}` : '';
+    const name = isShared ? `${own.kind} ${needs.isRead} ${own.home} ${own.shards}` : '';
     let batch = related ?? byShards.get(name);
     if (related !== null) {
       if (!sharesFate(related, own, operation) || !canJoin(related, own, operation)) return null;
@@ -333,9 +334,15 @@ export class Scheduler implements TurnFlush {
 
 function listNeeds(queue: readonly Operation[], shards: Int16Array): Map<Client, Needs> {
   const all = new Map<Client, Needs>();
-  const create = (): Needs => ({ shards: new Set(), name: undefined, commandCount: 0 });
-  for (const { client, commands } of queue) {
+  const create = (): Needs => ({
+    shards: new Set(),
+    name: undefined,
+    isRead: true,
+    commandCount: 0,
+  });
+  for (const { client, commands, isRead } of queue) {
     const needs = getOrCreate(all, client, create);
+    needs.isRead &&= isRead;
     needs.commandCount += commands.length;
     for (const { slots } of commands)
       for (const slot of slots) needs.shards.add(shards[slot] ?? -1);

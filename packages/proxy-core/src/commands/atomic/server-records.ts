@@ -53,7 +53,9 @@ async function ask(
   commands: readonly Buffer[],
 ): Promise<Buffer[] | null> {
   const connection = context.dedicated.control(group.address);
-  const replies = await exchange(context, connection, commands, commands.length, true);
+  const replies = await exchange(context, connection, commands, commands.length, {
+    isInternal: true,
+  });
   return Array.isArray(replies) && !replies.some((reply) => isTransient(reply)) ? replies : null;
 }
 

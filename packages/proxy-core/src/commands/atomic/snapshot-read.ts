@@ -14,17 +14,12 @@ import type { AtomicCommand } from '../../request/atomic.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import { hasReadQueue } from '../../request/routes.ts';
 import { getShards, isLocal } from '../../routing/slot-shards.ts';
-import {
-  isAgedRead,
-  pickConnection,
-  readAged,
-  type ReadSession,
-  REPLY_SKIPPED,
-} from './aged-read.ts';
+import { isAgedRead, pickConnection, readAged, type ReadSession } from './aged-read.ts';
 import { exchange } from './exchange.ts';
 import { EMPTY } from './messages.ts';
 import type { Operation } from './operation.ts';
 import { needsHome } from './plan.ts';
+import { TRANSIENT } from './server-calls.ts';
 
 const ARRAY_MARKER = 0x2a;
 const CR = 0x0d;
@@ -41,14 +36,15 @@ const splitter = new CommandSplitter();
 
 /**
  * The reply to each command, or why they must be read under locks. `changing`: a key is locked, has just been written or
- * is about to expire. `unavailable`: a shard has not answered.
+ * is about to expire, or a command has failed. `unavailable`: a shard has not answered.
  */
 export type SnapshotResult = readonly Buffer[] | 'changing' | 'unavailable';
 
 /** Checks whether an operation can be tried without locks. */
 export function mayReadSnapshot(context: ProxyContext, operation: Operation): boolean {
   const { isRead, commands, watched, inputs } = operation;
-  if (!isRead || (watched ?? inputs) !== null || !hasReadQueue(context)) return false;
+  if (!isRead || commands.length === 0 || (watched ?? inputs) !== null || !hasReadQueue(context))
+    return false;
   const shards = getShards(context.table);
   for (let i = 0; i < commands.length; i++) {
     const command = commands[i]!;
@@ -232,10 +228,10 @@ class Snapshot {
   /** @param ageUs Negative if the part has no reply. */
   onPart({ bytes, start, end }: Part, ageUs: number): void {
     if (ageUs < 0) return this.#resolve('unavailable');
-    // Only the locked read can tell the error of a command from that of its server.
+    // The read under locks says what the error means for the command as a whole.
     if (bytes[start] === MINUS)
       return this.#resolve(
-        REPLY_SKIPPED.compare(bytes, start, end) === 0 ? 'changing' : 'unavailable',
+        TRANSIENT.test(bytes.toString('latin1', start, end)) ? 'unavailable' : 'changing',
       );
     this.#ageUs = Math.min(this.#ageUs, ageUs);
     if (++this.#answeredCount < this.parts.length) return;
