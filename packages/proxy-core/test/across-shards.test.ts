@@ -660,3 +660,11 @@ test('no command starves or times out on keys that are locked again and again', 
   expect(replies).toEqual(new Set(['OK', '0', '[1 1]', '[1 1 1]', '1']));
   expect(Math.min(...counts)).toBeGreaterThan(Math.max(...counts.slice(0, 3)) / 10);
 });
+
+test("a plain INFO shows its client's write across shards, also after a flush", async () => {
+  const client = await (await start()).connect();
+  await client.query('FLUSHALL', `SET ${A} 1`, `SET ${B} 1`, `SET ${C} 1`);
+  expect((await client.query('INFO'))[0]).toContain('db0:keys=3,');
+  await client.query(`DEL ${A} ${C}`);
+  expect((await client.query('INFO'))[0]).toContain('db0:keys=1,');
+});

@@ -35,6 +35,7 @@ export function recordWrites(
   if (slot !== SLOTS_DIFFER) return writes.addAll(clock);
   // The keys are in several slots, so parts of the command may go through other proxies.
   writes.mayUsePeers = true;
+  writes.markChanged();
   for (let i = 0; i < keys.count && !writes.isFull; i++) {
     const index = keys.indexes[i] ?? 0;
     writes.add(placement.getSlot(bytes, argStart[index] ?? 0, argEnd[index] ?? 0), clock);

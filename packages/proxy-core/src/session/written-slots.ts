@@ -53,7 +53,7 @@ export class WrittenSlots {
     this.#widen(0, SLOT_COUNT - 1);
   }
 
-  /** Records a command that writes no keys, but may change what INFO reports. */
+  /** Records a command that may change what INFO reports, even if it adds no slot. */
   markChanged(): void {
     this.#completedMs = Infinity;
   }
