@@ -189,9 +189,10 @@ describe('a stable cluster', () => {
   test('disconnects a subscriber when the link that delivers its messages fails', async () => {
     const proxy = await fixture.startProxy();
     const [subscriber, client] = [await fixture.connect(proxy), await fixture.connect(proxy)];
-    await call(subscriber, 'SUBSCRIBE', 'news');
-    await call(client, 'PUBLISH', 'news', 'hello');
-    expect(await readPush(subscriber)).toEqual(['message', 'news', 'hello']);
+    // The cluster bus may still be carrying an earlier test's messages, so it has its own channel.
+    await call(subscriber, 'SUBSCRIBE', 'link');
+    await call(client, 'PUBLISH', 'link', 'hello');
+    expect(await readPush(subscriber)).toEqual(['message', 'link', 'hello']);
     for (const index of [0, 1, 2])
       await callNode(fixture.node(index), 'CLIENT', 'KILL', 'TYPE', 'pubsub');
     await subscriber.closed;
