@@ -16,7 +16,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-const timeoutPerKey = 10 * time.Second
+const timeoutPerKey = 60 * time.Second
 
 // operation is the Operation of workload.ts, or the GroupOperation of groups.ts.
 type operation struct {
