@@ -1,11 +1,10 @@
 // Stores the records of several transactions on a local master, with one script.
 import { formatTransactionKey } from '@undermoon/migration/internal';
-import { encodeCommand } from '@undermoon/resp';
 import { PREPARE, type RecordOptions } from '../../protocol/commit-scripts.ts';
 import { errorReply, getBulkPayload } from '../../protocol/replies.ts';
 import { failWith, type Part, type Response, type Writable } from './messages.ts';
 import { startsWithMset } from './run-parts.ts';
-import { call, encodeInfo, type Server, toArgument } from './server-calls.ts';
+import { call, encodeInfo, encodeScript, type Server } from './server-calls.ts';
 
 const NO_KEYS: readonly string[] = [];
 
@@ -20,18 +19,17 @@ export async function prepareParts(
   server: Server,
   parts: readonly PartToPrepare[],
 ): Promise<readonly Response[]> {
-  const command: (string | number | Buffer)[] = ['EVAL', PREPARE, 0];
+  const names: string[] = [];
   const args: (string | number | Buffer)[] = [];
   for (const { part, body, options } of parts) {
     const keys = part.readsKeys === true ? part.keys : NO_KEYS;
-    command.push(toArgument(formatTransactionKey(part)));
-    for (const key of keys) command.push(toArgument(key));
+    names.push(formatTransactionKey(part));
+    for (const key of keys) names.push(key);
     options.promisesMset = startsWithMset(body) || undefined;
     options.found = listFound(part, keys);
     args.push(JSON.stringify(options), keys.length, encodeInfo(part), body);
   }
-  command[2] = command.length - 3;
-  const reply = await call(server, encodeCommand(command.concat(args)));
+  const reply = await call(server, encodeScript(PREPARE, names, args));
   if (!Buffer.isBuffer(reply)) return parts.map(() => reply);
   const json = getBulkPayload(reply).toString('latin1');
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the script returns these

@@ -85,8 +85,8 @@ export async function runParts(server: Server, runs: readonly PartRun[]): Promis
   const { info } = run;
   const nowMs = Date.now();
   const parts = runs.map((each) => listQueued(each, nowMs));
-  const own = joinBuffers(requireDefined(parts[0]).own);
-  const enclosed = info.hasScripts === true ? await enclose(server, info, own) : null;
+  const { before, given, own } = requireDefined(parts[0]);
+  const enclosed = info.hasScripts === true ? await enclose(server, info, joinBuffers(own)) : null;
   if (enclosed !== null && 'status' in enclosed) return [enclosed];
   const extraCount = enclosed?.extraCount ?? 0;
   const records = runs.map((each) => formatTransactionKey(each.info));
@@ -113,7 +113,6 @@ export async function runParts(server: Server, runs: readonly PartRun[]): Promis
   if (elements !== null) return readResults(parts, elements, extraCount);
   if (runs.length > 1)
     return (await Promise.all(runs.map((each) => runParts(server, [each])))).flat();
-  const { before, given } = requireDefined(parts[0]);
   const queued = all.slice(QUEUE_AT + before.length + extraCount).slice(0, given.length);
   return [await handleRefusal(server, run, { all, queued, given })];
 }
