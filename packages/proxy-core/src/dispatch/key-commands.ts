@@ -126,7 +126,7 @@ export function forwardKeyCommand(
     // An MSET whose last key has no value passes the arity check, but must not run in part.
     if (rule === null || lacksLastValue(id, scanner)) return false;
     const path = findCommandPath(client, { scanner, span, id }, false);
-    if (path === 'commit') return false;
+    if (path === 'commit') return context.atomic.readAlone(client, scanner, span, id);
     const shardSlot = path === 'direct' ? getFirstSlot(context, scanner, bytes) : SLOTS_DIFFER;
     if (path === 'refused' || mayOvertake(client, shardSlot)) return false;
     recordDestination(client, shardSlot);

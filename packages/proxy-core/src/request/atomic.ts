@@ -1,5 +1,7 @@
 // The interfaces of commands across shards. `commands/atomic/` implements them.
+import type { RequestScanner } from '@undermoon/resp';
 import type { ScriptUser } from '../protocol/binding.ts';
+import type { Span } from './client.ts';
 
 /** A command for the servers, with its keys as they are stored. */
 export interface AtomicCommand {
@@ -46,6 +48,12 @@ export interface Inputs {
 /** The reply to each command, or the error if the operation has failed as a whole. `null`: a watched key has changed. */
 export type OperationResult = readonly Buffer[] | Buffer | null;
 
+/**
+ * Why a read has failed without locks. `changing`: a key is locked, has just been written or is about to expire, or a
+ * command has failed. `unavailable`: a shard has not answered.
+ */
+export type SnapshotFailure = 'changing' | 'unavailable';
+
 /** Takes the reply to a script. Returns the command that runs it again, or else the client's reply. */
 export type Rerun = (reply: Buffer) => AtomicCommand | Buffer;
 
@@ -63,8 +71,7 @@ export interface Operation<Client> {
   /** The `DataLoop.runningMs` from which its client has waited, also for earlier batches. */
   readonly startMs: number;
   readonly inputs: Inputs | null;
-  /** True if one of its shards has just failed to answer. */
-  readonly suspectsOutage?: boolean;
+  readonly snapshotFailure: SnapshotFailure | null;
   /** Set if its only command is a script that may miss keys, and its client's later commands wait for it. */
   readonly rerun: Rerun | null;
   /** Returns the error with which it must end instead of starting, or `null`. */
@@ -78,6 +85,11 @@ export interface AtomicCommands<Client> {
   readonly isAvailable: boolean;
   /** Runs an operation after its client's earlier ones. */
   run(operation: Operation<Client>): void;
+  /**
+   * Starts a client's scanned command that divides, whose keys are in `context.keys`, if it is a read that needs no
+   * operation at first. Otherwise returns `false`.
+   */
+  readAlone(client: Client, scanner: RequestScanner, span: Span, id: number): boolean;
   /** Handles `UMCTL COMMIT`. */
   receive(client: Client, args: readonly Buffer[]): void;
 }

@@ -12,33 +12,38 @@ import {
   locateKeys,
   resolveCommand,
 } from '@undermoon/commands';
-import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
+import { PASS_THROUGH_LIMITS, RequestScanner, scanReply } from '@undermoon/resp';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { readMicroseconds } from '../../event-loop/key-marks.ts';
 import { DEFAULT_BINDING, getBinding } from '../../protocol/binding.ts';
 import { Block, LINE_BYTES_MAX } from '../../protocol/block-pool.ts';
 import { errorReply } from '../../protocol/replies.ts';
-import type { Progress, Span } from '../../request/client.ts';
+import type { Progress, ReservedReply, Span } from '../../request/client.ts';
 import type { Client, ProxyContext } from '../../request/context.ts';
-import { failClient } from '../../request/fail-client.ts';
 import { hasReadQueue } from '../../request/routes.ts';
-import { exchange } from './exchange.ts';
-import type { DirectPart } from './messages.ts';
+import { type Exchanged, type ExchangeReader, startExchange } from './exchange.ts';
+import { type DirectPart, EMPTY } from './messages.ts';
 import { findLocalServer } from './shard-map.ts';
 
 const ARRAY_MARKER = 0x2a;
+const CR = 0x0d;
 const INTEGER_MARKER = 0x3a;
 const MINUS = 0x2d;
 const REPLY_DECLINED = Buffer.from(':0\r\n');
 /** Takes the place of the reply to a command that cannot run here now. */
 const REPLY_SKIPPED = errorReply('TRYAGAIN');
 const PTTL = Buffer.from('*2\r\n$4\r\nPTTL\r\n');
-const AGE_US_MAX = 2 ** 30 - 1;
+export const AGE_US_MAX = 2 ** 30 - 1;
 const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
 const positions = new KeyPositions();
 
 export type ReadSession = Pick<DirectPart, 'protocol' | 'database'>;
+
+export interface AgedReader {
+  /** Takes the array of ages and replies, or `null` if there are none. */
+  onAgedReplies(reply: Buffer | null): void;
+}
 
 /** Checks whether a command with keys can be read without locks. */
 export function isAgedRead(id: number): boolean {
@@ -59,7 +64,7 @@ export function pickConnection(
 }
 
 /** The reads for one local server. */
-class AgedReads {
+class AgedReads implements ExchangeReader {
   group: BackendGroup | undefined;
   /** For each command: one of its slots, or -1 if it is skipped, and the end of its keys in `hashes`. */
   readonly slots: number[] = [];
@@ -67,8 +72,13 @@ class AgedReads {
   readonly hashes: number[] = [];
   readonly #context: ProxyContext;
   readonly #database: number;
+  /** True if each reply follows the TTLs of its keys. */
+  readonly #hasProbes: boolean;
+  readonly #reader: AgedReader;
 
-  constructor(context: ProxyContext, database: number) {
+  constructor(context: ProxyContext, database: number, hasProbes: boolean, reader: AgedReader) {
+    this.#hasProbes = hasProbes;
+    this.#reader = reader;
     this.#context = context;
     this.#database = database;
   }
@@ -105,39 +115,46 @@ class AgedReads {
     return slot;
   }
 
-  /** Returns the array of ages and replies. With `hasProbes`, each reply follows the TTLs of its keys. */
-  encode(group: BackendGroup, replies: readonly Buffer[], hasProbes: boolean): Buffer {
+  onExchanged(replies: Exchanged<Buffer>): void {
+    const { group } = this;
+    this.#reader.onAgedReplies(
+      group !== undefined && Buffer.isBuffer(replies) ? this.#encode(group, replies) : null,
+    );
+  }
+
+  #encode(group: BackendGroup, replies: Buffer): Buffer {
     const context = this.#context;
     const { slots, keyEnds, hashes } = this;
     const { marks } = group.gate!.unconfirmed;
     const nowUs = readMicroseconds();
     // Writes leave no marks with `async`, or once the slot has another master.
     const hasMarks = hasReadQueue(context);
-    let size = LINE_BYTES_MAX + slots.length * (LINE_BYTES_MAX + REPLY_SKIPPED.length);
-    for (let i = 0; i < replies.length; i++) size += replies[i]!.length;
-    const out = new Block(Buffer.allocUnsafe(size));
+    const size = LINE_BYTES_MAX + slots.length * (LINE_BYTES_MAX + REPLY_SKIPPED.length);
+    const out = new Block(Buffer.allocUnsafe(size + replies.length));
     out.appendLine(ARRAY_MARKER, 2 * slots.length);
     for (let i = 0, key = 0, at = 0; i < slots.length; i++) {
       const slot = slots[i]!;
       let ageUs = hasMarks && findLocalServer(context, slot) === group ? AGE_US_MAX : 0;
       for (; key < keyEnds[i]!; key++) {
         ageUs = Math.min(ageUs, marks.measureAgeUs(hashes[key]!, nowUs));
-        if (hasProbes) ageUs = Math.min(ageUs, readLifeUs(replies[at++]!));
+        if (!this.#hasProbes) continue;
+        ageUs = Math.min(ageUs, readLifeUs(replies, at));
+        at = scanReply(replies, at, replies.length);
       }
-      const reply = slot < 0 ? REPLY_SKIPPED : replies[at++]!;
       out.appendLine(INTEGER_MARKER, ageUs);
-      out.append(reply, 0, reply.length);
+      if (slot < 0) out.append(REPLY_SKIPPED, 0, REPLY_SKIPPED.length);
+      else out.append(replies, at, (at = scanReply(replies, at, replies.length)));
     }
     return out.bytes.subarray(0, out.end);
   }
 }
 
 /** Returns for how long a key lives at least, given the reply to PTTL. A server counts whole milliseconds. */
-function readLifeUs(reply: Buffer): number {
-  if (reply[0] !== INTEGER_MARKER) return 0;
-  if (reply[1] === MINUS) return AGE_US_MAX;
+function readLifeUs(bytes: Buffer, start: number): number {
+  if (bytes[start] !== INTEGER_MARKER) return 0;
+  if (bytes[start + 1] === MINUS) return AGE_US_MAX;
   let lifeMs = 0;
-  for (let at = 1; at < reply.length - 2; at++) lifeMs = 10 * lifeMs + reply[at]! - 0x30;
+  for (let at = start + 1; bytes[at] !== CR; at++) lifeMs = 10 * lifeMs + bytes[at]! - 0x30;
   return Math.min(AGE_US_MAX, Math.max(0, lifeMs - 1) * 1000);
 }
 
@@ -150,23 +167,22 @@ function appendProbes(out: Block, bytes: Buffer): void {
   }
 }
 
-// Cold path: once per shard and turn.
-/**
- * Runs the commands in a span at their local server, and never resends them. The span is not used after the call.
- * @returns The array of ages and replies, or `null` if there are none.
- */
-export async function readAged(
+/** Runs the commands in a span at their local server, and never resends them. The span is not used after the call. */
+export function readAged(
   context: ProxyContext,
   session: ReadSession,
   { bytes, start, end }: Span,
   measuresExpiry: boolean,
-): Promise<Buffer | null> {
-  if (context.prefixPause.isSealed) return null;
+  reader: AgedReader,
+): void {
+  if (context.prefixPause.isSealed) return reader.onAgedReplies(null);
   const { blocks } = context.loop.arena;
-  const reads = new AgedReads(context, session.database);
+  const reads = new AgedReads(context, session.database, measuresExpiry, reader);
   // The shortest key has six bytes.
   const out = blocks.acquire((end - start) * (measuresExpiry ? 2 + Math.ceil(PTTL.length / 6) : 1));
-  let [count, slot, at] = [0, -1, start];
+  let count = 0;
+  let slot = -1;
+  let at = start;
   for (let next = 0; at < end; at = next) {
     next = scanner.scan(bytes, at, end);
     if (next <= at || scanner.isInline) break;
@@ -176,30 +192,44 @@ export async function readAged(
     count += measuresExpiry ? positions.count + 1 : 1;
     slot = reads.slots.at(-1)!;
   }
-  const group = count > 0 && at === end ? reads.group : undefined;
-  const connection = group && pickConnection(group, group.getQueue(slot, true), session);
-  const commands = [out.bytes.subarray(out.start, out.end)];
-  const exchanged = connection && exchange(context, connection, commands, count);
-  blocks.release(out);
+  const { group } = reads;
+  if (group === undefined || at < end) reader.onAgedReplies(null);
   // Each is skipped because of its keys, which says nothing about the server.
-  if (exchanged === undefined)
-    return at === end && reads.group ? reads.encode(reads.group, [], false) : null;
-  const replies = await exchanged;
-  return Array.isArray(replies) ? reads.encode(group!, replies, measuresExpiry) : null;
+  else if (count === 0) reads.onExchanged(EMPTY);
+  else {
+    const connection = pickConnection(group, group.getQueue(slot, true), session);
+    startExchange(context, connection, out, count, reads);
+  }
+  blocks.release(out);
 }
 
-// Cold path: once per peer and turn.
+class PeerRead implements AgedReader {
+  readonly #client: Client;
+  #reserved: ReservedReply | null = null;
+  #hasReplied = false;
+
+  constructor(client: Client) {
+    this.#client = client;
+  }
+
+  /** A reserved reply must not be filled during the dispatch of its own command. */
+  start(commands: Span, measuresExpiry: boolean): void {
+    const client = this.#client;
+    readAged(client.context, client.session, commands, measuresExpiry, this);
+    if (!this.#hasReplied) this.#reserved = client.reserveReply();
+  }
+
+  onAgedReplies(reply: Buffer | null): void {
+    this.#hasReplied = true;
+    if (this.#reserved === null) this.#client.reply(reply ?? REPLY_DECLINED);
+    else this.#reserved.fill(reply ?? REPLY_DECLINED);
+  }
+}
+
 /** Handles `UMCTL READ commands`. */
 export function handlePeerRead(client: Client, frame: RequestScanner, { bytes }: Span): Progress {
   const { argc, argStart, argEnd } = frame;
   if (argc !== 3 && argc !== 4) client.reply(REPLY_DECLINED);
-  else {
-    const reserved = client.reserveReply();
-    const span = { bytes, start: argStart[2]!, end: argEnd[2]! };
-    readAged(client.context, client.session, span, argc === 4).then(
-      (reply) => reserved.fill(reply ?? REPLY_DECLINED),
-      (error: unknown) => failClient(client, error),
-    );
-  }
+  else new PeerRead(client).start({ bytes, start: argStart[2]!, end: argEnd[2]! }, argc === 4);
   return 'done';
 }

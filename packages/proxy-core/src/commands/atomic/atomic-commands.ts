@@ -2,11 +2,13 @@
 //
 // Every event loop coordinates those of its own clients. The first one also takes part for the proxy's masters.
 import type { NodeAddress, StuckTransaction } from '@undermoon/cluster-meta';
+import type { RequestScanner } from '@undermoon/resp';
 import type { AtomicCommands } from '../../request/atomic.ts';
-import type { ReservedReply } from '../../request/client.ts';
+import type { ReservedReply, Span } from '../../request/client.ts';
 import type { Client } from '../../request/context.ts';
 import { addToCounter, ATOMIC_COMMANDS } from '../../stats/loop-counters.ts';
 import { LocalHost, type LoopServers } from './local-host.ts';
+import { startLoneRead } from './lone-read.ts';
 import { LoopLocks } from './loop-locks.ts';
 import {
   decodeMessages,
@@ -27,6 +29,7 @@ import { fetchFacts, syncDisk } from './server-records.ts';
 import { addRequest, type Outbox, ShardLinks } from './shard-links.ts';
 import { ShardSide } from './shard-side.ts';
 import { isMisplaced, isResharded } from './shard-map.ts';
+import { SnapshotReads } from './snapshot-read.ts';
 import { TurnBatcher } from './turn-batcher.ts';
 import { REPLY_RESHARDED } from '../../protocol/replies.ts';
 
@@ -50,6 +53,7 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
     this.#coordinator = {
       context,
       links,
+      reads: new SnapshotReads(context),
       hotKeys: new Map(),
       hasSlowBatch: false,
       isStopped: false,
@@ -75,6 +79,10 @@ export class LoopAtomicCommands implements AtomicCommands<Client> {
   run(operation: Operation): void {
     addToCounter(this.#servers.cluster.counters, ATOMIC_COMMANDS, 1);
     this.#scheduler.add(operation);
+  }
+
+  readAlone(client: Client, scanner: RequestScanner, span: Span, id: number): boolean {
+    return startLoneRead(this.#coordinator.reads, client, { scanner, span, id });
   }
 
   receive(client: Client, args: readonly Buffer[]): void {

@@ -8,6 +8,7 @@ import { encodeCommand } from '@undermoon/resp';
 import { BufferedReply } from '../../protocol/buffered-reply.ts';
 import { isError, splitElements } from '../../protocol/replies.ts';
 import { createReplyBudget, tooLargeReply } from '../../request/buffering-sink.ts';
+import type { Span } from '../../request/client.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import { failWith, type Response, splitReplies } from './messages.ts';
 
@@ -15,7 +16,12 @@ export const MULTI: Buffer = encodeCommand(['MULTI']);
 export const EXEC: Buffer = encodeCommand(['EXEC']);
 
 /** The replies, or else the response for their loss. */
-export type Exchanged = Buffer[] | Response;
+export type Exchanged<Replies = Buffer[]> = Replies | Response;
+
+export interface ExchangeReader {
+  /** Takes the replies in one buffer, which it may keep. */
+  onExchanged(replies: Exchanged<Buffer>): void;
+}
 
 interface ExchangeOptions {
   /** True if the commands do not count in the metrics. */
@@ -33,14 +39,29 @@ export function exchange(
   connection: BackendConnection,
   commands: readonly Buffer[],
   count: number = commands.length,
-  { isInternal = false, clientCount = 1 }: ExchangeOptions = {},
+  options?: ExchangeOptions,
 ): Promise<Exchanged> {
   return new Promise((resolve) => {
-    const sink = new ExchangeSink(context, count, { isInternal, clientCount }, resolve);
     const bytes = commands.length === 1 ? requireDefined(commands[0]) : Buffer.concat(commands);
-    if (!connection.request(sink, count, false, bytes, 0, bytes.length))
-      resolve(describeLoss(connection, 'unreachable'));
+    const onExchanged = (replies: Exchanged<Buffer>): void =>
+      resolve(Buffer.isBuffer(replies) ? splitReplies(replies) : replies);
+    const span = { bytes, start: 0, end: bytes.length };
+    startExchange(context, connection, span, count, { onExchanged }, options);
   });
+}
+
+/** Like `exchange`, without a promise. The span is not used after the call, during which the reader may hear of a loss. */
+export function startExchange(
+  context: ProxyContext,
+  connection: BackendConnection,
+  { bytes, start, end }: Span,
+  count: number,
+  reader: ExchangeReader,
+  options?: ExchangeOptions,
+): void {
+  const sink = new ExchangeSink(context, count, reader, options);
+  if (!connection.request(sink, count, false, bytes, start, end))
+    reader.onExchanged(describeLoss(connection, 'unreachable'));
 }
 
 function describeLoss(connection: BackendConnection, loss: BackendLoss): Response {
@@ -58,20 +79,20 @@ class ExchangeSink implements ReplySink {
   readonly isInternal: boolean;
   readonly #context: ProxyContext;
   readonly #buffered: BufferedReply;
-  readonly #resolve: (result: Exchanged) => void;
+  readonly #reader: ExchangeReader;
   #remaining: number;
 
   constructor(
     context: ProxyContext,
     count: number,
-    { isInternal, clientCount }: Required<ExchangeOptions>,
-    resolve: (result: Exchanged) => void,
+    reader: ExchangeReader,
+    options: ExchangeOptions | undefined,
   ) {
-    this.isInternal = isInternal;
+    this.isInternal = options?.isInternal === true;
     this.#context = context;
     this.unitSize = this.#remaining = count;
-    this.#buffered = new BufferedReply(createReplyBudget(context, clientCount));
-    this.#resolve = resolve;
+    this.#buffered = new BufferedReply(createReplyBudget(context, options?.clientCount));
+    this.#reader = reader;
   }
 
   onReplyBytes(
@@ -86,19 +107,22 @@ class ExchangeSink implements ReplySink {
     if (this.#remaining > 0) return;
     const replies = this.#buffered.toBuffer();
     this.#buffered.discard();
-    if (replies !== null) return this.#resolve(splitReplies(replies));
+    if (replies !== null) return this.#reader.onExchanged(replies);
     const error = tooLargeReply(
       this.#context,
       'the command may have been executed, but its reply is',
     );
-    this.#resolve({ ...failWith('unknown', error), size: this.#context.options.outputBytesMax });
+    this.#reader.onExchanged({
+      ...failWith('unknown', error),
+      size: this.#context.options.outputBytesMax,
+    });
   }
 
   /** Some commands may have run even if the last were not sent. */
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss): void {
     const isPartial = loss === 'unreachable' && count < this.unitSize;
     this.#buffered.discard();
-    this.#resolve(describeLoss(source, isPartial ? 'lost' : loss));
+    this.#reader.onExchanged(describeLoss(source, isPartial ? 'lost' : loss));
   }
 
   discardPartialReply(): void {

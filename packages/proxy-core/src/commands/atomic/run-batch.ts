@@ -15,6 +15,7 @@ import { checkCopies, refuseCopy } from './copy-costs.ts';
 import { listCommands, type Operation } from './operation.ts';
 import { type Plan, planShares } from './plan.ts';
 import type { ShardLinks } from './shard-links.ts';
+import type { SnapshotReads } from './snapshot-read.ts';
 import { getShards } from '../../routing/slot-shards.ts';
 
 /** Larger values are copied only once it is known that the home's are no smaller. */
@@ -33,6 +34,7 @@ export interface Coordinator {
   /** The context of the standalone port. */
   readonly context: ProxyContext;
   readonly links: ShardLinks;
+  readonly reads: SnapshotReads;
   /** The `DataLoop.nowMs` until which each key counts as contended. */
   readonly hotKeys: Map<string, number>;
   /** True while a batch has been running for as long as makes a lock stale. */
@@ -269,7 +271,8 @@ class BatchRun {
       common,
       contended: this.#contended,
       waitsWhenStuck: this.#wasStuck,
-      suspectsOutage: this.#coordinator.hasSlowBatch || this.#first.suspectsOutage === true,
+      suspectsOutage:
+        this.#coordinator.hasSlowBatch || this.#first.snapshotFailure === 'unavailable',
       refusedAtMs: this.#refusedAtMs,
       watched,
       inputs: inputs && this.#planInputs(plan, inputs),

@@ -17,7 +17,7 @@ import type { LendMode } from './messages.ts';
 import { listCommands, type Operation } from './operation.ts';
 import { findHomeSlot, listLendModes, needsHome } from './plan.ts';
 import { type Coordinator, deliver, runBatch } from './run-batch.ts';
-import { mayReadSnapshot, ReadRound } from './snapshot-read.ts';
+import { mayReadSnapshot, type SnapshotResult } from './snapshot-read.ts';
 import { getShards } from '../../routing/slot-shards.ts';
 
 /** A batch ends at either limit, which bounds how long it blocks a server. */
@@ -135,19 +135,18 @@ export class Scheduler implements TurnFlush {
     const errors = all.map((operation) => operation.findObstacle());
     this.#isScheduled = false;
     this.#queue = [];
-    const round = new ReadRound(this.#coordinator.context);
     for (const batch of this.#formBatches(all.filter((_, i) => errors[i] === null)))
-      void this.#run(batch, round);
-    round.send();
+      void this.#run(batch);
     errors.forEach((error, i) => error !== null && all[i]?.finish(error));
   }
 
   /** Returns the batches that can start now. The other operations go back into the queue. */
   #formBatches(queue: readonly Operation[]): Batch[] {
     const { context } = this.#coordinator;
-    const isSnapshot = (operation: Operation): boolean => mayReadSnapshot(context, operation);
+    const snapshots = new Set(queue.filter((operation) => mayReadSnapshot(context, operation)));
     // Reads without locks share a batch only with writes.
-    const needs = queue.every(isSnapshot) ? null : listNeeds(queue, getShards(context.table));
+    const needs =
+      snapshots.size === queue.length ? null : listNeeds(queue, getShards(context.table));
     const formed: Batch[] = [];
     /** Unrelated operations on the same shards share a batch too, which saves messages. */
     const byShards = new Map<string, Batch>();
@@ -165,7 +164,13 @@ export class Scheduler implements TurnFlush {
       const batch =
         related === 'wait' || related?.isStarted === true
           ? null
-          : this.#place(operation, related, needs?.get(client) ?? NO_NEEDS, byShards);
+          : this.#place(
+              operation,
+              related,
+              needs?.get(client) ?? NO_NEEDS,
+              snapshots.has(operation),
+              byShards,
+            );
       if (batch === null) {
         if (this.#isPassed(operation, related))
           for (const key of listKeys(operation)) wanted.add(key);
@@ -182,9 +187,10 @@ export class Scheduler implements TurnFlush {
     operation: Operation,
     related: Batch | null,
     needs: Needs,
+    isSnapshot: boolean,
     byShards: Map<string, Batch>,
   ): Batch | null {
-    const own = this.#describe(operation, needs);
+    const own = this.#describe(operation, needs, isSnapshot);
     const isShared = related === null && !own.isSnapshot;
     const name = isShared ? `${own.kind} ${needs.isRead} ${own.home} ${own.shards}` : '';
     let batch = related ?? byShards.get(name);
@@ -219,11 +225,10 @@ export class Scheduler implements TurnFlush {
     return getOrCreate(this.#firstAwaited, operation, () => related) !== related;
   }
 
-  #describe(operation: Operation, needs: Needs): Batch {
+  #describe(operation: Operation, needs: Needs, isSnapshot: boolean): Batch {
     const { commands, database, protocol, hasScripts, user, watched, inputs } = operation;
     const { context } = this.#coordinator;
     const shards = getShards(context.table);
-    const isSnapshot = needs === NO_NEEDS || mayReadSnapshot(context, operation);
     const whole = isSnapshot ? undefined : commands.find((command) => needsHome(command, shards));
     return {
       operations: [],
@@ -287,7 +292,7 @@ export class Scheduler implements TurnFlush {
       for (const { keys } of commands) for (const key of keys) this.#writers.set(key, batch);
   }
 
-  async #run(batch: Batch, round: ReadRound): Promise<void> {
+  async #run(batch: Batch): Promise<void> {
     const sinceMs = this.#coordinator.context.loop.runningMs;
     const running: Running = { batch, sinceMs, unfinished: new Map(), hasKeys: true };
     batch.isStarted = true;
@@ -303,13 +308,10 @@ export class Scheduler implements TurnFlush {
       return { ...operation, finish };
     });
     try {
-      const [first] = operations;
-      const result =
-        batch.isSnapshot && first !== undefined
-          ? await round.add(first, listCommands(operations))
-          : 'changing';
+      let result = batch.isSnapshot ? await this.#read(operations, false) : 'changing';
+      if (result === 'unmeasured') result = await this.#read(operations, true);
       if (result === 'unavailable')
-        operations = operations.map((operation) => ({ ...operation, suspectsOutage: true }));
+        operations = operations.map((each) => ({ ...each, snapshotFailure: 'unavailable' }));
       if (typeof result !== 'string') deliver(operations, result);
       else await runBatch(this.#coordinator, operations, () => this.#releaseKeys(running));
     } catch (error) {
@@ -319,6 +321,13 @@ export class Scheduler implements TurnFlush {
     this.#noteSlowBatch();
     for (const client of last.keys()) this.#onReplied(client, batch);
     this.#releaseKeys(running);
+  }
+
+  #read(operations: readonly Operation[], mustMeasure: boolean): Promise<SnapshotResult> {
+    const [first, commands] = [requireDefined(operations[0]), listCommands(operations)];
+    return new Promise((onSnapshot) =>
+      this.#coordinator.reads.add(first, commands, mustMeasure, { onSnapshot }),
+    );
   }
 
   #releaseKeys(running: Running): void {

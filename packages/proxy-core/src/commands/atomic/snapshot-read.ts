@@ -5,26 +5,41 @@
 // must measure that too. For MGET and EXISTS, whose replies show this, they do so only while such reads are common.
 import { Buffer } from 'node:buffer';
 import { COMMAND_ID, findKeys, KeyPositions } from '@undermoon/commands';
-import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner, scanReply } from '@undermoon/resp';
+import { PASS_THROUGH_LIMITS, RequestScanner, scanReply } from '@undermoon/resp';
 import { readMicroseconds } from '../../event-loop/key-marks.ts';
-import type { Block } from '../../protocol/block-pool.ts';
+import type { TurnFlush } from '../../event-loop/turn-flush.ts';
+import type { ScannedCall } from '../../forwarding/wrap-call.ts';
+import { type Block, LINE_BYTES_MAX } from '../../protocol/block-pool.ts';
 import { CommandSplitter, ReplyMerger, type SplitRoutes } from '../../protocol/command-splitter.ts';
 import { getSplitRule } from '../../protocol/split-command.ts';
-import type { AtomicCommand } from '../../request/atomic.ts';
+import type { AtomicCommand, SnapshotFailure } from '../../request/atomic.ts';
 import type { ProxyContext } from '../../request/context.ts';
 import { hasReadQueue } from '../../request/routes.ts';
 import { getShards, isLocal } from '../../routing/slot-shards.ts';
-import { isAgedRead, pickConnection, readAged, type ReadSession } from './aged-read.ts';
-import { exchange } from './exchange.ts';
+import {
+  AGE_US_MAX,
+  type AgedReader,
+  isAgedRead,
+  pickConnection,
+  readAged,
+  type ReadSession,
+} from './aged-read.ts';
+import { type Exchanged, type ExchangeReader, startExchange } from './exchange.ts';
 import { EMPTY } from './messages.ts';
 import type { Operation } from './operation.ts';
 import { needsHome } from './plan.ts';
 import { TRANSIENT } from './server-calls.ts';
 
 const ARRAY_MARKER = 0x2a;
+const BULK_MARKER = 0x24;
 const CR = 0x0d;
 const LF = 0x0a;
 const MINUS = 0x2d;
+const READ_HEAD = Buffer.from('*3\r\n$5\r\nUMCTL\r\n$4\r\nREAD\r\n');
+const READ_TAIL = Buffer.from('\r\n');
+const MEASURING_HEAD = Buffer.from('*4\r\n$5\r\nUMCTL\r\n$4\r\nREAD\r\n');
+const MEASURING_TAIL = Buffer.from('\r\n$6\r\nEXPIRY\r\n');
+const FRAME_BYTES_MAX = MEASURING_HEAD.length + LINE_BYTES_MAX + MEASURING_TAIL.length;
 /** A message takes no further parts beyond this size. */
 const MESSAGE_BYTES_MAX = 65_536;
 /** The number of reads that measure after the last one that had to. */
@@ -34,17 +49,19 @@ const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
 const keys = new KeyPositions();
 const splitter = new CommandSplitter();
 
-/**
- * The reply to each command, or why they must be read under locks. `changing`: a key is locked, has just been written or
- * is about to expire, or a command has failed. `unavailable`: a shard has not answered.
- */
-export type SnapshotResult = readonly Buffer[] | 'changing' | 'unavailable';
+/** The reply to each command, or why there is none. `unmeasured`: it takes an attempt that measures expiry. */
+export type SnapshotResult = readonly Buffer[] | SnapshotFailure | 'unmeasured';
+
+export interface SnapshotReader {
+  onSnapshot(result: SnapshotResult): void;
+}
 
 /** Checks whether an operation can be tried without locks. */
 export function mayReadSnapshot(context: ProxyContext, operation: Operation): boolean {
-  const { isRead, commands, watched, inputs } = operation;
-  if (!isRead || commands.length === 0 || (watched ?? inputs) !== null || !hasReadQueue(context))
+  const { isRead, commands, watched, inputs, snapshotFailure } = operation;
+  if (!isRead || commands.length === 0 || (watched ?? inputs ?? snapshotFailure) !== null)
     return false;
+  if (!hasReadQueue(context)) return false;
   const shards = getShards(context.table);
   for (let i = 0; i < commands.length; i++) {
     const command = commands[i]!;
@@ -56,7 +73,7 @@ export function mayReadSnapshot(context: ProxyContext, operation: Operation): bo
 }
 
 /** The parts for one shard. */
-class Message {
+class Message implements AgedReader, ExchangeReader {
   readonly slot: number;
   readonly session: ReadSession;
   measuresExpiry = false;
@@ -66,6 +83,52 @@ class Message {
   constructor(slot: number, session: ReadSession) {
     this.slot = slot;
     this.session = session;
+  }
+
+  send(context: ProxyContext): void {
+    const { slot, session, measuresExpiry, parts, size } = this;
+    const { table, groups, loop } = context;
+    const target = table.slots[slot] ?? -1;
+    const group = groups[target];
+    if (group === undefined) return this.onAgedReplies(null);
+    const isRemote = !isLocal(table, target);
+    const out = loop.arena.blocks.acquire(size + FRAME_BYTES_MAX);
+    if (isRemote) {
+      out.append(measuresExpiry ? MEASURING_HEAD : READ_HEAD, 0, READ_HEAD.length);
+      out.appendLine(BULK_MARKER, size);
+    }
+    for (let i = 0; i < parts.length; i++)
+      out.append(parts[i]!.bytes, parts[i]!.start, parts[i]!.end);
+    if (isRemote) {
+      const tail = measuresExpiry ? MEASURING_TAIL : READ_TAIL;
+      out.append(tail, 0, tail.length);
+      const connection = pickConnection(group, group.getQueue(slot, true), session);
+      startExchange(context, connection, out, 1, this);
+    } else readAged(context, session, out, measuresExpiry, this);
+    loop.arena.blocks.release(out);
+  }
+
+  onExchanged(replies: Exchanged<Buffer>): void {
+    this.onAgedReplies(Buffer.isBuffer(replies) ? replies : null);
+  }
+
+  /** Gives each part its age and its reply, which the array has in turns. */
+  onAgedReplies(reply: Buffer | null): void {
+    const { parts } = this;
+    const bytes = reply?.[0] === ARRAY_MARKER ? reply : EMPTY;
+    let at = 0;
+    while (at < bytes.length && bytes[at++] !== LF);
+    for (let i = 0; i < parts.length; i++) {
+      const part = parts[i]!;
+      let ageUs = -1;
+      if (at < bytes.length) {
+        for (ageUs = 0; bytes[++at] !== CR;) ageUs = 10 * ageUs + bytes[at]! - 0x30;
+        part.bytes = bytes;
+        part.start = at + 2;
+        part.end = at = scanReply(bytes, at + 2, bytes.length);
+      }
+      part.snapshot.onPart(part, ageUs);
+    }
   }
 }
 
@@ -77,48 +140,87 @@ interface Part {
   end: number;
 }
 
-/** The reads of one turn. */
-export class ReadRound {
+/** Collects the reads of each turn. */
+export class SnapshotReads implements TurnFlush, SplitRoutes {
+  slots: Int16Array = new Int16Array(0);
   readonly #context: ProxyContext;
-  readonly #routes: SplitRoutes;
-  readonly #startUs = readMicroseconds();
-  readonly #messages: Message[] = [];
+  #messages: Message[] = [];
   /** The last message for each shard, protocol and database. */
   readonly #open = new Map<number, Message>();
-  readonly #blocks: Block[] = [];
+  #blocks: Block[] = [];
+  /** The time of the turn's first read. */
+  #startUs = 0;
 
   /** @param context That of the standalone port. */
   constructor(context: ProxyContext) {
-    const { table, placement } = context;
     this.#context = context;
-    this.#routes = { slots: getShards(table), placement, isSingleSlot: () => false };
   }
 
-  // Cold path: once per client and turn.
-  /** Reads the commands of operations that pass `mayReadSnapshot` at one instant, once `send` is called. */
-  add(session: ReadSession, commands: readonly AtomicCommand[]): Promise<SnapshotResult> {
-    return new Promise((resolve) => {
-      const snapshot = new Snapshot(this.#context, session, commands, this.#startUs, resolve);
-      for (const command of commands) this.#addCommand(snapshot, command);
-    });
+  get placement(): SplitRoutes['placement'] {
+    return this.#context.placement;
   }
 
-  #addCommand(snapshot: Snapshot, { id, bytes, slots, divides }: AtomicCommand): void {
-    const routes = this.#routes;
-    // The keys of another database are on one shard, whatever their names are.
-    if (divides && snapshot.session.database === 0) {
-      scanner.scan(bytes, 0, bytes.length);
-      findKeys(id, bytes, scanner, keys);
-      const merger = new ReplyMerger(getSplitRule(id, bytes, scanner)!, keys.count);
-      return this.#split(snapshot, bytes, merger);
+  isSingleSlot(): boolean {
+    return false;
+  }
+
+  /** Reads the commands of operations that pass `mayReadSnapshot` at one instant. */
+  add(
+    session: ReadSession,
+    commands: readonly AtomicCommand[],
+    mustMeasure: boolean,
+    reader: SnapshotReader,
+  ): void {
+    let showsMisses = !mustMeasure && session.database === 0;
+    for (let i = 0; i < commands.length; i++) showsMisses &&= isCounting(commands[i]!.id);
+    const snapshot = this.#begin(session, showsMisses, reader);
+    for (let i = 0; i < commands.length; i++) {
+      const { id, bytes, slots, divides } = commands[i]!;
+      // The keys of another database are on one shard, whatever their names are.
+      if (divides && session.database === 0) {
+        scanner.scan(bytes, 0, bytes.length);
+        findKeys(id, bytes, scanner, keys);
+        this.#split(snapshot, id, bytes, scanner, keys);
+      } else {
+        this.#addPart(this.slots[slots[0]!]!, { snapshot, bytes, start: 0, end: bytes.length });
+        snapshot.endCommand(null);
+      }
     }
-    this.#addPart(routes.slots[slots[0]!]!, { snapshot, bytes, start: 0, end: bytes.length });
-    snapshot.endCommand(null);
   }
 
-  #split(snapshot: Snapshot, command: Buffer, merger: ReplyMerger): void {
+  /** Like `add`, for one scanned command in database 0 that divides. Its bytes are not used after the call. */
+  addScanned(
+    session: ReadSession,
+    { id, span, scanner: frame }: ScannedCall,
+    positions: KeyPositions,
+    reader: SnapshotReader,
+  ): void {
+    this.#split(this.#begin(session, isCounting(id), reader), id, span.bytes, frame, positions);
+  }
+
+  #begin(session: ReadSession, showsMisses: boolean, reader: SnapshotReader): Snapshot {
+    const context = this.#context;
+    const isFirst = this.#messages.length === 0;
+    context.loop.requests.gather(isFirst ? this : null);
+    if (isFirst) this.#startUs = readMicroseconds();
+    const slots = getShards(context.table);
+    // A slot names its shard only within one table.
+    if (slots !== this.slots) this.#open.clear();
+    this.slots = slots;
+    const measuresExpiry = measuringCount > 0 || !showsMisses;
+    return new Snapshot(context, session, measuresExpiry, this.#startUs, reader);
+  }
+
+  #split(
+    snapshot: Snapshot,
+    id: number,
+    command: Buffer,
+    frame: RequestScanner,
+    positions: KeyPositions,
+  ): void {
     const { blocks } = this.#context.loop.arena;
-    const block = splitter.split(command, scanner, keys, this.#routes, merger, blocks);
+    const merger = new ReplyMerger(getSplitRule(id, command, frame)!, positions.count);
+    const block = splitter.split(command, frame, positions, this, merger, blocks);
     this.#blocks.push(block);
     let { start } = block;
     for (let part = splitter.firstPart; part !== null; start = part.end, part = part.next)
@@ -131,7 +233,8 @@ export class ReadRound {
     const kind = 65_536 * (4 * session.database + session.protocol) + shard + 1;
     let message = this.#open.get(kind);
     if (message === undefined || message.size > MESSAGE_BYTES_MAX) {
-      this.#messages.push((message = new Message(shard, session)));
+      const { database, protocol } = session;
+      this.#messages.push((message = new Message(shard, { database, protocol })));
       this.#open.set(kind, message);
     }
     message.measuresExpiry ||= measuresExpiry;
@@ -140,51 +243,22 @@ export class ReadRound {
     parts.push(part);
   }
 
-  // Cold path: once per turn.
-  send(): void {
-    const { blocks } = this.#context.loop.arena;
-    for (const message of this.#messages) {
-      const block = blocks.acquire(message.size);
-      for (const { bytes, start, end } of message.parts) block.append(bytes, start, end);
-      this.#ask(message, block).then(
-        (reply) => distribute(message.parts, reply),
-        () => distribute(message.parts, null),
-      );
-      blocks.release(block);
-    }
-    for (const block of this.#blocks) blocks.release(block);
-  }
-
-  // Cold path: once per shard and turn.
-  async #ask({ slot, session, measuresExpiry }: Message, block: Block): Promise<Buffer | null> {
+  flushTurn(): void {
     const context = this.#context;
-    const target = context.table.slots[slot] ?? -1;
-    if (isLocal(context.table, target))
-      return await readAged(context, session, block, measuresExpiry);
-    const group = context.groups[target];
-    if (group === undefined) return null;
-    const commands = block.bytes.subarray(block.start, block.end);
-    const request = ['UMCTL', 'READ', commands, ...(measuresExpiry ? ['EXPIRY'] : [])];
-    const connection = pickConnection(group, group.getQueue(slot, true), session);
-    const replies = await exchange(context, connection, [encodeCommand(request)]);
-    return Array.isArray(replies) ? (replies[0] ?? null) : null;
+    const messages = this.#messages;
+    const blocks = this.#blocks;
+    // A reader that hears of a failure at once may add another read.
+    this.#messages = [];
+    this.#blocks = [];
+    this.#open.clear();
+    for (let i = 0; i < messages.length; i++) messages[i]!.send(context);
+    for (let i = 0; i < blocks.length; i++) context.loop.arena.blocks.release(blocks[i]!);
   }
 }
 
-/** Gives each part its age and its reply, which the array `reply` has in turns. */
-function distribute(parts: readonly Part[], reply: Buffer | null): void {
-  const bytes = reply?.[0] === ARRAY_MARKER ? reply : EMPTY;
-  let at = bytes.indexOf(LF) + 1;
-  for (const part of parts) {
-    let ageUs = -1;
-    if (at > 0 && at < bytes.length) {
-      for (ageUs = 0; bytes[++at] !== CR;) ageUs = 10 * ageUs + bytes[at]! - 0x30;
-      part.bytes = bytes;
-      part.start = at + 2;
-      part.end = at = scanReply(bytes, at + 2, bytes.length);
-    }
-    part.snapshot.onPart(part, ageUs);
-  }
+/** Checks whether the reply to a command shows how many of its keys were found. */
+function isCounting(id: number): boolean {
+  return id === COMMAND_ID.MGET || id === COMMAND_ID.EXISTS;
 }
 
 /** Commands that must show one instant. */
@@ -193,31 +267,27 @@ class Snapshot {
   readonly measuresExpiry: boolean;
   readonly parts: Part[] = [];
   readonly #context: ProxyContext;
-  readonly #commands: readonly AtomicCommand[];
   readonly #startUs: number;
-  readonly #resolve: (result: SnapshotResult | Promise<SnapshotResult>) => void;
+  /** `null` once it has its result. */
+  #reader: SnapshotReader | null;
   /** For each command: what merges its replies if it has been split, and the end of its parts. */
   readonly #mergers: (ReplyMerger | null)[] = [];
   readonly #partEnds: number[] = [];
   #answeredCount = 0;
-  #ageUs = Infinity;
+  #ageUs = AGE_US_MAX;
 
   constructor(
     context: ProxyContext,
     session: ReadSession,
-    commands: readonly AtomicCommand[],
+    measuresExpiry: boolean,
     startUs: number,
-    resolve: (result: SnapshotResult | Promise<SnapshotResult>) => void,
+    reader: SnapshotReader,
   ) {
-    const showsMisses = ({ id }: AtomicCommand): boolean =>
-      id === COMMAND_ID.MGET || id === COMMAND_ID.EXISTS;
     this.session = session;
-    this.measuresExpiry =
-      measuringCount > 0 || session.database !== 0 || !commands.every(showsMisses);
+    this.measuresExpiry = measuresExpiry;
     this.#context = context;
-    this.#commands = commands;
     this.#startUs = startUs;
-    this.#resolve = resolve;
+    this.#reader = reader;
   }
 
   endCommand(merger: ReplyMerger | null): void {
@@ -227,22 +297,30 @@ class Snapshot {
 
   /** @param ageUs Negative if the part has no reply. */
   onPart({ bytes, start, end }: Part, ageUs: number): void {
-    if (ageUs < 0) return this.#resolve('unavailable');
+    if (this.#reader === null) return;
+    if (ageUs < 0) return this.#end('unavailable');
     // The read under locks says what the error means for the command as a whole.
     if (bytes[start] === MINUS)
-      return this.#resolve(
+      return this.#end(
         TRANSIENT.test(bytes.toString('latin1', start, end)) ? 'unavailable' : 'changing',
       );
     this.#ageUs = Math.min(this.#ageUs, ageUs);
     if (++this.#answeredCount < this.parts.length) return;
     const elapsedUs = (readMicroseconds() - this.#startUs) | 0;
-    this.#resolve(this.parts.length > 1 && this.#ageUs <= elapsedUs ? 'changing' : this.#merge());
+    this.#end(this.parts.length > 1 && this.#ageUs <= elapsedUs ? 'changing' : this.#merge());
   }
 
-  #merge(): SnapshotResult | Promise<SnapshotResult> {
-    let [foundCount, keyCount, first] = [0, 0, 0];
+  #end(result: SnapshotResult): void {
+    const reader = this.#reader!;
+    this.#reader = null;
+    reader.onSnapshot(result);
+  }
+
+  #merge(): SnapshotResult {
+    let foundCount = 0;
+    let keyCount = 0;
     const replies: Buffer[] = [];
-    for (let i = 0; i < this.#mergers.length; i++) {
+    for (let i = 0, first = 0; i < this.#mergers.length; i++) {
       const merger = this.#mergers[i]!;
       replies.push(this.#mergeCommand(merger, first, (first = this.#partEnds[i]!)));
       foundCount += merger?.foundCount ?? 0;
@@ -250,11 +328,7 @@ class Snapshot {
     }
     const isMixed = this.parts.length > 1 && foundCount > 0 && foundCount < keyCount;
     measuringCount = isMixed ? MEASURING_READS : Math.max(0, measuringCount - 1);
-    if (!isMixed || this.measuresExpiry) return replies;
-    const round = new ReadRound(this.#context);
-    const again = round.add(this.session, this.#commands);
-    round.send();
-    return again;
+    return isMixed && !this.measuresExpiry ? 'unmeasured' : replies;
   }
 
   #mergeCommand(merger: ReplyMerger | null, first: number, last: number): Buffer {

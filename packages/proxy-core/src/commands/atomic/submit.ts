@@ -20,7 +20,10 @@ const RESHARDED_RETRY_MS = 20;
 const REPLY_NO_SCRIPT = errorReply(NO_SCRIPT);
 
 export interface Submission extends Partial<
-  Pick<Operation, 'isTransaction' | 'hasScripts' | 'user' | 'watched' | 'startMs' | 'rerun'>
+  Pick<
+    Operation,
+    'isTransaction' | 'hasScripts' | 'user' | 'watched' | 'startMs' | 'rerun' | 'snapshotFailure'
+  >
 > {
   readonly commands: readonly AtomicCommand[];
   /** For commands that depend on the routing table. If that was out of date, they are replaced and tried again. */
@@ -111,10 +114,11 @@ function retryAfterResharding(
 export async function runAtomically(
   client: Client,
   commands: readonly AtomicCommand[],
+  earlier?: Pick<Operation, 'startMs' | 'snapshotFailure'>,
 ): Promise<readonly Buffer[]> {
   if (client.tracking !== null) await trackReads(client, commands);
   const result = await new Promise<OperationResult>((resolve) =>
-    client.context.atomic.run(createOperation(client, { commands }, resolve)),
+    client.context.atomic.run(createOperation(client, { commands, ...earlier }, resolve)),
   );
   return result === null || Buffer.isBuffer(result) ? [getOnlyReply(result)] : result;
 }
@@ -194,6 +198,7 @@ function createOperation(
     watched = null,
     startMs = client.context.loop.runningMs,
     rerun = null,
+    snapshotFailure = null,
   } = given;
   const commands = all.filter((command) => findOwnReply(command) === undefined);
   const complete = (result: OperationResult): void => {
@@ -214,6 +219,7 @@ function createOperation(
     watched,
     startMs,
     inputs: null,
+    snapshotFailure,
     rerun,
     finish: commands.length === all.length ? finish : complete,
   };
