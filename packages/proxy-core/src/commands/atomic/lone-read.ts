@@ -64,7 +64,7 @@ class LoneRead implements SnapshotReader {
     }
   }
 
-  #reply(replies: readonly Buffer[]): void {
+  #reply(replies: readonly (Buffer | Block)[]): void {
     this.#timed?.end();
     this.#reserved.fill(replies[0]!);
   }

@@ -17,7 +17,7 @@ import type { LendMode } from './messages.ts';
 import { listCommands, type Operation } from './operation.ts';
 import { findHomeSlot, listLendModes, needsHome } from './plan.ts';
 import { type Coordinator, deliver, runBatch } from './run-batch.ts';
-import { mayReadSnapshot, type SnapshotResult } from './snapshot-read.ts';
+import { mayReadSnapshot } from './snapshot-read.ts';
 import { getShards } from '../../routing/slot-shards.ts';
 
 /** A batch ends at either limit, which bounds how long it blocks a server. */
@@ -308,8 +308,12 @@ export class Scheduler implements TurnFlush {
       return { ...operation, finish };
     });
     try {
-      let result = batch.isSnapshot ? await this.#read(operations, false) : 'changing';
-      if (result === 'unmeasured') result = await this.#read(operations, true);
+      const { reads } = this.#coordinator;
+      const first = requireDefined(operations[0]);
+      const commands = batch.isSnapshot ? listCommands(operations) : null;
+      let result = commands === null ? 'changing' : await reads.read(first, commands, false);
+      if (commands !== null && result === 'unmeasured')
+        result = await reads.read(first, commands, true);
       if (result === 'unavailable')
         operations = operations.map((each) => ({ ...each, snapshotFailure: 'unavailable' }));
       if (typeof result !== 'string') deliver(operations, result);
@@ -321,13 +325,6 @@ export class Scheduler implements TurnFlush {
     this.#noteSlowBatch();
     for (const client of last.keys()) this.#onReplied(client, batch);
     this.#releaseKeys(running);
-  }
-
-  #read(operations: readonly Operation[], mustMeasure: boolean): Promise<SnapshotResult> {
-    const [first, commands] = [requireDefined(operations[0]), listCommands(operations)];
-    return new Promise((onSnapshot) =>
-      this.#coordinator.reads.add(first, commands, mustMeasure, { onSnapshot }),
-    );
   }
 
   #releaseKeys(running: Running): void {

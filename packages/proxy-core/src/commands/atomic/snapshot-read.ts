@@ -49,8 +49,11 @@ const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
 const keys = new KeyPositions();
 const splitter = new CommandSplitter();
 
-/** The reply to each command, or why there is none. `unmeasured`: it takes an attempt that measures expiry. */
-export type SnapshotResult = readonly Buffer[] | SnapshotFailure | 'unmeasured';
+/**
+ * The reply to each command, which the reader must release, or why there is none. `unmeasured`: it takes an attempt that
+ * measures expiry.
+ */
+export type SnapshotResult<Reply = Block> = readonly Reply[] | SnapshotFailure | 'unmeasured';
 
 export interface SnapshotReader {
   onSnapshot(result: SnapshotResult): void;
@@ -164,8 +167,7 @@ export class SnapshotReads implements TurnFlush, SplitRoutes {
     return false;
   }
 
-  /** Reads the commands of operations that pass `mayReadSnapshot` at one instant. */
-  add(
+  #add(
     session: ReadSession,
     commands: readonly AtomicCommand[],
     mustMeasure: boolean,
@@ -188,7 +190,7 @@ export class SnapshotReads implements TurnFlush, SplitRoutes {
     }
   }
 
-  /** Like `add`, for one scanned command in database 0 that divides. Its bytes are not used after the call. */
+  /** Like `read`, for one scanned command in database 0 that divides. Its bytes are not used after the call. */
   addScanned(
     session: ReadSession,
     { id, span, scanner: frame }: ScannedCall,
@@ -196,6 +198,27 @@ export class SnapshotReads implements TurnFlush, SplitRoutes {
     reader: SnapshotReader,
   ): void {
     this.#split(this.#begin(session, isCounting(id), reader), id, span.bytes, frame, positions);
+  }
+
+  // Cold path: once per batch of operations.
+  /** Reads the commands of operations that pass `mayReadSnapshot` at one instant. */
+  read(
+    session: ReadSession,
+    commands: readonly AtomicCommand[],
+    mustMeasure: boolean,
+  ): Promise<SnapshotResult<Buffer>> {
+    const { blocks } = this.#context.loop.arena;
+    const take = (block: Block): Buffer => {
+      const view = block.bytes.subarray(block.start, block.end);
+      const reply = block.sizeIndex < 0 ? view : Buffer.from(view);
+      blocks.release(block);
+      return reply;
+    };
+    return new Promise((resolve) =>
+      this.#add(session, commands, mustMeasure, {
+        onSnapshot: (result) => resolve(typeof result === 'string' ? result : result.map(take)),
+      }),
+    );
   }
 
   #begin(session: ReadSession, showsMisses: boolean, reader: SnapshotReader): Snapshot {
@@ -319,7 +342,7 @@ class Snapshot {
   #merge(): SnapshotResult {
     let foundCount = 0;
     let keyCount = 0;
-    const replies: Buffer[] = [];
+    const replies: Block[] = [];
     for (let i = 0, first = 0; i < this.#mergers.length; i++) {
       const merger = this.#mergers[i]!;
       replies.push(this.#mergeCommand(merger, first, (first = this.#partEnds[i]!)));
@@ -328,24 +351,22 @@ class Snapshot {
     }
     const isMixed = this.parts.length > 1 && foundCount > 0 && foundCount < keyCount;
     measuringCount = isMixed ? MEASURING_READS : Math.max(0, measuringCount - 1);
-    return isMixed && !this.measuresExpiry ? 'unmeasured' : replies;
+    if (!isMixed || this.measuresExpiry) return replies;
+    for (const reply of replies) this.#context.loop.arena.blocks.release(reply);
+    return 'unmeasured';
   }
 
-  #mergeCommand(merger: ReplyMerger | null, first: number, last: number): Buffer {
+  #mergeCommand(merger: ReplyMerger | null, first: number, last: number): Block {
     const { parts } = this;
-    if (merger === null)
-      return parts[first]!.bytes.subarray(parts[first]!.start, parts[first]!.end);
     const { blocks } = this.#context.loop.arena;
     let size = 0;
     for (let i = first; i < last; i++) size += parts[i]!.end - parts[i]!.start;
     const replies = blocks.acquire(size);
     for (let i = first; i < last; i++)
       replies.append(parts[i]!.bytes, parts[i]!.start, parts[i]!.end);
+    if (merger === null) return replies;
     const merged = merger.merge(replies.bytes, replies.start, replies.end, blocks);
-    const view = merged.bytes.subarray(merged.start, merged.end);
-    const reply = merged.sizeIndex < 0 ? view : Buffer.from(view);
     blocks.release(replies);
-    blocks.release(merged);
-    return reply;
+    return merged;
   }
 }
