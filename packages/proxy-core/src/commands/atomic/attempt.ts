@@ -469,12 +469,14 @@ export class Attempt {
   }
 
   /** A watched key must not expire between the check of the watch and the instant of the transaction. */
-  #describeWatch(share: Share, watched: WatchedKeys): Partial<Part> {
+  #describeWatch(verb: Call['verb'], share: Share, watched: WatchedKeys): Partial<Part> {
     const times = [...this.#locked.values()].map(({ expiresAtMs = Infinity }) => expiresAtMs);
     const deadlineMs = Math.min(...times);
     const isClockAhead = (this.#locked.get(share)?.atMs ?? 0) > deadlineMs;
+    const needsKeys = verb === 'lock' || share === this.#options.plan.home;
+    this.#watchedKeys ??= new Set(watched.keys);
     return {
-      watched: [...(this.#watchedKeys ??= new Set(watched.keys)).intersection(share.keys)],
+      ...(needsKeys && { watched: [...this.#watchedKeys.intersection(share.keys)] }),
       ...(deadlineMs < Infinity && { deadlineMs, isClockAhead }),
     };
   }
@@ -517,7 +519,7 @@ export class Attempt {
       readsKeys: share.isAwaited || share.getsBack || undefined,
       isConditional: share.getsBack || watched !== null || inputs !== null || undefined,
     };
-    if (watched !== null) Object.assign(part, this.#describeWatch(share, watched));
+    if (watched !== null) Object.assign(part, this.#describeWatch(verb, share, watched));
     if (own !== undefined) Object.assign(part, own);
     const body = verb === 'lock' ? EMPTY : joinBuffers(commands);
     const call: Call = {
