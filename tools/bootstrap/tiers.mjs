@@ -162,6 +162,8 @@ export const LINEARIZABILITY_CONTROLS = [
   'no-shard-locks',
   'evicted-records',
   'unordered-writes',
+  'no-notices',
+  'unmarked-locks',
 ];
 
 /** Fault injection, differential tests and the speed guard, which read neither the docs nor test files. @type {Record<string, Step | Step[]>} */
@@ -192,6 +194,8 @@ const LONG_SUITES = {
   linearizability: [
     ...['1', '2', '3', '4', '7'].map((seed) => ['--seed', seed]),
     ...['0', '2'].map((seed) => ['--seed', seed, '--scene', 'all']),
+    ...['2', '5'].map((seed) => ['--seed', seed, '--local-reads']),
+    ['--seed', '3', '--scene', 'all', '--local-reads'],
     ...LINEARIZABILITY_CONTROLS.map((control) => ['--seed', '0', '--control', control]),
   ].map((flags) => ({
     title: ['histories checked by Porcupine', ...flags].join(' '),

@@ -131,6 +131,10 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
         ? `With ${to}, writes can be acknowledged that no replica has. They are lost with their master.`
         : null,
   }),
+  field('local_reads', 'localReads', BOOLEAN, {
+    doc: 'Lets the standalone port answer reads of one key from a replica on the same host, while that is provably current. It needs a replicated durability.',
+    canChangeDuringMigration: true,
+  }),
   field('failover_max_loss', 'failoverMaxLoss', integerFrom(0), {
     doc: 'Seconds that a replica may fall behind and still be promoted. Only async can lose the writes of that time. With 0, it must be in sync.',
     canChangeDuringMigration: true,

@@ -35,6 +35,8 @@ export interface ClusterConfig {
   readonly sharding: boolean;
   /** Encoded only if it is not `async`, because undermoon 0.6.2 does not support it. */
   readonly durability: Durability;
+  /** Lets the standalone port answer reads from the proxy's own replicas. Encoded only if true. */
+  readonly localReads: boolean;
   /**
    * How many seconds a replica may fall behind and still be promoted with `async`. `replicated_strict` has no such
    * limit. With 0, it must be in sync in every mode. Encoded only if it is not the default, 30.
@@ -116,6 +118,7 @@ export const DEFAULT_CLUSTER_CONFIG: ClusterConfig = {
   splitCommands: false,
   sharding: true,
   durability: 'async',
+  localReads: false,
   failoverMaxLoss: 30,
   recreateLostShards: false,
   migrationBytesPerSecond: 0,

@@ -129,6 +129,7 @@ export const clusterConfig: fc.Arbitrary<ClusterConfig> = fc.record({
     scanCount: fc.integer({ min: 1 }),
   }),
   splitCommands: fc.boolean(),
+  localReads: fc.boolean(),
   failoverMaxLoss: fc.constantFrom(0, 30, 600),
   durability: fc.constantFrom('async', 'replicated', 'replicated_strict'),
   migrationBytesPerSecond: fc.constantFrom(0, 1_000_000),

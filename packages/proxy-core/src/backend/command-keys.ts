@@ -117,8 +117,9 @@ export class CommandKeys {
    */
   #keys = new Int32Array(INITIAL_CAPACITY);
   #numbers = new Float64Array(INITIAL_CAPACITY);
-  /** The entries from `#first` up to `#end` are in use, and the writes before `#unmarked` have set their marks. */
+  /** The entries from `#first` up to `#end` are in use, and those before `#unwritten` have been written. The writes before `#unmarked`, which is never less, have set their marks. */
   #first = 0;
+  #unwritten = 0;
   #unmarked = 0;
   #end = 0;
   /** The value of `#end` at the last MULTI. */
@@ -154,7 +155,7 @@ export class CommandKeys {
     }
   }
 
-  /** Sets the marks of the commands up to `number`, which are about to be written to the socket. */
+  /** Sets the marks of the commands up to `number`. */
   mark(number: number): void {
     const mask = this.#keys.length - 1;
     let at = this.#unmarked;
@@ -165,12 +166,32 @@ export class CommandKeys {
     this.#unmarked = at;
   }
 
+  /** Must be called before the commands up to `number`, which `mark` has marked, are written to the socket. */
+  onWrite(number: number): void {
+    const mask = this.#keys.length - 1;
+    let at = this.#unmarked;
+    while (at > this.#unwritten && this.#numbers[(at - 1) & mask]! > number) at--;
+    this.#unwritten = at;
+  }
+
+  /** Returns the marks that the unwritten commands after number `previous` and up to `last` have set. */
+  listUnwritten(previous: number, last: number): number[] {
+    const mask = this.#keys.length - 1;
+    const marks: number[] = [];
+    for (let at = this.#unwritten; at < this.#unmarked; at++) {
+      const key = this.#keys[at & mask]!;
+      const number = this.#numbers[at & mask]!;
+      if (key < 0 && number > previous && number <= last) marks.push(~key);
+    }
+    return marks;
+  }
+
   /** Forgets the commands up to `number`, whose replies have been delivered, and removes their marks. */
   settle(number: number): void {
     const mask = this.#keys.length - 1;
     let at = this.#first;
     let nowUs = 0;
-    for (; at < this.#unmarked && this.#numbers[at & mask]! <= number; at++) {
+    for (; at < this.#unwritten && this.#numbers[at & mask]! <= number; at++) {
       const key = this.#keys[at & mask]!;
       if (key < 0) this.#marks.remove(~key, (nowUs ||= readMicroseconds()));
     }
@@ -182,7 +203,7 @@ export class CommandKeys {
   /** Returns the number of the first written command up to `last` that reads a marked key, or `Infinity`. */
   findMarkedRead(last: number = Infinity): number {
     const mask = this.#keys.length - 1;
-    for (let at = this.#first; at < this.#unmarked && this.#numbers[at & mask]! <= last; at++) {
+    for (let at = this.#first; at < this.#unwritten && this.#numbers[at & mask]! <= last; at++) {
       const key = this.#keys[at & mask]!;
       if (key >= 0 && this.#marks.has(key)) return this.#numbers[at & mask]!;
     }
@@ -192,7 +213,7 @@ export class CommandKeys {
   /** False if no lock forbids an unwritten command up to `number`. */
   mayBeForbidden(number: number, locks: KeyLocks): boolean {
     const mask = this.#keys.length - 1;
-    for (let at = this.#unmarked; at < this.#end && this.#numbers[at & mask]! <= number; at++) {
+    for (let at = this.#unwritten; at < this.#end && this.#numbers[at & mask]! <= number; at++) {
       const key = this.#keys[at & mask]!;
       if (locks.mayForbid(this.#marks, key < 0 ? ~key : key)) return true;
     }
@@ -203,8 +224,8 @@ export class CommandKeys {
   /** Returns the number of the last written command without a reply that may use a key of the lock, or 0. */
   findLastUse({ scope, hashes }: KeyLock): number {
     const mask = this.#keys.length - 1;
-    const locked = this.#unmarked > this.#first ? new Set(hashes) : null;
-    for (let at = this.#unmarked - 1; at >= this.#first; at--) {
+    const locked = this.#unwritten > this.#first ? new Set(hashes) : null;
+    for (let at = this.#unwritten - 1; at >= this.#first; at--) {
       const entry = this.#keys[at & mask]!;
       const key = entry < 0 ? ~entry : entry;
       const isAny = key === this.#marks.everyKey || key === this.#marks.anyKey;
@@ -221,7 +242,7 @@ export class CommandKeys {
       const key = this.#keys[at & (this.#keys.length - 1)]!;
       if (key < 0) marks.push(~key);
     }
-    this.#first = this.#unmarked = this.#end;
+    this.#first = this.#unwritten = this.#unmarked = this.#end;
     this.lastWrite = this.lastScript = this.#lastWriteAtMulti = this.writeCount = 0;
     this.isInTransaction = false;
     return marks;
@@ -307,6 +328,7 @@ export class CommandKeys {
 
   #rewind(count: number): void {
     this.#first -= count;
+    this.#unwritten -= count;
     this.#unmarked -= count;
     this.#end -= count;
     this.#queued = Math.max(0, this.#queued - count);

@@ -22,12 +22,25 @@ export interface GateWaiter {
   abort(loss: 'lost' | 'timeout'): void;
 }
 
+/** See `write-notices.ts`. */
+export interface NoticeSource {
+  readonly hasReaders: boolean;
+  readonly isWorking: boolean;
+  /**
+   * Calls `callback`, never during the call, once the master has executed a notice for these hashes or no read lease is
+   * left. They must be marked or locked already.
+   */
+  announce(hashes: readonly number[], callback: () => void): void;
+  publish(hashes: readonly number[], callback: (isDone: boolean) => void): void;
+}
+
 /** The part of `ServerGate` that a connection needs. */
 export interface ConnectionGate {
   /** Confirms that the replicas have received writes. */
   readonly acks: AckSource;
   /** The keys whose writes the replicas may lack. */
   readonly unconfirmed: UnconfirmedKeys;
+  readonly notices: NoticeSource;
   readonly keySources: KeySources;
   /** The BUSY or LOADING error with which the server currently answers all commands, if any. */
   readonly refusal: ServerRefusal;

@@ -18,7 +18,7 @@ import { sendOnce } from './reply-text.ts';
 /** The stream of the publisher's own connection. */
 export const OWN_STREAM = 0;
 /** That connection bypasses the gate, and its commands fail with their socket instead of waiting for a new one. */
-const OWN_CONNECTION = {
+export const OWN_CONNECTION = {
   protocol: 2,
   gate: null,
   isDedicated: true,

@@ -15,6 +15,7 @@ import type { ConnectionGate, GateWaiter } from './connection-gate.ts';
 import { ReplicaAcks, type ReplicaAcksOptions } from './replica-acks.ts';
 import { ServerRefusal, type ServerRefusalOptions } from './server-refusal.ts';
 import { UnconfirmedKeys } from './unconfirmed-keys.ts';
+import { WriteNotices } from './write-notices.ts';
 import { FORMER_ADDRESSES_MAX } from '../protocol/retained-memory.ts';
 import type { BackendTimeouts } from './backend-timeouts.ts';
 
@@ -42,6 +43,7 @@ export class ServerGate implements ConnectionGate {
   /** Confirms that the server's replicas have received its writes. */
   readonly acks: ReplicaAcks;
   readonly unconfirmed: UnconfirmedKeys;
+  readonly notices: WriteNotices;
   readonly keySources: KeySources;
   /** The BUSY or LOADING error with which the server currently answers all commands, if any. */
   readonly refusal: ServerRefusal;
@@ -100,6 +102,7 @@ export class ServerGate implements ConnectionGate {
     this.acks = new ReplicaAcks(loop, this, this.#permit, options);
     const marks = new KeyMarks(loop.keyLocks.memory, options.address);
     this.unconfirmed = new UnconfirmedKeys(this, this.#permit, marks);
+    this.notices = new WriteNotices(loop, this.#permit, marks, options);
     this.keySources = options.keySources;
     this.#mayHaveLocks = options.mayHaveLocks;
     const nowMs = (): number => loop.runningMs;
@@ -234,6 +237,7 @@ export class ServerGate implements ConnectionGate {
     this.#isRetired ||= this.#listing === 'none' && !this.isOpen;
     this.unconfirmed.tick(this.#listing === 'master');
     this.acks.tick(this.#listing === 'master');
+    this.notices.tick(this.#listing === 'master');
   }
 
   /** Polls the permit until nothing waits for it or for the replica. */
@@ -256,6 +260,7 @@ export class ServerGate implements ConnectionGate {
   destroy(): void {
     this.acks.destroy();
     this.unconfirmed.destroy();
+    this.notices.destroy();
     this.#cancelPoll?.();
   }
 

@@ -37,6 +37,7 @@ export function admitCommand(
 ): boolean {
   const { session, context } = client;
   if (inFlight > 0 && !hasRoom(session, id, inFlight)) return false;
+  if (context.localReads !== null && !session.localReads.admit(id, inFlight === 0)) return false;
   let kind = id < 0 ? UNCOMMON : COMMON_KINDS[id]!;
   let isRead = kind === NONE;
   const keyIndex = isByHead ? 0 : 1;

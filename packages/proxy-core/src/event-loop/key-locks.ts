@@ -80,6 +80,11 @@ export class KeyLocks {
     );
   }
 
+  /** False if no lock covers all keys of the server. */
+  hasWholeShard({ everyKey }: KeyMarks): boolean {
+    return this.#counters[everyKey] !== 0;
+  }
+
   /** Returns the lock of the key `bytes[start, end)`. It allocates nothing for most free keys. */
   findKey(
     marks: KeyMarks,

@@ -4,7 +4,9 @@ import { isSharedArrayBuffer } from 'node:util/types';
 const KEY_BITS = 18;
 /** The number of bits in a server's hash. Each server has two counters, which follow those of the keys. */
 const SERVER_BITS = 14;
-export const COUNTER_COUNT: number = (1 << KEY_BITS) + (2 << SERVER_BITS);
+/** The hashes of keys are below this. */
+export const KEY_COUNT: number = 1 << KEY_BITS;
+export const COUNTER_COUNT: number = KEY_COUNT + (2 << SERVER_BITS);
 /** The odd integer that is nearest to 2^32 divided by the golden ratio (Knuth's multiplicative hashing). */
 const MULTIPLIER = 0x9e_37_79_b1 | 0;
 

@@ -19,6 +19,10 @@ export interface ServerPermit {
   readonly isReplica?: boolean;
   /** True if every read must wait for the replicas, because an expired key could return. Default: `false`. */
   readonly confirmsReads?: boolean;
+  /** True while a read lease is out, so that writes need notices. Default: `false`. */
+  readonly hasReaders?: boolean;
+  /** The term of the server's shard. Default: -1. */
+  readonly shardTerm?: number;
   /** What the leases have shown about the shard's replicas, needed or not. Default: nothing. */
   readonly progress?: ReadonlyMap<NodeAddress, LeasedProgress>;
   /**
@@ -64,17 +68,20 @@ const TERM = 3;
 const MARKER_VERSION = 4;
 /** The earliest `reachedAtMs` of the needed replicas. */
 const REPLICATED_AT = 5;
-/** The only field that event loops write. See `PermitView.hurryUntil`. */
+/** Event loops write only this field and `REFUSES_READERS_UNTIL`. See `PermitView.hurryUntil`. */
 const HURRY_UNTIL = 6;
 const PROMOTION_COUNT = 7;
 const CONFIRMS_READS = 8;
+const HAS_READERS = 9;
+const SHARD_TERM = 10;
+const REFUSES_READERS_UNTIL = 11;
 /**
  * Two Int32: the version of the list of needed replicas, and its size in bytes. The version is a sequence lock, so it
  * is odd while the list is being written.
  */
-const LIST_HEADER = 9;
+const LIST_HEADER = 12;
 /** That list, as JSON. */
-const LIST = 10;
+const LIST = 13;
 const LIST_BYTES_MAX = 2048;
 const RECORD_LENGTH = LIST + LIST_BYTES_MAX / Float64Array.BYTES_PER_ELEMENT;
 /** The offset of the record for all servers that have no permit of their own. */
@@ -110,6 +117,8 @@ export class ServerPermits {
       isReplica = false,
       progress,
       confirmsReads,
+      hasReaders,
+      shardTerm = -1,
       markerVersion,
     }: ServerPermit,
   ): void {
@@ -128,6 +137,8 @@ export class ServerPermits {
     const reached = neededReplicas.map((each) => progress?.get(each)?.reachedAtMs ?? -Infinity);
     memory[record + REPLICATED_AT] = reached.length === 0 ? -Infinity : Math.min(...reached);
     memory[record + CONFIRMS_READS] = Number(confirmsReads === true);
+    memory[record + HAS_READERS] = Number(hasReaders === true);
+    memory[record + SHARD_TERM] = shardTerm;
     memory[record + MARKER_VERSION] = markerVersion ?? -1;
     memory[record + TERM] = term % 2 === Number(isReplica) ? term : term + 1;
     memory[record + UNTIL] = until;
@@ -160,6 +171,14 @@ export class ServerPermits {
   isHurried(node: NodeAddress): boolean {
     const record = this.#records.get(node);
     return record !== undefined && readUptimeMs() < (this.memory[record + HURRY_UNTIL] ?? 0);
+  }
+
+  /** Checks whether an event loop has asked that a master grant no read leases. */
+  refusesReaders(node: NodeAddress): boolean {
+    const record = this.#records.get(node);
+    return (
+      record !== undefined && readUptimeMs() < (this.memory[record + REFUSES_READERS_UNTIL] ?? 0)
+    );
   }
 
   /** Returns a live view of a server's permit. Reading it allocates nothing. */
@@ -237,6 +256,14 @@ export class PermitView {
     return this.#read(CONFIRMS_READS) === 1;
   }
 
+  get hasReaders(): boolean {
+    return this.#read(HAS_READERS) === 1;
+  }
+
+  get shardTerm(): number {
+    return this.#read(SHARD_TERM);
+  }
+
   /** Changes before the server is promoted. */
   get promotionCount(): number {
     return this.#read(PROMOTION_COUNT);
@@ -266,6 +293,11 @@ export class PermitView {
   /** Asks the control plane to advance `replicatedAtMs` more often, until this `readUptimeMs`. */
   hurryUntil(uptimeMs: number): void {
     this.#memory[this.#findRecord() + HURRY_UNTIL] = uptimeMs;
+  }
+
+  /** Asks the control plane to grant no read lease until this `readUptimeMs`. */
+  refuseReadersUntil(uptimeMs: number): void {
+    this.#memory[this.#findRecord() + REFUSES_READERS_UNTIL] = uptimeMs;
   }
 
   #read(field: number): number {

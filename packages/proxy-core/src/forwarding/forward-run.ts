@@ -24,6 +24,7 @@ export function forwardRun(
   mayRunLua = true,
 ): void {
   const { context } = client;
+  if (context.localReads?.forward(client, bytes, start, end, target, slot, count) === true) return;
   const backend = client.getBackend(context.groups[target]!, slot);
   // While writes are refused for lack of a replica, send the commands one by one, so that the reads still succeed.
   if (count > 1 && backend.options.gate?.acks.refusesWrites === true)

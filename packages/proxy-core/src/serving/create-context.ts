@@ -124,5 +124,6 @@ export function createInitialContext(
     ownPort: null,
     splitBy: null,
     syncing: null,
+    localReads: null,
   };
 }

@@ -26,6 +26,7 @@ import { type Binding, DEFAULT_BINDING, getBinding, type ScriptUser } from '../p
 import { getFirstDatabase } from '../protocol/served-databases.ts';
 import { WrittenSlots } from './written-slots.ts';
 import { PipelineWindow } from './pipeline-window.ts';
+import { LocalReadOrder } from './local-read-order.ts';
 import { WriteOrder } from './write-order.ts';
 
 /** Bits of `Session.slowPath`. Each is a reason why the session's commands cannot use the fast path. */
@@ -100,6 +101,7 @@ export class Session {
   /** The number of reads that have followed the last write onto its queue. It is negative while a write is ahead. */
   readsSinceWrite = 0;
   readonly writeOrder: WriteOrder = new WriteOrder();
+  readonly localReads: LocalReadOrder = new LocalReadOrder();
   /** `null` until the client's first operation of the commit protocol. */
   operations: OperationOrder | null = null;
   /** `null` until a transaction has published on another server than PUBLISH does. See `message-order.ts`. */

@@ -105,8 +105,17 @@ export const ATOMIC_CONFLICTS = 43;
 /** The size of the values that were copied to another shard for a command. */
 export const ATOMIC_BORROWED_BYTES = 44;
 
+/**
+ * The reads for which this proxy has a replica: those that it has answered, and those that went to the master because
+ * their key was being written, because it may have expired, or for any other reason.
+ */
+export const LOCAL_READS = 45;
+export const LOCAL_READS_MARKED = 46;
+export const LOCAL_READS_EXPIRING = 47;
+export const LOCAL_READS_UNAVAILABLE = 48;
+
 /** Includes padding, so that the counters of two event loops never share a cache line. */
-const COUNTER_COUNT = 48;
+const COUNTER_COUNT = 56;
 
 export function addToCounter(counters: Float64Array, counter: number, amount: number): void {
   counters[counter] = (counters[counter] ?? 0) + amount;

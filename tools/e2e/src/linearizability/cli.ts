@@ -13,15 +13,16 @@ import { CONTROL_NAMES } from './controls.ts';
 import { planRun } from './plan.ts';
 import { buildChecker } from './porcupine.ts';
 import { runPlan } from './run-plan.ts';
-import { SCENES } from './scenes.ts';
+import { type Scene, SCENES } from './scenes.ts';
 
-const USAGE = `usage: pnpm e2e linearizability [--seed N] [--scene NAME]… [--control NAME] [--proxy FILE]
+const USAGE = `usage: pnpm e2e linearizability [--seed N] [--scene NAME]… [--control NAME] [--proxy FILE] [--local-reads]
 
   --scene    all, or ${Object.values(SCENES)
     .map(({ name }) => name)
     .join(', ')}
   --control  ${CONTROL_NAMES.join(', ')}
-  --proxy    the cli.js of another build of undermoon-proxy`;
+  --proxy    the cli.js of another build of undermoon-proxy
+  --local-reads  turns the setting local_reads on, and makes "all" the scenes for it`;
 
 const { values } = parseToolArguments(USAGE, (args) =>
   parseArgs({
@@ -31,6 +32,7 @@ const { values } = parseToolArguments(USAGE, (args) =>
       scene: { type: 'string', multiple: true, default: [] },
       control: { type: 'string' },
       proxy: { type: 'string' },
+      'local-reads': { type: 'boolean', default: false },
     },
   }),
 );
@@ -39,14 +41,19 @@ const control = CONTROL_NAMES.find((name) => name === values.control);
 if (control !== values.control)
   exitWithUsage(USAGE, `--control: unknown control ${values.control}`);
 const scenes = values.scene.flatMap((name) => {
-  const found = Object.values(SCENES).filter((scene) => name === 'all' || scene.name === name);
+  const found = Object.values<Scene>(SCENES).filter((scene) =>
+    name === 'all'
+      ? (scene.needsLocalReads ?? false) === values['local-reads']
+      : scene.name === name,
+  );
   return found.length > 0 ? found : exitWithUsage(USAGE, `--scene: unknown scene ${name}`);
 });
 const proxyFile = values.proxy === undefined ? undefined : path.resolve(values.proxy);
 
 if (isInLab()) {
   initLab();
-  process.exit((await runPlan(planRun({ seed, scenes, control, proxyFile }))) ? 0 : 1);
+  const plan = planRun({ seed, scenes, control, proxyFile, localReads: values['local-reads'] });
+  process.exit((await runPlan(plan)) ? 0 : 1);
 } else {
   const skipReason = findLabBlocker() ?? findDistanceBlocker() ?? buildChecker();
   if (skipReason === null) continueInLab();

@@ -73,6 +73,16 @@ export const CONTROLS = {
     scene: SCENES.pipelines,
     patches: [['return (blocking & this.#awaited) !== 0;', 'return false;']],
   },
+  /** A write is sent without its notice. */
+  'no-notices': {
+    scene: SCENES.notices,
+    patches: [['if (end <= this.#executedEnd) return false;', 'return false;']],
+  },
+  /** A renewal of a read lease clears the marks of locked keys. */
+  'unmarked-locks': {
+    scene: SCENES.lockNotices,
+    patches: [['(marks.has(hash) || locks.mayForbid(marks, hash))', 'marks.has(hash)']],
+  },
 } as const satisfies Record<string, Control>;
 
 export type ControlName = keyof typeof CONTROLS;

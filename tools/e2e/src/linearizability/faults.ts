@@ -27,6 +27,10 @@ const LOAN_MS = { total: 900, lead: 200 };
 /** How long the clients run on their own in a step. */
 const CALM_MS = 1000;
 
+/** Several renewals of a read lease, and the time for a write to reach a replica. */
+const RENEWALS_MS = 300;
+const REPLICATION_MS = 20;
+
 /** The ways to hold up replication. */
 export const STALLS = ['cut-all', 'cut-one', 'delay'] as const;
 
@@ -51,7 +55,9 @@ export type FaultName =
   | 'scale'
   | 'prefixes'
   | 'kill-during-prefixes'
-  | 'cut-pipeline';
+  | 'cut-pipeline'
+  | 'cut-replica'
+  | 'cut-lender';
 
 /** What a fault acts on. */
 export interface Target {
@@ -110,6 +116,16 @@ async function lendKey({ cluster, workload, tag, farTag }: Target): Promise<Loan
   const script = workload.perform(createSlowScript(LOAN_MS.total), far.master, group, 'far');
   await wait(LOAN_MS.lead);
   return { near, far, group, script };
+}
+
+/** Reads the near key of a group through each of these hosts, which then hold read leases. */
+async function takeReadLeases(
+  { workload }: Target,
+  hosts: readonly DataHost[],
+  group: Group,
+): Promise<void> {
+  for (const host of hosts) await workload.perform(GET, host, group, 'near');
+  await wait(RENEWALS_MS);
 }
 
 /** Moves the clients to keys without hash tags, and gives those a rule and takes it away, while `disturb` runs. */
@@ -201,6 +217,40 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
     }
     heal();
     await Promise.all(pipelines);
+    return 0;
+  },
+  /** A write reaches one of two replicas. That one is read first, and then the other, before its read lease ends. */
+  'cut-replica': async (target) => {
+    const { cluster, workload, tag, farTag, random } = target;
+    const { master, replicas } = await cluster.locate(tag);
+    const behind = random.pick(replicas);
+    const group = workload.groups.create(VALUES, [tag, farTag]);
+    await workload.perform(MSET, master, group, 'near');
+    await takeReadLeases(target, replicas, group);
+    const heal = cluster.network.block([[master.host, behind.host]]);
+    const operations = [workload.perform(SET_GET, master, group, 'near')];
+    for (const host of [...replicas.filter((each) => each !== behind), behind]) {
+      await wait(REPLICATION_MS);
+      operations.push(workload.perform(GET, host, group, 'near'));
+    }
+    await wait(REPLICATION_MS);
+    heal();
+    await Promise.all(operations);
+    return 0;
+  },
+  /** The home commits, and the lender's replicas are read before it can learn that. */
+  'cut-lender': async (target) => {
+    const { cluster, workload, tag, farTag } = target;
+    const { replicas } = await cluster.locate(tag);
+    await takeReadLeases(target, replicas, workload.groups.create(VALUES, [tag, farTag]));
+    const { near, far, group, script } = await lendKey(target);
+    const heal = cluster.network.block([[far.master.host, near.master.host]]);
+    await wait(LOAN_MS.total);
+    await workload.perform(GET, far.master, group, 'far');
+    const reads = replicas.map((host) => workload.perform(GET, host, group, 'near'));
+    await wait(EXPOSURE_MS);
+    heal();
+    await Promise.all([script, ...reads]);
     return 0;
   },
   /** Each proxy coordinates the transactions of its clients, and dies at any step of those. */

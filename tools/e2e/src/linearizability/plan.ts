@@ -9,6 +9,7 @@ export interface Request {
   readonly scenes: readonly Scene[];
   readonly control: ControlName | undefined;
   readonly proxyFile: string | undefined;
+  readonly localReads: boolean;
 }
 
 export interface Plan extends Request {
@@ -22,7 +23,10 @@ export interface Plan extends Request {
 /** The lowest three bits of the seed choose the cluster. All of it chooses the order and the details of the faults. */
 export function planRun(request: Request): Plan {
   const { seed, control } = request;
-  const replicas = seed & 1 ? 2 : 1;
+  const scenes =
+    control === undefined || request.scenes.length > 0 ? request.scenes : [CONTROLS[control].scene];
+  const needsLocalReads = scenes.some((scene) => scene.needsLocalReads);
+  const replicas = seed & 1 || needsLocalReads ? 2 : 1;
   const threads = seed & 2 ? 3 : 1;
   const replicated = seed & 4 ? 'replicated_strict' : 'replicated';
   const common = {
@@ -30,9 +34,8 @@ export function planRun(request: Request): Plan {
     durability: control === 'async' ? 'async' : replicated,
     replicas,
     threads,
+    localReads: request.localReads || needsLocalReads,
   };
-  const scenes =
-    control === undefined || request.scenes.length > 0 ? request.scenes : [CONTROLS[control].scene];
   // With one server per host, a fault of one shard spares the other.
   if (scenes.length > 0)
     return { ...common, scenes, hosts: Array.from({ length: 2 * (replicas + 1) }, () => 1) };

@@ -7,7 +7,7 @@ import { withClient } from '../chaos/contents.ts';
 import { LAB_DIR, logEvent, saveLogs } from '../chaos/enter-lab.ts';
 import { SHORT_TIMEOUTS } from '../chaos/fault-plan.ts';
 import { Network, ZONE_ROUND_TRIP_MS } from '../chaos/network.ts';
-import { queryText } from '../query-node.ts';
+import { queryFields, queryText } from '../query-node.ts';
 import { createBrokenProxy } from './broken-proxy.ts';
 import { CONTROLS } from './controls.ts';
 import { FAILURES, type FaultName, FAULTS, HARMLESS } from './faults.ts';
@@ -72,6 +72,13 @@ async function untilNoRecordHas(cluster: ChaosCluster, field: 'part' | 'info'): 
   }
 }
 
+async function countLocalReads({ dataHosts }: ChaosCluster): Promise<number> {
+  const infos = await Promise.all(
+    dataHosts.map(({ standaloneAddress }) => queryFields(standaloneAddress, 'INFO', 'everything')),
+  );
+  return infos.reduce((sum, info) => sum + Number(info.get('local_reads')), 0);
+}
+
 /** Plays the scenes on one cluster, and prints their results. Must be called inside the lab. Returns whether all passed. */
 export async function runPlan(plan: Plan): Promise<boolean> {
   const { seed, control, durability, replicas, threads, scenes } = plan;
@@ -79,6 +86,7 @@ export async function runPlan(plan: Plan): Promise<boolean> {
   console.info(`${name}: ${durability}, replicas ${replicas}, threads ${threads}`);
   const cluster = createCluster(plan);
   await cluster.start();
+  if (plan.localReads) await cluster.configure({ local_reads: 'true' });
   let hasPassed = true;
   for (const scene of scenes) {
     const random = seededRandom(seed).fork(scene.name);
@@ -89,6 +97,11 @@ export async function runPlan(plan: Plan): Promise<boolean> {
       }))
     )
       hasPassed = false;
+  }
+  if (plan.localReads) {
+    const count = await countLocalReads(cluster);
+    console.info(`${count} local reads by the proxies that run now`);
+    hasPassed &&= count > 0;
   }
   await cluster.stop();
   return hasPassed;

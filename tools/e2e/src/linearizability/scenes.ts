@@ -26,6 +26,8 @@ export interface Scene extends Cast {
   readonly steps: readonly { readonly fault: FaultName; readonly stall: Target['stall'] }[];
   /** A history with fewer proves nothing. */
   readonly operationsMin: number;
+  /** True if it needs two replicas and the setting `local_reads`, which then stays on for the other scenes. */
+  readonly needsLocalReads?: boolean;
 }
 
 const OPERATIONS_PER_STEP_MIN = { all: 300, client: 2, fault: 3 };
@@ -85,6 +87,8 @@ export const SCENES = {
       [QUEUE, [PUSH, MOVE, MOVE_ACROSS, ...REAPERS, READ_LISTS]],
     ],
   },
+  notices: { ...createScene('notices', repeat(6, 'cut-replica')), needsLocalReads: true },
+  lockNotices: { ...createScene('lock-notices', repeat(2, 'cut-lender')), needsLocalReads: true },
   cache: createScene('cache', repeat(5, 'fill-cache'), CACHE, GROUP_FORMS),
 } as const satisfies Record<string, Scene>;
 

@@ -1,5 +1,7 @@
 // Stores the records of several transactions on a local master, with one script.
 import { formatTransactionKey } from '@undermoon/migration/internal';
+import type { ConnectionGate } from '../../backend/connection-gate.ts';
+import { hashKeys } from '../../event-loop/key-marks.ts';
 import { PREPARE, type RecordOptions } from '../../protocol/commit-scripts.ts';
 import { errorReply, getBulkPayload } from '../../protocol/replies.ts';
 import { failWith, type Part, type Response, type Writable } from './messages.ts';
@@ -29,6 +31,8 @@ export async function prepareParts(
     options.found = listFound(part, keys);
     args.push(JSON.stringify(options), keys.length, encodeInfo(part), body);
   }
+  const { gate } = server.group;
+  if (gate?.notices.hasReaders === true) await announce(gate, parts);
   const reply = await call(server, encodeScript(PREPARE, names, args));
   if (!Buffer.isBuffer(reply)) return parts.map(() => reply);
   const json = getBulkPayload(reply).toString('latin1');
@@ -40,6 +44,17 @@ export async function prepareParts(
     const { status, error } = response;
     return error === undefined ? response : failWith(status, errorReply(error));
   });
+}
+
+/** A transaction is committed before its parts run, so local reads must know of their locks (notice-locks). */
+function announce(
+  { notices, unconfirmed: { marks } }: ConnectionGate,
+  parts: readonly PartToPrepare[],
+): Promise<void> {
+  const hashes = parts.flatMap(({ part }) =>
+    part.isWholeShard === true ? marks.everyKey : hashKeys(marks, part.keys),
+  );
+  return new Promise((resolve) => notices.announce(hashes, resolve));
 }
 
 function listFound({ found }: Part, keys: readonly string[]): number[] | undefined {

@@ -138,6 +138,13 @@ export type WitnessLease = Pick<
   'peer' | 'isNeeded' | 'call' | 'leaseUntil' | 'unansweredSince'
 >;
 
+/** See read-lease.ts. */
+export interface ReadLease {
+  /** The replica, or `null` if it may be any. */
+  readonly node: NodeAddress | null;
+  readonly until: number;
+}
+
 export const NO_PROGRESS: ReplicaProgress = {
   leaseUntil: -Infinity,
   leasedAt: -Infinity,
@@ -180,6 +187,9 @@ export interface ShardState {
   /** The replicas of a master. A demoted master keeps those that it needed, for the replies that are in flight. */
   readonly replicas: readonly Replica[];
   readonly witness: WitnessLease | null;
+  /** The read leases that this process has granted, and those of an old master or process. Some may have expired. */
+  readonly readLeases: readonly ReadLease[];
+  readonly inheritedReadLeases: readonly ReadLease[];
   /** The last takeover. It is kept until the broker has heard from the new master. */
   readonly takeover: Takeover | null;
   /** The request that coordinators are to relay to the broker. */
@@ -216,6 +226,36 @@ export function getLeaseMs({ assignment }: ShardState): number {
 
 /** Returns the permit at this time. It must reach the data path before the effects of the same step are started. */
 export function getPermit(state: ShardState, at: number): Permit {
+  const permit = getWritePermit(state, at);
+  const { leaseMs, durability } = state.assignment;
+  const readers = state.readLeases.flatMap(({ node, until }) => (at < until && node) || []);
+  const isUnconfirmed = readers.length > 0 && (leaseMs === null || durability === 'async');
+  const until = isUnconfirmed || awaitsReaders(state, at) ? -Infinity : permit.until;
+  if (readers.length === 0) return { ...permit, until };
+  // wait-to-drop
+  return { until, isSolo: false, replicas: [...new Set([...permit.replicas, ...readers])] };
+}
+
+export function hasReaders({ readLeases }: ShardState, at: number): boolean {
+  return readLeases.some(({ until }) => at < until);
+}
+
+/** Checks whether a replica may still be read under a lease for which this master sends no notices. */
+function awaitsReaders(state: ShardState, at: number): boolean {
+  // A proxy that has granted a lease in this term has ended its read lease.
+  const hasEnded = (node: NodeAddress | null): boolean =>
+    node === state.node ||
+    state.replicas.some(
+      ({ peer, intactRunId }) => peer.nodeAddress === node && intactRunId !== null,
+    );
+  return (
+    state.assignment.role === 'master' &&
+    state.inheritedReadLeases.some(({ node, until }) => at < until && !hasEnded(node))
+  );
+}
+
+/** Returns the permit that the failover protocol alone would give. */
+function getWritePermit(state: ShardState, at: number): Permit {
   const { role, leaseMs, sync } = state.assignment;
   if (leaseMs === null) {
     const leased = state.replicas.filter(({ leaseUntil }) => at < leaseUntil);

@@ -13,6 +13,7 @@ import {
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { describe, expect, it } from 'vitest';
+import { grantReadLease, listOpenReadLeases } from './read-lease.ts';
 import { ShardLog } from './shard-log.ts';
 import {
   getLeasedRunId,
@@ -163,6 +164,13 @@ class Shard {
     const { state, grant } = grantLease(this.state, request, this.server!, this.at);
     this.state = state;
     return grant.leaseMs > 0;
+  }
+
+  /** Returns the duration of a replica's read lease. */
+  grantRead({ node, runId } = B): number {
+    const { state, leaseMs } = grantReadLease(this.state, node, runId, this.at);
+    this.state = state;
+    return leaseMs;
   }
 
   /** Makes the current request the record. */
@@ -714,6 +722,78 @@ describe('a promoted replica', () => {
     const shard = promote();
     shard.change({ runId: 'a2', following: null, isLinked: false });
     expect(shard.wait(60_000)).toMatchObject({ mode: 'waiting', request: null });
+  });
+});
+
+describe('a read lease', () => {
+  it('is only for a process that is in sync, and that the master is not about to drop', () => {
+    const master = startMaster();
+    expect([B, C, { ...B, runId: 'b2' }].map((each) => master.grantRead(each))).toEqual([
+      250, 0, 0,
+    ]);
+    master.replica = 'unavailable';
+    expect(master.wait(667).request).toMatchObject(SOLO);
+    expect(master.grantRead()).toBe(0);
+    expect(startMaster().assign({ durability: 'async' }).grantRead()).toBe(0);
+  });
+
+  it('ends before the lease of every replica that could take over', () => {
+    const master = startMaster(
+      new Shard('master', [PEER, THIRD], createRecord(1, { inSync: [B, C] })),
+    );
+    master.third = null;
+    master.wait(900);
+    expect(master.grantRead()).toBe(95);
+  });
+
+  it('keeps a dropped replica needed until it has ended', () => {
+    const master = startMaster();
+    master.grantRead();
+    master.replica = null;
+    master.assign({ peers: [], sync: createRecord(2, SOLO) });
+    expect(master.wait(262).needed).toEqual([B.node]);
+    expect(master.wait(1).needed).toEqual([]);
+  });
+
+  it('stops a master whose writes would no longer wait for the replica', () => {
+    const master = startMaster();
+    master.grantRead();
+    expect(master.assign({ durability: 'async' }).wait(262).mode).toBe('waiting');
+    expect(master.wait(1).mode).toBe('lease');
+  });
+
+  it('is assumed by a restarted proxy', () => {
+    const master = new Shard('master');
+    expect(master.wait(262).mode).toBe('waiting');
+    expect(master.wait(1).mode).toBe('lease');
+  });
+
+  it('outlasts a jump of the clock', () => {
+    const master = startMaster();
+    master.grantRead();
+    const jumped = applyClockJump(master.state, 1000);
+    expect(listOpenReadLeases(jumped, master.at + 1000)).toEqual([{ node: B.node, leftMs: 263 }]);
+  });
+
+  it.each([
+    ['holds up a successor that does not hear from its replica', null, 'waiting'],
+    [
+      'does not hold up a successor to which its replica has granted a lease',
+      { runId: 'c1', offset: 0 },
+      'lease',
+    ],
+  ])('%s', (_, third, mode) => {
+    const shard = new Shard('replica', [PEER]).wait(2000);
+    const readLeases = [SELF.nodeAddress, C.node].map((node) => ({ node, leftMs: 200 }));
+    shard.yieldReply = { kind: 'yielded', position: { history: 'h', offset: 0 }, readLeases };
+    shard.third = third;
+    const peers = third === null ? [PEER] : [PEER, THIRD];
+    shard
+      .assign({ role: 'master', peers, sync: createPromotion(2) })
+      .wait(5)
+      .becomeMaster();
+    expect(shard.wait(50).mode).toBe(mode);
+    expect(shard.wait(200).mode).toBe('lease');
   });
 });
 

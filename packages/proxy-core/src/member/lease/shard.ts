@@ -30,6 +30,7 @@ import { type Step, unreachable, type Variants } from '@undermoon/runtime';
 import { getBrokerLeaseUntil, getPredecessorLeaseMs, getStrictSince } from './broker-lease.ts';
 import type { Position } from './position.ts';
 import { chooseProposal, getGraceEndsAt, getSlowUntil, isSameProposal } from './proposal.ts';
+import { assumeReadLeases, DRIFT_FACTOR } from './read-lease.ts';
 import { addPosition, dropReached } from './replica-lag.ts';
 import {
   getLeasedRunId,
@@ -41,6 +42,7 @@ import {
   type LeaseReply,
   type LeaseRequest,
   NO_PROGRESS,
+  type ReadLease,
   type Replica,
   type ServerSample,
   type ShardAssignment,
@@ -90,8 +92,6 @@ export type ShardStep = Step<ShardState, ShardEffect>;
 const ROUNDS_PER_LEASE = { idle: 2, steady: 3, unsteady: 6 } as const;
 /** A replica rejoins only well below the lag limit, so that a slow one does not flap. */
 const REJOIN_LAG_FRACTION = 0.5;
-/** The grantor waits this much longer than the lease, which covers clocks that run at different rates. */
-const DRIFT_FACTOR = 1.05;
 /** A longer lease is renewed as often as this one, so that it does not delay adding a replica. */
 const PACED_LEASE_MS_MAX = 1000;
 /** The interval of samples and renewals while writes wait for them. */
@@ -126,6 +126,8 @@ export function createShard(
     // All replicas start as needed, because a proposal of the previous proxy process may still be in flight.
     replicas: role === 'master' ? peers.map((peer) => createReplica(peer, leaseMs !== null)) : [],
     witness: createWitness(assignment, true),
+    readLeases: [],
+    inheritedReadLeases: assumeReadLeases(assignment, processStartedAt),
     takeover: null,
     request: null,
     requestedAt: -Infinity,
@@ -153,6 +155,7 @@ export function getNextTickAt(state: ShardState, at: number): number {
     brokerLeaseUntil,
     witness?.leaseUntil ?? -Infinity,
     ...replicas.map(({ leaseUntil }) => leaseUntil),
+    ...[...state.readLeases, ...state.inheritedReadLeases].map(({ until }) => until),
   ];
   if (state.assignment.role === 'master') expiries.push(grantedUntil);
   return Math.min(
@@ -170,7 +173,14 @@ export function getNextTickAt(state: ShardState, at: number): number {
  * shortens the leases that this server holds, but must not shorten one that it has granted.
  */
 export function applyClockJump(state: ShardState, jumpMs: number): ShardState {
-  return { ...state, grantedUntil: state.grantedUntil + jumpMs };
+  const extend = (leases: readonly ReadLease[]): ReadLease[] =>
+    leases.map(({ node, until }) => ({ node, until: until + jumpMs }));
+  return {
+    ...state,
+    grantedUntil: state.grantedUntil + jumpMs,
+    readLeases: extend(state.readLeases),
+    inheritedReadLeases: extend(state.inheritedReadLeases),
+  };
 }
 
 /**
@@ -238,7 +248,12 @@ function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardStat
       const { calls } = endCall(state, 'yield');
       // The replica has usually caught up already, which only a new sample can show.
       const sample = takeover.phase === state.takeover.phase ? calls.sample : IDLE;
-      return { ...state, calls: { ...calls, sample }, takeover, grantedUntil };
+      const inherited = event.reply.kind === 'yielded' ? (event.reply.readLeases ?? []) : [];
+      const inheritedReadLeases = [
+        ...state.inheritedReadLeases.filter(({ until }) => at < until),
+        ...inherited.map(({ node, leftMs }) => ({ node, until: at + leftMs * DRIFT_FACTOR })),
+      ];
+      return { ...state, calls: { ...calls, sample }, takeover, grantedUntil, inheritedReadLeases };
     }
     case 'server-changed':
       // `IDLE` drops the call in flight and makes the next one due at once.

@@ -23,10 +23,20 @@ import {
 import { unreachable } from '@undermoon/runtime';
 import type { Position } from './position.ts';
 
+/** A read lease of the old master. `node` is `null` if any replica may have it. */
+export interface OpenReadLease {
+  readonly node: NodeAddress | null;
+  readonly leftMs: number;
+}
+
 /** The result of UMCTL YIELD. */
 export type YieldReply =
   /** The old master has stopped. `position` is `null` if its Redis is down or has lost its data. */
-  | { readonly kind: 'yielded'; readonly position: Position | null }
+  | {
+      readonly kind: 'yielded';
+      readonly position: Position | null;
+      readonly readLeases?: readonly OpenReadLease[];
+    }
   /** The proxy is still draining commands, or has newer metadata in which it keeps the master. */
   | { readonly kind: 'busy' }
   /** The connection was refused, or the proxy does not know the command or the master. */

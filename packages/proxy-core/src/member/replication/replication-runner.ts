@@ -14,10 +14,13 @@ import {
 } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
 import { LOCAL_NODES_MAX } from '../../event-loop/server-permits.ts';
+import type { ReadGrant } from '../../protocol/notice.ts';
 import type { Predecessor, RoutingTable } from '../../routing/routing-table.ts';
 import { elapsedMs, passTime, startElapsed } from '../lease/elapsed-time.ts';
 import { LeaseClient } from '../lease/lease-batches.ts';
 import type { MasterPosition } from '../lease/position.ts';
+import { listOpenReadLeases } from '../lease/read-lease.ts';
+import type { OpenReadLease } from '../lease/takeover.ts';
 import { isTakingOver } from '../lease/shard.ts';
 import {
   expectsReplies,
@@ -298,6 +301,26 @@ export class ReplicationRunner {
     const at = this.#options.now();
     const isDemoted = state.assignment.role === 'replica' && state.assignment.leaseMs !== null;
     return !isDemoted && at < getPermit(state, at).until && isRecordedMaster(state, routingEpoch);
+  }
+
+  /** Returns the read leases that may be out for a master. */
+  listReadLeases(master: NodeAddress): OpenReadLease[] {
+    const state = this.#workers.get(master)?.shard?.state;
+    return state === undefined ? [] : listOpenReadLeases(state, this.#options.now());
+  }
+
+  /** Grants a read lease to a replica of a local master, or returns `null`. */
+  grantReadLease(master: NodeAddress, replica: NodeAddress, runId: string): ReadGrant | null {
+    const { permits, clock } = this.#options;
+    const shard = permits.refusesReaders(master) ? null : this.#workers.get(master)?.shard;
+    const leaseMs = shard?.grantRead(replica, runId) ?? 0;
+    if (!shard || leaseMs === 0) return null;
+    return {
+      leaseMs,
+      term: shard.state.assignment.sync.term,
+      wallMs: Math.ceil(clock.now()),
+      master,
+    };
   }
 
   /** Lists the replicas that the broker may consider in sync with a managed master. */

@@ -22,7 +22,10 @@ export interface NodeWorkerOptions
   /** The queues of full syncs, which all servers of this proxy share. */
   readonly syncHost: SyncHost;
   /** Tells the event loops until when they may use each server as a master. */
-  readonly permits: Pick<ServerPermits, 'set' | 'delete' | 'isHurried' | 'countPromotion'>;
+  readonly permits: Pick<
+    ServerPermits,
+    'set' | 'delete' | 'isHurried' | 'refusesReaders' | 'countPromotion'
+  >;
   /** The servers that the broker knows to have keys of an earlier cluster. See `Ownership`. */
   readonly reportedServers?: ReadonlySet<NodeAddress>;
   /** The limit of connections that serve a single client. It is lowered to fit the servers' `maxclients`. */
