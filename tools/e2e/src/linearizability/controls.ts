@@ -81,7 +81,7 @@ export const CONTROLS = {
   /** A renewal of a read lease clears the marks of locked keys. */
   'unmarked-locks': {
     scene: SCENES.lockNotices,
-    patches: [['(marks.has(hash) || locks.mayForbid(marks, hash))', 'marks.has(hash)']],
+    patches: [['|| locks.mayForbid(marks, ', '|| false && locks.mayForbid(marks, ']],
   },
 } as const satisfies Record<string, Control>;
 

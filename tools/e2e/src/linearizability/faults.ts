@@ -227,7 +227,7 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
     const group = workload.groups.create(VALUES, [tag, farTag]);
     await workload.perform(MSET, master, group, 'near');
     await takeReadLeases(target, replicas, group);
-    const heal = cluster.network.block([[master.host, behind.host]]);
+    const heal = cluster.network.block([[behind.host, master.host]]);
     const operations = [workload.perform(SET_GET, master, group, 'near')];
     for (const host of [...replicas.filter((each) => each !== behind), behind]) {
       await wait(REPLICATION_MS);
