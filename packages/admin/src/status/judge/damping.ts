@@ -21,7 +21,7 @@ export function findDampedProxies(snapshot: Snapshot): Finding[] {
       return createFinding('PROXY_FLAPPING', 'warning', address, { cluster, message, remediation });
     }
     if (until === undefined || !replicatesDisplacedMaster(snapshot, address)) return [];
-    const message = `proxy ${address} is back after a failure`;
+    const message = `proxy ${address} or one of its servers has failed recently`;
     const details = { cluster, message, remediation, purpose: 'recovery' } as const;
     return createFinding('PROXY_DRAINED', 'info', address, details);
   });

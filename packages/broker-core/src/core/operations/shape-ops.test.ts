@@ -97,6 +97,18 @@ describe('creation', () => {
   });
 });
 
+test('a new shard gets no server that is down', () => {
+  const { state } = storeWithShards([1, 1, 1], [[1]]);
+  const withOne = new CheckedStore(state, { servers: { [proxyAt(2)]: [null] } });
+  withOne.must(change({ shards: 2 }));
+  settle(withOne);
+  expect(formatDemo(withOne)).toEqual(['1', '3']);
+  const servers = { [proxyAt(2)]: [null], [proxyAt(3)]: [null] };
+  expect(getMessage(new CheckedStore(state, { servers }), change({ shards: 2 }))).toMatch(
+    /cannot use 10.0.0.2:7001 \(it is down\)/,
+  );
+});
+
 test('replicated_strict is refused without replicas on every route', () => {
   const durability = 'replicated_strict';
   const store = storeWithServers([2, 2]);

@@ -9,7 +9,7 @@ import { listFormerShards } from '../state/former-replica.ts';
 import type { StoreState } from '../state/model.ts';
 import { listInSyncReplicas } from '../state/shard-record.ts';
 import { listShards, type Shard } from '../state/shard.ts';
-import { isAnyOccupied, NOT_EMPTY } from './occupied-servers.ts';
+import { isAnyOccupied, listPlacedServers, NOT_EMPTY } from './occupied-servers.ts';
 import { place } from './place.ts';
 import type { ExistingShard, PlacementRequest, ServerRestriction } from './placement-types.ts';
 import {
@@ -57,6 +57,7 @@ export function placeShape(
     .filter((shard) => !dropped.has(shard))
     .map((shard) => toExisting(state, shard, shape.replicas, planned.get(shard.id)));
   const pool = new ClusterPool(state, cluster, context);
+  pool.excludeDown();
   for (const { address, proxy } of pool.servers.values()) {
     if (shape.vacate.includes(proxy)) pool.restrictions.set(address, 'leaving');
   }
@@ -151,6 +152,7 @@ export function placeAdditions(
 ): PlannedShard[] | StoreError {
   const shape = { shards: cluster.shards.length + count, replicas: cluster.replicas };
   const pool = new ClusterPool(state, cluster, context);
+  pool.excludeDown();
   const { shards, shortage } = pool.place({
     shards: listShards(cluster).map((shard) => toExisting(state, shard, shape.replicas)),
     shardCount: shape.shards,
@@ -293,6 +295,21 @@ class ClusterPool {
     }
   }
 
+  /** Keeps new shards off the free servers that are down. Those of a new cluster may still be starting. */
+  excludeDown(): void {
+    const placed = new Set(listPlacedServers(this.#cluster));
+    for (const server of placed.size > 0 ? this.servers.values() : []) {
+      const { address } = server;
+      if (placed.has(address) || !this.#isDown(server)) continue;
+      this.restrictions.set(address, 'unavailable');
+      this.#misfits.set(address, `${address} (it is down)`);
+    }
+  }
+
+  #isDown(server: ShardServer): boolean {
+    return findProfile(this.#state, server, this.#context.servers ?? {}) === null;
+  }
+
   /** Allows the impaired servers. Returns whether there are any. */
   releaseImpaired(): boolean {
     const hasAny = this.#avoided.some((address) => this.servers.has(address));
@@ -312,7 +329,7 @@ class ClusterPool {
   /** Checks whether a repair may use a free server, even for a shard that has no data yet. */
   isAvailable(address: string): boolean {
     const server = requireDefined(this.servers.get(address));
-    const isDown = findProfile(this.#state, server, this.#context.servers ?? {}) === null;
+    const isDown = this.#isDown(server);
     const isVacated = this.#cluster.vacatedProxies?.includes(server.proxy) === true;
     if (isDown || isVacated)
       this.#misfits.set(address, `${address} (it is ${isDown ? 'down' : 'being vacated'})`);
