@@ -70,6 +70,7 @@ describe('options', () => {
       compressionStrategy: 'set_get_only',
       migration: { maxMigrationTime: 1, maxBlockingTime: 2, scanInterval: 3, scanCount: 4 },
       splitCommands: false,
+      localReads: false,
       sharding: true,
       durability: 'replicated',
       failoverMaxLoss: 30,

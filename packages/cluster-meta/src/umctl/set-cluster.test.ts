@@ -309,6 +309,7 @@ describe('the CONFIG part is read leniently', () => {
       compressionStrategy: 'allow_all',
       migration: { ...DEFAULT_CLUSTER_CONFIG.migration, scanCount: 99 },
       splitCommands: false,
+      localReads: false,
       sharding: true,
       durability: 'async',
       failoverMaxLoss: 30,

@@ -26,6 +26,7 @@ function send(memory: Int32Array, lines: readonly string[], server = 'a:1'): Com
   const bytes = Buffer.concat(lines.map((line) => encodeCommand(line.split(' '))));
   keys.record(bytes, 0, bytes.length, 0);
   keys.mark(lines.length);
+  keys.onWrite(lines.length);
   return keys;
 }
 

@@ -11,7 +11,7 @@ import { startSubject, type Subject } from './subjects.ts';
 /** The batches repeat after this many, so that every window has the same requests. */
 const WINDOW_BATCHES = 24;
 const WARM_UP_WINDOWS = 7;
-const WINDOWS_MAX = 20;
+const WINDOWS_MAX = 40;
 
 /** Counts what the proxy of a built checkout does per request. */
 export async function measureCosts(

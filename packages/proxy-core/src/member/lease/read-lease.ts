@@ -16,7 +16,7 @@ export function grantReadLease(
   runId: string,
   at: number,
 ): { readonly state: ShardState; readonly leaseMs: number } {
-  // A successor waits for these leases, but not always for one from the broker.
+  // wait-for-successor: it waits for these leases, but not always for one from the broker.
   const fencedAt = Math.min(
     getPermit(state, at).until,
     ...state.replicas.filter(({ isNeeded }) => isNeeded).map(({ leaseUntil }) => leaseUntil),
