@@ -1,5 +1,4 @@
 // Reads from the proxy's own replicas. The linearizability target adds failovers, partitions and migrations.
-import { setTimeout as wait } from 'node:timers/promises';
 import { RawClient, until } from '@undermoon/testkit';
 import { expect, it, onTestFinished } from 'vitest';
 import { queryFields, queryText } from '../src/query-node.ts';
@@ -36,26 +35,25 @@ const text = (reply: Awaited<ReturnType<RawClient['command']>>): string =>
   'value' in reply ? String(reply.value) : reply.type;
 
 /** Returns clients of the standalone ports at the master of `TAG`, and at its replicas, once those answer them. */
-async function connectToShard(database = '0') {
+async function connectToShard() {
   const cluster = running();
   const nodes = (await cluster.brokerClient.cluster(cluster.name))?.nodes ?? [];
   const slot = Number(await queryText(cluster.proxies[0]!.address, 'CLUSTER', 'KEYSLOT', TAG));
   const node = nodes.find(({ slots }) =>
     slots.some(({ ranges }) => ranges.some(([first, last]) => first <= slot && slot <= last)),
   )!;
-  const writer = await connect(getProxy(cluster, node.proxyAddress).standaloneAddress);
-  await writer.command('SELECT', database);
+  const master = getProxy(cluster, node.proxyAddress).standaloneAddress;
+  const writer = await connect(master);
   const replicas = [];
   for (const { proxyAddress, nodeAddress } of node.peers) {
     const proxy = getProxy(cluster, proxyAddress);
     const address = proxy.standaloneAddress;
     const client = await connect(address);
     const server = proxy.redis.find((each) => each.address === nodeAddress)!;
-    await client.command('SELECT', database);
     replicas.push({ address, client, server });
   }
-  for (const each of database === '0' ? replicas : []) await untilLocal(each, 'GET', `${TAG}none`);
-  return { writer, near: replicas[0]!, other: replicas[1]! };
+  for (const each of replicas) await untilLocal(each, 'GET', `${TAG}none`);
+  return { master, writer, near: replicas[0]!, other: replicas[1]! };
 }
 
 /** Repeats a read until a replica has answered it, and returns the bytes of that reply. */
@@ -144,8 +142,12 @@ it('shows no write that another replica lacks', async () => {
   const written = writer.command('SET', key, 'new');
   const hasArrived = async () => (await queryText(near.server.address, 'GET', key)) === 'new';
   await until('one replica has the write', hasArrived, WAIT);
+  const countAtMaster = async (): Promise<number> =>
+    (await count(near.address, '_marked')) + (await count(near.address, '_unavailable'));
+  const [local, atMaster] = [await count(near.address), await countAtMaster()];
   const read = near.client.command('GET', key).then(text);
-  expect(await Promise.race([read, wait(30, 'waiting')])).toBe('waiting');
+  await until('the master gets the read', async () => (await countAtMaster()) > atMaster, WAIT);
+  expect(await count(near.address)).toBe(local);
   other.server.resume();
   expect([text(await written), await read]).toEqual(['OK', 'new']);
 });
@@ -173,15 +175,15 @@ it('never goes back within a pipeline whose reads are repeated in part', async (
   await writer.command('SET', key, '0');
   const before = await count(near.address, '_marked');
   const seen: number[] = [];
-  for (let round = 0; round < 60; round++) {
-    const written = wait(round % 3).then(() => writer.command('INCR', key));
+  for (let round = 0; round < 30; round++) {
+    const client = await connect(near.address);
+    await untilLocal({ address: near.address, client }, 'GET', key);
+    const written = Promise.all([writer.command('INCR', key), writer.command('INCR', key)]);
     const names = Array.from({ length: 200 }, (_, i) => (i % 50 === 49 ? 'MGET' : 'GET'));
-    const replies = await Promise.all(names.map((name) => near.client.command(name, key)));
-    seen.push(
-      ...replies.map((each) => Number(text(each.type === 'array' ? each.items[0]! : each))),
-    );
+    const replies = await Promise.all(names.map((name) => client.command(name, key)));
+    for (const each of replies)
+      seen.push(Number(text(each.type === 'array' ? each.items[0]! : each)));
     await written;
-    await wait(12);
   }
   expect(seen).toEqual(seen.toSorted((a, b) => a - b));
   expect(await count(near.address, '_marked')).toBeGreaterThan(before);
@@ -218,10 +220,48 @@ it('goes to the master when the replica hangs, and returns afterwards', async ()
   expect(await untilLocal(near, 'GET', `${TAG}hung`)).toBe('$1\r\nv\r\n');
 });
 
+async function findMaster(replica: string): Promise<string> {
+  const info = await queryFields(replica, 'INFO', 'replication');
+  return `${info.get('master_host')}:${info.get('master_port')}`;
+}
+
+it('lets no transaction overtake a write that waits for its notice', async () => {
+  const { writer, near, master } = await connectToShard();
+  const key = `${TAG}overtaken`;
+  const later = await connect(master);
+  // These open the connections to the server. With two threads, the clients may be on either.
+  await writer.command('SET', key, '0');
+  await later.command('MSET', key, '0', FAR_TAG, '0');
+  const server = await findMaster(near.server.address);
+  await queryText(server, 'CLIENT', 'PAUSE', '150', 'WRITE');
+  const written = writer.command('SET', key, '1');
+  const isPaused = async () =>
+    (await queryFields(server, 'INFO', 'clients')).get('blocked_clients') !== '0';
+  let isWritten = false;
+  void written.then(() => (isWritten = true));
+  await until('the notice has arrived', async () => isWritten || isPaused(), WAIT);
+  await Promise.all([later.command('MSET', key, '2', FAR_TAG, '2'), written]);
+  expect(text(await writer.command('GET', key))).toBe('2');
+});
+
+it('stops while the master may evict keys', async () => {
+  const { near } = await connectToShard();
+  const master = await findMaster(near.server.address);
+  await queryText(master, 'CONFIG', 'SET', 'maxmemory', '1gb', 'maxmemory-policy', 'allkeys-lru');
+  onTestFinished(async () => {
+    await queryText(master, 'CONFIG', 'SET', 'maxmemory', '0', 'maxmemory-policy', 'noeviction');
+  });
+  const before = await count(near.address, '_unavailable');
+  const isAtMaster = async (): Promise<boolean> => {
+    await near.client.command('GET', `${TAG}none`);
+    return (await count(near.address, '_unavailable')) > before + 50;
+  };
+  await expect(until('reads go to the master', isAtMaster, WAIT)).resolves.toBe(true);
+});
+
 it('lets writes go on if the master refuses their notices', async () => {
   const { writer, near } = await connectToShard();
-  const info = await queryFields(near.server.address, 'INFO', 'replication');
-  const master = `${info.get('master_host')}:${info.get('master_port')}`;
+  const master = await findMaster(near.server.address);
   await queryText(master, 'ACL', 'SETUSER', 'default', '-spublish');
   onTestFinished(
     async () => void (await queryText(master, 'ACL', 'SETUSER', 'default', '+spublish')),

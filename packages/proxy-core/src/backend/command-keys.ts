@@ -221,11 +221,13 @@ export class CommandKeys {
   }
 
   // Cold path: once per lock.
-  /** Returns the number of the last written command without a reply that may use a key of the lock, or 0. */
-  findLastUse({ scope, hashes }: KeyLock): number {
+  /** Returns the number of the last command without a reply that may use a key of the lock, or 0. It is written, or at most `last`. */
+  findLastUse({ scope, hashes }: KeyLock, last: number): number {
     const mask = this.#keys.length - 1;
-    const locked = this.#unwritten > this.#first ? new Set(hashes) : null;
-    for (let at = this.#unwritten - 1; at >= this.#first; at--) {
+    let end = this.#unwritten;
+    while (end < this.#end && this.#numbers[end & mask]! <= last) end++;
+    const locked = end > this.#first ? new Set(hashes) : null;
+    for (let at = end - 1; at >= this.#first; at--) {
       const entry = this.#keys[at & mask]!;
       const key = entry < 0 ? ~entry : entry;
       const isAny = key === this.#marks.everyKey || key === this.#marks.anyKey;

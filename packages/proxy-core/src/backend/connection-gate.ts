@@ -31,7 +31,8 @@ export interface NoticeSource {
    * left. They must be marked or locked already.
    */
   announce(hashes: readonly number[], callback: () => void): void;
-  publish(hashes: readonly number[], callback: (isDone: boolean) => void): void;
+  /** Publishes an empty notice, which updates `isWorking`. */
+  probe(): void;
 }
 
 /** The part of `ServerGate` that a connection needs. */

@@ -72,6 +72,8 @@ export class ConnectionLocks {
   #waiters: { readonly number: number; readonly callback: () => void }[] = [];
   /** The `DataLoop.runningMs` from which the oldest held batch has waited, or -1. */
   #heldSinceMs = -1;
+  /** The commands up to this number count as under way, even if they are not written yet. */
+  #admittedEnd = 0;
 
   constructor(
     loop: DataLoop,
@@ -91,6 +93,28 @@ export class ConnectionLocks {
     return gate !== null && (this.#loop.keyLocks.hasAny || !gate.isRelocked) && !ignoresLocks;
   }
 
+  get awaitsNotice(): boolean {
+    return this.#getUnacked()?.notices.isWaiting === true;
+  }
+
+  /** True if a new lock may have to wait for a command. */
+  get isBusy(): boolean {
+    const { options, sentCount, repliedCount } = this.#connection;
+    return options.ignoresLocks !== true && (sentCount > 0 || this.#admittedEnd > repliedCount);
+  }
+
+  /** Must be called before locks are added, which would otherwise overtake the commands that wait only for a notice. */
+  admitNoticed(): void {
+    const { options } = this.#connection;
+    const last = this.#output.commandCount;
+    if (options.gate?.isRelocked !== true) this.#admittedEnd = 0;
+    else if (
+      this.awaitsNotice &&
+      this.#getUnacked()?.keys.mayBeForbidden(last, this.#loop.keyLocks) === false
+    )
+      this.#admittedEnd = last;
+  }
+
   /** Returns the lock that a command on this key would wait for. */
   findKey(key: Buffer): KeyLock | null {
     const { options, binding } = this.#connection;
@@ -103,7 +127,7 @@ export class ConnectionLocks {
     const { keyLocks } = this.#loop;
     const { options, order } = this.#connection;
     const { gate } = options;
-    if (gate === null) return false;
+    if (gate === null || (end <= this.#admittedEnd && gate.isRelocked)) return false;
     const mayBeForbidden = this.#findRecorded(gate)?.mayBeForbidden(end, keyLocks) ?? true;
     const obstacle = mayBeForbidden ? this.#findFirstObstacle(gate, bytes) : null;
     if (obstacle === null && gate.isRelocked) return false;
@@ -195,10 +219,10 @@ export class ConnectionLocks {
    * @returns `false`, without calling it, if there are none.
    */
   whenUnused(lock: KeyLock, callback: () => void): boolean {
-    const { options, sentCount, repliedCount } = this.#connection;
-    if (options.gate === null || options.ignoresLocks === true || sentCount === 0) return false;
+    const { options, repliedCount } = this.#connection;
+    if (options.gate === null || !this.isBusy) return false;
     const number =
-      this.#findRecorded(options.gate)?.findLastUse(lock) ??
+      this.#findRecorded(options.gate)?.findLastUse(lock, this.#admittedEnd) ??
       this.#output.commandCount - this.#output.unsentCount;
     if (number <= repliedCount) return false;
     this.#waiters.push({ number, callback });
@@ -210,6 +234,7 @@ export class ConnectionLocks {
   }
 
   onLost(): void {
+    this.#admittedEnd = 0;
     this.#heldSinceMs = -1;
     this.onReplied(Infinity);
   }

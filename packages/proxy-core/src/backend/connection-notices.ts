@@ -7,37 +7,62 @@ interface Output {
   readonly commandCount: number;
 }
 
-/** The notices for one socket. */
+interface Connection {
+  readonly repliedCount: number;
+  sendHeld(): void;
+}
+
 export class ConnectionNotices {
   readonly #notices: NoticeSource;
   readonly #keys: CommandKeys;
   readonly #output: Output;
-  readonly #sendHeld: () => void;
-  /** The number of the last command whose notice has been sent, and has been executed. */
-  #sentEnd = 0;
-  #executedEnd = 0;
+  readonly #connection: Connection;
+  /** The number of the last command whose notice has been executed. */
+  #noticedEnd = 0;
+  /** The hashes of the notice that is in flight for the current socket, or `null`. */
+  #awaited: readonly number[] | null = null;
 
-  constructor(notices: NoticeSource, keys: CommandKeys, output: Output, sendHeld: () => void) {
+  constructor(notices: NoticeSource, keys: CommandKeys, output: Output, connection: Connection) {
     this.#notices = notices;
     this.#keys = keys;
     this.#output = output;
-    this.#sendHeld = sendHeld;
+    this.#connection = connection;
   }
 
-  /** If the batch that ends with command `end` must wait, returns `true`, and has it sent again afterwards. */
+  get isWaiting(): boolean {
+    return this.#awaited !== null;
+  }
+
+  /** Marks the keys of the batch that ends with command `end`. If it must wait, returns `true`, and has it sent afterwards. */
   hold(end: number): boolean {
-    if (end <= this.#executedEnd) return false;
-    if (this.#sentEnd > this.#executedEnd) return true;
-    // The batches behind it share the notice. A renewal clears what the master has not marked, so the marks come first.
+    // The marks come before the check for readers, so that a new read lease finds either them or a notice.
+    this.#keys.mark(end);
+    if (this.#keys.lastWrite <= this.#connection.repliedCount || !this.#notices.hasReaders)
+      return false;
+    if (end <= this.#noticedEnd) return false;
+    return this.isWaiting || this.#announce();
+  }
+
+  // Cold path: once per batch, and only while a read lease is out.
+  /** The batches behind it share the notice. A renewal clears what the master has not marked, so the marks come first. */
+  #announce(): boolean {
     const last = this.#output.commandCount;
     this.#keys.mark(last);
-    const hashes = this.#keys.listUnwritten(this.#executedEnd, last);
+    const hashes = this.#keys.listUnwritten(this.#noticedEnd, last);
     if (hashes.length === 0) return false;
-    this.#sentEnd = last;
+    this.#awaited = hashes;
     this.#notices.announce(hashes, () => {
-      this.#executedEnd = last;
-      this.#sendHeld();
+      if (this.#awaited !== hashes) return;
+      this.#awaited = null;
+      this.#noticedEnd = last;
+      this.#connection.sendHeld();
     });
     return true;
+  }
+
+  /** Must be called when the socket is lost. */
+  clear(): void {
+    this.#noticedEnd = 0;
+    this.#awaited = null;
   }
 }

@@ -12,6 +12,7 @@ import type { ArrivalOrder } from './arrival-order.ts';
 import type { BackendOutput } from './backend-output.ts';
 import { CommandKeys } from './command-keys.ts';
 import type { ConnectionGate } from './connection-gate.ts';
+import { ConnectionNotices } from './connection-notices.ts';
 
 /** The buffers grow on demand, because thousands of blocked clients may each have a connection. */
 const EMPTY: Buffer = Buffer.alloc(0);
@@ -41,6 +42,7 @@ interface Connection extends HoldingConnection {
   readonly isHeld: boolean;
   readonly isCut: boolean;
   readonly delimiters: { readonly pending: readonly unknown[] };
+  sendHeld(): void;
   /** @param isConfirmed True if the replicas have whatever the replies show. */
   deliver(buffer: Buffer, length: number, isConfirmed: boolean): void;
 }
@@ -52,6 +54,7 @@ interface Connection extends HoldingConnection {
 export class UnackedReplies implements AckWaiter {
   /** The keys of the commands in flight. */
   readonly keys: CommandKeys;
+  readonly notices: ConnectionNotices;
   readonly #gate: ConnectionGate;
   readonly #acks: AckSource;
   readonly #connection: Connection;
@@ -74,6 +77,7 @@ export class UnackedReplies implements AckWaiter {
   constructor(gate: ConnectionGate, connection: Connection, output: BackendOutput) {
     this.#output = output;
     this.keys = new CommandKeys(gate.unconfirmed.marks, gate.keySources);
+    this.notices = new ConnectionNotices(gate.notices, this.keys, output, connection);
     this.#gate = gate;
     this.#acks = gate.acks;
     this.#connection = connection;
@@ -86,6 +90,13 @@ export class UnackedReplies implements AckWaiter {
   /** True if a command that may write has no reply yet, or its reply is buffered. */
   get hasPendingWrite(): boolean {
     return this.keys.lastWrite > this.#connection.repliedCount;
+  }
+
+  /** See `Connection.beginWrite` in `backend-output.ts`. */
+  beginWrite(end: number): boolean {
+    if (this.notices.hold(end)) return false;
+    this.keys.onWrite(end);
+    return true;
   }
 
   /**
@@ -201,6 +212,7 @@ export class UnackedReplies implements AckWaiter {
     for (const key of this.keys.takeMarks()) this.#gate.unconfirmed.adopt(key);
     this.#drop(this.#end - this.#start);
     if (this.#stream !== null) this.#acks.closeStream(this.#stream);
+    this.notices.clear();
     this.#stream = null;
     this.#receiptEnd = -1;
     this.#waiters = [];

@@ -41,7 +41,7 @@ export class WriteNotices implements NoticeSource {
   }
 
   announce(hashes: readonly number[], callback: () => void): void {
-    this.publish(hashes, (isDone) => {
+    this.#publish(hashes, (isDone) => {
       if (isDone) return callback();
       this.#permit.refuseReadersUntil(readUptimeMs() + REFUSAL_MS);
       this.#loop.clock.after(RETRY_MS, () =>
@@ -50,8 +50,12 @@ export class WriteNotices implements NoticeSource {
     });
   }
 
+  probe(): void {
+    if ((this.#connection?.pending ?? 0) === 0) this.#publish([], () => undefined);
+  }
+
   /** Makes one attempt. Only a failure may be reported during the call. */
-  publish(hashes: readonly number[], callback: (isDone: boolean) => void): void {
+  #publish(hashes: readonly number[], callback: (isDone: boolean) => void): void {
     const isForAll = hashes.length > KEYS_MAX || hashes.includes(this.#marks.everyKey);
     const payload = encodeHashes(isForAll ? [ALL_KEYS] : hashes);
     const connection = (this.#connection ??= this.#options.connect(OWN_CONNECTION));

@@ -7,9 +7,9 @@ const READS_KEY = 1;
 /** Its reply also depends on the TTLs of a hash's fields. */
 export const READS_FIELDS = 2;
 
-const HASH_READS = /^h(?:exists|get|getall|keys|len|mget|strlen|vals)$/;
+const HASH_READS = /^(?:h(?:exists|get|getall|keys|len|mget|strlen|vals)|type)$/;
 const OTHER_READS =
-  /^(?:bitcount|bitpos|get|getbit|getrange|lindex|llen|lrange|scard|sm?ismember|smembers|strlen|type|xlen|zcard|z(?:lex)?count|zm?score|z(?:rev)?range(?:bylex|byscore)?)$/;
+  /^(?:bitcount|bitpos|get|getbit|getrange|lindex|llen|lrange|scard|sm?ismember|smembers|strlen|xlen|zcard|z(?:lex)?count|zm?score|z(?:rev)?range(?:bylex|byscore)?)$/;
 
 /** By command id plus 1. Unknown commands have the id -1. */
 export const LOCAL_KINDS: Uint8Array = Uint8Array.from(['', ...COMMAND_NAMES], (name) =>

@@ -15,7 +15,8 @@ export class LocalReadOrder {
   pendingCount = 0;
   /** True if everything in flight, and the open run, allows a local read. */
   isAllowed = false;
-  isRepeating = false;
+  /** Resolves once the repeated reads have their replies, with `true` if one was turned away. `null` without any. */
+  repeats: Promise<boolean> | null = null;
   /** The `DataLoop.runningMs` before which no read is tried. */
   pausedUntilMs = 0;
   #credit = CREDIT_MAX;
@@ -24,7 +25,7 @@ export class LocalReadOrder {
   admit(id: number, isFirst: boolean): boolean {
     if (isFirst) {
       this.isAllowed = true;
-      this.isRepeating = false;
+      this.repeats = null;
     }
     if (LOCAL_KINDS[id < 0 ? 0 : id + 1] !== NOT_LOCAL) return true;
     if (this.pendingCount > 0) return false;
@@ -38,7 +39,6 @@ export class LocalReadOrder {
   }
 
   onRepeated(nowMs: number): void {
-    this.isRepeating = true;
     this.#credit -= REPEAT_COST;
     if (this.#credit < 0) this.pause(nowMs);
   }

@@ -76,7 +76,7 @@ export const CONTROLS = {
   /** A write is sent without its notice. */
   'no-notices': {
     scene: SCENES.notices,
-    patches: [['if (end <= this.#executedEnd) return false;', 'return false;']],
+    patches: [['if (end <= this.#noticedEnd) return false;', 'return false;']],
   },
   /** A renewal of a read lease clears the marks of locked keys. */
   'unmarked-locks': {

@@ -45,8 +45,8 @@ export function exchange(
     const bytes = commands.length === 1 ? requireDefined(commands[0]) : Buffer.concat(commands);
     const onExchanged = (replies: Exchanged<Buffer>): void =>
       resolve(Buffer.isBuffer(replies) ? splitReplies(replies) : replies);
-    const span = { bytes, start: 0, end: bytes.length };
-    startExchange(context, connection, span, count, { onExchanged }, options);
+    const sink = new ExchangeSink(context, count, { onExchanged }, options);
+    sink.send(connection, { bytes, start: 0, end: bytes.length });
   });
 }
 
@@ -54,14 +54,11 @@ export function exchange(
 export function startExchange(
   context: ProxyContext,
   connection: BackendConnection,
-  { bytes, start, end }: Span,
+  commands: Span,
   count: number,
   reader: ExchangeReader,
-  options?: ExchangeOptions,
 ): void {
-  const sink = new ExchangeSink(context, count, reader, options);
-  if (!connection.request(sink, count, false, bytes, start, end))
-    reader.onExchanged(describeLoss(connection, 'unreachable'));
+  new ExchangeSink(context, count, reader, undefined).send(connection, commands);
 }
 
 function describeLoss(connection: BackendConnection, loss: BackendLoss): Response {
@@ -93,6 +90,11 @@ class ExchangeSink implements ReplySink {
     this.unitSize = this.#remaining = count;
     this.#buffered = new BufferedReply(createReplyBudget(context, options?.clientCount));
     this.#reader = reader;
+  }
+
+  send(connection: BackendConnection, { bytes, start, end }: Span): void {
+    if (!connection.request(this, this.unitSize, false, bytes, start, end))
+      this.#reader.onExchanged(describeLoss(connection, 'unreachable'));
   }
 
   onReplyBytes(

@@ -27,12 +27,13 @@ export class LoopLocks {
     const connections = this.#servers.listConnections(server);
     const blocked = dedicated.listBlocked(server);
     // Commands that have passed the check at dispatch would otherwise stall their connections.
-    for (const connection of connections)
-      if (connection.options.ignoresLocks !== true) connection.flushTurn();
+    for (const connection of connections) {
+      if (connection.options.ignoresLocks === true) continue;
+      connection.flushTurn();
+      connection.locks.admitNoticed();
+    }
     const { marks } = this.#servers.gates.get(server).unconfirmed;
-    const busy = connections.filter(
-      ({ sentCount, options }) => sentCount > 0 && options.ignoresLocks !== true,
-    );
+    const busy = connections.filter((each) => each.locks.isBusy);
     const added = locks.map(([number, scope]) => {
       const lock = new KeyLock(server, marks, scope, loop.runningMs);
       loop.keyLocks.add(number, lock);

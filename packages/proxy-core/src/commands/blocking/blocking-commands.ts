@@ -443,7 +443,8 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
     const { state, isHeld, locks, sentCount } = reservation.connection;
     // The command has not reached the server yet. The connection is still opening, or holds the command back in the
     // proxy (`isHeld`).
-    if (state !== 'ready' || ((isHeld || locks.isWaiting) && sentCount === 0)) drop();
+    if (state !== 'ready' || ((isHeld || locks.isWaiting || locks.awaitsNotice) && sentCount === 0))
+      drop();
     else {
       const { dedicated } = this.client.context;
       unblockClient(dedicated, reservation, 'ERROR', (text, loss) => {

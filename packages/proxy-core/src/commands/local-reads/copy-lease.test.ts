@@ -5,7 +5,7 @@ import { ALL_KEYS } from '../../protocol/notice.ts';
 import { CopyLease } from './copy-lease.ts';
 
 const NODE = 'b:6000' as NodeAddress;
-const INFO = '\r\nmaster_link_status:up\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n';
+const INFO = '\r\nmaster_link_status:up\r\n';
 const GRANT = { leaseMs: 250, term: 3, wallMs: 0, master: 'a:6000', marked: [] };
 const at = (ms: number) => ({ monotonicMs: ms, wallMs: ms });
 
@@ -64,11 +64,9 @@ it("widens the margin of expiry by what the master's clock may be ahead", () => 
   expect(lease.marginMs).toBe(5100);
 });
 
-it.each([
-  INFO.replace(':up', ':down'),
-  INFO.replace('maxmemory:0', 'maxmemory:1000').replace('noeviction', 'allkeys-lru'),
-])('takes no lease for a replica without a link, or one that evicts', (info) => {
+it('takes no lease for a replica without a link', () => {
   const { lease } = start();
+  const info = INFO.replace(':up', ':down');
   expect(lease.apply(lease.begin(at(200), 1), GRANT, info, at(210))).toBe(false);
   expect(lease.isValid(300, 300)).toBe(false);
 });

@@ -68,9 +68,6 @@ export class CopyLease {
   ): boolean {
     // A sync that has failed leaves it empty.
     if (findInfoField(info, 'master_link_status') !== 'up') return false;
-    // Its reads would not count as uses at the master.
-    const mayEvict = findInfoField(info, 'maxmemory_policy') !== 'noeviction';
-    if (mayEvict && findInfoField(info, 'maxmemory') !== '0') return false;
     const isContinued = this.isValid(now.monotonicMs, now.wallMs) && grant.term === this.#term;
     this.marks.clear(isContinued || hashes.includes(ALL_KEYS) ? grant.marked : [ALL_KEYS]);
     if (grant.master !== this.#hasher.server)

@@ -26,6 +26,11 @@ export function handleReadLease(client: Client, args: readonly Buffer[]): void {
   const group = findLocalServer(context, Number(slot));
   const gate = group?.gate;
   if (group === undefined || !gate) return client.reply(REPLY_DENIED);
+  // Without notices, each lease would make the writes wait for its end. The reply must not wait for the server.
+  if (!gate.notices.isWorking) {
+    gate.notices.probe();
+    return client.reply(REPLY_DENIED);
+  }
   const reserved = client.reserveReply();
   const request = [group.address, String(replica), String(runId), String(epoch)];
   grant(context, gate, request, decodeHashes(hashes)).then(
@@ -40,10 +45,6 @@ async function grant(
   request: readonly string[],
   asked: readonly number[],
 ): Promise<Buffer> {
-  const { notices } = gate;
-  // Otherwise each lease would make the writes wait for its end.
-  if (!notices.isWorking && !(await new Promise((resolve) => notices.publish([], resolve))))
-    return REPLY_DENIED;
   const reply = await new Promise<Buffer>((resolve) =>
     admin.execute(['UMCTL', 'READGRANT', ...request], resolve),
   );

@@ -23,7 +23,7 @@ const RECONNECT_MS = 1000;
 const SILENT_MS = 300;
 /** The number of reads that probe for a miss after the last one that was. */
 const PROBING_READS = 1000;
-const INFO = encodeCommand(['INFO', 'replication', 'memory', 'keyspace']);
+const INFO = encodeCommand(['INFO', 'replication', 'keyspace']);
 const SELECT_BYTES_MAX = 32;
 
 /** What the replica has yet to answer: a read, or one of this object's own commands with the handler of its reply. */
@@ -64,15 +64,18 @@ export class LocalCopy implements CopyListener, TurnFlush {
     this.#options = options;
   }
 
-  /** Returns the lease if a read can be tried now. Otherwise it starts to get one. */
+  /** Gets a lease, or keeps it. */
+  want(): void {
+    this.#wantedMs = this.#context.loop.runningMs;
+    if (this.#connection === null) this.#connect();
+  }
+
+  /** Returns the lease if it is valid now. */
   findLease(): CopyLease | null {
-    const { loop, clock, table } = this.#context;
+    const { clock, table } = this.#context;
     const lease = this.#lease;
-    this.#wantedMs = loop.runningMs;
-    if (lease === null) this.#connect();
-    else if (lease.epoch === table.epoch && lease.isValid(clock.monotonicMs(), clock.now()))
-      return lease;
-    return null;
+    const isValid = lease?.epoch === table.epoch && lease.isValid(clock.monotonicMs(), clock.now());
+    return isValid ? lease : null;
   }
 
   /** Queues a read. Without a connection, it is repeated at the end of the turn. */
@@ -128,10 +131,8 @@ export class LocalCopy implements CopyListener, TurnFlush {
   }
 
   beforeFrames(): void {
-    const { loop, clock } = this.#context;
-    const isValid = this.#lease?.isValid(clock.monotonicMs(), clock.now()) === true;
-    this.#heardMs = loop.runningMs;
-    this.#validLease = isValid ? this.#lease : null;
+    this.#heardMs = this.#context.loop.runningMs;
+    this.#validLease = this.findLease();
   }
 
   onReply(bytes: Buffer, start: number, end: number): void {
@@ -191,8 +192,7 @@ export class LocalCopy implements CopyListener, TurnFlush {
 
   #connect(): void {
     const { loop } = this.#context;
-    if (this.#connection !== null || this.#unsent.length > 0) return;
-    if (loop.runningMs < this.#connectsAtMs) return;
+    if (this.#unsent.length > 0 || loop.runningMs < this.#connectsAtMs) return;
     this.#heardMs = loop.runningMs;
     this.#connection = new CopyConnection(loop, this.address, this, this.#options);
   }
@@ -222,7 +222,7 @@ export class LocalCopy implements CopyListener, TurnFlush {
       if (grant === null) return end();
       this.#expect((info) => {
         if (!lease.apply(request, grant, info, this.#readClocks()))
-          return this.close('it is not linked to its master, or evicts keys');
+          return this.close('it is not linked to its master');
         this.#problem = '';
         this.beforeFrames();
         end();

@@ -16,6 +16,8 @@ import {
   LOCAL_READS_MARKED,
   LOCAL_READS_UNAVAILABLE,
 } from '../../stats/loop-counters.ts';
+import { failClient } from '../../request/fail-client.ts';
+import { exchange } from '../atomic/exchange.ts';
 import type { CopyLease } from './copy-lease.ts';
 
 const CR = 0x0d;
@@ -132,11 +134,11 @@ export class LocalRead {
     if (!this.#isAbsent && (!isLasting || (this.#readsFields && lease.hasFieldTtls)))
       return LOCAL_READS_EXPIRING;
     // An earlier read of its client may yet see a newer value.
-    return this.client.session.localReads.isRepeating ? LOCAL_READS_UNAVAILABLE : LOCAL_READS;
+    return this.client.session.localReads.repeats === null ? LOCAL_READS : LOCAL_READS_UNAVAILABLE;
   }
 
   // Cold path: only for a read that is not provably current.
-  /** Sends it to the master. It must not be called during a dispatch. */
+  /** Sends it to the master. */
   repeat(counter: number): void {
     const { client } = this;
     const { loop, counters } = client.context;
@@ -149,12 +151,39 @@ export class LocalRead {
     counters[counter]!++;
     state.onRepeated(loop.runningMs);
     client.holdInput();
-    const onReply = (reply: Buffer, isFromPeer: boolean, isAbandoned = false): void => {
-      state.pendingCount--;
-      this.#reserved.fill(isAbandoned ? reply : translateError(client, reply, isFromPeer));
-    };
-    sendToSlotOwner(client, this.binding, command, onReply, this.#slot);
+    state.repeats = this.#askMaster(command, state.repeats).catch((error: unknown) => {
+      failClient(client, error);
+      return true;
+    });
   }
+
+  // Cold path: only for `repeat`.
+  /** The repeated reads share a connection. Once one is turned away, the rest follow it one at a time. */
+  async #askMaster(command: Buffer, earlier: Promise<boolean> | null): Promise<boolean> {
+    const { client, binding } = this;
+    const { context, session } = client;
+    const group = context.groups[context.slots[this.#slot] ?? -1];
+    const connection = group?.isProxy ? client.getBackendIn(group, this.#slot, binding) : null;
+    const [wasDiverted, replies] = await Promise.all([
+      earlier,
+      connection && exchange(context, connection, [command]),
+    ]);
+    const [first] = Array.isArray(replies) ? replies : [];
+    const isDiverted = wasDiverted === true || first === undefined || first[0] === MINUS;
+    const reply = isDiverted ? await follow(client, binding, command) : first;
+    session.localReads.pendingCount--;
+    this.#reserved.fill(reply);
+    return isDiverted;
+  }
+}
+
+// Cold path: only for `repeat`.
+function follow(client: Client, binding: Binding, command: Buffer): Promise<Buffer> {
+  return new Promise((resolve) =>
+    sendToSlotOwner(client, binding, command, (reply, isFromPeer, isAbandoned) =>
+      resolve(isAbandoned === true ? reply : translateError(client, reply, isFromPeer)),
+    ),
+  );
 }
 
 function readInteger(bytes: Buffer, start: number): number {

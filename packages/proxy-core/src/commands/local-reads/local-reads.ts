@@ -34,7 +34,9 @@ export class LocalReads implements LocalReading {
   useTable(): void {
     const context = this.#context;
     const { config, replicas } = context.table;
-    const used = config.localReads && config.durability !== 'async' ? replicas : null;
+    // A hook could replace a command after it has been admitted.
+    const isOn = config.localReads && config.durability !== 'async' && !context.plugins.hasHooks;
+    const used = isOn ? replicas : null;
     const before = this.#copies;
     this.#copies = (used?.nodes ?? []).map((node, index) => {
       const kept = before.find(({ address }) => address === node);
@@ -60,6 +62,7 @@ export class LocalReads implements LocalReading {
     const index = this.#slots[slot] ?? -1;
     if (!order.isAllowed || index < 0 || target < this.#context.table.peerStart) return false;
     const copy = this.#copies[index]!;
+    copy.want();
     if (order.pendingCount === 0 && !this.#mayBegin(client, copy, bytes, start, end, count)) {
       order.isAllowed = false;
       return false;

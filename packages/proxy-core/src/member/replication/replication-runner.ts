@@ -312,7 +312,11 @@ export class ReplicationRunner {
   /** Grants a read lease to a replica of a local master, or returns `null`. */
   grantReadLease(master: NodeAddress, replica: NodeAddress, runId: string): ReadGrant | null {
     const { permits, clock } = this.#options;
-    const shard = permits.refusesReaders(master) ? null : this.#workers.get(master)?.shard;
+    const { usage } = this.getLoad(master);
+    // An eviction has no notice, and a replica's reads would not count as uses.
+    const keepsKeys = usage?.maxBytes === 0 || usage?.evictionPolicy === 'noeviction';
+    const isAllowed = keepsKeys && !permits.refusesReaders(master);
+    const shard = isAllowed ? this.#workers.get(master)?.shard : null;
     const leaseMs = shard?.grantRead(replica, runId) ?? 0;
     if (!shard || leaseMs === 0) return null;
     return {
