@@ -132,7 +132,7 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
         : null,
   }),
   field('local_reads', 'localReads', BOOLEAN, {
-    doc: 'Lets the standalone port answer reads of one key from a replica on the same host, while that is provably current. It needs a replicated durability.',
+    doc: 'Lets the standalone and reader ports answer reads of one key from a replica on the same host, while that is provably current. It needs a replicated durability.',
     canChangeDuringMigration: true,
   }),
   field('failover_max_loss', 'failoverMaxLoss', integerFrom(0), {

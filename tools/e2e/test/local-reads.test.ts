@@ -50,7 +50,7 @@ async function connectToShard() {
     const address = proxy.standaloneAddress;
     const client = await connect(address);
     const server = proxy.redis.find((each) => each.address === nodeAddress)!;
-    replicas.push({ address, client, server });
+    replicas.push({ address, client, server, readerAddress: proxy.readerAddress });
   }
   for (const each of replicas) await untilLocal(each, 'GET', `${TAG}none`);
   return { master, writer, near: replicas[0]!, other: replicas[1]! };
@@ -132,25 +132,29 @@ it('keeps the databases apart', async () => {
   );
 });
 
-it('shows no write that another replica lacks', async () => {
-  const { writer, near, other } = await connectToShard();
-  const key = `${TAG}unconfirmed`;
-  await writer.command('SET', key, 'old');
-  await untilLocal(near, 'GET', key);
-  other.server.pause();
-  onTestFinished(() => other.server.resume());
-  const written = writer.command('SET', key, 'new');
-  const hasArrived = async () => (await queryText(near.server.address, 'GET', key)) === 'new';
-  await until('one replica has the write', hasArrived, WAIT);
-  const countAtMaster = async (): Promise<number> =>
-    (await count(near.address, '_marked')) + (await count(near.address, '_unavailable'));
-  const [local, atMaster] = [await count(near.address), await countAtMaster()];
-  const read = near.client.command('GET', key).then(text);
-  await until('the master gets the read', async () => (await countAtMaster()) > atMaster, WAIT);
-  expect(await count(near.address)).toBe(local);
-  other.server.resume();
-  expect([text(await written), await read]).toEqual(['OK', 'new']);
-});
+it.each(['address', 'readerAddress'] as const)(
+  'shows no write that another replica lacks, on the %s',
+  async (port) => {
+    const { writer, near, other } = await connectToShard();
+    const key = `${TAG}unconfirmed:${port}`;
+    const client = await connect(near[port]);
+    await writer.command('SET', key, 'old');
+    await untilLocal({ address: near.address, client }, 'GET', key);
+    other.server.pause();
+    onTestFinished(() => other.server.resume());
+    const written = writer.command('SET', key, 'new');
+    const hasArrived = async () => (await queryText(near.server.address, 'GET', key)) === 'new';
+    await until('one replica has the write', hasArrived, WAIT);
+    const countAtMaster = async (): Promise<number> =>
+      (await count(near.address, '_marked')) + (await count(near.address, '_unavailable'));
+    const [local, atMaster] = [await count(near.address), await countAtMaster()];
+    const read = client.command('GET', key).then(text);
+    await until('the master gets the read', async () => (await countAtMaster()) > atMaster, WAIT);
+    expect(await count(near.address)).toBe(local);
+    other.server.resume();
+    expect([text(await written), await read]).toEqual(['OK', 'new']);
+  },
+);
 
 it('shows every acknowledged write, also of a transaction whose parts have yet to run', async () => {
   const { writer, near, other } = await connectToShard();

@@ -8,6 +8,7 @@
 import { COMMAND_FLAG, COMMAND_ID, hasFlag, isFannedOut, isScript } from '@undermoon/commands';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { Client } from '../request/context.ts';
+import { usesLocalReads } from '../request/routes.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import { parkForReplies } from './command-order.ts';
 
@@ -47,7 +48,8 @@ export function findReadReplica(
   slot = -1,
 ): BackendGroup | null {
   const { slowPath, id } = client.session;
-  if ((slowPath & SLOW_PATH.ONLY_READS) === 0) return null;
+  // With local reads, a replica is used only where it is provably current.
+  if ((slowPath & SLOW_PATH.ONLY_READS) === 0 || usesLocalReads(client.context)) return null;
   // `readerGroups` lists, by slot, the proxies that serve it from a replica.
   const { readerGroups, compression } = client.context;
   // A command for a local master has been prepared for compressed values, which another proxy does not return.

@@ -38,6 +38,11 @@ export function isReplicated({ table }: Routes): boolean {
   return table.config.durability !== 'async';
 }
 
+/** Checks whether the setting `local_reads` applies. */
+export function usesLocalReads(routes: Routes): boolean {
+  return routes.table.config.localReads && isReplicated(routes);
+}
+
 /** Checks whether reads have backend connections of their own. See `dispatch/admit-command.ts`. */
 export function hasReadQueue(routes: Routes): boolean {
   return isReplicated(routes);

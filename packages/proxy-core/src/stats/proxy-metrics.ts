@@ -70,6 +70,9 @@ const info = defineFor((stats) => [stats], { version: ({ version }) => version }
 const family = defineFor<FamilyStats>(({ requests }) => requests.families, {
   family: (item) => item.family,
 });
+const readResult = defineFor(({ localReads }) => Object.entries(localReads), {
+  result: ([name]) => name,
+});
 const errorClass = defineFor(({ requests }) => Object.entries(requests.errors), {
   class: ([name]) => name,
 });
@@ -146,6 +149,11 @@ const CLIENT_METRICS = [
     'solo_writes_total',
     'Writes with durability "replicated" that were acknowledged without any replica.',
     ({ commands }) => commands.soloWritesTotal,
+  ),
+  readResult(
+    'local_reads_total',
+    'Reads for which the proxy has a replica, by whether that answered them, or why it did not.',
+    ([, count]) => count,
   ),
   proxy(
     'transactions_total',

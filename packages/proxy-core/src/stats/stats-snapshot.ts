@@ -112,6 +112,8 @@ export interface ProxyStats extends NodeStats {
     /** Writes with durability `replicated` that were acknowledged without the replica. */
     readonly soloWritesTotal: number;
   };
+  /** With `local_reads`, the reads for which this proxy has a replica: those that it has answered, and why the others went to the master. */
+  readonly localReads: Readonly<Record<'local' | 'marked' | 'expiring' | 'unavailable', number>>;
   /** Failed logins, and commands that an ACL denied, by what was denied. */
   readonly denied: {
     readonly loginsTotal: number;
@@ -187,6 +189,12 @@ export function createSnapshot(
       lostTotal: count(counter.COMMANDS_LOST),
       unreachableTotal: count(counter.COMMANDS_UNREACHABLE),
       soloWritesTotal: count(counter.SOLO_WRITES),
+    },
+    localReads: {
+      local: count(counter.LOCAL_READS),
+      marked: count(counter.LOCAL_READS_MARKED),
+      expiring: count(counter.LOCAL_READS_EXPIRING),
+      unavailable: count(counter.LOCAL_READS_UNAVAILABLE),
     },
     denied: {
       loginsTotal: count(counter.LOGINS_DENIED),

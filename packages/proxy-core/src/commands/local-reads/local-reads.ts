@@ -1,9 +1,11 @@
-// Answers reads of the standalone port from this proxy's own replicas. See docs/design/local-reads.md.
+// Answers reads of the standalone and reader ports from this proxy's own replicas. See docs/design/local-reads.md.
 import type { Buffer } from 'node:buffer';
 import { lookupCommand } from '@undermoon/commands';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 import { LOCAL_KINDS, READS_FIELDS } from '../../protocol/local-commands.ts';
 import type { Client, LocalReading, ProxyContext } from '../../request/context.ts';
+import { usesLocalReads } from '../../request/routes.ts';
+import { SLOW_PATH } from '../../session/session.ts';
 import {
   COMMANDS_PROCESSED,
   LOCAL_READS_MARKED,
@@ -14,6 +16,8 @@ import type { CopyLease } from './copy-lease.ts';
 import { LocalCopy } from './local-copy.ts';
 import { LocalRead } from './local-read.ts';
 
+/** Why the clients of the reader port take the slow path. */
+const READER_MODES = SLOW_PATH.READ_POLICY | SLOW_PATH.ONLY_READS;
 const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
 
 export class LocalReads implements LocalReading {
@@ -33,9 +37,9 @@ export class LocalReads implements LocalReading {
   /** Follows the context's routing table, and makes this its `localReads` if that allows any. */
   useTable(): void {
     const context = this.#context;
-    const { config, replicas } = context.table;
+    const { replicas } = context.table;
     // A hook could replace a command after it has been admitted.
-    const isOn = config.localReads && config.durability !== 'async' && !context.plugins.hasHooks;
+    const isOn = usesLocalReads(context) && !context.plugins.hasHooks;
     const used = isOn ? replicas : null;
     const before = this.#copies;
     this.#copies = (used?.nodes ?? []).map((node, index) => {
@@ -95,7 +99,8 @@ export class LocalReads implements LocalReading {
   ): boolean {
     const { counters, loop, compression } = this.#context;
     const { session, tracking, tap } = client;
-    if (session.slowPath !== 0 || (tracking ?? tap ?? compression) !== null) return false;
+    if ((session.slowPath & ~READER_MODES) !== 0 || (tracking ?? tap ?? compression) !== null)
+      return false;
     const lease = loop.runningMs < session.localReads.pausedUntilMs ? null : copy.findLease();
     if (lease !== null && !hasMarkedKey(lease, bytes, start, end)) return true;
     counters[lease === null ? LOCAL_READS_UNAVAILABLE : LOCAL_READS_MARKED]! += count;
