@@ -50,6 +50,8 @@ export interface ConnectionGate {
   readonly isOpen: boolean;
   /** False while the server may have prepared transactions whose keys are not locked. */
   readonly isRelocked: boolean;
+  /** True from the demotion of a master that can have locks until the routing table shows it. It then takes no commands. */
+  readonly isLeaving: boolean;
   /** True if the server is a replica, which can be read without a permit. */
   readonly isReplica: boolean;
   /** True while a demoted master may still deliver the replies that its replicas have confirmed. */

@@ -145,6 +145,10 @@ export class ServerGate implements ConnectionGate {
     return !this.#hasDroppedLocks || this.#listing === 'master';
   }
 
+  get isLeaving(): boolean {
+    return this.#needsRelock && this.#permit.isReplica;
+  }
+
   /** Identifies the process and its time as the master. Locks last no longer. `null` if it can have none. */
   get tenure(): string | null {
     return this.#needsRelock ? `${this.#permit.term} ${this.#run}` : null;

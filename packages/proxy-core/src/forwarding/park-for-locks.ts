@@ -1,7 +1,7 @@
 // Makes a client wait for the locks of transactions across shards, before its command reaches a connection that others
 // share. `backend/lock-rules.ts` says which commands wait.
 import type { Buffer } from 'node:buffer';
-import { KeyPositions } from '@undermoon/commands';
+import { COMMAND_ID, KeyPositions } from '@undermoon/commands';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import {
   awaitObstacle,
@@ -72,6 +72,8 @@ export function whenKeysFree(
 export function parkForLocks(client: Client, call: Call, slot: number): Verdict {
   const { context, session } = client;
   const { loop, groups, table } = context;
+  const usesWatch = client.watching !== null || call.id === COMMAND_ID.WATCH;
+  if (usesWatch && session.transaction === null && parkForSuccessor(client, slot)) return 'parked';
   if (!loop.keyLocks.hasAny) return null;
   const servers = slot < 0 ? groups.slice(0, table.peerStart) : [groups[table.slots[slot] ?? -1]];
   const views = servers.flatMap((group) => getView(client, group) ?? []);
@@ -90,6 +92,21 @@ export function parkForLocks(client: Client, call: Call, slot: number): Verdict 
     return null;
   }
   return session.transaction === null ? waitForObstacle(client, obstacle) : null;
+}
+
+/**
+ * Parks a client that watches keys until the routing table shows the successor of a demoted master. A command that is held
+ * on its connection could not be sent elsewhere, and would fail.
+ */
+export function parkForSuccessor(client: Client, slot: number): boolean {
+  const { session, context } = client;
+  const { groups, table, loop, timeouts } = context;
+  if (groups[table.slots[slot] ?? -1]?.gate?.isLeaving !== true) return false;
+  if (measureWaitMs(client) >= timeouts.deadlines.commandWaitMs) return false;
+  session.slowPath |= SLOW_PATH.LOCKED;
+  client.park();
+  loop.keyLocks.wait(null, () => client.unpark());
+  return true;
 }
 
 /** Like `parkForLocks`, for a transaction with these keys on the server of `slot`. */
@@ -117,13 +134,17 @@ function parkForEarlierLocks(client: Client, views: readonly LockView[]): Verdic
   return null;
 }
 
+/** Returns for how long the client's command has been parked here. */
+function measureWaitMs({ session, context: { loop } }: Client): number {
+  if ((session.slowPath & SLOW_PATH.LOCKED) === 0)
+    session.lockedSinceMs = Math.floor(loop.runningMs);
+  return loop.runningMs - session.lockedSinceMs;
+}
+
 function waitForObstacle(client: Client, obstacle: Obstacle): Verdict {
   const { session, context } = client;
   const { loop, timeouts } = context;
-  if ((session.slowPath & SLOW_PATH.LOCKED) === 0)
-    session.lockedSinceMs = Math.floor(loop.runningMs);
-  if (loop.runningMs - session.lockedSinceMs >= timeouts.deadlines.commandWaitMs)
-    return REPLY_LOCKED;
+  if (measureWaitMs(client) >= timeouts.deadlines.commandWaitMs) return REPLY_LOCKED;
   session.slowPath |= SLOW_PATH.LOCKED;
   client.park();
   awaitObstacle(loop.keyLocks, obstacle, () => client.unpark());

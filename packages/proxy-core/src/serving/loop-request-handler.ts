@@ -137,7 +137,11 @@ function releaseMaster(
     ({ state, isHeld, sentCount, pending }) =>
       state === 'ready' && (isHeld ? sentCount : pending) > 0,
   );
-  const count = busy.reduce((sum, { pending }) => sum + pending, 0);
+  // Nor will those that wait for the locks that it has dropped with its role.
+  const awaited = busy.filter(
+    ({ locks, sentCount }) => gate.isRelocked || !locks.isWaiting || sentCount > 0,
+  );
+  const count = awaited.reduce((sum, { pending }) => sum + pending, 0);
   if (isNow) for (const connection of busy) connection.abort('lost');
   return count;
 }

@@ -7,7 +7,7 @@ import { countHeld, holdsPipeline, noteMiss } from '../../forwarding/script-miss
 import { splitBulks } from '../atomic/messages.ts';
 import { createRerun } from '../atomic/script-rerun.ts';
 import { getScriptUser } from '../../forwarding/bind-client.ts';
-import { parkForLockedKeys } from '../../forwarding/park-for-locks.ts';
+import { parkForLockedKeys, parkForSuccessor } from '../../forwarding/park-for-locks.ts';
 import { isOneShard, isSharded } from '../../forwarding/shard-slots.ts';
 import type { TimedCall } from '../../forwarding/timed-call.ts';
 import type { AtomicCommand, OperationResult, Rerun } from '../../request/atomic.ts';
@@ -94,7 +94,10 @@ export function mayOvertakeWrites(client: Client, transaction: Transaction): boo
 export function parkExecForLocks(client: Client): Buffer | 'parked' | null {
   const { session, context, watching } = client;
   const { transaction } = session;
-  if (transaction === null || !context.loop.keyLocks.hasAny) return null;
+  if (transaction === null) return null;
+  const [watchedSlot = -1] = watching?.slots ?? [];
+  if (watching !== null && parkForSuccessor(client, watchedSlot)) return 'parked';
+  if (!context.loop.keyLocks.hasAny) return null;
   if (transaction.isAborted || transaction.forwardedCount === 0) return null;
   if (isCommitted(client, transaction)) return null;
   const commands = describeQueued(client, transaction);
