@@ -1,6 +1,5 @@
 // A planned switchover while transactions across shards keep taking locks on the old master.
 import { readFileSync } from 'node:fs';
-import { setTimeout } from 'node:timers/promises';
 import { drainProxy, undrainProxy } from '@undermoon/admin';
 import { RawClient } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
@@ -38,7 +37,7 @@ it('does not wait for the commands that the old master holds', { timeout: 120_00
   const clients = cluster.proxies.flatMap(({ standaloneAddress }) =>
     steps.map(async (step) => {
       await using client = await RawClient.connect(standaloneAddress);
-      while (state.isRunning) await Promise.all([step(client), setTimeout(5)]);
+      while (state.isRunning) await step(client);
     }),
   );
   try {

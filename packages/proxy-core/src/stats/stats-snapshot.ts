@@ -190,12 +190,7 @@ export function createSnapshot(
       unreachableTotal: count(counter.COMMANDS_UNREACHABLE),
       soloWritesTotal: count(counter.SOLO_WRITES),
     },
-    localReads: {
-      local: count(counter.LOCAL_READS),
-      marked: count(counter.LOCAL_READS_MARKED),
-      expiring: count(counter.LOCAL_READS_EXPIRING),
-      unavailable: count(counter.LOCAL_READS_UNAVAILABLE),
-    },
+    localReads: readLocalReads(source),
     denied: {
       loginsTotal: count(counter.LOGINS_DENIED),
       commandsTotal: count(counter.COMMANDS_DENIED),
@@ -220,6 +215,15 @@ export function createSnapshot(
     },
     backends: source.backends.map((backend) => ({ ...backend })),
     threads: source.loopClients.map((clients) => ({ clients })),
+  };
+}
+
+function readLocalReads({ count }: StatsSource): ProxyStats['localReads'] {
+  return {
+    local: count(counter.LOCAL_READS),
+    marked: count(counter.LOCAL_READS_MARKED),
+    expiring: count(counter.LOCAL_READS_EXPIRING),
+    unavailable: count(counter.LOCAL_READS_UNAVAILABLE),
   };
 }
 
