@@ -13,7 +13,7 @@ import {
 } from '@undermoon/backup';
 import { startCluster } from '@undermoon/local-cluster';
 import { createProxyServer } from '@undermoon/proxy-core';
-import { freePorts, until } from '@undermoon/testkit';
+import { freePorts, startRedis, until } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 
@@ -184,5 +184,44 @@ test(
       (await exportBackup({ ...archive, before, file, force: true })).keys,
     ).toBeGreaterThanOrEqual(written.size - 20);
     expect((await verifyBackup({ ...archive, replay: true })).problems).toEqual([]);
+  },
+);
+
+test(
+  'has whole transactions at each point, although they share their calls to the servers',
+  { timeout: 300_000 },
+  async () => {
+    const { cluster, archive, waitForPoint } = await startArchivedCluster(1);
+    // Small groups need different shards, so they stay separate transactions.
+    const groups = Array.from({ length: 24 }, (_, i) => KEYS.slice(3 * i, 3 * i + 3));
+    const state = { isWriting: true };
+    const writers = groups.map(async (keys) => {
+      const client = connect(cluster.url);
+      while (state.isWriting) await client.multi(keys.map((key) => ['incr', key])).exec();
+    });
+    const times: number[] = [];
+    for (let i = 0; i < 8; i++) {
+      await waitForPoint();
+      times.push(Date.now());
+    }
+    state.isWriting = false;
+    await Promise.all(writers);
+    await waitForPoint();
+
+    const dir = path.dirname(archive.location);
+    const states = new Set<string>();
+    for (const at of times) {
+      await exportBackup({ ...archive, at, file: path.join(dir, 'dump.rdb'), force: true });
+      await using server = await startRedis({
+        args: ['--dir', dir, '--dbfilename', 'dump.rdb'],
+      });
+      const client = connect(`redis://127.0.0.1:${server.port}`);
+      const counts = await Promise.all(groups.map((keys) => client.mget(keys)));
+      expect(
+        counts.filter((own) => own.some((count) => count === null || count !== own[0])),
+      ).toEqual([]);
+      states.add(counts.join());
+    }
+    expect(states.size).toBe(times.length);
   },
 );
