@@ -19,6 +19,7 @@ import { readMicroseconds } from '../../event-loop/key-marks.ts';
 import { DEFAULT_BINDING, getBinding } from '../../protocol/binding.ts';
 import { Block, LINE_BYTES_MAX } from '../../protocol/block-pool.ts';
 import { errorReply } from '../../protocol/replies.ts';
+import { PTTL, readTtlMs } from '../../protocol/ttl-probe.ts';
 import type { Progress, ReservedReply, Span } from '../../request/client.ts';
 import type { Client, ProxyContext } from '../../request/context.ts';
 import { hasReadQueue } from '../../request/routes.ts';
@@ -27,13 +28,10 @@ import { type DirectPart, EMPTY } from './messages.ts';
 import { findLocalServer } from './shard-map.ts';
 
 const ARRAY_MARKER = 0x2a;
-const CR = 0x0d;
 const INTEGER_MARKER = 0x3a;
-const MINUS = 0x2d;
 const REPLY_DECLINED = Buffer.from(':0\r\n');
 /** Takes the place of the reply to a command that cannot run here now. */
 const REPLY_SKIPPED = errorReply('TRYAGAIN');
-const PTTL = Buffer.from('*2\r\n$4\r\nPTTL\r\n');
 export const AGE_US_MAX = 2 ** 30 - 1;
 const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
 const positions = new KeyPositions();
@@ -151,10 +149,8 @@ class AgedReads implements ExchangeReader {
 
 /** Returns for how long a key lives at least, given the reply to PTTL. A server counts whole milliseconds. */
 function readLifeUs(bytes: Buffer, start: number): number {
-  if (bytes[start] !== INTEGER_MARKER) return 0;
-  if (bytes[start + 1] === MINUS) return AGE_US_MAX;
-  let lifeMs = 0;
-  for (let at = start + 1; bytes[at] !== CR; at++) lifeMs = 10 * lifeMs + bytes[at]! - 0x30;
+  const lifeMs = readTtlMs(bytes, start);
+  if (lifeMs < 0) return AGE_US_MAX;
   return Math.min(AGE_US_MAX, Math.max(0, lifeMs - 1) * 1000);
 }
 

@@ -4,6 +4,7 @@
 // So PTTL follows the read, and MEMORY USAGE, which tells a hidden key from an absent one, may precede it.
 import { Buffer } from 'node:buffer';
 import { toResp2 } from '../../protocol/to-resp2.ts';
+import { PTTL, readTtlMs } from '../../protocol/ttl-probe.ts';
 import type { Block } from '../../protocol/block-pool.ts';
 import { sendToSlotOwner } from '../../peers/followed-command.ts';
 import { translateError } from '../../forwarding/escaped-errors.ts';
@@ -20,11 +21,8 @@ import { failClient } from '../../request/fail-client.ts';
 import { exchange } from '../atomic/exchange.ts';
 import type { CopyLease } from './copy-lease.ts';
 
-const CR = 0x0d;
-const INTEGER_MARKER = 0x3a;
 const MINUS = 0x2d;
 const NULL_MARKER = 0x5f;
-const PTTL = Buffer.from('*2\r\n$4\r\nPTTL\r\n');
 const MEMORY_USAGE = Buffer.from('*3\r\n$6\r\nMEMORY\r\n$5\r\nUSAGE\r\n');
 /** What the probes add to a read, without its key. */
 const PROBE_BYTES = PTTL.length + MEMORY_USAGE.length;
@@ -112,7 +110,7 @@ export class LocalRead {
    */
   finish(lease: CopyLease | null, bytes: Buffer, start: number): number {
     const { context, session } = this.client;
-    const ttlMs = bytes[start] === INTEGER_MARKER ? readInteger(bytes, start) : 0;
+    const ttlMs = readTtlMs(bytes, start);
     const reply = this.#reply;
     this.isMiss = ttlMs === MISSING;
     const outcome =
@@ -184,12 +182,4 @@ function follow(client: Client, binding: Binding, command: Buffer): Promise<Buff
       resolve(isAbandoned === true ? reply : translateError(client, reply, isFromPeer)),
     ),
   );
-}
-
-function readInteger(bytes: Buffer, start: number): number {
-  const isNegative = bytes[start + 1] === MINUS;
-  let value = 0;
-  for (let at = start + (isNegative ? 2 : 1); bytes[at] !== CR; at++)
-    value = 10 * value + bytes[at]! - 0x30;
-  return isNegative ? -value : value;
 }
